@@ -11,9 +11,9 @@ use crate::client::Client;
 use crate::input::values::with_units;
 use crate::text::Output;
 use crate::{
-    background, complete, copies, demo, each, habits, ignoring, invited, keeping, locate, lost, moving,
-    overview, overwrites, parts, past, pausing, purging, recovery, request, resolving, restore, service,
-    settings, start, succession, versions, watch, web, words,
+    background, complete, copies, demo, each, habits, ignoring, internet, invited, keeping, locate, lost,
+    moving, offers, overview, overwrites, parts, past, pausing, purging, recovery, request, resolving,
+    restore, server, service, settings, start, succession, versions, watch, web, words,
 };
 
 /// Runs the command that the arguments of this process name. Returns the exit code of
@@ -113,6 +113,10 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
     match command {
         Command::Share(share) => start::share(client, share).await,
         Command::Join(join) => start::join(client, join).await,
+        Command::Accept(accept) => offers::accept(client, accept).await,
+        Command::Internet { space, is_on } => internet::run(client, space.space, is_on).await,
+        Command::Serve(serve) => server::serve(client, serve).await,
+        Command::Attach(attach) => server::attach(client, attach).await,
         Command::Recover(recover) => recovery::recover(client, recover).await,
         Command::Web(page) => web::command::run(client, page).await,
         Command::Service { command } => service::run(client, command).await,
@@ -156,9 +160,6 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
         Command::Id => settings::id(client),
         Command::Config { command } => settings::run(client, command),
         Command::Demo(demo) => demo::run(client.out, demo).await,
-        Command::Invite(invite) if invite.keeper => {
-            keeping::invite(client, invite.space.space, invite.access.expires.as_secs()).await
-        }
         Command::Invite(invite) => invited::invite(client, invite).await,
         Command::Overwrites { space, command } => {
             overwrites::run(client, space.space, command == Some(OverwritesCommand::Accept)).await

@@ -1,6 +1,7 @@
 //! A node that this process runs until a signal or `cosync down` ends it.
 
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use cs_daemon::{Handle, Starting, http};
@@ -8,6 +9,7 @@ use cs_engine::Event;
 use cs_proto::api::{Problem, ProblemCode, Reply, Request};
 use cs_store::{Recovery, StoreError};
 use sd_notify::NotifyState;
+use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::{JoinError, JoinHandle};
@@ -15,7 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::args::Node;
 use crate::client::{Client, Line};
-use crate::config::{Config, Role};
+use crate::config::{Config, Listen, Role};
 use crate::live::Live;
 use crate::{relays, settings, start, trace, words};
 
@@ -61,11 +63,15 @@ impl Running {
                 let _ = sender.send(event.clone());
             }
         };
-        let Config { old_versions, relay_command, compression, external, .. } =
+        let Config { old_versions, relay_command, compression, external, metrics, internet, .. } =
             Config::read(&client.home.config())?;
         let turn_servers = start::turn_servers(client, node)?;
         let refused = |error| start::problem_of(client, &error);
         let (starting, handle) = Starting::new(&client.home, options).await.map_err(refused)?;
+        for Listen(addr) in if node.metrics.is_empty() { &metrics } else { &node.metrics } {
+            let listener = TcpListener::bind(addr).await.map_err(|error| metrics_problem(addr, &error))?;
+            tokio::spawn(http::serve_metrics(listener, handle.clone()));
+        }
         // The socket opens early. So commands wait for a node that starts, and do not call it stopped.
         let listener = http::listen(&client.home.socket()).map_err(|error| socket_problem(client, &error))?;
         let api = tokio::spawn(http::serve(listener, handle.clone()));
@@ -79,6 +85,7 @@ impl Running {
         }
         let external = if node.external.is_empty() { &external } else { &node.external };
         driver.set_external(external.iter().map(|ip| ip.0).collect());
+        driver.set_internet_servers(internet);
         driver.serve_members(start::role(client, node)? == Role::Auto);
         tell_recovery(client, &recovery);
         // For a node in the background, the command that started it does this.
@@ -276,6 +283,15 @@ pub(crate) fn warn(client: &Client, what: &str) {
     } else {
         client.out.note(&format!("note: {what}"));
     }
+}
+
+fn metrics_problem(addr: &SocketAddr, error: &io::Error) -> Problem {
+    let what = format!("cosync cannot serve metrics on {addr}: {}.", crate::place::plain(error));
+    Problem::new(
+        ProblemCode::Failed,
+        what,
+        "Choose another address by `--metrics ADDR`, or run `cosync config unset metrics`.",
+    )
 }
 
 fn socket_problem(client: &Client, error: &io::Error) -> Problem {

@@ -1,6 +1,7 @@
 //! `cosync invite`: prints an invitation as text and as a QR code.
 
-use cs_proto::api::{InviteWith, Invited, Problem, Reply, Request};
+use cs_proto::api::{InviteWith, Invited, Problem, ProblemCode, Reply, Request};
+use cs_proto::ticket::TicketWith;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use qrcode::render::unicode::Dense1x2;
@@ -8,20 +9,41 @@ use qrcode::{EcLevel, QrCode};
 
 use crate::args::Invite;
 use crate::client::{Client, Line};
-use crate::{live, show, words};
+use crate::{internet, keeping, live, offers, show, words};
 
 pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Problem> {
     let (access, expires_s) = (invite.access.access(), invite.access.expires.as_secs());
     let (space, history, path, until) =
         (invite.space.space, invite.access.history, invite.path, invite.until);
+    let line = client.line();
+    let recipient = match &invite.with {
+        Some(device) => Some(offers::find(&line, device).await?),
+        None => None,
+    };
+    if invite.access.internet {
+        internet::check(&line).await?;
+    }
+    let is_to_keep = invite.keeper || recipient.as_ref().is_some_and(|to| to.is_keeper);
     let request = match (&path, until) {
+        (None, None) if is_to_keep => Request::InviteKeeper { space, expires_s },
+        _ if is_to_keep => {
+            let hint = "Leave `--path` and `--until` out.";
+            return Err(Problem::new(
+                ProblemCode::Usage,
+                "A server keeps a whole space, without an end.",
+                hint,
+            ));
+        }
         (None, None) => Request::Invite { space, access, expires_s, history },
         _ => {
             let (path, until_unix_ms) = (path.clone(), until);
             Request::InviteWith(InviteWith { space, path, access, expires_s, history, until_unix_ms })
         }
     };
-    let reply = live::patiently(client.out, "preparing the invitation", client.ask(request)).await?;
+    let mut reply = live::patiently(client.out, "preparing the invitation", client.ask(request)).await?;
+    if let (true, Reply::Invited(invited)) = (invite.access.internet, &mut reply) {
+        internet::choose(&line, invited).await?;
+    }
     let mut head = String::new();
     if let (Some(path), Reply::Invited(invited)) = (path.filter(|path| !path.is_empty()), &reply) {
         let (path, name) = (words::safe(&path), words::safe(&invited.name));
@@ -34,7 +56,14 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
     if !head.is_empty() {
         head.push('\n');
     }
-    print(client, &client.line(), &reply, &head, invite.qr).await
+    match (recipient, &reply) {
+        (Some(to), Reply::Invited(invited)) => {
+            head += &offers::send(client, &line, invited, &to, is_to_keep).await?;
+            offers::print(client, invited, &[to], &head)
+        }
+        _ if is_to_keep => keeping::print_invitation(client, &reply).await,
+        _ => print(client, &line, &reply, &head, invite.qr).await,
+    }
 }
 
 /// Prints an invitation below `head`. The short code is left out if no device can find it.
@@ -54,7 +83,12 @@ pub(crate) async fn print(
     } else {
         (show::only_invitation(invited, words::now_ms()), String::new())
     };
-    let mut text = format!("{head}{whole}\n");
+    let reach = match invited.invitation.parse::<TicketWith>() {
+        Ok(ticket) if ticket.internet => format!("{}\n\n", internet::MEANING),
+        Ok(ticket) if !ticket.bootstrap.is_empty() => String::new(),
+        _ => "If the other device is behind another router, add `--internet`.\n\n".to_owned(),
+    };
+    let mut text = format!("{head}{reach}{whole}\n");
     if let Some(picture) = qr_code(invited)
         && (qr || has_room(&[&text, &picture, &code]))
     {

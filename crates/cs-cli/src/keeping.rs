@@ -50,12 +50,11 @@ pub(crate) fn hold(typed: &str) -> Result<u64, String> {
     seconds.ok_or_else(|| "a hold is at most a year".to_owned())
 }
 
-/// Runs `cosync invite --keeper`.
-pub(crate) async fn invite(client: &Client, space: Option<String>, expires_s: u64) -> Result<(), Problem> {
-    let reply = client.ask(Request::InviteKeeper { space, expires_s }).await?;
-    let Reply::Invited(invited) = &reply else { return client.out.reply(&reply) };
+/// Prints the invitation of `cosync invite --keeper`.
+pub(crate) async fn print_invitation(client: &Client, reply: &Reply) -> Result<(), Problem> {
+    let Reply::Invited(invited) = reply else { return client.out.reply(reply) };
     if client.out.is_json() {
-        return client.out.reply(&reply);
+        return client.out.reply(reply);
     }
     let (ticket, other) = if invited::is_found_by_code(&client.line()).await {
         let other = " If it is not found from that machine's network, use this instead:";
@@ -66,7 +65,8 @@ pub(crate) async fn invite(client: &Client, space: Option<String>, expires_s: u6
     client.out.text(&format!(
         "To store `{}` on another machine, which cannot read it, run this there:\n\n  \
          cosync keep {ticket} --room 100GB\n\nIt works once, and ends {}.{other}\n\n\
-         Add `--hold 14d`, and a stolen device cannot destroy the backup within 14 days.\n",
+         Add `--hold 14d`, and a stolen device cannot destroy the backup within 14 days.\n\
+         A rented server cannot reach a device behind a router: run `cosync serve` there instead.\n",
         printable(&invited.name),
         when(invited.expires_unix_ms, words::now_ms()),
     ))

@@ -8,9 +8,10 @@ cosync keeps folders and documents in sync between devices, with no server.
   Get something back     restore  overwrites  revert  recover
   Decide what to keep    conflicts  deletions  ignore  want  skip  policy
   Make room, and delete  free  fetch  mount  rm  purge
-  Invite, name, remove   invite  invitations  name  trust  revoke  device
+  Invite, name, remove   invite  invitations  name  trust  revoke  device  accept
   Change a space         rename  move  pause  resume  leave
   Keep it safe           safe  keep  succeed  follow
+  Reach other networks   internet  serve  attach
   JSON documents         get  put  set
   Run cosync here        up  down  limit  service  config  id  completions
   Find a fault           doctor  health  logs  net  dht

@@ -94,6 +94,7 @@ pub(crate) async fn status(client: &Client) -> Result<(), Problem> {
     if let Reply::Status(status) = &reply {
         super::overwrites::add_to_status(client, &status.spaces, (&mut text, &mut object)).await;
     }
+    super::offers::add_to_status(client, (&mut text, &mut object)).await;
     client.out.own("status", object, &text)
 }
 

@@ -21,7 +21,7 @@ pub(crate) async fn folder(
     if !client.out.is_live() || !std::io::stdin().is_terminal() {
         return Ok(None);
     }
-    let proposed = free(&at_home(Path::new("~")), name);
+    let proposed = at_home_for(name);
     loop {
         eprint!(
             "Folder for its files, or `-` to sync documents only [{}]: ",
@@ -46,6 +46,11 @@ pub(crate) async fn folder(
             Err(problem) => client.out.problem(&problem),
         }
     }
+}
+
+/// Returns a free directory for a space in the home directory.
+pub(crate) fn at_home_for(name: &str) -> PathBuf {
+    free(&at_home(Path::new("~")), name)
 }
 
 /// Returns a directory with the name of the space. Appends a number if a directory of that name is

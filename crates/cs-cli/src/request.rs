@@ -82,6 +82,10 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         | Command::Overwrites { .. }
         | Command::Succeed(_)
         | Command::Follow(_)
+        | Command::Accept(_)
+        | Command::Internet { .. }
+        | Command::Serve(_)
+        | Command::Attach(_)
         | Command::Completions { .. } => unreachable!("these do more than ask, and are taken before"),
     })
 }

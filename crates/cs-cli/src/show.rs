@@ -251,10 +251,11 @@ pub(crate) fn invitation(invited: &Invited, now_ms: u64) -> String {
 
 /// Returns the command for a device in another network.
 pub(crate) fn whole_invitation(invited: &Invited) -> String {
-    format!(
-        "From another network, if this device can be reached from there:\n\n  cosync join {}\n",
-        invited.invitation
-    )
+    let from = match crate::internet::is_in(&invited.invitation) {
+        true => "From any network, run this",
+        false => "From another network, if this device can be reached from there",
+    };
+    format!("{from}:\n\n  cosync join {}\n", invited.invitation)
 }
 
 pub(crate) fn code(invited: &Invited, now_ms: u64) -> String {

@@ -17,7 +17,9 @@ use crate::config::{Config, Over, RelayPlace, RelayUser, Role};
 use crate::foreground::{self, Running, Way};
 use crate::input;
 use crate::live::{self, Live};
-use crate::{background, comparison, ignoring, invited, moved, place, proposal, text, words};
+use crate::{
+    background, comparison, ignoring, internet, invited, moved, offers, place, proposal, text, words,
+};
 
 /// Advice for a damaged store.
 const SALVAGE: &str = "`cosync up --salvage` puts the damaged part aside and continues with the rest. Missing changes \
@@ -40,14 +42,9 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
         ));
     }
     ignoring::take_over(client, &folder)?;
-    let request = Request::Share {
-        folder: folder.clone(),
-        name: share.name,
-        access: share.access.access(),
-        expires_s: share.access.expires.as_secs(),
-        history: share.access.history,
-    };
-
+    let (access, expires_s) = (share.access.access(), share.access.expires.as_secs());
+    let history = share.access.history;
+    let request = Request::Share { folder: folder.clone(), name: share.name, access, expires_s, history };
     with_node(client, &share.node, share.wait.no_wait, async |line: &Line, _live: &mut Live| {
         if moved::id_at(Path::new(&folder)).is_some()
             && let Ok(Reply::Status(status)) = line.ask(Request::Status).await
@@ -60,12 +57,35 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
                 return client.out.reply(&moved);
             }
         }
-        let reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
-        let name =
-            if let Reply::Invited(invited) = &reply { words::safe(&invited.name) } else { String::new() };
+        // Nothing is shared if an option cannot be followed.
+        let mut recipients = Vec::new();
+        for device in &share.with {
+            recipients.push(offers::find(line, device).await?);
+        }
+        if share.access.internet {
+            internet::check(line).await?;
+        }
+        let mut reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
+        let Reply::Invited(invited) = &mut reply else { return client.out.reply(&reply) };
+        if share.access.internet {
+            internet::choose(line, invited).await?;
+        }
         let until = if matches!(line, Line::Own(_)) { format!("{UNTIL}\n") } else { String::new() };
-        let head = format!("Sharing {} as `{name}`.\n{until}\n", words::safe(&folder));
-        invited::print(client, line, &reply, &head, share.qr).await
+        let mut head =
+            format!("Sharing {} as `{}`.\n{until}\n", words::safe(&folder), words::safe(&invited.name));
+        if recipients.is_empty() {
+            return invited::print(client, line, &reply, &head, share.qr).await;
+        }
+        line.ask(Request::Withdraw { code: invited.invitation.clone() }).await?;
+        for to in &recipients {
+            let space = Some(invited.space.clone());
+            let invite = match to.is_keeper {
+                true => Request::InviteKeeper { space, expires_s },
+                false => Request::Invite { space, access, expires_s, history: None },
+            };
+            head += &offers::offer(client, line, (&invited.space, &invited.name), to, invite).await?;
+        }
+        offers::print(client, invited, &recipients, &head)
     })
     .await
 }
@@ -74,6 +94,7 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
     let (ticket, dir) = input::ticket::and_folder(&join.invitation, join.dir, &join.more)?;
     let folder = dir.as_deref().map(|dir| place::to_join(&client.home, dir)).transpose()?;
     let limit_s = join.search.limit_s();
+    let is_by_internet = internet::is_in(&ticket);
     let wait = !join.search.wait.no_wait;
     let ours = comparison::ours(join.ours, join.yes);
     let has_files = folder.as_ref().is_some_and(|dir| comparison::holds_files(Path::new(dir)));
@@ -93,9 +114,15 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
         folder => Request::Join { ticket, folder, limit_s },
     };
     with_node(client, &join.search.node, !wait, async |line: &Line, live: &mut Live| {
+        if is_by_internet && internet::check(line).await.is_ok() {
+            client.out.note(internet::MEANING);
+        }
         let reply = live::join(live, line, request).await?;
         client.out.reply(&reply)?;
         let Reply::Joined { space, name } = &reply else { return Ok(()) };
+        if !is_by_internet && internet::is_on(line, space).await {
+            client.out.note(internet::MEANING);
+        }
         if compares {
             comparison::settle(client, live, line, space, ours).await?;
         } else if has_files {

@@ -24,7 +24,7 @@ use hyper::body::{Frame, Incoming};
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
-use tokio::net::{UnixListener, UnixStream};
+use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
@@ -204,16 +204,37 @@ async fn aside_if<T: Send + 'static>(is_large: bool, work: impl FnOnce() -> T + 
 /// Returns metrics in the format of
 /// [OpenMetrics](https://prometheus.io/docs/specs/om/open_metrics_spec/), version 1.
 async fn metrics(Extension(Caller { node, is_asked, .. }): Extension<Caller>) -> Response {
-    const KIND: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     is_asked.store(true, Ordering::Relaxed);
-    let answers = (node.ask(Request::Status).await, node.ask(Request::Health).await);
+    let response = metrics_of(&node).await;
     is_asked.store(false, Ordering::Relaxed);
-    match answers {
+    response
+}
+
+async fn metrics_of(node: &Handle) -> Response {
+    const KIND: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    match (node.ask(Request::Status).await, node.ask(Request::Health).await) {
         (Ok(Reply::Status(status)), Ok(Reply::Health(health))) => {
             ([(header::CONTENT_TYPE, KIND)], metrics::text(&status, &health)).into_response()
         }
         (Err(problem), _) | (_, Err(problem)) => refusal(problem),
         _ => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}
+
+/// Serves `GET /metrics`, and nothing else, to everybody who connects. Runs until the task is
+/// dropped. A connection has one request, and a new one may replace the oldest.
+pub async fn serve_metrics(listener: TcpListener, node: Handle) {
+    let router = Router::new().route("/metrics", get(move || async move { metrics_of(&node).await }));
+    let (service, mut open) = (TowerToHyperService::new(router), Vec::new());
+    loop {
+        make_room(&mut open);
+        let Ok((stream, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_RETRY).await;
+            continue;
+        };
+        let mut http = hyper::server::conn::http1::Builder::new();
+        let connection = http.keep_alive(false).serve_connection(TokioIo::new(stream), service.clone());
+        open.push(Open { is_asked: Arc::default(), task: tokio::spawn(connection).abort_handle() });
     }
 }
 

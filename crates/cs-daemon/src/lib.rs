@@ -8,6 +8,6 @@ pub mod http;
 mod metrics;
 mod names;
 
-pub use driver::{Driver, Handle, Options, StartError, Starting};
+pub use driver::{Driver, Handle, InternetServers, Options, StartError, Starting};
 pub use home::Home;
 pub use names::{Named, NamedKind};

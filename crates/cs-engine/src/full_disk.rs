@@ -12,6 +12,9 @@ use cs_proto::api::{Call, DhtAsk, Follow, Problem, ProblemCode, Request, Succeed
 
 /// Whether a request changes nothing in the store, so that its answer need not wait for a write.
 pub(crate) fn is_question(call: &Call) -> bool {
+    if let Call::Offers = call {
+        return true;
+    }
     if let Call::Overwrites(query) = call {
         return !query.accept;
     }
@@ -97,7 +100,10 @@ impl Node {
                     Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop
                 )
             }
-            Effect::Folder { .. } | Effect::Work(_) | Effect::SendCompressible { .. } => false,
+            Effect::Internet(_)
+            | Effect::Folder { .. }
+            | Effect::Work(_)
+            | Effect::SendCompressible { .. } => false,
             Effect::Response { .. } => true,
         };
         let at = self.cx.outbox.iter().position(leaves)?;

@@ -18,7 +18,7 @@ use crate::compat::Unknown;
 use crate::health::healing::{Of, Trouble};
 use crate::node::Node;
 use crate::restored;
-use crate::{CommandId, Effect, Entropy, Input, Moved, Worked};
+use crate::{CommandId, Effect, Entropy, Input, InternetNews, Moved, Worked, introductions};
 
 /// The settings with which a node starts.
 #[derive(Clone, Debug, Default)]
@@ -105,6 +105,16 @@ impl<D: Disk> NodeCore<D> {
     /// Handles the result of an [`Effect::Work`].
     pub fn handle_worked(&mut self, now: Duration, worked: Worked) {
         self.node.handle_worked(now, worked);
+    }
+
+    /// Handles the result of an [`Effect::Internet`].
+    pub fn handle_internet(&mut self, now: Duration, meeting: u64, news: InternetNews) {
+        introductions::on_news(&mut self.node, now, meeting, news);
+    }
+
+    /// Sets whether the driver carries out [`Effect::Internet`]. The default is `false`.
+    pub fn set_internet(&mut self, is_available: bool) {
+        self.node.introductions.set_internet(self.node.cx.now, is_available);
     }
 
     /// Handles a host name that now resolves to other addresses.
@@ -201,7 +211,12 @@ impl<D: Disk> NodeCore<D> {
         &mut self,
         mut open: impl FnMut(&SpaceId, Option<&Path>, u64) -> Result<Vault<D>, VaultError> + Send + 'static,
     ) {
-        self.node.set_vaults(Box::new(move |space, dir, room| Ok(Box::new(open(space, dir, room)?))));
+        let shared = self.node.introductions.hosting.room.clone();
+        self.node.set_vaults(Box::new(move |space, dir, room| {
+            let mut vault = open(space, dir, room)?;
+            vault.share_room(&shared);
+            Ok(Box::new(vault))
+        }));
     }
 
     /// Sets how to open the vault in a directory only for reading. `read` must be quick, and fail

@@ -22,6 +22,7 @@ use crate::health::Health;
 use crate::health::healing::{Of, Trouble};
 use crate::health::together::Together;
 use crate::health::upkeep;
+use crate::introductions::{self, Introductions};
 use crate::joining::invitations::Invitations;
 use crate::joining::recovery::Recovery;
 use crate::joining::recovery_keys;
@@ -68,6 +69,7 @@ pub(crate) struct Node {
     /// Joined spaces whose folder is being opened, with the command that waits for it.
     pub(crate) opening: BTreeMap<SpaceId, CommandId>,
     pub(crate) invitations: Invitations,
+    pub(crate) introductions: Introductions,
     /// Devices that joined a space by an invitation made here, and have not sent their name yet.
     pub(crate) newcomers: BTreeSet<(NodeId, SpaceId)>,
     pub(crate) claims: Claims,
@@ -101,7 +103,7 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(
-        config: Config,
+        mut config: Config,
         secret: SecretKey,
         store: Archive,
         now: Duration,
@@ -109,10 +111,13 @@ impl Node {
     ) -> Self {
         let mut cx = Context::new(secret, store, now, config.unix_ms, entropy);
         let lost_statements = config.lost_statements;
+        let introductions = Introductions::load(&cx);
+        config.bootstrap.extend(introductions.servers.contacts());
         let discovery = Discovery::new(&mut cx, config);
         let claims = Claims::load(&cx);
         let mut node = Self {
             invitations: Invitations::load(&cx),
+            introductions,
             claims,
             limits: Limits::load(&cx),
             newcomers: BTreeSet::new(),
@@ -131,7 +136,7 @@ impl Node {
             together: Together::default(),
             neighbours_at: None,
             parked: 0,
-            statements_seen: 0,
+            statements_seen: usize::MAX,
             lost_statements,
             commit_retry_at: None,
             is_disk_full: false,
@@ -254,6 +259,7 @@ impl Node {
             }
             Input::NetworkChanged { addrs } => {
                 self.discovery.network_changed(&mut self.cx, addrs);
+                self.introductions.network_changed(&mut self.cx);
                 self.mind_role();
             }
             Input::Folder { space, event } => {
@@ -302,6 +308,7 @@ impl Node {
         }
         self.health.handle_timeout(&mut self.cx, &self.spaces, &self.peers);
         self.on_neighbours_timeout();
+        introductions::handle_timeout(self);
         self.together.handle_timeout(
             &mut self.cx,
             &self.spaces,
@@ -336,11 +343,13 @@ impl Node {
         let codes = self.joins.iter().filter_map(Joining::rendezvous);
         let sought: Vec<[u8; 32]> =
             codes.chain(self.recoveries.iter().map(Recovery::meeting_point)).collect();
+        self.discovery.offers_held(now, &sought).into_iter().for_each(|found| self.on_found(found));
         self.discovery.handle_timeout(&mut self.cx, &offered, &sought);
         let late = |join: &Joining| join.deadline <= now && !join.is_admitted();
         while let Some(at) = self.joins.iter().position(late) {
             let join = self.joins.remove(at);
-            self.cx.push(Output::Answer { id: join.command, result: Err(join.failure()) });
+            let problem = self.introductions.internet.failure(&join).unwrap_or_else(|| join.failure());
+            self.cx.push(Output::Answer { id: join.command, result: Err(problem) });
         }
     }
 
@@ -383,6 +392,7 @@ impl Node {
             .chain(joins)
             .chain(self.recoveries.iter().map(Recovery::timeout))
             .chain(self.discovery.timeout())
+            .chain(self.introductions.timeout())
             .chain(self.commit_retry_at)
             .chain(self.leave_until)
             .chain(self.copying.timeout())
@@ -442,19 +452,23 @@ impl Node {
                 // statements again, so all peers whose addresses are stored are wanted.
                 wanted.extend(self.discovery.remembered(&self.cx));
             }
+            wanted.extend(self.introductions.servers.ids());
             self.discovery.want(&mut self.cx, wanted, circles);
+            self.introductions.changed(self.cx.now);
             recovery_keys::publish_for_recovery(&self.cx, &self.spaces, &mut self.discovery);
             self.order_neighbours();
             self.mind_role();
         }
-        for found in self.discovery.drain(&mut self.cx) {
-            match found {
-                Found::Peer { peer, addrs } => self.candidate(peer, addrs, Option::is_none),
-                Found::Left => self.end_leaving(),
-                Found::Offer { rendezvous, peer, addrs, hubs } => {
-                    self.discovery.learn_hubs_of(peer, hubs);
-                    self.candidate(peer, addrs, |sought| *sought == Some(rendezvous));
-                }
+        self.discovery.drain(&mut self.cx).into_iter().for_each(|found| self.on_found(found));
+    }
+
+    fn on_found(&mut self, found: Found) {
+        match found {
+            Found::Peer { peer, addrs } => self.candidate(peer, addrs, Option::is_none),
+            Found::Left => self.end_leaving(),
+            Found::Offer { rendezvous, peer, addrs, hubs } => {
+                self.discovery.learn_hubs_of(peer, hubs);
+                self.candidate(peer, addrs, |sought| *sought == Some(rendezvous));
             }
         }
     }
@@ -501,6 +515,7 @@ impl Node {
         let nodes =
             ticket.bootstrap.iter().map(|(id, addr)| Contact { id: *id, addrs: vec![*addr] }).collect();
         self.discovery.bootstrap_from(&mut self.cx, nodes);
+        self.introductions.changed(self.cx.now);
         self.candidate(inviter, addrs, Option::is_none);
     }
 

@@ -18,6 +18,7 @@ use crate::clocks;
 use crate::clocks::JUMP_MS;
 use crate::clocks::TheirClock;
 use crate::fault::Fault;
+use crate::introductions;
 use crate::joining::Joining;
 use crate::joining::entering::Entry;
 use crate::joining::invitations::Invitation;
@@ -32,9 +33,10 @@ use crate::replication::credentials;
 use crate::succession::exchange;
 use cs_proto::wire::{
     ABILITY_BUNDLES, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH, ABILITY_HOLD,
-    ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PACKED_CHUNKS, ABILITY_PURGED_SEGMENTS,
-    ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE,
-    ABILITY_SUCCESSION, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession, VERSION,
+    ABILITY_INTEREST, ABILITY_INTRODUCING, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PACKED_CHUNKS,
+    ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS,
+    ABILITY_STORING_ONCE, ABILITY_SUCCESSION, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal,
+    Succession, VERSION,
 };
 
 /// A connected peer.
@@ -107,6 +109,7 @@ impl Node {
         self.report_newcomer(peer);
         self.forget_links(peer);
         self.invitations.peer_gone(&peer);
+        self.introductions.changed(self.cx.now);
         self.discovery.disconnected(&mut self.cx, peer);
         clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
         self.together.place_soon(self.cx.now);
@@ -171,6 +174,7 @@ impl Node {
                 | ABILITY_RECOVERY
                 | ABILITY_PURGED_SEGMENTS
                 | ABILITY_HANDOVER
+                | ABILITY_INTRODUCING
                 | ABILITY_SUCCESSION
                 | ABILITY_HOLD
                 | ABILITY_STORING_ONCE,
@@ -248,6 +252,10 @@ impl Node {
             Frame::Succession { space, what } => self.on_succession(peer, space_of(space), what),
             Frame::Hold { space, hold } => {
                 self.on_hold(peer, space_of(space), hold);
+                Ok(())
+            }
+            Frame::Introducing(what) => {
+                introductions::on_message(self, peer, what);
                 Ok(())
             }
             later => self.take_space_frame(peer, later),
@@ -405,6 +413,7 @@ impl Node {
             space.retain_links(&mut self.cx, |linked| *linked != peer || is_named);
         }
         self.discovery.learn(&mut self.cx, peer, addrs);
+        self.introductions.changed(self.cx.now);
         self.open_common(peer);
         self.show_recovery_keys();
     }
@@ -501,6 +510,7 @@ impl Node {
         // A keeper does not learn the name of the space.
         let name = invitation.access().map_or_else(String::new, |_| space.name.clone());
         self.invitations.use_up(&mut self.cx, invitation, peer);
+        self.introductions.before_welcome(&mut self.cx, self.peers.get(&peer), &id);
         credentials::welcome(&space.replica.members.graph, &name, &proof)
             .iter()
             .for_each(|part| self.cx.send(session, Lane::Control, part));
@@ -541,8 +551,11 @@ impl Node {
         if !self.joins[at].welcomed(peer, proof) {
             return;
         }
-        let Joining { command, entry, .. } = self.joins.remove(at);
+        let Joining { command, entry, internet_by, .. } = self.joins.remove(at);
         self.enter(command, id, statements, Entry { name, ..entry });
+        if internet_by == Some(peer) {
+            self.introductions.internet.choose(&mut self.cx, id, true);
+        }
     }
 
     /// Announces on the local network and in the DHT which codes can be redeemed here.
@@ -551,6 +564,7 @@ impl Node {
         let codes = open.iter().map(|c| std::array::from_fn(|i| c[i])).collect();
         self.cx.push(Output::Announce { codes });
         self.discovery.codes_changed(self.cx.now);
+        self.introductions.changed(self.cx.now);
     }
 
     /// Sets the wall clock to the system's time, and checks everything that depends on it.

@@ -254,6 +254,9 @@ pub enum Effect {
         /// The answer, or why there is none.
         result: Result<Response, Problem>,
     },
+    /// A step by which two devices meet. It comes only after
+    /// [`NodeCore::set_internet`](crate::NodeCore::set_internet).
+    Internet(crate::InternetStep),
 }
 
 /// The severity of an [`Event`].

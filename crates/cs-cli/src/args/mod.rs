@@ -6,6 +6,7 @@ mod limits;
 mod node;
 mod past;
 mod people;
+mod server;
 mod space;
 mod start;
 mod succession;
@@ -17,7 +18,7 @@ use clap::{Parser, Subcommand};
 
 use crate::complete;
 use crate::input::moment::moment;
-use crate::input::values::{path, time};
+use crate::input::values::{path, time, yes_or_no};
 use crate::service::ServiceCommand;
 use crate::watch::Watch;
 
@@ -27,6 +28,7 @@ pub(crate) use limits::{LimitCommand, LimitTo};
 pub(crate) use node::{ConfigCommand, Demo, DhtCommand, Web};
 pub(crate) use past::Restore;
 pub(crate) use people::{DeviceCommand, EndAccess, Invite};
+pub(crate) use server::{Accept, Attach, Serve};
 pub(crate) use space::{InSpace, SpaceFirst};
 pub(crate) use start::{Join, Keep, Mount, Node, Recover, Share, Up};
 pub(crate) use succession::{Follow, Succeed};
@@ -79,12 +81,30 @@ Environment:
 pub(crate) enum Command {
     /// Share a folder and invite a device to it
     ///
-    /// Prints a short code for one device, a full invitation and, on a terminal, a QR code. The
-    /// invitation also works from other networks.
+    /// Prints a short code for one device, a full invitation and, on a terminal, a QR code. With
+    /// `--internet`, the invitation also works between two networks behind routers.
     #[command(alias = "add")]
     Share(Share),
     /// Join a space by a code or an invitation
     Join(Join),
+    /// Take a space that another device offers to this one
+    Accept(Accept),
+    /// Show or set whether the devices of a space find each other through the BitTorrent DHT
+    Internet {
+        #[command(flatten)]
+        space: InSpace,
+        /// Without it, the spaces that use the DHT are listed
+        #[arg(value_name = "on|off", value_parser = yes_or_no)]
+        is_on: Option<bool>,
+    },
+    /// Make this machine your server: a hub, a bootstrap node and a keeper
+    ///
+    /// Names the ports to open, and prints a line to paste on your devices.
+    Serve(Serve),
+    /// Use your server, by the line that `cosync serve` printed there
+    ///
+    /// The server helps this device to connect, and keeps all spaces that this device manages.
+    Attach(Attach),
     /// Make this machine a keeper, which stores a space and cannot read it
     ///
     /// Devices that are never online together stay in sync through a keeper. They can also get lost
@@ -474,7 +494,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "NAME", add = complete::devices())]
         device: Option<String>,
     },
-    /// Let systemd start cosync at each login
+    /// Let systemd start cosync with the machine
     Service {
         #[command(subcommand)]
         command: ServiceCommand,

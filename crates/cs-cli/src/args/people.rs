@@ -24,6 +24,10 @@ pub(crate) struct Invitation {
     /// also holds for all later devices
     #[arg(long, value_name = "yes|no", value_parser = yes_or_no)]
     pub(crate) history: Option<bool>,
+    /// Let the devices of this space find each other across the internet, through the BitTorrent DHT
+    /// and public STUN servers. These see their IP addresses
+    #[arg(long)]
+    pub(crate) internet: bool,
 }
 
 #[derive(Debug, ClapArgs)]
@@ -43,6 +47,9 @@ pub(crate) struct Invite {
     /// there
     #[arg(long, conflicts_with_all = ["read_only", "manage", "history"])]
     pub(crate) keeper: bool,
+    /// Offer the space to a device or server that this one knows already, without a code
+    #[arg(long, value_name = "DEVICE", add = complete::devices())]
+    pub(crate) with: Option<String>,
     /// Print the QR code even if standard output is not a terminal
     #[arg(long)]
     pub(crate) qr: bool,

@@ -40,6 +40,7 @@ impl Command {
         let is_for_all = matches!(
             self,
             Self::Status { .. }
+                | Self::Internet { is_on: None, .. }
                 | Self::Invitations { .. }
                 | Self::Trust { .. }
                 | Self::Follow(_)
@@ -78,6 +79,7 @@ impl Command {
             | Self::Overwrites { space, .. }
             | Self::Ignore { space, .. }
             | Self::Who { space }
+            | Self::Internet { space, .. }
             | Self::Status { space }
             | Self::Trust { space, .. }
             | Self::Revoke(Revoke { space, .. })

@@ -8,6 +8,7 @@ use clap::Args as ClapArgs;
 use super::InSpace;
 use super::people::Invitation;
 use crate::comparison::Choice;
+use crate::complete;
 use crate::config::{Bootstrap, Config, External, Listen, RelayPlace, Role, Size};
 use crate::input::moment::moment;
 use crate::input::values::{path, time};
@@ -22,6 +23,10 @@ pub(crate) struct Share {
     pub(crate) name: Option<String>,
     #[command(flatten)]
     pub(crate) access: Invitation,
+    /// Offer the space to a device or server that this one knows already, without a code. May be
+    /// repeated
+    #[arg(long, value_name = "DEVICE", add = complete::devices())]
+    pub(crate) with: Vec<String>,
     /// Print the QR code even if standard output is not a terminal
     #[arg(long)]
     pub(crate) qr: bool,
@@ -77,6 +82,23 @@ pub(crate) struct Join {
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) search: Search,
+}
+
+impl Join {
+    /// Returns the arguments of a join of a whole space, by a node that runs.
+    pub(crate) fn of(invitation: String, dir: PathBuf, ours: Option<Choice>, yes: bool) -> Self {
+        let search = Search { timeout: None, wait: Wait { no_wait: false }, node: Node::default() };
+        Self {
+            invitation,
+            dir: Some(dir),
+            more: Vec::new(),
+            only: Vec::new(),
+            listed: false,
+            ours,
+            yes,
+            search,
+        }
+    }
 }
 
 #[derive(Debug, ClapArgs)]
@@ -184,6 +206,9 @@ pub(crate) struct Node {
     /// repeated [default: the address that other devices see]
     #[arg(long, value_name = "IP")]
     pub(crate) external: Vec<External>,
+    /// Serve metrics for Prometheus on this TCP address, such as `127.0.0.1:9464`; may be repeated
+    #[arg(long, value_name = "ADDR")]
+    pub(crate) metrics: Vec<Listen>,
     /// Do not ask the router for a port
     #[arg(long, overrides_with = "port_mapping")]
     pub(crate) no_port_mapping: bool,
@@ -227,6 +252,7 @@ impl Node {
             ("node.bootstrap", texts(&self.bootstrap)),
             ("node.relays", texts(&self.relay)),
             ("node.external", texts(self.external.iter().map(|ip| ip.0))),
+            ("node.metrics", texts(&self.metrics)),
             ("node.role", texts(self.role)),
             ("node.lan", truth(self.lan, self.no_lan)),
             ("node.port-mapping", truth(self.port_mapping, self.no_port_mapping)),
@@ -270,6 +296,8 @@ mod tests {
             "bootstrap",
             "--salvage",
             "--port-mapping",
+            "--metrics",
+            ":9464",
         ];
         let Command::Up(up) = Args::try_parse_from(given).unwrap().command else { panic!("another command") };
         let again = ["cosync".to_owned(), "up".to_owned()].into_iter().chain(up.node.to_args());

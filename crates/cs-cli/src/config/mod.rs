@@ -7,6 +7,7 @@ use std::io;
 use std::path::Path;
 use std::str::FromStr;
 
+use cs_daemon::InternetServers;
 use cs_folder::KeptLimit;
 use cs_proto::api::{Problem, ProblemCode};
 use toml::Spanned;
@@ -15,11 +16,12 @@ use toml::de::{DeString, DeTable, DeValue};
 use crate::input::values::truth;
 use cs_folder::text::{CURLY_QUOTES, decode, place};
 pub(crate) use values::{
-    Bootstrap, External, Listen, OldVersions, Over, RelayPlace, RelayUser, Role, ShellCommand, Size, Unfit,
+    Bootstrap, External, Listen, OldVersions, Over, RelayPlace, RelayUser, Role, Server, ShellCommand, Size,
+    Unfit,
 };
 
 /// The names of all settings.
-pub(crate) const KEYS: [&str; 10] = [
+pub(crate) const KEYS: [&str; 13] = [
     "node.listen",
     "node.bootstrap",
     "node.relays",
@@ -30,6 +32,9 @@ pub(crate) const KEYS: [&str; 10] = [
     "node.old-versions",
     "node.compression",
     "node.external",
+    "node.metrics",
+    "node.internet-bootstrap",
+    "node.stun-servers",
 ];
 
 /// The text of a new file.
@@ -48,6 +53,9 @@ pub(crate) const TEMPLATE: &str = "\
 # old-versions = \"auto\"                  # their room in each folder: a tenth of the free space, or a size such as \"20 GB\"
 # compression = true                     # compress content between devices
 # external = [\"203.0.113.7\"]             # the public address, if no network interface has it
+# metrics = [\"127.0.0.1:9464\"]           # where Prometheus gets metrics; default: nowhere
+# internet-bootstrap = [\"host.example:6881\"]   # first nodes of the BitTorrent DHT, for `--internet`
+# stun-servers = [\"host.example:3478\"]         # STUN servers, for `--internet`
 ";
 
 /// The settings of the node.
@@ -73,6 +81,10 @@ pub(crate) struct Config {
     pub(crate) compression: bool,
     /// Public addresses that no network interface has.
     pub(crate) external: Vec<External>,
+    /// TCP addresses at which metrics are served.
+    pub(crate) metrics: Vec<Listen>,
+    /// The servers through which devices meet, for spaces with `--internet`.
+    pub(crate) internet: InternetServers,
 }
 
 impl Default for Config {
@@ -92,6 +104,8 @@ impl Default for Config {
             old_versions,
             compression: true,
             external: Vec::new(),
+            metrics: Vec::new(),
+            internet: InternetServers::default(),
         }
     }
 }
@@ -147,6 +161,9 @@ impl Config {
             Some("node.port-mapping") => self.port_mapping = setting.truth()?,
             Some("node.compression") => self.compression = setting.truth()?,
             Some("node.external") => self.external = setting.list()?,
+            Some("node.metrics") => self.metrics = setting.list()?,
+            Some("node.internet-bootstrap") => self.internet.bootstrap = setting.servers()?,
+            Some("node.stun-servers") => self.internet.stun = setting.servers()?,
             Some("node.role") => self.role = setting.one(setting.value)?,
             Some("node.old-versions") => self.old_versions = setting.one(setting.value)?,
             _ => {
@@ -172,6 +189,9 @@ impl Config {
             "node.role" => self.role.to_string().into(),
             "node.old-versions" => self.old_versions.to_string().into(),
             "node.external" => list(self.external.iter().map(|ip| ip.0.to_string()).collect()),
+            "node.metrics" => list(self.metrics.iter().map(ToString::to_string).collect()),
+            "node.internet-bootstrap" => list(self.internet.bootstrap.clone()),
+            "node.stun-servers" => list(self.internet.stun.clone()),
             _ => return None,
         })
     }
@@ -245,6 +265,10 @@ impl Setting<'_> {
             DeValue::Array(values) => values.iter().map(|value| self.one(value)).collect(),
             _ => Ok(vec![self.one(self.value)?]),
         }
+    }
+
+    fn servers(&self) -> Result<Vec<String>, Invalid> {
+        Ok(self.list()?.into_iter().map(|Server(server)| server).collect())
     }
 
     fn truth(&self) -> Result<bool, Invalid> {

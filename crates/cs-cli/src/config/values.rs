@@ -77,6 +77,20 @@ fn host_and_port(place: &str) -> Result<(String, u16), Unfit> {
     Ok((host.to_owned(), port.ok_or(Unfit("the port is a number from 1 to 65535"))?))
 }
 
+/// A server of the BitTorrent DHT or of STUN, as `HOST:PORT`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Server(pub(crate) String);
+
+impl FromStr for Server {
+    type Err = Unfit;
+
+    fn from_str(text: &str) -> Result<Self, Unfit> {
+        // Providers list STUN servers as URIs.
+        let text = text.trim().strip_prefix("stun:").filter(|rest| rest.contains(':')).unwrap_or(text.trim());
+        host_and_port(text).map(|_| Self(text.to_owned()))
+    }
+}
+
 /// The public address of this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct External(pub(crate) IpAddr);

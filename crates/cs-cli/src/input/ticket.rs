@@ -76,6 +76,12 @@ pub(crate) fn alone(invitation: &str, more: &[String]) -> Result<String, Problem
     left.first().map_or(Ok(ticket), |word| Err(unexpected(word)))
 }
 
+/// Returns the line of a server from the words of an `attach`, which may be the whole command.
+pub(crate) fn of_server(words: &[String]) -> String {
+    let pasted = words.concat();
+    tidy(pasted.rfind("cosync:").map_or(pasted.as_str(), |at| &pasted[at..]))
+}
+
 /// Quotation marks that may be copied along with a command.
 const QUOTES: [char; 7] = ['`', '"', '\'', '“', '”', '‘', '’'];
 

@@ -2,15 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use cs_proto::api::{DeviceHolding, Entry, Problem, Reply, Request, Safety, Space, SpaceState};
+use cs_proto::api::{DeviceHolding, Entry, Offer, Problem, Reply, Request, Safety, Space, SpaceState};
 use maud::{Markup, html};
 use serde_json::json;
 
-use crate::show;
+use crate::client::Line;
 use crate::web::pages::{button, status};
 use crate::web::rates::Rate;
 use crate::web::{Shared, lock};
 use crate::words::{count, now_ms, number, safe, size, span};
+use crate::{offers, proposal, show};
 
 /// Most devices of a space in the overview. Those that lack something are first.
 const DEVICES: usize = 10;
@@ -46,11 +47,13 @@ pub(crate) async fn page(node: &Shared) -> Result<Markup, Problem> {
         Reply::Health(health) => health.indicators.iter().filter(|indicator| !indicator.is_met).count(),
         _ => 0,
     };
+    let offered = offers::list(&Line::Socket(node.socket.clone())).await.unwrap_or_default().received;
     let proposed =
         etcetera::home_dir().map_or_else(|_| String::new(), |home| format!("{}/notes", home.display()));
     Ok(html! {
         h1 { (headline(&cards, missed as u64)) }
         @for join in &status.joining { p { "Joining: " (safe(join)) } }
+        @for one in &offered { (offer(one)) }
         @for one in &cards { (card(one)) }
         h2 { "Share a folder" }
         form.lines data-request=(json!({ "request": "share", "name": null, "access": "write", "expires_s": 86_400 })) {
@@ -90,6 +93,20 @@ fn headline(cards: &[Card<'_>], missed: u64) -> Markup {
             a href="#/health" { "Your files are safe, but " (count(missed, "target is", "targets are")) " missed" }
         }
         @else { span.good { "All is well" } }
+    }
+}
+
+fn offer(offer: &Offer) -> Markup {
+    let folder = proposal::at_home_for(&offer.name);
+    html! {
+        section.card data-key=(format!("offer-{}-{}", offer.node, offer.space)) {
+            h2 { (safe(&offer.device)) " offers " (safe(&offer.name)) }
+            form.lines data-request=(json!({ "request": "join", "ticket": offer.invitation })) {
+                label { "Folder, as an absolute path" input name="folder" value=(folder.display()) required; }
+                button { "Accept" }
+            }
+            (button("Decline", &json!({ "request": "withdraw", "code": offer.invitation })))
+        }
     }
 }
 

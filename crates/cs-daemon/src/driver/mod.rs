@@ -13,13 +13,16 @@
 //! | `turns` | lets folders that share files work one after the other |
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router`, `metered` | ask the local network, the router and the system |
+//! | `internet`, `bittorrent` | ask STUN servers and the BitTorrent DHT |
 //! | `start`, `store` | start the node, and open its store |
 //! | `clock`, `options` | provide the time, and the options of a node |
 
+mod bittorrent;
 mod clock;
 mod compression;
 mod folders;
 mod interim;
+mod internet;
 mod lan;
 mod metered;
 mod options;
@@ -44,6 +47,7 @@ use cs_transport::wire::Lane;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
+pub use internet::InternetServers;
 pub use options::Options;
 pub use start::{StartError, Starting};
 
@@ -170,6 +174,9 @@ pub struct Driver {
     /// When the core next gets the time of the wall clock.
     wall_clock_at: Instant,
     lan: Option<lan::Link>,
+    internet: internet::Internet,
+    /// The public addresses that the user has named.
+    external: Vec<IpAddr>,
     router: Router,
     names: Followed,
     next: u64,
@@ -188,6 +195,7 @@ enum Arrived {
     /// Whether the network is metered.
     Metered(bool),
     Worked(cs_engine::Worked),
+    Internet(u64, cs_engine::InternetNews),
 }
 
 impl std::fmt::Debug for Driver {
@@ -215,9 +223,19 @@ impl Driver {
     }
 
     /// Sets the public addresses of this host, for when its interfaces do not have them. Peers use
-    /// them to reach its relay. By default, the node uses the addresses that peers see.
+    /// them to reach it and its relay. By default, the node uses the addresses that peers see.
     pub fn set_external(&mut self, external: Vec<IpAddr>) {
-        self.endpoint.set_external(external);
+        self.endpoint.set_external(external.clone());
+        self.external = external;
+        self.announce_external();
+    }
+
+    /// Adds the public addresses to those that the node announces.
+    fn announce_external(&mut self) {
+        let Some(port) = lan::port(&self.endpoint) else { return };
+        for ip in self.external.clone() {
+            self.input(Input::AddressObserved { addr: SocketAddr::new(ip, port) });
+        }
     }
 
     /// Sets whether this node acts as a hub for the members of its spaces. It does so only while it
@@ -377,6 +395,7 @@ impl Driver {
                 self.input(Input::LanPeer { peer, addrs, codes })
             }
             Arrived::Worked(worked) => self.core.handle_worked(self.clock.now(), worked),
+            Arrived::Internet(meeting, news) => self.core.handle_internet(self.clock.now(), meeting, news),
             Arrived::Metered(is_metered) => self.core.set_metered(is_metered),
         }
     }
@@ -429,6 +448,7 @@ impl Driver {
                 self.ask_if_metered();
                 let addrs = self.endpoint.reachable_addrs();
                 self.input(Input::NetworkChanged { addrs });
+                self.announce_external();
             }
             _ => {}
         }
@@ -471,6 +491,7 @@ impl Driver {
                     let bytes = self.compression.compress(bytes);
                     self.carry_out_one(Output::Send { session, lane: Lane::Bulk, bytes });
                 }
+                Effect::Internet(step) => self.internet.carry_out(step, &self.endpoint, &self.inbox_sender),
                 Effect::Response { id, result } => self.answer(id, result),
                 _ => {}
             }

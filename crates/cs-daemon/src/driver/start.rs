@@ -133,6 +133,7 @@ impl Starting {
         };
         core.set_index_state(recovery.index);
         core.set_on_lan(options.lan);
+        core.set_internet(super::bittorrent::IS_BUILT);
         settle_in(&mut core, &home)?;
         let (news_sender, news) = mpsc::channel(NEWS);
         let (inbox_sender, inbox) = mpsc::unbounded_channel();
@@ -163,6 +164,8 @@ impl Starting {
             interim,
             wall_clock_at: Instant::now() + super::WALL_CLOCK_INTERVAL,
             lan,
+            internet: Default::default(),
+            external: Vec::new(),
             router,
             names: Followed::default(),
             next: 0,

@@ -13,6 +13,7 @@
 //! | `device-trouble` | another device stopped syncing: its disk is full, or its folder is gone |
 //! | `conflict`, `held-deletions` | more conflicts or deletions wait for a decision |
 //! | `mass-overwrite` | a device has overwritten many files; the text has the command that undoes it |
+//! | `space-offered` | another device offers a space, which `cosync accept` takes |
 //! | `problem`, `stopped` | a path cannot be synced, or a whole folder |
 //! | `missed` | there were more events than these: ask for the present state |
 //! | `node-ended`, `node-started` | the node has ended, or runs again (only in `cosync watch`) |
@@ -22,8 +23,8 @@ pub(crate) mod stream;
 
 use std::ops::Range;
 
-use crate::driver::unix_ms;
-use cs_proto::api::{Event, PathProblem, Problem, Reply, Request, Space, SpaceState};
+use crate::driver::{Handle, unix_ms};
+use cs_proto::api::{Call, Event, Offer, PathProblem, Problem, Reply, Request, Response, Space, SpaceState};
 use cs_proto::build;
 
 pub use reader::Reader;
@@ -36,6 +37,8 @@ const AWAY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 pub(crate) struct Watcher {
     /// `None` before the first poll, which reports only events on which the user has to act.
     spaces: Option<Vec<Space>>,
+    /// The spaces that other devices offer.
+    offers: Vec<Offer>,
     /// The number of the last change of a file or document.
     last_change: Option<u64>,
     /// Unix time of the last poll in milliseconds; 0 before the first.
@@ -43,29 +46,34 @@ pub(crate) struct Watcher {
 }
 
 impl Watcher {
-    /// Polls the node, and returns the events since the last poll. `ask` sends a request to the
-    /// node.
+    /// Polls the node, and returns the events since the last poll.
     ///
     /// # Errors
     /// The [`Problem`] of the node. No event is lost: the next poll reports it.
-    pub(crate) async fn look<A>(&mut self, ask: impl Fn(Request) -> A) -> Result<Vec<Event>, Problem>
-    where
-        A: Future<Output = Result<Reply, Problem>>,
-    {
-        let changes = ask(Request::Changes { after: self.last_change }).await?;
-        let status = ask(Request::Status).await?;
+    pub(crate) async fn look(&mut self, node: &Handle) -> Result<Vec<Event>, Problem> {
+        let changes = node.ask(Request::Changes { after: self.last_change }).await?;
+        let status = node.ask(Request::Status).await?;
+        let offers = node.call(Call::Offers).await?;
         let (Reply::Changes { last, mut events }, Reply::Status(status)) = (changes, status) else {
             return Ok(Vec::new());
         };
         self.last_change = Some(last);
         events.extend(self.compare_all(status.spaces, unix_ms()));
+        if let Response::Offers(offers) = offers {
+            let is_new = |new: &&Offer| {
+                self.offers.iter().all(|old| (&old.space, &old.node) != (&new.space, &new.node))
+            };
+            events.extend(offers.received.iter().filter(is_new).map(|offer| offered(offer, self.unix_ms)));
+            self.offers = offers.received;
+        }
         Ok(events)
     }
 
     /// Returns the events on which the user still has to act, as the first poll does.
     fn standing(&self) -> Vec<Event> {
         let all = self.spaces.iter().flatten().flat_map(|space| compare(None, space, 0..self.unix_ms));
-        all.filter(|event| event.needs_you).collect()
+        let offers = self.offers.iter().map(|offer| offered(offer, self.unix_ms));
+        all.filter(|event| event.needs_you).chain(offers).collect()
     }
 
     /// Stores the present state of all spaces, and returns the events since the last poll.
@@ -128,6 +136,16 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
         report("up-to-date", false, "Everything is here.".to_owned());
     }
     events
+}
+
+fn offered(Offer { name, device, .. }: &Offer, unix_ms: u64) -> Event {
+    let event = Event::new(
+        unix_ms,
+        "space-offered",
+        true,
+        format!("{device} offers this space: see `cosync accept`."),
+    );
+    build!(Event { space: Some(name.clone()), ..event })
 }
 
 /// Formats a number with what it counts: `1 conflict waits`.

@@ -93,7 +93,7 @@ async fn serve(node: Handle, mut arriving: mpsc::Receiver<Arriving>) {
     while let Some(first) = arriving.recv().await {
         let mut run = Run::new(random());
         // The events of the first poll are not sent here. `greeting` sends them to each new reader.
-        if run.watcher.look(|request| node.ask(request)).await.is_err() {
+        if run.watcher.look(&node).await.is_err() {
             continue;
         }
         run.admit(first);
@@ -105,7 +105,7 @@ async fn serve(node: Handle, mut arriving: mpsc::Receiver<Arriving>) {
                     Some(new) => run.admit(new),
                     None => return,
                 },
-                _ = looks.tick() => match run.watcher.look(|request| node.ask(request)).await {
+                _ = looks.tick() => match run.watcher.look(&node).await {
                     Ok(events) => run.send(&events),
                     // The node has ended, and with it the streams of all readers.
                     Err(_) => break,

@@ -26,6 +26,9 @@ impl Node {
         for peer in self.peers_of_interest().iter().filter(is_asked) {
             findings.extend(self.ways_to(peer, subject.is_some()));
         }
+        let sought = self.introductions.internet.findings(&self.cx).into_iter();
+        findings
+            .extend(sought.filter(|(peer, _)| asked("net") || is_asked(&peer)).map(|(_, finding)| finding));
         if asked("net") {
             findings.push(self.network_finding());
             findings.extend(relays::findings(&self.network.nat.relays));

@@ -33,6 +33,7 @@ use cs_identity::SpaceId;
 use crate::changes;
 use crate::clocks;
 use crate::guests;
+use crate::introductions;
 use crate::joining::entering::Entry;
 use crate::joining::recovery::Recovery;
 use crate::joining::recovery_keys;
@@ -53,7 +54,7 @@ use cs_proto::api::{
     Response, Status,
 };
 use cs_proto::build;
-use cs_proto::ticket::{Ticket, TicketError};
+use cs_proto::ticket::{TicketError, TicketWith};
 
 pub(crate) type Answer = Result<Reply, Problem>;
 
@@ -95,6 +96,15 @@ impl Node {
                 Ok(()) => return,
                 Err(problem) => Err(problem),
             },
+            Call::Internet(_)
+            | Call::Offer(_)
+            | Call::Offers
+            | Call::Serve(_)
+            | Call::Attach(_)
+            | Call::ForgetServer { .. } => {
+                let Some(result) = introductions::call(self, id, call) else { return };
+                result
+            }
             _ => Err(Problem::new(
                 ProblemCode::Usage,
                 "This node does not know the request.",
@@ -474,7 +484,12 @@ pub(crate) const CODE: usize = 10;
 /// Reads a code or an invitation.
 pub(crate) fn parse_means(ticket: &str) -> Result<Means, Problem> {
     let hint = "Copy it again in full, or ask for a new one: `cosync invite` on the other device.";
-    match ticket.parse::<Ticket>() {
+    match ticket.parse::<TicketWith>() {
+        Ok(ticket) if ticket.is_server => Err(Problem::new(
+            ProblemCode::BadInvitation,
+            "This is the line of a server, and not an invitation to a space.",
+            "Use it with `cosync attach`.",
+        )),
         Ok(ticket) => Ok(Means::Invitation(ticket)),
         Err(TicketError::NotATicket) => match ticket.trim().parse::<Code>() {
             Ok(code) => Ok(Means::Code(code)),

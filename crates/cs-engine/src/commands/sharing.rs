@@ -25,7 +25,6 @@ use cs_identity::Rights;
 use cs_proto::api;
 use cs_proto::api::InviteWith;
 use cs_proto::api::{Access, Invited, Problem, ProblemCode, Reply};
-use cs_proto::ticket::Ticket;
 
 /// A new space whose folder is being opened. Nothing of it is stored yet.
 pub(crate) struct Creating {
@@ -177,12 +176,7 @@ impl Node {
         self.spaces[&id].signer.check_not_restored()?;
         let (secret, code) = self.invitations.make(&mut self.cx, id, terms);
         let expires_unix_ms = terms.expires_unix_ms(&self.cx);
-        let ticket = Ticket {
-            inviter: self.cx.me,
-            secret,
-            addrs: self.discovery.addrs.clone(),
-            bootstrap: self.discovery.bootstrap_nodes(),
-        };
+        let ticket = self.introductions.ticket(self.cx.me, &self.discovery, &id, secret);
         self.announce_codes();
         Ok(Reply::Invited(Invited {
             space: id.to_string(),
@@ -232,6 +226,10 @@ impl Node {
 
     /// Withdraws an invitation, for `invitations --withdraw`.
     pub(crate) fn withdraw_invitation(&mut self, code: &str) -> Answer {
+        if self.introductions.offers.decline(code) {
+            self.introductions.changed(self.cx.now);
+            return done("The offer is declined.".to_owned());
+        }
         if !self.invitations.withdraw(&mut self.cx, code.trim()) {
             let what = format!("No invitation that can still be used has the code `{code}`.");
             return Err(not_found(what, "`cosync invitations` lists those that can."));

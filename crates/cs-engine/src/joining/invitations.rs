@@ -3,7 +3,7 @@
 //! Each invitation has a long secret and a short code. Together they admit only one device. After
 //! one wrong guess the code is void, and the secret still works.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crypto::invite::{Code, CodeState, Exchange, Inviter, Meeting};
 use cs_identity::{NodeId, SpaceId};
@@ -58,6 +58,13 @@ pub(crate) struct Invitation {
     /// When the access of the new member ends, as Unix time in milliseconds. `None` for never.
     #[n(8)]
     pub(crate) until_unix_ms: Option<u64>,
+    /// The only device that may use it, if it was offered to one (NODE-92).
+    #[n(9)]
+    #[cbor(with = "minicbor::bytes")]
+    recipient: Option<[u8; 32]>,
+    /// Whether that device has declined it.
+    #[n(10)]
+    is_declined: Option<bool>,
 }
 
 impl Invitation {
@@ -75,14 +82,27 @@ impl Invitation {
         }
     }
 
-    fn id(&self) -> [u8; 16] {
+    pub(crate) fn id(&self) -> [u8; 16] {
         ticket::id_of(&self.secret)
+    }
+
+    pub(crate) fn secret(&self) -> [u8; 16] {
+        self.secret
+    }
+
+    pub(crate) fn recipient(&self) -> Option<NodeId> {
+        NodeId::from_bytes(&self.recipient?).ok()
+    }
+
+    pub(crate) fn is_declined(&self) -> bool {
+        self.is_declined == Some(true)
     }
 
     /// Whether a peer may redeem the invitation. The peer that redeemed it may ask again, since the
     /// answer may have been lost.
     fn check(&self, peer: &NodeId, unix_ms: u64) -> Result<(), Refusal> {
         match self.used_by {
+            _ if self.recipient.is_some_and(|only| only != *peer.as_bytes()) => Err(Refusal::Unknown),
             Some(by) if by == *peer.as_bytes() => Ok(()),
             Some(_) => Err(Refusal::Used),
             None if unix_ms >= self.expires_unix_ms => Err(Refusal::Expired),
@@ -140,6 +160,8 @@ impl Invitations {
             burned: false,
             history: terms.history,
             until_unix_ms: terms.until,
+            recipient: None,
+            is_declined: None,
         };
         self.keep(cx, invitation);
         (secret, code)
@@ -247,6 +269,31 @@ impl Invitations {
         let Some(invitation) = open else { return false };
         self.keep(cx, Invitation { expires_unix_ms: 0, ..invitation });
         true
+    }
+
+    /// Reserves an open invitation for one device, and makes its code void. It replaces earlier
+    /// offers of its space to that device. Returns `false` if the text is not such an invitation.
+    pub(crate) fn offer(&mut self, cx: &mut Context, text: &str, to: NodeId) -> bool {
+        let (id, recipient) = (text.parse::<ticket::Ticket>().ok().map(|it| it.id()), Some(*to.as_bytes()));
+        let open: Vec<Invitation> = self.open(cx.unix_ms()).into_iter().cloned().collect();
+        let Some(new) = open.iter().find(|one| Some(one.id()) == id).cloned() else { return false };
+        for earlier in open.into_iter().filter(|one| (one.space, one.recipient) == (new.space, recipient)) {
+            self.keep(cx, Invitation { expires_unix_ms: 0, ..earlier });
+        }
+        self.keep(cx, Invitation { recipient, is_declined: None, burned: true, ..new });
+        true
+    }
+
+    /// Returns all devices that an invitation was ever offered to.
+    pub(crate) fn recipients(&self) -> BTreeSet<NodeId> {
+        self.all.values().filter_map(Invitation::recipient).collect()
+    }
+
+    /// Notes that a device has declined an invitation, if it was offered to that device.
+    pub(crate) fn note_declined(&mut self, cx: &mut Context, id: &[u8; 16], by: NodeId) {
+        if let Some(one) = self.all.get(id).filter(|one| one.recipient() == Some(by) && !one.is_declined()) {
+            self.keep(cx, Invitation { is_declined: Some(true), ..one.clone() });
+        }
     }
 
     /// Notes which device used an invitation. This is on disk before the answer leaves.

@@ -26,10 +26,11 @@ use minicbor::bytes::ByteVec;
 use crate::context::Context;
 use crate::fault::Fault;
 use crate::joining::entering::Entry;
+use crate::network::serving::places;
 use crate::ports::CommandId;
 use crate::replica::tag_of;
 use cs_proto::api::{Problem, ProblemCode};
-use cs_proto::ticket::Ticket;
+use cs_proto::ticket::TicketWith;
 use cs_proto::wire::{Message, Purpose, Refusal};
 
 pub(crate) const FOR_A_DEVICE: &str =
@@ -54,7 +55,7 @@ pub(crate) const MAX_WELCOME: usize = 256 << 20;
 
 /// The invitation or code with which this device joins.
 pub(crate) enum Means {
-    Invitation(Ticket),
+    Invitation(TicketWith),
     Code(Code),
 }
 
@@ -81,6 +82,8 @@ pub(crate) struct Joining {
     pub(crate) entry: Entry,
     /// The space that has the folder already, and that the invitation must be for.
     pub(crate) again: Option<SpaceId>,
+    /// The peer that has said that its space uses the BitTorrent DHT (NODE-88).
+    pub(crate) internet_by: Option<NodeId>,
     pub(crate) deadline: Duration,
     stage: Stage,
     /// The number of proofs that each peer got.
@@ -105,6 +108,7 @@ impl Joining {
             means,
             entry,
             again: None,
+            internet_by: None,
             deadline: now + time_limit(limit_s),
             stage,
             proofs: BTreeMap::new(),
@@ -147,6 +151,10 @@ impl Joining {
         peer: NodeId,
         exporter: &[u8; 32],
     ) -> Option<Message> {
+        // The inviter may be the side that has dialled.
+        if self.ticket().is_some() {
+            self.considers(peer);
+        }
         if !self.concerns(&peer) {
             return None;
         }
@@ -198,6 +206,14 @@ impl Joining {
             "This device created the space, so it would have all rights again, and not those of the invitation.",
             "Run `cosync succeed` on the inviting device, and join again: the invitation remains valid.",
         )
+    }
+
+    /// Returns its invitation. `None` if it uses a code.
+    pub(crate) fn ticket(&self) -> Option<&TicketWith> {
+        match &self.means {
+            Means::Invitation(ticket) => Some(ticket),
+            Means::Code(_) => None,
+        }
     }
 
     /// Returns the rendezvous key of its code. `None` if it uses no code.
@@ -335,8 +351,27 @@ impl Joining {
             (None, Means::Code(_)) => Problem::new(
                 ProblemCode::Unreachable,
                 "No device was found that offers this code.",
-                "Check the code and that `cosync share` is running there. Without a common network, give both devices the \
-                 same `--bootstrap` node, or use the full invitation.",
+                "Check the code and that `cosync share` is running there. A code works only in one network, or with \
+                 a common hub. Otherwise use the full invitation. On a server, use `cosync serve`.",
+            ),
+            (None, Means::Invitation(ticket)) if is_behind_router(ticket) => Problem::new(
+                ProblemCode::Unreachable,
+                format!(
+                    "The inviting device {} cannot be reached at {}. It has no public IPv4 address and no hub, so only its own \
+                     network can reach it.",
+                    ticket.inviter.short(),
+                    list(&ticket.addrs)
+                ),
+                match self.entry.keeps {
+                    Some(_) => {
+                        "Let that device dial this one: `cosync serve --room SIZE` makes this machine a hub and keeper, \
+                                and prints a line for it. In the same network, check that cosync runs there, and the firewall."
+                    }
+                    None => {
+                        "From another network, ask for an invitation by `cosync invite --internet`. In the same network, \
+                             check that cosync runs there and that a firewall lets UDP through: the invitation remains valid."
+                    }
+                },
             ),
             (None, Means::Invitation(ticket)) => Problem::new(
                 ProblemCode::Unreachable,
@@ -352,11 +387,18 @@ impl Joining {
     }
 }
 
-fn time_limit(limit_s: Option<u64>) -> Duration {
+/// Whether an inviter is in a network, and has named no way to reach it from other networks.
+fn is_behind_router(ticket: &TicketWith) -> bool {
+    let is_in_network = ticket.addrs.iter().any(|addr| !addr.ip().is_loopback());
+    // A router with IPv6 usually has a firewall.
+    is_in_network && ticket.bootstrap.is_empty() && places(&ticket.addrs).iter().all(SocketAddr::is_ipv6)
+}
+
+pub(crate) fn time_limit(limit_s: Option<u64>) -> Duration {
     limit_s.map_or(LIMIT, |s| Duration::from_secs(s).min(LIMIT_MAX))
 }
 
-fn list(addrs: &[SocketAddr]) -> String {
+pub(crate) fn list(addrs: &[SocketAddr]) -> String {
     let addrs: Vec<String> = addrs.iter().map(SocketAddr::to_string).collect();
     if addrs.is_empty() { "any address".to_owned() } else { addrs.join(", ") }
 }

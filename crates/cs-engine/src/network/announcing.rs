@@ -10,8 +10,8 @@ use cs_dht::{PeerRecord, ProviderRecord};
 use cs_identity::Signed;
 
 use crate::context::Context;
-use crate::network::discovery::{CODE_INTERVAL, Discovery, Purpose};
-use crate::network::hubs;
+use crate::network::discovery::{CODE_INTERVAL, Discovery, Found, Purpose};
+use crate::network::hubs::{self, Hubs};
 use crate::network::public_hubs::meeting_point;
 
 impl Discovery {
@@ -79,12 +79,26 @@ impl Discovery {
         }
         for rendezvous in sought {
             if let Ok(lookup) = self.dht.find_providers(cx.now, *rendezvous) {
-                self.lookups.insert(lookup, Purpose::Code(*rendezvous));
+                self.lookups.insert(lookup, Purpose::Code);
             }
         }
         if !offered.is_empty() {
             // A published code stays in the DHT, so it needs only rare renewals.
-            self.codes_at = Some(cx.now + CODE_INTERVAL * 10);
+            self.codes_at = Some(cx.now + CODE_INTERVAL * if sought.is_empty() { 10 } else { 1 });
         }
     }
+
+    /// Returns the offers under these keys that this node holds for others, if a search is due. A
+    /// lookup asks only other nodes, and a hub may be the only one that holds records.
+    pub(crate) fn offers_held(&self, now: Duration, sought: &[[u8; 32]]) -> Vec<Found> {
+        let due = sought.iter().filter(|_| self.codes_at.is_some_and(|at| at <= now));
+        due.flat_map(|key| self.dht.providers_held(*key)).filter_map(|record| offer_in(record)).collect()
+    }
+}
+
+/// Reads the record of a node that offers a code.
+pub(super) fn offer_in(record: &ProviderRecord) -> Option<Found> {
+    let addrs = minicbor::decode(&record.payload).ok()?;
+    let hubs = Hubs::read_extension(record.extensions.find(hubs::EXTENSION));
+    Some(Found::Offer { rendezvous: record.key, peer: record.publisher, addrs, hubs })
 }

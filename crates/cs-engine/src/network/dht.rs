@@ -145,7 +145,7 @@ impl Discovery {
         if dht.table_len() == 0 {
             let (text, advice) = if self.bootstrap.is_empty() {
                 let advice =
-                    "For other networks, name a device that is always online: `--bootstrap ID@HOST:PORT`.";
+                    "For other networks, run `cosync internet on`, or use a server: `cosync help serve`.";
                 ("Only devices on the local network can be found.", advice)
             } else {
                 let advice = "Check the ID and the address of `--bootstrap`, and whether UDP gets through.";

@@ -19,6 +19,7 @@ use cs_identity::{NodeId, Signed};
 use crate::context::Context;
 use crate::health::healing::{Of, Trouble};
 use crate::network::Network;
+use crate::network::announcing::offer_in;
 use crate::network::contacts;
 use crate::network::dht::Asked;
 use crate::network::hubs::{self, Hubs};
@@ -81,7 +82,7 @@ struct Known {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Peer(NodeId),
-    Code([u8; 32]),
+    Code,
     /// Public hubs.
     Hubs,
 }
@@ -240,6 +241,13 @@ impl Discovery {
             self.tell_relays(cx);
             self.seek_hubs(cx);
         }
+    }
+
+    /// Stops using a node as a named hub and as a bootstrap node.
+    pub(crate) fn forget_hub(&mut self, cx: &mut Context, id: &NodeId) {
+        self.bootstrap.retain(|known| known.id != *id);
+        self.hubs.forget(id);
+        self.tell_relays(cx);
     }
 
     /// Takes the new addresses of a host name.
@@ -554,18 +562,13 @@ impl Discovery {
                 self.found_hub(cx, id);
             }
             cs_dht::Event::Providers { lookup, records, .. } => {
-                let others = records.into_iter().filter(|record| record.publisher != cx.me);
-                let offers = others.filter_map(|record| {
-                    let addrs: Vec<SocketAddr> = minicbor::decode(&record.payload).ok()?;
-                    Some((record.publisher, addrs, record))
-                });
+                let others = records.iter().filter(|record| record.publisher != cx.me);
                 match self.lookups.remove(&lookup) {
-                    Some(Purpose::Code(rendezvous)) => found.extend(offers.map(|(peer, addrs, record)| {
-                        let hubs = Hubs::read_extension(record.extensions.find(hubs::EXTENSION));
-                        Found::Offer { rendezvous, peer, addrs, hubs }
-                    })),
+                    Some(Purpose::Code) => found.extend(others.filter_map(|record| offer_in(record))),
                     Some(Purpose::Hubs) => {
-                        let hubs = offers.map(|(hub, addrs, _)| (hub, addrs)).collect();
+                        let hubs =
+                            others.filter_map(|it| Some((it.publisher, minicbor::decode(&it.payload).ok()?)));
+                        let hubs = hubs.collect();
                         self.found_hubs(cx, hubs);
                     }
                     Some(Purpose::Peer(_)) | None => {}

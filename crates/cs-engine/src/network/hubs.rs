@@ -105,6 +105,11 @@ impl Hubs {
         self.learn(std::slice::from_ref(hub));
     }
 
+    /// Removes a hub that was named.
+    pub(crate) fn forget(&mut self, id: &NodeId) {
+        self.known.retain(|hub| hub.id != *id);
+    }
+
     /// Replaces the relays of a host name, after the name got new addresses. The old relays are
     /// those that differ from the new ones only in their address.
     pub(crate) fn relays_moved(&mut self, relays: Vec<Relay>) {
@@ -176,6 +181,11 @@ impl Hubs {
     /// Returns the connected members that serve as hubs.
     pub(crate) fn members(&self) -> impl Iterator<Item = NodeId> {
         self.members.iter().map(|hub| hub.id)
+    }
+
+    /// Whether a node has shown that it is a hub, by its hello or by answering a probe.
+    pub(crate) fn is_serving(&self, id: &NodeId) -> bool {
+        self.members.iter().chain(&self.answering).any(|hub| hub.id == *id)
     }
 
     /// Returns why this node uses a hub, as `net` shows it.

@@ -193,20 +193,32 @@ impl Node {
     /// Returns what `doctor` reports about this node's own network.
     pub(crate) fn network_finding(&self) -> Finding {
         let is_reached = !self.discovery.hubs.hidden || self.network.is_open();
-        let homes: Vec<_> = self.discovery.hubs.homes().map(|hub| self.peers.contains_key(&hub.id)).collect();
+        let (hubs, relays) = (&self.discovery.hubs, &self.network.nat.relays);
+        // Hubs of the first version answer no probe, but they relay.
+        let relays_at = |addr: &SocketAddr| {
+            relays.iter().any(|it| it.addr == *addr && matches!(it.state, RelayState::Allocated { .. }))
+        };
+        let connected = hubs.homes().filter(|hub| self.peers.contains_key(&hub.id));
+        let (serving, others): (Vec<_>, Vec<_>) =
+            connected.partition(|hub| hubs.is_serving(&hub.id) || hub.addrs.iter().any(relays_at));
         let (level, finding, advice) = if is_reached {
             (
                 Level::Fine,
                 "Devices in other networks can reach this one, as far as it knows.".to_owned(),
                 None,
             )
-        } else if homes.contains(&true) {
-            let count = homes.iter().filter(|connected| **connected).count();
-            let hubs = counted(count as u64, "hub", "hubs");
-            let text = format!("Devices in other networks reach this one through {hubs}.");
-            (Level::Fine, text, None)
+        } else if !serving.is_empty() {
+            let hubs = counted(serving.len() as u64, "hub", "hubs");
+            (Level::Fine, format!("Devices in other networks reach this one through {hubs}."), None)
+        } else if let Some(other) = others.first() {
+            let text = format!("{} is connected, but does not serve as a hub.", self.cx.called(&other.id));
+            (Level::Waiting, text, Some("Start it with `cosync serve` or `--role hub`.".to_owned()))
+        } else if self.introductions.internet.is_used() {
+            let text = "No hub is connected. Devices of spaces with `--internet` find this one through the BitTorrent DHT.";
+            (Level::Fine, text.to_owned(), None)
         } else {
-            let advice = "Name a device that everybody reaches, by `--bootstrap ID@HOST:PORT` or `--relay ID@HOST:PORT`.";
+            let advice =
+                "Run `cosync internet on` on the devices of a space, or use a server: `cosync help serve`.";
             let text = "Devices in other networks cannot reach this one, and no hub is connected that passes on their requests.";
             (Level::Waiting, text.to_owned(), Some(advice.to_owned()))
         };

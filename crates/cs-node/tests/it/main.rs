@@ -16,6 +16,7 @@ mod mistakes;
 #[cfg(feature = "mount")]
 mod mount;
 mod mount_calls;
+mod offers;
 mod parts;
 mod past;
 mod recovery;

@@ -1,6 +1,8 @@
 //! The configuration file, and options that change it.
 
 use std::fs;
+use std::io::Write;
+use std::net::{TcpListener, TcpStream};
 
 use crate::harness::{LOCAL, Lab};
 
@@ -87,4 +89,20 @@ fn the_options_of_a_start_stay_unless_it_fails() {
         assert!(second.contains(kept), "{second}");
     }
     assert_eq!(node.json(&["net"])["role"], "hub");
+}
+
+#[test]
+fn metrics_and_nothing_else_are_served_on_a_tcp_address() {
+    let lab = Lab::new();
+    // No other test has this address, so the port stays free.
+    let address = TcpListener::bind("127.0.94.64:0").unwrap().local_addr().unwrap();
+    lab.node("home").share(&lab.folder("notes", &[]), &["--metrics", &address.to_string()]);
+    let _idle: Vec<_> = (0..70).map(|_| TcpStream::connect(address).unwrap()).collect();
+    let ask = |request: &str| {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream.write_all(format!("{request} HTTP/1.1\r\nHost: x\r\n\r\n").as_bytes()).unwrap();
+        std::io::read_to_string(stream).unwrap()
+    };
+    assert!(ask("GET /metrics").contains("cosync_files{space="));
+    assert!(["POST /v1", "GET /events"].iter().all(|request| ask(request).starts_with("HTTP/1.1 404")));
 }

@@ -4,9 +4,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessQuery, AccessReport, CheckProgress, CheckQuery, CheckTicket, CopiesQuery, Follow, HandOverProgress,
-    HandOverQuery, KeepWith, LastCopies, LastCopiesQuery, MassOverwrites, OverwritesQuery, PastPage,
-    PastQuery, RecoverWith, Reply, Request, Rewind, Rewound, Succeed, Successor, Successors,
+    AccessQuery, AccessReport, AttachQuery, Attached, CheckProgress, CheckQuery, CheckTicket, CopiesQuery,
+    Follow, HandOverProgress, HandOverQuery, InternetQuery, InternetUse, KeepWith, LastCopies,
+    LastCopiesQuery, MassOverwrites, OfferQuery, Offers, OverwritesQuery, PastPage, PastQuery, Recipient,
+    RecoverWith, Reply, Request, Rewind, Rewound, ServeQuery, ServerLine, Succeed, Successor, Successors,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -50,6 +51,22 @@ pub enum Call {
     Succeed(Succeed),
     /// Lists successors, or decides about one. A [`Response::Successors`] answers it.
     Follow(Follow),
+    /// Shows or sets which spaces use the BitTorrent DHT. A [`Response::Internet`] answers it.
+    Internet(InternetQuery),
+    /// Sends an invitation to a known device. A [`Response::Recipient`] answers it.
+    Offer(OfferQuery),
+    /// Lists open offers and servers. A [`Response::Offers`] answers it.
+    Offers,
+    /// Makes this node keep spaces for the devices that have its line. A [`Response::ServerLine`]
+    /// answers it.
+    Serve(ServeQuery),
+    /// Makes a server the hub of this device. A [`Response::Attached`] answers it.
+    Attach(AttachQuery),
+    /// Undoes [`Call::Attach`] on this device. A [`Reply::Done`] answers it.
+    ForgetServer {
+        /// The name or ID of the server.
+        server: String,
+    },
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -82,4 +99,14 @@ pub enum Response {
     Successor(Box<Successor>),
     /// The successors that this device follows, or was asked to follow.
     Successors(Successors),
+    /// The spaces that use the BitTorrent DHT.
+    Internet(InternetUse),
+    /// The device that an offer is for.
+    Recipient(Recipient),
+    /// Open offers and servers.
+    Offers(Offers),
+    /// How devices attach to this server.
+    ServerLine(ServerLine),
+    /// The server that has accepted this device.
+    Attached(Attached),
 }

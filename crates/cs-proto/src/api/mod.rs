@@ -12,6 +12,7 @@ mod dht;
 mod events;
 mod finding;
 mod health;
+mod introductions;
 mod joining;
 mod keepers;
 mod limits;
@@ -40,6 +41,10 @@ pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
 pub use events::Event;
 pub use finding::{Finding, Level};
 pub use health::{Health, HealthHour, Indicator, SpaceHealth};
+pub use introductions::{
+    AttachQuery, Attached, InternetQuery, InternetUse, Offer, OfferQuery, Offers, Recipient, ServeQuery,
+    ServerLine,
+};
 pub use joining::{Comparison, Ours, RecoverWith};
 pub use keepers::{CopiesQuery, FileSafety, KeepWith, Keeper, LastCopies, LastCopiesQuery, Safety};
 pub use limits::DAY;

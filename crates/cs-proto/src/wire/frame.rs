@@ -4,7 +4,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Decoder, Encode};
 
 use super::compression::decompress;
-use super::{DecodeError, HandOver, Hold, Key32, Message, Storing, Succession};
+use super::{DecodeError, HandOver, Hold, Introducing, Key32, Message, Storing, Succession};
 
 /// The lowest number of a message that is not in the frozen set.
 const FIRST_LATER: u32 = 64;
@@ -72,6 +72,10 @@ pub enum Frame {
         #[n(1)]
         hold: Hold,
     },
+    /// Introduces servers and further spaces (NODE-90 to NODE-92). Only for nodes with
+    /// [`ABILITY_INTRODUCING`](super::ABILITY_INTRODUCING).
+    #[n(88)]
+    Introducing(#[n(0)] Introducing),
 }
 
 impl Frame {
@@ -79,6 +83,7 @@ impl Frame {
     pub fn space(&self) -> Option<Key32> {
         match self {
             Self::Message(message) => message.space(),
+            Self::Introducing(_) => None,
             Self::Succession { .. } | Self::Hold { .. } => None,
             Self::Storing { space, .. }
             | Self::PurgedSegments { space, .. }
@@ -109,6 +114,7 @@ impl Frame {
         match &frame {
             _ if decoder.position() != bytes.len() => Err(DecodeError::Leftover),
             Self::Storing { what, .. } if !what.is_within_limits() => Err(DecodeError::TooMany),
+            Self::Introducing(what) if !what.is_within_limits() => Err(DecodeError::TooMany),
             _ => Ok(frame),
         }
     }

@@ -1,0 +1,67 @@
+//! Arguments of the commands for one's own server, and for spaces that are offered.
+
+use std::path::PathBuf;
+
+use clap::Args as ClapArgs;
+
+use super::start::{Node, Search, Wait};
+use crate::comparison::Choice;
+use crate::config::Size;
+use crate::input::values::path;
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Serve {
+    /// How much of this disk all spaces together may use, such as 200GB
+    #[arg(long, value_name = "SIZE")]
+    pub(crate) room: Size,
+    /// Where to store spaces, each in a directory of its own [default: in the state directory]
+    #[arg(long, value_name = "DIR", value_parser = path())]
+    pub(crate) dir: Option<PathBuf>,
+    /// Location of this machine, such as `office`. Data is spread over keepers in different places
+    #[arg(long, value_name = "NAME")]
+    pub(crate) place: Option<String>,
+    /// Delay purges and other removals by this time, such as 14d, in the spaces that come from now on
+    #[arg(long, value_name = "TIME", value_parser = crate::keeping::hold)]
+    pub(crate) hold: Option<u64>,
+    /// Make the old line void. Devices need the new one before they can send further spaces
+    #[arg(long)]
+    pub(crate) new_line: bool,
+    #[command(flatten)]
+    pub(crate) wait: Wait,
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Attach {
+    /// The text that `cosync serve` printed (cosync:…)
+    #[arg(required_unless_present = "forget")]
+    pub(crate) line: Vec<String>,
+    /// Send no space to the server; it only helps devices to connect
+    #[arg(long)]
+    pub(crate) hub_only: bool,
+    /// Stop using this server as a hub
+    #[arg(long, value_name = "SERVER", conflicts_with_all = ["line", "hub_only"])]
+    pub(crate) forget: Option<String>,
+    #[command(flatten)]
+    pub(crate) search: Search,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Accept {
+    /// Name of the space, or the beginning of its ID [default: the only one that is offered]
+    #[arg(value_name = "SPACE")]
+    pub(crate) name: Option<String>,
+    /// The folder, which is created if it is missing [default: a new one in your home directory]
+    #[arg(value_parser = path())]
+    pub(crate) dir: Option<PathBuf>,
+    /// What to do with files here that differ from the space's [default: keep both, as a conflict]
+    #[arg(long, value_name = "WHICH")]
+    pub(crate) ours: Option<Choice>,
+    /// Ask nothing; keep both versions of files that differ
+    #[arg(short, long, conflicts_with = "ours")]
+    pub(crate) yes: bool,
+    /// Decline the offer instead
+    #[arg(long, conflicts_with_all = ["dir", "ours", "yes"])]
+    pub(crate) decline: bool,
+}

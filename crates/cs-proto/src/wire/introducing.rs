@@ -1,0 +1,116 @@
+//! Messages by which devices introduce each other to servers and to further spaces (NODE-90 to
+//! NODE-92).
+
+use std::net::SocketAddr;
+
+use minicbor::{Decode, Encode};
+
+use super::{Key32, MAX_ADDRS};
+
+/// Ability of the sender of a `Hello`: it understands [`Frame::Introducing`](super::Frame).
+pub const ABILITY_INTRODUCING: u64 = 1_048_576;
+
+/// Most places or offers in one message.
+pub const MAX_INTRODUCED: usize = 32;
+
+/// Most bytes of a text in these messages. An invitation with all its addresses is shorter.
+const MAX_TEXT: usize = 2048;
+
+/// The content of a [`Frame::Introducing`](super::Frame).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub enum Introducing {
+    /// Hubs and keepers that the sender is connected to.
+    #[n(0)]
+    Places(#[n(0)] Vec<Place>),
+    /// All spaces that the sender offers to the receiver. The list replaces the last one.
+    #[n(1)]
+    Offers(#[n(0)] Vec<Offered>),
+    /// The sender does not take the offer with this invitation ID.
+    #[n(2)]
+    Declined(
+        #[n(0)]
+        #[cbor(with = "minicbor::bytes")]
+        [u8; 16],
+    ),
+    /// The proof that the sender has the line of this server.
+    #[n(3)]
+    Attach(#[n(0)] Key32),
+    /// The server stores spaces for the receiver from now on.
+    #[n(4)]
+    Attached {
+        /// The name of the server.
+        #[n(0)]
+        name: String,
+        /// Its room for all spaces, in bytes.
+        #[n(1)]
+        room: u64,
+    },
+    /// The server does not know the line.
+    #[n(5)]
+    NotAttached,
+    /// The members of the space in the next `Welcome` meet through the BitTorrent DHT.
+    #[n(6)]
+    Internet,
+}
+
+/// Where a hub or keeper is.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct Place {
+    /// Its ID.
+    #[n(0)]
+    pub node: Key32,
+    /// Its addresses, best first.
+    #[n(1)]
+    pub addrs: Vec<SocketAddr>,
+    /// Whether it was named to the sender as a hub or bootstrap node.
+    #[n(2)]
+    pub is_named_hub: bool,
+}
+
+impl Place {
+    /// Makes a place from its fields.
+    #[must_use]
+    pub fn new(node: Key32, addrs: Vec<SocketAddr>, is_named_hub: bool) -> Self {
+        Self { node, addrs, is_named_hub }
+    }
+}
+
+/// An invitation that is sent to a known device.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct Offered {
+    /// The full invitation.
+    #[n(0)]
+    pub invitation: String,
+    /// The ID of the space.
+    #[n(1)]
+    #[cbor(with = "minicbor::bytes")]
+    pub space: [u8; 32],
+    /// The name of the space. Empty for a keeper.
+    #[n(2)]
+    pub name: String,
+    /// `read`, `write` or `manage`. `None` for a keeper.
+    #[n(3)]
+    pub access: Option<String>,
+    /// Unix time in milliseconds at which the invitation expires.
+    #[n(4)]
+    pub expires_unix_ms: u64,
+}
+
+impl Introducing {
+    pub(super) fn is_within_limits(&self) -> bool {
+        let is_short = |offer: &Offered| {
+            let texts = [&offer.invitation, &offer.name].into_iter().chain(&offer.access);
+            texts.map(String::len).all(|length| length <= MAX_TEXT)
+        };
+        match self {
+            Self::Places(all) => {
+                all.len() <= MAX_INTRODUCED && all.iter().all(|it| it.addrs.len() <= MAX_ADDRS)
+            }
+            Self::Offers(all) => all.len() <= MAX_INTRODUCED && all.iter().all(is_short),
+            _ => true,
+        }
+    }
+}

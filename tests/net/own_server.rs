@@ -1,0 +1,89 @@
+//! A server with a public address, and devices behind routers (NODE-90, NODE-91).
+
+use cs_tests::internet::{Internet, Kind};
+use cs_tests::real::skipped;
+
+use crate::lab::Lab;
+use crate::shell::{Shell, follow, invitation_in};
+
+const GUIDE: &str = include_str!("../../crates/cs-node/manual/own-server.md");
+
+#[test]
+fn the_guide_sets_up_a_server_that_an_earlier_device_finds_too() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    if !std::path::Path::new("/etc/systemd/system").is_dir() {
+        return skipped("systemd is not installed");
+    }
+    let (rented, home) = (internet.public("server", 1), internet.home(Kind::Sym, 2).unwrap());
+    let server = Shell::new(&lab, "server", &rented);
+    let [laptop, desktop] =
+        [("laptop", 0), ("desktop", 1)].map(|(name, at)| Shell::new(&lab, name, &home.hosts()[at]));
+    let shared = laptop.run(
+        "mkdir notes photos && echo text >notes/a && echo picture >photos/b && cosync share notes --detach",
+    );
+    desktop.run(&format!("cosync join {} notes --detach", invitation_in(&shared).unwrap()));
+
+    let outputs = follow(GUIDE, &[&server, &laptop, &desktop], |command| {
+        if command.starts_with("cosync accept") {
+            desktop.until("cosync status", "laptop offers `photos`");
+        }
+    });
+    assert!(outputs[0].contains("UDP 4040") && outputs[0].contains("TCP 443"), "{}", outputs[0]);
+    assert!(server.run("cat units/cosync.service").contains("WantedBy=multi-user.target"));
+    desktop.until("cat photos/b", "picture");
+    for space in ["notes", "photos"] {
+        laptop.until(&format!("cosync safe -s {space} --json"), "\"files_kept\":1");
+    }
+    desktop.until("cosync doctor net", "through 1 hub");
+}
+
+#[test]
+fn a_server_in_a_cloud_is_reached_from_a_network_that_blocks_udp_and_passed_on() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let (cloud, office) = (internet.home(Kind::Linux, 1).unwrap(), internet.home(Kind::Block, 2).unwrap());
+    cloud.expose();
+    let server = Shell::new(&lab, "server", &cloud.hosts()[0]);
+    let [laptop, desktop] =
+        [("laptop", 0), ("desktop", 1)].map(|(name, at)| Shell::new(&lab, name, &office.hosts()[at]));
+    let shared = laptop.run("mkdir notes && cosync share notes --detach");
+    desktop.run(&format!("cosync join {} notes --detach", invitation_in(&shared).unwrap()));
+
+    assert!(
+        server.run("cosync serve --room 1G --detach --no-port-mapping && cosync down").contains("--external")
+    );
+    let served =
+        server.run(&format!("cosync serve --room 1G --detach --external {}", cloud.outer().unwrap()));
+    let attached = laptop.run(&format!("cosync attach {}", invitation_in(&served).unwrap()));
+    assert!(attached.contains("server keeps `notes`"), "{attached}");
+    let id = server.run("cosync id");
+    desktop.until("cosync net --json | sed 's/.*\"sessions\"//'", id.trim());
+}
+
+#[test]
+fn keep_names_the_router_as_the_cause_and_works_by_a_code_once_the_server_is_a_hub() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let (rented, home) = (internet.public("server", 1), internet.home(Kind::Port, 1).unwrap());
+    let (server, laptop) =
+        (Shell::new(&lab, "server", &rented), Shell::new(&lab, "laptop", &home.hosts()[0]));
+    let invited =
+        laptop.run("mkdir notes && cosync share notes --detach >/dev/null && cosync invite --keeper");
+    let keep = format!("cosync keep {} --room 1G --detach --timeout 1s", invitation_in(&invited).unwrap());
+    let said = server.try_run(&keep).unwrap_err();
+    assert!(said.contains("no public IPv4 address") && said.contains("cosync serve"), "{said}");
+
+    let id = server.run("cosync up --detach --listen :4040 --role member >/dev/null 2>&1 && cosync id");
+    laptop.run(&format!(
+        "cosync down && cosync up --detach --bootstrap {}@{}:4040",
+        id.trim(),
+        rented.v4()[0]
+    ));
+    laptop.until("cosync doctor net", "does not serve as a hub");
+
+    server.run("cosync down && cosync up --detach --role hub");
+    laptop.run("cosync down && cosync up --detach");
+    laptop.until("cosync doctor net", "through 1 hub");
+    let invited = laptop.run("cosync invite --keeper");
+    let code = invited.split_whitespace().skip_while(|word| *word != "keep").nth(1).unwrap();
+    assert_eq!(code.len(), 11, "{invited}");
+    server.run(&format!("cosync keep {code} --room 1G"));
+}

@@ -1,0 +1,91 @@
+//! Stand-ins for the public servers of `--internet`: nodes of libtorrent, and coturn for STUN.
+
+use std::io::{BufRead, BufReader};
+use std::net::{SocketAddr, UdpSocket};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use cs_tests::internet::{Host, Internet};
+use cs_tests::real::{skipped, until};
+use cs_transport::stun::binding_request;
+
+use crate::lab::{LIMIT, Lab};
+
+/// Debian's modules are only for its own Python.
+const PYTHON: &str = "/usr/bin/python3";
+
+/// The servers. They end when this is dropped.
+pub(crate) struct Public {
+    children: Vec<Child>,
+    host: Host,
+}
+
+impl Public {
+    /// Starts the servers. Returns `None` and reports a skipped test if a program is missing.
+    pub(crate) fn start(internet: &Internet, lab: &Lab) -> Option<Self> {
+        let works = |program, arguments: &[&str]| {
+            Command::new(program).args(arguments).output().is_ok_and(|done| done.status.success())
+        };
+        if !works(PYTHON, &["-c", "import libtorrent"]) || !works("turnserver", &["--version"]) {
+            skipped("python3-libtorrent or coturn is not installed");
+            return None;
+        }
+        let mut public = Self { children: Vec::new(), host: internet.public("public", 5) };
+        let addresses: Vec<String> = public.host.v4().iter().map(ToString::to_string).collect();
+        let dir = lab.folder("coturn", &[("conf", "")]);
+        public.children = public.host.netns().enter(|| {
+            let mut stun = Command::new("turnserver");
+            stun.current_dir(dir).args([
+                "-c",
+                "./conf",
+                "-L",
+                &addresses[0],
+                "-L",
+                &addresses[1],
+                "--stun-only",
+            ]);
+            stun.args([
+                "--no-cli",
+                "--no-tls",
+                "--no-dtls",
+                "--log-file",
+                "stdout",
+                "--pidfile",
+                "pid",
+                "--userdb",
+                "db",
+            ]);
+            let mut dht = Command::new(PYTHON);
+            dht.args(["-c", include_str!("bittorrent.py")]).args(&addresses);
+            let dht = dht.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+            vec![dht, stun.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()]
+        });
+        let mut line = String::new();
+        BufReader::new(public.children[0].stdout.take().unwrap()).read_line(&mut line).unwrap();
+        assert_eq!(line, "ready\n");
+        let socket = public.host.netns().enter(|| UdpSocket::bind("0.0.0.0:0").unwrap());
+        socket.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
+        let stun = SocketAddr::from((public.host.v4()[1], 3478));
+        let answers =
+            || socket.send_to(&binding_request([1; 12]), stun).and_then(|_| socket.recv(&mut [0; 500])).ok();
+        assert!(until(LIMIT, answers).is_some(), "coturn does not come up");
+        Some(public)
+    }
+
+    /// Returns the commands that make a device use these servers.
+    pub(crate) fn settings(&self) -> String {
+        let [first, second, ..] = self.host.v4() else { unreachable!("it has five addresses") };
+        format!(
+            "cosync config set internet-bootstrap {first}:6881 && cosync config set stun-servers {first}:3478 {second}:3478"
+        )
+    }
+}
+
+impl Drop for Public {
+    fn drop(&mut self) {
+        for child in &mut self.children {
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+    }
+}
