@@ -5,7 +5,7 @@ use std::time::Duration;
 use cs_identity::SpaceId;
 use cs_identity::control::MAX_POLICIES_OF_A_PREFIX;
 use cs_proto::api::{Access, Request};
-use cs_store::{OpenOptions, Store};
+use cs_store::{MemDisk, OpenOptions, Store};
 use cs_tests::sim::World;
 
 use crate::stories::{file, invite, join, put, world_of};
@@ -35,6 +35,8 @@ fn comes(world: &mut World, node: usize, name: &str) {
 fn revoke(world: &mut World, manager: usize, node: usize) {
     world.ask(manager, Request::Revoke { space: None, node: world.id(node).to_string() }).unwrap().unwrap();
     world.destroy(node);
+    // The disks of a thousand machines would fill the memory.
+    world.put_back(node, MemDisk::new());
 }
 
 /// Returns the number and the bytes of the statements of a node, which is restarted for that.

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Access, Problem, ProblemCode, Recoverable, Reply, Request};
+use cs_proto::api::{Access, InviteWith, Problem, ProblemCode, Recoverable, Reply, Request};
 use cs_proto::ticket::RecoveryKey;
 use cs_proto::wire::{ABILITY_RECOVERY, Message, Refusal};
 use cs_tests::sim::World;
@@ -280,4 +280,23 @@ fn a_recovered_device_revokes_the_lost_one_and_keeps_its_key() {
     setup.world.kill(node);
     let next = setup.replace_device();
     assert_eq!(setup.recover(next), Ok(true));
+}
+
+/// NODE-83.
+#[test]
+fn a_directory_with_guests_is_no_space_that_a_recovery_waits_for() {
+    let mut setup = Setup::new(14, 1);
+    let choices = InviteWith { path: Some("a".into()), expires_s: 60, ..InviteWith::default() };
+    let Ok(Reply::Invited(part)) = setup.world.ask(0, Request::InviteWith(choices)).unwrap() else {
+        panic!("no invitation")
+    };
+    setup.key = make_key(&mut setup.world, 0).unwrap();
+    assert_eq!(setup.key.spaces.len(), 1);
+    // Earlier versions named the part too.
+    setup.key.spaces.push((part.space.parse().unwrap(), part.name));
+    setup.write();
+    let node = setup.replace_device();
+    assert_eq!(Vec::from_iter(setup.list(node).unwrap().iter().map(|it| it.found)), [true]);
+    assert_eq!(setup.recover(node), Ok(true));
+    assert_eq!(setup.world.spaces(node).len(), 1);
 }

@@ -27,13 +27,14 @@ pub(crate) async fn run(
     }
     let mut reply = client.ask(Request::Purge { space: space.clone(), path: path.clone() }).await?;
     let (begun, mut live) = (Instant::now(), Live::new(client.out));
-    let mut also_at = None;
+    let mut first = None;
     while let Reply::Purges { purges } = &mut reply {
         // If the path was purged before, its purge may not be the first in the list.
         purges.sort_by_key(|purge| purge.path != path);
         purges.truncate(1);
         for purge in &mut *purges {
-            purge.also_at = also_at.get_or_insert(purge.also_at.clone()).clone();
+            (purge.also_at, purge.unreached) =
+                first.get_or_insert((purge.also_at.clone(), purge.unreached.clone())).clone();
         }
         let open = purges.iter().flat_map(|purge| &purge.members);
         let open = open.filter(|member| member.connected && member.state == "waiting").count();
@@ -104,6 +105,13 @@ fn purge(purge: &Purge) -> String {
         vec![format!("  {}", short(&member.node)), name, kind.to_owned(), what.to_owned()]
     };
     text.push_str(&table(&purge.members.iter().map(row).collect::<Vec<_>>()));
+    for dir in &purge.unreached {
+        text.push_str(&format!(
+            "A copy may stay with the guests of `{}`. Run this again on a manager that is connected to them. \
+             Their documents cannot be purged.\n",
+            safe(dir)
+        ));
+    }
     if !purge.also_at.is_empty() {
         text.push_str("The same content is or was also at these paths. It stays until you purge them too:\n");
         purge.also_at.iter().for_each(|path| text.push_str(&format!("  {}\n", safe(path))));

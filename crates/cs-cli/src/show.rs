@@ -194,6 +194,14 @@ fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
         let who = called(device.name.as_deref(), &device.node);
         text.push_str(&format!("{name}: {who} {}.\n", holding(device, now_ms)));
     }
+    let mut unvouched = space.devices.iter().filter_map(|device| device.unvouched.as_deref());
+    unvouched
+        .by_ref()
+        .take(LINES_MAX)
+        .for_each(|notice| text.push_str(&format!("{name}: {}\n", safe(notice))));
+    if unvouched.next().is_some() {
+        text.push_str(&format!("{name}: `cosync doctor` names more such members.\n"));
+    }
     if space.conflicts > 0 {
         let conflicts = count(space.conflicts, "file was", "files were");
         let what = if space.conflicts == 1 { "shows it" } else { "lists them" };

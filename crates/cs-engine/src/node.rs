@@ -18,6 +18,7 @@ use crate::commands::{Creating, Deferred};
 use crate::context::{Context, Entropy};
 use crate::copying::Copying;
 use crate::fault::Fault;
+use crate::guests::hosting::Hosting;
 use crate::health::Health;
 use crate::health::healing::{Of, Trouble};
 use crate::health::together::Together;
@@ -39,6 +40,7 @@ use crate::overview;
 use crate::peers::Peer;
 use crate::peers::Peers;
 use crate::people::claims::Claims;
+use crate::people::vouching;
 use crate::ports::Moved;
 use crate::ports::{CommandId, Effect, Event, Input, Output};
 use crate::space::Space;
@@ -95,6 +97,7 @@ pub(crate) struct Node {
     pub(crate) deferred: Vec<Deferred>,
     pub(crate) gatherings: Gatherings,
     pub(crate) copying: Copying,
+    hosting: Hosting,
     /// The deadline for the shutdown, once this node was asked to stop.
     pub(crate) leave_until: Option<Duration>,
     /// Whether the node has stopped.
@@ -144,6 +147,7 @@ impl Node {
             deferred: Vec::new(),
             gatherings: Gatherings::default(),
             copying: Copying::default(),
+            hosting: Hosting::default(),
             leave_until: None,
             stopped: false,
         };
@@ -299,9 +303,7 @@ impl Node {
         self.cx.now = self.cx.now.max(now);
         let now = self.cx.now;
         self.on_recovery_timeout();
-        for space in self.spaces.values_mut().filter(|s| s.timeout().is_some_and(|at| at <= now)) {
-            space.handle_timeout(&mut self.cx);
-        }
+        self.on_spaces_timeout();
         self.end_pauses();
         if self.limits.renew_at.is_some_and(|at| at <= now) {
             self.limits.renew(&mut self.cx, &mut self.spaces);
@@ -334,6 +336,14 @@ impl Node {
             if self.poll_timeout().is_none_or(|at| at > now) {
                 break;
             }
+            self.on_spaces_timeout();
+        }
+    }
+
+    fn on_spaces_timeout(&mut self) {
+        let now = self.cx.now;
+        for space in self.spaces.values_mut().filter(|s| s.timeout().is_some_and(|at| at <= now)) {
+            space.handle_timeout(&mut self.cx);
         }
     }
 
@@ -424,6 +434,9 @@ impl Node {
         }
         self.stop_if_broken();
         self.run_deferred();
+        if self.hosting.tend(&mut self.cx, &mut self.spaces) {
+            self.spaces_changed();
+        }
         for space in self.spaces.values_mut() {
             space.limit_memory();
             space.keepers.set_network(self.cx.now, || self.discovery.public_network());
@@ -436,6 +449,7 @@ impl Node {
             self.spaces.values().map(|s| s.replica.members.graph.len()).sum::<usize>() + self.spaces.len();
         if statements != self.statements_seen {
             self.statements_seen = statements;
+            vouching::keep_suggested_names(&mut self.cx, &self.spaces);
             self.together.place_soon(self.cx.now);
             let me = self.cx.me;
             let circle = |space: &Space| -> BTreeSet<NodeId> {
@@ -446,7 +460,7 @@ impl Node {
             let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();
             let mut wanted: BTreeSet<NodeId> = circles.iter().flatten().copied().collect();
             if self.lost_statements
-                || self.spaces.values().any(|s| s.replica.keys.is_empty() && !s.keepers.is_keeper())
+                || self.spaces.listed().any(|s| s.replica.keys.is_empty() && !s.keepers.is_keeper())
             {
                 // The damaged part of the log may have named members. Any of them can send the lost
                 // statements again, so all peers whose addresses are stored are wanted.

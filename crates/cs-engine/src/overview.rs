@@ -66,7 +66,7 @@ fn overview(cx: &Context, spaces: &Spaces, discovery: &Discovery, limits: &Limit
         devices: Vec::new(),
         ..space.report().status(cx)
     };
-    let mut listed: Vec<_> = spaces.values().map(starting).collect();
+    let mut listed: Vec<_> = spaces.listed().map(starting).collect();
     listed.sort_by(|a, b| a.name.cmp(&b.name));
     Overview { spaces: listed, answers: other_answers(cx, spaces, discovery, limits) }
 }

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use crate::commands::not_found;
 use crate::commands::rel_path;
+use crate::guests;
 use crate::space::Space;
 use cs_folder::RelPath;
 use cs_identity::SpaceId;
@@ -24,11 +25,13 @@ impl Spaces {
     }
 
     /// Returns the space with this name, or with this ID prefix. Without a name, returns the only
-    /// space.
+    /// space that is not a part of another.
     pub(crate) fn find(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
         let is_name = self.values().any(|space| Some(space.name.as_str()) == named);
-        let fits = |space: &&Space| {
-            named.is_none_or(|n| if is_name { space.name == n } else { space.id.to_string().starts_with(n) })
+        let fits = |space: &&Space| match named {
+            None => guests::outer_of(self, space).is_none(),
+            Some(name) if is_name => space.name == name,
+            Some(start) => space.id.to_string().starts_with(start),
         };
         let mut found = self.values().filter(fits);
         match (found.next(), found.next(), named) {
@@ -47,7 +50,7 @@ impl Spaces {
                 "Name it by more characters of its ID: `cosync status --json` shows them.",
             )),
             (Some(_), Some(_), None) => {
-                let mut names: Vec<&str> = self.values().map(|space| space.name.as_str()).collect();
+                let mut names: Vec<&str> = self.listed().map(|space| space.name.as_str()).collect();
                 names.sort_unstable();
                 Err(Problem::new(
                     ProblemCode::Usage,
@@ -86,9 +89,14 @@ impl Spaces {
         std::iter::once(base.clone()).chain(numbered).find(|n| !taken(n)).unwrap_or(base)
     }
 
+    /// Returns the spaces that the user sees.
+    pub(crate) fn listed(&self) -> impl Iterator<Item = &Space> {
+        self.values().filter(|space| !space.part.is_hidden())
+    }
+
     /// Returns the spaces of which this device is not a keeper.
     pub(crate) fn readable(&self) -> Vec<&Space> {
-        self.values().filter(|space| !space.keepers.is_keeper()).collect()
+        self.listed().filter(|space| !space.keepers.is_keeper()).collect()
     }
 }
 

@@ -11,6 +11,7 @@
 //! | `device-connected`, `device-gone` | another device is connected, or is not any more |
 //! | `device-away` | a device has not been seen for a week |
 //! | `device-trouble` | another device stopped syncing: its disk is full, or its folder is gone |
+//! | `new-member` | a device has joined, and nobody whom the user trusts vouches for it |
 //! | `conflict`, `held-deletions` | more conflicts or deletions wait for a decision |
 //! | `mass-overwrite` | a device has overwritten many files; the text has the command that undoes it |
 //! | `space-offered` | another device offers a space, which `cosync accept` takes |
@@ -125,6 +126,11 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
             && !was.is_some_and(|was| was.needs_help)
         {
             report("device-trouble", true, format!("{name} does not sync: {trouble}."));
+        }
+        if let Some(notice) =
+            device.unvouched.as_ref().filter(|_| was.is_none_or(|was| was.unvouched.is_none()))
+        {
+            report("new-member", true, notice.clone());
         }
         let is_missed_now = |seen| !device.connected && time.contains(&(seen + AWAY_MS));
         if device.seen_unix_ms.is_some_and(is_missed_now) {

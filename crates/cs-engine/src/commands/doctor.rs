@@ -8,6 +8,7 @@ use crate::commands::{Answer, not_found};
 use crate::health::healing;
 use crate::network::relays;
 use crate::node::Node;
+use crate::people::vouching;
 use cs_proto::api::{Finding, Level, Reply};
 
 impl Node {
@@ -15,9 +16,10 @@ impl Node {
         let mut findings: Vec<Finding> = Vec::new();
         let asked = |name: &str| subject.is_none_or(|s| name.starts_with(s));
         for space in
-            self.spaces.values().filter(|s| asked(&s.name) || asked(&s.id.to_string()) || asked("folder"))
+            self.spaces.listed().filter(|s| asked(&s.name) || asked(&s.id.to_string()) || asked("folder"))
         {
             findings.extend(space.report().findings(&self.cx));
+            findings.extend(vouching::findings(&self.cx, &self.spaces, space));
         }
         let is_asked = |peer: &&NodeId| {
             let is_called = |name: String| subject.is_some_and(|asked| name.eq_ignore_ascii_case(asked));

@@ -42,7 +42,7 @@ use crate::keepers::{self, KeeperTerms};
 use crate::node::Node;
 use crate::pausing;
 use crate::people::devices;
-use crate::people::trust;
+use crate::people::{trust, vouching};
 use crate::ports::{CommandId, Output};
 pub(crate) use crate::reports::show;
 use crate::restored;
@@ -337,7 +337,7 @@ impl Node {
             address: peer.addr.to_string(),
             spaces: self
                 .spaces
-                .values()
+                .listed()
                 .filter(|s| s.links.contains_key(node))
                 .map(|s| s.name.clone())
                 .collect(),
@@ -347,10 +347,11 @@ impl Node {
             status.problems.extend(crate::succession::too_old(&self.cx, &self.peers, &space.replica.members));
             status.problems.extend(clocks::clock_problems(&self.cx, &self.peers, space));
             status.problems.extend(keepers::outdated_problems(&self.cx, &space.replica, &space.seen));
-            status.problems.extend(guests::guest_problems(&self.spaces, space));
+            status.problems.extend(guests::guest_problems(&self.cx, &self.spaces, space));
+            vouching::add_notices(&self.cx, &self.spaces, space, &mut status.devices);
             status
         };
-        let mut spaces: Vec<_> = self.spaces.values().map(status).collect();
+        let mut spaces: Vec<_> = self.spaces.listed().map(status).collect();
         spaces.sort_by(|a, b| a.name.cmp(&b.name));
         trust::name_devices(&self.cx, spaces.iter_mut().flat_map(|space| &mut space.devices));
         Status {

@@ -23,7 +23,7 @@ pub(crate) fn choose_parts(
 ) -> Answer {
     let (id, paths) = existing(spaces, named, paths)?;
     if !is_kept {
-        guests::may_remove(spaces, id, &paths)?;
+        guests::may_remove(cx, spaces, id, &paths)?;
     }
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
     let mut parts = space.tree.parts().clone();
@@ -60,7 +60,7 @@ pub(crate) fn free(
     copies: u32,
 ) -> Option<Answer> {
     let begun = existing(spaces, named, paths).and_then(|(id, paths)| {
-        guests::may_remove(spaces, id, &paths)?;
+        guests::may_remove(cx, spaces, id, &paths)?;
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
         if copies == 0 {
             return Err(Problem::new(
@@ -90,7 +90,7 @@ pub(crate) fn leave_empty(
     named: Option<&str>,
 ) -> Option<Answer> {
     let begun = spaces.find(named).and_then(|id| {
-        guests::may_remove_all(spaces, id)?;
+        guests::may_remove_all(cx, spaces, id)?;
         places::may_leave(cx, spaces, id)?;
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
         space.files.check_ready()?;

@@ -2,6 +2,7 @@
 
 use crate::commands::{Answer, not_found, rel_path, show};
 use crate::context::Context;
+use crate::guests;
 use crate::spaces::Spaces;
 use cs_proto::api::{Problem, ProblemCode, Reply};
 
@@ -24,8 +25,11 @@ pub(crate) fn purge(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, 
         return Err(not_found(what, "`cosync log` lists what was changed."));
     }
     space.order_purge(cx, &path)?;
-    let mut purges = space.list_purges(cx);
+    let unreached = guests::purges::purge_elsewhere(cx, spaces, id, &path);
+    let mut purges = guests::purges::list_purges(cx, spaces, id);
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
     if let Some(purge) = purges.iter_mut().find(|purge| purge.path == show(&path)) {
+        purge.unreached = unreached;
         let (purging, view) = space.purging();
         purge.also_at = purging.other_places(cx, &view, &path).iter().take(20).map(show).collect();
     }
@@ -33,5 +37,5 @@ pub(crate) fn purge(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, 
 }
 
 pub(crate) fn purges(cx: &Context, spaces: &Spaces, named: Option<&str>) -> Answer {
-    Ok(Reply::Purges { purges: spaces[&spaces.find(named)?].list_purges(cx) })
+    Ok(Reply::Purges { purges: guests::purges::list_purges(cx, spaces, spaces.find(named)?) })
 }

@@ -150,7 +150,12 @@ impl Node {
         }
         self.spaces.insert(id, space);
         settings::keep_settings(&mut self.cx, &self.spaces, id);
-        recovery_keys::entrust_to_recovery_key(&mut self.cx, &mut self.spaces, id);
+        // The files of a part come back with its outer space.
+        if guests::around(&self.spaces, &creating.dir)
+            .is_none_or(|(outer, _)| outer.replica.members.may_invite(&self.cx).is_err())
+        {
+            recovery_keys::entrust_to_recovery_key(&mut self.cx, &mut self.spaces, id);
+        }
         self.spaces_changed();
         Ok(())
     }
@@ -199,7 +204,7 @@ impl Node {
         match part {
             Err(problem) => Some(Err(problem)),
             Ok((id, None)) => Some(self.invite(id, terms)),
-            Ok((_, Some(dir))) => match self.spaces.space_in(&dir) {
+            Ok((_, Some(dir))) => match guests::part_at(&self.cx, &self.spaces, &dir) {
                 Some(inner) => Some(self.invite(inner, terms)),
                 None => self.share_new(command, dir, None, terms),
             },

@@ -5,18 +5,30 @@
 //! is synced from there. This needs no messages between the spaces, and guests learn nothing about
 //! the outer space.
 //!
-//! The folders of two spaces may overlap on at most one device. Otherwise an edit could return to
-//! its space and count as a new one. So only the device that creates a space may put it inside or
-//! around another one. A device that joins a space must choose another place.
+//! The inner space is a *part* of the outer one, and every manager of that is one of its *hosts*.
+//! If several hosts passed changes on at once, an edit could return to its space and count as a new
+//! one. So all but one stand by. A device that joins a space by a code must put it elsewhere.
 //!
-//! Content that one space frees would look deleted to the other. So this device keeps the content
-//! that is in both spaces: [`Node::may_remove`] refuses to free it.
+//! Content that one space frees would look deleted to the other. So [`may_remove`] refuses to free
+//! it on the device that created the part. Other hosts close the folder of the part first.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `records` | the statements by which a space names its parts |
+//! | `hosting` | admits and revokes hosts, opens their folders, and chooses the active one |
+//! | `part` | the state of a part, and how a host that stands by follows its folder |
+//! | `purges` | purges a path in all spaces that have it |
+
+pub(crate) mod hosting;
+pub(crate) mod part;
+pub(crate) mod purges;
+pub(crate) mod records;
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use cs_identity::{Rights, SpaceId};
+use cs_identity::{NodeId, Rights, SpaceId};
 
 use crate::commands::{not_found, show};
 use crate::context::Context;
@@ -42,7 +54,7 @@ pub(crate) fn invited_part(
             format!("`{}` has no folder on this device, from which guests could get files.", space.name);
         return folder(what, "`cosync move DIR` gives it one. Or run this on a device that has one.");
     };
-    let dir = dir.join(OsStr::from_bytes(path.as_bytes()));
+    let dir = place_in(dir, path);
     if spaces.space_in(&dir).is_some() {
         return Ok(dir);
     }
@@ -74,12 +86,33 @@ pub(crate) fn invited_part(
     Ok(dir)
 }
 
-/// Returns the space whose folder is nearest around the folder of `inner`.
+/// Returns the space whose folder is nearest around a directory, and the path of that in it.
+pub(crate) fn around<'a>(spaces: &'a Spaces, dir: &Path) -> Option<(&'a Space, RelPath)> {
+    let all = spaces.values().filter_map(|outer| Some((outer, inside(outer.files.dir.as_deref()?, dir)?)));
+    all.min_by_key(|(_, path)| path.as_bytes().len())
+}
+
+/// Returns the space of which `inner` is a part.
 pub(crate) fn outer_of<'a>(spaces: &'a Spaces, inner: &Space) -> Option<&'a Space> {
-    let dir = inner.files.dir.as_deref()?;
-    let is_around =
-        |outer: &&Space| outer.files.dir.as_deref().is_some_and(|top| top != dir && dir.starts_with(top));
-    spaces.values().filter(is_around).max_by_key(|outer| &outer.files.dir)
+    let outer_of = |space: &Space| spaces.get(&space.part.place()?.outer);
+    // Managers of two spaces could name each as a part of the other.
+    let is_cycle = std::iter::successors(outer_of(inner), |it| outer_of(it)).nth(spaces.len()).is_some();
+    outer_of(inner).filter(|_| !is_cycle)
+}
+
+/// Whether a member of a part is there because it manages the outer space.
+pub(crate) fn is_host(space: &Space, who: &NodeId) -> bool {
+    space.part.hosts.contains(who)
+}
+
+/// Returns the part for a directory, if this device can invite guests to it.
+pub(crate) fn part_at(cx: &Context, spaces: &Spaces, dir: &Path) -> Option<SpaceId> {
+    let (outer, path) = around(spaces, dir)?;
+    let is_it = |space: &&Space| {
+        space.part.place().is_some_and(|place| place.outer == outer.id && place.path == path)
+            && space.replica.members.may_invite(cx).is_ok()
+    };
+    spaces.space_in(dir).or_else(|| Some(spaces.values().find(is_it)?.id))
 }
 
 /// Returns a space, and then the spaces of the directories that it shares with guests.
@@ -149,24 +182,33 @@ pub(crate) fn put_folder(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, dir
 }
 
 /// Returns a problem if these paths must stay in the folder, since another space has the same
-/// files. That space would treat their absence as a deletion.
-pub(crate) fn may_remove(spaces: &Spaces, id: SpaceId, paths: &[RelPath]) -> Result<(), Problem> {
+/// files. That space would treat their absence as a deletion. Adopted parts give way.
+pub(crate) fn may_remove(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    id: SpaceId,
+    paths: &[RelPath],
+) -> Result<(), Problem> {
     let Some(dir) = spaces.folder_of(&id) else { return Ok(()) };
-    let place = |path: &RelPath| dir.join(OsStr::from_bytes(path.as_bytes()));
-    may_empty(spaces, id, &paths.iter().map(place).collect::<Vec<_>>())
+    let places: Vec<PathBuf> = paths.iter().map(|path| place_in(dir, path)).collect();
+    may_empty(cx, spaces, id, &places)
 }
 
-/// The same as [`Node::may_remove`] for the whole folder.
-pub(crate) fn may_remove_all(spaces: &Spaces, id: SpaceId) -> Result<(), Problem> {
-    spaces.folder_of(&id).map_or(Ok(()), |dir| may_empty(spaces, id, std::slice::from_ref(dir)))
+/// The same as [`may_remove`] for the whole folder.
+pub(crate) fn may_remove_all(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) -> Result<(), Problem> {
+    spaces.folder_of(&id).cloned().map_or(Ok(()), |dir| may_empty(cx, spaces, id, &[dir]))
 }
 
-fn may_empty(spaces: &Spaces, id: SpaceId, places: &[PathBuf]) -> Result<(), Problem> {
-    let has_one = |other: &&Space| {
+fn may_empty(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, places: &[PathBuf]) -> Result<(), Problem> {
+    let has_one = |other: &Space| {
         let theirs = other.files.dir.as_deref();
         other.id != id && places.iter().any(|place| overlaps(theirs, place))
     };
-    let Some(other) = spaces.values().find(has_one) else { return Ok(()) };
+    let can_close = |other: &Space| other.part.place().is_some_and(|it| it.is_adopted && it.outer == id);
+    let Some(other) = spaces.values().find(|other| has_one(other) && !can_close(other)) else {
+        spaces.values_mut().filter(|other| has_one(other)).for_each(|part| hosting::close_folder(cx, part));
+        return Ok(());
+    };
     Err(Problem::new(
         ProblemCode::Forbidden,
         format!("The same files are in the space `{}`, which gets them from this device.", other.name),
@@ -175,8 +217,17 @@ fn may_empty(spaces: &Spaces, id: SpaceId, places: &[PathBuf]) -> Result<(), Pro
 }
 
 /// Returns a problem if another device of the outer space has deleted or renamed the directory
-/// of the inner space.
-pub(crate) fn guest_problems(spaces: &Spaces, inner: &Space) -> Vec<PathProblem> {
+/// of the inner space, or if a former device of the outer space could read what is passed on.
+pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Vec<PathProblem> {
+    if let Some(who) = inner.part.stranger {
+        let why = format!(
+            "{} has access here, but no longer to the folder around this one. So no changes are passed on until \
+             `cosync revoke {}` has ended that.",
+            cx.called(&who),
+            who.short()
+        );
+        return vec![PathProblem { path: String::new(), why }];
+    }
     let is_there = |state: &FolderState| !matches!(state, FolderState::Failed(_));
     let Some(dir) = inner.files.dir.as_deref().filter(|_| is_there(&inner.files.state)) else {
         return Vec::new();
@@ -198,6 +249,11 @@ pub(crate) fn guest_problems(spaces: &Spaces, inner: &Space) -> Vec<PathProblem>
         })
     };
     spaces.values().filter_map(problem).collect()
+}
+
+/// Returns the place on disk of a path in the folder `top`.
+fn place_in(top: &Path, path: &RelPath) -> PathBuf {
+    top.join(OsStr::from_bytes(path.as_bytes()))
 }
 
 /// Returns the path of `dir` in the folder `outer`, if it is inside.

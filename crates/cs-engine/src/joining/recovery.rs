@@ -120,6 +120,12 @@ impl Recovery {
         self.key.spaces.iter().map(|(id, _)| *id)
     }
 
+    /// Returns the named spaces without their parts, which older keys name too (NODE-83).
+    fn expected_spaces(&self) -> impl Iterator<Item = SpaceId> {
+        self.named_spaces()
+            .filter(|id| !self.spaces.values().any(|it| guests::records::is_part_of(&it.graph, id)))
+    }
+
     /// Returns the name that a space had when the key was made. Keepers do not know names.
     fn name_of(&self, id: &SpaceId) -> String {
         let named = self.key.spaces.iter().find(|(space, name)| space == id && !name.is_empty());
@@ -236,7 +242,7 @@ impl Recovery {
     fn is_complete(&self, cx: &Context) -> bool {
         match &self.wanted {
             Some((id, _)) => self.has_found(cx, id),
-            None => self.named_spaces().all(|id| self.has_found(cx, &id)),
+            None => self.expected_spaces().all(|id| self.has_found(cx, &id)),
         }
     }
 
@@ -409,7 +415,7 @@ impl Node {
                 return self.enter(recovery.command, id, &statements, entry);
             }
             None => {
-                let all: BTreeSet<SpaceId> = recovery.named_spaces().chain(found.clone()).collect();
+                let all: BTreeSet<SpaceId> = recovery.expected_spaces().chain(found.clone()).collect();
                 let row = |id: &SpaceId| {
                     build!(Recoverable {
                         space: id.to_string(),

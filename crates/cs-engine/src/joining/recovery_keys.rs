@@ -82,8 +82,11 @@ pub(crate) fn make_recovery_key(
 
 /// Returns the spaces that this device manages. Fails if a key would not open all of them.
 fn spaces_for_recovery_key(cx: &Context, spaces: &Spaces) -> Result<Vec<SpaceId>, Problem> {
+    // The files of a part come back with its outer space.
+    let is_own =
+        |space: &&Space| space.part.place().is_none() || !space.replica.members.all_keepers().is_empty();
     let managed: Vec<&Space> =
-        spaces.values().filter(|space| space.replica.members.may_invite(cx).is_ok()).collect();
+        spaces.values().filter(is_own).filter(|space| space.replica.members.may_invite(cx).is_ok()).collect();
     // The key takes one step in the chain of managers, and the device that it admits another.
     let is_last = |space: &&&Space| matches!(space.replica.members.managing_grant_of(&cx.me), Ok((_, ..2)));
     let what = match managed.iter().find(is_last) {

@@ -125,6 +125,8 @@ impl View<'_> {
             let (base, left, right) = match past.shared_by(left.id, right.id) {
                 Shared::All(id) if id == left.id => (None, right, left),
                 Shared::All(_) => (None, left, right),
+                _ if self.is_copy_of_earlier(cx, past, &left, &right) => (None, left, right),
+                _ if self.is_copy_of_earlier(cx, past, &right, &left) => (None, right, left),
                 _ if self.are_both_new(cx, past, &left, &right) => (Some(Vec::new()), left, right),
                 Shared::Nothing => return None,
                 _ if !past.is_one_file(left.id, right.id) => return None,
@@ -145,6 +147,14 @@ impl View<'_> {
         let mut plans: Vec<Plan> = pairs.filter_map(plan).collect();
         plans.sort_by_key(|plan| !node.sides_on_disk().any(|side| plan.deps.contains(&side.id)));
         plans
+    }
+
+    /// Whether `side` has the data and the modification time of a version that only `other` follows.
+    /// That version then came in two ways, as from a guest through two hosts (NODE-84).
+    fn is_copy_of_earlier(&self, cx: &Context, past: &Past, side: &Head, other: &Head) -> bool {
+        let is_same = |id: &OpId| self.replica.content_of(cx, id).is_some_and(|it| it == side.content);
+        matches!(side.content, Content::File { .. })
+            && past.within(other.id).difference(&past.within(side.id)).any(is_same)
     }
 
     /// Whether both sides created the file, and the smaller one was never larger. Otherwise the
@@ -169,7 +179,7 @@ impl View<'_> {
         let sides = || heads.iter().filter(|head| head.content != Content::Deleted);
         let is_empty = |side: &Head| matches!(side.content, Content::File { size: 0, .. });
         let gives_way = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
-            _ if side.content.same_data(&to.content) => true,
+            _ if side.content.same_data(&to.content) || self.is_copy_of_earlier(cx, &past, side, to) => true,
             _ if rule.merges() && is_empty(side) && self.are_both_new(cx, &past, side, to) => true,
             Shared::Base(id) => {
                 self.replica.content_of(cx, &id).is_some_and(|base| base.same_data(&side.content))

@@ -2,8 +2,10 @@
 //!
 //! - `devices` manages the devices of one person.
 //! - `trust` has the names that the user gave, and who vouches for whom.
+//! - `vouching` has what follows from trust: suggested names, and notices of new members.
 //! - `claims` finds keys that two machines use.
 
 pub(crate) mod claims;
 pub(crate) mod devices;
 pub(crate) mod trust;
+pub(crate) mod vouching;

@@ -7,18 +7,17 @@
 use std::collections::BTreeMap;
 
 use cs_identity::control::ControlGraph;
-use cs_identity::trust::{
-    Attestation, Attested, Explanation, NotTrusted, PetnameError, Petnames, Policy, WebOfTrust,
-};
+use cs_identity::trust::{Attestation, Attested, PetnameError, Petnames, Policy, WebOfTrust};
 use cs_identity::wire::whole;
 use cs_identity::{NodeId, Rights, SpaceId};
 
-use crate::commands::{Answer, done, not_found};
+use crate::commands::{Answer, done, not_found, show};
 use crate::context::Context;
 use crate::guests;
 use crate::members::Members;
 use crate::people::claims::Claims;
 use crate::people::devices;
+use crate::people::vouching::{SUGGESTED, Trusted};
 use crate::replication::{Link, Links};
 use crate::spaces::Spaces;
 use cs_proto::api::{DeviceHolding, Keeper, Member, Problem, ProblemCode, RECOVERY_KEY, Reply, Trust};
@@ -39,18 +38,19 @@ impl Context {
         kept.and_then(|bytes| whole(&bytes, Petnames::decode).ok()).unwrap_or_default()
     }
 
-    /// Returns the name that the user gave to a device, or else the name that the device gave
-    /// itself.
+    /// Returns the first of [`Self::names_of`].
     pub(crate) fn name_of(&self, node: &NodeId) -> Option<String> {
         self.names_of(node).next()
     }
 
-    /// Returns the name that the user gave to a device, and then the name that the device gave
-    /// itself.
+    /// Returns the name that the user gave to a device, the one that a trusted device suggests, and
+    /// the one that the device gave itself.
     pub(crate) fn names_of(&self, node: &NodeId) -> impl Iterator<Item = String> {
         let given = self.petnames().name(node).map(str::to_owned);
         let own = || if *node == self.me { self.name.clone() } else { self.own_name_of(node) };
-        given.into_iter().chain(std::iter::once_with(own).flatten())
+        let suggested = self.store.local(&[SUGGESTED, node.as_bytes()].concat());
+        let suggested = suggested.and_then(|bytes| String::from_utf8(bytes).ok());
+        given.into_iter().chain(suggested).chain(std::iter::once_with(own).flatten())
     }
 
     /// Returns the name that another device gave itself.
@@ -116,12 +116,13 @@ pub(crate) fn hear_names(cx: &mut Context, members: &Members, names: Vec<DeviceN
 /// Returns the members of a space with their names, and whether they are trusted, for `who`.
 pub(crate) fn who(cx: &Context, spaces: &Spaces, claims: &Claims, named: Option<&str>) -> Answer {
     let id = spaces.find(named)?;
-    let (names, mut web) = (cx.petnames(), web_of_trust(cx, spaces));
+    let (names, mut trusted) = (cx.petnames(), Trusted::new(cx, spaces));
     let mut members = spaces[&id].copies().members(cx);
+    members.extend(guests_of(cx, spaces, id));
     let (warnings, keys) = (claims.warnings(), spaces[&id].replica.members.recovery_keys());
     for member in &mut members {
         if let Ok(node) = member.node.parse() {
-            describe(cx, member, &node, &names, &mut web);
+            describe(cx, member, &node, &names, &mut trusted);
             let is_key = keys.contains(&node);
             member.called = cx.name_of(&node).or_else(|| is_key.then(|| RECOVERY_KEY.to_owned()));
             let warning = warnings.get(&node).map(|&warning| warning.to_owned());
@@ -286,25 +287,28 @@ pub(crate) fn find_device(
     }
 }
 
-fn describe(cx: &Context, member: &mut Member, node: &NodeId, names: &Petnames, web: &mut WebOfTrust) {
-    let explanation = web.explain(node);
-    let principal = web.people().principal(node, u64::MAX);
+fn describe(cx: &Context, member: &mut Member, node: &NodeId, names: &Petnames, trusted: &mut Trusted) {
+    let principal = trusted.web.people().principal(node, u64::MAX);
     member.name = names.name(node).map(str::to_owned);
     member.person = (principal != *node).then(|| principal.to_string());
-    member.trusted = explanation.is_trusted();
-    member.why = match explanation {
-        Explanation::Root => String::new(),
-        // The usual case of a new device, so it is explained without the terms of the web of trust.
-        Explanation::Not(NotTrusted::Unattested) => {
-            "not trusted: nobody whom you trust has confirmed it".to_owned()
-        }
-        Explanation::Flow { steps } if !steps.is_empty() => {
-            let who = |id: &NodeId| if *id == cx.me { "you".to_owned() } else { cx.called(id) };
-            let issuers: Vec<String> = steps.iter().rev().map(|step| who(&step.issuer)).collect();
-            format!("trusted because it is confirmed by {}", issuers.join(", which is confirmed by "))
-        }
-        told => told.tell(names).to_string(),
-    };
+    let (is_trusted, why) = trusted.explain(cx, node);
+    (member.trusted, member.why) = (is_trusted, std::mem::take(&mut member.why) + &why);
+}
+
+/// Returns the guests of a space's parts. `why` begins with their access.
+fn guests_of(cx: &Context, spaces: &Spaces, id: SpaceId) -> Vec<Member> {
+    let mut guests = Vec::new();
+    for part in guests::with_parts(spaces, id).into_iter().skip(1) {
+        let (keys, dir) = (part.replica.members.recovery_keys(), part.part.place().map(|it| show(&it.path)));
+        let is_guest = |node: NodeId| node != cx.me && !guests::is_host(part, &node) && !keys.contains(&node);
+        let is_listed =
+            |it: &Member| it.node.parse().is_ok_and(is_guest) && !["none", "relay"].contains(&&*it.access);
+        guests.extend(part.copies().members(cx).into_iter().filter(is_listed).map(|member| {
+            let why = format!("may {} in `{}`; ", member.access, dir.as_deref().unwrap_or_default());
+            Member { access: "guest".to_owned(), why, ..member }
+        }));
+    }
+    guests
 }
 
 fn is_member(graph: &ControlGraph, who: &NodeId) -> bool {

@@ -16,6 +16,7 @@ use cs_proto::wire::{BUNDLE, SHORTENING};
 
 use crate::context::Context;
 use crate::fault::Fault;
+use crate::guests::records::PART;
 use crate::replica::Replica;
 use crate::succession::dropped::Dropped;
 
@@ -97,7 +98,7 @@ impl Replica {
         let effect = |statement: &Signed<Statement>| match statement.action {
             _ if forked.contains(&statement.author) => Effect::Any,
             Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
-            Action::Extension { kind: SHORTENING | BUNDLE, .. } => Effect::None,
+            Action::Extension { kind: SHORTENING | BUNDLE | PART, .. } => Effect::None,
             Action::Endorse { .. } => Effect::Adds,
             _ => Effect::Any,
         };

@@ -79,6 +79,11 @@ impl Signer {
         self.is_caught_up
     }
 
+    /// Returns the last result of [`Self::is_caught_up`], which is cheaper.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.is_caught_up
+    }
+
     /// Notes that this device has all operations that it signed: a member has sent everything, or
     /// the space is new. Returns `false` if that was known.
     pub(crate) fn note_caught_up(&mut self) -> bool {

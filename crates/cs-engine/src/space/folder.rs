@@ -66,6 +66,7 @@ impl Space {
             Event::Dirty { scope } => self.tell_folder(cx, Command::Scan { scope }),
             Event::PutOff { paths } => self.files.put_off = paths,
             Event::Scanned => self.scanned(cx),
+            Event::Renamed { .. } if self.part.stands_by() => return Ok(()),
             Event::Renamed { renames } => {
                 self.take_renames(cx, renames);
                 return Ok(());
@@ -233,8 +234,10 @@ impl Space {
             self.files.old_versions.note_copies(cx.now, answers);
         }
         self.files.review_releases(cx, View::new(&self.tree, &self.replica), &self.name);
-        let may_change =
-            !self.paused && self.files.state == FolderState::Ready && !self.files.joining.is_asking();
+        let may_change = !self.paused
+            && !self.part.stands_by()
+            && self.files.state == FolderState::Ready
+            && !self.files.joining.is_asking();
         if may_change {
             groups::review(self, cx);
         }
@@ -304,6 +307,7 @@ impl Space {
         self.send_asks(cx, asks);
         while self.files.transfers.note_stranded(&mut self.files.paths, &self.tree)
             && self.files.state == FolderState::Ready
+            && !self.part.stands_by()
         {
             self.apply_unsettled(cx);
         }

@@ -26,7 +26,7 @@ impl Space {
     pub(crate) fn take_local_changes(
         &mut self,
         cx: &mut Context,
-        changes: Vec<LocalChange>,
+        mut changes: Vec<LocalChange>,
     ) -> Result<(), Fault> {
         if self.freeing.is_leaving() || self.ends_at.is_some() {
             // Nobody could fetch these files, and the ignore file may be gone already.
@@ -37,6 +37,7 @@ impl Space {
         if let Some(ours) = self.files.joining.ours() {
             return self.take_found(cx, ours, changes);
         }
+        self.part.follow(cx, (&self.replica, &mut self.tree), &mut self.files, &mut changes);
         self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
         for mut change in changes {

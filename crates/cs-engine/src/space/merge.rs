@@ -21,7 +21,11 @@ impl Space {
         self.answer_questions(cx);
         self.read_rules(cx);
         self.merging.begin_round(cx.now);
-        if self.paused || self.files.state != FolderState::Ready || !self.may_sign(cx) {
+        if self.paused
+            || self.part.stands_by()
+            || self.files.state != FolderState::Ready
+            || !self.may_sign(cx)
+        {
             return self.merging.suspend(&mut self.tree);
         }
         self.move_followers(cx);

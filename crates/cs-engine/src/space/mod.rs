@@ -43,6 +43,7 @@ use crate::context::Context;
 use crate::copies::{Checks, RiskCache};
 use crate::documents::Documents;
 use crate::files::tree::Tree;
+use crate::guests::part::Part;
 use crate::health::Delays;
 use crate::keepers::Keepers;
 use crate::members::epochs::Rotation;
@@ -100,6 +101,7 @@ pub(crate) struct Space {
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
+    pub(crate) part: Part,
     /// When all operations are judged again.
     rebuild_at: Option<Duration>,
 }
@@ -145,6 +147,7 @@ impl Space {
             projection: Projection::default(),
             seen: Seen::default(),
             neighbours: Neighbours::default(),
+            part: Part::load(cx, &id),
             rebuild_at: None,
         }
     }

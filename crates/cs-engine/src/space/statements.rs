@@ -12,6 +12,7 @@ use minicbor::bytes::ByteVec;
 use crate::context::Context;
 use crate::fault::Fault;
 use crate::members::{RECOVERY_KEY, admission, epochs};
+use crate::people::vouching;
 use crate::replica::statements::Effect;
 use crate::replication::credentials;
 use crate::signer::spare_keys;
@@ -130,6 +131,9 @@ impl Space {
         }
         for statement in new.iter().filter_map(|id| self.replica.members.graph.get(id)) {
             self.seen.doubt_new_readers(statement, &self.id, cx);
+            if had_keys {
+                vouching::note_new_member(cx, &self.id, statement);
+            }
         }
         let effect = self.replica.effect(new, opens_more);
         if effect > Effect::None {

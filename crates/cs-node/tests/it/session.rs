@@ -65,15 +65,12 @@ fn every_question_about_a_space_has_an_answer_as_text_and_as_json() {
     assert_eq!((&member["access"], &member["me"]), (&"write".into(), &false.into()));
     let short = &id_b[..10];
     a.json(&["name", short, "Bea"]);
-    assert!(a.run(&["who"]).out.contains("nobody whom you trust has confirmed it"));
+    assert!(a.run(&["who"]).out.contains("verified: you admitted it"));
     a.json(&["trust", "bea", "--suggest", "Beatrice"]);
     let members = a.json(&["who"])["members"].clone();
     let member = members.as_array().unwrap().iter().find(|m| m["node"] == id_b.as_str()).unwrap();
     assert_eq!((&member["name"], &member["trusted"]), (&"Bea".into(), &true.into()));
-    until("the attestation", || {
-        let told = b.run(&["who"]).out;
-        told.contains("nobody whom you trust has confirmed it").then_some(())
-    });
+    until("the attestation", || b.run(&["who"]).out.contains("Beatrice").then_some(()));
     let consent = b.json(&["device", "consent", &id_a])["consent"].as_str().unwrap().to_owned();
     let recovery = a.json(&["device", "add", &id_b, &consent, "--label", "laptop"])["recovery"].clone();
     assert_eq!(recovery.as_str().unwrap().len(), 64);

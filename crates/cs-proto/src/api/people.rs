@@ -28,6 +28,7 @@ pub struct Member {
     /// The member's ID.
     pub node: String,
     /// `read`, `write`, `manage` or, for a keeper, `relay`. `none` if its access has ended.
+    /// `guest` if it has only one directory, which `why` names.
     pub access: String,
     /// Whether this is the device that answers.
     pub me: bool,

@@ -16,6 +16,10 @@ pub struct Purge {
     /// They are not purged. Only the reply to the `Purge` request itself lists them.
     #[serde(default)]
     pub also_at: Vec<String>,
+    /// The directories whose guests this device could not order to purge. Only the reply to the
+    /// `Purge` request itself lists them.
+    #[serde(default)]
+    pub unreached: Vec<String>,
 }
 
 /// A device or keeper that must remove a path.

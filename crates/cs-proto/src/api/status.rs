@@ -133,6 +133,9 @@ pub struct DeviceHolding {
     /// Unix time in milliseconds at which it was last connected; `None` if it never was.
     #[serde(default)]
     pub seen_unix_ms: Option<u64>,
+    /// In a status: a notice if it is a new member, and nobody whom the user trusts vouches for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unvouched: Option<String>,
 }
 
 /// The activity of a space.

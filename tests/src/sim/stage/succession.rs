@@ -5,8 +5,8 @@ use std::time::Duration;
 use cs_proto::api::{Call, Follow, Reply, Request, Response, Succeed, SuccessorState};
 use cs_proto::build;
 
-use super::Stage;
 use super::members::Role;
+use super::{Stage, dir};
 use crate::sim::check::Violation;
 
 /// The time in which each member must get the successor, once the faults have ended.
@@ -83,6 +83,13 @@ impl Stage {
 
     pub(super) fn note_gone(&mut self, id: &str, space: usize, who: usize) {
         self.world.expel(id, who);
+        // A manager loses the parts of the space with it.
+        let top = dir(space) + "/";
+        for part in self.world.spaces(who).into_iter().filter(|it| it.access == "manage") {
+            if part.folder.as_ref().is_none_or(|at| at.starts_with(&top)) {
+                self.world.expel(&part.id, who);
+            }
+        }
         self.roles.insert((who, space), Role::Former);
     }
 }
