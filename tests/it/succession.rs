@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use cs_folder::{Content, FileVersion};
-use cs_identity::{BlindPath, Signed, SpaceId, Tag};
+use cs_identity::control::{Action, Statement};
+use cs_identity::{Area, BlindPath, Rights, SecretKey, Signed, SpaceId, Tag};
 use cs_proto::api::{
     Access, Call, Follow, Problem, ProblemCode, Reply, Request, Response, SpaceState, Succeed, Successor,
     SuccessorState,
@@ -274,6 +275,38 @@ fn backdate(world: &mut World, space: &str) {
     let answer = Message::Answer { space: space.into(), set: Set::Operations, items, done: false };
     assert!(world.inject(THIEF, OTHER, answer.to_bytes()));
     world.run_for(MINUTE).unwrap();
+}
+
+/// The thief declares two keys to be spare keys of the owner, which no list shows.
+#[test]
+fn a_thief_cannot_hide_a_key_from_the_succession() {
+    let (mut world, space) = world_of(5912, &[Access::Manage]);
+    let space: SpaceId = space.parse().unwrap();
+    let (mut graph, ..) = secrets_of(&mut world, THIEF, space);
+    world.run_for(MINUTE).unwrap();
+    let [writer, manager] = [1, 2].map(|seed| SecretKey::from_bytes([seed; 32]).node_id());
+    let mut credentials = Vec::new();
+    for (holder, rights) in [(writer, Rights::WRITE), (manager, Rights::MANAGE)] {
+        let body = [*holder.as_bytes(), *world.id(OWNER).as_bytes()].concat();
+        let grant = Action::Grant { parent: None, holder, area: Area::everything(), rights, depth: 0 };
+        for action in [Action::Extension { kind: 132, body }, grant] {
+            let draft = graph.next_draft(world.id(THIEF), action, world.unix_ms(THIEF));
+            let signed = Statement::sign(world.secret(THIEF), draft).unwrap();
+            credentials.push(signed.bytes().to_vec().into());
+            graph.insert(signed).unwrap();
+        }
+    }
+    let open = Message::Open { space: space.into(), credentials, interest: None };
+    assert!(world.inject(THIEF, OWNER, open.to_bytes()));
+    world.run_for(SECOND).unwrap();
+
+    let done = try_succeed(&mut world, OWNER, &[THIEF]).unwrap();
+    assert_eq!(Vec::from_iter(done.stays.into_iter().map(|it| it.node)), [manager.to_string()]);
+    let (store, _) = Store::open(world.disk(OWNER).crash(0), OpenOptions::default()).unwrap();
+    let mut stored =
+        store.statements(&space).unwrap().map(|it| Signed::<Statement>::from_bytes(&it.unwrap().1).unwrap());
+    let of_writer = graph.grants_of(&writer)[0].0;
+    assert!(stored.any(|it| matches!(it.action, Action::Cut { grant, .. } if grant == of_writer)));
 }
 
 #[test]

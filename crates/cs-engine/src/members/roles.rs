@@ -142,8 +142,8 @@ impl Members {
     }
 
     /// Reads from the control graph which device each spare key belongs to. Only managers and their
-    /// issuers can declare a spare key. They cannot declare a device's own key to be one, since that
-    /// would hide the device from all others.
+    /// issuers can declare a spare key. They cannot declare a key that may do more than write to be
+    /// one, since that would hide it from all others.
     pub(crate) fn review_spare_keys(&mut self) {
         let mut devices = BTreeMap::new();
         for statement in self.graph.statements() {
@@ -153,7 +153,9 @@ impl Members {
                 continue;
             };
             let by = devices.get(&statement.author).unwrap_or(&statement.author);
-            if self.ever_had(by, Rights::MANAGE) && !self.ever_had(&key, Rights::RELAY) {
+            let only_writes =
+                [Rights::RELAY, Rights::READ, Rights::MANAGE].iter().all(|it| !self.ever_had(&key, *it));
+            if self.ever_had(by, Rights::MANAGE) && only_writes {
                 devices.insert(key, device);
             }
         }

@@ -71,8 +71,15 @@ fn begin(
 fn cuts(cx: &Context, members: &Members, without: &BTreeSet<NodeId>) -> Vec<Action> {
     let graph = &members.graph;
     let Some(former) = graph.eras().take(graph.eras().count() - 1).last() else { return Vec::new() };
-    let keys = without.iter().flat_map(|who| members.spare_keys_of(who)).chain(without.iter().copied());
-    let keys: BTreeSet<NodeId> = keys.collect();
+    let own = without.iter().flat_map(|who| members.spare_keys_of(who));
+    let mut keys: BTreeSet<NodeId> = own.chain(without.iter().copied()).collect();
+    // No list shows spare keys, so a thief could admit one of its own in the name of another device.
+    for statement in graph.statements() {
+        let holder = statement.action.as_grant().map(|grant| grant.holder);
+        if let Some(key) = holder.filter(|it| keys.contains(&statement.author) && members.is_spare_key(it)) {
+            keys.insert(key);
+        }
+    }
     let ends = log_ends(cx, graph, |author| *author == former.author || keys.contains(author));
     let ends_of = |key| Vec::from_iter(ends.get(key).into_iter().flatten().map(|(it, mark)| (*it, *mark)));
     let cut = |grant, key: &NodeId, frontier| Action::Cut {
