@@ -133,6 +133,8 @@ fn a_key_brings_back_a_later_space_but_only_one_that_its_maker_created() {
     setup.space = setup.add_space();
     let node = setup.replace_device();
     let maker = setup.key.maker.replace(setup.world.id(1));
+    assert_eq!(setup.list(node), Err(ProblemCode::Unreachable), "its maker has admitted it nowhere");
+    setup.key.maker = None;
     assert_eq!(setup.list(node).unwrap().len(), 1);
     assert_eq!(setup.recover(node), Err(ProblemCode::Unreachable));
 

@@ -334,6 +334,8 @@ fn a_recovered_device_takes_over_and_only_the_new_key_and_era_are_recovered() {
     let owner = recover(&mut world, &key, &space).unwrap();
     let code = succeed(&mut world, owner, &[THIEF]);
     follow(&mut world, keeper, &code);
+    let devices = Vec::from_iter(world.spaces(owner).remove(0).devices.into_iter().map(|it| it.node));
+    assert!(devices.iter().all(|it| *it == world.id(keeper).to_string()), "a key is no device: {devices:?}");
     let new_key = paper_key(&mut world, owner);
     assert_eq!(reaches(&mut world, owner, "secret"), [owner]);
     world.destroy(owner);

@@ -35,9 +35,11 @@ impl Members {
         members.filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| who).collect()
     }
 
-    /// Returns the members that managers name as recovery keys.
+    /// Returns the members that managers or former roots name as recovery keys.
     pub(crate) fn recovery_keys(&self) -> Vec<NodeId> {
-        let by_managers = self.marked_keys().filter(|(author, _)| self.managing_grant_of(author).is_ok());
+        let was_root = |who: &NodeId| self.graph.eras().any(|first| first.author == *who);
+        let by_managers =
+            self.marked_keys().filter(|(by, _)| was_root(by) || self.managing_grant_of(by).is_ok());
         by_managers.map(|(_, key)| key).collect()
     }
 
