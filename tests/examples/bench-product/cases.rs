@@ -18,9 +18,11 @@ use crate::{documents, hub, scale, sources, transfers};
 type Case = fn(&Bench) -> Result<(), Failure>;
 
 /// All cases by name.
-pub(crate) const CASES: [(&str, Case); 13] = [
+pub(crate) const CASES: [(&str, Case); 15] = [
     ("first-sync", begin),
-    ("links", transfers::links),
+    ("lossy", transfers::lossy),
+    ("far", transfers::far),
+    ("home", transfers::home),
     ("log", transfers::log),
     ("large", transfers::large),
     ("small", transfers::small),

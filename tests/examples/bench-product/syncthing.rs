@@ -99,7 +99,9 @@ struct Device {
 fn config(site: &Site, own: &Device, devices: &[Device; 2], delay_s: f32) -> String {
     let members = devices.each_ref().map(|device| format!("<device id=\"{}\"/>", device.id)).concat();
     let device = |Device { id, address }: &Device| {
-        format!("<device id=\"{id}\" compression=\"always\"><address>tcp://{address}</address></device>")
+        // Only the first device dials. If both do at once, they may not connect for minutes.
+        let address = if *id == devices[1].id { format!("tcp://{address}") } else { "dynamic".to_owned() };
+        format!("<device id=\"{id}\" compression=\"always\"><address>{address}</address></device>")
     };
     format!(
         "<configuration version=\"35\">\

@@ -54,24 +54,26 @@ struct Run {
     peak: f64,
 }
 
-/// Random bytes over each slow link, ten times.
-pub(crate) fn links(bench: &Bench) -> Result<(), Failure> {
-    for (row, link, mib) in [
-        ("60 ms, 30 Mbit/s, 1 % loss", LOSSY, 30),
-        ("200 ms, 100 Mbit/s", FAR, 100),
-        ("40 ms, 50 Mbit/s", HOME, 60),
-    ] {
-        let input = Input::Random(bench.pick(mib, mib / 2) << 20);
-        let Some(runs) = Runs::measure(bench, row, input, Some(link), 10)? else { return Ok(()) };
-        runs.print("time, median", "s", |run| run.elapsed, Goal::Peer(1.0));
-        runs.print_worst("time, worst against the peer's median", |run| run.elapsed, Goal::Peer(1.0));
-        runs.print_worst(
-            "an edit meanwhile, worst against the peer's median",
-            |run| run.edit,
-            Goal::Below(1.0),
-        );
-        runs.print("CPU of both", "s", |run| run.cpu, Goal::Peer(1.0));
-    }
+pub(crate) fn lossy(bench: &Bench) -> Result<(), Failure> {
+    random_bytes(bench, "60 ms, 30 Mbit/s, 1 % loss", LOSSY, 30)
+}
+
+pub(crate) fn far(bench: &Bench) -> Result<(), Failure> {
+    random_bytes(bench, "200 ms, 100 Mbit/s", FAR, 100)
+}
+
+pub(crate) fn home(bench: &Bench) -> Result<(), Failure> {
+    random_bytes(bench, "40 ms, 50 Mbit/s", HOME, 60)
+}
+
+/// Random bytes over a slow link, ten times.
+fn random_bytes(bench: &Bench, row: &'static str, link: Link, mib: u64) -> Result<(), Failure> {
+    let input = Input::Random(bench.pick(mib, mib / 2) << 20);
+    let Some(runs) = Runs::measure(bench, row, input, Some(link), 10)? else { return Ok(()) };
+    runs.print("time, median", "s", |run| run.elapsed, Goal::Peer(1.0));
+    runs.print_worst("time, worst against the peer's median", |run| run.elapsed, Goal::Peer(1.0));
+    runs.print_worst("an edit meanwhile, worst against the peer's median", |run| run.edit, Goal::Below(1.0));
+    runs.print("CPU of both", "s", |run| run.cpu, Goal::Peer(1.0));
     Ok(())
 }
 
