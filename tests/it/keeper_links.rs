@@ -46,6 +46,24 @@ fn content_is_sent_once_if_a_segment_takes_minutes() {
     assert!(seconds < 600 && sent < 1.02, "{seconds} s, {sent} times its size");
 }
 
+/// NODE-70. One segment after the other would take 2 s for its bytes, and 2 s for the answers.
+#[test]
+fn a_link_with_a_long_delay_is_kept_busy() {
+    let weather = Weather { bandwidth: 4_200_000, delay: (SECOND / 2, SECOND / 2), loss_per_mille: 0 };
+    let mut world = World::new(52, 1, weather);
+    world.run_for(10 * SECOND).unwrap();
+    join_all(&mut world, &[]);
+    let keeper = add_machine(&mut world);
+    keep(&mut world, keeper);
+    put(&mut world, 0, "film", &content(1, 2 * FILM));
+    let mut until_received = |bytes: u64| {
+        (0..60).find(|_| world.run_for(SECOND).is_ok() && world.received(keeper) > bytes).expect("it arrives")
+    };
+    until_received(20_000_000);
+    let seconds = until_received(62_000_000);
+    assert!(seconds < 15, "{seconds} s for five segments");
+}
+
 #[test]
 fn a_slow_keeper_does_not_hold_back_an_upload_and_gets_its_shards_later() {
     let mut world = world_with_links(51, 3, 2_000_000);

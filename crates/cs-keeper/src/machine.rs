@@ -124,7 +124,9 @@ impl ShardStore {
                 self.reads.admit(cx, from, read, has_others == Some(true));
             }
             Keeping::Store { object, offset, length, data } => {
-                if let Some(parts) = self.storage.take_part(from, object.0, offset, length, data.into())? {
+                if let Some(parts) =
+                    self.storage.arrivals.take_part(from, object.0, offset, length, data.into())?
+                {
                     let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
                     let outcome = self.storage.keep_object(cx, object.0, &parts);
                     cx.send(from, Keeping::Stored { object, outcome });

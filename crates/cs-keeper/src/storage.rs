@@ -3,20 +3,20 @@
 //! The keeper trusts nobody. A member that may write must have signed the info of a segment. Each
 //! shard must have the hash that the info names.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_identity::{NodeId, Signed, Unverified};
 use cs_proto::wire::{Keeping, Outcome, RETENTION_DAYS, split_ids};
 use cs_shard::Zone;
-use cs_store::segment::{BLOCK, MAX_SEGMENT, SegmentInfo, object_name, parse_name};
+use cs_store::segment::{SegmentInfo, object_name, parse_name};
 use cs_store::vault::VaultError;
 
+use crate::arrivals::Arrivals;
 use crate::hold::{self, Hold, Release};
 use crate::inventory::{self, Row, Walk};
 use crate::refusal::Refusal;
 use crate::segments::{code_of, info_name, shard_name};
-use crate::{AnyVault, Context, Offer, PeerFault, Segment, shards_in};
+use crate::{AnyVault, Context, Offer, Segment, shards_in};
 
 /// The key prefix of segments that were purged. Another keeper may still have one, but it is not
 /// stored here again. The space's ID and the segment's name follow.
@@ -47,8 +47,7 @@ pub(crate) struct Storage {
     place: u64,
     /// How often shards were lost here, or could not be rebuilt.
     losses: u64,
-    /// Objects of which only some parts have arrived: at most one from each peer.
-    arriving: BTreeMap<NodeId, Arriving>,
+    pub(crate) arrivals: Arrivals,
     /// When this keeper next reports its free room to members.
     offer_at: Option<Duration>,
     pub(crate) refusal: Option<Refusal>,
@@ -56,13 +55,6 @@ pub(crate) struct Storage {
     /// A segment whose info was here when it was last read or written. If that info disappears, the
     /// vault is probably gone.
     pub(crate) witness: Option<Segment>,
-}
-
-struct Arriving {
-    object: [u8; 32],
-    length: usize,
-    /// The parts by offset, since messages in the bulk lane may overtake each other.
-    parts: BTreeMap<u32, Vec<u8>>,
 }
 
 impl Storage {
@@ -157,39 +149,7 @@ impl Storage {
     }
 
     pub(crate) fn peer_gone(&mut self, peer: &NodeId) {
-        self.arriving.remove(peer);
-    }
-
-    /// Takes a part of an object. Returns all its parts in order, once the last one has come.
-    pub(crate) fn take_part(
-        &mut self,
-        peer: NodeId,
-        object: [u8; 32],
-        offset: u32,
-        length: u32,
-        data: Vec<u8>,
-    ) -> Result<Option<Vec<Vec<u8>>>, PeerFault> {
-        let length = length as usize;
-        if length > 2 * MAX_SEGMENT {
-            return Err(PeerFault::Flood);
-        }
-        let arriving =
-            self.arriving.entry(peer).or_insert(Arriving { object, length, parts: BTreeMap::new() });
-        if (arriving.object, arriving.length) != (object, length) {
-            *arriving = Arriving { object, length, parts: BTreeMap::new() };
-        }
-        arriving.parts.insert(offset, data);
-        // Millions of tiny parts would take gigabytes of memory, and hours to add up.
-        if arriving.parts.len() > length.div_ceil(BLOCK) {
-            return Err(PeerFault::Flood);
-        }
-        let arrived: usize = arriving.parts.values().map(Vec::len).sum();
-        if arrived < length {
-            return Ok(None);
-        }
-        let parts = self.arriving.remove(&peer).map(|arriving| arriving.parts).unwrap_or_default();
-        // The offsets only give the order. The caller checks the bytes against their hashes.
-        Ok(Some(parts.into_values().collect()))
+        self.arrivals.forget(peer);
     }
 
     /// Notes that shards were lost here. Members get the new number of losses, and then look

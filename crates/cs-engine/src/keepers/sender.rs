@@ -4,6 +4,9 @@
 //! and its shard after it has stored the info. Nothing counts as kept because it was sent:
 //! `uploads` asks the keepers afterwards.
 //!
+//! The link is idle for these two round trips. If that matters, two segments are sent at once
+//! (NODE-70). On a slow link it does not, and a second one would only delay newer files.
+//!
 //! Once enough shards are stored to read the segment, the wait for the other keepers is short. They
 //! get no new shard until they have answered. The keepers rebuild the shards that are left out.
 
@@ -15,7 +18,7 @@ use cs_erasure::AnyCode;
 use cs_folder::RelPath;
 use cs_identity::{NodeId, OpId, Signed};
 use cs_keeper::{place_shards, time_to_send};
-use cs_proto::wire::Outcome;
+use cs_proto::wire::{ABILITY_SEVERAL_OBJECTS, Outcome};
 use cs_store::segment::{CodedSegment, Coding, Label, MAX_SEGMENT, Packer, Segment, object_name};
 
 use crate::context::Context;
@@ -30,6 +33,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The last keepers of a segment may take twice as long as the others, and this time more.
 const GRACE: Duration = Duration::from_secs(10);
+
+/// Two segments are sent at once if the last one took fewer than this many round trips.
+const ROUND_TRIPS: u32 = 30;
 
 /// The most bytes that a chunk takes at a keeper besides its content: its tag, and its entry in the
 /// info.
@@ -46,7 +52,10 @@ pub(super) struct Sender {
     /// Segments that wait until the one before them is sent. The segment is `None` if all chunks of
     /// its files are in earlier segments.
     full: VecDeque<(Wanted, Option<Segment>, Load)>,
-    flight: Option<Flight>,
+    /// The segments that are being sent. They end in this order.
+    flights: VecDeque<Flight>,
+    /// Whether the last segment took few [`ROUND_TRIPS`].
+    is_link_long: bool,
     /// The keepers that have not answered about an earlier segment.
     late: BTreeSet<NodeId>,
     /// Until this time, this device sends no chunks to keepers. It only asks what they have.
@@ -65,7 +74,7 @@ struct Load {
     files: Vec<(RelPath, OpId)>,
 }
 
-/// The segment that is being sent.
+/// A segment that is being sent.
 struct Flight {
     id: OpId,
     coded: CodedSegment,
@@ -75,6 +84,8 @@ struct Flight {
     lacking: usize,
     load: Load,
     began_at: Duration,
+    /// The time until the first keeper had stored the info.
+    round_trip: Option<Duration>,
     until: Duration,
 }
 
@@ -109,11 +120,11 @@ impl Sender {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.filling.is_empty() && self.full.is_empty() && self.flight.is_none() && self.sent.is_empty()
+        self.filling.is_empty() && self.full.is_empty() && self.flights.is_empty() && self.sent.is_empty()
     }
 
     pub(super) fn timeout(&self) -> Option<Duration> {
-        self.flight.as_ref().map(|flight| flight.until)
+        self.flights.front().map(|flight| flight.until)
     }
 
     /// Whether a connected keeper has room for these bytes, in addition to the segments that are
@@ -123,11 +134,15 @@ impl Sender {
         keepers_with_room(view, client, packed + bytes) > 0
     }
 
-    /// Ends the segment that is being sent, if all its keepers have answered or its time is up.
-    /// Then sends the next one.
+    /// Ends the segments whose keepers have all answered, or whose time is up. Then sends the next
+    /// ones.
     pub(super) fn send_segments(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
         loop {
-            if let Some(flight) = self.flight.take_if(|it| it.waiting.is_empty() || it.until <= cx.now) {
+            while let Some(flight) =
+                self.flights.pop_front_if(|it| it.waiting.is_empty() || it.until <= cx.now)
+            {
+                self.is_link_long =
+                    flight.round_trip.is_some_and(|it| cx.now - flight.began_at < it * ROUND_TRIPS);
                 self.sent.extend(flight.load.files);
                 if flight.lacking == 0 {
                     self.late.extend(flight.waiting.into_keys());
@@ -137,7 +152,9 @@ impl Sender {
                     self.rests_until = cx.now + PATIENCE;
                 }
             }
-            if self.flight.is_some() {
+            let is_able = |keeper: &NodeId| view.links[keeper].can(ABILITY_SEVERAL_OBJECTS);
+            let may_overlap = self.is_link_long && client.roster.trusted(view.links).iter().all(is_able);
+            if self.flights.len() > usize::from(may_overlap) {
                 return;
             }
             match self.full.pop_front() {
@@ -184,12 +201,21 @@ impl Sender {
         }
         let waiting = placed.into_iter().map(|(shard, keeper)| (keeper, shard)).collect();
         let lacking = code.total_shards() - code.losses_survived();
-        self.flight =
-            Some(Flight { id, coded, waiting, lacking, load, began_at: cx.now, until: cx.now + PATIENCE });
+        let (began_at, until) = (cx.now, cx.now + PATIENCE);
+        self.flights.push_back(Flight {
+            id,
+            coded,
+            waiting,
+            lacking,
+            load,
+            began_at,
+            round_trip: None,
+            until,
+        });
     }
 
     /// Takes a keeper's answer about an object: stored, or why not. Returns whether that keeper is
-    /// done with the present segment.
+    /// done with that segment.
     pub(super) fn on_stored(
         &mut self,
         cx: &mut Context,
@@ -200,15 +226,14 @@ impl Sender {
         outcome: Outcome,
     ) -> bool {
         self.late.remove(&from);
-        let Some(flight) = &mut self.flight else { return false };
+        let is_it = |flight: &&mut Flight| object_name(&flight.id, None)[..31] == object[..31];
+        // Without a flight, the answer is about a segment that was given up.
+        let Some(flight) = self.flights.iter_mut().find(is_it) else { return false };
         let Some(shard) = flight.waiting.get(&from).copied() else { return false };
         let [info_name, shard_name] = [None, Some(shard)].map(|shard| object_name(&flight.id, shard));
-        if object != info_name && object != shard_name {
-            // The answer is about a segment that was given up.
-            return false;
-        }
         match outcome {
             Outcome::Kept if object == info_name => {
+                flight.round_trip.get_or_insert(cx.now - flight.began_at);
                 if flight.lacking > 0 {
                     let bytes = flight.coded.shard(shard).len() * flight.waiting.len();
                     flight.until = flight.until.max(cx.now + PATIENCE + time_to_send(bytes));
@@ -217,6 +242,7 @@ impl Sender {
                 client.run(cx, view, |cx, _| cx.send_object(from, shard_name, bytes));
                 return false;
             }
+            _ if object != info_name && object != shard_name => return false,
             Outcome::Kept => {
                 if flight.lacking == 1 {
                     flight.until = cx.now + (cx.now - flight.began_at) + GRACE;
@@ -226,16 +252,15 @@ impl Sender {
             Outcome::Full => client.roster.note_full(from),
             Outcome::Refused | Outcome::Failed => {}
         }
-        self.stop_sending_to(&from)
+        flight.waiting.remove(&from).is_some()
     }
 
     /// Expects no further answer of a keeper about the segments that were sent. Returns whether a
     /// segment is being sent.
     pub(super) fn stop_sending_to(&mut self, keeper: &NodeId) -> bool {
         self.late.remove(keeper);
-        let Some(flight) = &mut self.flight else { return false };
-        flight.waiting.remove(keeper);
-        true
+        self.flights.iter_mut().for_each(|flight| _ = flight.waiting.remove(keeper));
+        !self.flights.is_empty()
     }
 }
 

@@ -94,6 +94,9 @@ pub const ABILITY_PURGED_SEGMENTS: u64 = 4096;
 /// Ability of the sender of a `Hello`: it understands [`Frame::HandOver`].
 pub const ABILITY_HANDOVER: u64 = 8192;
 
+/// Ability of the sender of a `Hello`: it takes the parts of several objects at once (NODE-70).
+pub const ABILITY_SEVERAL_OBJECTS: u64 = 16_384;
+
 /// Most lines in one `Logs`.
 pub const MAX_LINES: usize = 500;
 
