@@ -239,7 +239,11 @@ impl Meeting {
             InternetNews::Gathered(connect) => self.write(cx, Connect { nonce: self.nonce, ..connect }),
             InternetNews::Stored => {
                 (self.writing.is_running, self.writing.retry_after) = (false, RETRY.0);
-                (self.read_at, self.quick_until) = (Some(cx.now), cx.now + QUICK.1);
+                self.read_at = Some(cx.now);
+                // A device that has been away for long is not likely to answer a new nonce.
+                if cx.now < self.began_at + SLOW.1 {
+                    self.quick_until = cx.now + QUICK.1;
+                }
             }
             InternetNews::NotStored => {
                 let Writing { is_running, due_at, retry_after, .. } = &mut self.writing;
@@ -274,7 +278,7 @@ impl Meeting {
             return None;
         }
         if self.theirs.as_ref().is_none_or(|(.., theirs)| theirs.nonce != card.connect.nonce) {
-            self.writing.due_at = Some(cx.now);
+            (self.writing.due_at, self.quick_until) = (Some(cx.now), cx.now + QUICK.1);
         }
         if card.read == self.nonce {
             let first_at = cx.now + Duration::from_millis(ROUND_MS - cx.unix_ms() % ROUND_MS);
