@@ -40,11 +40,12 @@ fn the_guide_sets_up_a_server_that_an_earlier_device_finds_too() {
 #[test]
 fn a_server_in_a_cloud_is_reached_from_a_network_that_blocks_udp_and_passed_on() {
     let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
-    let (cloud, office) = (internet.home(Kind::Linux, 1).unwrap(), internet.home(Kind::Block, 2).unwrap());
+    let (cloud, office) = (internet.home(Kind::Linux, 1).unwrap(), internet.home(Kind::Block, 1).unwrap());
+    let home = internet.home(Kind::Port, 2).unwrap();
     cloud.expose();
     let server = Shell::new(&lab, "server", &cloud.hosts()[0]);
     let [laptop, desktop] =
-        [("laptop", 0), ("desktop", 1)].map(|(name, at)| Shell::new(&lab, name, &office.hosts()[at]));
+        [("laptop", 0), ("desktop", 1)].map(|(name, at)| Shell::new(&lab, name, &home.hosts()[at]));
     let shared = laptop.run("mkdir notes && cosync share notes --detach");
     desktop.run(&format!("cosync join {} notes --detach", invitation_in(&shared).unwrap()));
 
@@ -53,8 +54,12 @@ fn a_server_in_a_cloud_is_reached_from_a_network_that_blocks_udp_and_passed_on()
     );
     let served =
         server.run(&format!("cosync serve --room 1G --detach --external {}", cloud.outer().unwrap()));
-    let attached = laptop.run(&format!("cosync attach {}", invitation_in(&served).unwrap()));
-    assert!(attached.contains("server keeps `notes`"), "{attached}");
+    let attach = format!("cosync attach {}", invitation_in(&served).unwrap());
+    let work = Shell::new(&lab, "work", &office.hosts()[0]);
+    work.run("mkdir notes && cosync share notes --detach");
+    for attached in [work.run(&attach), laptop.run(&attach)] {
+        assert!(attached.contains("server keeps `notes`"), "{attached}");
+    }
     let id = server.run("cosync id");
     desktop.until("cosync net --json | sed 's/.*\"sessions\"//'", id.trim());
 }
