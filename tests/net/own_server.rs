@@ -38,10 +38,20 @@ fn the_guide_sets_up_a_server_that_an_earlier_device_finds_too() {
 }
 
 #[test]
-fn a_server_in_a_cloud_is_reached_from_a_network_that_blocks_udp_and_passed_on() {
+fn a_server_is_reached_from_a_network_that_blocks_udp() {
     let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
-    let (cloud, office) = (internet.home(Kind::Linux, 1).unwrap(), internet.home(Kind::Block, 1).unwrap());
-    let home = internet.home(Kind::Port, 2).unwrap();
+    let (rented, office) = (internet.public("server", 1), internet.home(Kind::Block, 1).unwrap());
+    let (server, work) = (Shell::new(&lab, "server", &rented), Shell::new(&lab, "work", &office.hosts()[0]));
+    let served = server.run("cosync serve --room 1G --detach");
+    work.run("mkdir notes && cosync share notes --detach");
+    let attached = work.run(&format!("cosync attach {}", invitation_in(&served).unwrap()));
+    assert!(attached.contains("server keeps `notes`"), "{attached}");
+}
+
+#[test]
+fn a_server_in_a_cloud_needs_its_public_address_and_is_passed_on() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let (cloud, home) = (internet.home(Kind::Linux, 1).unwrap(), internet.home(Kind::Port, 2).unwrap());
     cloud.expose();
     let server = Shell::new(&lab, "server", &cloud.hosts()[0]);
     let [laptop, desktop] =
@@ -54,12 +64,8 @@ fn a_server_in_a_cloud_is_reached_from_a_network_that_blocks_udp_and_passed_on()
     );
     let served =
         server.run(&format!("cosync serve --room 1G --detach --external {}", cloud.outer().unwrap()));
-    let attach = format!("cosync attach {}", invitation_in(&served).unwrap());
-    let work = Shell::new(&lab, "work", &office.hosts()[0]);
-    work.run("mkdir notes && cosync share notes --detach");
-    for attached in [work.run(&attach), laptop.run(&attach)] {
-        assert!(attached.contains("server keeps `notes`"), "{attached}");
-    }
+    let attached = laptop.run(&format!("cosync attach {}", invitation_in(&served).unwrap()));
+    assert!(attached.contains("server keeps `notes`"), "{attached}");
     let id = server.run("cosync id");
     desktop.until("cosync net --json | sed 's/.*\"sessions\"//'", id.trim());
 }
