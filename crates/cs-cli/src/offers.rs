@@ -179,7 +179,11 @@ pub(crate) async fn add_to_status(client: &Client, (text, object): (&mut String,
     text.extend(servers.chain(sent).chain(received).map(|line| safe(&line) + "\n"));
     // People paste a status into reports, so it has no invitations.
     let shown = |all: &[Offer]| -> Vec<_> {
-        let fields = |it: &Offer| json!({ "space": it.space, "name": it.name, "node": it.node, "device": it.device, "access": it.access });
+        let fields = |it: &Offer| {
+            json!({
+                "space": it.space, "name": it.name, "node": it.node, "device": it.device, "access": it.access,
+            })
+        };
         all.iter().map(fields).collect()
     };
     (object["offers"], object["offered"]) = (shown(&offers.received).into(), shown(&offers.sent).into());
