@@ -283,8 +283,17 @@ impl Merging {
         std::mem::take(&mut self.cases).into_keys().for_each(|path| tree.dispute(path));
     }
 
-    /// Returns the paths for which [`Self::advance`] is due.
-    pub(crate) fn due(&self, now: Duration) -> Vec<RelPath> {
+    /// Returns the paths for which [`Self::advance`] is due. Merges that would exceed
+    /// [`MAX_READING`] are put off, the newest conflicts first.
+    pub(crate) fn due(&mut self, now: Duration) -> Vec<RelPath> {
+        let is_busy = |case: &&Case| matches!(case.stage, Stage::Reading(_) | Stage::Working { .. });
+        let room = MAX_READING.saturating_sub(self.cases.values().filter(is_busy).count());
+        let begins = |case: &&mut Case| {
+            matches!(case.stage, Stage::Waiting { until } if until <= now) && !case.plans.is_empty()
+        };
+        let mut queue: Vec<&mut Case> = self.cases.values_mut().filter(begins).collect();
+        queue.sort_by_key(|case| case.begun_at);
+        queue.into_iter().skip(room).for_each(|case| case.stage = Stage::Waiting { until: now + QUEUE });
         let is_due = |case: &Case| case.until() <= now || case.hold.end().is_some_and(|until| until <= now);
         self.cases.iter().filter(|(_, case)| is_due(case)).map(|(path, _)| path.clone()).collect()
     }
@@ -348,8 +357,6 @@ impl Merging {
 
     /// Does the next step of a merge whose wait has ended.
     pub(crate) fn advance(&mut self, cx: &Context, view: &View<'_>, path: &RelPath) -> Option<Action> {
-        let is_busy = |case: &&Case| matches!(case.stage, Stage::Reading(_) | Stage::Working { .. });
-        let is_full = self.cases.values().filter(is_busy).count() >= MAX_READING;
         let case = self.cases.get_mut(path)?;
         if case.hold.end().is_some_and(|until| until <= cx.now) {
             case.hold = Hold::Over;
@@ -357,7 +364,6 @@ impl Merging {
         let is_early = case.until() > cx.now;
         match &mut case.stage {
             _ if is_early => {}
-            Stage::Waiting { until } if is_full => *until = cx.now + QUEUE,
             Stage::Waiting { .. } => return self.begin_merge(cx, view, path),
             Stage::Reading(_) => {
                 self.lacking.insert(path.clone(), false);
