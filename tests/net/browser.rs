@@ -100,6 +100,29 @@ fn a_device_joins_with_the_code_that_the_page_shows() {
 }
 
 #[test]
+fn clicks_decline_one_offered_folder_and_accept_another() {
+    let lab = Lab::new();
+    let pair = Pair::in_sync(&lab, &[]);
+    let Some(mut page) = open(&lab, &pair.setups[1]) else { return };
+    let device = pair.nodes[1].status().unwrap().node;
+    let offer = |page: &mut Page, name: &str| {
+        let folder = lab.folder(name, &[("cat", "picture")]);
+        let share = pair.setups[0].client(&["share", folder.to_str().unwrap(), "--with", &device]).output();
+        assert!(share.as_ref().unwrap().status.success(), "{share:?}");
+        page.shows(&format!("offers {name}"));
+    };
+    offer(&mut page, "junk");
+    page.click("//button[.='Decline']");
+    page.wait("!document.body.innerText.includes('offers junk')");
+    offer(&mut page, "photos");
+    let copy = lab.path("copy");
+    page.value(&format!("document.querySelector('[data-key^=offer] input').value = {}", json!(copy)));
+    page.click("//button[.='Accept']");
+    arrives(&copy.join("cat"), "picture");
+    assert_eq!(pair.nodes[1].status().unwrap().spaces.len(), 2);
+}
+
+#[test]
 fn a_click_restores_an_earlier_version() {
     let lab = Lab::new();
     let pair = Pair::in_sync(&lab, &[("letter.txt", "first")]);

@@ -30,6 +30,7 @@ fn the_guide_sets_up_a_server_that_an_earlier_device_finds_too() {
     });
     assert!(outputs[0].contains("UDP 4040") && outputs[0].contains("TCP 443"), "{}", outputs[0]);
     assert!(server.run("cat units/cosync.service").contains("WantedBy=multi-user.target"));
+    server.run("! command -v systemd-analyze || systemd-analyze verify units/cosync.service");
     desktop.until("cat photos/b", "picture");
     for space in ["notes", "photos"] {
         laptop.until(&format!("cosync safe -s {space} --json"), "\"files_kept\":1");

@@ -8,8 +8,8 @@ cosync keeps folders and documents in sync between devices, with no server.
   Get something back     restore  overwrites  revert  recover
   Decide what to keep    conflicts  deletions  ignore  want  skip  policy
   Make room, and delete  free  fetch  mount  rm  purge
-  Invite, name, remove   invite  invitations  name  trust  revoke  device  accept
-  Change a space         rename  move  pause  resume  leave
+  Invite, name, remove   invite  invitations  name  trust  revoke  device
+  Add or change a space  accept  rename  move  pause  resume  leave
   Keep it safe           safe  keep  succeed  follow
   Reach other networks   internet  serve  attach
   JSON documents         get  put  set

@@ -84,7 +84,7 @@ mod tests {
     fn shown() -> impl Strategy<Value = Shown> {
         let fields = (id(), content(), some(id(), 0..3), some(id(), 0..3), of(id()), any::<bool>());
         fields.prop_map(|(id, content, heads, hidden, before, has_value)| {
-            let value = has_value.then(|| Box::default());
+            let value = has_value.then(Box::default);
             Shown { id, content, heads: heads.into(), hidden: hidden.into(), before, value }
         })
     }

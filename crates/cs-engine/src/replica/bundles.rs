@@ -17,6 +17,9 @@ pub(super) const BOX_NUMBER: u64 = u64::MAX;
 
 pub(super) type Roots = BTreeMap<EpochId, EpochRoot>;
 
+/// The ID of a bundle, and a box with its key.
+type Given = ([u8; 32], Vec<u8>);
+
 /// The bundles of a space.
 #[derive(Debug, Default)]
 pub(crate) struct Bundles {
@@ -25,7 +28,7 @@ pub(crate) struct Bundles {
     /// The IDs in causal order.
     order: Vec<[u8; 32]>,
     /// The bundles whose keys each reader got, with the boxes.
-    given: BTreeMap<[u8; 32], Vec<([u8; 32], Vec<u8>)>>,
+    given: BTreeMap<[u8; 32], Vec<Given>>,
 }
 
 impl Bundles {
@@ -38,7 +41,7 @@ impl Bundles {
     }
 
     /// Returns the IDs of the bundles that a reader got, each with its box.
-    pub(super) fn given_to(&self, reader: &NodeId) -> &[([u8; 32], Vec<u8>)] {
+    pub(super) fn given_to(&self, reader: &NodeId) -> &[Given] {
         self.given.get(reader.as_bytes()).map_or(&[], Vec::as_slice)
     }
 

@@ -103,7 +103,7 @@ fn failed_lookups_end_with_the_exit_code_of_their_cause() {
     let lonely = lab.node("lonely");
     lonely.up(&[]);
     assert_eq!(lonely.problem(&["dht", "get", &nothing])["code"], "unreachable");
-    assert!(lonely.json(&["doctor", "dht"])["findings"].to_string().contains("--bootstrap"));
+    assert!(lonely.json(&["doctor", "dht"])["findings"].to_string().contains("cosync help serve"));
 }
 
 #[test]
