@@ -27,6 +27,7 @@ use crate::logs;
 use crate::network::serving::places;
 use crate::network::sparing::Need;
 use crate::node::Node;
+use crate::people::vouching;
 use crate::ports::{Event, Output, SessionId};
 use crate::replica::{Replica, tag_of};
 use crate::replication::credentials;
@@ -511,6 +512,7 @@ impl Node {
         // A keeper does not learn the name of the space.
         let name = invitation.access().map_or_else(String::new, |_| space.name.clone());
         self.invitations.use_up(&mut self.cx, invitation, peer);
+        vouching::note_code(&mut self.cx, &id, &peer, vouching::Code::Given);
         self.introductions.before_welcome(&mut self.cx, self.peers.get(&peer), &id);
         credentials::welcome(&space.replica.members.graph, &name, &proof)
             .iter()
@@ -554,6 +556,9 @@ impl Node {
         }
         let Joining { command, entry, internet_by, .. } = self.joins.remove(at);
         self.enter(command, id, statements, Entry { name, ..entry });
+        if self.spaces.contains_key(&id) {
+            vouching::note_code(&mut self.cx, &id, &peer, vouching::Code::Used);
+        }
         if internet_by == Some(peer) {
             self.introductions.internet.choose(&mut self.cx, id, true);
         }

@@ -23,6 +23,26 @@ const NEW: &[u8] = b"new-member/";
 /// For this long, a member is new.
 const NEW_FOR_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
+/// The key prefix of the [`Code`] between this device and a member. The IDs of the space and of the
+/// member follow. A grant would prove nothing, since a thief can give one to this device unasked.
+const CODE: &[u8] = b"code-with/";
+
+/// The part that this device had in a join.
+#[derive(Clone, Copy)]
+pub(crate) enum Code {
+    Given,
+    Used,
+}
+
+/// Notes that a peer has proved a code or an invitation to this device.
+pub(crate) fn note_code(cx: &mut Context, space: &SpaceId, peer: &NodeId, code: Code) {
+    cx.store.put_local(&code_key(space, peer), &[code as u8]);
+}
+
+fn code_key(space: &SpaceId, peer: &NodeId) -> Vec<u8> {
+    [CODE, space.as_bytes(), peer.as_bytes()].concat()
+}
+
 /// Whom the user of this device trusts.
 pub(crate) struct Trusted {
     pub(super) web: WebOfTrust,
@@ -34,16 +54,14 @@ impl Trusted {
     pub(crate) fn new(cx: &Context, spaces: &Spaces) -> Self {
         let (mut web, mut verified) = (web_of_trust(cx, spaces), BTreeMap::new());
         for space in spaces.values() {
-            let members = &space.replica.members;
-            let own = members.granters_of(&cx.me);
-            for (who, _) in
-                members.members_without_spare_keys().filter(|(who, _)| !guests::is_host(space, who))
-            {
-                if members.granters_of(&who).contains(&cx.me) {
-                    verified.insert(who, "verified: you admitted it");
-                } else if own.contains(&who) {
-                    verified.insert(who, "verified: you joined with its code");
-                }
+            for (who, _) in space.replica.members.members_without_spare_keys() {
+                match cx.store.local(&code_key(&space.id, &who)).as_deref() {
+                    Some([side]) if *side == Code::Given as u8 => {
+                        verified.insert(who, "verified: you admitted it")
+                    }
+                    Some(_) => verified.insert(who, "verified: you joined with its code"),
+                    None => None,
+                };
             }
         }
         let withdrawn = web.said_by(&cx.me).filter(|it| it.level == Level::Withdrawn);
