@@ -59,7 +59,7 @@ fn a_name_that_a_trusted_device_suggests_is_shown_and_can_be_typed() {
     let is_shown =
         |world: &mut World, node| who(world, node).iter().any(|it| it.called.as_deref() == Some("Kitchen"));
     vouch(&mut world, 1, 3, Trust::Full, Some("Kitchen"));
-    assert_eq!([0, 2].map(|node| is_shown(&mut world, node)), [true, false]);
+    assert_eq!([0, 2, 3].map(|node| is_shown(&mut world, node)), [true, false, false]);
     world.ask(0, Request::Name { node: "kitchen".into(), name: Some("Mine".into()) }).unwrap().unwrap();
     assert!(!is_shown(&mut world, 0), "a name of the user ranks first");
     vouch(&mut world, 1, 3, Trust::Withdrawn, None);

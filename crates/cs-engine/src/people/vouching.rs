@@ -70,20 +70,19 @@ impl Trusted {
         Self { web, verified }
     }
 
-    /// Returns whether a device is trusted, and the reason. The reason is empty for this device.
+    /// Returns whether a device is trusted, and the reason. The reason is empty for the user's
+    /// own devices, and for others of a verified person.
     pub(super) fn explain(&mut self, cx: &Context, node: &NodeId) -> (bool, String) {
         let explanation = self.web.explain(node);
         let who = |id: &NodeId| if *id == cx.me { "you".to_owned() } else { cx.called(id) };
         let why = match &explanation {
             _ if *node == cx.me => String::new(),
-            Explanation::Root => {
-                self.verified.get(node).unwrap_or(&"a device of you, or of a verified person").to_string()
-            }
+            Explanation::Root => self.verified.get(node).copied().unwrap_or_default().to_owned(),
             // The usual case of a new device, so it is explained without the terms of the web of trust.
             Explanation::Not(NotTrusted::Unattested) => {
                 "not trusted: nobody whom you trust has confirmed it".to_owned()
             }
-            Explanation::Flow { steps } => {
+            Explanation::Flow { steps } if !steps.is_empty() => {
                 let issuers: Vec<String> = steps.iter().rev().map(|step| who(&step.issuer)).collect();
                 format!("trusted because it is confirmed by {}", issuers.join(", which is confirmed by "))
             }
@@ -111,7 +110,8 @@ pub(crate) fn keep_suggested_names(cx: &mut Context, spaces: &Spaces) {
     let mut trusted = Trusted::new(cx, spaces);
     let mut names: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
     for (who, _) in spaces.values().flat_map(|space| space.replica.members.graph.members()) {
-        let name = trusted.suggestion(cx, &who);
+        // Others do not rename a device for its own user.
+        let name = trusted.suggestion(cx, &who).filter(|_| who != cx.me);
         names.extend(name.map(|(_, name)| ([SUGGESTED, who.as_bytes()].concat(), name.into_bytes())));
     }
     for (key, stored) in cx.store.local_prefix(SUGGESTED) {

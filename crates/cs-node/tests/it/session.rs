@@ -70,7 +70,7 @@ fn every_question_about_a_space_has_an_answer_as_text_and_as_json() {
     let members = a.json(&["who"])["members"].clone();
     let member = members.as_array().unwrap().iter().find(|m| m["node"] == id_b.as_str()).unwrap();
     assert_eq!((&member["name"], &member["trusted"]), (&"Bea".into(), &true.into()));
-    until("the attestation", || b.run(&["who"]).out.contains("Beatrice").then_some(()));
+    assert!(b.run(&["who"]).out.contains("verified: you joined with its code"));
     let consent = b.json(&["device", "consent", &id_a])["consent"].as_str().unwrap().to_owned();
     let recovery = a.json(&["device", "add", &id_b, &consent, "--label", "laptop"])["recovery"].clone();
     assert_eq!(recovery.as_str().unwrap().len(), 64);
