@@ -231,7 +231,7 @@ impl Hold {
         cx.store.put_local(&self.key(prefix, id), &[&ms.to_le_bytes(), rest].concat());
     }
 
-    /// Returns the time of a record, or 0 if there is none.
+    /// Returns the time of a record, or 0 if the record does not exist.
     fn get(&self, cx: &Context, prefix: &[u8], id: &[u8; 32]) -> u64 {
         cx.store
             .local(&self.key(prefix, id))

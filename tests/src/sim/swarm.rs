@@ -65,7 +65,7 @@ pub fn successions(seed: u64, nodes: usize, actions: usize) -> Script {
             2..6 => Some(Action::Follow { node, space }),
             _ => None,
         };
-        // The script needs the last root to know who is a member.
+        // The checks read the members from the last root, so it must survive.
         steps.extend(Some(step).filter(|step| !matches!(step.action, Action::Destroy { .. })));
         steps.extend(added.map(|action| Step { after_ms: chance.below(2_000), action }));
     }

@@ -73,7 +73,7 @@ impl Offers {
         self.received.insert(sender, offers.into_iter().map(received).collect());
     }
 
-    /// Declines the offer with this invitation. Returns `false` if there is none.
+    /// Declines the offer with this invitation. Returns `false` if no offer has it.
     pub(crate) fn decline(&mut self, invitation: &str) -> bool {
         let found = self.received.values_mut().flatten().find(|one| one.offer.invitation == invitation);
         let Some(one) = found else { return false };

@@ -1,5 +1,5 @@
-//! Reads from the statements which epochs there are, who has their keys, and which revocations
-//! their authors knew (NODE-15). Each statement is read once.
+//! Reads from the statements the epochs, their readers, and the revocations that the author of
+//! each epoch knew (NODE-15). Each statement is read once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! - `statements` and `operations` check what arrives. `waiting` holds operations that came before
 //!   something that they name. `logs` finds forked logs, and judges their operations.
 //! - `keys` decrypts an operation to its `body`. `versions` and `history` find and list them.
-//! - `epochs` reads who has which keys, and `bundles` gives the earlier ones to a new reader.
+//! - `epochs` lists the readers of each epoch, and `bundles` gives earlier keys to a new reader.
 //! - `drafts` has the edits that are not signed yet, and `signed_drafts` what they became.
 //! - `scope` has the paths whose operations this device wants.
 //!
