@@ -3,10 +3,9 @@
 use crate::merging::{change, text, world_with};
 use crate::stories::{conflicts, path, put};
 use cs_folder::{Kind, Rename, Vfs, VfsFile};
-use cs_proto::api::{Reply, Request};
 use cs_proto::wire::Message;
 use cs_tests::sim::{Chance, World};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(300);
@@ -222,14 +221,12 @@ fn a_device_that_dies_while_its_edit_follows_loses_nothing() {
 }
 
 /// Three notes begin equal but for their titles. One device renames them, also to each other's
-/// former names. All devices edit lines that no other edit changes. In rare orders of merges
-/// and renames, a person has to decide. No edit is lost or in another note even then.
+/// former names. All devices edit lines that no other edit changes.
 #[test]
 fn after_random_renames_every_edit_is_in_its_own_note() {
     const LINES: usize = 20;
-    let mut undecided = 0;
     for seed in 0..8 {
-        let (mut chance, before) = (Chance::new(seed, "renames"), undecided);
+        let mut chance = Chance::new(seed, "renames");
         let body: String = (0..LINES).map(|line| format!("line {line}\n\n")).collect();
         let mut notes = [0, 1, 2].map(|note| format!("note {note}\n\n{body}"));
         let mut world = world_with(200 + seed, 2, "n0.md", &notes[0]);
@@ -261,26 +258,8 @@ fn after_random_renames_every_edit_is_in_its_own_note() {
             world.run_for(Duration::from_millis(600 + chance.below(2_000))).unwrap();
         }
         let mut found = Vec::from_iter(meet(&mut world).into_values());
-        assert_eq!(found.len(), 3, "seed {seed}");
-        for conflict in conflicts(&mut world, 0) {
-            undecided += 1;
-            for side in conflict.versions {
-                let ask =
-                    Request::Content { space: None, path: conflict.path.clone(), version: Some(side.id) };
-                let Ok(Ok(Reply::Content(content))) = world.ask(0, ask) else { panic!("no content") };
-                found.push(String::from_utf8(content.bytes().unwrap()).unwrap());
-            }
-        }
-        for note in &notes {
-            let sides = Vec::from_iter(found.iter().filter(|side| side[..6] == note[..6]));
-            assert_eq!(edits(sides), edits([note]), "seed {seed}");
-            assert!(undecided > before || found.contains(note), "seed {seed}");
-        }
+        found.sort();
+        assert_eq!(found, notes, "seed {seed}");
+        assert_eq!(conflicts(&mut world, 0).len(), 0, "seed {seed}");
     }
-    assert!(undecided <= 1, "{undecided} conflicts");
-}
-
-/// Returns the lines that devices wrote in any of these texts.
-fn edits<'a>(texts: impl IntoIterator<Item = &'a String>) -> BTreeSet<&'a str> {
-    texts.into_iter().flat_map(|text| text.lines()).filter(|line| line.contains("wrote")).collect()
 }

@@ -6,6 +6,7 @@
 //! that has seen all these sides. That holds even if the author of that version did not know of the
 //! merge.
 
+use std::borrow::Cow;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +15,9 @@ use cs_identity::OpId;
 /// The most versions that are tried as the last common one. If none of the newest fits, a merge
 /// based on an older one would hardly be useful.
 const MAX_TRIED: usize = 16;
+
+/// The most merges that are computed to get a last common version. Each reads two more versions.
+const MAX_CROSSINGS: usize = 6;
 
 /// One version, and the versions that its author had seen.
 #[derive(Clone, Debug)]
@@ -46,18 +50,47 @@ pub(crate) struct Past {
 }
 
 /// The common past of two versions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Shared {
     /// This version has seen all edits that are in the other one.
     All(OpId),
     /// The last common version.
     Base(OpId),
-    /// A criss-cross merge: both sides have seen the same two versions, X and Y, which are
-    /// concurrent. The merge of X and Y then serves as the last common version. The IDs are the
-    /// last common version of X and Y, then X, then Y.
-    Crossed([OpId; 3]),
+    /// A criss-cross merge: both sides have seen several concurrent versions, whose merge nobody
+    /// has announced. That merge serves as the last common version.
+    Crossed(Recipe),
     /// Nothing from which a merge could begin.
     Nothing,
+}
+
+/// How to get a content that has exactly the edits of some versions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Recipe {
+    /// Read this version.
+    Version(OpId),
+    /// Merge the last two. The first is what they have in common.
+    Merge(Box<[Self; 3]>),
+}
+
+impl Recipe {
+    /// Returns the versions to read. The newest is the last.
+    pub(super) fn versions(&self) -> Vec<OpId> {
+        match self {
+            Self::Version(id) => vec![*id],
+            Self::Merge(parts) => parts.iter().flat_map(Self::versions).collect(),
+        }
+    }
+
+    /// Computes the content from those of [`Recipe::versions`]. `None` if a merge fails.
+    pub(super) fn follow<'a>(
+        &self,
+        contents: &mut impl Iterator<Item = &'a [u8]>,
+        merge: &impl Fn(&[u8], &[u8], &[u8]) -> Option<Vec<u8>>,
+    ) -> Option<Cow<'a, [u8]>> {
+        let Self::Merge(parts) = self else { return contents.next().map(Cow::Borrowed) };
+        let [base, older, newer] = parts.each_ref().map(|part| part.follow(contents, merge));
+        merge(&base?, &older?, &newer?).map(Cow::Owned)
+    }
 }
 
 impl Past {
@@ -70,7 +103,11 @@ impl Past {
     /// Returns a version and everything in its past: the versions that its author had seen, and
     /// merges of these.
     pub(super) fn within(&self, version: OpId) -> BTreeSet<OpId> {
-        let mut within = self.reached(version, |_| true);
+        self.with_merges(self.reached([version].into(), |_| true))
+    }
+
+    /// Adds the merges that have no other edits than these versions.
+    fn with_merges(&self, mut within: BTreeSet<OpId>) -> BTreeSet<OpId> {
         for (id, seen) in &self.versions {
             if seen.kind == Kind::Merge && seen.deps.iter().all(|dep| within.contains(dep)) {
                 within.insert(*id);
@@ -79,9 +116,8 @@ impl Past {
         within
     }
 
-    /// Returns a version and those before it, as far as the versions on the way pass the test.
-    fn reached(&self, version: OpId, is_passed: impl Fn(&Seen) -> bool) -> BTreeSet<OpId> {
-        let mut reached = BTreeSet::from([version]);
+    /// Returns versions and those before them, as far as the versions on the way pass the test.
+    fn reached(&self, mut reached: BTreeSet<OpId>, is_passed: impl Fn(&Seen) -> bool) -> BTreeSet<OpId> {
         for (id, seen) in self.versions.iter().rev() {
             if reached.contains(id) && is_passed(seen) {
                 reached.extend(&seen.deps);
@@ -107,11 +143,12 @@ impl Past {
                     a
                 }
             }
-            Shared::Base(base) | Shared::Crossed([_, _, base]) => base,
+            Shared::Base(base) => base,
+            Shared::Crossed(recipe) => recipe.versions().pop().unwrap_or(a),
             Shared::Nothing => return false,
         };
         let sides = LazyCell::new(|| [a, b].map(|side| self.within(side)));
-        let file = LazyCell::new(|| self.reached(base, |seen| seen.kind != Kind::OtherFile));
+        let file = LazyCell::new(|| self.reached([base].into(), |seen| seen.kind != Kind::OtherFile));
         let mut others =
             self.versions.iter().filter(|(id, seen)| seen.kind == Kind::OtherFile && *id != base);
         !others.any(|(id, _)| {
@@ -147,29 +184,30 @@ impl Past {
             }
             (false, false) => {}
         }
-        let shared: BTreeSet<OpId> = in_a.intersection(&in_b).copied().collect();
-        let newest = self.versions.iter().rev().map(|(id, _)| *id).filter(|id| shared.contains(id));
-        let last = newest.take(MAX_TRIED).find(|id| self.within(*id).is_superset(&shared));
-        last.map_or_else(|| self.crossed(&shared), Shared::Base)
+        match self.recipe(&(&in_a & &in_b), &mut { MAX_CROSSINGS }) {
+            Some(Recipe::Version(id)) => Shared::Base(id),
+            Some(recipe) => Shared::Crossed(recipe),
+            None => Shared::Nothing,
+        }
     }
 
-    /// Handles two sides that have several last common versions. A merge is possible only if there
-    /// are exactly two, and these two have a last common version themselves.
-    fn crossed(&self, shared: &BTreeSet<OpId>) -> Shared {
-        let mut last: Vec<(OpId, BTreeSet<OpId>)> = Vec::new();
-        for (id, _) in self.versions.iter().rev().filter(|(id, _)| shared.contains(id)) {
-            if last.iter().all(|(_, within)| !within.contains(id)) {
-                last.push((*id, self.within(*id)));
-            }
-            if last.len() > 2 {
-                return Shared::Nothing;
-            }
+    /// Returns how to get exactly the edits of these versions, which include their past. If no
+    /// single one has them all, the newest is merged with what it lacks, as git does.
+    fn recipe(&self, wanted: &BTreeSet<OpId>, crossings_left: &mut usize) -> Option<Recipe> {
+        let newest = || self.versions.iter().rev().map(|(id, _)| *id).filter(|id| wanted.contains(id));
+        if let Some(id) = newest().take(MAX_TRIED).find(|id| self.within(*id).is_superset(wanted)) {
+            return Some(Recipe::Version(id));
         }
-        let [(newer, _), (older, _)] = last.as_slice() else { return Shared::Nothing };
-        match self.shared_by(*older, *newer) {
-            Shared::Base(base) => Shared::Crossed([base, *older, *newer]),
-            _ => Shared::Nothing,
-        }
+        *crossings_left = crossings_left.checked_sub(1)?;
+        // A late merge of old versions may add nothing to the others.
+        let (last, own, others) = newest().take(MAX_TRIED).find_map(|last| {
+            let own = self.within(last);
+            let others = self.with_merges(self.reached(wanted - &own, |_| true));
+            (!others.contains(&last)).then_some((last, own, others))
+        })?;
+        let (base, older) =
+            (self.recipe(&(&own & &others), crossings_left)?, self.recipe(&others, crossings_left)?);
+        Some(Recipe::Merge(Box::new([base, older, Recipe::Version(last)])))
     }
 }
 
@@ -239,6 +277,40 @@ mod tests {
         assert_eq!(shared_by(both, 6, 7), Shared::Base(id(5)));
         let crossed: &[(i8, &[u8])] =
             &[(1, &[]), (2, &[1]), (3, &[1]), (4, &[2, 3]), (5, &[2, 3]), (6, &[4]), (7, &[5])];
-        assert_eq!(shared_by(crossed, 6, 7), Shared::Crossed([1, 2, 3].map(id)), "nobody announced a merge");
+        assert_eq!(common_edits(crossed, 6, 7), "(1: 2 3)", "nobody announced a merge");
+    }
+
+    /// Returns the recipe of a criss-cross merge as text.
+    fn common_edits(versions: &[(i8, &[u8])], a: u8, b: u8) -> String {
+        let Shared::Crossed(recipe) = shared_by(versions, a, b) else { return String::new() };
+        let names: Vec<String> = recipe.versions().iter().map(|id| id.as_bytes()[0].to_string()).collect();
+        let merge = |base: &[u8], older: &[u8], newer: &[u8]| {
+            Some([b"(", base, b": ", older, b" ", newer, b")"].concat())
+        };
+        let text = recipe.follow(&mut names.iter().map(String::as_bytes), &merge);
+        String::from_utf8(text.unwrap().into()).unwrap()
+    }
+
+    #[test]
+    fn merges_that_crossed_again_or_of_three_versions_have_a_computed_version_in_common() {
+        let three: &[(i8, &[u8])] =
+            &[(1, &[]), (2, &[1]), (3, &[1]), (4, &[1]), (5, &[2, 3, 4]), (6, &[2, 3, 4])];
+        assert_eq!(common_edits(three, 5, 6), "(1: (1: 2 3) 4)");
+        let twice: &[(i8, &[u8])] =
+            &[(1, &[]), (2, &[1]), (3, &[1]), (4, &[2, 3]), (5, &[2, 3]), (6, &[4, 5]), (7, &[4, 5])];
+        assert_eq!(common_edits(twice, 6, 7), "((1: 2 3): 4 5)");
+        let late: &[(i8, &[u8])] = &[
+            (1, &[]),
+            (2, &[1]),
+            (3, &[1]),
+            (4, &[2, 3]),
+            (5, &[2, 3]),
+            (-6, &[2, 3]),
+            (7, &[4, 5]),
+            (8, &[4, 5]),
+        ];
+        assert_eq!(common_edits(late, 7, 8), "(6: 4 5)");
+        let strangers: &[(i8, &[u8])] = &[(1, &[]), (2, &[]), (3, &[1, 2]), (4, &[1, 2])];
+        assert_eq!(shared_by(strangers, 3, 4), Shared::Nothing, "the two have nothing in common");
     }
 }

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::files::made::Made;
 use crate::files::tree::Head;
 use crate::merging::View;
-use crate::merging::past::{Past, Shared};
+use crate::merging::past::{Past, Recipe, Shared};
 use crate::merging::reading::Reading;
 use crate::merging::rules::Rule;
 use cs_folder::{ChunkKey, Content, RelPath};
@@ -26,10 +26,7 @@ const LATER_NS: i64 = 1_000_000;
 /// Two versions that may become one.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
-    /// The last common version. `None` if `right` has all edits of `left`, and empty if both sides
-    /// created the file. For [`Shared::Crossed`] it has three versions, and the merge of the last
-    /// two serves as the last common version.
-    base: Option<Vec<(OpId, Content)>>,
+    base: Base,
     left: Head,
     right: Head,
     /// For `left` and `right`: whether it was deleted and written again, and so may be another file.
@@ -38,12 +35,30 @@ pub(super) struct Plan {
     pub(super) deps: Vec<OpId>,
 }
 
+/// What a merge begins from.
+#[derive(Clone, Debug)]
+enum Base {
+    /// `right` has all edits of `left`.
+    Left,
+    /// Both sides created the file.
+    Nothing,
+    /// The last common version, with the versions from which it is computed.
+    Common(Recipe, Vec<(OpId, Content)>),
+}
+
+impl Base {
+    fn versions(&self) -> &[(OpId, Content)] {
+        if let Self::Common(_, versions) = self { versions } else { &[] }
+    }
+}
+
 impl Plan {
     /// Returns the versions whose contents must be read. `None` if there is nothing to read.
     pub(super) fn versions(&self) -> Option<Vec<(OpId, Content)>> {
         let side = |head: &Head| (head.id, head.content.clone());
         let sides = [side(&self.left), side(&self.right)];
-        Some(self.base.as_ref()?.iter().cloned().chain(sides).collect())
+        (!matches!(self.base, Base::Left))
+            .then(|| self.base.versions().iter().cloned().chain(sides).collect())
     }
 
     /// Returns the content of the merge when `right` has all edits of `left`, so that nothing must
@@ -55,22 +70,19 @@ impl Plan {
     /// Returns the merged bytes. `None` if people have to choose.
     pub(super) fn merge(&self, path: &RelPath, rule: Rule, reading: &Reading) -> Option<Vec<u8>> {
         let name = &String::from_utf8_lossy(path.name());
-        match reading.contents().as_slice() {
-            [left, right] => cs_merge::fuller(name, left, right).ok().map(Vec::from),
-            [base, .., left, right]
-                if [left, right]
-                    .into_iter()
-                    .zip(self.is_rewritten)
-                    .any(|(side, is_rewritten)| is_rewritten && !keeps_most_lines(base, side)) =>
-            {
-                None
-            }
-            [base, left, right] => rule.merge(name, base, left, right),
-            [base, older, newer, left, right] => {
-                rule.merge(name, &rule.merge(name, base, older, newer)?, left, right)
-            }
-            _ => None,
+        let contents = reading.contents();
+        let (earlier, [left, right]) = contents.split_last_chunk()?;
+        let Base::Common(recipe, _) = &self.base else {
+            return cs_merge::fuller(name, left, right).ok().map(Vec::from);
+        };
+        let merge = |base: &[u8], left: &[u8], right: &[u8]| rule.merge(name, base, left, right);
+        let base = recipe.follow(&mut earlier.iter().map(Vec::as_slice), &merge)?;
+        let is_other_file =
+            |(side, is_rewritten): (&Vec<u8>, bool)| is_rewritten && !keeps_most_lines(&base, side);
+        if [left, right].into_iter().zip(self.is_rewritten).any(is_other_file) {
+            return None;
         }
+        merge(&base, left, right)
     }
 
     /// Returns the merged file with these bytes. If one side changed whether it is executable, that
@@ -80,8 +92,7 @@ impl Plan {
             Content::File { exec, mtime_ns, .. } => Some((*exec, *mtime_ns)),
             _ => None,
         };
-        let was =
-            self.base.iter().flatten().next().and_then(|(_, base)| of(base)).is_some_and(|(exec, _)| exec);
+        let was = self.base.versions().first().and_then(|(_, base)| of(base)).is_some_and(|(exec, _)| exec);
         let ((left, left_ns), (right, right_ns)) = (of(&self.left.content)?, of(&self.right.content)?);
         let exec = if left == was { right } else { left };
         Some(Made::new(key, bytes, exec, left_ns.max(right_ns).saturating_add(LATER_NS)))
@@ -122,18 +133,20 @@ impl View<'_> {
         });
         let plan = |(left, right): (Head, Head)| {
             let read = |id: OpId| Some((id, self.replica.content_of(cx, &id).filter(is_mergeable)?));
+            let common = |recipe: Recipe| {
+                let versions = recipe.versions().into_iter().map(read).collect::<Option<_>>()?;
+                Some(Base::Common(recipe, versions))
+            };
             let (base, left, right) = match past.shared_by(left.id, right.id) {
-                Shared::All(id) if id == left.id => (None, right, left),
-                Shared::All(_) => (None, left, right),
-                _ if self.is_copy_of_earlier(cx, past, &left, &right) => (None, left, right),
-                _ if self.is_copy_of_earlier(cx, past, &right, &left) => (None, right, left),
-                _ if self.are_both_new(cx, past, &left, &right) => (Some(Vec::new()), left, right),
+                Shared::All(id) if id == left.id => (Base::Left, right, left),
+                Shared::All(_) => (Base::Left, left, right),
+                _ if self.is_copy_of_earlier(cx, past, &left, &right) => (Base::Left, left, right),
+                _ if self.is_copy_of_earlier(cx, past, &right, &left) => (Base::Left, right, left),
+                _ if self.are_both_new(cx, past, &left, &right) => (Base::Nothing, left, right),
                 Shared::Nothing => return None,
                 _ if !past.is_one_file(left.id, right.id) => return None,
-                Shared::Base(id) => (Some(vec![read(id)?]), left, right),
-                Shared::Crossed(ids) => {
-                    (Some(ids.into_iter().map(read).collect::<Option<_>>()?), left, right)
-                }
+                Shared::Base(id) => (common(Recipe::Version(id))?, left, right),
+                Shared::Crossed(recipe) => (common(recipe)?, left, right),
             };
             let is_in_it = |head: &&Head| {
                 let is_side = |side: &Head| head.content.same_data(&side.content);
