@@ -9,7 +9,7 @@ use super::ignore::{IGNORE_FILE, is_reserved};
 use super::record::{Entry, Place};
 use super::renames::stat_to_store;
 use super::source::FullList;
-use super::spelling::respell;
+use super::spelling::{Listing, narrow, respell};
 use super::vfs::{Kind, Stat, Vfs, VfsError, VfsFile};
 use super::{Folder, FolderError, RelPath};
 
@@ -94,6 +94,8 @@ impl<F: Vfs> Scan<F> {
 enum Work {
     /// List a directory and compare it.
     Dir(Option<RelPath>),
+    /// List a directory, and compare only the entries that are, or lead to, one of these paths.
+    Toward(Option<RelPath>, Vec<RelPath>),
     /// Read a changed path.
     Path(RelPath, Stat),
     /// Check whether the path exists.
@@ -127,17 +129,14 @@ impl<F: Vfs> Folder<F> {
             self.staged.values_mut().for_each(|staged| staged.tried = false);
         }
         let dirty = core::mem::take(&mut self.dirty);
-        let tops = match scope {
-            Scope::All => None,
-            Scope::Paths(paths) => self.tops(paths.into_iter().chain(dirty.iter().cloned()))?,
-        };
-        let (scope, work) = match tops {
-            None => {
+        let (scope, work) = match scope {
+            Scope::All => {
                 let probes = dirty.iter().cloned().map(Work::Probe);
                 (Scope::All, probes.chain([Work::Dir(None)]).collect())
             }
-            Some(tops) => {
-                let work = tops.iter().rev().cloned().map(Work::Probe).collect();
+            Scope::Paths(paths) => {
+                let tops = self.tops(paths.into_iter().chain(dirty.iter().cloned()))?;
+                let work = self.work_for(&tops)?;
                 (Scope::Paths(tops), work)
             }
         };
@@ -170,8 +169,8 @@ impl<F: Vfs> Folder<F> {
         }
         scan.widened += 1;
         scan.missing_sorted = false;
-        let Some(tops) = self.tops(paths.iter().cloned())? else { return Ok(Some(paths)) };
-        scan.work.extend(tops.iter().rev().cloned().map(Work::Probe));
+        let tops = self.tops(paths.into_iter())?;
+        scan.work.extend(self.work_for(&tops)?);
         if let Scope::Paths(scope) = &mut scan.scope {
             scope.extend(tops);
         }
@@ -198,7 +197,8 @@ impl<F: Vfs> Folder<F> {
                 self.read_on(scan, reading, bytes_end, sink)?;
             } else if let Some(work) = scan.work.pop() {
                 match work {
-                    Work::Dir(dir) => self.scan_dir(scan, dir.as_ref())?,
+                    Work::Dir(dir) => self.scan_dir(scan, dir.as_ref(), None)?,
+                    Work::Toward(dir, paths) => self.scan_dir(scan, dir.as_ref(), Some(paths))?,
                     Work::Path(path, stat) => self.scan_path(scan, path, stat, sink)?,
                     Work::Probe(path) => self.probe(scan, path)?,
                 }
@@ -229,14 +229,10 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Returns the outermost of these paths. A path in a directory that the index does not know is
-    /// replaced by that directory. `None` is the whole folder.
-    fn tops(
-        &mut self,
-        paths: impl Iterator<Item = RelPath>,
-    ) -> Result<Option<BTreeSet<RelPath>>, FolderError> {
+    /// replaced by that directory.
+    fn tops(&mut self, paths: impl Iterator<Item = RelPath>) -> Result<BTreeSet<RelPath>, FolderError> {
         let mut tops: BTreeSet<RelPath> = BTreeSet::new();
-        for path in paths.filter(|path| !is_reserved(path)) {
-            let Some(mut top) = self.spelled_top(path)? else { return Ok(None) };
+        for mut top in paths.filter(|path| !is_reserved(path)) {
             let above: Vec<RelPath> = top.ancestors().collect();
             for dir in above {
                 let known = self.index.entry(&dir)?;
@@ -249,23 +245,23 @@ impl<F: Vfs> Folder<F> {
                 tops.insert(top);
             }
         }
-        Ok(Some(tops))
+        Ok(tops)
     }
 
-    /// Returns the path at which to scan for `path`; `None` is the root. On a disk that ignores
-    /// case or Unicode form, a new or missing name may be another spelling of an existing one. The
-    /// result is then its directory, since only a listing shows the spelling.
-    fn spelled_top(&mut self, path: RelPath) -> Result<Option<RelPath>, FolderError> {
-        if !self.folds_names {
-            return Ok(Some(path));
+    /// Returns the work that scans these paths. On a disk that ignores case or Unicode form, a new
+    /// name may be another spelling of a known one, which only a listing shows. Checking the
+    /// spelling of a known name can cost a listing too. So there, each directory on the way is listed
+    /// once, unless the paths are few and known.
+    fn work_for(&mut self, tops: &BTreeSet<RelPath>) -> Result<Vec<Work>, FolderError> {
+        const FEW: usize = 4;
+        let mut needs_lists = self.folds_names && tops.len() > FEW;
+        for top in tops.iter().take(FEW).filter(|_| self.folds_names) {
+            needs_lists |= !self.index.entry(top)?.is_some_and(|entry| entry.is_present());
         }
-        for at in path.ancestors().chain([path.clone()]) {
-            let is_known = self.index.entry(&at)?.is_some_and(|entry| entry.is_present());
-            if !is_known || !self.vfs.is_listed(&at) {
-                return Ok(at.parent());
-            }
-        }
-        Ok(Some(path))
+        Ok(match needs_lists {
+            true => vec![Work::Toward(None, tops.iter().cloned().collect())],
+            false => tops.iter().rev().cloned().map(Work::Probe).collect(),
+        })
     }
 
     fn probe(&mut self, scan: &mut Scan<F>, path: RelPath) -> Result<(), FolderError> {
@@ -290,8 +286,8 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Compares a directory with its entries in the index.
-    fn scan_dir(&mut self, scan: &mut Scan<F>, dir: Option<&RelPath>) -> Result<(), FolderError> {
+    /// Lists a directory. Returns `None` if it cannot be read.
+    fn list(&mut self, scan: &mut Scan<F>, dir: Option<&RelPath>) -> Result<Option<Listing>, FolderError> {
         let listed = match self.vfs.list(dir) {
             Ok(listed) => listed,
             Err(error) => {
@@ -301,13 +297,12 @@ impl<F: Vfs> Folder<F> {
                     Some(dir) => scan.note(dir.clone(), why),
                     None => return Err(FolderError::Disk(error)),
                 }
-                return Ok(());
+                return Ok(None);
             }
         };
         let has_rules = listed.iter().any(|(name, _)| name == IGNORE_FILE.as_bytes());
         self.rules.enter(&self.vfs, &mut self.index, dir, has_rules);
-        let known = self.index.children(dir)?;
-        let mut known: BTreeMap<RelPath, Entry> = known.into_iter().collect();
+        let known = self.index.children(dir)?.into_iter().collect();
         let mut found = BTreeMap::new();
         for (name, stat) in listed {
             match RelPath::under(dir, &name) {
@@ -325,7 +320,20 @@ impl<F: Vfs> Folder<F> {
         if self.folds_names {
             respell(&mut found, &known, |path| self.vfs.stat(path).ok());
         }
-        let mut work = Vec::new();
+        Ok(Some(Listing { found, known }))
+    }
+
+    /// Compares a directory with its entries in the index: all, or those on the way to some paths.
+    fn scan_dir(
+        &mut self,
+        scan: &mut Scan<F>,
+        dir: Option<&RelPath>,
+        toward: Option<Vec<RelPath>>,
+    ) -> Result<(), FolderError> {
+        let Some(mut listing) = self.list(scan, dir)? else { return Ok(()) };
+        let exists = |path: &RelPath| self.vfs.stat(path).is_ok();
+        let mut below = toward.map(|paths| narrow(&mut listing, dir, paths, exists)).unwrap_or_default();
+        let (Listing { found, mut known }, mut work) = (listing, Vec::new());
         for (path, stat) in found {
             let entry = known.remove(&path);
             if is_reserved(&path) || self.rules.ignores(&path, stat.kind == Kind::Dir) {
@@ -335,7 +343,10 @@ impl<F: Vfs> Folder<F> {
             if !self.is_unchanged(&path, entry.as_ref(), &stat) {
                 work.push(Work::Path(path, stat));
             } else if stat.kind == Kind::Dir {
-                work.push(Work::Dir(Some(path)));
+                work.push(match below.remove(&path) {
+                    Some(paths) => Work::Toward(Some(path), paths),
+                    None => Work::Dir(Some(path)),
+                });
             }
         }
         scan.work.extend(work.into_iter().rev());

@@ -1,14 +1,52 @@
-//! Recognises names that a disk lists in another Unicode form than they were written, as HFS+ does.
+//! Matches the names of a listing with those of the index, on a disk that finds a name by several
+//! spellings.
 
 use std::collections::BTreeMap;
 
 use unicode_normalization::UnicodeNormalization;
 
 use super::RelPath;
+use super::record::Entry;
 use super::vfs::Stat;
 
-/// Replaces such names in the list of a directory by those that the index knows. `stat` asks the
-/// disk about a known name.
+/// The entries of a directory.
+pub(crate) struct Listing {
+    /// Those on the disk.
+    pub(crate) found: BTreeMap<RelPath, Stat>,
+    /// Those in the index.
+    pub(crate) known: BTreeMap<RelPath, Entry>,
+}
+
+/// Keeps only the entries of `dir` that are one of `paths`, or lead to some. Returns the latter, each
+/// with its paths. `exists` asks the disk.
+///
+/// Keeps everything if the disk finds a name that it does not list, since any entry may be the one
+/// that it finds.
+pub(crate) fn narrow(
+    Listing { found, known }: &mut Listing,
+    dir: Option<&RelPath>,
+    paths: Vec<RelPath>,
+    exists: impl Fn(&RelPath) -> bool,
+) -> BTreeMap<RelPath, Vec<RelPath>> {
+    let depth = dir.map_or(0, |dir| dir.components().count());
+    let mut below: BTreeMap<RelPath, Vec<RelPath>> = BTreeMap::new();
+    for path in paths {
+        let entry = path.ancestors().nth(depth).unwrap_or_else(|| path.clone());
+        below.entry(entry).or_default().push(path);
+    }
+    if below.keys().chain(known.keys()).any(|name| !found.contains_key(name) && exists(name)) {
+        return BTreeMap::new();
+    }
+    // A name that is nowhere may have been another spelling of any entry that is missing.
+    let has_stranger = below.keys().any(|name| !found.contains_key(name) && !known.contains_key(name));
+    known.retain(|name, _| below.contains_key(name) || has_stranger && !found.contains_key(name));
+    found.retain(|name, _| below.contains_key(name));
+    below.retain(|name, paths| !paths.contains(name));
+    below
+}
+
+/// Replaces the names that a disk lists in another Unicode form, as HFS+ does, by those that the
+/// index knows. `stat` asks the disk about a known name.
 ///
 /// A name that differs only in case is not replaced: it was renamed, or is another file.
 pub(crate) fn respell<T>(

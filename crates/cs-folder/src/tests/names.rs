@@ -66,6 +66,53 @@ proptest! {
         }
         settle(&mut a, &mut b);
     }
+
+    /// A watcher names a path as a program spelled it, or as the disk lists it.
+    #[test]
+    fn a_scan_of_the_paths_that_a_user_touched_leaves_nothing_to_a_full_scan(
+        actions in prop::collection::vec(action(), 1..20),
+        traits in prop::sample::select(vec![Traits::WINDOWS, Traits::APFS, Traits::HFS_PLUS]),
+    ) {
+        let (mut peer, mut touched) = (Peer::on(0, MemVfs::with_traits(traits)), Vec::new());
+        for (n, action) in actions.iter().chain([&Action::Sync]).enumerate() {
+            peer.tick();
+            match *action {
+                Action::Put(at) => touched.extend(peer.vfs.put(&path(at), &noise(n as u64, 50)).then_some(at)),
+                Action::Remove(at) if peer.vfs.is_listed(&path(at)) => {
+                    peer.vfs.remove_all(&path(at));
+                    touched.push(at);
+                }
+                Action::Remove(_) => {}
+                Action::Rename(from, to) => {
+                    rename(&peer.vfs, from, to);
+                    touched.extend([from, to]);
+                }
+                Action::Sync => {
+                    for change in changes(&mut peer, Scope::Paths(touched.drain(..).map(path).collect())) {
+                        peer.take(change).expect("no fuse");
+                    }
+                    prop_assert_eq!(changes(&mut peer, Scope::All), []);
+                }
+            }
+        }
+    }
+}
+
+/// An editor saves through a new name, and a build writes into an ignored directory.
+#[test]
+fn a_new_name_costs_a_listing_of_its_directories_and_no_scan_below_them() {
+    let mut peer = Peer::on(0, MemVfs::with_traits(Traits::WINDOWS));
+    peer.vfs.put(&path(".cosyncignore"), b"target\n");
+    for n in 0..100 {
+        peer.vfs.put(&path(&format!("{}/large/{n}", ["docs", "photos"][n % 2])), b"old");
+    }
+    peer.tick();
+    peer.scan().expect("no fuse");
+    let new = ["new", "docs/new", "target/out"].map(path);
+    new.iter().for_each(|new| assert!(peer.vfs.put(new, b"new")));
+    let (now, scope) = (peer.now_ms, Scope::Paths(new.into()));
+    let summary = peer.folder().expect("no fuse").scan(scope, now, &mut drop).expect("memory");
+    assert_eq!((summary.changed, summary.paths), (2, 6 + 2));
 }
 
 #[test]
