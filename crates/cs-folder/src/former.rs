@@ -1,13 +1,27 @@
 //! Finds the versions that a file had before, under any name, on a disk without permission bits.
 //!
 //! There, a file cannot keep its executable bit and its [`Access`](crate::Access) through a rename.
-//! The core takes them from these versions instead. The index has a row for each file that ever
-//! held a version. Its key is the inode, or the content on a disk without inode numbers.
+//! The core takes them from these versions instead. The index has a row for each file that held a
+//! version. Its key is the inode, or the content on a disk without inode numbers. The row outlasts
+//! its file by one or two months, since a file may only be on its way to another name.
+
+use std::collections::BTreeSet;
 
 use super::content::{Content, Version};
 use super::record::Entry;
 use super::vfs::{Kind, Vfs};
 use super::{Index, IndexError, RelPath};
+
+/// The keys of the rows begin with one of these.
+const KINDS: [&str; 2] = ["content ", "inode "];
+
+/// Comes before the key of a row whose file was gone at the last sweep.
+const GONE: &str = "gone ";
+
+/// The name of the time of the last sweep.
+const SWEPT: &str = "former swept";
+
+const SWEEP_INTERVAL_MS: u64 = 30 * 24 * 3600 * 1000;
 
 /// Notes which versions the file of an entry holds.
 pub(crate) fn remember(vfs: &impl Vfs, index: &mut Index, entry: &Entry) -> Result<(), IndexError> {
@@ -21,7 +35,9 @@ pub(crate) fn remember(vfs: &impl Vfs, index: &mut Index, entry: &Entry) -> Resu
 /// Returns the versions that the file or directory at `path` held last.
 pub(crate) fn versions(vfs: &impl Vfs, index: &mut Index, path: &RelPath) -> Option<Vec<Version>> {
     let entry = index.entry(path).ok()??;
-    let row = Entry::from_bytes(&index.meta(&key(&entry)?).ok()??).ok()?;
+    let key = key(&entry)?;
+    let row = ["", GONE].iter().find_map(|prefix| index.meta(&format!("{prefix}{key}")).ok()?)?;
+    let row = Entry::from_bytes(&row).ok()?;
     let (was, is) = (row.stat?, entry.stat?);
     // Some file systems use the number of a removed inode again.
     let is_as_old = || vfs.created_ns(path).map(|created| created <= was.ctime_ns);
@@ -32,9 +48,35 @@ pub(crate) fn versions(vfs: &impl Vfs, index: &mut Index, path: &RelPath) -> Opt
     (was.kind == is.kind && is_same).then_some(row.versions)
 }
 
+/// Removes the rows of files that were gone at two sweeps. Returns false if no sweep was due.
+pub(crate) fn sweep(vfs: &impl Vfs, index: &mut Index, unix_ms: u64) -> Result<bool, IndexError> {
+    let is_recent = |at: Vec<u8>| {
+        at.try_into().is_ok_and(|at| u64::from_be_bytes(at).abs_diff(unix_ms) < SWEEP_INTERVAL_MS)
+    };
+    if vfs.traits().has_modes || index.meta(SWEPT)?.is_some_and(is_recent) {
+        return Ok(false);
+    }
+    let mut held = BTreeSet::new();
+    index.walk(&[], |_, entry| {
+        held.extend(key(&entry));
+        true
+    })?;
+    for name in index.meta_names(GONE)? {
+        index.take_meta(&name)?;
+    }
+    for kind in KINDS {
+        for name in index.meta_names(kind)?.iter().filter(|name| !held.contains(*name)) {
+            let row = index.take_meta(name)?.unwrap_or_default();
+            index.put_meta(&format!("{GONE}{name}"), &row)?;
+        }
+    }
+    index.put_meta(SWEPT, &unix_ms.to_be_bytes()).map(|()| true)
+}
+
 fn key(entry: &Entry) -> Option<String> {
+    let [by_content, by_inode] = KINDS;
     match entry.stat.filter(|_| entry.content != Content::Deleted)?.inode {
-        0 => Some(format!("content {}", entry.content.any_version()?)),
-        inode => Some(format!("inode {inode:x}")),
+        0 => Some(format!("{by_content}{}", entry.content.any_version()?)),
+        inode => Some(format!("{by_inode}{inode:x}")),
     }
 }

@@ -5,7 +5,7 @@ use super::vfs::{VfsError, VfsFile};
 /// Writes `bytes`, but skips blocks of zeros where the file has zeros already. So holes remain.
 pub(crate) fn write_with_holes(file: &impl VfsFile, offset: u64, bytes: &[u8]) -> Result<(), VfsError> {
     const BLOCK: usize = 4096;
-    let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
+    let is_zero = |bytes: &[u8]| [0; BLOCK].starts_with(bytes);
     let mut there = [0; BLOCK];
     let (mut written, mut at) = (0, 0);
     while at < bytes.len() {

@@ -175,6 +175,17 @@ impl Index {
         self.with(|tables, _| Ok(tables.meta.insert(name, value).map(drop)?))
     }
 
+    pub(crate) fn take_meta(&mut self, name: &str) -> Result<Option<Vec<u8>>, IndexError> {
+        self.with(|tables, _| Ok(tables.meta.remove(name)?.map(|value| value.value().to_vec())))
+    }
+
+    pub(crate) fn meta_names(&mut self, prefix: &str) -> Result<Vec<String>, IndexError> {
+        self.with(|tables, _| {
+            let names = tables.meta.range(prefix..)?.map(|row| Ok(row?.0.value().to_owned()));
+            names.take_while(|name| name.as_ref().map_or(true, |name| name.starts_with(prefix))).collect()
+        })
+    }
+
     pub(crate) fn entry(&mut self, path: &RelPath) -> Result<Option<Entry>, IndexError> {
         self.with(|tables, _| {
             let value = tables.entries.get(path.key().as_slice())?;
@@ -199,7 +210,11 @@ impl Index {
     }
 
     /// Gives `visit` the entries in order, from the key `from` on, as long as it returns true.
-    fn walk(&mut self, from: &[u8], mut visit: impl FnMut(RelPath, Entry) -> bool) -> Result<(), IndexError> {
+    pub(crate) fn walk(
+        &mut self,
+        from: &[u8],
+        mut visit: impl FnMut(RelPath, Entry) -> bool,
+    ) -> Result<(), IndexError> {
         self.with(|tables, _| {
             for row in tables.entries.range(from..)? {
                 let (key, value) = row?;

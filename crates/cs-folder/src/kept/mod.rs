@@ -129,6 +129,7 @@ impl<F: Vfs> Folder<F> {
         removed += self.remove_orphans(unix_ms, age_max)?;
         self.complete_list()?;
         self.shorten_list()?;
+        self.unsynced |= crate::former::sweep(&self.vfs, &mut self.index, unix_ms)?;
         Ok(removed)
     }
 

@@ -108,3 +108,31 @@ fn a_file_that_cannot_be_put_back_is_not_reported_as_deleted() {
     assert_eq!(folder.take_lost().collect::<Vec<_>>(), [path("x")]);
     assert_eq!(changes(&mut peer, Scope::All), []);
 }
+
+#[test]
+fn the_former_versions_of_a_file_are_known_until_it_was_gone_for_a_month() {
+    const MONTH_MS: u64 = 31 * 24 * 3600 * 1000;
+    let mut peer = on(Traits::WINDOWS);
+    ["stays", "returns", "goes"].iter().for_each(|name| assert!(peer.vfs.put(&path(name), name.as_bytes())));
+    peer.tick();
+    peer.scan().expect("no fuse");
+    let before = heads(&peer.log, &path("returns"));
+    let outside = path(".cosync/outside");
+    peer.vfs.rename(&path("returns"), &outside, Rename::NoReplace).expect("free");
+    peer.vfs.remove_all(&path("goes"));
+    peer.scan().expect("no fuse");
+    let rows_after = |peer: &mut Peer, wait_ms: u64| {
+        let now = peer.now_ms + wait_ms;
+        let folder = peer.folder().expect("no fuse");
+        folder.expire(now).expect("memory");
+        ["inode", "gone"].map(|prefix| folder.index.meta_names(prefix).expect("memory").len())
+    };
+    assert_eq!([0, 1000].map(|wait_ms| rows_after(&mut peer, wait_ms)), [[1, 2]; 2]);
+
+    peer.vfs.rename(&outside, &path("back"), Rename::NoReplace).expect("free");
+    let back = changes(&mut peer, Scope::All).remove(0);
+    let folder = peer.folder().expect("no fuse");
+    assert_eq!(former::versions(&folder.vfs, &mut folder.index, &back.path), Some(before));
+    peer.take(back).expect("no fuse");
+    assert_eq!(rows_after(&mut peer, MONTH_MS), [2, 0]);
+}
