@@ -183,7 +183,7 @@ impl DiskFile for DirFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        system::sync_data(&self.file)
     }
 }
 

@@ -22,6 +22,11 @@ pub(crate) fn private_options() -> OpenOptions {
     OpenOptions::new()
 }
 
+/// Makes the bytes and the size of a file durable.
+pub(crate) fn sync_data(file: &File) -> io::Result<()> {
+    file.sync_data()
+}
+
 /// Makes the names in a directory durable. Accepts that a disk cannot do that, as on some servers.
 pub(crate) fn sync_dir(path: &Path) -> io::Result<()> {
     let dir = OpenOptions::new().write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path);

@@ -214,11 +214,14 @@ impl Root {
         own::share_blocks(&from.fd, dir.as_fd(), name).map_err(fault)
     }
 
-    #[allow(clippy::unnecessary_cast, reason = "the type differs between systems")]
     pub(crate) fn free_bytes(&self) -> Option<u64> {
-        let stat = fs::fstatvfs(&self.fd).ok()?;
+        // macOS cuts the counts of `statvfs` to 32 bits.
+        #[cfg(target_vendor = "apple")]
+        let (block, stat) = fs::fstatfs(&self.fd).map(|stat| (u64::from(stat.f_bsize), stat)).ok()?;
+        #[cfg(not(target_vendor = "apple"))]
+        let (block, stat) = fs::fstatvfs(&self.fd).map(|stat| (stat.f_frsize, stat)).ok()?;
         // Some network file systems report 0 blocks.
-        (stat.f_blocks > 0).then(|| (stat.f_bavail as u64).saturating_mul(stat.f_frsize as u64))
+        (stat.f_blocks > 0).then(|| stat.f_bavail.saturating_mul(block))
     }
 
     /// Opens the parent directory of a path, and returns it with the last component.
