@@ -53,6 +53,7 @@ impl Running {
         )?;
         // From here on, a signal stops the node in an orderly way instead of killing it.
         let signals = Signals::catch(way)?;
+        system::allow_many_files();
         let options = start::options(client, node).await?;
         let (sender, events) = unbounded_channel();
         let log = move |event: &Event| {

@@ -563,8 +563,10 @@ mod tests {
             Corrupt,
             NeedsDecision,
         ];
-        let listed: Vec<u8> =
-            AFTER_HELP.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect();
+        let listed: Vec<u8> = AFTER_HELP
+            .lines()
+            .filter_map(|line| line.split_whitespace().next()?.parse::<u8>().ok())
+            .collect();
         let codes: Vec<u8> = std::iter::once(0).chain(all.map(ProblemCode::exit_code)).collect();
         assert_eq!(listed, codes);
     }

@@ -10,7 +10,7 @@ use std::process::{ExitCode, Stdio};
 
 use cs_folder::{RelPath, Traits};
 use rustix::fs::Access;
-use rustix::process::{Pid, kill_process_group};
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, kill_process_group, setrlimit};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{self, SignalKind, signal};
 
@@ -56,6 +56,17 @@ impl Signals {
             Some(()) = async { self.hangup.as_mut()?.recv().await } => Signal::Hangup,
         }
     }
+}
+
+/// Raises the number of files that this process may have open. The usual limit, 256 on macOS and 1,024
+/// on Linux, is too low for a node with many spaces.
+pub(crate) fn allow_many_files() {
+    /// macOS refuses more than its `OPEN_MAX` (setrlimit(2)).
+    const MANY: u64 = if cfg!(target_os = "macos") { 10_240 } else { 65_536 };
+    let limit = getrlimit(Resource::Nofile);
+    let raised = limit.current.map(|now| now.max(limit.maximum.map_or(MANY, |most| most.min(MANY))));
+    // The node also runs with the old limit.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: raised, ..limit });
 }
 
 /// Notifies systemd that the node is ready. Does nothing if another program started it.

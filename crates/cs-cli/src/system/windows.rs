@@ -60,6 +60,9 @@ impl Signals {
     }
 }
 
+/// Does nothing, since a process may have millions of handles.
+pub(crate) fn allow_many_files() {}
+
 pub(crate) fn notify_ready() {}
 
 /// Also turns on the escape sequences of the console, which are off at first.

@@ -151,6 +151,23 @@ fn clients_that_connect_and_say_nothing_stop_neither_the_folder_nor_other_client
     drop(idle);
 }
 
+/// macOS starts programs with a limit of 256.
+#[test]
+fn a_node_has_more_spaces_than_its_shell_allows_open_files() {
+    let lab = Lab::new();
+    let node = lab.node("home");
+    let mut command = Command::new("sh");
+    command.args(["-c", "ulimit -Sn 32; exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_cosync")]);
+    command.args(["up", "--detach", "--home"]).arg(&node.home).args(LOCAL);
+    assert!(command.output().unwrap().status.success());
+    for number in 0..20 {
+        node.share(&lab.folder(&number.to_string(), &[("a", "one")]), &[]);
+    }
+    let has_file = |space: &&serde_json::Value| space["files"] == 1;
+    let synced = || node.json(&["status"])["spaces"].as_array().unwrap().iter().filter(has_file).count();
+    until("all folders", || (synced() == 20).then_some(()));
+}
+
 #[test]
 fn the_page_in_the_browser_ends_with_the_node() {
     let lab = Lab::new();

@@ -124,8 +124,7 @@ impl Agent {
 
 /// Returns the property list of an agent.
 ///
-/// launchd starts the node again after a failure, but not after `cosync down`. The default limit of
-/// 256 open files is too low for a node.
+/// launchd starts the node again after a failure, but not after `cosync down`.
 fn plist(label: &str, program: &Path, home: &Home) -> Result<String, Problem> {
     let (program, log, home) = (text_of(program)?, text_of(&home.log())?, text_of(home.path())?);
     Ok(format!(
@@ -146,7 +145,6 @@ fn plist(label: &str, program: &Path, home: &Home) -> Result<String, Problem> {
   <key>RunAtLoad</key><true/>
   <key>KeepAlive</key><dict><key>SuccessfulExit</key><false/></dict>
   <key>ThrottleInterval</key><integer>30</integer>
-  <key>SoftResourceLimits</key><dict><key>NumberOfFiles</key><integer>4096</integer></dict>
   <key>StandardErrorPath</key><string>{log}</string>
 </dict>
 </plist>
