@@ -1,13 +1,13 @@
 //! Windows 10 and later. `unix.rs` describes what each item is for.
 
 mod pipe;
-mod user;
 
 use std::fs::{self, File};
 use std::io;
 use std::os::windows::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use cs_folder::system::{User, create_private};
 use etcetera::base_strategy::{BaseStrategy, Windows};
 use winapi_util::sysinfo::{ComputerNameKind, get_computer_name};
 use windows_sys::Win32::Networking::WinSock::{
@@ -18,7 +18,6 @@ use windows_sys::w;
 
 pub use pipe::{Listener, listen, serve};
 pub(crate) use pipe::{SOCKET, Stream, accept, connect};
-use user::User;
 
 /// Returns a directory in `%LOCALAPPDATA%`. In `%APPDATA%`, a roaming profile would copy the key of
 /// this device to other machines.
@@ -29,7 +28,7 @@ pub(crate) fn default_home() -> Option<PathBuf> {
 /// Creates a directory that only this user can open. An empty one gets these rights too, since the
 /// files in it inherit theirs.
 pub(crate) fn create_home(path: &Path) -> io::Result<()> {
-    cs_folder::system::create_private(path)?;
+    create_private(path)?;
     if fs::read_dir(path)?.next().is_none() {
         // FAT has no rights, as on a stick.
         let _ = User::current()?.reserve(path);

@@ -8,12 +8,12 @@ use std::os::windows::io::AsHandle;
 use std::path::Path;
 use std::time::Duration;
 
+use cs_folder::system::User;
 pub(crate) use tokio::net::windows::named_pipe::NamedPipeClient as Stream;
 use tokio::net::windows::named_pipe::{ClientOptions, NamedPipeServer, ServerOptions};
 use tokio::time::{Instant, sleep};
 use windows_sys::Win32::Foundation::ERROR_PIPE_BUSY;
 
-use super::user::User;
 use crate::Handle;
 
 /// The file in the state directory from which other programs read the name of the pipe.
@@ -39,7 +39,7 @@ pub struct Listener {
 /// Errors of the file system; `AddrInUse` if another program has a pipe of that name.
 pub fn listen(path: &Path) -> io::Result<Listener> {
     let (name, user) = (name_of(path)?, User::current()?);
-    let first = user.create_pipe(ServerOptions::new().first_pipe_instance(true), &name);
+    let first = create(&user, ServerOptions::new().first_pipe_instance(true), &name);
     let next = first.map_err(|error| match error.kind() {
         io::ErrorKind::PermissionDenied => {
             io::Error::new(io::ErrorKind::AddrInUse, format!("another program has its pipe {name}"))
@@ -51,6 +51,13 @@ pub fn listen(path: &Path) -> io::Result<Listener> {
     Ok(Listener { name, user, next })
 }
 
+/// Creates an instance of a pipe that only this user may open. It refuses other machines.
+#[allow(unsafe_code, reason = "tokio takes the rights of a pipe only as a pointer")]
+fn create(user: &User, options: &ServerOptions, name: &str) -> io::Result<NamedPipeServer> {
+    // SAFETY: the attributes are valid during the call.
+    user.with_attributes(|rights| unsafe { options.create_with_security_attributes_raw(name, rights) })
+}
+
 /// Serves the API until the task is dropped.
 pub async fn serve(listener: Listener, node: Handle) {
     crate::http::serve_on(listener, node).await;
@@ -58,7 +65,7 @@ pub async fn serve(listener: Listener, node: Handle) {
 
 pub(crate) async fn accept(listener: &mut Listener) -> io::Result<NamedPipeServer> {
     let connected = listener.next.connect().await;
-    let next = listener.user.create_pipe(&ServerOptions::new(), &listener.name)?;
+    let next = create(&listener.user, &ServerOptions::new(), &listener.name)?;
     let pipe = std::mem::replace(&mut listener.next, next);
     connected.map(|()| pipe)
 }
@@ -106,7 +113,7 @@ mod tests {
         connect(Path::new(&shouted)).await.unwrap();
         let _ = accept(&mut listener).await;
         let name = std::fs::read_to_string(path).unwrap();
-        let refused = connect_as(&User::other(), &name).await.unwrap_err();
+        let refused = connect_as(&User::local_system(), &name).await.unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied);
     }
 }

@@ -4,6 +4,7 @@ mod calls;
 mod file;
 mod private;
 mod root;
+mod user;
 
 use std::ffi::OsString;
 use std::io;
@@ -16,6 +17,7 @@ use windows_sys::Win32::Foundation as codes;
 pub(crate) use file::File;
 pub use private::{create_private, write_private};
 pub(crate) use root::Root;
+pub use user::User;
 
 use crate::{Names, OpenNames, RelPath, VfsError};
 
