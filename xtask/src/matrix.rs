@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::layers::NODE_PARTS;
 use crate::process::{self, Tally};
 use crate::report::Findings;
-use crate::systems::{self, CHECKED, TARGETS, Tools, WASM};
+use crate::systems::{self, CHECKED, MACOS, MINGW, TARGETS, Tools, WASM, WINDOWS};
 use crate::workspace::{Package, Workspace, cargo};
 use crate::{Failure, bench, checks, programs, table};
 
@@ -135,6 +135,8 @@ fn other_systems(workspace: &Workspace, is_full: bool) -> Vec<Step> {
     };
     let mut steps = vec![row("check for macOS and Windows", &CHECKED, &[], Box::new(systems::check))];
     if is_full {
+        steps.push(row("link for macOS", &[MACOS], &systems::ZIG, Box::new(systems::link_for_macos)));
+        steps.push(row("tests under Wine", &[WINDOWS], &[MINGW, "wine"], Box::new(systems::test_under_wine)));
         steps.push(row("WebAssembly in Node", &[WASM], &["node"], Box::new(systems::run_wasm)));
         for target in &TARGETS {
             let task = Box::new(|workspace: &Workspace| systems::package::make(workspace, target, true));

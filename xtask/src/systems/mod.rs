@@ -12,7 +12,7 @@ use std::{fs, io};
 use crate::workspace::Workspace;
 use crate::{Failure, process};
 
-pub(crate) use tools::Tools;
+pub(crate) use tools::{MINGW, Tools};
 
 /// A system for which there are packages.
 #[derive(Debug)]
@@ -52,14 +52,18 @@ pub(crate) const TARGETS: [Target; 4] = [
         triple: "armv7-unknown-linux-musleabihf",
         system: System::Linux { debian: "armhf", qemu: &["qemu-arm", "-cpu", "cortex-a9"], is_32_bit: true },
     },
-    Target { triple: "x86_64-pc-windows-gnu", system: System::Windows },
+    Target { triple: WINDOWS, system: System::Windows },
 ];
 
 pub(crate) const MACOS: &str = "aarch64-apple-darwin";
+pub(crate) const WINDOWS: &str = "x86_64-pc-windows-gnu";
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 
 /// The targets for which `cargo install` builds on a Mac and on Windows.
 pub(crate) const CHECKED: [&str; 2] = [MACOS, "x86_64-pc-windows-msvc"];
+
+/// The programs that compile C and link for Linux and macOS.
+pub(crate) const ZIG: [&str; 2] = ["zig", "cargo-zigbuild"];
 
 /// The crates that must build for WebAssembly.
 const WASM_CRATES: [&str; 4] = ["cs-crdt", "cs-erasure", "cs-identity", "cs-crypto"];
@@ -80,8 +84,8 @@ impl Target {
     /// Returns the programs that build, pack and run it.
     pub(crate) fn programs(&self) -> Vec<&'static str> {
         let builders: &[&str] = match self.system {
-            System::Linux { .. } => &["zig", "cargo-zigbuild", "dpkg-deb"],
-            System::Windows => &[tools::MINGW, "zip", "unzip"],
+            System::Linux { .. } => &[ZIG[0], ZIG[1], "dpkg-deb"],
+            System::Windows => &[MINGW, "zip", "unzip"],
         };
         builders.iter().chain(self.emulator().first()).copied().collect()
     }
@@ -89,12 +93,60 @@ impl Target {
 
 /// Runs `cargo check` for macOS and Windows. One run for both builds the macros only once.
 pub(crate) fn check(workspace: &Workspace) -> Result<(), Failure> {
-    let mut cargo = Tools::of(workspace).cargo("check", &CHECKED)?;
+    let tools = Tools::of(workspace);
+    let mut cargo = tools.cargo("check", &CHECKED)?;
+    // The stand-in writes empty libraries, which a later build must not find.
+    cargo.env("CARGO_TARGET_DIR", tools.builds.join("check"));
     let stand_in = workspace.root.join("xtask/files/no-c-compiler.sh");
     for triple in CHECKED {
         cargo.envs(["CC", "AR"].map(|tool| (format!("{tool}_{}", triple.replace('-', "_")), &stand_in)));
     }
     process::must(cargo.args(PROGRAM).arg("--keep-going"))
+}
+
+/// Builds and links the program for macOS. zig knows what the system library has, so this finds a
+/// call that macOS lacks.
+pub(crate) fn link_for_macos(workspace: &Workspace) -> Result<(), Failure> {
+    let tools = Tools::of(workspace);
+    let stubs = tools.builds.join("frameworks");
+    let list = include_str!("../../files/frameworks.txt");
+    for paragraph in list.split("\n\n").filter(|paragraph| !paragraph.starts_with('#')) {
+        let mut words = paragraph.split_whitespace();
+        let name = words.next().unwrap_or_default();
+        let symbols: Vec<String> = words.map(|symbol| format!("_{symbol}")).collect();
+        let stub = format!(
+            "--- !tapi-tbd\ntbd-version: 4\ntargets: [ arm64-macos ]\n\
+             install-name: '/System/Library/Frameworks/{name}.framework/Versions/A/{name}'\n\
+             exports:\n  - targets: [ arm64-macos ]\n    symbols: [ {} ]\n...\n",
+            symbols.join(", ")
+        );
+        write(&stubs.join(format!("{name}.framework/{name}.tbd")), stub)?;
+    }
+    let search = format!("-Lframework={}", stubs.display());
+    process::must(tools.cargo_with_zig(MACOS)?.args(PROGRAM).args(["--", &search]))
+}
+
+/// Runs the tests of the code for Windows, and those that use a real disk, under Wine.
+pub(crate) fn test_under_wine(workspace: &Workspace) -> Result<(), Failure> {
+    let tools = Tools::of(workspace);
+    setup::prepare_wine(workspace, &tools)?;
+    let mut cargo = tools.cargo("test", &[WINDOWS])?;
+    cargo.envs(tools.wine_variables()).env("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER", "wine");
+    cargo.args(["cs-store", "cs-folder", "cs-daemon", "cs-cli"].iter().flat_map(|name| ["--package", name]));
+    cargo.args([
+        "--lib",
+        "--test",
+        "store",
+        "--no-fail-fast",
+        "--",
+        "system::",
+        "real::",
+        "a_directory_behaves",
+    ]);
+    match process::stream(&mut cargo)? {
+        run if run.is_success && run.tests.is_some_and(|tests| tests.passed > 0) => Ok(()),
+        _ => Err(Failure::new("the tests under Wine failed, or none ran")),
+    }
 }
 
 /// Builds crates for WebAssembly, and runs an example of cs-crdt in Node.

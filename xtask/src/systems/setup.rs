@@ -5,7 +5,7 @@ use std::fs;
 use std::process::Command;
 
 use super::tools::{MINGW, Tools, has_library, own_rust_has};
-use super::{CHECKED, TARGETS, WASM, emptied, failure};
+use super::{CHECKED, TARGETS, WASM, ZIG, emptied, failure};
 use crate::workspace::Workspace;
 use crate::{Failure, process};
 
@@ -13,7 +13,7 @@ use crate::{Failure, process};
 const RUST: &str = "1.96.0";
 
 /// zig compiles C and links for Linux and macOS. cargo-zigbuild passes Rust's flags to it.
-const ZIG: [&str; 2] = ["ziglang==0.14.1", "cargo-zigbuild==0.24.0"];
+const ZIG_PACKAGES: [&str; 2] = ["ziglang==0.14.1", "cargo-zigbuild==0.24.0"];
 
 /// Programs, each with the Debian packages that it needs.
 const DEBIAN: [(&str, &[&str]); 8] = [
@@ -90,11 +90,13 @@ fn install_debian_packages(tools: &Tools) -> Result<(), Failure> {
 }
 
 fn install_zig(tools: &Tools) -> Result<(), Failure> {
-    if tools.has("zig") && tools.has("cargo-zigbuild") {
+    if ZIG.iter().all(|program| tools.has(program)) {
         return Ok(());
     }
     let mut pip = Command::new("pip3");
-    process::must(pip.args(["install", "--quiet", "--upgrade", "--target"]).arg(tools.zig()).args(ZIG))
+    process::must(
+        pip.args(["install", "--quiet", "--upgrade", "--target"]).arg(tools.zig()).args(ZIG_PACKAGES),
+    )
 }
 
 /// Creates a Wine prefix that acts as Windows 10, unless it exists.

@@ -10,7 +10,7 @@ use crate::workspace::{Workspace, cargo};
 use crate::{Failure, process};
 
 /// The C compiler and linker for Windows.
-pub(super) const MINGW: &str = "x86_64-w64-mingw32-gcc";
+pub(crate) const MINGW: &str = "x86_64-w64-mingw32-gcc";
 
 /// The tools of this machine, and those that `cargo xtask setup` installed.
 #[derive(Debug)]
