@@ -53,6 +53,32 @@ impl Record {
 pub(super) struct History(BTreeMap<OpId, Record>);
 
 impl History {
+    /// A device that finds a rename late repeats its version of the old name, with the departure.
+    /// Whatever follows the first of the two came after the rename, so here it follows both.
+    fn new(records: impl Iterator<Item = Record>) -> Self {
+        let mut history = Self(records.map(|record| (record.id, record)).collect());
+        let marks: BTreeMap<OpId, OpId> =
+            history.records().filter_map(|mark| Some((history.repeated_by(mark)?, mark.id))).collect();
+        for Record { id, deps, .. } in history.0.values_mut() {
+            let missed = deps.iter().filter_map(|dep| marks.get(dep));
+            let missed: Vec<OpId> =
+                missed.filter(|mark| *mark != id && !deps.contains(mark)).copied().collect();
+            deps.extend(missed);
+        }
+        history
+    }
+
+    /// Returns the version that `mark` repeats only to add a departure.
+    fn repeated_by(&self, mark: &Record) -> Option<OpId> {
+        let is_equal = |first: &&Record| first.author == mark.author && first.content == mark.content;
+        let is_after_file = |first: &&Record| {
+            let before = self.up_to(first.deps.iter().copied());
+            mark.deps.iter().any(|file| before.contains_key(file))
+        };
+        let mut deps = self.before(mark).filter(|_| mark.departure.is_some());
+        deps.find(|first| is_equal(first) && is_after_file(first)).map(|first| first.id)
+    }
+
     pub(super) fn get(&self, id: &OpId) -> Option<&Record> {
         self.0.get(id)
     }
@@ -68,15 +94,35 @@ impl History {
 
     /// Returns these versions and all that they supersede.
     pub(super) fn up_to(&self, versions: impl IntoIterator<Item = OpId>) -> BTreeMap<OpId, &Record> {
+        self.reached(versions, |record| record.deps.clone())
+    }
+
+    /// Returns these versions, and all to which `deps` leads from them.
+    fn reached(
+        &self,
+        versions: impl IntoIterator<Item = OpId>,
+        deps: impl Fn(&Record) -> Vec<OpId>,
+    ) -> BTreeMap<OpId, &Record> {
         let (mut found, mut next) = (BTreeMap::new(), Vec::from_iter(versions));
         while let Some(id) = next.pop() {
             if let Some(record) = self.0.get(&id)
                 && found.insert(id, record).is_none()
             {
-                next.extend(&record.deps);
+                next.extend(deps(record));
             }
         }
         found
+    }
+
+    /// Returns the versions of its own file that a version supersedes directly. It also supersedes
+    /// the deletions next to them, which may be of other files.
+    fn own_deps(&self, record: &Record) -> Vec<OpId> {
+        let is_deletion = |dep: &OpId| self.get(dep).is_some_and(Record::is_deletion);
+        let mut deps = record.deps.clone();
+        if !deps.iter().all(is_deletion) {
+            deps.retain(|dep| !is_deletion(dep));
+        }
+        deps
     }
 
     /// Returns the versions with which the file of `version` came to this path, and all before them.
@@ -85,7 +131,8 @@ impl History {
             let is_marked = record.departure.is_some() || record.origin.is_some();
             !record.is_deletion() && (is_marked || self.before(record).all(Record::is_deletion))
         };
-        self.up_to(self.up_to([version]).into_values().filter(arrives).map(|record| record.id))
+        let own = self.reached([version], |record| self.own_deps(record));
+        self.up_to(own.into_values().filter(arrives).map(|record| record.id))
     }
 
     /// Returns how a version without an origin came from those before it.
@@ -115,13 +162,7 @@ impl History {
             let kind = Kind::Moved(rename.map(|[_, new]| new));
             return Seen { clock: record.clock, deps: parents.clone(), kind };
         }
-        // A version also supersedes the deletions next to its own file. They may be of other files.
-        let is_deletion = |dep: &OpId| self.get(dep).is_some_and(Record::is_deletion);
-        let mut deps = record.deps.clone();
-        if !deps.iter().all(is_deletion) {
-            deps.retain(|dep| !is_deletion(dep));
-        }
-        Seen { clock: record.clock, deps, kind: self.kind(record) }
+        Seen { clock: record.clock, deps: self.own_deps(record), kind: self.kind(record) }
     }
 }
 
@@ -134,7 +175,7 @@ impl View<'_> {
     fn history_of(&self, operations: &[Signed<Operation>]) -> History {
         // A version whose successors were removed could seem to be the last common one.
         let linked = operations.iter().filter(|operation| !self.replica.fates.is_replaced(&operation.id()));
-        History(linked.map(|operation| (operation.id(), self.record(operation))).collect())
+        History::new(linked.map(|operation| self.record(operation)))
     }
 
     pub(super) fn record(&self, operation: &Signed<Operation>) -> Record {
@@ -184,5 +225,65 @@ impl View<'_> {
             }
         }
         Past::new(graph)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    //! NODE-54.
+
+    use cs_folder::ChunkList;
+
+    use super::*;
+
+    fn id(n: u8) -> OpId {
+        OpId::from_bytes([n; 32])
+    }
+
+    /// Returns a version of one device, written after `n` seconds. The size 0 makes it a deletion.
+    fn version(n: u8, deps: &[u8], size: u64) -> Record {
+        let file = Content::File { size, exec: false, mtime_ns: 0, chunks: ChunkList::Inline(Vec::new()) };
+        Record {
+            id: id(n),
+            author: NodeId::from_bytes([1; 32]),
+            clock: (u64::from(n) * 1000) << 16,
+            deps: deps.iter().copied().map(id).collect(),
+            content: Some(if size == 0 { Content::Deleted } else { file }),
+            is_merge: false,
+            departure: None,
+            origin: None,
+        }
+    }
+
+    fn renamed(record: Record) -> Record {
+        let to = RelPath::new("new name").expect("a path");
+        Record { departure: Some((Departure::File { fingerprint: 0 }, to)), ..record }
+    }
+
+    /// The old name was free for a moment, or another file took it at once.
+    #[test]
+    fn a_file_that_came_after_a_rename_was_found_late_does_not_follow_that_rename() {
+        for size in [0, 20] {
+            let late = renamed(version(3, &[1, 2], size));
+            let records = [
+                version(1, &[], 10),
+                version(2, &[1], size),
+                late,
+                version(4, &[2], 30),
+                version(5, &[1], 40),
+            ];
+            let history = History::new(records.into_iter());
+            let is_after_rename = |n| history.before_arrival(id(n)).contains_key(&id(3));
+            assert_eq!([4, 5].map(is_after_rename), [true, false], "{size}");
+        }
+    }
+
+    #[test]
+    fn a_merge_that_supersedes_the_deletion_of_a_later_file_still_follows_its_own_rename() {
+        let own =
+            [version(1, &[], 10), renamed(version(2, &[1], 0)), version(5, &[1], 11), version(6, &[1], 12)];
+        let later = [version(3, &[2], 20), version(4, &[3], 0), version(7, &[4, 5, 6], 13)];
+        let history = History::new(own.into_iter().chain(later));
+        assert_eq!(Vec::from_iter(history.before_arrival(id(7)).into_keys()), [id(1)]);
     }
 }
