@@ -32,6 +32,7 @@ pub struct Target {
 /// All targets, sorted by name.
 pub const TARGETS: &[Target] = &[
     Target { name: "cli_moment", run: cli::moment, seeds: cli::moment_seeds },
+    Target { name: "cli_page_address", run: cli::page_address, seeds: cli::page_address_seeds },
     Target { name: "crdt_change", run: crdt::change, seeds: crdt::change_seeds },
     Target { name: "crdt_changes", run: crdt::changes, seeds: crdt::changes_seeds },
     Target { name: "crdt_history", run: crdt::history, seeds: crdt::history_seeds },
@@ -91,6 +92,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "merge_commented", run: merge::commented, seeds: merge::commented_seeds },
     Target { name: "merge_file", run: merge::file, seeds: merge::file_seeds },
     Target { name: "node_bundle", run: node::bundle, seeds: node::bundle_seeds },
+    Target { name: "node_call", run: node::call, seeds: node::call_seeds },
     Target { name: "node_file_version", run: node::file_version, seeds: node::file_version_seeds },
     Target { name: "node_json_text", run: node::json_text, seeds: node::json_text_seeds },
     Target { name: "node_message", run: node::message, seeds: node::message_seeds },

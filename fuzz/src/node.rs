@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use cs_engine::rewrite_json;
 use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
+use cs_proto::api::Call;
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_proto::wire::{
     Bundle, Compressor, DeviceName, Fate, Frame, Freeing, HandOver, Hold, Keeping, Key32, Listed, Message,
@@ -61,6 +62,21 @@ pub fn json_text_seeds() -> Vec<Vec<u8>> {
         "{\"a\":1}\0// note\n{\"a\": 18446744073709551615, /* end */}",
     ];
     seeds.map(Vec::from).to_vec()
+}
+
+/// Reads a call of the local API. Whether its value stays text must not change its meaning.
+pub fn call(bytes: &[u8]) -> bool {
+    let (Ok(with_text), Ok(plain)) = (Call::from_json_with_text(bytes), Call::from_json(bytes)) else {
+        return false;
+    };
+    assert_eq!(Call::from_json(&with_text.to_json()).ok(), Some(plain));
+    true
+}
+
+/// A call with a value, a request without one, and a newer call.
+pub fn call_seeds() -> Vec<Vec<u8>> {
+    let put = r#"{"request": "put", "value": {"b": 1.5, "a": [2, "\u00e4"]}, "path": "p"}"#;
+    [put, r#"{"request": "status"}"#, r#"{"request": "builds", "space": "s"}"#].map(Vec::from).into()
 }
 
 /// Decodes an order to purge a path, or its confirmation.

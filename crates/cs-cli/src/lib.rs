@@ -62,6 +62,7 @@ mod words;
 
 pub use dispatch::run;
 pub use input::moment::moment_twice;
+pub use web::route::link_twice;
 
 /// The version of this program, with its commit.
 const BUILD: &str = env!("COSYNC_VERSION");

@@ -22,7 +22,7 @@ mod jobs;
 mod pages;
 mod picker;
 mod results;
-mod route;
+pub(crate) mod route;
 mod server;
 mod sign_ins;
 mod widgets;

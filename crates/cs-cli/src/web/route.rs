@@ -54,6 +54,15 @@ impl fmt::Display for Route {
     }
 }
 
+/// Reads an address, and returns the links to it and to what that link reads as. For the fuzzer.
+#[doc(hidden)]
+#[must_use]
+pub fn link_twice(address: &str) -> [String; 2] {
+    let first = Route::read(address).to_string();
+    let second = Route::read(&first[1..]).to_string();
+    [first, second]
+}
+
 /// Encodes a path for an address: special characters become `%XX`.
 pub(super) fn encoded(path: &str) -> String {
     let mut text = String::with_capacity(path.len());
