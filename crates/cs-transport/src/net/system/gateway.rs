@@ -2,9 +2,9 @@
 
 use core::net::{Ipv4Addr, Ipv6Addr};
 
-/// The table of the calling thread, which can have a network namespace of its own.
-const ROUTES: &str = "/proc/thread-self/net/route";
-const ROUTES_V6: &str = "/proc/thread-self/net/ipv6_route";
+/// The tables of the calling thread, which can have a network namespace of its own. Before Linux
+/// 3.17, as on many a NAS, only the second place exists.
+const TABLES: [&str; 2] = ["/proc/thread-self/net", "/proc/self/net"];
 /// The route is usable.
 const UP: u16 = 1;
 /// The route leads to a gateway.
@@ -13,7 +13,11 @@ const GATEWAY: u16 = 2;
 /// Returns the next hop of the IPv4 default route with the lowest metric, or `None` without such a
 /// route or table.
 pub(crate) fn default_v4() -> Option<Ipv4Addr> {
-    parse(&std::fs::read_to_string(ROUTES).ok()?)
+    parse(&read("route")?)
+}
+
+fn read(table: &str) -> Option<String> {
+    TABLES.iter().find_map(|dir| std::fs::read_to_string(format!("{dir}/{table}")).ok())
 }
 
 /// Parses the columns interface, destination, gateway, flags, references, uses, metric and mask.
@@ -33,7 +37,7 @@ fn parse(table: &str) -> Option<Ipv4Addr> {
 /// Returns the same as [`default_v4`] for IPv6, with the name of the interface. The gateway's
 /// address is usually link-local, so it is useless without that.
 pub(crate) fn default_v6() -> Option<(Ipv6Addr, String)> {
-    parse_v6(&std::fs::read_to_string(ROUTES_V6).ok()?)
+    parse_v6(&read("ipv6_route")?)
 }
 
 /// Parses the columns destination, its prefix length, source, its prefix length, gateway, metric,
