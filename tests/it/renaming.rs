@@ -225,7 +225,8 @@ fn a_device_that_dies_while_its_edit_follows_loses_nothing() {
 #[test]
 fn after_random_renames_every_edit_is_in_its_own_note() {
     const LINES: usize = 20;
-    for seed in 0..8 {
+    // In the first three, a rename was found late, or versions merged on their way.
+    for seed in [47, 80, 241].into_iter().chain(0..cs_tests::sample_or_full(8, 200)) {
         let mut chance = Chance::new(seed, "renames");
         let body: String = (0..LINES).map(|line| format!("line {line}\n\n")).collect();
         let mut notes = [0, 1, 2].map(|note| format!("note {note}\n\n{body}"));

@@ -245,7 +245,7 @@ mod tests {
         let file = Content::File { size, exec: false, mtime_ns: 0, chunks: ChunkList::Inline(Vec::new()) };
         Record {
             id: id(n),
-            author: NodeId::from_bytes([1; 32]),
+            author: cs_identity::SecretKey::from_bytes([1; 32]).node_id(),
             clock: (u64::from(n) * 1000) << 16,
             deps: deps.iter().copied().map(id).collect(),
             content: Some(if size == 0 { Content::Deleted } else { file }),
