@@ -474,8 +474,8 @@ impl Node {
     fn welcome(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>, purpose: Option<Purpose>) {
         let invited = invitation.space();
         let Some(known @ &Peer { session, .. }) = self.peers.get(&peer) else { return };
-        let admitted = welcoming::admit(&mut self.cx, &mut self.spaces, (peer, known), &invitation, purpose);
-        let id = match admitted {
+        let applicant = welcoming::Applicant { who: peer, peer: known, invitation: &invitation, purpose };
+        let id = match applicant.admit(&mut self.cx, &mut self.spaces) {
             Ok(id) => id,
             Err(denial) => return self.cx.send(session, Lane::Control, &denial.message()),
         };

@@ -32,100 +32,90 @@ impl Denial {
     }
 }
 
-/// Gives a peer the rights of an invitation. Returns the space that it joins: that of the
-/// invitation, or a bridge to it (NODE-96).
-pub(crate) fn admit(
-    cx: &mut Context,
-    spaces: &mut Spaces,
-    (who, peer): (NodeId, &Peer),
-    invitation: &Invitation,
-    purpose: Option<Purpose>,
-) -> Result<SpaceId, Denial> {
-    let invited = spaces.get(&invitation.space()).ok_or(Denial::UNKNOWN)?;
-    let (id, access, history) = if bridge::is_needed(invited, peer.abilities) {
-        let id = bridge_for(cx, spaces, (who, peer), invitation, purpose);
-        let id = id.inspect_err(|denial| {
-            if !matches!(denial, Denial::Invalid(Refusal::Used)) {
-                cx.event(Event::TooOldToJoin { peer: who });
-            }
-        })?;
-        let access = invitation.access().map(|it| if it == Access::Manage { Access::Write } else { it });
-        (id, access, Some(true))
-    } else {
-        check_use(cx, Some(invited), (who, peer), invitation, purpose)?;
-        check_device(cx, invited, (who, peer), invitation)?;
-        (invited.id, invitation.access(), invitation.history)
-    };
-    let space = spaces.get_mut(&id).ok_or(Denial::UNKNOWN)?;
-    space.admit(cx, who, access, history, invitation.until_unix_ms).map_err(|_| Denial::UNKNOWN)?;
-    if peer.abilities & ABILITY_BUNDLES == 0 {
-        let boxes = space.replica.boxes_for_older_node(cx, who);
-        space.state_all(cx, &cx.secret.clone(), boxes.into_iter()).map_err(|_| Denial::UNKNOWN)?;
-    }
-    Ok(id)
+/// A device that has proved an invitation.
+pub(crate) struct Applicant<'a> {
+    pub(crate) who: NodeId,
+    pub(crate) peer: &'a Peer,
+    pub(crate) invitation: &'a Invitation,
+    /// What it expects to join. Older nodes do not say.
+    pub(crate) purpose: Option<Purpose>,
 }
 
-/// Fails if the peer expects something else than `space`, or has lost its rights there since it used
-/// the invitation.
-fn check_use(
-    cx: &Context,
-    space: Option<&Space>,
-    (who, peer): (NodeId, &Peer),
-    invitation: &Invitation,
-    purpose: Option<Purpose>,
-) -> Result<(), Denial> {
-    let fits = purpose.is_none_or(|purpose| match purpose {
-        Purpose::Keeper => invitation.access().is_none(),
-        Purpose::Space(tag) => space.is_some_and(|it| tag == tag_of(&it.id, &peer.exporter)),
-    });
-    let is_gone = |it: &Space| {
-        it.replica.members.rights_of(cx, &who).is_empty() || it.replica.members.is_departing(&who)
-    };
-    if !fits {
-        Err(Denial::OtherPurpose)
-    } else if invitation.is_used() && space.is_none_or(is_gone) {
-        Err(Denial::Invalid(Refusal::Used))
-    } else {
+impl Applicant<'_> {
+    /// Gives it the rights of its invitation. Returns the space that it joins: that of the
+    /// invitation, or a bridge to it (NODE-96).
+    pub(crate) fn admit(&self, cx: &mut Context, spaces: &mut Spaces) -> Result<SpaceId, Denial> {
+        let Self { who, peer, invitation, .. } = *self;
+        let invited = spaces.get(&invitation.space()).ok_or(Denial::UNKNOWN)?;
+        let (id, access, history) = if bridge::is_needed(invited, peer.abilities) {
+            let id = self.bridge(cx, spaces).inspect_err(|denial| {
+                if !matches!(denial, Denial::Invalid(Refusal::Used)) {
+                    cx.event(Event::TooOldToJoin { peer: who });
+                }
+            })?;
+            let access = invitation.access().map(|it| if it == Access::Manage { Access::Write } else { it });
+            (id, access, Some(true))
+        } else {
+            self.check_use(cx, Some(invited))?;
+            self.check_device(cx, invited)?;
+            (invited.id, invitation.access(), invitation.history)
+        };
+        let space = spaces.get_mut(&id).ok_or(Denial::UNKNOWN)?;
+        space.admit(cx, who, access, history, invitation.until_unix_ms).map_err(|_| Denial::UNKNOWN)?;
+        if peer.abilities & ABILITY_BUNDLES == 0 {
+            let boxes = space.replica.boxes_for_older_node(cx, who);
+            space.state_all(cx, &cx.secret.clone(), boxes.into_iter()).map_err(|_| Denial::UNKNOWN)?;
+        }
+        Ok(id)
+    }
+
+    /// Fails if it expects something else than `space`, or has lost its rights there since it used
+    /// the invitation.
+    fn check_use(&self, cx: &Context, space: Option<&Space>) -> Result<(), Denial> {
+        let Self { who, peer, invitation, purpose } = self;
+        let fits = purpose.as_ref().is_none_or(|purpose| match purpose {
+            Purpose::Keeper => invitation.access().is_none(),
+            Purpose::Space(tag) => space.is_some_and(|it| *tag == tag_of(&it.id, &peer.exporter)),
+        });
+        let is_gone = |it: &Space| {
+            it.replica.members.rights_of(cx, who).is_empty() || it.replica.members.is_departing(who)
+        };
+        if !fits {
+            Err(Denial::OtherPurpose)
+        } else if invitation.is_used() && space.is_none_or(is_gone) {
+            Err(Denial::Invalid(Refusal::Used))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Fails if it would have more rights than its invitation gives, or could not sync the space.
+    fn check_device(&self, cx: &mut Context, space: &Space) -> Result<(), Denial> {
+        let (Self { who, peer, invitation, .. }, members) = (self, &space.replica.members);
+        if members.graph.root() == Some(*who)
+            && members.has_root_left()
+            && invitation.access() != Some(Access::Manage)
+        {
+            exchange::send(cx, peer, space.id, Succession::Required);
+            return Err(Denial::UNKNOWN);
+        }
+        if space.replica.fates.gone() > 0 && peer.abilities & ABILITY_SHORTENING == 0 {
+            cx.event(Event::TooOldToJoin { peer: *who });
+            return Err(Denial::UNKNOWN);
+        }
         Ok(())
     }
-}
 
-/// Fails if the peer would have more rights than its invitation gives, or could not sync the space.
-fn check_device(
-    cx: &mut Context,
-    space: &Space,
-    (who, peer): (NodeId, &Peer),
-    invitation: &Invitation,
-) -> Result<(), Denial> {
-    let members = &space.replica.members;
-    if members.graph.root() == Some(who)
-        && members.has_root_left()
-        && invitation.access() != Some(Access::Manage)
-    {
-        exchange::send(cx, peer, space.id, Succession::Required);
-        return Err(Denial::UNKNOWN);
+    /// Returns the bridge for an older device. A keeper gets none, since no recovery would find its
+    /// pieces. A bridge lists old versions, so the invitation must give the history.
+    fn bridge(&self, cx: &mut Context, spaces: &mut Spaces) -> Result<SpaceId, Denial> {
+        let (invitation, outer) = (self.invitation, self.invitation.space());
+        self.check_use(cx, bridge::find(cx, spaces, outer).map(|id| &spaces[&id]))?;
+        let has_history =
+            invitation.history.unwrap_or_else(|| spaces[&outer].replica.members.gives_history());
+        if invitation.access().is_none() || !has_history {
+            return Err(Denial::UNKNOWN);
+        }
+        bridge::prepare(cx, spaces, outer, self.who).map_err(|_| Denial::UNKNOWN)
     }
-    if space.replica.fates.gone() > 0 && peer.abilities & ABILITY_SHORTENING == 0 {
-        cx.event(Event::TooOldToJoin { peer: who });
-        return Err(Denial::UNKNOWN);
-    }
-    Ok(())
-}
-
-/// Returns the bridge for an older device. A keeper gets none, since no recovery would find its
-/// pieces. A bridge lists old versions, so the invitation must give the history.
-fn bridge_for(
-    cx: &mut Context,
-    spaces: &mut Spaces,
-    (who, peer): (NodeId, &Peer),
-    invitation: &Invitation,
-    purpose: Option<Purpose>,
-) -> Result<SpaceId, Denial> {
-    let outer = invitation.space();
-    check_use(cx, bridge::find(cx, spaces, outer).map(|id| &spaces[&id]), (who, peer), invitation, purpose)?;
-    let has_history = invitation.history.unwrap_or_else(|| spaces[&outer].replica.members.gives_history());
-    if invitation.access().is_none() || !has_history {
-        return Err(Denial::UNKNOWN);
-    }
-    bridge::prepare(cx, spaces, outer, who).map_err(|_| Denial::UNKNOWN)
 }
