@@ -26,6 +26,7 @@ mod holdings;
 mod hosts;
 mod hubs;
 mod interests;
+mod joining;
 mod keeper_audits;
 mod keeper_faults;
 mod keeper_links;

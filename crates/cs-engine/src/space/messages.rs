@@ -222,6 +222,9 @@ impl Space {
 
     /// Notes that this device has all operations that a peer has in their common interest.
     fn caught_up_with(&mut self, cx: &mut Context, peer: &NodeId) {
+        if self.files.joining.ours().is_some() && self.may_be_joining(cx, peer) {
+            return;
+        }
         if self.links.get(peer).is_some_and(|link| self.replica.scope.is_within(link)) {
             if self.replica.scope.is_growing() {
                 self.replica.complete_scope(cx);
@@ -235,6 +238,13 @@ impl Space {
             return;
         }
         self.caught_up(cx);
+    }
+
+    /// Whether a peer may itself still wait for the history, as it does before its first scan. The
+    /// device that has admitted this one does not.
+    fn may_be_joining(&self, cx: &Context, peer: &NodeId) -> bool {
+        let theirs = self.links.get(peer).and_then(|link| link.theirs);
+        theirs.is_none_or(|it| it.scanning) && !self.replica.members.granters_of(&cx.me).contains(peer)
     }
 
     /// Begins the work that has waited until this device had the history.
