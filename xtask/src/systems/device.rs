@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::failure;
-use crate::Failure;
+use crate::{Failure, process};
 
 /// The limit of each wait. It is long, since an emulator runs code that is not optimised.
 pub(super) const PATIENCE: Duration = Duration::from_secs(300);
@@ -20,6 +20,9 @@ pub(super) const LONG_PATIENCE: Duration = Duration::from_secs(2 * 3600);
 
 /// How often a condition is checked.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Starts a node on loopback. Its later starts keep these settings.
+pub(super) const UP: [&str; 5] = ["up", "--no-lan", "--no-port-mapping", "--listen", "127.0.0.1:0"];
 
 /// A `cosync` program, and how this machine runs it.
 #[derive(Debug)]
@@ -60,8 +63,7 @@ impl<'a> Device<'a> {
 
     /// Starts the node on loopback, and waits until it answers.
     pub(super) fn start(&mut self) -> Result<(), Failure> {
-        let mut node =
-            self.spawn("node", &["up", "--no-lan", "--no-port-mapping", "--listen", "127.0.0.1:0"])?;
+        let mut node = self.spawn("node", &UP)?;
         let has_started = until(PATIENCE, || match node.child.try_wait() {
             Ok(None) if node.printed().ends_with('\n') => Ok(true),
             Ok(None) => Err("the node does not start".to_owned()),
@@ -79,6 +81,17 @@ impl<'a> Device<'a> {
     /// Stops the node with `down`. It must end with success.
     pub(super) fn stop(&mut self) -> Result<(), Failure> {
         self.ask(&["down"])?;
+        self.wait_for_end()
+    }
+
+    /// Stops the node with Ctrl-C. It must end with success.
+    pub(super) fn interrupt(&mut self) -> Result<(), Failure> {
+        let id = self.node.iter().map(|node| node.child.id().to_string());
+        process::must(Command::new("sh").args(["-c", "kill -INT $0"]).args(id))?;
+        self.wait_for_end()
+    }
+
+    fn wait_for_end(&mut self) -> Result<(), Failure> {
         let is_success = self.node.take().map_or(Ok(false), |mut node| node.wait(PATIENCE))?;
         if is_success { Ok(()) } else { Err(self.failed("up")) }
     }

@@ -228,8 +228,12 @@ impl Packer<'_> {
         let native = Program { path: self.native.clone(), emulator: &[], variables: Vec::new() };
         let dir = self.scratch.join("trial");
         trial::sync(&dir, &native, &packaged, with_large_file)?;
-        // The demo starts the program again, which QEMU can do only if the kernel is set up for it.
-        if is_windows || emulator.is_empty() { trial::demo(&dir, &packaged) } else { Ok(()) }
+        // The rest starts the program again, which QEMU can do only if the kernel is set up for it.
+        if is_windows || emulator.is_empty() {
+            trial::background(&dir, &packaged, is_windows)?;
+            trial::demo(&dir, &packaged)?;
+        }
+        Ok(())
     }
 
     /// Copies a package to its place, and writes its checksum next to it.

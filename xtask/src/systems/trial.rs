@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use super::device::{Device, LONG_PATIENCE, PATIENCE, Program, until};
+use super::device::{Device, LONG_PATIENCE, PATIENCE, Program, UP, until};
 use super::{emptied, failure, write};
 use crate::workspace::string;
 use crate::{Failure, process};
@@ -53,6 +54,36 @@ pub(super) fn sync(
         println!("trial: {what}: ok in {:.0} s", began.elapsed().as_secs_f64());
     }
     trial.devices.iter_mut().try_for_each(Device::stop)
+}
+
+/// Ends a node by Ctrl-C. Then starts it in the background, and fetches its page. `with_login` also
+/// installs and removes the start at login, which must not change this machine: under Wine.
+pub(super) fn background(dir: &Path, packaged: &Program, with_login: bool) -> Result<(), Failure> {
+    let mut device = Device::new(packaged, dir.join("background"))?;
+    device.start()?;
+    device.interrupt()?;
+    device.ask(&[&UP[..], &["--detach"]].concat())?;
+    let used = device.ask(&["web"]).and_then(|web| fetch_page(&string(&web["url"]))).and_then(|()| {
+        let commands: &[&[&str]] = if with_login { &[&["service", "install"], &["status"]] } else { &[] };
+        commands.iter().try_for_each(|command| device.ask(command).map(drop))
+    });
+    let stopped = device.ask(if with_login && used.is_ok() { &["service", "remove"] } else { &["down"] });
+    used.and(stopped)?;
+    println!("trial: Ctrl-C, the background and the page: ok");
+    Ok(())
+}
+
+fn fetch_page(url: &str) -> Result<(), Failure> {
+    let (host, mut page) = (url.split('/').nth(2).unwrap_or_default(), String::new());
+    let fetched = TcpStream::connect(host).and_then(|mut stream| {
+        stream.set_read_timeout(Some(PATIENCE))?;
+        write!(stream, "GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")?;
+        stream.read_to_string(&mut page)
+    });
+    match fetched.is_ok() && page.starts_with("HTTP/1.1 200") && page.contains("<html") {
+        true => Ok(()),
+        false => Err(Failure::new(format!("{host} does not serve the page: {fetched:?}\n{page}"))),
+    }
 }
 
 /// Runs `cosync demo`.
