@@ -2,7 +2,7 @@
 
 use crate::stories::{conflicts, file, join_all, path, put};
 use cs_folder::{MemVfs, Rename, Traits, Vfs, VfsFile};
-use cs_proto::api::Access;
+use cs_proto::api::{Access, Reply, Request, SpaceState};
 use cs_tests::sim::{Weather, World};
 use std::time::Duration;
 
@@ -111,6 +111,15 @@ fn what_windows_cannot_hold_is_reported_there_and_stays_on_linux() {
     world.edit(LINUX, "/d", &["bin/link"], |vfs| vfs.make_link(&path("bin/link"), b"run").unwrap());
     world.run_for(10 * SECOND).unwrap();
     assert_eq!(problems(&mut world), odd);
+    // Nothing is on its way, so no command waits. Linux must not count on that copy.
+    let (here, there) = (world.spaces(WINDOWS).remove(0), world.spaces(LINUX).remove(0));
+    assert_eq!((here.state, here.files_wanted, there.in_sync_with), (SpaceState::UpToDate, 0, 0));
+    let list = Request::List { space: None, prefix: String::new() };
+    let Ok(Ok(Reply::Entries { entries })) = world.ask(WINDOWS, list) else { panic!("no list") };
+    assert_eq!(
+        Vec::from_iter(entries.iter().filter(|it| it.elsewhere && !it.pending).map(|it| &it.path)),
+        odd
+    );
     remove(&mut world, WINDOWS, "bin");
     world.run_for(700 * SECOND).unwrap();
     let linux = world.directory(LINUX, "/d").unwrap();

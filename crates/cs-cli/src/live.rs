@@ -98,21 +98,24 @@ pub(crate) async fn told(
     }
 }
 
-/// Shows progress until all known content of a space is here.
-pub(crate) async fn first_sync(live: &mut Live, line: &Line, space: &str) -> Result<(), Problem> {
-    loop {
-        let Reply::Status(mut status) = line.ask(Request::Status).await? else { return Ok(()) };
+/// Shows progress until all known content of a space is here, as far as the disk can hold it.
+/// Returns whether a path has a problem.
+pub(crate) async fn first_sync(live: &mut Live, line: &Line, space: &str) -> Result<bool, Problem> {
+    let has_gaps = loop {
+        let Reply::Status(mut status) = line.ask(Request::Status).await? else { return Ok(false) };
         status.spaces.retain(|s| s.id == space);
         match status.spaces.first() {
             // The state is about this device. Others may still lack content.
-            Some(s) if s.state == SpaceState::UpToDate => break,
+            Some(s) if s.state == SpaceState::UpToDate => {
+                break s.problems.iter().any(|it| !it.path.is_empty());
+            }
             Some(_) => live.status(&status),
-            None => break,
+            None => break false,
         }
         tokio::time::sleep(live.interval()).await;
-    }
+    };
     live.clear();
-    Ok(())
+    Ok(has_gaps)
 }
 
 /// The lines at the bottom of the terminal.

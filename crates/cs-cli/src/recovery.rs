@@ -170,6 +170,15 @@ impl Recovery<'_> {
                 _ => Err(other_version()),
             }
         };
+        for problem in space.problems.iter().filter(|it| !it.path.is_empty()) {
+            if list(&problem.path).await?.iter().any(|it| it.elsewhere && it.path == problem.path) {
+                let what =
+                    format!("This disk cannot hold all files of `{}`, such as {}.", space.name, problem.path);
+                let hint =
+                    "`cosync cat PATH` prints such a file. To get all of them, recover to a disk of Linux.";
+                return Err(Problem::new(ProblemCode::Failed, what, hint));
+            }
+        }
         let entries = if space.state == SpaceState::UpToDate { Vec::new() } else { list("").await? };
         let missing: Vec<String> = entries.into_iter().filter(|it| it.pending).map(|it| it.path).collect();
         if !missing.is_empty() {

@@ -167,10 +167,11 @@ async fn follow(
     match (line, folder.map(words::safe)) {
         (Line::Socket(_), Some(folder)) if client.out.is_live() => {
             client.out.note("Its content is on its way; Ctrl-C ends only this display.");
-            live::first_sync(live, line, space).await?;
-            client
-                .out
-                .note(&format!("Everything is in {folder}. `cosync status` shows what happens from now on."));
+            let end = match live::first_sync(live, line, space).await? {
+                true => ", except what `cosync status` names.",
+                false => ". `cosync status` shows what happens from now on.",
+            };
+            client.out.note(&format!("Everything is in {folder}{end}"));
         }
         (Line::Socket(_), _) => {
             client.out.note("Its content is on its way: `cosync status` shows how far it is.");

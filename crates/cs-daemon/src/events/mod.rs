@@ -7,7 +7,7 @@
 //! | Kind | Meaning |
 //! |---|---|
 //! | `changed` | a file or document was written or deleted, here or on another device |
-//! | `up-to-date` | this device has everything that it knows of |
+//! | `up-to-date` | this device has everything that it knows of and can hold |
 //! | `device-connected`, `device-gone` | another device is connected, or is not any more |
 //! | `device-away` | a device has not been seen for a week |
 //! | `device-trouble` | another device stopped syncing: its disk is full, or its folder is gone |
@@ -139,7 +139,9 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
     }
     let is_complete = |space: &Space| space.state == SpaceState::UpToDate;
     if is_complete(now) && !before.is_some_and(is_complete) {
-        report("up-to-date", false, "Everything is here.".to_owned());
+        let has_gaps = now.problems.iter().any(|problem| !problem.path.is_empty());
+        let gaps = if has_gaps { ", except what `cosync status` names" } else { "" };
+        report("up-to-date", false, format!("Everything is here{gaps}."));
     }
     events
 }

@@ -123,10 +123,10 @@ impl Files {
         }
     }
 
-    /// Returns the paths of the space that the folder does not write, because it ignores them. They
-    /// are not on their way.
-    pub(crate) fn ignored<'a>(&'a self, tree: &'a Tree) -> impl Iterator<Item = &'a PathNode> {
-        let refused = self.paths.with(|state| state.fails_by(|why| why == Why::Ignored));
+    /// Returns the paths of the space that the folder does not write, because it ignores them, or
+    /// its disk cannot hold them. They are not on their way.
+    pub(crate) fn left_out<'a>(&'a self, tree: &'a Tree) -> impl Iterator<Item = &'a PathNode> {
+        let refused = self.paths.with(|state| state.fails_by(|why| why == Why::Ignored) || state.is_unfit());
         refused.filter_map(|path| tree.node(path)).filter(|node| node.needs_change())
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use cs_folder::{Access, RelPath, Why};
+use cs_folder::{Access, RelPath, VfsError, Why};
 use cs_identity::OpId;
 
 use crate::files::tree::Totals;
@@ -63,6 +63,12 @@ impl PathState {
 
     pub(super) fn fails_by(&self, is_it: fn(Why) -> bool) -> bool {
         self.failure.as_ref().and_then(|failure| failure.why).is_some_and(is_it)
+    }
+
+    /// Whether the disk cannot hold the path (NODE-105).
+    pub(super) fn is_unfit(&self) -> bool {
+        use Why::{Disk, NameCollision, NoLinks, TooLarge};
+        self.fails_by(|why| matches!(why, NameCollision | NoLinks | TooLarge | Disk(VfsError::NameRefused)))
     }
 
     fn clear_failure(&mut self) {
@@ -188,6 +194,10 @@ impl Paths {
 
     pub(crate) fn lacks_room(&self, path: &RelPath) -> bool {
         self.get(path).fails_by(Why::is_disk_full)
+    }
+
+    pub(crate) fn is_unfit(&self, path: &RelPath) -> bool {
+        self.get(path).is_unfit()
     }
 
     /// Returns the paths that cannot be synced, each with a text for people.

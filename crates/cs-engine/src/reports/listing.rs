@@ -75,6 +75,7 @@ impl Listing<'_> {
             Content::Symlink { .. } => ("link", 0),
             Content::Deleted => return None,
         };
+        let is_unfit = node.needs_change() && self.files.paths.is_unfit(path);
         Some(api::Entry {
             path: show(path),
             kind: kind.to_owned(),
@@ -84,8 +85,8 @@ impl Listing<'_> {
             by: None,
             conflict: node.in_conflict() && !self.files.groups.hides_conflict(path)
                 || self.files.groups.conflict_at(path) == Some(path),
-            pending: self.files.state != FolderState::None && node.needs_change(),
-            elsewhere: node.is_elsewhere(),
+            pending: self.files.state != FolderState::None && node.needs_change() && !is_unfit,
+            elsewhere: node.is_elsewhere() || is_unfit,
         })
     }
 
@@ -135,8 +136,9 @@ impl Listing<'_> {
         if self.files.state == FolderState::None {
             return 0;
         }
-        let ignored = self.files.ignored(self.tree).filter(|node| !node.is_dir() && !node.is_gone()).count();
-        (self.tree.lacking().files - self.tree.absent().files).saturating_sub(ignored as u64)
+        let left_out =
+            self.files.left_out(self.tree).filter(|node| !node.is_dir() && !node.is_gone()).count();
+        (self.tree.lacking().files - self.tree.absent().files).saturating_sub(left_out as u64)
     }
 
     /// Returns what this device reports to others about its folder.

@@ -146,8 +146,8 @@ impl Report<'_> {
     fn is_unsettled(&self) -> bool {
         let is_changing = || {
             let (undecided, _) = self.count_undecided();
-            let ignored = self.files.ignored(self.tree).count();
-            self.tree.count_unsettled() > self.files.deletions.held(self.tree).count() + undecided + ignored
+            let left_out = self.files.left_out(self.tree).count();
+            self.tree.count_unsettled() > self.files.deletions.held(self.tree).count() + undecided + left_out
                 || self.projection.is_busy(self.files)
         };
         self.files.state != FolderState::None && is_changing()

@@ -22,7 +22,8 @@ pub struct Entry {
     pub conflict: bool,
     /// Whether the content has not arrived in this device's folder yet.
     pub pending: bool,
-    /// Whether the content belongs to a part of the space that this device does not keep.
+    /// Whether the content belongs to a part of the space that this device does not keep, or has a
+    /// name or kind that its disk cannot hold.
     #[serde(default)]
     pub elsewhere: bool,
 }

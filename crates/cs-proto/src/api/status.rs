@@ -146,7 +146,7 @@ pub enum SpaceState {
     Scanning,
     /// Fetching or sending content, or comparing with other devices.
     Syncing,
-    /// This device has everything that it knows of.
+    /// This device has everything that it knows of, except paths that `problems` names.
     UpToDate,
     /// No member is connected.
     Alone,
