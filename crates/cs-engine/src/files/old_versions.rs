@@ -11,7 +11,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{Command, KeptId, KeptVersion, RelPath, shows_document};
+use cs_folder::{Command, Content, Departure, KeptId, KeptVersion, RelPath, shows_document};
 use cs_identity::OpId;
 
 use crate::context::{Context, at_the_latest};
@@ -19,7 +19,7 @@ use crate::files::deletions::guard::QUIET;
 use crate::files::paths::Paths;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::{Files, View, orphans};
-use crate::replica::Replica;
+use crate::replica::{Body, Replica};
 
 /// The shortest time between two reviews. Each goes through all conflicts and retained versions.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -109,11 +109,29 @@ impl Files {
         let hold =
             |kept: &KeptVersion| match self.overwrites.spares(kept, || replica.latest(cx, &kept.versions)) {
                 true => Some(Hold::UntilDoubt),
-                false => self.overwrites.suspects(kept).then_some(Hold::UntilReview),
+                false => (self.overwrites.suspects(kept) || awaits_new_name(cx, tree, replica, kept))
+                    .then_some(Hold::UntilReview),
             };
         let proof = Proof { tree, paths: &self.paths, resolve: &resolver(replica), hold: &hold };
         decide(&mut self.old_versions, &proof).into_iter().for_each(|command| self.send(cx, command));
     }
+}
+
+/// Whether a version was deleted only to follow a rename, and its copy under the new name is not known
+/// here yet (NODE-54). No user has replaced it.
+fn awaits_new_name(cx: &Context, tree: &Tree, replica: &Replica, kept: &KeptVersion) -> bool {
+    let new_name = |deletion: &Head| {
+        let operation = replica.stored_operation(cx, &deletion.id)?;
+        let is_of_it = operation.deps.iter().any(|dep| kept.versions.contains(dep));
+        match is_of_it.then(|| replica.open_body(&operation))?? {
+            Body::File(file) => file.departure().filter(|(what, _)| *what == Departure::Follower),
+            Body::Json { .. } => None,
+        }
+    };
+    let heads = tree.node(&kept.path).map(PathNode::heads).unwrap_or_default();
+    heads.iter().filter(|head| head.content == Content::Deleted).filter_map(new_name).any(|(_, to)| {
+        !replica.file_versions(cx, tree, &to).iter().any(|copy| copy.content.same_bytes(&kept.content))
+    })
 }
 
 /// Returns [`Proof::resolve`] for a replica.
