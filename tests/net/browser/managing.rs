@@ -66,10 +66,13 @@ fn settings_rules_and_limits_change_and_the_device_frees_fetches_and_leaves() {
     page.shows("get no more changes");
     escape(&mut page);
     go_to_tab(&mut page, "Options");
+    page.fill("Place on the disk", "~/moved");
+    page.press("//button[.='Move']");
+    page.says("The space is in");
     page.press("//button[.='Leave']");
     page.press("//dialog//button[.='Leave']");
     page.shows("Welcome to cosync");
-    assert!(pair.nodes[1].space().is_none() && pair.folders[1].join("films/one").exists());
+    assert!(pair.nodes[1].space().is_none() && lab.path("home/moved/films/one").exists());
     // A service manager would take a node with another process for stopped.
     let [mut node, _] = pair.nodes;
     assert!(!node.has_ended());
@@ -123,6 +126,16 @@ fn a_server_and_a_keeper_are_added_and_the_backup_is_verified_with_a_paper_key()
     page.key("Enter");
     page.says("now stores the space");
     assert!(nodes[1].space().unwrap().keeps.is_some() && lab.path("home/vault").is_dir());
+
+    // A new device finds the keepers by the addresses in the key.
+    let spare = lab.setup("spare");
+    let _spare = spare.up().unwrap();
+    page.visit(&link(&lab, &spare));
+    go(&mut page, "//a[.='Recover with a paper key']", "Recover with a paper key");
+    page.fill("Paper key", &key);
+    page.fill("Put the files into this folder", "~/back");
+    page.press("//button[.='Recover']");
+    arrives(&lab.path("home/back/plan.txt"), "text");
 }
 
 #[test]
