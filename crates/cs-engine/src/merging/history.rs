@@ -70,13 +70,16 @@ impl History {
 
     /// Returns the version that `mark` repeats only to add a departure.
     fn repeated_by(&self, mark: &Record) -> Option<OpId> {
+        mark.departure.as_ref()?;
+        let oldest = self.before(mark).map(|dep| dep.clock).min()?;
+        let since_then =
+            |record: &Record| if record.clock > oldest { record.deps.clone() } else { Vec::new() };
         let is_equal = |first: &&Record| first.author == mark.author && first.content == mark.content;
         let is_after_file = |first: &&Record| {
-            let before = self.up_to(first.deps.iter().copied());
+            let before = self.reached(since_then(first), since_then);
             mark.deps.iter().any(|file| before.contains_key(file))
         };
-        let mut deps = self.before(mark).filter(|_| mark.departure.is_some());
-        deps.find(|first| is_equal(first) && is_after_file(first)).map(|first| first.id)
+        self.before(mark).find(|first| is_equal(first) && is_after_file(first)).map(|first| first.id)
     }
 
     pub(super) fn get(&self, id: &OpId) -> Option<&Record> {
