@@ -71,12 +71,12 @@ fn no_name_of_a_peer_leads_out_of_the_folder_or_to_a_device() {
 fn a_short_name_does_not_find_the_directory_that_has_it() {
     let mut a = Real::new();
     let mut ask = std::process::Command::new("cmd");
-    let said = ask.raw_arg("/c for %I in (.cosync) do @echo %~sI").current_dir(a.root()).output();
-    let said = String::from_utf8(said.expect("Windows has it").stdout).expect("a short name is ASCII");
-    let short = said.trim().rsplit('\\').next().expect("a name");
-    assert!(a.root().join(short).join("folder").exists(), "{said}");
+    let said = ask.raw_arg("/c dir /x /a").current_dir(a.root()).output().expect("Windows has it").stdout;
+    let said = String::from_utf8_lossy(&said);
+    let line = said.lines().find(|line| line.ends_with(RESERVED)).expect("it is listed");
     // A volume may be set to make no short names.
-    if short != RESERVED {
+    if let Some(short) = line.split_whitespace().find(|word| word.contains('~')) {
+        assert!(a.root().join(short).join("folder").exists(), "{said}");
         let marker = format!("{short}/folder");
         assert_eq!(a.folder.vfs().stat(&path(&marker)), Err(VfsError::NotFound));
         for name in [short, &marker] {
