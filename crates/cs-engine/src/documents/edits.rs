@@ -7,9 +7,9 @@ use cs_folder::RelPath;
 use cs_identity::OpId;
 use cs_store::MAX_SEALED;
 
-use crate::context::Context;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::documents::{Documents, whole};
-use crate::fault::Fault;
 use crate::replica::Replica;
 use crate::replica::drafts::Edit;
 

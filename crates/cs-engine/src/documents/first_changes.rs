@@ -1,10 +1,11 @@
 //! Keeps the only change of each new document until its file is written. So the many documents of
 //! an import need not be read back from the store.
 
-use crate::pages::Pages;
-use crate::pages::packing::{Authors, Packed};
 use cs_folder::RelPath;
 use cs_identity::wire::{put_bytes, take_bytes};
+
+use crate::base::pages::Pages;
+use crate::base::pages::packing::{Authors, Packed};
 
 /// The most bytes of all changes.
 const MAX_BYTES: usize = 2 << 20;

@@ -4,21 +4,21 @@ use std::collections::BTreeSet;
 
 use cs_crdt::{Document, Json, Path};
 use cs_folder::RelPath;
-use cs_identity::{OpId, Signed};
+use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 
-use crate::context::Context;
+use crate::base::changes::Span;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::documents::edits::goes_on;
 use crate::documents::snapshots::History;
 use crate::documents::version::Version;
 use crate::documents::{Documents, merged, whole, write};
-use crate::fault::Fault;
-use crate::files::tree::resolve;
-use crate::replica::body::{KIND_JSON, Span};
+use crate::files::tree::{Head, resolve};
+use crate::replica::body::KIND_JSON;
 use crate::replica::drafts::Edit;
 use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
-use crate::rewind::State;
 
 /// The most old values of a document that are compared with a file.
 const MAX_PAST: usize = 1_000;
@@ -350,4 +350,15 @@ pub(crate) fn before_last_edit(changes: &[(OpId, Body)]) -> Option<usize> {
     };
     let parts = spans.windows(2).rev().take_while(|pair| continues(pair)).count();
     changes.len().checked_sub(parts + 2)
+}
+
+/// What a path holds at some time.
+pub(crate) enum State {
+    /// Its history has not begun.
+    Unused,
+    Deleted,
+    /// A file, link or directory.
+    File(Head),
+    /// A document, with the hybrid time and the author of its last change.
+    Document(Json, (u64, NodeId)),
 }

@@ -2,12 +2,12 @@
 
 use std::ops::Bound;
 
+use cs_folder::{RelPath, is_reserved};
 use cs_identity::wire::take_array;
 use cs_identity::{NodeId, OpId};
 
-use crate::pages::Pages;
-use crate::pages::packing::{Authors, Packed, put_ids, take_ids};
-use cs_folder::{RelPath, is_reserved};
+use crate::base::pages::Pages;
+use crate::base::pages::packing::{Authors, Packed, put_ids, take_ids};
 
 /// All documents of a space, also the deleted ones.
 #[derive(Debug, Default)]
@@ -148,7 +148,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::pages::tests::{author, check_map, id};
+    use crate::base::pages::tests::{author, check_map, id};
 
     fn entry() -> impl Strategy<Value = Option<Entry>> {
         let fields = (some(id(), 0..3), some(id(), 0..3), any::<(Option<bool>, bool, u64)>(), of(author()));

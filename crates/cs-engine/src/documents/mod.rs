@@ -1,4 +1,4 @@
-//! JSON documents. Each is a CRDT (cs-crdt), and each change of it is an operation.
+//! Layer 4: JSON documents. Each is a CRDT (cs-crdt), and each change of it is an operation.
 //!
 //! [`Documents`] lists all documents of a space, and keeps the last 64 open in memory. Any other
 //! document is rebuilt when it is needed: from its snapshot, if it has one, and from its changes.
@@ -17,10 +17,11 @@
 //! | `snapshots`, `first_changes` | avoid most of that work |
 //! | `version` | names a version of a document |
 //! | `edits` | turns an edit into changes to sign |
-//! | `limits` | names the limit that a value is past |
+//! | `limits` | checks the keys of a value |
 //! | `survival` | keeps a whole record that one device edits while another removes it |
 //! | `removed_records` | finds edits in list items that another device removed |
 //! | `sides` | shows documents as versions, and chooses a side of a conflict |
+//! | `projection` | shows each document as a file in the folder, and reads edits of that file |
 
 mod edits;
 mod first_changes;
@@ -28,6 +29,7 @@ mod history;
 pub(crate) mod limits;
 pub(crate) mod list;
 mod open;
+pub(crate) mod projection;
 mod removed_records;
 pub(crate) mod sides;
 mod snapshots;
@@ -35,25 +37,25 @@ mod survival;
 pub(crate) mod version;
 
 pub(crate) use edits::{Unsigned, merged, next_clock, write};
-pub(crate) use history::{before_last_edit, document_before};
+pub(crate) use history::{State, before_last_edit, document_before};
 pub(crate) use removed_records::hidden_edits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crdt::{Document, Json, Path};
+use cs_folder::RelPath;
 use cs_identity::control::DocumentId;
 use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 
-use crate::context::Context;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::documents::first_changes::FirstChanges;
 use crate::documents::list::{DocumentList, Entry};
 use crate::documents::open::Open;
-use crate::fault::Fault;
 use crate::files::tree::resolve;
 use crate::replica::Replica;
 use crate::replica::body::deletes;
-use cs_folder::RelPath;
 
 /// The most documents that are kept open. At this limit, the document that was opened first is
 /// closed.

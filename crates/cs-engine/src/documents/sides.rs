@@ -6,22 +6,22 @@
 //! others removed them.
 
 use cs_crdt::{Actor, Candidate, Conflict, Document, EditError, Explanation, Json, Path, Transaction};
+use cs_folder::RelPath;
 use cs_identity::{NodeId, OpId, Signed};
+use cs_merge::json;
+use cs_proto::api::{COMMON_VERSION, Problem, Version};
 use cs_store::Operation;
 
-use crate::commands::not_found;
-use crate::context::Context;
+use crate::base::answer::not_found;
+use crate::base::context::Context;
+use crate::base::text::show;
 use crate::documents::history::past;
+use crate::documents::projection::text;
 use crate::documents::removed_records::{Record, Removals, hidden_edits};
 use crate::documents::{Documents, version, whole};
+use crate::files::merging::rules::Rule;
 use crate::files::tree::Tree;
-use crate::json;
-use crate::merging::rules::Rule;
-use crate::projection::text;
 use crate::replica::Replica;
-use crate::reports::show;
-use cs_folder::RelPath;
-use cs_proto::api::{COMMON_VERSION, Problem, Version};
 
 /// A document as one device would have it: with that device's value in each place that is in
 /// conflict.

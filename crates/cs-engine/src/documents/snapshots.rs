@@ -7,16 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crdt::Document;
+use cs_folder::RelPath;
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_store::{MAX_LOCAL_VALUE, Operation};
 
-use crate::context::Context;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::documents::Documents;
 use crate::documents::history::{blank, past};
 use crate::documents::open::applies_fully;
-use crate::fault::Fault;
 use crate::replica::{Body, Replica};
-use cs_folder::RelPath;
 
 /// The key prefix of the parts of a snapshot. The space's ID, a hash of the path and the number of
 /// the part follow.

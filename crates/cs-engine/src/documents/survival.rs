@@ -7,15 +7,15 @@
 use std::collections::BTreeSet;
 
 use cs_crdt::{Json, Path};
+use cs_folder::RelPath;
 use cs_identity::OpId;
 
-use crate::context::Context;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::documents::Documents;
 use crate::documents::list::Entry;
 use crate::documents::version::Version;
-use crate::fault::Fault;
 use crate::replica::Replica;
-use cs_folder::RelPath;
 
 impl Documents {
     /// Returns the places of a document that one device may have removed while another edited them.

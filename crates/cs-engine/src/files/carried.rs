@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use cs_folder::{Access, Content, Event, LocalChange, RelPath, Traits};
 use cs_identity::OpId;
 
-use crate::context::Context;
+use crate::base::context::Context;
 use crate::files::View;
 use crate::files::paths::Paths;
 use crate::replica::body::KIND_FILE;

@@ -15,15 +15,15 @@
 use std::time::Duration;
 
 use cs_crdt::Json;
-
-use cs_identity::{OpId, SpaceId};
-
-use crate::context::Context;
-use crate::files::View;
-use crate::files::ignoring::IgnoreFile;
 use cs_folder::{Content, LocalChange};
+use cs_identity::{OpId, SpaceId};
 use cs_proto::api::{Comparison, Ours};
 use cs_proto::build;
+
+use crate::base::context::Context;
+use crate::base::text::show;
+use crate::files::View;
+use crate::files::ignoring::IgnoreFile;
 
 /// The key prefix under which the store notes a folder that is joining, followed by the space's ID.
 const JOINING: &[u8] = b"joining/";
@@ -148,7 +148,7 @@ impl Joining {
                 Compared::Differs => {
                     comparison.differ += 1;
                     if comparison.examples.len() < Comparison::EXAMPLES {
-                        comparison.examples.push(crate::reports::show(&change.path));
+                        comparison.examples.push(show(&change.path));
                     }
                 }
             }

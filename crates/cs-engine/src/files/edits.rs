@@ -4,7 +4,7 @@ use cs_folder::{Access, Content, FileVersion, LocalChange, RelPath};
 use cs_identity::{OpId, Rights, Signed};
 use cs_store::Operation;
 
-use crate::context::Context;
+use crate::base::context::Context;
 use crate::files::tree::{Head, PathNode};
 use crate::files::{Files, View};
 use crate::replica::Body;

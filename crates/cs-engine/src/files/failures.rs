@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cs_folder::{Command, Content, RelPath, Why};
 
-use crate::context::{Context, at_the_latest};
-use crate::fault::Fault;
+use crate::base::context::{Context, at_the_latest};
+use crate::base::fault::Fault;
 use crate::files::paths::{Failure, PathState};
 use crate::files::plan::Wait;
 use crate::files::tree::{PathNode, Totals, Tree};

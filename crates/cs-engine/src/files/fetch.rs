@@ -20,14 +20,15 @@ mod window;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use cs_identity::{NodeId, OpId};
-
-use crate::context::at_the_latest;
-use crate::holders::{Holders, Need};
 use cs_folder::ChunkRef;
+use cs_identity::{NodeId, OpId};
 use cs_proto::wire::MAX_IDS;
-pub(crate) use window::MOST as MAX_WINDOW;
+
+use crate::base::context::at_the_latest;
+use crate::base::holders::{Holders, Need};
 use window::Window;
+
+pub(crate) use window::allowed as allowed_window;
 
 /// The window of the keepers, and of the content that the core itself hands to the folder. Like the
 /// measured window of a device, it also counts received bytes that are not on disk yet.

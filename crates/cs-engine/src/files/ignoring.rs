@@ -7,11 +7,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::context::Context;
+use cs_folder::{Command, Content, LocalChange, RelPath, Why, is_ignore_file};
+
+use crate::base::context::Context;
 use crate::files::tree::{PathNode, Tree};
 use crate::files::{Batch, Files};
 use crate::replica::Replica;
-use cs_folder::{Command, Content, LocalChange, RelPath, Why, is_ignore_file};
 
 /// The longest wait for the ignore files. After that, the folder joins without them.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -1,9 +1,11 @@
-//! The folder of a space: turns local edits into operations, and operations of others into files.
+//! Layer 3: the folder of a space. Local edits become operations, and those of others become files.
 //!
 //! - **State**: `tree` has the known and the last synced versions of each path, and `paths` its
-//!   local state. `failures` handles paths that fail.
+//!   local state. `selection` has the paths that this device keeps. `versions` lists all versions of
+//!   a file, and `failures` handles paths that fail.
 //! - **Versions of others**: `plan` decides about one path, and `updates` runs it for all. The
 //!   folder names the chunks that it lacks, and `transfers` and `fetch` ask peers for them.
+//! - **Concurrent versions**: `merging` merges them, and lets them follow renames.
 //! - **Files that belong together**: `groups` changes the files of a database or repository at once.
 //! - **Local edits**: `edits` finds whether a change needs an operation, and `rollbacks` whether it
 //!   comes from a backup. `comparison` and `ignoring` handle a folder that joins with files.
@@ -22,6 +24,7 @@ pub(crate) mod fetch;
 pub(crate) mod groups;
 pub(crate) mod ignoring;
 pub(crate) mod made;
+pub(crate) mod merging;
 mod old_versions;
 pub(crate) mod orphans;
 pub(crate) mod overwrites;
@@ -29,10 +32,12 @@ mod paths;
 pub(crate) mod plan;
 pub(crate) mod reader;
 mod rollbacks;
+pub(crate) mod selection;
 pub(crate) mod serving;
 mod transfers;
 pub(crate) mod tree;
 mod updates;
+pub(crate) mod versions;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -40,8 +45,12 @@ use std::time::Duration;
 
 use cs_folder::{ChunkRef, Command, Content, RelPath};
 use cs_identity::{OpId, SpaceId};
+use cs_proto::api::{Problem, ProblemCode};
 
-use crate::context::Context;
+use crate::base::context::Context;
+use crate::base::event::Event;
+use crate::base::ports::{Effect, Output};
+use crate::base::troubles::{Of, Trouble};
 use crate::files::carried::Carried;
 use crate::files::comparison::Joining;
 use crate::files::deletions::Deletions;
@@ -54,11 +63,7 @@ use crate::files::plan::Wait;
 use crate::files::serving::Uploads;
 use crate::files::transfers::Transfers;
 use crate::files::tree::Tree;
-use crate::health::healing::{Of, Trouble};
-use crate::ports::{Effect, Event, Output};
 use crate::replica::Replica;
-use cs_proto::api::Problem;
-use cs_proto::api::ProblemCode;
 
 /// A path that the folder could not read or update is tried again after this long.
 pub(crate) const TROUBLE_RETRY: Duration = Duration::from_secs(30);

@@ -14,10 +14,11 @@ use std::time::Duration;
 use cs_folder::{Command, Content, Departure, KeptId, KeptVersion, RelPath, shows_document};
 use cs_identity::OpId;
 
-use crate::context::{Context, at_the_latest};
+use crate::base::context::{Context, at_the_latest};
 use crate::files::deletions::guard::QUIET;
 use crate::files::paths::Paths;
 use crate::files::tree::{Head, PathNode, Tree};
+use crate::files::versions::file_versions;
 use crate::files::{Files, View, orphans};
 use crate::replica::{Body, Replica};
 
@@ -50,8 +51,8 @@ impl Files {
     pub(crate) fn on_kept(
         &mut self,
         cx: &mut Context,
-        tree: &Tree,
-        replica: &mut Replica,
+        tree: &mut Tree,
+        replica: &Replica,
         kept: Vec<KeptVersion>,
     ) {
         let identify = |mut kept: KeptVersion| {
@@ -108,9 +109,9 @@ impl Files {
         }
         let hold =
             |kept: &KeptVersion| match self.overwrites.spares(kept, || replica.latest(cx, &kept.versions)) {
-                true => Some(Hold::UntilDoubt),
+                true => Some(Pin::UntilDoubt),
                 false => (self.overwrites.suspects(kept) || awaits_new_name(cx, tree, replica, kept))
-                    .then_some(Hold::UntilReview),
+                    .then_some(Pin::UntilReview),
             };
         let proof = Proof { tree, paths: &self.paths, resolve: &resolver(replica), hold: &hold };
         decide(&mut self.old_versions, &proof).into_iter().for_each(|command| self.send(cx, command));
@@ -130,7 +131,7 @@ fn awaits_new_name(cx: &Context, tree: &Tree, replica: &Replica, kept: &KeptVers
     };
     let heads = tree.node(&kept.path).map(PathNode::heads).unwrap_or_default();
     heads.iter().filter(|head| head.content == Content::Deleted).filter_map(new_name).any(|(_, to)| {
-        !replica.file_versions(cx, tree, &to).iter().any(|copy| copy.content.same_bytes(&kept.content))
+        !file_versions(cx, replica, tree, &to).iter().any(|copy| copy.content.same_bytes(&kept.content))
     })
 }
 
@@ -146,7 +147,7 @@ fn resolver(replica: &Replica) -> impl Fn(&OpId) -> Option<Vec<OpId>> {
 
 /// Until when an old version stays without being judged again.
 #[derive(Clone, Copy)]
-enum Hold {
+enum Pin {
     UntilReview,
     /// Until the folder reports all old versions again. So a mass of them costs no time or memory.
     UntilDoubt,
@@ -160,7 +161,7 @@ struct Proof<'a> {
     /// has taken all of them into account.
     resolve: &'a dyn Fn(&OpId) -> Option<Vec<OpId>>,
     /// Returns whether a version must stay, even if it was replaced.
-    hold: &'a dyn Fn(&KeptVersion) -> Option<Hold>,
+    hold: &'a dyn Fn(&KeptVersion) -> Option<Pin>,
 }
 
 impl Proof<'_> {
@@ -257,10 +258,10 @@ impl OldVersions {
         let mut released = Vec::new();
         for (id, kept) in all {
             let hold = (proof.hold)(&kept);
-            match hold.or_else(|| self.is_needed(proof, &kept).then_some(Hold::UntilReview)) {
+            match hold.or_else(|| self.is_needed(proof, &kept).then_some(Pin::UntilReview)) {
                 None => released.push(id),
-                Some(Hold::UntilReview) => drop(self.retained.insert(id, kept)),
-                Some(Hold::UntilDoubt) => {}
+                Some(Pin::UntilReview) => drop(self.retained.insert(id, kept)),
+                Some(Pin::UntilDoubt) => {}
             }
         }
         released
@@ -315,7 +316,7 @@ mod tests {
     use cs_identity::SecretKey;
 
     use super::*;
-    use crate::selective_sync::Parts;
+    use crate::files::selection::Selection;
 
     /// The number of a version whose operation is lost.
     const LOST: u8 = 99;
@@ -410,7 +411,7 @@ mod tests {
     #[test]
     fn the_present_bytes_of_a_path_that_is_not_kept_go_only_while_a_copy_counts() {
         let mut lab = Lab::default();
-        lab.tree.keep_parts(Parts::nothing());
+        lab.tree.select(Selection::nothing());
         lab.write(1, &[], file(11));
         assert!(!lab.releases("a", 1, 11));
         let mut answer = |has_copy: bool| {

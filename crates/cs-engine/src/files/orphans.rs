@@ -10,34 +10,52 @@
 
 use std::collections::BTreeMap;
 
+use cs_folder::{KeptVersion, RelPath, shows_document};
 use cs_identity::OpId;
 
-use crate::context::Context;
+use crate::base::context::Context;
 use crate::files::tree::{Head, Tree};
-use crate::pruning;
+use crate::files::versions::file_versions;
 use crate::replica::Replica;
-use cs_folder::{KeptVersion, RelPath, shows_document};
+use crate::replica::prune_list::is_expired;
 
 /// The versions whose operations are lost, by path, the oldest first.
-pub(crate) type Orphans = BTreeMap<RelPath, Vec<Head>>;
+#[derive(Debug, Default)]
+pub(crate) struct Orphans(BTreeMap<RelPath, Vec<Head>>);
+
+impl Orphans {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &RelPath> {
+        self.0.keys()
+    }
+
+    /// Returns the orphans of a path. Those whose operations came back since are left out.
+    pub(crate) fn of<'a>(
+        &'a self,
+        replica: &'a Replica,
+        path: &RelPath,
+    ) -> impl Iterator<Item = &'a Head> + use<'a> {
+        let of_path = self.0.get(path).into_iter().flatten();
+        of_path.filter(|orphan| !replica.operations.contains(orphan.id.as_bytes()))
+    }
+}
 
 /// Looks up an old version with an unknown ID, and returns the known versions with its bytes. If no
 /// version has them, it becomes an orphan.
-pub(crate) fn identify(cx: &Context, tree: &Tree, replica: &mut Replica, kept: &KeptVersion) -> Vec<Head> {
+pub(crate) fn identify(cx: &Context, tree: &mut Tree, replica: &Replica, kept: &KeptVersion) -> Vec<Head> {
     let KeptVersion { path, content, versions, kept_unix_ms } = kept;
     // The content belongs to one of the versions. The others may be deletions that lost against
     // it, and their operations say nothing about the content.
     let unknown: Vec<OpId> = versions.iter().copied().filter(|id| !replica.is_known_version(id)).collect();
     let Some(&first) = unknown.first().filter(|_| !shows_document(versions)) else { return Vec::new() };
     // The last copy of a deleted file stays longer, after a warning that names `restore`.
-    if tree.has(path) && pruning::is_expired(cx, replica, &first, *kept_unix_ms) {
+    if tree.has(path) && is_expired(cx, replica, &first, *kept_unix_ms) {
         return Vec::new();
     }
-    let mut equal = replica.file_versions(cx, tree, path);
+    let mut equal = file_versions(cx, replica, tree, path);
     equal.retain(|head| head.content.same_bytes(content));
     if equal.is_empty() {
         let id = content.any_version().filter(|_| unknown.len() > 1).unwrap_or(first);
-        let of_path = replica.orphans.entry(path.clone()).or_default();
+        let of_path = tree.orphans.0.entry(path.clone()).or_default();
         of_path.push(Head { id, author: cx.me, clock: kept_unix_ms << 16, content: content.clone() });
         of_path.sort_by_key(|orphan| orphan.clock);
     }

@@ -5,13 +5,14 @@
 //! Several rollbacks of one device suggest a backup, which also undoes the work of others. So
 //! `status` names these files, and other devices hold back the deletions that come with them.
 
+use cs_folder::{Content, LocalChange, RelPath};
 use cs_identity::NodeId;
 
-use crate::context::Context;
+use crate::base::context::Context;
+use crate::base::text::named;
 use crate::files::View;
 use crate::files::tree::{Head, Tree};
-use crate::reports::named;
-use cs_folder::{Content, LocalChange, RelPath};
+use crate::files::versions::file_versions;
 
 /// Changes of one device within this time of each other may come from one backup. This is 10
 /// minutes, in units of the hybrid clock.
@@ -40,9 +41,7 @@ impl View<'_> {
         let present = self.tree.node(&change.path).and_then(|node| time(&node.winner()?.content));
         let is_older = time(&change.content).zip(present).is_some_and(|(new, present)| new < present);
         is_older
-            && self
-                .replica
-                .file_versions(cx, self.tree, &change.path)
+            && file_versions(cx, self.replica, self.tree, &change.path)
                 .iter()
                 .any(|old| old.content == change.content)
     }

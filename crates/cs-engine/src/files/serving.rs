@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use cs_folder::Command;
 use cs_identity::{BlindPath, NodeId, OpId, Rights, SpaceId};
+use cs_proto::wire::{ABILITY_COMPRESSION, MAX_IDS, Message, split_pairs};
 use cs_shard::ReadQueue;
 use cs_transport::wire::Lane;
 
-use crate::context::Context;
-use crate::fault::Fault;
-use crate::ports::Effect;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::ports::Effect;
 use crate::replica::Replica;
-use crate::replication::Links;
-use cs_folder::Command;
-use cs_proto::wire::{ABILITY_COMPRESSION, MAX_IDS, Message, split_pairs};
+use crate::replica::replication::Links;
 
 /// Serves the chunks of a folder. Each link lists the reads for its peer.
 #[derive(Debug, Default)]

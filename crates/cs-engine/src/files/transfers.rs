@@ -7,13 +7,13 @@ use std::time::Duration;
 use cs_folder::{ChunkId, RelPath};
 use cs_identity::{NodeId, OpId, Rights};
 
-use crate::context::Context;
-use crate::files::fetch::{Asks, Fetch, WINDOW};
+use crate::base::context::Context;
+use crate::base::event::Event;
+use crate::files::fetch::{Asks, Fetch, WINDOW, allowed_window};
 use crate::files::paths::Paths;
 use crate::files::tree::Tree;
-use crate::ports::Event;
-use crate::replication::Links;
-use crate::replication::link::Link;
+use crate::replica::replication::Links;
+use crate::replica::replication::link::Link;
 
 #[derive(Debug, Default)]
 pub(crate) struct Transfers {
@@ -46,8 +46,10 @@ impl Transfers {
         self.fetch.holders.seed_with(|| cx.random());
         // Keepers answer in bursts, which say little about the paths to them.
         let needed = |peer: &NodeId| if Some(*peer) == keepers { WINDOW } else { self.fetch.window_of(peer) };
-        let windows: BTreeMap<NodeId, u64> =
-            peers.iter().map(|peer| (*peer, needed(peer).min(cx.window(peer, peers.len())))).collect();
+        let windows: BTreeMap<NodeId, u64> = peers
+            .iter()
+            .map(|peer| (*peer, needed(peer).min(allowed_window(&cx.receiving, peer, peers.len()))))
+            .collect();
         Some(self.fetch.assign_within(cx.now, &peers, |peer| windows[peer]))
     }
 

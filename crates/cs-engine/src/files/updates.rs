@@ -6,8 +6,8 @@ use std::time::Duration;
 use cs_folder::{Command, Content, RelPath};
 use cs_identity::NodeId;
 
-use crate::context::Context;
-use crate::files::groups::Hold;
+use crate::base::context::Context;
+use crate::files::groups::GroupWait;
 use crate::files::plan::{Base, Claim, Local, Plan, Standing, Wait, plan};
 use crate::files::tree::{PathNode, Tree};
 use crate::files::{Batch, Files, FolderState};
@@ -87,8 +87,8 @@ impl Files {
         let is_long = move |since: Duration| self.state == FolderState::Ready && since + USUAL_WAIT <= now;
         let paths = self.waits.iter().filter(move |(_, (_, since))| is_long(*since));
         let groups = self.groups.holds().filter(move |(_, hold, since)| match hold {
-            Hold::Program(_) => true,
-            Hold::Decision => false,
+            GroupWait::Program(_) => true,
+            GroupWait::Decision => false,
             _ => is_long(*since),
         });
         let groups = groups.take(WAITS_MAX).map(|(root, hold, _)| (root, hold.to_string()));

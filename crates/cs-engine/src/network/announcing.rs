@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use cs_dht::wire::Extensions;
 use cs_dht::{PeerRecord, ProviderRecord};
-use cs_identity::Signed;
 
-use crate::context::Context;
+use crate::base::context::Context;
 use crate::network::discovery::{CODE_INTERVAL, Discovery, Found, Purpose};
 use crate::network::hubs::{self, Hubs};
 use crate::network::public_hubs::meeting_point;
@@ -34,7 +33,7 @@ impl Discovery {
         for point in self.points.clone().into_iter().chain(self.serves.then(meeting_point)) {
             self.provide(cx, point, &self.addrs.clone());
         }
-        self.dht.announce(cx.now, Signed::sign(&cx.secret, record)).is_ok()
+        self.dht.announce(cx.now, cx.key.sign(record)).is_ok()
     }
 
     /// Sets further keys under which this node publishes its addresses. Former records expire.
@@ -60,7 +59,7 @@ impl Discovery {
             payload: minicbor::to_vec(&addrs[..addrs.len().min(4)]).expect("writing to a vector cannot fail"),
             extensions: self.extensions(),
         };
-        let _ = self.dht.provide(cx.now, Signed::sign(&cx.secret, record));
+        let _ = self.dht.provide(cx.now, cx.key.sign(record));
     }
 
     /// Returns the extensions of this node's records, which name its hubs.

@@ -7,7 +7,7 @@ use cs_dht::{Contact, NetworkConfig};
 use cs_identity::{NodeId, Signed};
 use minicbor::bytes::ByteArray;
 
-use crate::context::Context;
+use crate::base::context::Context;
 
 const PEER: &[u8] = b"peer/";
 const CONTACTS: &[u8] = b"dht/contacts";
@@ -48,7 +48,7 @@ pub(crate) fn network_config(
         replicate_s: 0,
         extensions: Default::default(),
     };
-    Signed::sign(&cx.secret, config)
+    cx.key.sign(config)
 }
 
 pub(crate) fn keep_addrs(cx: &mut Context, peer: &NodeId, addrs: &[SocketAddr]) {

@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
 use cs_dht::{Effort, Event, Key, LookupId, Mode, Outcome, ProviderRecord, Refused, Step, Trace};
-use data_encoding::HEXLOWER;
-
-use crate::commands::{Answer, counted};
-use crate::context::Context;
-use crate::network::discovery::Discovery;
-use crate::network::public_hubs;
-use crate::people::trust;
-use crate::ports::{CommandId, Output};
-use crate::spaces::Spaces;
+use cs_identity::NodeId;
 use cs_proto::api::{
     DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView, Finding, Level, Problem, ProblemCode, Reply,
 };
+use data_encoding::HEXLOWER;
+
+use crate::base::answer::Answer;
+use crate::base::context::Context;
+use crate::base::ports::{CommandId, Output};
+use crate::base::text::counted;
+use crate::network::discovery::Discovery;
+use crate::network::public_hubs;
 
 /// The most lookups that are remembered for `net`.
 const TRACES_MAX: usize = 8;
@@ -71,15 +71,15 @@ impl Asked {
 
 impl Discovery {
     /// Starts the lookup for a `cosync dht` command. Returns a problem if it cannot start. `None`
-    /// means that the answer follows.
+    /// means that the answer follows. `device` finds a device by its name or ID.
     pub(crate) fn ask_dht(
         &mut self,
         cx: &Context,
-        spaces: &Spaces,
+        device: impl FnOnce(&str) -> Option<NodeId>,
         id: CommandId,
         ask: &DhtAsk,
     ) -> Option<Answer> {
-        match self.begin_asking(cx, spaces, ask) {
+        match self.begin_asking(cx, device, ask) {
             Ok(lookup) => {
                 self.asked.commands.insert(lookup, id);
                 None
@@ -88,11 +88,15 @@ impl Discovery {
         }
     }
 
-    fn begin_asking(&mut self, cx: &Context, spaces: &Spaces, ask: &DhtAsk) -> Result<LookupId, Problem> {
+    fn begin_asking(
+        &mut self,
+        cx: &Context,
+        device: impl FnOnce(&str) -> Option<NodeId>,
+        ask: &DhtAsk,
+    ) -> Result<LookupId, Problem> {
         let sought = match ask {
             DhtAsk::Find { node } => {
-                let found = trust::find_device(cx, spaces, None, node, &cx.petnames());
-                Some(found.map_err(|_| {
+                Some(device(node).ok_or_else(|| {
                     usage("No device here has this name, and it is not an ID: `cosync id` prints one, of 52 characters.")
                 })?)
             }

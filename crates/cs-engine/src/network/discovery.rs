@@ -16,16 +16,16 @@ use std::time::Duration;
 use cs_dht::{Contact, Dht, LookupId, Mode};
 use cs_identity::{NodeId, Signed};
 
-use crate::context::Context;
-use crate::health::healing::{Of, Trouble};
-use crate::network::Network;
+use crate::base::config::Config;
+use crate::base::connectivity::Network;
+use crate::base::context::Context;
+use crate::base::ports::{Moved, Output};
+use crate::base::troubles::{Of, Trouble};
 use crate::network::announcing::offer_in;
 use crate::network::contacts;
 use crate::network::dht::Asked;
 use crate::network::hubs::{self, Hubs};
 use crate::network::public_hubs::PublicHubs;
-use crate::ports::Moved;
-use crate::ports::Output;
 
 const NETWORK: &[u8] = b"dht/network";
 
@@ -135,8 +135,8 @@ pub(crate) struct Discovery {
 }
 
 impl Discovery {
-    pub(crate) fn new(cx: &mut Context, config: crate::Config) -> Self {
-        let crate::Config { addrs: listen, bootstrap, is_bootstrap, is_hub, relays, is_hidden, .. } = config;
+    pub(crate) fn new(cx: &mut Context, config: Config) -> Self {
+        let Config { addrs: listen, bootstrap, is_bootstrap, is_hub, relays, is_hidden, .. } = config;
         let serves = is_bootstrap || is_hub;
         let mut hubs = Hubs::new(&bootstrap, relays, is_hidden && !serves);
         let mut config = cs_dht::Config::new(cx.unix_ms());
@@ -362,7 +362,7 @@ impl Discovery {
         let known = self.known.entry(peer).or_default();
         (known.dialling, known.wait, known.look_wait) = (false, Duration::ZERO, Duration::ZERO);
         if let Some((since, _)) = known.lost.take().filter(|(_, lost)| !lost.contains(&addr)) {
-            cx.trouble_since(since, Trouble::Address, Of::Peer(peer));
+            cx.troubles.begin(since, Trouble::Address, Of::Peer(peer));
             cx.healed(Trouble::Address, Of::Peer(peer));
         }
         self.dht.introduce(cx.now, &Contact { id: peer, addrs: vec![addr] });

@@ -23,19 +23,19 @@ use std::time::Duration;
 
 use cs_dht::Contact;
 use cs_identity::NodeId;
+use cs_proto::api::NetCount;
+use cs_proto::build;
 use cs_shard::{
     Limits, Metric, Quantiles, Role, Roles, RolesConfig, RolesEvent, RolesInput, RolesOutput, Subnet,
     Summary, Tree, TreeInput, TreeOutput, Zone,
 };
 use cs_transport::mapping::is_global;
 
-use crate::context::Context;
-use crate::health::together::tree_of;
-use crate::health::upkeep::Improved;
+use crate::base::context::Context;
+use crate::base::ports::Output;
+use crate::base::troubles::Improved;
 use crate::network::discovery::{Discovery, Purpose};
-use crate::ports::Output;
-use cs_proto::api::NetCount;
-use cs_proto::build;
+use crate::network::reporting::tree_of;
 
 /// The first byte of a message of [`Roles`]. A message of [`Tree`] comes before that message, with
 /// its length in one byte. Datagrams of the DHT begin with 1.

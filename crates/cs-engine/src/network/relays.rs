@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use cs_proto::api::{Finding, Level};
 use cs_transport::net::{RelayReport, RelayState};
 
-use crate::context::Context;
-use crate::health::healing::{Of, Trouble};
-use cs_proto::api::{Finding, Level};
+use crate::base::context::Context;
+use crate::base::troubles::{Of, Trouble};
 
 /// A relay with a longer round trip is slow. A link by satellite takes about 600 ms.
 const SLOW: Duration = Duration::from_secs(1);

@@ -1,9 +1,9 @@
 //! The content of an operation after decryption: a version of a file, or a change of a document.
 
-use cs_crdt::Actor;
 use cs_crdt::wire::Change;
-
 use cs_folder::{FileVersion, RelPath};
+
+use crate::base::changes::Span;
 
 pub(crate) const KIND_FILE: u8 = 1;
 pub(crate) const KIND_JSON: u8 = 2;
@@ -27,29 +27,12 @@ pub(crate) fn deletes(change: &[u8]) -> bool {
     Change::from_bytes(change).is_ok_and(|change| change.removes_all())
 }
 
-/// The position of a change among those of its author. An edit that is too large for one operation
-/// is split into several changes.
-#[derive(Clone, Debug)]
-pub(crate) struct Span {
-    author: Actor,
-    unix_ms: u64,
-    /// The CRDT counters of the first and the last step of the change.
-    steps: (u64, u64),
-}
-
-impl Span {
-    /// Whether this change continues the edit that `before` belongs to.
-    pub(crate) fn continues(&self, before: &Self) -> bool {
-        (self.author, self.unix_ms, self.steps.0) == (before.author, before.unix_ms, before.steps.1 + 1)
-    }
-}
-
 impl Body {
     /// Returns the position of a change of a document. `None` for a file.
     pub(crate) fn span(&self) -> Option<Span> {
         let Self::Json { change, .. } = self else { return None };
         let change = Change::from_bytes(change).ok()?;
-        Some(Span { author: change.author(), unix_ms: change.unix_ms(), steps: change.counters() })
+        Some(Span::new(change.author(), change.unix_ms(), change.counters()))
     }
 
     pub(crate) fn kind(&self) -> u8 {

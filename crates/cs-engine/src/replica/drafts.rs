@@ -1,6 +1,6 @@
 //! The edits that this device has not signed yet, and how they are stored (NODE-16).
 //!
-//! [`crate::signer`] decides when an edit is a draft, and when drafts are signed.
+//! [`crate::replica::signer`] decides when an edit is a draft, and when drafts are signed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +11,8 @@ use cs_store::{MAX_LOCAL_VALUE, Operation};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
-use crate::context::Context;
-use crate::fault::Fault;
-use crate::files::tree::Totals;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::replica::Replica;
 
 /// The key prefix in the store, followed by the IDs of the space and of the draft.
@@ -49,14 +48,6 @@ impl Draft {
         match &self.edit {
             Edit::File(file) => &file.path,
             Edit::Document { path, .. } => path,
-        }
-    }
-
-    /// Returns the size of what the edit leaves at its path. A document counts as an empty file.
-    pub(crate) fn size(&self) -> Totals {
-        match &self.edit {
-            Edit::File(version) => Totals::of(&version.content),
-            Edit::Document { value, .. } => Totals { files: value.is_some().into(), bytes: 0 },
         }
     }
 

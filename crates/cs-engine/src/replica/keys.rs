@@ -15,13 +15,14 @@ use std::time::Duration;
 
 use cs_crypto::epoch::{self, BlindKey, ChunkKey, EpochId, EpochRoot, EpochSecrets, Epochs, Next, PathKey};
 use cs_crypto::sealed::StorageSecret;
-use cs_identity::control::Action;
-use cs_identity::{BlindPath, NodeId, PathError, SecretKey, SpaceId, Tag};
-
-use crate::context::Context;
-use crate::replica::bundles::{BOX_NUMBER, Bundles};
 use cs_folder::RelPath;
+use cs_identity::control::Action;
+use cs_identity::{BlindPath, NodeId, PathError, SpaceId, Tag};
 use cs_proto::wire::BUNDLE;
+
+use crate::base::context::Context;
+use crate::base::key::Key;
+use crate::replica::bundles::{BOX_NUMBER, Bundles};
 
 /// The age at which an epoch is replaced: 30 days. A root that leaked unnoticed decrypts only what
 /// was written in that time.
@@ -146,15 +147,14 @@ impl Keyring {
         actions
     }
 
-    /// Takes the keys in the bundles that were given to the owner of `secret`. Returns whether one
+    /// Takes the keys in the bundles that were given to the owner of `key`. Returns whether one
     /// was new.
-    pub(crate) fn take_bundles(&mut self, secret: &SecretKey, space: SpaceId, bundles: &Bundles) -> bool {
+    pub(crate) fn take_bundles(&mut self, key: &Key, space: SpaceId, bundles: &Bundles) -> bool {
         let before = self.roots.len();
-        for (id, sealed) in bundles.given_to(&secret.node_id()) {
+        for (id, sealed) in bundles.given_to(&key.node_id()) {
             if !self.opened.contains(id)
-                && let Ok(key) =
-                    EpochSecrets::open(&secret.to_x25519(), space.as_bytes(), BOX_NUMBER, id, sealed)
-                && bundles.open(space, key.root, &mut self.roots)
+                && let Some(secrets) = key.open_epoch(space, BOX_NUMBER, id, sealed)
+                && bundles.open(space, secrets.root, &mut self.roots)
             {
                 self.opened.insert(*id);
             }
@@ -169,17 +169,15 @@ impl Keyring {
 
     /// Takes the keys in an epoch statement, if it has a box for this device. Returns whether one
     /// was new.
-    pub(crate) fn take(&mut self, secret: &SecretKey, space: SpaceId, action: &Action) -> bool {
+    pub(crate) fn take(&mut self, key: &Key, space: SpaceId, action: &Action) -> bool {
         let Action::Epoch { number, root_commitment, boxes } = action else { return false };
         let id = EpochId { number: *number, commitment: *root_commitment };
         if self.roots.contains_key(&id) {
             return false;
         }
-        let me = secret.node_id();
+        let me = key.node_id();
         let Some((_, sealed)) = boxes.iter().find(|(who, _)| *who == me) else { return false };
-        let secret = secret.to_x25519();
-        let opened = EpochSecrets::open(&secret, space.as_bytes(), *number, root_commitment, sealed);
-        let Ok(secrets) = opened else { return false };
+        let Some(secrets) = key.open_epoch(space, *number, root_commitment, sealed) else { return false };
         self.roots.insert(id, secrets.root);
         // The first box decides these two keys. Otherwise a later epoch could change the names of
         // existing paths and chunks.

@@ -15,8 +15,8 @@ use cs_identity::control::{AuthorLog, ControlGraph, DocumentId, Mark, OpFacts, R
 use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 
-use crate::context::Context;
-use crate::fault::Fault;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::replica::Replica;
 
 type Key = (NodeId, DocumentId);
@@ -133,7 +133,7 @@ impl Replica {
     /// Notes an operation in its author's log. `previous` is the one that its backlink names, which
     /// must have been noted before. Returns `true` if this makes the log odd.
     pub(crate) fn note_in_log(&mut self, previous: Option<&OpFacts>, op: &OpFacts) -> bool {
-        let may_begin = op.backlink.map_or(op.seq == 0, |id| self.fates.may_be_gone(&id));
+        let may_begin = op.backlink.map_or(op.seq == 0, |id| self.prune_list.may_be_gone(&id));
         self.logs.note(&self.members.graph, previous, op, may_begin)
     }
 
@@ -193,7 +193,8 @@ impl Replica {
         if !self.members.is_member(&key.0) {
             // A revocation covers the lower numbers of a log. If that part was removed, the revoked
             // author could sign new operations with these numbers, and no fork would show.
-            let is_gone = |id: OpId| self.fates.may_be_gone(&id) && !self.operations.contains(id.as_bytes());
+            let is_gone =
+                |id: OpId| self.prune_list.may_be_gone(&id) && !self.operations.contains(id.as_bytes());
             let is_cut = |op: &&OpFacts| op.backlink.is_some_and(is_gone);
             let first = log.iter().filter(is_cut).filter(|op| verdicts[&op.id] == Verdict::Valid);
             let first = first.map(|op| op.seq).max().unwrap_or(0);
@@ -218,5 +219,33 @@ impl Replica {
             .chain(self.members.graph.forks().map(|(author, _)| author))
             .map(|key| self.members.device_of(&key))
             .collect()
+    }
+}
+
+/// Shown for a device whose log forked.
+pub(crate) const FORKED: &str =
+    "Its key signed two histories: it was copied or stolen, or a backup was put back.";
+
+/// The newest operations of a space, with their clocks.
+#[derive(Default)]
+pub(crate) struct Recent(BTreeSet<(u64, OpId)>);
+
+impl Recent {
+    const MOST: usize = 256;
+
+    pub(crate) fn note(&mut self, operation: &Signed<Operation>) {
+        self.0.insert((operation.clock, operation.id()));
+        if self.0.len() > Self::MOST {
+            self.0.pop_first();
+        }
+    }
+
+    pub(crate) fn newest_first(&self) -> impl Iterator<Item = &OpId> {
+        self.0.iter().rev().map(|(_, id)| id)
+    }
+
+    /// Returns the highest clock of all operations.
+    pub(crate) fn newest(&self) -> u64 {
+        self.0.last().map_or(0, |(clock, _)| *clock)
     }
 }

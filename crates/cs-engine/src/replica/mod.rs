@@ -1,11 +1,16 @@
-//! What this device has of the signed history of a space. All features read it.
+//! Layer 2: what this device has of the signed history of a space. All layers above read it.
 //!
 //! - `statements` and `operations` check what arrives. `waiting` holds operations that came before
 //!   something that they name. `logs` finds forked logs, and judges their operations.
-//! - `keys` decrypts an operation to its `body`. `versions` and `history` find and list them.
+//! - `keys` decrypts an operation to its `body`. `versions` finds them.
 //! - `epochs` lists the readers of each epoch, and `bundles` gives earlier keys to a new reader.
 //! - `drafts` has the edits that are not signed yet, and `signed_drafts` what they became.
-//! - `scope` has the paths whose operations this device wants.
+//! - `scope` has the paths whose operations this device wants, as an `interest`.
+//! - `members` has who may do what. `eras` has the succession that this device follows.
+//! - `signer` decides whether this device may sign, and with which key.
+//! - `replication` exchanges statements and operations with peers.
+//! - `prune_list` has the versions that leave the history. `removal_delay` makes a keeper wait
+//!   before it removes anything.
 //!
 //! An operation *counts* if the control graph calls it valid, so that it takes effect. It *names*
 //! the operations and statements whose IDs it contains. `PROTOCOL.md` defines the other terms.
@@ -14,12 +19,18 @@ pub(crate) mod body;
 mod bundles;
 pub(crate) mod drafts;
 mod epochs;
-pub(crate) mod history;
+pub(crate) mod eras;
+pub(crate) mod interest;
 pub(crate) mod keys;
 pub(crate) mod logs;
+pub(crate) mod members;
 pub(crate) mod operations;
+pub(crate) mod prune_list;
+pub(crate) mod removal_delay;
+pub(crate) mod replication;
 pub(crate) mod scope;
 mod signed_drafts;
+pub(crate) mod signer;
 pub(crate) mod statements;
 mod versions;
 mod waiting;
@@ -29,19 +40,18 @@ use std::collections::BTreeSet;
 use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, SpaceId};
 
-pub(crate) use body::Body;
-
-use crate::files::orphans::Orphans;
-use crate::hold::Hold;
-use crate::members::Members;
-use crate::pruning::Fates;
 use crate::replica::drafts::Drafts;
 use crate::replica::epochs::EpochLog;
+use crate::replica::eras::Eras;
 use crate::replica::keys::Keyring;
-use crate::replica::logs::Logs;
+use crate::replica::logs::{Logs, Recent};
+use crate::replica::members::Members;
+use crate::replica::prune_list::PruneList;
+use crate::replica::removal_delay::RemovalDelay;
 use crate::replica::scope::Scope;
 use crate::replica::waiting::Waiting;
-use crate::succession::Eras;
+
+pub(crate) use body::Body;
 
 /// The statements, keys and operations of one space.
 pub(crate) struct Replica {
@@ -59,14 +69,13 @@ pub(crate) struct Replica {
     pub(crate) early: BTreeSet<OpId>,
     /// Whether some operations wait for a lost statement.
     is_unjudged: bool,
-    pub(crate) recent: history::Recent,
+    pub(crate) recent: Recent,
     pub(crate) drafts: Drafts,
-    pub(crate) orphans: Orphans,
     pub(crate) scope: Scope,
     /// The versions that were removed from the history.
-    pub(crate) fates: Fates,
+    pub(crate) prune_list: PruneList,
     pub(crate) eras: Eras,
-    pub(crate) hold: Hold,
+    pub(crate) removal_delay: RemovalDelay,
 }
 
 impl Replica {
@@ -83,13 +92,12 @@ impl Replica {
             sealed: Vec::new(),
             early: BTreeSet::new(),
             is_unjudged: false,
-            recent: history::Recent::default(),
+            recent: Recent::default(),
             drafts: Drafts::default(),
-            orphans: Orphans::new(),
             scope: Scope::default(),
-            fates: Fates::default(),
+            prune_list: PruneList::default(),
             eras: Eras::default(),
-            hold: Hold::new(id),
+            removal_delay: RemovalDelay::new(id),
         }
     }
 }

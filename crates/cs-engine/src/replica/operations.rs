@@ -15,8 +15,8 @@ use cs_identity::control::{OpFacts, Verdict};
 use cs_identity::{OpId, Signed, Unverified};
 use cs_store::Operation;
 
-use crate::context::Context;
-use crate::fault::Fault;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::replica::Replica;
 
 /// The result of taking an operation.
@@ -71,7 +71,7 @@ impl Replica {
         let data = operation.deps.iter().chain(&operation.backlink);
         let lacking = data
             .copied()
-            .find(|dep| !self.operations.contains(dep.as_bytes()) && !self.fates.may_be_gone(dep));
+            .find(|dep| !self.operations.contains(dep.as_bytes()) && !self.prune_list.may_be_gone(dep));
         lacking.or_else(|| {
             operation.control_heads.iter().copied().find(|head| self.members.graph.get(head).is_none())
         })

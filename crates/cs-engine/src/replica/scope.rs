@@ -12,10 +12,10 @@ use cs_folder::{IGNORE_FILE, RESERVED, RelPath};
 use cs_gossip::reconcile;
 use cs_identity::BlindPath;
 
-use crate::context::Context;
+use crate::base::context::Context;
 use crate::replica::Replica;
-use crate::replication::Link;
-use crate::selective_sync::interest::Interest;
+use crate::replica::interest::Interest;
+use crate::replica::replication::Link;
 
 /// The key prefixes of the two fields of [`Scope`]. The space's ID follows.
 const WANTED: &[u8] = b"interest/wanted/";

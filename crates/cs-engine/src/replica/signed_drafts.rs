@@ -6,7 +6,7 @@
 
 use cs_identity::{OpId, SpaceId};
 
-use crate::context::Context;
+use crate::base::context::Context;
 use crate::replica::Replica;
 
 /// The key prefix in the store, followed by the IDs of the space and of the draft.

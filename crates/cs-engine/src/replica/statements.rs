@@ -14,11 +14,10 @@ use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{NodeId, OpId, Signed, Unverified};
 use cs_proto::wire::{BUNDLE, SHORTENING};
 
-use crate::context::Context;
-use crate::fault::Fault;
-use crate::guests::records::PART;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::replica::Replica;
-use crate::succession::dropped::Dropped;
+use crate::replica::eras::dropped::Dropped;
 
 /// What statements can do to the verdicts on stored operations.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +45,7 @@ impl Replica {
         // A thief knows the keys in the dropped statements, so they must not be passed on.
         (self.keys, self.epochs, self.waiting, self.early) = Default::default();
         self.take_keys(cx);
-        self.hold.end_service(cx, u64::MAX);
+        self.removal_delay.end_service(cx, u64::MAX);
         self.clear_index();
     }
 
@@ -111,16 +110,16 @@ impl Replica {
         let mut opens_more = false;
         if self.keys.is_empty() {
             for (_, statement) in self.members.graph.epochs() {
-                opens_more |= self.keys.take(&cx.secret, self.id, &statement.action);
+                opens_more |= self.keys.take(&cx.key, self.id, &statement.action);
             }
         }
         if !self.keys.is_empty() {
             // Epochs of a revoked author do not count. Their keys are still needed: other members
             // wrote with them until they learned of the revocation.
             for statement in self.members.graph.statements() {
-                opens_more |= self.keys.take(&cx.secret, self.id, &statement.action);
+                opens_more |= self.keys.take(&cx.key, self.id, &statement.action);
             }
-            opens_more |= self.keys.take_bundles(&cx.secret, self.id, &self.epochs.bundles);
+            opens_more |= self.keys.take_bundles(&cx.key, self.id, &self.epochs.bundles);
         }
         let readers = self.members.readers().iter().map(|reader| *reader.as_bytes()).collect();
         let (known, revoked) = self.epochs.known(&self.members.graph);
@@ -136,3 +135,7 @@ impl Replica {
         epochs.filter_map(|id| self.keys.box_of(cx, self.id, id, &[reader])).collect()
     }
 }
+
+/// The kind of extension statement that names a part. Its body is the tag of the part, and then its
+/// sealed ID and path.
+pub(crate) const PART: u8 = 141;

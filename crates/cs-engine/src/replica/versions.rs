@@ -6,9 +6,8 @@ use cs_identity::{BlindPath, OpId, Signed, SpaceId};
 use cs_proto::wire::Fate;
 use cs_store::Operation;
 
-use crate::context::Context;
-use crate::fault::Fault;
-use crate::files::tree::{Head, Tree};
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::{Draft, Edit, past_of};
 use crate::replica::keys::document_id;
@@ -17,7 +16,7 @@ use crate::replica::{Body, Replica, tag_of};
 impl Replica {
     /// Whether an operation is here, or was removed from the history (NODE-44).
     pub(crate) fn knows(&self, id: &OpId) -> bool {
-        self.operations.contains(id.as_bytes()) || self.fates.removed.contains(id)
+        self.operations.contains(id.as_bytes()) || self.prune_list.removed.contains(id)
     }
 
     pub(crate) fn count_operations(&self) -> usize {
@@ -91,27 +90,6 @@ impl Replica {
         version.map(|version| version.id())
     }
 
-    /// Returns all versions of a file that can be decrypted here, the oldest first.
-    pub(crate) fn file_versions(&self, cx: &Context, tree: &Tree, path: &RelPath) -> Vec<Head> {
-        let Some(Ok(blind)) = self.keys.blind(path) else { return Vec::new() };
-        let stored = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
-        let opened = stored.iter().filter_map(|operation| match self.open_body(operation)? {
-            Body::File(file) => {
-                let (id, author, clock) =
-                    (operation.id(), self.members.device_of(&operation.author), operation.clock);
-                Some(Head { id, author, clock, content: file.content })
-            }
-            Body::Json { .. } => None,
-        });
-        let mut versions: Vec<Head> = self.orphans_of(path).cloned().chain(opened).collect();
-        // Drafts are only in the tree.
-        let heads = tree.node(path).map(|node| node.heads().to_vec()).unwrap_or_default();
-        let drafts: Vec<Head> =
-            heads.into_iter().filter(|head| versions.iter().all(|known| known.id != head.id)).collect();
-        versions.extend(drafts);
-        versions
-    }
-
     /// Returns the drafts of a path, oldest first. Documents are left out, since their change is
     /// not computed yet.
     pub(crate) fn drafts_of(&self, kind: u8, path: &RelPath) -> Vec<(OpId, Body)> {
@@ -124,24 +102,17 @@ impl Replica {
 
     /// Whether versions before this one were removed.
     pub(crate) fn is_first_left(&self, id: &OpId) -> bool {
-        self.fates.of(id) == Some(Fate::First)
+        self.prune_list.of(id) == Some(Fate::First)
     }
 
     /// Whether a version is older than versions that were removed. It is then not the version
     /// before the next one that is stored.
     pub(crate) fn is_log_end(&self, id: &OpId) -> bool {
-        self.fates.of(id) == Some(Fate::LogEnd)
+        self.prune_list.of(id) == Some(Fate::LogEnd)
     }
 
     pub(crate) fn is_known_version(&self, id: &OpId) -> bool {
         self.operations.contains(id.as_bytes()) || self.drafts.get(id).is_some()
-    }
-
-    /// Returns the versions of a path whose operations are lost. Operations that came back since
-    /// are left out.
-    pub(crate) fn orphans_of(&self, path: &RelPath) -> impl Iterator<Item = &Head> {
-        let of_path = self.orphans.get(path).into_iter().flatten();
-        of_path.filter(|orphan| !self.operations.contains(orphan.id.as_bytes()))
     }
 
     /// Returns the blinded path, or the root if this device cannot compute it.

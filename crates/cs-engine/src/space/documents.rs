@@ -7,20 +7,20 @@ use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::{OpId, Rights};
 use cs_proto::api::{Arrival, Problem, ProblemCode};
 
-use crate::absent::{Absent, arrival};
-use crate::commands::no_such_side;
-use crate::context::Context;
+use crate::base::answer::no_such_side;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::text::show;
+use crate::documents::projection::text;
 use crate::documents::{Unsigned, hidden_edits, next_clock, sides};
-use crate::fault::Fault;
+use crate::files::merging::beside::beside;
+use crate::files::merging::renamed::departed;
 use crate::files::tree::PathNode;
-use crate::merging::beside::beside;
-use crate::merging::renamed::departed;
-use crate::projection::text;
+use crate::history::absent::{Absent, arrival};
+use crate::history::restore::{Past, Restoration};
 use crate::replica::Body;
 use crate::replica::body::KIND_JSON;
 use crate::replica::keys::document_id;
-use crate::reports::show;
-use crate::restore::{Past, Restoration};
 use crate::space::Space;
 
 impl Space {

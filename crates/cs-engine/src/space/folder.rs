@@ -8,22 +8,21 @@ use cs_proto::api::Ours;
 use cs_proto::wire::Message;
 use cs_transport::wire::Lane;
 
-use crate::context::Context;
-use crate::copies::Channels;
-use crate::fault::Fault;
+use crate::backup::KEEPERS;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::holders::Need;
+use crate::documents::projection::Projection;
 use crate::files::fetch::Asks;
 use crate::files::made::ToPlace;
+use crate::files::merging::{self, Merging};
 use crate::files::plan::Claim;
 use crate::files::serving::{self, Action};
 use crate::files::{FolderState, View, orphans};
-use crate::holders::Need;
-use crate::keepers::KEEPERS;
-use crate::merging;
-use crate::merging::Merging;
-use crate::projection::Projection;
-use crate::pruning;
-use crate::replication::summaries;
-use crate::selective_sync::Moved;
+use crate::history::copies::Channels;
+use crate::history::pruning;
+use crate::history::selective_sync::Moved;
+use crate::replica::replication::summaries;
 use crate::space::{Space, groups};
 
 /// After this many applied paths, the core looks for more paths to apply. The search goes through
@@ -53,7 +52,7 @@ impl Space {
                 self.merging.cancel(cx, &mut self.tree, &path);
             }
             Event::Kept { versions } => {
-                self.files.on_kept(cx, &self.tree, &mut self.replica, versions);
+                self.files.on_kept(cx, &mut self.tree, &self.replica, versions);
                 return Ok(());
             }
             Event::WrongChunk { from, .. } => self.files.transfers.distrust(cx, &mut self.files.paths, from),
@@ -68,7 +67,7 @@ impl Space {
             Event::Dirty { scope } => self.tell_folder(cx, Command::Scan { scope }),
             Event::PutOff { paths } => self.files.put_off = paths,
             Event::Scanned => self.scanned(cx),
-            Event::Renamed { .. } if self.part.stands_by() => return Ok(()),
+            Event::Renamed { .. } if self.guest_share.stands_by() => return Ok(()),
             Event::Renamed { renames } => {
                 self.take_renames(cx, renames);
                 return Ok(());
@@ -153,7 +152,7 @@ impl Space {
     fn applied(&mut self, cx: &mut Context, path: &RelPath, versions: Vec<OpId>) {
         self.files.applied(cx.now, path);
         for kept in pruning::kept_if_replaced(cx, &self.replica, &self.tree, path) {
-            orphans::identify(cx, &self.tree, &mut self.replica, &kept);
+            orphans::identify(cx, &mut self.tree, &self.replica, &kept);
         }
         self.tree.set_on_disk(path, versions);
         if self.tree.lacking().files == 0 {
@@ -237,7 +236,7 @@ impl Space {
         }
         self.files.review_releases(cx, View::new(&self.tree, &self.replica), &self.name);
         let may_change = !self.paused
-            && !self.part.stands_by()
+            && !self.guest_share.stands_by()
             && self.files.state == FolderState::Ready
             && !self.files.joining.is_asking();
         if may_change {
@@ -309,7 +308,7 @@ impl Space {
         self.send_asks(cx, asks);
         while self.files.transfers.note_stranded(&mut self.files.paths, &self.tree)
             && self.files.state == FolderState::Ready
-            && !self.part.stands_by()
+            && !self.guest_share.stands_by()
         {
             self.apply_unsettled(cx);
         }

@@ -6,8 +6,8 @@ use cs_folder::RelPath;
 use cs_identity::NodeId;
 use cs_proto::api::{Problem, ProblemCode};
 
-use crate::context::Context;
-use crate::fault::Fault;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::files::View;
 use crate::files::groups::{Action, Around};
 use crate::space::Space;
@@ -22,7 +22,7 @@ pub(super) fn review(space: &mut Space, cx: &mut Context) {
     let mine = space.summary();
     let Space { files, tree, replica, links, merging, moved, projection, .. } = space;
     // If versions were pruned or are left out here, their count can never be reached.
-    let cannot_count = LazyCell::new(|| replica.fates.gone() > 0 || !replica.has_opened_all());
+    let cannot_count = LazyCell::new(|| replica.prune_list.gone() > 0 || !replica.has_opened_all());
     let has_all_from = |author: &NodeId| {
         let mut in_sync = links.iter().filter(|(_, link)| link.is_in_sync(&mine));
         *author == replica.members.me || in_sync.any(|(peer, _)| peer == author || *cannot_count)

@@ -6,12 +6,13 @@ use cs_proto::api::{Problem, ProblemCode};
 use cs_proto::wire::{Keeping, MAX_IDS};
 use cs_store::Operation;
 
-use crate::context::Context;
-use crate::copies::Risk;
-use crate::fault::Fault;
-use crate::holders::Holders;
-use crate::keepers::{Action, Items, KEEPERS, KeeperDisk, KeeperTerms, Keepers, View};
-use crate::space::{FolderState, Space};
+use crate::backup::{Action, Items, KEEPERS, KeeperDisk, KeeperTerms, Keepers, View};
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::holders::Holders;
+use crate::files::FolderState;
+use crate::history::copies::Risk;
+use crate::space::Space;
 
 impl Space {
     /// Calls the keepers, and carries out their actions.

@@ -4,13 +4,12 @@ use cs_folder::{Command, Content, FileVersion, LocalChange, RelPath, Renamed};
 use cs_identity::OpId;
 use cs_proto::api::{Comparison, Ours};
 
-use crate::context::Context;
-use crate::fault::Fault;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::files::comparison::Compared;
 use crate::files::deletions::guard::Amount;
 use crate::files::tree::PathNode;
-use crate::files::{FolderState, View};
-use crate::merging;
+use crate::files::{FolderState, View, merging};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
@@ -37,7 +36,7 @@ impl Space {
         if let Some(ours) = self.files.joining.ours() {
             return self.take_found(cx, ours, changes);
         }
-        self.part.follow(cx, (&self.replica, &mut self.tree), &mut self.files, &mut changes);
+        self.guest_share.follow(cx, (&self.replica, &mut self.tree), &mut self.files, &mut changes);
         self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
         for mut change in changes {

@@ -1,19 +1,21 @@
-//! Connects [`merging`](crate::merging) with the folder, the peers and the history of a space.
+//! Connects [`merging`](crate::files::merging) with the folder, the peers and the history of a space.
 
 use cs_folder::{ChunkId, Content, FileVersion, RelPath};
 use cs_identity::OpId;
+use cs_merge::json;
 use serde_json::Value;
 
-use crate::context::Context;
-use crate::fault::Fault;
-use crate::json;
-use crate::merging::beside::{beside, other_sides};
-use crate::merging::rules::{self, Rules};
-use crate::merging::{Action, Outcome, Question, Rule, View, Worked, following};
-use crate::ports::{Effect, Output};
-use crate::replication::summaries::for_link;
-use crate::reports::show;
-use crate::space::{FolderState, Space};
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::ports::{Effect, Output};
+use crate::base::text::show;
+use crate::base::work::Worked;
+use crate::files::FolderState;
+use crate::files::merging::beside::{beside, other_sides};
+use crate::files::merging::rules::{self, Rules};
+use crate::files::merging::{Action, Outcome, Question, Rule, View, following};
+use crate::replica::replication::summaries::for_link;
+use crate::space::Space;
 
 impl Space {
     /// Begins to merge new and changed conflicts, and continues the merges that are due.
@@ -22,7 +24,7 @@ impl Space {
         self.read_rules(cx);
         self.merging.begin_round(cx.now);
         if self.paused
-            || self.part.stands_by()
+            || self.guest_share.stands_by()
             || self.files.state != FolderState::Ready
             || !self.may_sign(cx)
         {

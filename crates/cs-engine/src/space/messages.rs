@@ -9,14 +9,14 @@ use cs_identity::{BlindPath, NodeId, OpId, Rights};
 use cs_proto::wire::{ABILITY_INTEREST, Message, Set};
 use minicbor::bytes::ByteVec;
 
-use crate::context::Context;
-use crate::copies::Channels;
-use crate::fault::Fault;
-use crate::people::trust::hear_names;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::history::copies::Channels;
+use crate::replica::interest::Interest;
 use crate::replica::operations::Taken;
-use crate::replication::live::Live;
-use crate::replication::{Link, Summary, credentials, pulling, summaries, sync};
-use crate::selective_sync::interest::Interest;
+use crate::replica::replication::live::Live;
+use crate::replica::replication::names::hear_names;
+use crate::replica::replication::{Link, Summary, credentials, pulling, summaries, sync};
 use crate::space::Space;
 
 impl Space {
@@ -26,7 +26,8 @@ impl Space {
         peer: NodeId,
         message: Message,
     ) -> Result<(), Fault> {
-        let Some(message) = self.replica.hold.filter(cx, &self.replica.members, peer, message) else {
+        let Some(message) = self.replica.removal_delay.filter(cx, &self.replica.members, peer, message)
+        else {
             return Ok(());
         };
         let to = Channels { replica: &self.replica, links: &self.links, files: &self.files };
@@ -100,7 +101,8 @@ impl Space {
 
     /// Updates a peer's rights, and with them whether gossip uses its link.
     pub(super) fn review_link(&mut self, cx: &mut Context, peer: NodeId) {
-        let rights = self.replica.members.rights_of(cx, &peer) | self.replica.hold.rights_of(cx, &peer);
+        let rights =
+            self.replica.members.rights_of(cx, &peer) | self.replica.removal_delay.rights_of(cx, &peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         let before = std::mem::replace(&mut link.rights, rights);
         if rights.contains(Rights::RELAY) {

@@ -1,4 +1,4 @@
-//! One space: its members, operations, folder and documents, and what connected peers know of it.
+//! Layer 8: one space, with its members, operations, folder and documents.
 //!
 //! [`Space`] owns one value for each feature, and only connects them. It lends a feature the parts
 //! that it reads, calls it, and carries out what it returns. Each module below does that for one
@@ -12,11 +12,14 @@
 //! - `removal`: versions are purged or pruned.
 //! - `settings`: the name, the folder or another local choice is stored or loaded.
 //!
-//! The other modules are named after the feature that they connect.
+//! `spaces` has all spaces of this device, and `guests` shares a directory as a space of its own.
+//! `reports` describes a space, with the parts that `views` lends to it. The other modules are named
+//! after the feature that they connect.
 
 mod documents;
 mod folder;
 pub(crate) mod groups;
+pub(crate) mod guests;
 mod keepers;
 mod local_edits;
 mod merge;
@@ -24,44 +27,46 @@ mod messages;
 mod operations;
 mod projection;
 mod removal;
-mod reports;
+pub(crate) mod reports;
 mod selective_sync;
 pub(crate) mod settings;
 mod signing;
+pub(crate) mod spaces;
 mod statements;
 pub(crate) mod succession;
+mod views;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use cs_identity::SpaceId;
 
-pub(crate) use crate::files::{Files, FolderState};
-pub(crate) use crate::space::settings::settings_key;
-
-use crate::context::Context;
-use crate::copies::{Checks, RiskCache};
+use crate::backup::Keepers;
+use crate::base::context::Context;
+use crate::base::ports::CommandId;
 use crate::documents::Documents;
+use crate::documents::projection::Projection;
+use crate::files::Files;
+use crate::files::merging::{Merging, Questions};
 use crate::files::tree::Tree;
-use crate::guests::part::Part;
-use crate::health::Delays;
-use crate::keepers::Keepers;
-use crate::members::epochs::Rotation;
-use crate::merging::{Merging, Questions};
-use crate::ports::CommandId;
-use crate::projection::Projection;
-use crate::pruning::Pruning;
-use crate::purging::Purging;
+use crate::history::copies::{Checks, RiskCache};
+use crate::history::pruning::Pruning;
+use crate::history::purging::Purging;
+use crate::history::selective_sync::{Freeing, Leases, Moved};
 use crate::replica::Replica;
 use crate::replica::keys::Keyring;
-use crate::replication::live::Broadcast;
-use crate::replication::neighbours::Neighbours;
-use crate::replication::seen::Seen;
-use crate::replication::summaries::Summaries;
-use crate::replication::sync::Reconciler;
-use crate::replication::{Links, sync};
-use crate::selective_sync::{Freeing, Leases, Moved};
-use crate::signer::Signer;
+use crate::replica::members::epochs::Rotation;
+use crate::replica::replication::Links;
+use crate::replica::replication::delays::Delays;
+use crate::replica::replication::live::Broadcast;
+use crate::replica::replication::neighbours::Neighbours;
+use crate::replica::replication::seen::Seen;
+use crate::replica::replication::summaries::Summaries;
+use crate::replica::replication::sync::{self, Reconciler};
+use crate::replica::signer::Signer;
+use crate::space::guests::share::GuestShare;
+
+pub(crate) use crate::space::settings::settings_key;
 
 /// The state of one space.
 pub(crate) struct Space {
@@ -101,7 +106,7 @@ pub(crate) struct Space {
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
-    pub(crate) part: Part,
+    pub(crate) guest_share: GuestShare,
     /// When all operations are judged again.
     rebuild_at: Option<Duration>,
 }
@@ -147,7 +152,7 @@ impl Space {
             projection: Projection::default(),
             seen: Seen::default(),
             neighbours: Neighbours::default(),
-            part: Part::load(cx, &id),
+            guest_share: GuestShare::load(cx, &id),
             rebuild_at: None,
         }
     }
@@ -226,7 +231,7 @@ impl Space {
             self.leases.timeout(),
             self.moved.timeout(),
             self.purging.timeout(),
-            self.replica.hold.timeout(),
+            self.replica.removal_delay.timeout(),
             self.pruning.timeout(),
             self.projection.timeout(),
         ]

@@ -7,14 +7,16 @@ use cs_identity::control::{OpFacts, Verdict};
 use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
-use crate::context::Context;
+use crate::base::changes::note_change;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::documents::Documents;
-use crate::fault::Fault;
 use crate::files::tree::Head;
-use crate::guests::bridge;
+use crate::history::log;
 use crate::replica::Body;
 use crate::replica::operations::Taken;
 use crate::space::Space;
+use crate::space::guests::bridge;
 
 const REBUILD_AFTER: Duration = Duration::from_secs(1);
 
@@ -146,7 +148,7 @@ impl Space {
             verdict
         };
         if verdict == Verdict::Valid {
-            cx.note_change(self, || self.replica.operation_entry(operation, body.as_ref()));
+            note_change(cx, &self.name, || log::operation_entry(&self.replica, operation, body.as_ref()));
         } else if self.replica.is_frozen(operation, verdict) {
             self.signer.endorse_soon(cx, &self.replica);
         }
@@ -174,7 +176,7 @@ impl Space {
 
     /// Applies a stored operation if it counts. `body` is its content, if that is already known.
     pub(super) fn apply(&mut self, operation: &Signed<Operation>, verdict: Verdict, body: Option<Body>) {
-        if self.replica.fates.is_replaced(&operation.id()) {
+        if self.replica.prune_list.is_replaced(&operation.id()) {
             return;
         }
         if self.replica.early.contains(&operation.id()) {

@@ -7,12 +7,12 @@ use cs_folder::{Access, Command, Content, Event, FileVersion, LocalChange, RelPa
 use cs_identity::OpId;
 use cs_proto::api::Problem;
 
-use crate::commands::written;
-use crate::context::Context;
-use crate::fault::Fault;
-use crate::ports::{CommandId, Output};
-use crate::projection::{Action, Places, Projection, Round, Update, View, with_readers};
-use crate::reports::show;
+use crate::base::answer::written;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::ports::{CommandId, Output};
+use crate::base::text::show;
+use crate::documents::projection::{Action, Places, Projection, Round, Update, View, with_readers};
 use crate::space::Space;
 
 /// The wait before a file is read again, if it changed while it was read.

@@ -3,10 +3,10 @@
 use cs_folder::{Command, RelPath};
 use cs_proto::api;
 
-use crate::context::Context;
-use crate::fault::Fault;
-use crate::pruning::{self, Round};
-use crate::purging::{self, Action, Device, Purging};
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::history::pruning::{self, Round};
+use crate::history::purging::{self, Action, Device, Purging};
 use crate::space::Space;
 
 impl Space {
@@ -30,7 +30,7 @@ impl Space {
     }
 
     pub(crate) fn on_purging_timeout(&mut self, cx: &mut Context) {
-        if let Some(orders) = self.replica.hold.take_due(cx) {
+        if let Some(orders) = self.replica.removal_delay.take_due(cx) {
             let (me, (purging, view)) = (cx.me, self.purging());
             // They were verified before they were held.
             let _ = purging.take_notes(cx, &view, me, &orders);

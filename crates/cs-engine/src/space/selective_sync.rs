@@ -1,4 +1,4 @@
-//! Connects [`selective_sync`](crate::selective_sync) with the folder and the peers of a space.
+//! Connects [`selective_sync`](crate::history::selective_sync) with the folder and the peers of a space.
 
 use cs_folder::{Command, Content, Event, RelPath};
 use cs_identity::{NodeId, OpId};
@@ -6,20 +6,21 @@ use cs_proto::api::Reply;
 use cs_proto::wire::{Freeing as Say, Message};
 use cs_transport::wire::Lane;
 
-use crate::context::Context;
-use crate::fault::Fault;
-use crate::ports::{CommandId, Output};
-use crate::selective_sync::freeing::Action;
-use crate::selective_sync::jobs::Goal;
-use crate::selective_sync::leases::{self, Question};
-use crate::selective_sync::{Leases, Parts, evidence};
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::ports::{CommandId, Output};
+use crate::files::selection::Selection;
+use crate::history::selective_sync::freeing::Action;
+use crate::history::selective_sync::jobs::Goal;
+use crate::history::selective_sync::leases::{self, Question};
+use crate::history::selective_sync::{Leases, evidence};
 use crate::space::Space;
 
 impl Space {
     /// Sets which parts this device keeps. Their missing content is fetched, and the fetching of
     /// other content stops.
-    pub(crate) fn keep_parts(&mut self, cx: &mut Context, parts: Parts) {
-        self.tree.keep_parts(parts);
+    pub(crate) fn select(&mut self, cx: &mut Context, parts: Selection) {
+        self.tree.select(parts);
         self.render_all();
         let given_up: Vec<RelPath> =
             self.files.paths.applying().filter(|path| self.tree.is_elsewhere(path)).cloned().collect();
@@ -62,7 +63,7 @@ impl Space {
                         self.render_documents(cx);
                     }
                     Action::KeepParts(parts) => {
-                        self.keep_parts(cx, parts);
+                        self.select(cx, parts);
                         self.keep_settings(cx);
                     }
                     Action::DialAll => self.neighbours.needs_all = true,
@@ -182,7 +183,7 @@ impl Space {
             return;
         }
         let Some(parts) = self.moved.check(cx, &self.tree) else { return self.settle(cx) };
-        self.keep_parts(cx, parts);
+        self.select(cx, parts);
         self.keep_settings(cx);
     }
 

@@ -1,26 +1,26 @@
 //! The life of a space on this device: its stored settings, its start, a new folder, and its end.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
+use cs_identity::control::{Action, Draft, Statement};
 use cs_identity::{Signed, SpaceId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
-use crate::Event;
-use crate::context::Context;
-use crate::fault::Fault;
+use crate::backup::KeeperTerms;
+use crate::base::context::Context;
+use crate::base::event::Event;
+use crate::base::fault::Fault;
+use crate::base::ports::Output;
+use crate::documents::projection::Projection;
 use crate::files::Files;
-use crate::keepers::KeeperTerms;
-use crate::members::LEFT;
-use crate::ports::Output;
-use crate::projection::Projection;
+use crate::files::selection::Selection;
 use crate::replica::keys::Keyring;
-use crate::selective_sync::Parts;
-use crate::signer::Signer;
+use crate::replica::members::LEFT;
+use crate::replica::signer::Signer;
 use crate::space::Space;
-use crate::spaces::Spaces;
-use cs_identity::control::{Action, Draft, Statement};
-use std::time::Duration;
+use crate::space::spaces::Spaces;
 
 /// The key prefix of the settings of spaces in the store.
 const SPACE: &[u8] = b"space/";
@@ -41,7 +41,7 @@ pub(crate) struct Settings {
     pub(crate) keeps: Option<KeeperTerms>,
     /// Which parts of the space this device keeps. `None` for all.
     #[n(4)]
-    pub(crate) parts: Option<Parts>,
+    pub(crate) parts: Option<Selection>,
     /// When the pause ends, as Unix time in milliseconds. `None` if it has no end.
     #[n(5)]
     pub(crate) paused_until: Option<u64>,
@@ -64,7 +64,7 @@ impl Settings {
 /// Signs the first statement of a new space.
 pub(crate) fn genesis(cx: &mut Context) -> Signed<Statement> {
     let draft = Draft::genesis(cx.random().as_chunks().0[0], cx.unix_ms());
-    Statement::sign(&cx.secret, draft).expect("a genesis is always valid")
+    cx.key.sign_statement(draft).expect("a genesis is always valid")
 }
 
 /// Creates a space with its first statement and epoch. The caller stores its settings.
@@ -105,14 +105,14 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
             space.keepers.set_terms(terms);
         }
         space.moved.load(settings.wanted.unwrap_or_default());
-        space.tree.keep_parts(settings.parts.unwrap_or_default());
+        space.tree.select(settings.parts.unwrap_or_default());
         space.files.overwrites.load(cx, &id);
         space.load(cx);
         space.files.overwrites.loaded();
         space.files.joining.load(cx, &space.id);
         space.files.deletions.load(cx, &space.id);
         space.keepers.load(cx, &space.replica);
-        space.replica.hold.load(cx);
+        space.replica.removal_delay.load(cx);
         space.keepers.review_hold(cx, &mut space.replica);
         space.leases.load(cx, &space.replica);
         space.checks.load(cx, &space.id);
@@ -142,7 +142,7 @@ impl Space {
     pub(crate) fn settings(&self) -> Settings {
         let folder =
             self.files.dir.as_ref().map(|d| d.as_os_str().as_encoded_bytes().to_vec()).unwrap_or_default();
-        let parts = Some(self.tree.parts().clone()).filter(|parts| *parts != Parts::default());
+        let parts = Some(self.tree.selection().clone()).filter(|parts| *parts != Selection::default());
         Settings {
             name: self.name.clone(),
             folder,

@@ -1,4 +1,4 @@
-//! Turns this device's edits into operations or drafts, as [`crate::signer`] decides.
+//! Turns this device's edits into operations or drafts, as [`crate::replica::signer`] decides.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,11 @@ use cs_folder::{Command, Content, FileVersion, LocalChange, RelPath};
 use cs_identity::OpId;
 use cs_proto::wire::Set;
 
-use crate::context::Context;
-use crate::fault::Fault;
+use crate::base::changes::note_change;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::files::tree::Head;
-use crate::pruning;
+use crate::history::{log, pruning};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::{Draft, Edit};
@@ -17,7 +18,7 @@ use crate::replica::keys::document_id;
 use crate::space::Space;
 
 impl Space {
-    /// Whether this device may sign here now. See [`crate::signer::Signer::may_sign`].
+    /// Whether this device may sign here now. See [`crate::replica::signer::Signer::may_sign`].
     pub(crate) fn may_sign(&mut self, cx: &Context) -> bool {
         self.signer.may_sign(cx, &self.replica)
     }
@@ -94,7 +95,9 @@ impl Space {
     ) -> Result<OpId, Fault> {
         let draft = self.replica.new_draft(cx, edit, deps, clock)?;
         let id = self.show_draft(draft);
-        cx.note_change(self, || Some((self.replica.draft_entry(&id, self.replica.drafts.get(&id)?), None)));
+        note_change(cx, &self.name, || {
+            Some((log::draft_entry(&self.replica, &id, self.replica.drafts.get(&id)?), None))
+        });
         self.replica.store_draft(cx, id);
         Ok(id)
     }

@@ -4,19 +4,18 @@ use std::time::Duration;
 
 use cs_folder::Command;
 use cs_identity::control::{Action, Draft, Statement};
-use cs_identity::{Area, NodeId, OpId, Rights, SecretKey, Signed};
+use cs_identity::{Area, NodeId, OpId, Rights, Signed};
 use cs_proto::api::Access;
 use cs_proto::wire::Set;
 use minicbor::bytes::ByteVec;
 
-use crate::context::Context;
-use crate::fault::Fault;
-use crate::members::{RECOVERY_KEY, admission, epochs};
-use crate::people::vouching;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::key::Key;
+use crate::replica::members::{RECOVERY_KEY, admission, epochs};
+use crate::replica::replication::credentials;
+use crate::replica::signer::spare_keys::{self, naming};
 use crate::replica::statements::Effect;
-use crate::replication::credentials;
-use crate::signer::spare_keys;
-use crate::signer::spare_keys::naming;
 use crate::space::Space;
 
 impl Space {
@@ -39,17 +38,12 @@ impl Space {
     /// Signs a control statement with this device's key, applies it, and sends it to peers.
     pub(crate) fn state(&mut self, cx: &mut Context, action: Action) -> Result<(), Fault> {
         self.signer.check_not_restored()?;
-        let key = cx.secret.clone();
+        let key = cx.key.clone();
         self.state_by(cx, &key, action)
     }
 
     /// Signs a control statement with another key, applies it, and sends it to peers.
-    pub(crate) fn state_by(
-        &mut self,
-        cx: &mut Context,
-        key: &SecretKey,
-        action: Action,
-    ) -> Result<(), Fault> {
+    pub(crate) fn state_by(&mut self, cx: &mut Context, key: &Key, action: Action) -> Result<(), Fault> {
         let draft = self.replica.members.graph.next_draft(key.node_id(), action, cx.unix_ms());
         self.sign_statement(cx, key, draft)
     }
@@ -58,13 +52,13 @@ impl Space {
     pub(crate) fn state_all(
         &mut self,
         cx: &mut Context,
-        key: &SecretKey,
+        key: &Key,
         mut actions: impl Iterator<Item = Action>,
     ) -> Result<(), Fault> {
         let before = self.replica.members.graph.len();
         let signed = actions.try_for_each(|action| {
             let draft = self.replica.members.graph.next_draft(key.node_id(), action, cx.unix_ms());
-            let signed = Statement::sign(key, draft).map_err(|_| Fault::TooLarge)?;
+            let signed = key.sign_statement(draft)?;
             self.replica.members.insert(signed)
         });
         self.absorb_statements(cx, before)?;
@@ -83,8 +77,8 @@ impl Space {
         signed
     }
 
-    fn sign_statement(&mut self, cx: &mut Context, key: &SecretKey, draft: Draft) -> Result<(), Fault> {
-        let signed = Statement::sign(key, draft).map_err(|_| Fault::TooLarge)?;
+    fn sign_statement(&mut self, cx: &mut Context, key: &Key, draft: Draft) -> Result<(), Fault> {
+        let signed = key.sign_statement(draft)?;
         self.add_statement(cx, signed.clone())?;
         self.broadcast.publish(cx, &mut self.links, &self.neighbours, Set::Control, signed.bytes());
         self.changed(cx.now);
@@ -131,7 +125,7 @@ impl Space {
             self.replica.clear_index();
             self.links.values_mut().for_each(|link| link.overlap = None);
             self.note_all_stored(cx, |_, _, _| {});
-            cx.examine_store();
+            cx.store.examine_soon();
         }
         self.keepers.review_hold(cx, &mut self.replica);
         self.changed(cx.now);
@@ -141,7 +135,7 @@ impl Space {
         for statement in new.iter().filter_map(|id| self.replica.members.graph.get(id)) {
             self.seen.doubt_new_readers(statement, &self.id, cx);
             if had_keys {
-                vouching::note_new_member(cx, &self.id, statement);
+                admission::note_new_member(cx, &self.id, statement);
             }
         }
         let effect = self.replica.effect(new, opens_more);
@@ -159,7 +153,7 @@ impl Space {
         }
         // Operations that waited for these statements, or for removed versions, are tried again.
         // Each may then wait for something else.
-        let gone = self.replica.waiting.missing().filter(|id| self.replica.fates.may_be_gone(id));
+        let gone = self.replica.waiting.missing().filter(|id| self.replica.prune_list.may_be_gone(id));
         let arrived: Vec<OpId> = new.iter().copied().chain(gone).collect();
         arrived.into_iter().map(|id| self.release(cx, id)).fold(Ok(()), Result::and)
     }
@@ -182,7 +176,7 @@ impl Space {
             None => admission::admit_keeper(cx, &self.replica, who)?,
         };
         actions.first().map_or(Ok(()), |_| self.signer.check_not_restored())?;
-        self.state_all(cx, &cx.secret.clone(), actions.into_iter())
+        self.state_all(cx, &cx.key.clone(), actions.into_iter())
     }
 
     /// Marks a key as a recovery key, and admits it as a manager (NODE-22).
@@ -277,11 +271,11 @@ impl Space {
     }
 
     /// Returns this manager's first issuer that still counts. Admits the next one if none does.
-    pub(crate) fn issuer(&mut self, cx: &mut Context) -> Result<SecretKey, Fault> {
+    pub(crate) fn issuer(&mut self, cx: &mut Context) -> Result<Key, Fault> {
         let parent = self.replica.members.issuing_grant_of(&cx.me)?;
-        let key = cx.secret.clone();
+        let key = cx.key.clone();
         for number in 0..=u8::MAX {
-            let issuer = spare_keys::derive_issuer(cx, &self.replica, number);
+            let issuer = cx.key.issuer(self.id, number);
             let holder = issuer.node_id();
             if !self.replica.members.is_spare_key(&holder) {
                 let draft = spare_keys::repeatable(cx, &self.replica, parent, naming(holder, cx.me));

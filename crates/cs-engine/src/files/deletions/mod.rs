@@ -3,38 +3,37 @@
 //! If few files would be lost, their deletions are applied. If many would be lost, their deletions
 //! are held back until a person decides. How it works:
 //!
-//! 1. `doomed` lists the paths that others deleted and that are still in this folder. It finds what
+//! 1. `pending_deletions` lists the paths that others deleted and that are still in this folder. It finds what
 //!    their removal would really lose: content with a copy elsewhere in the space is not lost.
 //!    Files that `short_lived` finds do not count either.
-//! 2. `together` finds paths that must share one decision. The journal of a database that is in use
+//! 2. `atomic` finds paths that must share one decision. The journal of a database that is in use
 //!    must be deleted, and so must objects that a repository removes itself. Keeping them would
 //!    damage the data.
 //! 3. [`Guard`] judges the deletions of each author.
 //! 4. This module waits for related deletions, and carries out the decisions.
 
-pub(crate) mod doomed;
+pub(crate) mod atomic;
 pub(crate) mod guard;
+pub(crate) mod pending_deletions;
 mod short_lived;
-pub(crate) mod together;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cs_folder::{Content, RelPath};
 use cs_identity::{NodeId, SpaceId};
+use cs_proto::{api, build};
 
-use crate::context::{Context, at_the_latest};
+use crate::base::context::{Context, at_the_latest};
+use crate::base::event::Event;
+use crate::base::text::show;
 use crate::files::View;
-use crate::files::deletions::doomed::{Doomed, Sorted};
+use crate::files::deletions::atomic::whole;
 use crate::files::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
-use crate::files::deletions::together::whole;
+use crate::files::deletions::pending_deletions::{PendingDeletion, Sorted};
 use crate::files::plan::Consent;
 use crate::files::tree::{Head, Totals, Tree};
-use crate::ports::Event;
-use crate::replication::Links;
-use crate::reports::show;
-use cs_folder::{Content, RelPath};
-use cs_proto::api;
-use cs_proto::build;
+use crate::replica::replication::Links;
 
 /// The time between a deletion and the first decision. The wait is needed because the deletion of a
 /// journal may arrive before the deletion of its main file.
@@ -58,7 +57,7 @@ pub(crate) struct Deletions {
     /// Since when the decision waits for operations that are still arriving.
     owed_since: Option<Duration>,
     /// The paths that others deleted and whose deletion was not accepted, as of the last decision.
-    doomed: BTreeMap<RelPath, Doomed>,
+    pending: BTreeMap<RelPath, PendingDeletion>,
     /// The smallest size of the space since the first of these deletions, not counting the deleted
     /// paths. Using the smallest size keeps files that are added later from making the deletions
     /// look small.
@@ -139,7 +138,7 @@ impl Deletions {
 
     /// Plans the decision about a deleted path, unless the guard knows it.
     pub(super) fn submit(&mut self, now: Duration, path: &RelPath) {
-        if !self.held.contains(path) && !self.doomed.contains_key(path) {
+        if !self.held.contains(path) && !self.pending.contains_key(path) {
             self.look_at(now + PAUSE);
         }
     }
@@ -162,7 +161,7 @@ impl Deletions {
     /// Plans a new decision after a change of the space. Deleted content may be there again under
     /// another name.
     pub(crate) fn look_again(&mut self, now: Duration) {
-        if !self.doomed.is_empty() || self.guard.is_holding() {
+        if !self.pending.is_empty() || self.guard.is_holding() {
             self.look_at(now + QUIET);
         }
     }
@@ -178,7 +177,7 @@ impl Deletions {
 
     /// Returns the paths whose deletion is held back, with the size of what the folder holds there.
     pub(crate) fn held_contents(&self, tree: &Tree) -> impl Iterator<Item = (&RelPath, Totals)> {
-        self.held(tree).filter_map(|path| Some((path, Totals::of(self.doomed.get(path)?.content.as_ref()?))))
+        self.held(tree).filter_map(|path| Some((path, Totals::of(self.pending.get(path)?.content.as_ref()?))))
     }
 
     /// Loads the state of the last run.
@@ -221,8 +220,8 @@ impl Deletions {
 
     /// Updates the list of paths that others deleted.
     fn note_doomed(&mut self, cx: &Context, view: View<'_>) {
-        let mut before = std::mem::take(&mut self.doomed);
-        let (mut doomed, mut agreed) = (BTreeMap::new(), Vec::new());
+        let mut before = std::mem::take(&mut self.pending);
+        let (mut pending, mut agreed) = (BTreeMap::new(), Vec::new());
         for (ref path, node) in view.tree.unsettled() {
             let is_foreign = |head: &&Head| head.content == Content::Deleted && head.author != cx.me;
             let Some(head) = node.winner().filter(is_foreign) else { continue };
@@ -234,7 +233,7 @@ impl Deletions {
                 continue;
             }
             let known = before.remove(path).filter(|known| known.deletion == head.id);
-            let entry = known.unwrap_or_else(|| Doomed {
+            let entry = known.unwrap_or_else(|| PendingDeletion {
                 deletion: head.id,
                 author: head.author,
                 clock: head.clock,
@@ -243,26 +242,26 @@ impl Deletions {
                 created_ms: short_lived::created_ms(cx, view, &node, head),
                 is_short_lived: false,
             });
-            doomed.insert(path.clone(), entry);
+            pending.insert(path.clone(), entry);
         }
-        short_lived::mark(cx, view, &mut doomed);
+        short_lived::mark(cx, view, &mut pending);
         self.accepted.extend(agreed);
         let now = Amount::of(view.tree);
         let present = self.present.unwrap_or(now).least(now);
-        self.present = (!doomed.is_empty()).then_some(present);
-        self.doomed = doomed;
+        self.present = (!pending.is_empty()).then_some(present);
+        self.pending = pending;
     }
 
     fn decide(&mut self, cx: &mut Context, View { tree, replica }: View<'_>) {
         let held_before = self.held.len();
         let now = Amount::of(tree);
-        let Self { doomed, guard, held, accepted, present, .. } = self;
+        let Self { pending, guard, held, accepted, present, .. } = self;
         let present = present.unwrap_or(now).least(now);
-        let decisions = Decisions::make(cx.now, Sorted::of(tree, doomed), guard, present);
+        let decisions = Decisions::make(cx.now, Sorted::of(tree, pending), guard, present);
         *held = decisions.hold.into_iter().cloned().collect();
         let passed: Vec<RelPath> = decisions.pass.into_iter().cloned().collect();
         let (count, look_at) = (held.len(), decisions.look_at);
-        passed.iter().for_each(|path| drop(doomed.remove(path)));
+        passed.iter().for_each(|path| drop(pending.remove(path)));
         accepted.extend(passed);
         if let Some(at) = look_at {
             self.look_at(at);
@@ -274,8 +273,8 @@ impl Deletions {
 
     /// Returns the deletions that are held back, for `deletions list`.
     pub(crate) fn list_held(&self, tree: &Tree) -> Vec<api::HeldDeletion> {
-        let doomed = |path: &RelPath| {
-            let entry = self.doomed.get(path)?;
+        let pending = |path: &RelPath| {
+            let entry = self.pending.get(path)?;
             let kind = match &entry.content {
                 Some(Content::Dir) => "directory",
                 Some(Content::Symlink { .. }) => "link",
@@ -290,7 +289,7 @@ impl Deletions {
                 deleted_unix_ms: entry.clock >> 16,
             }))
         };
-        self.held(tree).filter_map(doomed).collect()
+        self.held(tree).filter_map(pending).collect()
     }
 
     /// Returns all held deletions, or those at and below `only` with the paths that belong to them.
@@ -302,12 +301,12 @@ impl Deletions {
     }
 
     pub(crate) fn accept_held(&mut self, chosen: &[RelPath], is_all: bool) {
-        let Self { doomed, guard, held, accepted, .. } = self;
+        let Self { pending, guard, held, accepted, .. } = self;
         let mut agreed: BTreeMap<NodeId, u64> = BTreeMap::new();
         for path in chosen {
             held.remove(path);
             accepted.insert(path.clone());
-            if let Some(Doomed { author, clock, .. }) = doomed.remove(path) {
+            if let Some(PendingDeletion { author, clock, .. }) = pending.remove(path) {
                 let last = agreed.entry(author).or_default();
                 *last = clock.max(*last);
             }
@@ -320,7 +319,7 @@ impl Deletions {
     /// Notes that a person has restored a held path.
     pub(crate) fn restored(&mut self, path: &RelPath) {
         self.held.remove(path);
-        self.doomed.remove(path);
+        self.pending.remove(path);
     }
 
     /// Stores a person's decision, and plans the next one about the remaining paths.

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use cs_folder::{Content, RelPath};
 
-use crate::context::Context;
+use crate::base::context::Context;
 use crate::files::View;
-use crate::files::deletions::doomed::Doomed;
+use crate::files::deletions::pending_deletions::PendingDeletion;
 use crate::files::tree::{Head, PathNode};
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
@@ -40,8 +40,8 @@ pub(super) fn created_ms(cx: &Context, view: View<'_>, node: &PathNode, deletion
 
 /// Marks the short-lived files. They came after a file that stays was shared. So the first files of
 /// a space always count, and so does the deletion of all its files.
-pub(super) fn mark(cx: &Context, view: View<'_>, doomed: &mut BTreeMap<RelPath, Doomed>) {
-    if doomed.values().all(|entry| entry.created_ms.is_none()) {
+pub(super) fn mark(cx: &Context, view: View<'_>, pending: &mut BTreeMap<RelPath, PendingDeletion>) {
+    if pending.values().all(|entry| entry.created_ms.is_none()) {
         return;
     }
     let is_file = |head: &&Head| matches!(head.content, Content::File { .. });
@@ -52,7 +52,7 @@ pub(super) fn mark(cx: &Context, view: View<'_>, doomed: &mut BTreeMap<RelPath, 
         let versions = cx.store.document(&view.replica.id, &document);
         versions.iter().map(|operation| operation.clock).fold(clock, u64::min) >> 16
     });
-    for entry in doomed.values_mut() {
+    for entry in pending.values_mut() {
         entry.is_short_lived =
             shared_ms.zip(entry.created_ms).is_some_and(|(shared, created)| shared < created);
     }

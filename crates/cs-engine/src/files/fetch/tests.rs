@@ -1,7 +1,8 @@
 //! Which peer is asked for which chunk (NODE-5, NODE-35).
 
-use super::*;
 use cs_identity::SecretKey;
+
+use super::*;
 
 const NOW: Duration = Duration::from_secs(1);
 

@@ -5,6 +5,9 @@
 
 use std::time::Duration;
 
+use cs_identity::NodeId;
+use cs_transport::net::Rates;
+
 /// The window of a peer that is not measured yet, and of a slow one: four of the largest chunks.
 const LEAST: u64 = 1 << 20;
 
@@ -50,6 +53,14 @@ impl Window {
     }
 }
 
+/// Returns the most bytes that the limits allow to be requested from a peer and not yet received.
+/// `peers` is the number of devices that this device asks at once.
+pub(crate) fn allowed(receiving: &Rates, peer: &NodeId, peers: usize) -> u64 {
+    let share = receiving.all.map(|rate| rate / peers.max(1) as u64);
+    let own = receiving.peers.get(peer).copied();
+    share.into_iter().chain(own).map(|rate| rate / 2).min().unwrap_or(MOST).clamp(1, MOST)
+}
+
 #[cfg(test)]
 mod tests {
     //! NODE-68.
@@ -87,5 +98,15 @@ mod tests {
             let (share, waited) = fetch(&mut window, mbit, round_trip_ms);
             assert!(share > 0.93 && waited.as_millis() < 500, "{mbit} Mbit/s: {share}, {waited:?}");
         }
+    }
+
+    #[test]
+    fn a_device_with_a_limit_asks_for_half_a_second_of_content() {
+        let (mut rates, peer) = (Rates::default(), cs_identity::SecretKey::from_bytes([2; 32]).node_id());
+        assert_eq!(allowed(&rates, &peer, 3), MOST);
+        rates.all = Some(3_000_000);
+        assert_eq!((allowed(&rates, &peer, 1), allowed(&rates, &peer, 3)), (1_500_000, 500_000));
+        rates.peers.insert(peer, 100_000);
+        assert_eq!(allowed(&rates, &peer, 3), 50_000);
     }
 }

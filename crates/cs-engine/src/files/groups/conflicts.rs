@@ -4,15 +4,15 @@ use cs_folder::RelPath;
 use cs_identity::Rights;
 use cs_proto::api::{self, Problem, ProblemCode};
 
-use crate::commands::no_such_side;
-use crate::context::Context;
+use crate::base::answer::no_such_side;
+use crate::base::context::Context;
+use crate::base::text::show;
 use crate::files::View;
 use crate::files::groups::kinds::{Kind, Role};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::review::{Action, Sealing};
 use crate::files::groups::{Groups, Members};
 use crate::files::tree::Totals;
-use crate::reports::show;
 
 impl Groups {
     /// Returns the roots of the groups in conflict.

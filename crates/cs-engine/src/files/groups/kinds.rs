@@ -3,10 +3,9 @@
 //!
 //! The sources are gitrepository-layout(5), and "How To Corrupt An SQLite Database File".
 
+use Role::{Note, Object, Setting, State};
 use cs_folder::{Content, RelPath, is_within};
 use minicbor::{Decode, Encode};
-
-use Role::{Note, Object, Setting, State};
 
 /// A kind of group. The *root* of a group is the path that names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

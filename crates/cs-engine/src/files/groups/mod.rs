@@ -30,7 +30,7 @@ mod review;
 mod sides;
 
 pub(crate) use marks::is_seal;
-pub(crate) use plan::Hold;
+pub(crate) use plan::GroupWait;
 pub(crate) use review::{Action, Around};
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +39,7 @@ use std::time::Duration;
 use cs_folder::{Content, FileVersion, LocalChange, RelPath};
 use cs_identity::{NodeId, OpId};
 
-use crate::context::Context;
+use crate::base::context::Context;
 use crate::files::View;
 use crate::files::groups::kinds::{Kind, Part, Role};
 use crate::files::groups::ledger::{Ledger, Sealed};

@@ -33,12 +33,12 @@ pub(super) enum Plan<'a> {
     Apply(Option<&'a Sealed>),
     /// Devices have changed the state without knowing of each other.
     Diverged(Vec<&'a Sealed>),
-    Wait(Hold),
+    Wait(GroupWait),
 }
 
 /// Why a group does not change now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Hold {
+pub(crate) enum GroupWait {
     /// A part of another device's change has not arrived.
     Rest,
     /// This device has not sealed its own change.
@@ -53,7 +53,7 @@ pub(crate) enum Hold {
 pub(super) fn plan<'a>(ledger: &'a Ledger, facts: Facts<'_>) -> Plan<'a> {
     let tips = ledger.tips();
     if ledger.incomplete(facts.may_write).any(|author| !(facts.has_all_from)(author)) {
-        return Plan::Wait(Hold::Rest);
+        return Plan::Wait(GroupWait::Rest);
     }
     if tips.len() > 1 {
         return Plan::Diverged(tips);
@@ -65,12 +65,12 @@ pub(super) fn plan<'a>(ledger: &'a Ledger, facts: Facts<'_>) -> Plan<'a> {
 }
 
 /// Returns a reason to wait if a change has begun, and its end is not known.
-pub(super) fn unfinished(ledger: &Ledger, facts: Facts<'_>) -> Option<Hold> {
+pub(super) fn unfinished(ledger: &Ledger, facts: Facts<'_>) -> Option<GroupWait> {
     let open = || ledger.open().map(|(author, _)| author).filter(|author| (facts.may_write)(author));
     if facts.is_behind || open().any(|author| *author != facts.me) {
-        return Some(Hold::Rest);
+        return Some(GroupWait::Rest);
     }
-    open().next().map(|_| Hold::OwnChange)
+    open().next().map(|_| GroupWait::OwnChange)
 }
 
 /// Whether the working files must stay as they are, since the state is about to change. `here` is
@@ -115,7 +115,7 @@ pub(super) fn order(changes: Vec<Change>) -> Batch {
     all.map(|change| (change.path, change.content, change.versions)).collect()
 }
 
-impl fmt::Display for Hold {
+impl fmt::Display for GroupWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self {
             Self::Member(wait) => return write!(f, "its files change together, and for one of them {wait}"),

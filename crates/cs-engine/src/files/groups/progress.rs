@@ -5,11 +5,11 @@ use std::time::Duration;
 use cs_folder::{Content, Event, FileVersion, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 
-use crate::context::{Context, at_the_latest};
+use crate::base::context::{Context, at_the_latest};
 use crate::files::groups::Groups;
 use crate::files::groups::kinds::Role;
 use crate::files::groups::marks::{Seal, State, device};
-use crate::files::groups::plan::Hold;
+use crate::files::groups::plan::GroupWait;
 use crate::files::groups::review::{PACE, Sealing};
 use crate::files::tree::PathNode;
 use crate::files::{Batch, Files, TROUBLE_RETRY, View};
@@ -34,7 +34,7 @@ pub(super) struct Progress {
     pub(super) has_unmarked: bool,
     pub(super) holds_working: bool,
     /// Why the group waits, and since when.
-    pub(super) hold: Option<(Hold, Duration)>,
+    pub(super) hold: Option<(GroupWait, Duration)>,
     /// Whether the states have diverged, and differ.
     pub(super) is_contested: bool,
     pub(super) looked_at: Duration,
@@ -89,7 +89,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn wait(&mut self, now: Duration, hold: Hold) {
+    pub(super) fn wait(&mut self, now: Duration, hold: GroupWait) {
         self.hold = self.hold.filter(|(before, _)| *before == hold).or(Some((hold, now)));
     }
 
@@ -146,7 +146,7 @@ impl Groups {
     }
 
     /// Returns the groups that wait, each with the reason and the time since when.
-    pub(in crate::files) fn holds(&self) -> impl Iterator<Item = (&RelPath, Hold, Duration)> {
+    pub(in crate::files) fn holds(&self) -> impl Iterator<Item = (&RelPath, GroupWait, Duration)> {
         let hold = |root| self.progress.get(root)?.hold.map(|(hold, since)| (root, hold, since));
         self.active.iter().filter_map(hold)
     }
@@ -255,13 +255,13 @@ impl Files {
                 progress.is_calm = last == edited && !unread.any(is_inner);
                 if !progress.is_calm {
                     wait = SURVEY_RETRY;
-                    progress.wait(cx.now, Hold::OwnChange);
+                    progress.wait(cx.now, GroupWait::OwnChange);
                 }
                 if is_staged { Phase::Staged } else { Phase::Idle }
             }
             (_, Event::InUse { .. }) => {
                 wait = PROGRAM_RETRY;
-                progress.wait(cx.now, Hold::Program(*kind));
+                progress.wait(cx.now, GroupWait::Program(*kind));
                 Phase::Staged
             }
             (Phase::Placing(_, state), Event::Placed { is_complete: true, .. }) => {

@@ -11,11 +11,13 @@ use std::time::Duration;
 use cs_folder::{Command, Content, RelPath, Terms, Why};
 use cs_identity::{NodeId, OpId, Rights};
 
-use crate::context::{Context, at_the_latest};
+use crate::base::context::{Context, at_the_latest};
 use crate::files::groups::kinds::{Kind, Role, Step};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{State, Weight, device};
-use crate::files::groups::plan::{Change, Facts, Hold, Plan, holds_working_files, order, plan, unfinished};
+use crate::files::groups::plan::{
+    Change, Facts, GroupWait, Plan, holds_working_files, order, plan, unfinished,
+};
 use crate::files::groups::progress::{Phase, Progress};
 use crate::files::groups::sides::{Write, joined};
 use crate::files::groups::{Members, is_here};
@@ -141,7 +143,7 @@ impl Review<'_> {
             self.progress.look_at = self.progress.look_at.max(cx.now + UNMARKED_QUIET);
         }
         // No event shows the end of most waits. So each later input is a reason to look again.
-        let waits = self.progress.hold.is_some_and(|(hold, _)| hold != Hold::Decision);
+        let waits = self.progress.hold.is_some_and(|(hold, _)| hold != GroupWait::Decision);
         self.progress.has_news |= waits && self.progress.looked_at < cx.now;
         let is_asking = matches!(self.progress.phase, Phase::Surveying { .. } | Phase::Placing(..));
         let is_calm = std::mem::take(&mut self.progress.is_calm);
@@ -166,9 +168,9 @@ impl Review<'_> {
         false
     }
 
-    fn wait(&mut self, cx: &Context, hold: Hold) {
+    fn wait(&mut self, cx: &Context, hold: GroupWait) {
         self.progress.wait(cx.now, hold);
-        if let Hold::Member(_) = hold {
+        if let GroupWait::Member(_) = hold {
             // The folder keeps what it has fetched, but needs a new request after a failure.
             self.progress.phase = Phase::Idle;
         }
@@ -206,17 +208,17 @@ impl Review<'_> {
         self.actions.push(Action::Folder(Command::Survey { ticket, scopes }));
     }
 
-    fn diverge(&mut self, cx: &Context, sides: &[&Sealed], unfinished: Option<Hold>, is_sealable: bool) {
+    fn diverge(&mut self, cx: &Context, sides: &[&Sealed], unfinished: Option<GroupWait>, is_sealable: bool) {
         self.progress.is_contested = !self.members.are_equal(cx, sides);
         if !self.progress.is_contested {
-            self.wait(cx, unfinished.unwrap_or(Hold::Rest));
+            self.wait(cx, unfinished.unwrap_or(GroupWait::Rest));
             if unfinished.is_none() && is_sealable {
                 let (root, state) = (self.members.root.clone(), joined(sides));
                 self.actions.push(Action::Seal(Sealing { root, state, is_major: false, is_here: false }));
             }
             return;
         }
-        self.progress.wait(cx.now, Hold::Decision);
+        self.progress.wait(cx.now, GroupWait::Decision);
         if let Some(kept) = self.overtaking(cx, sides).filter(|_| unfinished.is_none() && is_sealable) {
             let ((writes, state), root) = (self.members.decide(cx, sides, kept), self.members.root.clone());
             self.actions.extend(writes.into_iter().map(Action::Write));
@@ -322,7 +324,7 @@ impl Review<'_> {
     }
 
     /// Returns the members that change together, or why they cannot.
-    fn gather(&mut self, cx: &Context, tip: Option<&Sealed>) -> Result<Vec<Change>, Hold> {
+    fn gather(&mut self, cx: &Context, tip: Option<&Sealed>) -> Result<Vec<Change>, GroupWait> {
         let Self { members, files, around, .. } = *self;
         let Members { root, kind, .. } = members;
         let is_here = is_here(around.view.tree, root, kind);
@@ -354,10 +356,10 @@ impl Review<'_> {
                 // The group is whole without a path that is ignored here, and with a spare directory.
                 let is_spare = wait == Wait::Retry
                     && local.state.fails_by(|why| matches!(why, Why::Ignored | Why::NotEmpty));
-                hold = hold.or((!is_spare).then_some(Hold::Member(wait)));
+                hold = hold.or((!is_spare).then_some(GroupWait::Member(wait)));
                 continue;
             } else if head.author != cx.me && around.view.replica.drafts.len() > 0 {
-                hold = Some(Hold::OwnChange);
+                hold = Some(GroupWait::OwnChange);
             }
             has_inner |= role != Role::Working;
             changes.push(self.change(cx, path, &node, step));

@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::{NodeId, OpId};
 
-use crate::context::Context;
+use crate::base::context::Context;
 use crate::files::groups::kinds::{Kind, Part, Role, Step};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Seal, State, Vector, Weight, device};
 use crate::files::groups::{Members, is_here, with_mark};
+use crate::files::merging::beside::beside;
 use crate::files::tree::{Head, PathNode, winner};
-use crate::merging::beside::beside;
+use crate::files::versions::file_versions;
 use crate::replica::Body;
 use crate::replica::drafts::past_of;
 
@@ -51,7 +52,7 @@ impl Members<'_> {
                 own.max_by_key(|head| head.clock).or_else(|| winner(heads)).cloned()
             }
             _ => {
-                let all = self.view.replica.file_versions(cx, self.view.tree, path).into_iter();
+                let all = file_versions(cx, self.view.replica, self.view.tree, path).into_iter();
                 let counting = all.filter(|head| is_of(side, head) && !self.view.tree.is_void(&head.id));
                 counting.max_by_key(|head| (head.clock, head.id))
             }

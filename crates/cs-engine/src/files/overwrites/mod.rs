@@ -19,10 +19,10 @@ use cs_folder::{Content, KeptVersion, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 use minicbor::{Decode, Encode};
 
-use crate::context::{Context, at_the_latest};
+use crate::base::context::{Context, at_the_latest};
 use crate::files::deletions::guard::{Amount, QUIET, STEP, WINDOW};
 use crate::files::tree::{Head, Tree};
-use crate::pruning::LEAST_DAYS;
+use crate::replica::prune_list::LEAST_DAYS;
 use measure::{Overwrite, beginning, masses, ticks};
 
 /// How long the versions before a mass overwrite are spared, in milliseconds.

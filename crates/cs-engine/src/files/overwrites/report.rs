@@ -6,12 +6,12 @@ use cs_folder::{RelPath, Why};
 use cs_identity::{NodeId, SpaceId};
 use cs_proto::{api, build};
 
-use crate::context::Context;
+use crate::base::context::Context;
+use crate::base::event::Event;
+use crate::base::text::{NAMED, show};
 use crate::files::overwrites::{Mass, Overwrites, SPARED_MS};
 use crate::files::paths::Paths;
 use crate::files::tree::Tree;
-use crate::ports::Event;
-use crate::reports::{NAMED, show};
 
 /// How long `status` names a mass overwrite, in milliseconds.
 const SHOWN_MS: u64 = 7 * 24 * 3600 * 1000;

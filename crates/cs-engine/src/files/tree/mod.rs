@@ -13,11 +13,13 @@ mod packing;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use cs_folder::{Access, Content, RelPath};
 use cs_identity::{NodeId, OpId};
 
-use crate::pages::Pages;
-use crate::selective_sync::Parts;
-use cs_folder::{Access, Content, RelPath};
+use crate::base::pages::Pages;
+use crate::files::orphans::Orphans;
+use crate::files::selection::Selection;
+use crate::replica::drafts::{Draft, Edit};
 
 /// A version that nothing supersedes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -198,6 +200,14 @@ impl Totals {
         }
     }
 
+    /// Returns the size of what an edit leaves at its path. A document counts as an empty file.
+    pub(crate) fn of_draft(draft: &Draft) -> Self {
+        match &draft.edit {
+            Edit::File(version) => Self::of(&version.content),
+            Edit::Document { value, .. } => Self { files: value.is_some().into(), bytes: 0 },
+        }
+    }
+
     fn replace(&mut self, part: Self, by: Self) {
         self.files = self.files + by.files - part.files;
         self.bytes = self.bytes + by.bytes - part.bytes;
@@ -227,9 +237,10 @@ pub(crate) struct Tree {
     totals: Totals,
     /// The part of `totals` whose content is not in the folder.
     lacking: Totals,
-    parts: Parts,
+    selection: Selection,
     /// The part of `lacking` that this device does not keep.
     absent: Totals,
+    pub(crate) orphans: Orphans,
 }
 
 impl Tree {
@@ -322,8 +333,8 @@ impl Tree {
 
     /// Forgets all versions, and returns what the folder holds. Used to build the tree again.
     pub(crate) fn take_on_disk(&mut self) -> Vec<(RelPath, Vec<OpId>)> {
-        let Self { nodes, parts, .. } = std::mem::take(self);
-        *self = Self { parts, ..Self::default() };
+        let Self { nodes, selection, orphans, .. } = std::mem::take(self);
+        *self = Self { selection, orphans, ..Self::default() };
         let held = nodes.copies(Bound::Unbounded).filter(|(_, node)| !node.on_disk.is_empty());
         held.map(|(path, node)| (path, node.on_disk)).collect()
     }
@@ -336,7 +347,7 @@ impl Tree {
             edit(node);
             node.need = match node.is_settled() {
                 true => Need::Nothing,
-                false if node.on_disk.is_empty() && !self.parts.keeps(path) => Need::Elsewhere,
+                false if node.on_disk.is_empty() && !self.selection.keeps(path) => Need::Elsewhere,
                 false => Need::Change,
             };
             let sums = [&mut self.totals, &mut self.lacking, &mut self.absent];
@@ -415,15 +426,15 @@ impl Tree {
     }
 
     /// Sets which parts of the space this device keeps.
-    pub(crate) fn keep_parts(&mut self, parts: Parts) {
-        self.parts = parts;
+    pub(crate) fn select(&mut self, selection: Selection) {
+        self.selection = selection;
         let open: Vec<RelPath> =
             self.iter().filter(|(_, node)| node.need != Need::Nothing).map(|(path, _)| path).collect();
         open.iter().for_each(|path| self.change(path, |_| {}));
     }
 
-    pub(crate) fn parts(&self) -> &Parts {
-        &self.parts
+    pub(crate) fn selection(&self) -> &Selection {
+        &self.selection
     }
 
     /// Whether a path is in no part that this device keeps, and the folder has nothing of it.

@@ -1,12 +1,11 @@
 //! Nodes as bytes, for pages that are not in use. A file of one chunk takes about 100 bytes.
 
-use cs_identity::wire::take_array;
+use cs_identity::wire::{put_varint, take_array, take_u8};
 
 use super::{Head, Need, PathNode};
-use crate::pages::packing::{
+use crate::base::pages::packing::{
     Authors, Packed, put_content, put_ids, take_content, take_id, take_ids, take_list,
 };
-use cs_identity::wire::{put_varint, take_u8};
 
 /// Flags next to the [`Need`] of a node, for the two usual cases. Otherwise the versions are listed.
 const NOTHING_ON_DISK: u8 = 4;
@@ -65,7 +64,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::pages::tests::{author, check_map, content, id};
+    use crate::base::pages::tests::{author, check_map, content, id};
 
     #[test]
     fn pages_of_nodes_are_an_ordered_map() {

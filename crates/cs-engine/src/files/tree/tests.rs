@@ -1,8 +1,9 @@
 //! Which version belongs in the folder, and what is a conflict (NODE-9).
 
-use super::*;
 use cs_folder::ChunkList;
 use cs_identity::SecretKey;
+
+use super::*;
 
 fn path(text: &str) -> RelPath {
     RelPath::new(text).unwrap()

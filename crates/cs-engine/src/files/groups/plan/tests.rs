@@ -129,7 +129,7 @@ fn ordered(kind: Kind, root: &str, changes: &[&str]) -> Vec<String> {
     };
     let show = |(path, content, _): (RelPath, Content, _)| {
         let sign = if content == Content::Deleted { "-" } else { "" };
-        format!("{sign}{}", crate::reports::show(&path))
+        format!("{sign}{}", crate::base::text::show(&path))
     };
     order(changes.iter().map(change).collect()).into_iter().map(show).collect()
 }
@@ -202,7 +202,10 @@ fn nobody_waits_for_the_change_of_a_revoked_device() {
     let mut ledger = Ledger::default();
     ledger.note_mark(id(0), 1, Weight::Major, Role::State);
     let revoked = Facts { may_write: &|_| false, ..facts() };
-    assert_eq!((plan(&ledger, facts()), plan(&ledger, revoked)), (Plan::Wait(Hold::Rest), Plan::Apply(None)));
+    assert_eq!(
+        (plan(&ledger, facts()), plan(&ledger, revoked)),
+        (Plan::Wait(GroupWait::Rest), Plan::Apply(None))
+    );
     let holds = |facts| holds_working_files(&ledger, &State::default(), facts);
     assert_eq!((holds(facts()), holds(revoked)), (true, false));
 }

@@ -1,0 +1,197 @@
+//! One large file, or several small ones, whose chunks are looked for at keepers, a page at a time.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use cs_folder::wire::decode_list;
+use cs_folder::{ChunkId, ChunkList, ChunkRef, Content, RelPath};
+use cs_identity::OpId;
+use cs_keeper::Segment;
+use cs_proto::wire::MAX_NAMES;
+
+use crate::backup::answers::{Looked, Margin};
+use crate::backup::confirmed::KeeperFilter;
+use crate::backup::guesses::Guesses;
+use crate::backup::sender::{CHUNK_OVERHEAD, Wanted};
+use crate::base::context::Context;
+use crate::files::tree::{Head, PathNode};
+use crate::replica::Replica;
+
+/// The most chunks that are looked for and read at once, and the most bytes in them.
+pub(super) const PAGE: usize = 512;
+pub(super) const PAGE_BYTES: u64 = 8 << 20;
+
+#[derive(Default)]
+pub(super) struct Batch {
+    pub(super) kind: Kind,
+    pub(super) files: Vec<File>,
+    pub(super) wanted: Wanted,
+    /// Chunks that were not looked for yet, each with the position of its file.
+    pub(super) rest: VecDeque<(usize, ChunkRef)>,
+    /// The size of a large file, and the parts of its list of chunks that were read.
+    pub(super) list: Option<(u64, BTreeMap<ChunkId, Vec<u8>>)>,
+    /// The chunks that keepers are asked for now, by their sealed names.
+    pub(super) names: BTreeMap<[u8; 32], ChunkId>,
+    pub(super) page: BTreeMap<ChunkId, Looked>,
+    /// The chunks of the page that are looked for under their likely names only (NODE-97).
+    pub(super) guessed: BTreeSet<ChunkId>,
+    /// The chunks for which that was not enough.
+    pub(super) missed: BTreeSet<ChunkId>,
+    /// How many keepers have not answered.
+    pub(super) unanswered: usize,
+    /// The segments of which a sample is being read back.
+    pub(super) samples: BTreeSet<Segment>,
+    /// The chunks that are being reserved, by the names that they will have.
+    pub(super) reserving: BTreeMap<[u8; 32], Looked>,
+    /// The chunks that are being read, from the folder or from keepers.
+    pub(super) reading: BTreeSet<ChunkId>,
+    pub(super) until: Duration,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// The next files in the order of their paths.
+    #[default]
+    Search,
+    /// Files that were written during the search.
+    Newcomers,
+    /// Files that were just sent. The keepers are only asked.
+    Check,
+}
+
+pub(super) struct File {
+    pub(super) path: RelPath,
+    pub(super) version: OpId,
+    epoch: u64,
+    /// Whether the folder has this version.
+    pub(super) is_here: bool,
+    /// `None` if the keepers lack a chunk.
+    pub(super) margin: Option<Margin>,
+    pub(super) holders: KeeperFilter,
+    /// Whether its chunks are sent if keepers need them.
+    pub(super) may_send: bool,
+    /// Whether this device has sent a chunk of it.
+    pub(super) has_sent: bool,
+    /// Whether a chunk of it was reserved already.
+    pub(super) is_shared: bool,
+}
+
+impl Batch {
+    /// Adds a version of a file. Returns `false` if it needs another batch.
+    pub(super) fn add(
+        &mut self,
+        cx: &Context,
+        replica: &Replica,
+        (path, node): (&RelPath, &PathNode),
+        head: &Head,
+    ) -> bool {
+        let Content::File { size, chunks, .. } = &head.content else { return true };
+        let (wanted, is_large) = (redundancy(replica, path), matches!(chunks, ChunkList::Indirect(_)));
+        if self.files.is_empty() {
+            (self.wanted, self.list) = (wanted, is_large.then(|| (*size, BTreeMap::new())));
+        } else if is_large || self.list.is_some() || self.wanted != wanted || self.rest.len() >= PAGE {
+            return false;
+        }
+        self.rest.extend(chunks.refs().iter().map(|chunk| (self.files.len(), *chunk)));
+        let is_here = node.is_settled() && node.shows(&head.content);
+        // Finding the epoch costs a read of the store.
+        let matters = !is_here || replica.keys.has_former_storage();
+        let operation = matters.then(|| replica.stored_operation(cx, &head.id)).flatten();
+        self.files.push(File {
+            path: path.clone(),
+            version: head.id,
+            epoch: operation.map_or(u64::MAX, |operation| operation.epoch),
+            is_here,
+            margin: Some(Margin::MAX),
+            holders: KeeperFilter::default(),
+            may_send: self.kind != Kind::Check,
+            has_sent: false,
+            is_shared: false,
+        });
+        true
+    }
+
+    /// Whether an answer of a keeper or of the folder is awaited.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.unanswered + self.samples.len() + self.reserving.len() + self.reading.len() > 0
+    }
+
+    /// Whether the folder has a chunk of the page.
+    pub(super) fn is_here(&self, looked: &Looked) -> bool {
+        looked.files.iter().any(|at| self.files[*at].is_here)
+    }
+
+    /// Returns a chunk of the page with a version that has it.
+    pub(super) fn with_version(&self, looked: &Looked) -> Option<(OpId, ChunkId)> {
+        Some((self.files[*looked.files.first()?].version, looked.chunk.id))
+    }
+
+    /// Takes the next page of chunks, and returns the names that they may have at keepers.
+    pub(super) fn next_page(&mut self, replica: &Replica, guesses: &Guesses) -> Vec<u8> {
+        let (mut bytes, mut secrets) = (0, BTreeMap::new());
+        self.guessed.clear();
+        while self.names.len() < PAGE
+            && (bytes < PAGE_BYTES || self.kind == Kind::Check)
+            && let Some((file, chunk)) = self.rest.pop_front()
+        {
+            bytes += u64::from(chunk.len);
+            let File { epoch, is_here, .. } = self.files[file];
+            let is_missed = self.missed.contains(&chunk.id);
+            let (secrets, is_guess) = secrets.entry((epoch, is_here, is_missed)).or_insert_with(|| {
+                // A file that was renamed while it was on no device has the names of an older secret.
+                let mut secrets = match is_here {
+                    true => replica.keys.storage_secrets_since(epoch),
+                    false => replica.keys.storage_secrets(Some(epoch)),
+                };
+                let is_guess = !is_missed && guesses.shorten(&mut secrets);
+                (secrets, is_guess)
+            });
+            self.guessed.extend(is_guess.then_some(chunk.id));
+            self.names.extend(secrets.iter().map(|secret| (secret.name(&chunk.id), chunk.id)));
+            let new = Looked { chunk, files: Vec::new(), segments: BTreeMap::new() };
+            self.page.entry(chunk.id).or_insert(new).files.push(file);
+        }
+        self.names.keys().take(MAX_NAMES).flatten().copied().collect()
+    }
+
+    /// Looks for a chunk again under all its names, if the page had only some. Returns whether so.
+    pub(super) fn look_further(&mut self, looked: &Looked) -> bool {
+        let is_guess = self.guessed.contains(&looked.chunk.id) && self.missed.insert(looked.chunk.id);
+        looked.files.iter().filter(|_| is_guess).for_each(|file| self.rest.push_front((*file, looked.chunk)));
+        is_guess
+    }
+
+    /// Adds the chunks of a large file, once its list was read. Returns `false` if that has failed.
+    /// The list stays among the chunks, since a device that fetches the file needs it first.
+    pub(super) fn add_listed(&mut self) -> bool {
+        let Some((size, parts)) = self.list.take() else { return true };
+        let parts = self.rest.iter().filter_map(|(_, part)| parts.get(&part.id));
+        let chunks = decode_list(&parts.flatten().copied().collect::<Vec<u8>>(), size);
+        chunks.map(|chunks| self.rest.extend(chunks.into_iter().map(|chunk| (0, chunk)))).is_ok()
+    }
+
+    /// Stops sending the files whose chunks do not fit. Smaller files may still fit.
+    pub(super) fn leave_out_too_large(&mut self, needed: &[Looked], fits: impl Fn(u64) -> bool) {
+        let mut needs = vec![0; self.files.len()];
+        for Looked { chunk, files, .. } in needed {
+            // A file may have the same chunk several times.
+            for same in files.chunk_by(PartialEq::eq) {
+                needs[same[0]] += u64::from(chunk.len) + CHUNK_OVERHEAD;
+            }
+        }
+        let mut taken = 0;
+        for (file, need) in self.files.iter_mut().zip(needs).filter(|(file, need)| file.may_send && *need > 0)
+        {
+            file.may_send = fits(taken + need);
+            if file.may_send {
+                taken += need;
+            }
+        }
+    }
+}
+
+/// Returns the redundancy that the policy of a path asks for.
+fn redundancy(replica: &Replica, path: &RelPath) -> Wanted {
+    let redundancy = replica.members.graph.policy_at(&replica.keys.blind(path)?.ok()?).redundancy?;
+    Some((redundancy.data, redundancy.parity))
+}

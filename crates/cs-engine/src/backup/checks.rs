@@ -1,0 +1,210 @@
+//! Checks what the keepers store now, for `cosync safe` (NODE-50).
+//!
+//! A check inspects the segments that this device relies on. If it finds a loss, the device forgets
+//! its confirmations. The next search then sends the content again that keepers cannot rebuild.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cs_folder::{ChunkId, Content};
+use cs_identity::{NodeId, OpId};
+use cs_keeper::{Answer, Findings, Inspection, Segment};
+
+use crate::backup::answers::{sound_key, sound_segments};
+use crate::backup::client::Client;
+use crate::backup::lookup::{Lists, Lookup, ReadChunk, sealed_names};
+use crate::backup::uploads::Uploads;
+use crate::backup::{Keepers, View};
+use crate::base::context::Context;
+
+/// How long a check waits for a search. One that reads content waits as long as answers arrive.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// What a check does.
+pub(crate) struct CheckPlan {
+    /// The share of each shard that is read, from 0 to 1.
+    pub(crate) share: f64,
+    /// Whether the keepers must first confirm all versions again.
+    pub(crate) must_confirm: bool,
+    /// Only the segments of these versions are inspected. `None` means all segments.
+    pub(crate) only: Option<Vec<(OpId, Content)>>,
+}
+
+/// The running checks, by their numbers.
+#[derive(Default)]
+pub(super) struct Checks(BTreeMap<u64, Check>);
+
+struct Check {
+    plan: CheckPlan,
+    step: Step,
+    findings: Vec<(NodeId, Findings)>,
+}
+
+enum Step {
+    Confirming(Search),
+    Listing(Lists, BTreeSet<ChunkId>),
+    Finding(Lookup),
+    Inspecting(Inspection),
+    /// Waits for the search after a loss.
+    Repairing(Search),
+    Over,
+}
+
+/// The wait for a search of `uploads`.
+struct Search {
+    until: Duration,
+    changes: u64,
+}
+
+impl Keepers {
+    pub(crate) fn begin_check(&mut self, cx: &mut Context, view: &View<'_>, number: u64, plan: CheckPlan) {
+        let mut search = Search::new(cx, &self.uploads);
+        if plan.must_confirm {
+            self.confirm_again(cx, view);
+        } else {
+            search.until = cx.now;
+        }
+        self.checks.0.insert(number, Check { plan, step: Step::Confirming(search), findings: Vec::new() });
+    }
+
+    /// Continues a check. Returns what it has found so far, and whether it is over.
+    pub(crate) fn poll_check(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        number: u64,
+    ) -> (Vec<(NodeId, Findings)>, bool) {
+        let Some(check) = self.checks.0.get_mut(&number) else { return (Vec::new(), true) };
+        while check.advance(cx, view, &mut self.client, &mut self.uploads) {}
+        (check.findings.clone(), matches!(check.step, Step::Over))
+    }
+
+    /// Ends all other checks.
+    pub(crate) fn retain_checks(&mut self, is_wanted: impl Fn(u64) -> bool) {
+        self.checks.0.retain(|number, _| is_wanted(*number));
+    }
+}
+
+impl Checks {
+    pub(super) fn take_answer(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        client: &mut Client,
+        answer: &Answer,
+    ) {
+        for check in self.0.values_mut() {
+            match &mut check.step {
+                Step::Finding(lookup) => {
+                    lookup.take(answer);
+                    lookup.advance(cx, view, client);
+                }
+                Step::Inspecting(inspection) => {
+                    client.run(cx, view, |cx, roster| inspection.handle_answer(cx, roster, answer));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn take_chunk(&mut self, now: Duration, client: &mut Client, read: &ReadChunk<'_>) {
+        for check in self.0.values_mut() {
+            if let Step::Listing(lists, chunks) = &mut check.step {
+                lists.take(now, client, read);
+                chunks.extend(lists.poll(now, client).into_iter().filter_map(|(_, ids)| ids).flatten());
+            }
+        }
+    }
+}
+
+impl Check {
+    /// Returns whether another step has begun.
+    fn advance(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        client: &mut Client,
+        uploads: &mut Uploads,
+    ) -> bool {
+        let share = self.plan.share;
+        let inspect = |cx: &mut Context, client: &mut Client, segments: Vec<Segment>| {
+            Step::Inspecting(
+                client.run(cx, view, |cx, roster| Inspection::begin(cx, roster, segments, share)),
+            )
+        };
+        if let Step::Confirming(search) | Step::Repairing(search) = &mut self.step
+            && !search.is_over(cx, uploads, share)
+        {
+            return false;
+        }
+        self.step = match &mut self.step {
+            Step::Confirming(_) => match self.plan.only.take() {
+                Some(versions) => {
+                    let mut lists = Lists::default();
+                    versions.iter().for_each(|(version, content)| _ = lists.add(*version, content));
+                    let named = versions.iter().flat_map(|(_, content)| content.refs());
+                    Step::Listing(lists, named.map(|chunk| chunk.id).collect())
+                }
+                None => inspect(cx, client, sound_segments(cx, &view.id)),
+            },
+            Step::Listing(lists, chunks) => {
+                chunks.extend(lists.poll(cx.now, client).into_iter().filter_map(|(_, ids)| ids).flatten());
+                if !lists.is_empty() {
+                    return false;
+                }
+                Step::Finding(Lookup::new(client.roster.trusted(view.links), sealed_names(view, chunks)))
+            }
+            Step::Finding(lookup) => {
+                if !lookup.advance(cx, view, client) {
+                    return false;
+                }
+                inspect(cx, client, lookup.found.keys().copied().collect())
+            }
+            Step::Inspecting(inspection) => {
+                client.run(cx, view, |cx, roster| inspection.advance(cx, roster));
+                self.findings = inspection.findings().collect();
+                if !inspection.is_over() {
+                    return false;
+                }
+                heed(cx, view, client, uploads, inspection)
+            }
+            Step::Repairing(_) => Step::Over,
+            Step::Over => return false,
+        };
+        true
+    }
+}
+
+/// Updates the confirmations after an inspection, and returns the next step.
+fn heed(
+    cx: &mut Context,
+    view: &View<'_>,
+    client: &mut Client,
+    uploads: &mut Uploads,
+    inspection: &Inspection,
+) -> Step {
+    let answered = inspection.findings().filter(|(_, found)| !found.is_incomplete).count();
+    if inspection.findings().any(|(_, found)| found.has_lost) {
+        uploads.forget_confirmed(cx, view.replica, client);
+    } else if answered >= view.replica.members.all_keepers().len() && !inspection.unknown().is_empty() {
+        // Another device has stored their chunks in new segments, or a purge has removed them.
+        inspection.unknown().iter().for_each(|segment| cx.store.remove_local(&sound_key(&view.id, segment)));
+    } else {
+        return Step::Over;
+    }
+    uploads.confirm_again(cx, view, client);
+    Step::Repairing(Search::new(cx, uploads))
+}
+
+impl Search {
+    fn new(cx: &Context, uploads: &Uploads) -> Self {
+        Self { until: cx.now + PATIENCE, changes: uploads.confirmed.changes }
+    }
+
+    fn is_over(&mut self, cx: &Context, uploads: &Uploads, share: f64) -> bool {
+        if share > 0.0 && self.changes != uploads.confirmed.changes {
+            *self = Self::new(cx, uploads);
+        }
+        uploads.is_search_over() || self.until <= cx.now
+    }
+}

@@ -1,0 +1,97 @@
+//! Compresses chunks before they are sealed for keepers (NODE-69).
+//!
+//! A compressed chunk is called *packed*. It has the same name as the plain one, so either is stored
+//! only once, and every version finds it for a purge or a renewal.
+
+use cs_crypto::epoch::ChunkKey;
+use cs_crypto::sealed::{SealedChunk, StorageSecret};
+use cs_folder::ChunkId;
+use cs_identity::{NodeId, Rights, SpaceId};
+use cs_proto::api::PathProblem;
+use cs_proto::wire::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, unpack};
+use cs_store::segment::SegmentInfo;
+
+use crate::base::context::Context;
+use crate::replica::Replica;
+use crate::replica::replication::seen::Seen;
+
+/// The key prefix of the note that keepers have packed chunks. The space's ID follows.
+const HAS_PACKED: &[u8] = b"kept-packed/";
+
+/// Seals the chunks of uploads.
+#[derive(Default)]
+pub(super) struct Sealer {
+    /// `None` while chunks must stay as they are.
+    compressor: Option<Compressor>,
+}
+
+impl Sealer {
+    /// Decides whether the next chunks are packed. Every member that may read must have shown that
+    /// it can read them, and that it allows compression.
+    pub(super) fn review(&mut self, cx: &Context, replica: &Replica, seen: &Seen) {
+        const BOTH: u64 = ABILITY_PACKED_CHUNKS | ABILITY_COMPRESSION;
+        let agrees = |reader| seen.of(&reader).is_some_and(|it| it.can(BOTH));
+        let may_pack = cx.compresses && other_readers(replica).all(agrees);
+        self.compressor = may_pack.then(|| self.compressor.take().unwrap_or_default());
+    }
+
+    /// Frees the memory of the compressor, until the next review.
+    pub(super) fn rest(&mut self) {
+        self.compressor = None;
+    }
+
+    /// Returns a sealed chunk, and whether it is packed.
+    pub(super) fn seal(
+        &mut self,
+        secret: &StorageSecret,
+        key: &ChunkKey,
+        content: &[u8],
+    ) -> (SealedChunk, bool) {
+        match self.compressor.as_mut().and_then(|it| it.pack(content)) {
+            Some(packed) => (secret.seal_packed(key, content, &packed), true),
+            None => (secret.seal(key, content), false),
+        }
+    }
+}
+
+/// Returns the content of a sealed chunk, plain or packed.
+pub(super) fn open(secret: &StorageSecret, key: &ChunkKey, id: &ChunkId, sealed: &[u8]) -> Option<Vec<u8>> {
+    secret.open(key, id, sealed).or_else(|_| secret.open_packed(key, id, sealed, unpack)).ok()
+}
+
+/// Whether the maker of a segment has marked it as one with packed chunks.
+pub(super) fn has_packed(replica: &Replica, info: &SegmentInfo) -> bool {
+    replica.keys.storage_secrets(None).iter().any(|secret| secret.packed_id() == info.secret)
+}
+
+/// Notes that this device has made or read a segment with packed chunks.
+pub(super) fn note_packed(cx: &mut Context, space: &SpaceId) {
+    cx.store.put_local(&[HAS_PACKED, space.as_bytes()].concat(), &[]);
+}
+
+/// Returns the members that cannot read everything at keepers: they came with an older version
+/// after chunks were packed.
+pub(super) fn outdated_readers(cx: &Context, replica: &Replica, seen: &Seen) -> Vec<NodeId> {
+    if cx.store.local(&[HAS_PACKED, replica.id.as_bytes()].concat()).is_none() {
+        return Vec::new();
+    }
+    other_readers(replica)
+        .filter(|reader| seen.of(reader).is_some_and(|it| !it.can(ABILITY_PACKED_CHUNKS)))
+        .collect()
+}
+
+/// Tells the user about the [`outdated_readers`].
+pub(crate) fn outdated_problems(cx: &Context, replica: &Replica, seen: &Seen) -> Vec<PathProblem> {
+    let why = |reader| {
+        let called = cx.called(&reader);
+        format!("The cosync on {called} is too old to read compressed content from keepers. Update it.")
+    };
+    let problem = |reader| PathProblem { path: String::new(), why: why(reader) };
+    outdated_readers(cx, replica, seen).into_iter().map(problem).collect()
+}
+
+fn other_readers(replica: &Replica) -> impl Iterator<Item = NodeId> {
+    let (members, on_paper) = (&replica.members, replica.members.recovery_keys());
+    let readers = members.members_without_spare_keys().filter(|(_, rights)| rights.contains(Rights::READ));
+    readers.map(|(who, _)| who).filter(move |who| *who != members.me && !on_paper.contains(who))
+}

@@ -1,0 +1,302 @@
+//! A map from paths to values that takes little memory.
+//!
+//! A few consecutive values form a *page*. A page is packed into bytes, and *opened* when a value in
+//! it is read or changed. [`Pages::close`] packs the open ones again. A walk through the whole map
+//! should use [`Pages::copies`], which opens none.
+
+pub(crate) mod packing;
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::iter::{once, successors};
+use std::ops::Bound;
+
+use cs_folder::RelPath;
+
+use packing::{Authors, Packed, pack, unpack};
+
+/// A page with more values is split. Opening a page takes a few microseconds.
+const VALUES_MAX: usize = if cfg!(test) { 3 } else { 24 };
+
+type Entry<V> = (RelPath, V);
+
+/// A map from paths to values. Paths are never removed.
+#[derive(Debug)]
+pub(crate) struct Pages<V> {
+    /// Page 0 has the lowest paths.
+    pages: Vec<Page<V>>,
+    /// The other pages, by their lowest path.
+    starts: BTreeMap<RelPath, usize>,
+    /// The entries of `starts` whose pages have marked values.
+    marked: BTreeMap<RelPath, usize>,
+    opened: RefCell<Vec<usize>>,
+    authors: Authors,
+    len: usize,
+}
+
+#[derive(Debug)]
+struct Page<V> {
+    packed: Box<[u8]>,
+    /// Whether `packed` is out of date.
+    is_changed: bool,
+    open: OnceCell<Vec<Entry<V>>>,
+    /// The number of the next page. The last page has 0 here.
+    next: u32,
+    /// How many of its values are marked.
+    marked: u16,
+}
+
+impl<V> Page<V> {
+    fn of(entries: Vec<Entry<V>>, next: u32) -> Self {
+        Self { packed: Box::default(), is_changed: true, open: entries.into(), next, marked: 0 }
+    }
+}
+
+impl<V> Default for Pages<V> {
+    fn default() -> Self {
+        Self {
+            pages: vec![Page::of(Vec::new(), 0)],
+            starts: BTreeMap::new(),
+            marked: BTreeMap::new(),
+            opened: vec![0].into(),
+            authors: Authors::default(),
+            len: 0,
+        }
+    }
+}
+
+impl<V: Packed> Pages<V> {
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) fn get(&self, path: &RelPath) -> Option<&V> {
+        let entries = self.open(self.page_of(path));
+        Some(&entries[entries.binary_search_by(|(own, _)| own.cmp(path)).ok()?].1)
+    }
+
+    /// Returns the values from a path on. Opens their pages.
+    pub(crate) fn from(&self, from: Bound<&RelPath>) -> impl Iterator<Item = (&RelPath, &V)> + use<'_, V> {
+        let (page, at) = self.find(from);
+        self.following(page).flat_map(|page| self.open(page)).skip(at).map(|(path, value)| (path, value))
+    }
+
+    /// Returns copies of the values from a path on. Opens only the first page.
+    pub(crate) fn copies(&self, from: Bound<&RelPath>) -> impl Iterator<Item = Entry<V>> + use<'_, V> {
+        let (page, at) = self.find(from);
+        self.following(page).flat_map(|page| self.copy(page)).skip(at)
+    }
+
+    /// Returns copies of the marked values from a path on. Reads only pages that have some.
+    pub(crate) fn marked(&self, from: Option<RelPath>) -> impl Iterator<Item = Entry<V>> {
+        let after = from.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        let later = self.marked.range::<RelPath, _>((after, Bound::Unbounded)).map(|(_, page)| *page);
+        let first =
+            once(from.as_ref().map_or(0, |from| self.page_of(from))).filter(|at| self.pages[*at].marked > 0);
+        let entries = first.chain(later).flat_map(|page| self.copy(page));
+        entries.filter(move |(path, value)| value.is_marked() && Some(path) >= from.as_ref())
+    }
+
+    /// Lets `edit` change the value of a path. A new value has the default.
+    pub(crate) fn edit(&mut self, path: &RelPath, edit: impl FnOnce(&mut V))
+    where
+        V: Default,
+    {
+        self.limit_open();
+        let number = self.page_of(path);
+        let found = self.open(number).binary_search_by(|(own, _)| own.cmp(path));
+        let page = &mut self.pages[number];
+        page.is_changed = true;
+        let entries = page.open.get_mut().expect("it was just opened");
+        let at = found.unwrap_or_else(|at| {
+            entries.insert(at, (path.clone(), V::default()));
+            self.len += 1;
+            at
+        });
+        edit(&mut entries[at].1);
+        if entries.len() > VALUES_MAX {
+            // Paths that are added in order fill their pages.
+            let stay = if at == VALUES_MAX { at } else { entries.len() / 2 };
+            let rest = entries.split_off(stay);
+            self.add_page(number, rest);
+        }
+        self.recount(number);
+    }
+
+    /// Closes all pages, if many are open.
+    pub(crate) fn limit_open(&mut self) {
+        if self.opened.get_mut().len() > if cfg!(test) { 2 } else { V::OPEN_MAX } {
+            self.close();
+        }
+    }
+
+    /// Packs all open pages.
+    pub(crate) fn close(&mut self) {
+        for number in std::mem::take(self.opened.get_mut()) {
+            let page = &mut self.pages[number];
+            let Some(entries) = page.open.take().filter(|_| page.is_changed) else { continue };
+            page.is_changed = false;
+            match pack(&mut self.authors, &entries) {
+                // A start changes every page. New allocations would leave the old ones as holes.
+                bytes if bytes.len() == page.packed.len() => page.packed.copy_from_slice(&bytes),
+                bytes => page.packed = bytes.as_slice().into(),
+            }
+        }
+    }
+
+    fn open(&self, number: usize) -> &[Entry<V>] {
+        let page = &self.pages[number];
+        page.open.get_or_init(|| {
+            self.opened.borrow_mut().push(number);
+            unpack(&self.authors, &page.packed)
+        })
+    }
+
+    fn copy(&self, number: usize) -> Vec<Entry<V>> {
+        let Page { packed, open, .. } = &self.pages[number];
+        open.get().map_or_else(|| unpack(&self.authors, packed), Vec::clone)
+    }
+
+    fn page_of(&self, path: &RelPath) -> usize {
+        self.starts.range(..=path).next_back().map_or(0, |(_, page)| *page)
+    }
+
+    /// Returns the page of a bound, and how many of its values are before the bound.
+    fn find(&self, from: Bound<&RelPath>) -> (usize, usize) {
+        let (Bound::Included(path) | Bound::Excluded(path)) = from else { return (0, 0) };
+        let is_before = |(own, _): &Entry<V>| own < path || Bound::Excluded(own) == from;
+        let page = self.page_of(path);
+        (page, self.open(page).partition_point(is_before))
+    }
+
+    /// Returns a page and those after it.
+    fn following(&self, page: usize) -> impl Iterator<Item = usize> {
+        successors(Some(page), |page| Some(self.pages[*page].next as usize).filter(|next| *next > 0))
+    }
+
+    /// Adds a page with these values after the page `before`.
+    fn add_page(&mut self, before: usize, entries: Vec<Entry<V>>) {
+        let number = self.pages.len();
+        let next = std::mem::replace(&mut self.pages[before].next, number as u32);
+        self.starts.insert(entries[0].0.clone(), number);
+        self.pages.push(Page::of(entries, next));
+        self.opened.get_mut().push(number);
+        self.recount(number);
+    }
+
+    /// Counts the marked values of a page, after it was changed.
+    fn recount(&mut self, number: usize) {
+        let page = &mut self.pages[number];
+        let entries = page.open.get().expect("a changed page is open");
+        let count = entries.iter().filter(|(_, value)| value.is_marked()).count() as u16;
+        // Every page but the first begins with the path that it has in `starts`.
+        let (start, _) = &entries[0];
+        match (std::mem::replace(&mut page.marked, count), count) {
+            (0, 1..) if number > 0 => drop(self.marked.insert(start.clone(), number)),
+            (1.., 0) => drop(self.marked.remove(start)),
+            _ => {}
+        }
+    }
+}
+
+/// A map from which values can be removed. Their paths stay, and take a few bytes each.
+impl<T: Packed> Pages<Option<T>> {
+    pub(crate) fn value(&self, path: &RelPath) -> Option<&T> {
+        self.get(path)?.as_ref()
+    }
+
+    /// Returns copies of all values. Opens no page.
+    pub(crate) fn values(&self) -> impl Iterator<Item = Entry<T>> {
+        self.copies(Bound::Unbounded).filter_map(|(path, value)| Some((path, value?)))
+    }
+
+    /// Sets or removes the value of a path. Returns the former one.
+    pub(crate) fn replace(&mut self, path: &RelPath, mut value: Option<T>) -> Option<T> {
+        if value.is_some() || self.value(path).is_some() {
+            self.edit(path, |own| std::mem::swap(own, &mut value));
+        }
+        value
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::fmt::Debug;
+
+    use cs_identity::{NodeId, OpId, SecretKey};
+    use proptest::collection::vec as some;
+    use proptest::prelude::*;
+
+    use super::*;
+    use cs_folder::{ChunkList, ChunkRef, Content};
+
+    fn path() -> impl Strategy<Value = RelPath> {
+        "[ab]{1,2}(/[ab-]{1,2})?".prop_map(|text| RelPath::new(text).unwrap())
+    }
+
+    pub(crate) fn content() -> impl Strategy<Value = Content> {
+        let refs = some(any::<([u8; 32], u32)>().prop_map(|(id, len)| ChunkRef { id, len }), 0..3);
+        let file =
+            (any::<(u64, bool, i64, bool)>(), refs).prop_map(|((size, exec, mtime_ns, is_inline), refs)| {
+                let chunks = if is_inline { ChunkList::Inline(refs) } else { ChunkList::Indirect(refs) };
+                Content::File { size, exec, mtime_ns, chunks }
+            });
+        let link = some(any::<u8>(), 0..5).prop_map(|target| Content::Symlink { target });
+        prop_oneof![Just(Content::Deleted), Just(Content::Dir), link, file]
+    }
+
+    pub(crate) fn id() -> impl Strategy<Value = OpId> {
+        (0u8..4).prop_map(|n| OpId::from_bytes([n; 32]))
+    }
+
+    pub(crate) fn author() -> impl Strategy<Value = NodeId> {
+        proptest::sample::select([1, 2, 3].map(|n| SecretKey::from_bytes([n; 32]).node_id()).to_vec())
+    }
+
+    /// Checks that pages of these values behave like a `BTreeMap`.
+    pub(crate) fn check_map<V: Packed + Default + PartialEq + Debug>(value: impl Strategy<Value = V>) {
+        proptest!(ProptestConfig::with_cases(64), |(steps in some((path(), value, path()), 1..60))| {
+            let (mut pages, mut map) = (Pages::default(), BTreeMap::new());
+            for (path, value, probe) in steps {
+                pages.edit(&path, |own| *own = value.clone());
+                map.insert(path, value);
+                prop_assert_eq!((pages.len(), pages.get(&probe)), (map.len(), map.get(&probe)));
+                for from in [Bound::Included(&probe), Bound::Excluded(&probe), Bound::Unbounded] {
+                    let wanted = || map.range::<RelPath, _>((from, Bound::Unbounded));
+                    prop_assert!(pages.copies(from).eq(wanted().map(|(path, value)| (path.clone(), value.clone()))));
+                    prop_assert!(pages.from(from).eq(wanted()));
+                }
+                for from in [Some(&probe), None] {
+                    let wanted = map.iter().filter(|(path, value)| Some(*path) >= from && value.is_marked());
+                    prop_assert!(pages.marked(from.cloned()).eq(wanted.map(|(path, value)| (path.clone(), value.clone()))));
+                }
+            }
+        });
+    }
+
+    impl Packed for u8 {
+        fn pack(&self, _: &mut Authors, out: &mut Vec<u8>) {
+            out.push(*self);
+        }
+
+        fn unpack(_: &Authors, input: &mut &[u8]) -> Option<Self> {
+            input.split_off_first().copied()
+        }
+
+        fn is_marked(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn few_pages_stay_open_and_copies_open_none() {
+        let mut pages = Pages::<u8>::default();
+        let paths = (0..100).map(|n| RelPath::new(format!("{}", n * 37 % 100)).unwrap());
+        paths.for_each(|path| pages.edit(&path, |value| *value = 1));
+        let open = |pages: &Pages<u8>| pages.pages.iter().filter(|page| page.open.get().is_some()).count();
+        assert!(open(&pages) <= 4, "{}", open(&pages));
+        pages.close();
+        let counts = (pages.copies(Bound::Unbounded).count(), pages.marked(None).count());
+        assert_eq!((counts, open(&pages)), ((100, 100), 0));
+    }
+}

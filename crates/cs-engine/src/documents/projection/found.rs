@@ -1,0 +1,145 @@
+//! Imports the text of a document's file when the version that it is based on is unknown.
+//!
+//! The folder or this device may have been restored from a backup, or the file was there before the
+//! folder joined the space. So a missing JSON key does not count as removed, and an old value is
+//! not an edit. Only values that the document never had are new ([`with_news`]).
+
+use std::sync::Arc;
+
+use cs_crdt::{Json, Value};
+use cs_folder::{LocalChange, RelPath};
+use cs_identity::OpId;
+use cs_proto::api::Ours;
+
+use crate::base::context::Context;
+use crate::documents::projection::actions::Then;
+use crate::documents::projection::{Action, Projection, Update, View};
+
+impl Projection {
+    /// Imports an unknown file at the path of a document. The file may be from before the folder
+    /// joined the space.
+    pub(crate) fn take_found_text(
+        &mut self,
+        cx: &Context,
+        view: &mut View<'_>,
+        change: LocalChange,
+        value: Option<Json>,
+    ) {
+        let now = view.documents.value(cx, view.replica, &change.path).ok().flatten();
+        let is_old = || {
+            value
+                .as_ref()
+                .is_some_and(|value| view.documents.has_had(cx, view.replica, &change.path, &[], value))
+        };
+        let ours = match view.files.joining.ours_for_documents() {
+            Some(_) if is_old() => Ours::Theirs,
+            ours => ours.unwrap_or(Ours::Keep),
+        };
+        if ours == Ours::Ask {
+            return self.act(Action::AskUser(change, value));
+        }
+        let is_chosen = now.is_none() || now == value || ours == Ours::Mine;
+        let with_news = |value: &Json| with_news(cx, view, &change.path, now.as_ref()?, value);
+        let both = value.as_ref().filter(|_| !is_chosen && ours == Ours::Keep).and_then(with_news);
+        let update = match (value, both) {
+            (Some(value), _) if is_chosen => return self.import(change, value),
+            (_, Some(both)) => Update::Put(Arc::new(both)),
+            (None, _) if now.is_none() => return self.act(Action::TakeAsFiles(vec![change])),
+            (Some(_), _) if ours == Ours::Theirs => return self.replace_text(change),
+            _ => {
+                let name = change.content.refs().first().map_or([0; 32], |chunk| chunk.id);
+                Update::KeepBeside(OpId::from_bytes(name), change.content.clone())
+            }
+        };
+        self.update(update, change, Then::Replace);
+    }
+
+    /// Makes the value of a file that of its document.
+    pub(super) fn import(&mut self, change: LocalChange, value: Json) {
+        let value = Arc::new(value);
+        self.update(Update::Put(Arc::clone(&value)), change, Then::ConfirmImport(value));
+    }
+
+    /// Lets the document replace what the folder has reported at its path.
+    pub(super) fn replace_text(&mut self, LocalChange { path, content, .. }: LocalChange) {
+        self.act(Action::Confirm(path.clone(), content, Vec::new()));
+        self.due.insert(path);
+    }
+}
+
+/// Lists the leaves of a value, with their places. A leaf is an empty object, or anything that is
+/// not an object.
+fn parts<'a>(value: &'a Value, place: &mut Vec<&'a str>, into: &mut Vec<(Vec<&'a str>, &'a Value)>) {
+    match value {
+        Value::Object(members) if !members.is_empty() => {
+            for (key, member) in members {
+                place.push(key);
+                parts(member, place, into);
+                place.pop();
+            }
+        }
+        part => into.push((place.clone(), part)),
+    }
+}
+
+fn part_at<'a>(value: &'a Value, place: &[&str]) -> Option<&'a Value> {
+    place.iter().try_fold(value, |value, key| value.member(key))
+}
+
+/// Adds a leaf at a place that is still free. Returns `None` if something else is there.
+fn add(value: &mut Value, place: &[&str], part: &Value) -> Option<()> {
+    let (Value::Object(members), Some((key, below))) = (value, place.split_first()) else { return None };
+    match members.get_mut(*key) {
+        Some(member) => add(member, below, part),
+        None => {
+            let outward = below.iter().rev();
+            let member =
+                outward.fold(part.clone(), |part, key| Value::Object([((*key).to_owned(), part)].into()));
+            members.insert((*key).to_owned(), member);
+            Some(())
+        }
+    }
+}
+
+/// Returns the present value of a document, plus the values in `text` that the document never
+/// had. Returns `None` if such a new value would replace an existing one.
+fn with_news(cx: &Context, view: &View<'_>, path: &RelPath, now: &Json, text: &Json) -> Option<Json> {
+    let (text, mut new) = (text.to_value().ok()?, Vec::new());
+    parts(&text, &mut Vec::new(), &mut new);
+    for then in view.documents.recent_values(cx, view.replica, path).ok()? {
+        let then = then.to_value().ok()?;
+        new.retain(|(place, part)| part_at(&then, place) != Some(*part));
+    }
+    let mut both = now.to_value().ok()?;
+    new.into_iter().try_for_each(|(place, part)| add(&mut both, &place, part))?;
+    Some(Json::from(&both))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn value(text: &str) -> Value {
+        Value::from_json(text).unwrap()
+    }
+
+    #[test]
+    fn only_missing_values_are_added() {
+        let mut now = value(r#"{"a": 1, "b": {"c": [1]}}"#);
+        let text = value(r#"{"b": {"d": {"e": 2}}, "f": {}}"#);
+        let mut found = Vec::new();
+        parts(&text, &mut Vec::new(), &mut found);
+        assert!(found.iter().all(|(place, part)| add(&mut now, place, part).is_some()));
+        assert_eq!(now, value(r#"{"a": 1, "b": {"c": [1], "d": {"e": 2}}, "f": {}}"#));
+        assert_eq!(part_at(&now, &["b", "d", "e"]), Some(&value("2")));
+    }
+
+    #[test]
+    fn another_value_in_the_same_place_is_not_an_addition() {
+        let mut now = value(r#"{"a": 1, "b": {"c": 1}}"#);
+        assert_eq!(add(&mut now, &["a"], &value("2")), None);
+        assert_eq!(add(&mut now, &["a", "x"], &value("2")), None);
+        assert_eq!(add(&mut now, &["b"], &value("2")), None);
+        assert_eq!(now, value(r#"{"a": 1, "b": {"c": 1}}"#));
+    }
+}

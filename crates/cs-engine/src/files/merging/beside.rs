@@ -1,0 +1,51 @@
+//! Keeps all sides of a conflict, by giving each its own file.
+
+use cs_folder::{Content, RelPath};
+use cs_identity::OpId;
+
+use crate::base::fault::Fault;
+use crate::files::tree::{Head, Tree};
+
+/// Returns one side of a conflict for each content that differs from `chosen`.
+pub(crate) fn other_sides(tree: &Tree, path: &RelPath, chosen: &Content) -> Vec<Head> {
+    let mut others: Vec<Head> = Vec::new();
+    for head in tree.node(path).into_iter().flat_map(|node| node.heads()) {
+        let is_known = |content: &Content| content.same_data(&head.content);
+        let has_bytes = !matches!(head.content, Content::Dir | Content::Deleted);
+        if has_bytes && !is_known(chosen) && !others.iter().any(|other| is_known(&other.content)) {
+            others.push(head.clone());
+        }
+    }
+    others
+}
+
+/// Returns the path of the file for one side: `notes/plan.md` gives
+/// `notes/plan (version 1a2b3c4d5e).md`.
+pub(crate) fn beside(path: &RelPath, version: &OpId) -> Result<RelPath, Fault> {
+    path.labelled(&format!("version {}", version.short())).map_err(|_| Fault::TooLarge)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::text::show;
+
+    #[test]
+    fn the_file_for_another_side_keeps_its_extension() {
+        let version = OpId::from_bytes([7; 32]);
+        let name = |path: &str| {
+            let beside = beside(&RelPath::new(path).expect("a path"), &version).expect("it is short");
+            show(&beside).replace(&version.short().to_string(), "ID")
+        };
+        let names = ["notes/plan.md", "a.tar.gz", ".profile", "README"].map(name);
+        assert_eq!(
+            names,
+            [
+                "notes/plan (version ID).md",
+                "a.tar (version ID).gz",
+                ".profile (version ID)",
+                "README (version ID)"
+            ]
+        );
+    }
+}

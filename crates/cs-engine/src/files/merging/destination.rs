@@ -1,0 +1,254 @@
+//! Finds the new name of a version whose file or directory another device has renamed (NODE-54).
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_folder::{Content, Departure, FileVersion, LocalChange, Origin, RelPath};
+use cs_identity::OpId;
+
+use crate::base::context::Context;
+use crate::files::merging::View;
+use crate::files::merging::history::{History, MAX_NAMES, Record};
+use crate::files::merging::past::Past;
+use crate::files::merging::renamed::fingerprint;
+use crate::files::tree::{Head, PathNode, Tree};
+
+/// The most versions of a path that are searched for a rename when the folder updates it.
+const MAX_SEARCHED: usize = 64;
+
+/// A user has noticed the rename of a directory after this time, in milliseconds.
+const NOTICED_MS: u64 = 60_000;
+
+/// The new name of a version.
+pub(super) enum Destination {
+    /// The renamed file has not arrived under this name.
+    Unknown(RelPath),
+    /// The version is not there yet. Its copy needs this origin, and supersedes `deps`.
+    Free { to: RelPath, origin: Origin, deps: Vec<OpId> },
+    /// The version is there.
+    Reached(RelPath),
+}
+
+/// The directories that users have renamed, by their old names.
+#[derive(Debug, Default)]
+pub(crate) struct RenamedDirs {
+    dirs: BTreeMap<RelPath, RenamedDir>,
+    /// The directories whose files were not examined yet, and whether this device renamed them.
+    /// Otherwise a file in one may only seem new, since its deletion is still on its way.
+    new: BTreeMap<RelPath, bool>,
+}
+
+#[derive(Debug)]
+pub(super) struct RenamedDir {
+    deletion: OpId,
+    to: RelPath,
+    stays_until: u64,
+}
+
+impl RenamedDirs {
+    /// Notes a version, if it says that a directory was renamed.
+    pub(crate) fn note(&mut self, version: &FileVersion, id: OpId, is_own: bool) {
+        if let Some((Departure::Dir { stays_until }, to)) = version.departure() {
+            let path = &version.path;
+            self.dirs.insert(path.clone(), RenamedDir { deletion: id, to, stays_until });
+            self.new.insert(path.clone(), is_own);
+        }
+    }
+
+    pub(crate) fn has_new(&self) -> bool {
+        !self.new.is_empty()
+    }
+
+    /// Returns the new directories whose deletions are all here. `is_level` means that no operation
+    /// is on its way.
+    pub(super) fn take_complete(&mut self, is_level: bool) -> Vec<RelPath> {
+        self.new.extract_if(.., |_, is_own| is_level || *is_own).map(|(dir, _)| dir).collect()
+    }
+
+    /// Returns the innermost directory above a path that was renamed, and does not exist again.
+    pub(super) fn above(&self, tree: &Tree, path: &RelPath) -> Option<(&RelPath, &RenamedDir)> {
+        if self.dirs.is_empty() {
+            return None;
+        }
+        let renamed = |dir: RelPath| {
+            let (dir, renamed) = self.dirs.get_key_value(&dir)?;
+            let heads = tree.node(dir).filter(|node| node.is_gone())?.heads();
+            heads.iter().any(|head| head.id == renamed.deletion).then_some((dir, renamed))
+        };
+        path.ancestors().filter_map(renamed).last()
+    }
+
+    /// Returns the deleted directories above a new file, with their deletions, if one of them was
+    /// renamed long ago. The folder may have kept it for ignored files, and the user uses it again.
+    pub(crate) fn used_again(&self, cx: &Context, tree: &Tree, path: &RelPath) -> Vec<(RelPath, Vec<OpId>)> {
+        let deleted = self.above(tree, path).and_then(|(dir, _)| tree.node(dir)?.winner());
+        if deleted.is_none_or(|deletion| cx.unix_ms() < deletion.unix_ms() + NOTICED_MS) {
+            return Vec::new();
+        }
+        let gone =
+            |dir| tree.node(&dir).filter(|node| node.is_gone()).map(|node| (dir.clone(), node.winning()));
+        path.ancestors().filter_map(gone).collect()
+    }
+
+    /// Returns the name of a version after all renames of its directories, and the first of these
+    /// renames. `None` also if two devices moved two directories into each other.
+    fn resolve(&self, tree: &Tree, path: &RelPath, clock: u64) -> Option<(RelPath, OpId)> {
+        let is_due =
+            |(dir, it): &(&RelPath, &RenamedDir)| clock > it.stays_until && !self.new.contains_key(dir);
+        let (_, first) = self.above(tree, path).filter(is_due)?;
+        let mut name = path.clone();
+        for _ in 0..MAX_NAMES {
+            let Some((dir, renamed)) = self.above(tree, &name) else { return Some((name, first.deletion)) };
+            name = name.moved(dir, &renamed.to)?;
+        }
+        None
+    }
+}
+
+/// A version that is examined, with what is stored of its path.
+struct Examined<'a> {
+    head: &'a Head,
+    history: &'a History,
+    /// The versions of the path that count, without those from before the file of `head` came here.
+    /// The oldest comes first.
+    later: Vec<&'a Record>,
+}
+
+impl<'a> Examined<'a> {
+    /// Returns the version that a deletion or a rename took from the path, if `head` is an edit of
+    /// the same file.
+    fn taken_by(&self, past: &Past, record: &'a Record) -> Option<&'a Record> {
+        let old = self.history.before(record).filter(|old| !old.is_deletion()).min_by_key(|old| old.clock)?;
+        past.is_one_file(self.head.id, old.id).then_some(old)
+    }
+}
+
+impl View<'_> {
+    /// Returns where a version of a path belongs. `None` if it stays.
+    pub(super) fn destination(
+        &self,
+        cx: &Context,
+        dirs: &RenamedDirs,
+        (path, history): (&RelPath, &History),
+        head: &Head,
+    ) -> Option<Destination> {
+        let earlier = history.before_arrival(head.id);
+        let mut later = self.counting(path, history);
+        later.retain(|record| !earlier.contains_key(&record.id));
+        let (it, past) = (Examined { head, history, later }, LazyCell::new(|| self.past(cx, history)));
+        for mark in &it.later {
+            let Some((Departure::File { fingerprint: named }, to)) = &mark.departure else { continue };
+            let Some(old) = it.taken_by(&past, mark) else { continue };
+            let there = self.history(cx, to);
+            let is_new = |new: &&Record| {
+                new.clock > old.clock && new.content.as_ref().map(fingerprint) == Some(*named)
+            };
+            let new = self.counting(to, &there).into_iter().filter(is_new);
+            match new.min_by_key(|new| new.clock.abs_diff(mark.clock)) {
+                None => return Some(Destination::Unknown(to.clone())),
+                Some(new) if past.has_followed(head.id, new.id) => {}
+                Some(new) => return Some(self.arrival(&past, &it, (to, &there), Some([old, new]))),
+            }
+        }
+        // A user who has seen that the file was renamed, and brings it back, wants the old name.
+        let is_brought_back = earlier.values().any(|record| record.departure.is_some());
+        let (to, renaming) = dirs.resolve(self.tree, path, head.clock).filter(|_| !is_brought_back)?;
+        let (there, renaming) =
+            (self.history(cx, &to), self.record(&self.replica.stored_operation(cx, &renaming)?));
+        // A file that was saved again before a scan saw the rename of its directory has no mark.
+        let is_with_it = |record: &&Record| record.author == renaming.author && record.clock < renaming.clock;
+        let deletions = it.later.iter().copied().filter(is_with_it).filter(|record| record.is_deletion());
+        let old = deletions.filter_map(|deletion| it.taken_by(&past, deletion)).next();
+        let new = self.counting(&to, &there).into_iter().filter(is_with_it).find(|new| !new.is_deletion());
+        let rename = old.zip(new).filter(|(old, new)| old.clock < new.clock).map(<[_; 2]>::from);
+        Some(self.arrival(&past, &it, (&to, &there), rename))
+    }
+
+    /// Returns how a version gets to the path `to`. `rename` has the last version of its file under
+    /// the old name, and the first one under the new name.
+    fn arrival(
+        &self,
+        past: &Past,
+        Examined { head, history, .. }: &Examined<'_>,
+        (to, there): (&RelPath, &History),
+        rename: Option<[&Record; 2]>,
+    ) -> Destination {
+        let (within, node) = (past.within(head.id), self.tree.node(to));
+        let copies: Vec<(&Record, OpId)> = (self.counting(to, there).into_iter())
+            .filter_map(|copy| Some((copy, *copy.origin.as_ref()?.parents.first()?)))
+            .collect();
+        // An equal version is not enough: it may be about to leave for this path.
+        if copies.iter().any(|(copy, of)| *of == head.id && copy.content.as_ref() == Some(&head.content)) {
+            return Destination::Reached(to.clone());
+        }
+        // The copy supersedes what its author has seen under the old name.
+        let is_seen = |(copy, of): &&(&Record, OpId)| {
+            within.contains(of) && history.get(of).is_some_and(|original| original.has_data_of(copy))
+        };
+        let mut deps = BTreeSet::from_iter(copies.iter().rfind(is_seen).map(|(copy, _)| copy.id));
+        deps.extend(
+            rename
+                .filter(|[old, new]| within.contains(&old.id) && old.has_data_of(new))
+                .map(|[_, new]| new.id),
+        );
+        let parents = std::iter::once(head.id).chain(deps.iter().copied()).collect();
+        if deps.is_empty() && rename.is_none() {
+            deps.extend(node.filter(|node| node.is_gone()).map(PathNode::winning).unwrap_or_default());
+        }
+        let origin = Origin::new(parents, rename.map(|pair| pair.map(|record| record.id)));
+        Destination::Free { to: to.clone(), origin, deps: deps.into_iter().collect() }
+    }
+
+    /// Returns the versions of a path that count, the oldest first.
+    fn counting<'a>(&self, path: &RelPath, history: &'a History) -> Vec<&'a Record> {
+        let heads = self.tree.node(path).map(PathNode::heads).unwrap_or_default();
+        let mut records: Vec<&Record> =
+            history.up_to(heads.iter().map(|head| head.id)).into_values().collect();
+        records.sort_by_key(|record| (record.clock, record.id));
+        records
+    }
+
+    /// Returns the new name of what the folder holds at a path, with the versions that belong
+    /// there. `None` unless another device renamed it.
+    pub(crate) fn new_name_of_held(&self, cx: &Context, path: &RelPath) -> Option<(RelPath, Vec<OpId>)> {
+        let held = &self.tree.node(path).filter(|node| !node.on_disk.is_empty())?.on_disk;
+        let (mut name, mut after) = (path.clone(), self.replica.latest(cx, held)?);
+        for _ in 0..MAX_NAMES {
+            (after, name) = self.first_departure(cx, &name, after)?;
+            let node = self.tree.node(&name);
+            if node.is_none_or(|node| !node.is_gone()) {
+                return (name != *path).then(|| (name, node.map(PathNode::winning).unwrap_or_default()));
+            }
+        }
+        None
+    }
+
+    /// Turns an edit into a new file, if the edited file is also in the folder under a new name.
+    /// The old name shows it for as long as its next content cannot be fetched. So the user has
+    /// seen two files, and meant this one.
+    pub(crate) fn part_from_renamed(&self, cx: &Context, edit: &mut LocalChange) {
+        let heads = self.tree.node(&edit.path).map(PathNode::heads).unwrap_or_default();
+        if edit.content == Content::Deleted || heads.iter().any(|head| edit.base.contains(&head.id)) {
+            return;
+        }
+        let new = self.new_name_of_held(cx, &edit.path).and_then(|(name, _)| self.tree.node(&name));
+        if new.is_some_and(|node| !node.on_disk.is_empty()) {
+            edit.base = heads.iter().filter(|it| it.content == Content::Deleted).map(|it| it.id).collect();
+        }
+    }
+
+    /// Returns the time and the new name of the first rename of a path after a hybrid time.
+    fn first_departure(&self, cx: &Context, path: &RelPath, after: u64) -> Option<(u64, RelPath)> {
+        let mut next: Vec<OpId> = self.tree.node(path)?.heads().iter().map(|head| head.id).collect();
+        let mut found = Vec::new();
+        for _ in 0..MAX_SEARCHED {
+            let Some(id) = next.pop() else { break };
+            if let Some(operation) = self.replica.stored_operation(cx, &id).filter(|it| it.clock > after) {
+                let record = self.record(&operation);
+                found.extend(record.departure.map(|(_, to)| (record.clock, to)));
+                next.extend(record.deps);
+            }
+        }
+        found.into_iter().min()
+    }
+}

@@ -1,0 +1,170 @@
+//! Lets versions follow a rename that their author had not seen (NODE-54).
+//!
+//! A device that has the content of such a version moves it in two steps:
+//!
+//! 1. It writes a copy under the new name. If the file has changed there too, both merge as usual.
+//! 2. When its folder is up to date under the new name, it deletes the version under the old one.
+//!
+//! So the content is in a folder at all times. Each step follows from the stored versions alone, so
+//! it survives a crash, and two devices may do it at once. `destination` finds the new name.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use cs_folder::{Content, Departure, FileVersion, RelPath};
+use cs_identity::OpId;
+
+use crate::base::context::{Context, at_the_latest};
+use crate::files::groups::Groups;
+use crate::files::merging::View;
+use crate::files::merging::destination::{Destination, RenamedDirs};
+use crate::files::tree::{Head, PathNode, Tree};
+
+/// The longest time for which the folder stays as it is under the old name.
+const HOLD: Duration = Duration::from_secs(10);
+
+/// The most paths that one round examines, and the pause before the next round.
+pub(crate) const ROUND: usize = 256;
+const PAUSE: Duration = Duration::from_millis(1);
+
+/// How often to check whether all changes that came with the rename of a directory are here.
+const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A version to write, with the versions that it supersedes.
+pub(crate) type ToWrite = (FileVersion, Vec<OpId>);
+
+/// The versions that may have to follow a rename.
+#[derive(Debug, Default)]
+pub(crate) struct Following {
+    pub(crate) dirs: RenamedDirs,
+    /// The paths to examine.
+    queue: BTreeSet<RelPath>,
+    /// The paths with a version on its way, and whether the folder still leaves them as they are.
+    leaving: BTreeMap<RelPath, bool>,
+    /// When each hold ends, the earliest first.
+    hold_ends: VecDeque<(Duration, RelPath)>,
+    /// For each path, the paths that are examined again when it changes.
+    awaited: BTreeMap<RelPath, BTreeSet<RelPath>>,
+    look_at: Option<Duration>,
+}
+
+enum Step {
+    Write(ToWrite),
+    /// Wait for a change of this path.
+    Await(RelPath),
+}
+
+impl Following {
+    pub(super) fn timeout(&self) -> Option<Duration> {
+        self.hold_ends.front().map(|(at, _)| *at).into_iter().chain(self.look_at).min()
+    }
+
+    /// Whether the folder must leave a path as it is for now.
+    pub(crate) fn holds(&self, path: &RelPath) -> bool {
+        self.queue.contains(path) || self.leaving.get(path) == Some(&true)
+    }
+
+    /// Notes a version that the tree has taken.
+    pub(crate) fn note_version(&mut self, tree: &Tree, path: &RelPath) {
+        self.note_change(path);
+        let Some(node) = tree.node(path).filter(|node| !node.is_gone()) else { return };
+        if node.heads().len() > 1 || self.dirs.above(tree, path).is_some() {
+            self.queue.insert(path.clone());
+        }
+    }
+
+    /// Notes that the versions of a path have changed, or what the folder holds there. Returns
+    /// whether a path waited for that.
+    pub(crate) fn note_change(&mut self, path: &RelPath) -> bool {
+        let before = self.queue.len();
+        self.queue.extend(self.awaited.remove(path).into_iter().flatten());
+        if self.leaving.contains_key(path) {
+            self.queue.insert(path.clone());
+        }
+        self.queue.len() > before
+    }
+
+    /// Ends the holds whose time is over.
+    pub(super) fn expire(&mut self, now: Duration) {
+        self.look_at.take_if(|at| *at <= now);
+        while let Some((_, path)) = self.hold_ends.pop_front_if(|(at, _)| *at <= now) {
+            self.leaving.entry(path).and_modify(|is_held| *is_held = false);
+        }
+    }
+
+    /// Plans to examine the files in renamed directories. `is_level` is whether a peer has the same
+    /// operations as this device, or `None` without peers.
+    pub(crate) fn enter_dirs(&mut self, now: Duration, tree: &Tree, is_level: Option<bool>) {
+        for dir in self.dirs.take_complete(is_level == Some(true)) {
+            let left = tree.below(&dir).filter(|(_, node)| !node.is_gone());
+            self.queue.extend(left.map(|(path, _)| path.clone()));
+        }
+        if is_level == Some(false) && self.dirs.has_new() {
+            at_the_latest(&mut self.look_at, now + LEVEL_INTERVAL);
+        }
+    }
+
+    /// Examines the next path. Returns the versions to write, or `None` if no path is left.
+    pub(crate) fn examine_next(
+        &mut self,
+        cx: &Context,
+        view: &View<'_>,
+        groups: &Groups,
+    ) -> Option<Vec<ToWrite>> {
+        let path = self.queue.pop_first()?;
+        let mut writes = Vec::new();
+        let is_of_group = groups.is_inner(&path) || groups.conflict_at(&path).is_some();
+        let steps = if is_of_group { Vec::new() } else { self.steps(cx, view, &path) };
+        if steps.is_empty() {
+            self.leaving.remove(&path);
+        } else if !self.leaving.contains_key(&path) {
+            self.leaving.insert(path.clone(), true);
+            self.hold_ends.push_back((cx.now + HOLD, path.clone()));
+        }
+        for step in steps {
+            let changing = match step {
+                Step::Await(changing) => changing,
+                Step::Write(write) => {
+                    let changing = write.0.path.clone();
+                    writes.push(write);
+                    changing
+                }
+            };
+            if changing != path {
+                self.awaited.entry(changing).or_default().insert(path.clone());
+            }
+        }
+        Some(writes)
+    }
+
+    /// Plans the next round, if paths are left.
+    pub(crate) fn end_round(&mut self, now: Duration) {
+        if !self.queue.is_empty() {
+            at_the_latest(&mut self.look_at, now + PAUSE);
+        }
+    }
+
+    /// Returns the next step of each version of a path that must follow a rename.
+    fn steps(&self, cx: &Context, view: &View<'_>, path: &RelPath) -> Vec<Step> {
+        let Some(node) = view.tree.node(path).filter(|node| !node.is_gone()) else { return Vec::new() };
+        let history = view.history(cx, path);
+        let step = |head: &Head| {
+            let has_content = head.author == cx.me || node.on_disk.contains(&head.id);
+            Some(match view.destination(cx, &self.dirs, (path, &history), head)? {
+                _ if !has_content => Step::Await(path.clone()),
+                Destination::Unknown(to) => Step::Await(to),
+                Destination::Free { to, origin, deps } => {
+                    let copy = FileVersion::new(to, head.content.clone()).with_origin(&origin);
+                    let access = view.tree.access(&head.id).max(view.tree.inherited_access(&deps));
+                    Step::Write((copy.with_access(access), deps))
+                }
+                Destination::Reached(to) if view.tree.node(&to).is_some_and(PathNode::is_settled) => {
+                    let deletion = FileVersion::new(path.clone(), Content::Deleted);
+                    Step::Write((deletion.with_departure(Departure::Follower, &to), vec![head.id]))
+                }
+                Destination::Reached(to) => Step::Await(to),
+            })
+        };
+        node.heads().iter().filter(|head| head.content != Content::Deleted).filter_map(step).collect()
+    }
+}

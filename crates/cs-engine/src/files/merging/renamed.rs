@@ -1,0 +1,83 @@
+//! Marks the versions with which this device renames a file or directory (NODE-54).
+//!
+//! The version that takes the file from its old path names the new path. The first version under
+//! the new name names the version that it came from, if the rename is known by then.
+
+use std::collections::BTreeMap;
+
+use cs_folder::{Content, Departure, FileVersion, Origin, RelPath, Renamed};
+use cs_identity::OpId;
+
+use crate::base::context::Context;
+use crate::files::merging::View;
+use crate::files::merging::following::ToWrite;
+use crate::files::tree::Tree;
+
+/// The renames among the changes that the folder is about to report.
+#[derive(Debug, Default)]
+pub(crate) struct OwnRenames {
+    by_old_name: BTreeMap<RelPath, Renamed>,
+    /// For each new name: its content, and the version that it came from.
+    by_new_name: BTreeMap<RelPath, (Content, OpId)>,
+}
+
+impl OwnRenames {
+    /// Takes renames from the folder. If the change of an old name is already a version, returns an
+    /// equal version with the mark.
+    pub(crate) fn take(&mut self, cx: &Context, view: &View<'_>, renames: Vec<Renamed>) -> Vec<ToWrite> {
+        *self = Self::default();
+        let mut again = Vec::new();
+        for rename in renames {
+            let Some(node) = view.tree.node(&rename.from) else { continue };
+            let old = view.replica.drafts.resolve(&rename.versions);
+            let is_file =
+                |id: &&OpId| view.replica.content_of(cx, id).is_some_and(|it| it != Content::Deleted);
+            let Some(last) = old.iter().find(is_file) else { continue };
+            if rename.content != Content::Dir {
+                self.by_new_name.insert(rename.to.clone(), (rename.content.clone(), *last));
+            }
+            let is_written = !view.replica.drafts.resolve(&node.on_disk).contains(last);
+            let own = node.heads().iter().filter(|head| is_written && head.author == cx.me);
+            match own.max_by_key(|head| head.clock) {
+                Some(next) => {
+                    let version = FileVersion::new(rename.from.clone(), next.content.clone());
+                    let version = departed(view.tree, version, &rename.to, &rename.content);
+                    again.push((version.with_access(view.tree.access(&next.id)), vec![*last, next.id]));
+                }
+                None => _ = self.by_old_name.insert(rename.from.clone(), rename),
+            }
+        }
+        again
+    }
+
+    /// Adds the marks of renames to the version for a local change of the versions `base`.
+    pub(crate) fn mark(&mut self, tree: &Tree, mut version: FileVersion, base: &[OpId]) -> FileVersion {
+        if let Some(rename) = self.by_old_name.remove(&version.path).filter(|it| it.versions == base) {
+            version = departed(tree, version, &rename.to, &rename.content);
+        }
+        match self.by_new_name.remove(&version.path) {
+            Some((content, old)) if content == version.content => {
+                version.with_origin(&Origin::new(vec![old], None))
+            }
+            _ => version,
+        }
+    }
+}
+
+/// Adds to a version that the former content of its path is at `to` now, where it is `content`.
+pub(crate) fn departed(tree: &Tree, version: FileVersion, to: &RelPath, content: &Content) -> FileVersion {
+    let what = match content {
+        Content::Dir => {
+            // The folder reports no deletion of a file that it has begun to ignore.
+            let inside = tree.below(&version.path).skip(1).flat_map(|(_, node)| node.sides_on_disk());
+            Departure::Dir { stays_until: inside.map(|head| head.clock).max().unwrap_or(0) }
+        }
+        _ => Departure::File { fingerprint: fingerprint(content) },
+    };
+    version.with_departure(what, to)
+}
+
+/// Returns [`Content::fingerprint`] as a number.
+pub(super) fn fingerprint(content: &Content) -> u64 {
+    u64::from_str_radix(&content.fingerprint(), 16).expect("it has 16 hexadecimal digits")
+}

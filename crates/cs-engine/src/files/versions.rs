@@ -1,0 +1,50 @@
+//! Lists and describes the versions of a file.
+
+use cs_folder::{Content, RelPath};
+use cs_proto::api;
+
+use crate::base::context::Context;
+use crate::files::tree::{Head, Tree};
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
+use crate::replica::{Body, Replica};
+
+/// Returns all versions of a file that can be decrypted here, the oldest first.
+pub(crate) fn file_versions(cx: &Context, replica: &Replica, tree: &Tree, path: &RelPath) -> Vec<Head> {
+    let Some(Ok(blind)) = replica.keys.blind(path) else { return Vec::new() };
+    let stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &blind));
+    let opened = stored.iter().filter_map(|operation| match replica.open_body(operation)? {
+        Body::File(file) => {
+            let (id, author, clock) =
+                (operation.id(), replica.members.device_of(&operation.author), operation.clock);
+            Some(Head { id, author, clock, content: file.content })
+        }
+        Body::Json { .. } => None,
+    });
+    let mut versions: Vec<Head> = tree.orphans.of(replica, path).cloned().chain(opened).collect();
+    // Drafts are only in the tree.
+    let heads = tree.node(path).map(|node| node.heads().to_vec()).unwrap_or_default();
+    let drafts: Vec<Head> =
+        heads.into_iter().filter(|head| versions.iter().all(|known| known.id != head.id)).collect();
+    versions.extend(drafts);
+    versions
+}
+
+pub(crate) fn version(cx: &Context, head: &Head) -> api::Version {
+    let what = match &head.content {
+        Content::File { size, exec, .. } => {
+            format!("{}file, {size} bytes", if *exec { "executable " } else { "" })
+        }
+        Content::Dir => "directory".to_owned(),
+        Content::Symlink { target } => format!("link to {}", String::from_utf8_lossy(target)),
+        Content::Deleted => "deleted".to_owned(),
+    };
+    api::Version {
+        id: head.id.to_string(),
+        author: head.author.to_string(),
+        by: None,
+        mine: head.author == cx.me,
+        unix_ms: head.unix_ms(),
+        what,
+    }
+}

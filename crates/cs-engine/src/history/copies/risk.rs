@@ -1,0 +1,75 @@
+//! Measures how much content has too few copies, for `cosync health`.
+
+use std::cell::Cell;
+
+use cs_identity::NodeId;
+
+use crate::base::context::Context;
+use crate::files::tree::{Head, PathNode};
+use crate::history::copies::View;
+use crate::history::copies::account::Account;
+use crate::replica::replication::Summary;
+
+const HOUR_MS: u64 = 60 * 60 * 1000;
+
+/// The content of a space that has too few copies.
+#[derive(Clone, Copy)]
+pub(crate) struct Risk {
+    pub(crate) files_only_here: u64,
+    /// The bytes of the files that are older than an hour, and that keepers lack. With several
+    /// keepers, this includes files that would not survive the loss of one keeper.
+    pub(crate) bytes_to_repair: u64,
+    pub(crate) full_keepers: u64,
+}
+
+/// The last result of [`View::risk`].
+#[derive(Default)]
+pub(crate) struct RiskCache(Cell<Option<(State, Risk)>>);
+
+/// Everything that a [`Risk`] depends on.
+#[derive(PartialEq)]
+struct State {
+    summary: Summary,
+    account: Account,
+    unshared: usize,
+    answers: u64,
+    disproved: usize,
+    tight_keepers: Vec<(NodeId, u64)>,
+    hour: u64,
+}
+
+impl View<'_> {
+    /// Returns how much is at risk. Goes through all files only if the result may have changed.
+    pub(crate) fn risk(&self, cx: &Context, cache: &RiskCache) -> Risk {
+        let state = State {
+            summary: self.summary,
+            account: Account::without(cx, self, Some(cx.me)),
+            unshared: self.unshared().len(),
+            answers: self.keepers.confirmation_changes(),
+            disproved: self.checks.count_disproved(),
+            tight_keepers: self.tight_keepers(),
+            hour: cx.unix_ms() / HOUR_MS,
+        };
+        let known = cache.0.take().filter(|(then, _)| *then == state).map(|(_, risk)| risk);
+        let risk = known.unwrap_or_else(|| {
+            let safety = self.safety(cx, None);
+            Risk {
+                files_only_here: safety.only_here,
+                bytes_to_repair: self.bytes_to_repair(cx),
+                full_keepers: safety.keepers.iter().filter(|keeper| keeper.full).count() as u64,
+            }
+        });
+        cache.0.set(Some((state, risk)));
+        risk
+    }
+
+    fn bytes_to_repair(&self, cx: &Context) -> u64 {
+        let Some(others) = self.replica.members.all_keepers().len().checked_sub(1) else { return 0 };
+        let is_weak = |node: &PathNode| {
+            self.keepers.confirmation(node).is_none_or(|record| others > 0 && record.margin.spare == 0)
+        };
+        let weak = self.tree.iter().map(|(_, node)| node).filter(is_weak).filter(|node| node.is_settled());
+        let is_old = |head: &&Head| head.unix_ms() + HOUR_MS < cx.unix_ms();
+        weak.filter_map(|node| Some(node.winner().filter(is_old)?.content.size())).sum()
+    }
+}

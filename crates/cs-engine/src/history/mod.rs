@@ -1,0 +1,19 @@
+//! Layer 7: which versions exist, who has their content, and when they may go.
+//!
+//! | Module | What it does |
+//! |---|---|
+//! | `log` | lists the changes of a space |
+//! | `restore`, `rewind` | find an old version, or what a path held at an earlier time |
+//! | `copies` | decides which copies of a file count, for all commands that rely on one |
+//! | `selective_sync`, `absent` | free content that others have, and list what the folder lacks |
+//! | `purging` | removes a path with its history from all devices and keepers |
+//! | `pruning` | removes old versions after their retention time |
+
+pub(crate) mod absent;
+pub(crate) mod copies;
+pub(crate) mod log;
+pub(crate) mod pruning;
+pub(crate) mod purging;
+pub(crate) mod restore;
+pub(crate) mod rewind;
+pub(crate) mod selective_sync;

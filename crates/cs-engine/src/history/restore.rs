@@ -1,0 +1,177 @@
+//! Finds the old versions of files and documents that `restore` brings back.
+//!
+//! A restoration is an edit like any other, so it reaches all devices. The content of an old
+//! version may have to come from devices that still keep it.
+
+use cs_crdt::Json;
+use cs_folder::{Content, FileVersion, RelPath};
+use cs_identity::control::Verdict;
+use cs_identity::{NodeId, OpId};
+
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::documents::list::Entry;
+use crate::documents::{Documents, before_last_edit};
+use crate::files::tree::{PathNode, Tree};
+use crate::history::pruning;
+use crate::history::purging::Purging;
+use crate::replica::body::{KIND_FILE, KIND_JSON};
+use crate::replica::keys::document_id;
+use crate::replica::{Body, Replica};
+
+/// If a device deletes a directory and files in it within this time, they count as deleted
+/// together. One minute, in units of the hybrid clock.
+const TOGETHER: u64 = 60_000 << 16;
+
+/// The history of all paths of a space.
+pub(crate) struct Past<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) tree: &'a Tree,
+    pub(crate) documents: &'a Documents,
+    pub(crate) purging: &'a Purging,
+}
+
+/// The edit that restores a path.
+pub(crate) enum Restoration {
+    /// The file has that content already.
+    Nothing,
+    /// A version of a file that replaces `deps`.
+    File { content: Content, deps: Vec<OpId> },
+    /// The value of a document. `None` deletes it.
+    Document(Option<Json>),
+}
+
+impl Past<'_> {
+    /// Returns `path`, and what was deleted below it unless a version is named.
+    pub(crate) fn paths_to_restore(&self, path: &RelPath, version: Option<&str>) -> Vec<RelPath> {
+        let mut paths = if version.is_none() { self.deleted_below(path) } else { Vec::new() };
+        // A directory that is still there has no earlier version to restore.
+        if paths.is_empty() || self.tree.node(path).is_none_or(PathNode::is_gone) {
+            paths.insert(0, path.clone());
+        }
+        paths
+    }
+
+    /// Returns the files and documents that were deleted together with a directory. If it was not
+    /// deleted itself, returns those of the last deletion below it.
+    fn deleted_below(&self, dir: &RelPath) -> Vec<RelPath> {
+        let file = |(path, node): (&RelPath, &PathNode)| {
+            let winner = node.winner().filter(|winner| winner.content == Content::Deleted)?;
+            Some((path.clone(), winner.author, winner.clock))
+        };
+        let document = |(path, entry): (&RelPath, &Entry)| {
+            let author = entry.author.filter(|_| entry.is_gone() && !self.tree.has(path))?;
+            Some((path.clone(), author, entry.clock))
+        };
+        let files = self.tree.below(dir).filter_map(file);
+        let gone: Vec<_> = files.chain(self.documents.within(dir).filter_map(document)).collect();
+        let own = gone.iter().find(|(path, ..)| path == dir);
+        let Some((_, author, clock)) = own.or_else(|| gone.iter().max_by_key(|(.., clock)| *clock)) else {
+            return Vec::new();
+        };
+        let is_with_it = |(path, by, at): &&(RelPath, NodeId, u64)| {
+            path != dir && by == author && at.abs_diff(*clock) <= TOGETHER
+        };
+        gone.iter().filter(is_with_it).map(|(path, ..)| path.clone()).collect()
+    }
+
+    /// Returns the version to restore, and the edit that does so. `None` if there is no such
+    /// version.
+    pub(crate) fn restoration(
+        &self,
+        cx: &Context,
+        path: &RelPath,
+        version: Option<&str>,
+    ) -> Result<Option<(OpId, Restoration)>, Fault> {
+        let document = self.documents.entry_ever(path);
+        if document.is_some_and(|entry| !entry.is_gone() || !self.tree.has(path)) {
+            self.of_document(cx, path, version)
+        } else {
+            self.of_file(cx, path, version)
+        }
+    }
+
+    fn of_file(
+        &self,
+        cx: &Context,
+        path: &RelPath,
+        version: Option<&str>,
+    ) -> Result<Option<(OpId, Restoration)>, Fault> {
+        let node = self.tree.node(path);
+        let deps = node.map(PathNode::winning).unwrap_or_default();
+        let shows = |content: &Content| node.is_some_and(|node| node.shows(content));
+        let is_wanted = |id: &OpId, content: &Content| match version {
+            Some(prefix) => id.to_string().starts_with(prefix),
+            None => *content != Content::Deleted && !shows(content) && !self.replica.is_log_end(id),
+        };
+        // A version that the user names is restored even if it does not count, such as one after a
+        // fork.
+        let past = self.changes(cx, KIND_FILE, path, version.is_none())?;
+        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let is_purged = |id: &OpId| {
+            cx.store.operation(id).is_some_and(|operation| self.purging.covers(&blind, operation.clock))
+        };
+        let found = past.into_iter().rev().find_map(|(id, body)| match body {
+            Body::File(file) if is_wanted(&id, &file.content) && !is_purged(&id) => Some((id, file.content)),
+            _ => None,
+        });
+        let Some((id, content)) = found else { return Ok(None) };
+        Ok(Some((
+            id,
+            if shows(&content) { Restoration::Nothing } else { Restoration::File { content, deps } },
+        )))
+    }
+
+    fn of_document(
+        &self,
+        cx: &Context,
+        path: &RelPath,
+        version: Option<&str>,
+    ) -> Result<Option<(OpId, Restoration)>, Fault> {
+        let changes = self.changes(cx, KIND_JSON, path, true)?;
+        let last = match version {
+            Some(prefix) => changes.iter().rposition(|(id, _)| id.to_string().starts_with(prefix)),
+            None => before_last_edit(&changes),
+        };
+        let Some(last) = last else {
+            // The first edit of a document can only be undone while it is incomplete.
+            let is_undone = version.is_none()
+                && self.documents.unfinished.contains_key(path)
+                && self.documents.entry(path).is_some();
+            return Ok(changes
+                .first()
+                .filter(|_| is_undone)
+                .map(|(id, _)| (*id, Restoration::Document(None))));
+        };
+        let last = changes[last].0;
+        let then = self.documents.document_until(cx, self.replica, path, last)?.json(cs_crdt::Path::root());
+        Ok(Some((last, Restoration::Document(then))))
+    }
+
+    /// Returns the changes of a path in order: all that can be decrypted, or only those that count.
+    /// Versions whose operations are lost come first.
+    fn changes(
+        &self,
+        cx: &Context,
+        kind: u8,
+        path: &RelPath,
+        must_count: bool,
+    ) -> Result<Vec<(OpId, Body)>, Fault> {
+        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let mut operations = cx.store.document(&self.replica.id, &document_id(kind, &blind));
+        if must_count {
+            let verdicts = self.replica.verdicts(cx, &operations);
+            operations.retain(|operation| verdicts.get(&operation.id()) == Some(&Verdict::Valid));
+        }
+        let lost = self.tree.orphans.of(self.replica, path).map(|orphan| (orphan.id, orphan.content.clone()));
+        let version = |(id, content)| (id, Body::File(FileVersion::new(path.clone(), content)));
+        let orphans = lost
+            .chain(pruning::removed_on_disk(cx, self.replica, self.tree, path))
+            .filter(|_| kind == KIND_FILE)
+            .map(version);
+        let signed = operations
+            .into_iter()
+            .filter_map(|operation| Some((operation.id(), self.replica.open_body(&operation)?)));
+        Ok(orphans.chain(signed).chain(self.replica.drafts_of(kind, path)).collect())
+    }
+}

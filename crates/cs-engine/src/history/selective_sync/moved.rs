@@ -1,0 +1,190 @@
+//! Notices files that another device renamed (NODE-24). Content that is not kept here must not be
+//! fetched under the new name.
+//!
+//! A renamed file arrives as two changes: first a new file, then a deletion. So a new file waits if
+//! its content exists under another name that is not kept here. If the old name is deleted, the
+//! file was renamed, and the new name is not kept either. If the old name still exists after a
+//! while, the new file is a copy, and is fetched.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cs_folder::{ChunkId, Content, RelPath};
+use cs_identity::OpId;
+use minicbor::bytes::ByteVec;
+
+use crate::base::context::Context;
+use crate::files::selection::Selection;
+use crate::files::tree::{Head, PathNode, Tree};
+use crate::history::selective_sync::following::Deleted;
+use crate::replica::Replica;
+
+/// How often the old names are checked.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// A new file counts as a copy after this time. The wait grows by a second for each
+/// `BYTES_A_SECOND` of the file's size. The reason: the other device reads all of a renamed
+/// directory before it reports the deletions.
+const WAIT: Duration = Duration::from_secs(10);
+const BYTES_A_SECOND: u64 = 32 << 20;
+
+/// The deletion may also arrive before the new file. Both count as a rename if their times differ
+/// by at most this: an hour, in units of the hybrid clock.
+const TOGETHER: u64 = (60 * 60_000) << 16;
+
+/// The most bytes of wanted paths that are stored. They share one fact of the store with the parts.
+const STORED_BYTES: usize = 256 << 10;
+
+/// New files whose content exists under another name that is not kept here.
+#[derive(Debug, Default)]
+pub(crate) struct Moved {
+    /// The files that wait, with the old name, and when the wait ends.
+    waiting: BTreeMap<RelPath, (RelPath, Duration)>,
+    copies: BTreeSet<RelPath>,
+    /// Paths that the user asked for, until all files at and below them are here.
+    wanted: BTreeSet<RelPath>,
+    look_at: Option<Duration>,
+    pub(super) deleted: Deleted,
+}
+
+impl Moved {
+    pub(crate) fn holds(&self, path: &RelPath) -> bool {
+        self.waiting.contains_key(path)
+    }
+
+    /// Whether a file is fetched even if it looks renamed.
+    fn is_fetched(&self, path: &RelPath) -> bool {
+        self.copies.contains(path)
+            || path.ancestors().chain([path.clone()]).any(|at| self.wanted.contains(&at))
+    }
+
+    /// Returns the wanted paths for the store, so that a restart does not end their fetch.
+    pub(crate) fn stored(&self) -> Option<Vec<ByteVec>> {
+        let mut bytes = 0;
+        let fitting = self.wanted.iter().map(RelPath::as_bytes).take_while(|path| {
+            bytes += path.len() + 3;
+            bytes <= STORED_BYTES
+        });
+        Some(fitting.map(|path| path.to_vec().into()).collect()).filter(|_| !self.wanted.is_empty())
+    }
+
+    pub(crate) fn load(&mut self, stored: Vec<ByteVec>) {
+        self.wanted = stored.into_iter().filter_map(|path| RelPath::new(path.to_vec()).ok()).collect();
+    }
+
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.look_at
+    }
+
+    /// Lets the files at and below a path be fetched, even if they were only renamed.
+    pub(crate) fn want(&mut self, path: &RelPath) {
+        self.waiting.retain(|held, _| !path.holds(held));
+        self.wanted.insert(path.clone());
+    }
+
+    /// Forgets the wanted paths whose files have all arrived. Returns `true` if the last one went,
+    /// so that the settings must be stored.
+    pub(crate) fn forget_fetched(&mut self, tree: &Tree) -> bool {
+        let had_some = !self.wanted.is_empty();
+        self.wanted.retain(|path| tree.has_unsettled_in(path));
+        had_some && self.wanted.is_empty()
+    }
+
+    /// Removes from `batch` the new files that may only have been renamed, and makes them wait.
+    pub(crate) fn hold(
+        &mut self,
+        cx: &Context,
+        replica: &Replica,
+        tree: &Tree,
+        batch: &mut Vec<(RelPath, Content, Vec<OpId>)>,
+    ) {
+        let mut new: BTreeMap<ChunkId, Vec<(RelPath, Head)>> = BTreeMap::new();
+        for (path, content, _) in &*batch {
+            let node = tree.node(path).filter(|node| node.on_disk.is_empty());
+            let (Some(first), Some(head)) = (content.refs().first(), node.and_then(PathNode::winner)) else {
+                continue;
+            };
+            if tree.selection().has_gaps_around(path) && !self.is_fetched(path) {
+                new.entry(first.id).or_default().push((path.clone(), head.clone()));
+            }
+        }
+        if new.is_empty() {
+            return;
+        }
+        let former = former_names(cx, replica, tree, &new);
+        for (path, content, _) in batch.extract_if(.., |(path, ..)| former.contains_key(path)) {
+            let until = cx.now + WAIT + Duration::from_secs(content.size() / BYTES_A_SECOND);
+            self.waiting.insert(path.clone(), (former[&path].clone(), until));
+            self.look_at.get_or_insert(cx.now + LOOK_EVERY);
+        }
+    }
+
+    /// Checks the old names. Returns the parts to keep from now on, if renames have changed them.
+    pub(crate) fn check(&mut self, cx: &Context, tree: &Tree) -> Option<Selection> {
+        let mut parts = tree.selection().clone();
+        for (path, (from, until)) in std::mem::take(&mut self.waiting) {
+            let is_gone = tree.node(&from).is_none_or(PathNode::is_gone);
+            if is_gone {
+                parts.set(&new_part(tree, &path, &from), false);
+            } else if until <= cx.now {
+                self.copies.insert(path);
+            } else {
+                self.waiting.insert(path, (from, until));
+            }
+        }
+        self.look_at = (!self.waiting.is_empty()).then_some(cx.now + LOOK_EVERY);
+        (parts != *tree.selection() && parts.fits()).then_some(parts)
+    }
+}
+
+/// Finds new files whose content is, or was, under another name that is not kept. `new` has the
+/// candidates, by their first chunk.
+fn former_names(
+    cx: &Context,
+    replica: &Replica,
+    tree: &Tree,
+    new: &BTreeMap<ChunkId, Vec<(RelPath, Head)>>,
+) -> BTreeMap<RelPath, RelPath> {
+    let parts = tree.selection();
+    let mut found = BTreeMap::new();
+    for (from, node) in tree.iter() {
+        let Some(winner) = node.winner().filter(|_| node.on_disk.is_empty() && !parts.keeps(&from)) else {
+            continue;
+        };
+        let is_near = |(_, head): &(RelPath, Head)| {
+            head.author == winner.author && head.clock.abs_diff(winner.clock) <= TOGETHER
+        };
+        let content = match &winner.content {
+            Content::Deleted if new.values().flatten().any(is_near) => {
+                content_before(cx, replica, &winner.id)
+            }
+            Content::Deleted => None,
+            content => Some(content.clone()),
+        };
+        let Some(content) = content else { continue };
+        let same = content.refs().first().and_then(|first| new.get(&first.id)).into_iter().flatten();
+        let same =
+            same.filter(|(path, head)| head.content.same_bytes(&content) && parts.has_gap(path, &from));
+        found.extend(same.map(|(path, _)| (path.clone(), from.clone())));
+    }
+    found
+}
+
+/// Returns what a path held before this deletion, which may repeat an earlier one.
+fn content_before(cx: &Context, replica: &Replica, version: &OpId) -> Option<Content> {
+    let deletion = replica.stored_operation(cx, version)?;
+    deletion
+        .deps
+        .iter()
+        .filter_map(|before| replica.content_of(cx, before))
+        .find(|it| *it != Content::Deleted)
+}
+
+/// Returns the path that is no longer kept after `from` was renamed to `path`. It is the whole
+/// directory if all of it was renamed.
+fn new_part(tree: &Tree, path: &RelPath, from: &RelPath) -> RelPath {
+    let Some((old, new)) = tree.selection().renamed(path, from) else { return path.clone() };
+    let is_gone = tree.below(&old).all(|(_, node)| node.is_gone());
+    let is_free = !tree.below(&new).any(|(_, node)| node.has_content_here());
+    if is_gone && is_free { new } else { path.clone() }
+}

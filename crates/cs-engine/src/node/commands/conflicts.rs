@@ -1,0 +1,268 @@
+//! Requests that show, compare, choose and merge versions of files.
+
+use cs_folder::{Content, FileVersion, RelPath};
+use cs_identity::OpId;
+use cs_proto::api::{Difference, FileContent, Problem, ProblemCode, Reply};
+use data_encoding::BASE64;
+
+use crate::base::answer::{Answer, done, no_such_side, not_found, rel_path, written};
+use crate::base::context::Context;
+use crate::base::ports::CommandId;
+use crate::base::text::show;
+use crate::files::merging::{Question, Rule, View, compared, single_version};
+use crate::files::tree::Head;
+use crate::space::groups;
+use crate::space::spaces::Spaces;
+
+/// Returns the content of a file, for `cat`. `None` means that the answer follows.
+pub(crate) fn content(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<&str>,
+    path: String,
+    version: Option<&str>,
+) -> Option<Answer> {
+    let asked = spaces.locate(named, path).and_then(|(id, ref path)| {
+        let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+        if space.documents.is_document(&space.tree, path) {
+            let (version, text) = space.documents.document_text(cx, &space.replica, path, version)?;
+            return Ok(Some(Reply::Content(FileContent::new(show(path), version.id, &text))));
+        }
+        let view = View { replica: &space.replica, tree: &space.tree };
+        let question = Question::content(cx, &view, command, path, version)?;
+        space.ask_question(cx, question);
+        Ok(None)
+    });
+    asked.transpose()
+}
+
+/// Returns the difference of two versions, for `diff`. `None` means that the answer follows.
+pub(crate) fn difference(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<&str>,
+    path: String,
+    (from, to): (Option<&str>, Option<&str>),
+) -> Option<Answer> {
+    let asked = spaces.locate(named, path).and_then(|(id, ref path)| {
+        let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+        if space.documents.is_document(&space.tree, path) {
+            let (to, new) = space.documents.document_text(cx, &space.replica, path, to)?;
+            let before = from
+                .map(str::to_owned)
+                .or_else(|| crate::documents::document_before(cx, &space.replica, path, &to.id));
+            let (from, old) = space.documents.document_text(
+                cx,
+                &space.replica,
+                path,
+                Some(&before.ok_or_else(|| single_version(path))?),
+            )?;
+            return Ok(Some(compared(Difference::new(show(path), from, to), Rule::Json, &old, &new)));
+        }
+        if space.files.groups.conflicts().any(|root| root == path) {
+            return Err(is_group(path));
+        }
+        let view = View { replica: &space.replica, tree: &space.tree };
+        let question = Question::difference(cx, &view, command, path, space.merging.rule(path), (from, to))?;
+        space.ask_question(cx, question);
+        Ok(None)
+    });
+    asked.transpose()
+}
+
+/// Ends a conflict with content that the user wrote, for `conflicts resolve --edit`. `None`
+/// means that the answer follows. Versions of a file that are not in `seen` stay in conflict.
+pub(crate) fn settle_conflict(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<&str>,
+    path: String,
+    base64: &str,
+    seen: Option<&[String]>,
+) -> Option<Answer> {
+    let begun = spaces.locate(named, path).and_then(|(id, path)| {
+        let Ok(bytes) = BASE64.decode(base64.as_bytes()) else {
+            return Err(Problem::new(ProblemCode::Usage, "The content is not Base64.", "Encode it again."));
+        };
+        let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+        if space.documents.in_conflict.contains(&path) {
+            space.settle_document(cx, &path, &bytes, seen)?;
+            return written(&show(&path), true).map(Some);
+        }
+        if let Some(root) = space.files.groups.conflict_at(&path) {
+            return Err(is_group(root));
+        }
+        let node = space.tree.node(&path).filter(|node| node.in_conflict());
+        let Some((node, winner)) = node.and_then(|node| Some((node, node.winner()?))) else {
+            return Err(not_in_conflict(&path));
+        };
+        let exec = matches!(winner.content, Content::File { exec: true, .. });
+        let deps = decided(node.heads(), seen);
+        space
+            .project(cx, |it, cx, view| it.write_text(cx, view, command, path, deps, (&bytes, exec)))
+            .map(|()| None)
+    });
+    begun.transpose()
+}
+
+/// Sets how files with a matching path are merged, for `policy set merge`.
+pub(crate) fn set_merge_rule(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    value: &str,
+    pattern: Option<&str>,
+) -> Answer {
+    let id = spaces.find(named)?;
+    let usage = |what, hint| Err(Problem::new(ProblemCode::Usage, what, hint));
+    let rule = match value {
+        "default" => None,
+        value => match Rule::ALL.into_iter().find(|rule| rule.word() == value) {
+            None => {
+                return usage(
+                    format!("`{value}` is not a merge rule."),
+                    "Use `text`, `json`, `ask`, `newest`, `keep-both` or `default`.",
+                );
+            }
+            rule => rule,
+        },
+    };
+    let pattern = pattern.unwrap_or_default();
+    if pattern.trim().is_empty() || pattern.starts_with(['#', '!']) || pattern.contains(['\n', '\r']) {
+        return usage(
+            format!("`{pattern}` is not a valid pattern of paths."),
+            "Write it as in the ignore file: `notes/**`, `*.md`, `/settings.json`.",
+        );
+    }
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    space.set_merge_rule(cx, pattern, rule)?;
+    done(match rule {
+        None => format!("All devices merge `{pattern}` by the name of the file again."),
+        Some(_) => format!("All devices merge `{pattern}` by `{value}` from now on."),
+    })
+}
+
+/// Decides a conflict. Versions of a file that are not in `seen` stay in conflict.
+pub(crate) fn resolve(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    path: String,
+    keep: &str,
+    seen: Option<&[String]>,
+) -> Answer {
+    let (id, path) = spaces.locate(named, path)?;
+    let me = cx.me;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    if space.documents.in_conflict.contains(&path) {
+        let kept = space.choose_side(cx, &path, keep)?;
+        let others = if keep == "both" { " The other versions are documents next to it." } else { "" };
+        space.settle(cx);
+        return done(format!(
+            "`{}` has the values of version {} now, on all devices.{others}",
+            show(&path),
+            kept.get(..12).unwrap_or(&kept)
+        ));
+    }
+    if let Some(root) = space.files.groups.conflict_at(&path).cloned() {
+        return groups::decide(space, cx, &root, (keep, seen)).and_then(done);
+    }
+    let in_conflict = space.tree.node(&path).filter(|node| node.in_conflict());
+    let node = in_conflict.ok_or_else(|| not_in_conflict(&path))?;
+    let chosen = match keep {
+        "mine" => node.heads().iter().filter(|h| h.author == me).max_by_key(|h| (h.clock, h.id)),
+        // After an edit of a file in conflict, this device may have written both versions.
+        "theirs" => {
+            let others = || node.heads().iter().filter(|h| h.author != me);
+            others().max_by_key(|h| (h.clock, h.id)).or_else(|| node.losers().next())
+        }
+        "newest" => node.edited_last(),
+        // The winner stays at this path, and the other versions get new paths next to it.
+        "both" => node.winner(),
+        prefix => node.heads().iter().find(|h| !prefix.is_empty() && h.id.to_string().starts_with(prefix)),
+    };
+    let chosen = chosen.ok_or_else(|| no_such_side(&path, keep))?;
+    let (content, kept) = (chosen.content.clone(), chosen.id);
+    let mut deps = decided(node.heads(), seen);
+    if !deps.contains(&kept) {
+        deps.push(kept);
+    }
+    let others = if keep == "both" { space.keep_others(cx, &path, &content)? } else { Vec::new() };
+    space.write(cx, FileVersion::new(path.clone(), content), deps)?;
+    space.settle(cx);
+    let beside = match others.as_slice() {
+        [] => String::new(),
+        others => format!(" The other versions are in {} now.", others.join(" and ")),
+    };
+    done(format!("`{}` gets version {} on all devices.{beside}", show(&path), kept.short()))
+}
+
+pub(crate) fn restore(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    path: String,
+    version: Option<&str>,
+) -> Answer {
+    let id = spaces.find(named)?;
+    let path = rel_path(path)?;
+    if version == Some("") {
+        // An empty prefix matches every ID. So the newest version would be found, and nothing
+        // would change.
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            format!("The ID of the version of `{}` is empty.", show(&path)),
+            "Give the beginning of an ID that `cosync log PATH` lists. Without an ID, the last change is undone.",
+        ));
+    }
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    match space.restore(cx, &path, version)? {
+        Some(version) => done(format!("`{}` is back at version {}.", show(&path), version.short())),
+        None => Err(not_found(
+            format!("`{}` has no such earlier version.", show(&path)),
+            "`cosync log PATH` lists its versions.",
+        )),
+    }
+}
+
+pub(crate) fn revert(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, path: String) -> Answer {
+    let id = spaces.find(named)?;
+    let path = rel_path(path)?;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    match space.revert(cx, &path) {
+        0 => Err(not_found(
+            format!("`{}` has no change that stays on this device.", show(&path)),
+            "`cosync status` lists such changes; `cosync restore` undoes one that went to all devices.",
+        )),
+        1 => done(format!("The change of `{}` is dropped.", show(&path))),
+        count => done(format!("{count} changes below `{}` are dropped.", show(&path))),
+    }
+}
+
+fn is_group(root: &RelPath) -> Problem {
+    Problem::new(
+        ProblemCode::Usage,
+        format!(
+            "The sides of `{}` are whole databases or repositories, which cannot be compared or edited.",
+            show(root)
+        ),
+        "Choose one with `cosync conflicts resolve PATH --keep mine` or `--keep theirs`. The other one stays available.",
+    )
+}
+
+fn not_in_conflict(path: &RelPath) -> Problem {
+    not_found(format!("`{}` is not in conflict.", show(path)), "`cosync conflicts` lists the files that are.")
+}
+
+/// Returns the versions that a decision replaces: deletions, and those whose content the user has
+/// seen.
+fn decided(heads: &[Head], seen: Option<&[String]>) -> Vec<OpId> {
+    let shown = || heads.iter().filter(|head| seen.is_none_or(|seen| seen.contains(&head.id.to_string())));
+    let is_decided = |head: &&Head| {
+        head.content == Content::Deleted || shown().any(|one| one.content.same_data(&head.content))
+    };
+    heads.iter().filter(is_decided).map(|head| head.id).collect()
+}

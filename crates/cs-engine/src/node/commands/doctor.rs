@@ -1,0 +1,72 @@
+//! Collects what `doctor` reports: the state of spaces, connections, clocks and the DHT, and why it
+//! is so.
+
+use cs_identity::NodeId;
+use cs_proto::api::{Finding, Level, Reply};
+
+use crate::base::answer::{Answer, not_found};
+use crate::network::relays;
+use crate::node::health::healing;
+use crate::node::people::vouching;
+use crate::node::{Node, clocks};
+
+impl Node {
+    pub(crate) fn doctor(&self, subject: Option<&str>) -> Answer {
+        let mut findings: Vec<Finding> = Vec::new();
+        let asked = |name: &str| subject.is_none_or(|s| name.starts_with(s));
+        for space in
+            self.spaces.listed().filter(|s| asked(&s.name) || asked(&s.id.to_string()) || asked("folder"))
+        {
+            findings.extend(space.report().findings(&self.cx));
+            findings.extend(vouching::findings(&self.cx, &self.spaces, space));
+        }
+        let is_asked = |peer: &&NodeId| {
+            let is_called = |name: String| subject.is_some_and(|asked| name.eq_ignore_ascii_case(asked));
+            asked(&peer.to_string()) || self.cx.name_of(peer).is_some_and(is_called)
+        };
+        for peer in self.peers_of_interest().iter().filter(is_asked) {
+            findings.extend(self.ways_to(peer, subject.is_some()));
+        }
+        let sought = self.introductions.internet.findings(&self.cx).into_iter();
+        findings
+            .extend(sought.filter(|(peer, _)| asked("net") || is_asked(&peer)).map(|(_, finding)| finding));
+        if asked("net") {
+            findings.push(self.network_finding());
+            findings.extend(relays::findings(&self.network.nat.relays));
+            findings.extend(self.limits.metered_finding());
+            findings.extend(self.parked_finding());
+        }
+        if asked("clock") {
+            findings.extend(clocks::clock_findings(&self.cx, &self.peers));
+        }
+        for (device, warning) in self.claims.warnings() {
+            let subject = self.cx.called(&device);
+            let advice = Some(
+                "Find out which machine belongs to its owner. The other one must join again, with its own key."
+                    .into(),
+            );
+            findings.push(Finding { level: Level::Problem, subject, finding: warning.to_owned(), advice });
+        }
+        if asked("dht") {
+            // Without a subject, only findings that need a person are shown.
+            let findings_of_dht = self.discovery.findings().into_iter();
+            findings.extend(findings_of_dht.filter(|one| subject.is_some() || one.level != Level::Fine));
+        }
+        if subject == Some("healing") {
+            findings.extend(healing::list());
+        }
+        findings.extend(
+            healing::healing_findings(&self.cx, &self.spaces)
+                .into_iter()
+                .filter(|finding| asked(&finding.subject)),
+        );
+        if findings.is_empty() {
+            return Err(not_found(
+                format!("Nothing here is called `{}`.", subject.unwrap_or_default()),
+                "Name a space, a device, `dht`, `net`, `folder` or `healing`.",
+            ));
+        }
+        findings.sort_by_key(|f| f.level);
+        Ok(Reply::Findings { findings })
+    }
+}

@@ -1,0 +1,31 @@
+//! Lists mass overwrites, and gives up the versions before them.
+
+use cs_proto::api::{MassOverwrites, OverwritesQuery, Problem};
+use cs_proto::build;
+
+use crate::base::context::Context;
+use crate::space::spaces::Spaces;
+
+pub(crate) fn answer(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    query: &OverwritesQuery,
+) -> Result<MassOverwrites, Problem> {
+    let is_for_all = query.space.is_none() && !query.accept;
+    let only = if is_for_all { None } else { Some(spaces.find(query.space.as_deref())?) };
+    let has_several = spaces.len() > 1;
+    let mut overwrites = Vec::new();
+    for space in spaces.values_mut().filter(|space| only.is_none_or(|id| id == space.id)) {
+        for mut mass in space.files.overwrites.list(cx, &space.id, &space.tree) {
+            if has_several {
+                mass.undo.push_str(&format!(" -s {}", space.id.short()));
+            }
+            overwrites.push(mass);
+        }
+        if query.accept {
+            space.files.accept_overwrites(cx);
+            space.settle(cx);
+        }
+    }
+    Ok(build!(MassOverwrites { overwrites }))
+}

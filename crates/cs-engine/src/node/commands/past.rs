@@ -1,0 +1,216 @@
+//! The calls `Past` and `Rewind`. Each does a bounded part of the work, so the node keeps syncing.
+
+use cs_folder::{Content, FileVersion, RelPath};
+use cs_identity::{NodeId, Rights};
+use cs_proto::api::{
+    Obstacle, PastEntry, PastPage, PastQuery, PastSelection, Problem, ProblemCode, Rewind, RewindStep,
+    Rewound,
+};
+use cs_proto::build;
+use data_encoding::BASE64;
+
+use crate::base::answer::rel_path;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::text::show;
+use crate::documents::State;
+use crate::documents::projection::{Projection, text};
+use crate::files::tree::PathNode;
+use crate::history::restore::Past;
+use crate::node::commands::absent::layout_of;
+use crate::space::Space;
+use crate::space::spaces::Spaces;
+
+/// A page ends after this many paths, or this many bytes of documents.
+const PAGE_PATHS: usize = 500;
+const PAGE_BYTES: usize = 4 << 20;
+
+pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<PastPage, Problem> {
+    let space = &spaces[&spaces.find(query.space.as_deref())?];
+    let top = query.path.map(rel_path).transpose()?;
+    let after = query.after.as_deref().map(decoded).transpose()?;
+    if query.select == PastSelection::Changed {
+        check_may_rewind(cx, space, top.as_ref())?;
+    }
+    let (past, until) = (space.past(), end_of(query.at_unix_ms));
+    let (mut page, mut bytes, mut name) = (build!(PastPage { now_unix_ms: cx.unix_ms() }), 0, cx.namer());
+    for (count, path) in (1..).zip(past.paths(top.as_ref(), after.as_ref(), PAGE_PATHS)) {
+        let last = past.last_change(&path);
+        page.now_unix_ms = page.now_unix_ms.max(last.map_or(0, |(clock, _)| clock >> 16));
+        let describe = |state: &State, origin| describe(&past, &space.projection, &path, state, origin);
+        let entry = match query.select {
+            PastSelection::Deleted if past.exists(&path) => None,
+            PastSelection::Deleted => past.before_deletion(cx, &path).map(|state| describe(&state, last)),
+            select => {
+                let then = past.state_at(cx, &path, until);
+                page.has_history |= !matches!(then, Ok(State::Unused));
+                selected(cx, &past, &path, select, then, |state| describe(state, state.origin()))
+            }
+        };
+        if let Some(mut entry) = entry {
+            name(&entry.author, &mut entry.by);
+            bytes += entry.base64.len();
+            page.entries.push(entry);
+        }
+        if count == PAGE_PATHS || bytes >= PAGE_BYTES {
+            page.next = Some(BASE64.encode(path.as_bytes()));
+            break;
+        }
+    }
+    Ok(page)
+}
+
+pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> Result<Rewound, Problem> {
+    let id = spaces.find(asked.space.as_deref())?;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    if asked.steps.len() > Rewind::MAX_STEPS || cx.is_future(end_of(asked.undo_unix_ms)) {
+        return Err(malformed());
+    }
+    let paths: Vec<RelPath> =
+        asked.steps.iter().map(|it| decoded(&it.path_base64)).collect::<Result<_, _>>()?;
+    cx.tick_past(end_of(asked.undo_unix_ms));
+    let mut skipped = Vec::new();
+    let done = paths.iter().zip(&asked.steps).try_for_each(|(path, step)| {
+        let Some(seen) = &step.seen else { return Ok(()) };
+        check_may_rewind(cx, space, Some(path))?;
+        match wanted(cx, &space.past(), path, seen, end_of(asked.at_unix_ms)) {
+            Ok(Some(state)) => put_back(cx, space, path, state)?,
+            Ok(None) => {}
+            Err(obstacle) => skipped.push((show(path), obstacle)),
+        }
+        Ok(())
+    });
+    space.settle(cx);
+    let pending = paths.iter().filter(|path| space.tree.is_unsettled(path)).map(show).collect();
+    done.map(|()| build!(Rewound { skipped, pending }))
+}
+
+/// Fails unless this device may write at a path, and its folder would fetch the old content.
+fn check_may_rewind(cx: &Context, space: &Space, path: Option<&RelPath>) -> Result<(), Problem> {
+    const COPY: &str = "`cosync restore --at TIME --to DIR` writes a copy instead.";
+    let blind = space.replica.blind_or_root(path)?;
+    if !space.replica.members.graph.rights(&cx.me, &blind, cx.unix_ms()).contains(Rights::WRITE) {
+        return Err(Problem::new(ProblemCode::Forbidden, "This device may not change these files.", COPY));
+    }
+    if space.paused {
+        return Err(Problem::new(ProblemCode::Failed, "The space is paused.", "Run `cosync resume` first."));
+    }
+    space.files.check_ready().map_err(|problem| Problem { hint: COPY.to_owned(), ..problem })
+}
+
+/// Returns the entry of a path, if it is among the existing or the changed ones.
+fn selected(
+    cx: &Context,
+    past: &Past<'_>,
+    path: &RelPath,
+    select: PastSelection,
+    then: Result<State, Obstacle>,
+    describe: impl Fn(&State) -> PastEntry,
+) -> Option<PastEntry> {
+    let now = past.state_at(cx, path, u64::MAX).unwrap_or(State::Unused);
+    let (then, obstacle) = match (&then, select) {
+        (Err(obstacle), _) => (&State::Unused, Some(*obstacle)),
+        (Ok(then), PastSelection::Changed) if then.same_data(&now) => return None,
+        (Ok(then), PastSelection::Changed) => (then, past.obstacle(path, then)),
+        (Ok(then), _) => then.kind().map(|_| (then, None))?,
+    };
+    Some(build!(PastEntry { kind_now: now.kind().map(str::to_owned), obstacle, ..describe(then) }))
+}
+
+fn describe(
+    past: &Past<'_>,
+    projection: &Projection,
+    path: &RelPath,
+    state: &State,
+    origin: Option<(u64, NodeId)>,
+) -> PastEntry {
+    let step = build!(RewindStep {
+        path_base64: BASE64.encode(path.as_bytes()),
+        seen: Some(past.fingerprint(path))
+    });
+    let mut entry = build!(PastEntry { path: show(path), step, kind: state.kind().map(str::to_owned) });
+    if let Some((clock, author)) = origin {
+        entry.changed_unix_ms = clock >> 16;
+        entry.modified_unix_ns = ((clock >> 16) as i64).saturating_mul(1_000_000);
+        entry.author = past.replica.members.device_of(&author).to_string();
+    }
+    match state {
+        State::File(head) => {
+            let mode = if matches!(head.content, Content::File { exec: false, .. }) { 0o666 } else { 0o777 };
+            entry.mode = past.tree.access(&head.id).apply(mode, || mode);
+            entry.layout = layout_of(head).unwrap_or_default();
+            match &head.content {
+                Content::File { mtime_ns, .. } => entry.modified_unix_ns = *mtime_ns,
+                Content::Symlink { target } => entry.base64 = BASE64.encode(target),
+                Content::Dir | Content::Deleted => {}
+            }
+        }
+        State::Document(value, _) => {
+            entry.mode = projection.chosen_readers(path).unwrap_or_default().apply(0o666, || 0o666);
+            entry.base64 = BASE64.encode(&text::of_document(&[], value));
+        }
+        State::Unused | State::Deleted => {}
+    }
+    entry
+}
+
+/// Returns the state that a path must get. `None` for a newer directory in which something stays.
+fn wanted(
+    cx: &Context,
+    past: &Past<'_>,
+    path: &RelPath,
+    seen: &str,
+    until: u64,
+) -> Result<Option<State>, Obstacle> {
+    if past.fingerprint(path) != seen {
+        return Err(Obstacle::Changed);
+    }
+    let then = past.state_at(cx, path, until)?;
+    past.obstacle(path, &then).map_or(Ok(()), Err)?;
+    let is_filled = past.tree.node(path).is_some_and(PathNode::is_dir) && past.has_children(path);
+    match then.kind() {
+        None if is_filled => Ok(None),
+        Some(_) if is_filled || past.is_below_file(path) => Err(Obstacle::Occupied),
+        _ => Ok(Some(then)),
+    }
+}
+
+fn put_back(cx: &mut Context, space: &mut Space, path: &RelPath, then: State) -> Result<(), Fault> {
+    let deps = space.tree.node(path).map(PathNode::winning).unwrap_or_default();
+    space.files.paths.clear_failure(path);
+    if !matches!(then, State::Document(..)) && !space.tree.has(path) {
+        space.delete_document(cx, path)?;
+    }
+    if let State::File(head) = then {
+        // A file that was made private since then stays private.
+        let access = space.tree.access(&head.id).max(space.tree.inherited_access(&deps));
+        return space
+            .write(cx, FileVersion::new(path.clone(), head.content).with_access(access), deps)
+            .map(drop);
+    }
+    if space.tree.has(path) {
+        space.write(cx, FileVersion::new(path.clone(), Content::Deleted), deps)?;
+    }
+    if let State::Document(value, _) = then {
+        space.put(cx, path, &value)?;
+    }
+    Ok(())
+}
+
+/// Returns the last hybrid time of a millisecond.
+pub(super) fn end_of(unix_ms: u64) -> u64 {
+    unix_ms.saturating_mul(1 << 16) | 0xffff
+}
+
+pub(super) fn decoded(base64: &str) -> Result<RelPath, Problem> {
+    let path = BASE64.decode(base64.as_bytes()).ok().and_then(|bytes| RelPath::new(bytes).ok());
+    path.ok_or_else(malformed)
+}
+
+fn malformed() -> Problem {
+    Problem::new(
+        ProblemCode::Usage,
+        "The request has a wrong path or time, or too many steps.",
+        format!("Copy them from the answer to `past`, at most {} steps at once.", Rewind::MAX_STEPS),
+    )
+}

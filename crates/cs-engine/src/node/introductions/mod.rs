@@ -1,0 +1,325 @@
+//! Introduces devices to each other, to servers and to further spaces. This module connects the
+//! features below with the node.
+//!
+//! - `internet` and `meeting` find devices through the BitTorrent DHT.
+//! - `places` passes on where hubs and keepers are.
+//! - `servers` attaches this device to a server, and `server_side` is the server's side.
+//! - `offers` sends invitations to devices that are known already.
+//!
+//! Each of them compares what should be with what it has done. That *review* runs shortly after
+//! sessions, members, invitations or joins have changed.
+
+mod internet;
+mod meeting;
+mod offers;
+mod places;
+mod server_side;
+mod servers;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cs_identity::{NodeId, Rights, SpaceId};
+use cs_proto::api::{self, Call, OfferQuery, Problem, Recipient, Reply, Response};
+use cs_proto::build;
+use cs_proto::ticket::{Ticket, TicketWith};
+use cs_proto::wire::{ABILITY_INTRODUCING, Frame, Introducing, Offered};
+use cs_transport::wire::Lane;
+
+use crate::base::answer::not_found;
+use crate::base::context::{Context, at_the_latest};
+use crate::base::ports::{CommandId, Output};
+use crate::network::discovery::Discovery;
+use crate::node::Node;
+use crate::node::joining::entering::Entry;
+use crate::node::joining::invitations::Invitation;
+use crate::node::joining::{Joining, Means};
+use crate::node::peers::Peer;
+use crate::node::people::trust;
+use internet::{Internet, Sought};
+use offers::Offers;
+use places::Places;
+use server_side::ServerSide;
+use servers::Servers;
+
+pub use meeting::InternetNews;
+
+/// The time from a change to the review, which serves all changes in between.
+const REVIEW_AFTER: Duration = Duration::from_millis(300);
+
+/// The command of a join that a server begins by itself. No client waits for its answer.
+const NO_COMMAND: CommandId = CommandId::MAX;
+
+/// The state of all features of this module.
+pub(crate) struct Introductions {
+    pub(crate) internet: Internet,
+    pub(crate) servers: Servers,
+    pub(crate) server_side: ServerSide,
+    pub(crate) offers: Offers,
+    places: Places,
+    review_at: Option<Duration>,
+}
+
+impl Introductions {
+    pub(crate) fn load(cx: &Context) -> Self {
+        let (internet, servers, server_side) = (Internet::load(cx), Servers::load(cx), ServerSide::load(cx));
+        Self {
+            internet,
+            servers,
+            server_side,
+            offers: Offers::default(),
+            places: Places::default(),
+            review_at: None,
+        }
+    }
+
+    /// Plans a review.
+    pub(crate) fn changed(&mut self, now: Duration) {
+        at_the_latest(&mut self.review_at, now + REVIEW_AFTER);
+    }
+
+    pub(crate) fn set_internet(&mut self, now: Duration, is_available: bool) {
+        self.internet.is_available = is_available;
+        self.changed(now);
+    }
+
+    /// Begins all meetings again, since their cards have old addresses.
+    pub(crate) fn network_changed(&mut self, cx: &mut Context) {
+        self.internet.seek(cx, std::iter::empty());
+        self.changed(cx.now);
+    }
+
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        [self.review_at, self.internet.timeout(), self.servers.timeout()].into_iter().flatten().min()
+    }
+
+    /// Returns the full text of an invitation that was made here.
+    pub(crate) fn ticket(
+        &self,
+        me: NodeId,
+        discovery: &Discovery,
+        space: &SpaceId,
+        secret: [u8; 16],
+    ) -> TicketWith {
+        let (addrs, bootstrap) = (discovery.addrs.clone(), discovery.bootstrap_nodes());
+        let mut ticket = TicketWith::from(Ticket { inviter: me, secret, addrs, bootstrap });
+        ticket.internet = self.internet.is_chosen(space);
+        ticket
+    }
+
+    /// Reports the choice of a space to a device that joins. A short code cannot carry it.
+    pub(crate) fn before_welcome(&self, cx: &mut Context, peer: Option<&Peer>, space: &SpaceId) {
+        if let Some(peer) = peer.filter(|_| self.internet.is_chosen(space)) {
+            send(cx, peer, Introducing::Internet);
+        }
+    }
+}
+
+pub(crate) fn handle_timeout(node: &mut Node) {
+    if node.introductions.timeout().is_none_or(|at| at > node.cx.now) {
+        return;
+    }
+    // Invitations and joins also end by time. So meetings are reviewed before each of their steps.
+    let is_changed = node.introductions.review_at.take().is_some();
+    let sought =
+        if is_changed || node.introductions.internet.is_seeking() { sought(node) } else { Vec::new() };
+    let Node { cx, spaces, peers, discovery, invitations, introductions, .. } = node;
+    introductions.internet.forget_others(cx, spaces);
+    introductions.internet.seek(cx, sought.into_iter());
+    introductions.internet.handle_timeout(cx);
+    introductions.servers.ask(cx, peers, discovery);
+    if is_changed {
+        introductions.places.use_known(cx, discovery);
+        introductions.places.send_new(cx, spaces, peers, discovery);
+        let (me, mut offers) = (cx.me, std::mem::take(&mut introductions.offers));
+        offers.send_new(cx, peers, invitations, |one| {
+            let ticket = introductions.ticket(me, discovery, &one.space(), one.secret());
+            Some(offers::offer_of(one, &ticket, &spaces.get(&one.space())?.name))
+        });
+        introductions.offers = offers;
+    }
+}
+
+/// Returns the devices to seek through the BitTorrent DHT, the most urgent first.
+fn sought(node: &Node) -> Vec<Sought> {
+    let Node { cx, spaces, peers, discovery, introductions: Introductions { internet, .. }, .. } = node;
+    let tickets = node.joins.iter().filter_map(Joining::ticket);
+    let inviters = tickets.filter(|ticket| ticket.internet && !peers.contains_key(&ticket.inviter));
+    let mut sought: Vec<Sought> =
+        inviters.map(|ticket| Sought::Inviter(ticket.inviter, ticket.secret)).collect();
+    if internet.is_used() {
+        let open = node.invitations.open(cx.unix_ms()).into_iter();
+        let open = open.filter(|one| internet.is_chosen(&one.space()) && one.recipient().is_none());
+        sought.extend(open.map(|one| Sought::Invited(one.secret())));
+        let chosen = spaces.values().filter(|space| internet.is_chosen(&space.id) && !space.paused);
+        let members = chosen.flat_map(|space| space.replica.members.members_without_spare_keys());
+        let is_missed = |id: &NodeId| {
+            discovery.wanted().contains(id) && !discovery.distant.contains(id) && !peers.contains_key(id)
+        };
+        let missed: BTreeSet<NodeId> = members.map(|(id, _)| id).filter(is_missed).collect();
+        sought.extend(missed.into_iter().map(Sought::Member));
+    }
+    sought
+}
+
+/// Takes the result of an [`InternetStep`].
+pub(crate) fn on_news(node: &mut Node, now: Duration, meeting: u64, news: InternetNews) {
+    node.cx.now = node.cx.now.max(now);
+    if let Some((peer, addrs)) = node.introductions.internet.on_news(&mut node.cx, meeting, news)
+        && !node.peers.contains_key(&peer)
+    {
+        node.discovery.dial(&mut node.cx, peer, addrs);
+    }
+}
+
+/// Handles a message. Those of a peer that has no right to send them are dropped.
+pub(crate) fn on_message(node: &mut Node, from: NodeId, what: Introducing) {
+    let Node { cx, spaces, peers, discovery, introductions, .. } = node;
+    let Some(peer) = peers.get(&from) else { return };
+    let is_reader =
+        spaces.values().any(|space| space.replica.members.rights_of(cx, &from).contains(Rights::READ));
+    introductions.changed(cx.now);
+    match what {
+        Introducing::Places(places) if is_reader => introductions.places.take(cx, discovery, places),
+        Introducing::Offers(offers) => on_offers(node, from, is_reader, offers),
+        Introducing::Declined(id) => node.invitations.note_declined(cx, &id, from),
+        Introducing::Attach(proof) => {
+            let answer = introductions.server_side.on_attach(cx, from, &peer.exporter, &proof);
+            send(cx, peer, answer);
+        }
+        Introducing::Attached { name, room } => {
+            introductions.servers.on_answer(cx, discovery, from, Some((name, room)));
+            // Servers are among the wanted peers.
+            node.statements_seen = usize::MAX;
+        }
+        Introducing::NotAttached => introductions.servers.on_answer(cx, discovery, from, None),
+        Introducing::Internet => {
+            if let Some(join) = node.joins.iter_mut().find(|join| join.concerns(&from)) {
+                join.internet_by = Some(from);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Lists the offers of a member for the user. A server takes the offers of its owners at once.
+fn on_offers(node: &mut Node, from: NodeId, is_reader: bool, offers: Vec<Offered>) {
+    let own = |offer: Offered| {
+        Some((offer.invitation.parse().ok().filter(|it: &TicketWith| it.inviter == from)?, offer))
+    };
+    let (to_keep, to_join): (Vec<_>, Vec<_>) =
+        offers.into_iter().filter_map(own).partition(|(_, offer)| offer.access.is_none());
+    let Node { cx, spaces, peers, joins, introductions, .. } = node;
+    if is_reader {
+        introductions.offers.take(from, to_join);
+    }
+    let is_served = !to_keep.is_empty() && introductions.server_side.serves(cx, spaces, &from);
+    for (ticket, offer) in to_keep {
+        if !is_served {
+            peers
+                .get(&from)
+                .into_iter()
+                .for_each(|peer| _ = send(cx, peer, Introducing::Declined(ticket.id())));
+        } else if !joins.iter().filter_map(Joining::ticket).any(|running| running.id() == ticket.id()) {
+            let keeps = Some(introductions.server_side.terms_for(spaces, SpaceId::from_bytes(offer.space)));
+            let entry = Entry { keeps, ..Entry::default() };
+            joins.push(Joining::new(NO_COMMAND, Means::Invitation(ticket), entry, cx.now, None));
+        }
+    }
+    if is_served {
+        node.candidate(from, Vec::new(), Option::is_none);
+    }
+}
+
+/// Answers a call of this module. `None` means that the answer follows.
+pub(crate) fn call(node: &mut Node, id: CommandId, call: Call) -> Option<Result<Response, Problem>> {
+    if call == Call::Offers {
+        return Some(Ok(Response::Offers(list_offers(node))));
+    }
+    let Node { cx, spaces, discovery, introductions, .. } = node;
+    introductions.changed(cx.now);
+    Some(match call {
+        Call::Internet(query) => introductions.internet.answer(cx, spaces, &query).map(Response::Internet),
+        Call::Serve(query) => {
+            Ok(Response::ServerLine(introductions.server_side.serve(cx, spaces, &discovery.addrs, query)))
+        }
+        Call::Attach(query) => Err(introductions.servers.attach(cx, discovery, id, &query).err()?),
+        Call::Offer(query) => offer(node, &query).map(Response::Recipient),
+        Call::ForgetServer { server } => forget_server(node, &server),
+        _ => unreachable!("`Node::call` passes on only these"),
+    })
+}
+
+fn offer(node: &mut Node, query: &OfferQuery) -> Result<Recipient, Problem> {
+    let Node { cx, spaces, introductions, .. } = &*node;
+    let id = match introductions.servers.find(cx, &query.device) {
+        Some(server) => server,
+        None => trust::find_device(cx, spaces, None, &query.device, &cx.petnames())?,
+    };
+    if id == cx.me || !node.discovery.wanted().contains(&id) {
+        let what = format!("`{}` is not another device that this one syncs with.", query.device);
+        return Err(not_found(
+            what,
+            "`cosync who` lists the devices. A new device needs a code: leave `--with` out.",
+        ));
+    }
+    if let Some(text) = &query.invitation {
+        if !node.invitations.offer(&mut node.cx, text, id) {
+            return Err(not_found("This is not an open invitation.".into(), "`cosync invite` makes one."));
+        }
+        node.announce_codes();
+    }
+    Ok(recipient(node, &id))
+}
+
+fn recipient(Node { cx, spaces, peers, .. }: &Node, id: &NodeId) -> Recipient {
+    let is_keeper =
+        !spaces.values().any(|space| space.replica.members.rights_of(cx, id).contains(Rights::READ));
+    build!(Recipient {
+        node: id.to_string(),
+        name: cx.called(id),
+        is_keeper,
+        connected: peers.contains_key(id)
+    })
+}
+
+pub(crate) fn list_offers(node: &Node) -> api::Offers {
+    let Node { cx, spaces, discovery, introductions, .. } = node;
+    let sent = |one: &Invitation| {
+        let (to, name) = (one.recipient()?, spaces.get(&one.space())?.name.clone());
+        let ticket = introductions.ticket(cx.me, discovery, &one.space(), one.secret());
+        let offer = offers::shown(cx, &to, &offers::offer_of(one, &ticket, &name));
+        Some(build!(api::Offer { name, is_declined: one.is_declined(), ..offer }))
+    };
+    build!(api::Offers {
+        received: introductions.offers.received(cx, spaces),
+        sent: node.invitations.open(cx.unix_ms()).into_iter().filter_map(sent).collect(),
+        servers: introductions.servers.ids().map(|id| recipient(node, &id)).collect(),
+    })
+}
+
+fn forget_server(node: &mut Node, typed: &str) -> Result<Response, Problem> {
+    let Node { cx, discovery, introductions: Introductions { servers, .. }, .. } = node;
+    let unknown =
+        || not_found(format!("No server here is called `{typed}`."), "`cosync status` lists the servers.");
+    let id = servers.find(cx, typed).ok_or_else(unknown)?;
+    servers.forget(cx, discovery, id);
+    let name = cx.called(&id);
+    node.statements_seen = usize::MAX;
+    let message = format!(
+        "{name} is not a server of this device any more. It keeps a space until `cosync revoke {name}`."
+    );
+    Ok(Reply::Done { message }.into())
+}
+
+/// Sends a message if the peer understands it. Returns whether it does.
+fn send(cx: &mut Context, peer: &Peer, what: Introducing) -> bool {
+    let understands = peer.abilities & ABILITY_INTRODUCING != 0;
+    if understands {
+        let bytes = Frame::Introducing(what).to_bytes();
+        cx.push(Output::Send { session: peer.session, lane: Lane::Control, bytes });
+    }
+    understands
+}

@@ -1,0 +1,318 @@
+//! Makes invitations, and checks the ones that other devices redeem (NODE-6, NODE-7).
+//!
+//! Each invitation has a long secret and a short code. Together they admit only one device. After
+//! one wrong guess the code is void, and the secret still works.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_crypto::invite::{Code, CodeState, Exchange, Inviter, Meeting};
+use cs_identity::{NodeId, SpaceId};
+use cs_proto::api::Access;
+use cs_proto::ticket;
+use cs_proto::wire::Refusal;
+use minicbor::{Decode, Encode};
+use subtle::ConstantTimeEq;
+
+use crate::base::context::Context;
+use crate::node::commands::Terms;
+
+const PREFIX: &[u8] = b"invitation/";
+/// Invitations of keepers have their own prefix. Older versions would treat them as ordinary ones.
+const KEEPERS: &[u8] = b"keeper-invitation/";
+/// Invitations with time-limited access have their own prefix. Older versions would give access
+/// without an end.
+const LIMITED: &[u8] = b"limited-invitation/";
+
+/// The value of `Invitation::access` for a keeper.
+const KEEPER: u8 = 3;
+
+/// The most key exchanges that may be open at once.
+const MAX_EXCHANGES: usize = 64;
+
+/// An invitation, as the store has it.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(crate) struct Invitation {
+    #[n(0)]
+    #[cbor(with = "minicbor::bytes")]
+    space: [u8; 32],
+    #[n(1)]
+    #[cbor(with = "minicbor::bytes")]
+    secret: [u8; 16],
+    /// The short code.
+    #[n(2)]
+    pub(crate) code: String,
+    #[n(3)]
+    access: u8,
+    #[n(4)]
+    pub(crate) expires_unix_ms: u64,
+    #[n(5)]
+    #[cbor(with = "minicbor::bytes")]
+    used_by: Option<[u8; 32]>,
+    /// Whether a wrong guess has made the code void. The full invitation still works.
+    #[n(6)]
+    burned: bool,
+    /// Whether the new member may read what was written before. `None` means that the policy of the
+    /// space decides.
+    #[n(7)]
+    pub(crate) history: Option<bool>,
+    /// When the access of the new member ends, as Unix time in milliseconds. `None` for never.
+    #[n(8)]
+    pub(crate) until_unix_ms: Option<u64>,
+    /// The only device that may use it, if it was offered to one (NODE-92).
+    #[n(9)]
+    #[cbor(with = "minicbor::bytes")]
+    recipient: Option<[u8; 32]>,
+    /// Whether that device has declined it.
+    #[n(10)]
+    is_declined: Option<bool>,
+}
+
+impl Invitation {
+    pub(crate) fn space(&self) -> SpaceId {
+        SpaceId::from_bytes(self.space)
+    }
+
+    /// Returns the access of the new member. `None` for a keeper.
+    pub(crate) fn access(&self) -> Option<Access> {
+        match self.access {
+            1 => Some(Access::Write),
+            2 => Some(Access::Manage),
+            KEEPER => None,
+            _ => Some(Access::Read),
+        }
+    }
+
+    pub(crate) fn id(&self) -> [u8; 16] {
+        ticket::id_of(&self.secret)
+    }
+
+    pub(crate) fn secret(&self) -> [u8; 16] {
+        self.secret
+    }
+
+    pub(crate) fn recipient(&self) -> Option<NodeId> {
+        NodeId::from_bytes(&self.recipient?).ok()
+    }
+
+    pub(crate) fn is_declined(&self) -> bool {
+        self.is_declined == Some(true)
+    }
+
+    /// Whether a peer may redeem the invitation. The peer that redeemed it may ask again, since the
+    /// answer may have been lost.
+    fn check(&self, peer: &NodeId, unix_ms: u64) -> Result<(), Refusal> {
+        match self.used_by {
+            _ if self.recipient.is_some_and(|only| only != *peer.as_bytes()) => Err(Refusal::Unknown),
+            Some(by) if by == *peer.as_bytes() => Ok(()),
+            Some(_) => Err(Refusal::Used),
+            None if unix_ms >= self.expires_unix_ms => Err(Refusal::Expired),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn is_used(&self) -> bool {
+        self.used_by.is_some()
+    }
+
+    fn is_open(&self, unix_ms: u64) -> bool {
+        self.used_by.is_none() && unix_ms < self.expires_unix_ms
+    }
+}
+
+/// All invitations that were made here.
+#[derive(Default)]
+pub(crate) struct Invitations {
+    all: BTreeMap<[u8; 16], Invitation>,
+    /// The key exchanges in progress: one for each peer.
+    exchanges: BTreeMap<NodeId, ([u8; 16], Exchange)>,
+}
+
+impl Invitations {
+    /// Loads the invitations of earlier runs.
+    pub(crate) fn load(cx: &Context) -> Self {
+        let kept = cx
+            .store
+            .local_prefix(PREFIX)
+            .into_iter()
+            .chain(cx.store.local_prefix(KEEPERS))
+            .chain(cx.store.local_prefix(LIMITED))
+            .filter_map(|(_, bytes)| minicbor::decode::<Invitation>(&bytes).ok());
+        Self { all: kept.map(|i| (i.id(), i)).collect(), exchanges: BTreeMap::new() }
+    }
+
+    /// Makes an invitation. Returns its secret and its short code.
+    pub(crate) fn make(&mut self, cx: &mut Context, space: SpaceId, terms: Terms) -> ([u8; 16], Code) {
+        let mut secret = [0; 16];
+        secret.copy_from_slice(&cx.random()[..16]);
+        let code = Code::generate(cx.random());
+        let invitation = Invitation {
+            space: *space.as_bytes(),
+            secret,
+            code: code.to_string(),
+            access: match terms.access {
+                Some(Access::Read) => 0,
+                Some(Access::Write) => 1,
+                Some(Access::Manage) => 2,
+                None => KEEPER,
+            },
+            expires_unix_ms: terms.expires_unix_ms(cx),
+            used_by: None,
+            burned: false,
+            history: terms.history,
+            until_unix_ms: terms.until,
+            recipient: None,
+            is_declined: None,
+        };
+        self.keep(cx, invitation);
+        (secret, code)
+    }
+
+    fn keep(&mut self, cx: &mut Context, invitation: Invitation) {
+        let id = invitation.id();
+        let bytes = minicbor::to_vec(&invitation).expect("writing to a vector cannot fail");
+        let prefix = match invitation.until_unix_ms {
+            _ if invitation.access == KEEPER => KEEPERS,
+            Some(_) => LIMITED,
+            None => PREFIX,
+        };
+        cx.store.put_local(&[prefix, &id].concat(), &bytes);
+        self.all.insert(id, invitation);
+    }
+
+    /// Checks a full invitation that a peer redeems. Returns the invitation if the peer may join.
+    pub(crate) fn redeem(
+        &self,
+        cx: &Context,
+        peer: NodeId,
+        exporter: &[u8; 32],
+        id: &[u8; 16],
+        proof: &[u8; 32],
+    ) -> Result<Invitation, Refusal> {
+        let invitation = self.all.get(id).ok_or(Refusal::Unknown)?;
+        let expected = ticket::proof_of(&invitation.secret, exporter, &peer);
+        if !bool::from(expected.ct_eq(proof)) {
+            return Err(Refusal::Unknown);
+        }
+        invitation.check(&peer, cx.unix_ms())?;
+        Ok(invitation.clone())
+    }
+
+    /// Begins the key exchange for a short code. Returns the answer to the peer's first message.
+    pub(crate) fn begin(
+        &mut self,
+        cx: &mut Context,
+        peer: NodeId,
+        exporter: &[u8; 32],
+        rendezvous: &[u8; 32],
+        hello: &[u8],
+    ) -> Result<Vec<u8>, Refusal> {
+        let now = cx.unix_ms();
+        let meant = |i: &&Invitation| {
+            !i.burned && i.code.parse::<Code>().is_ok_and(|c| c.rendezvous() == *rendezvous)
+        };
+        let invitation = self.all.values().find(meant).ok_or(Refusal::Unknown)?;
+        invitation.check(&peer, now)?;
+        if self.exchanges.len() >= MAX_EXCHANGES {
+            self.exchanges.pop_first();
+        }
+        let code = invitation.code.parse::<Code>().map_err(|_| Refusal::Unknown)?;
+        let meeting = Meeting { joiner: *peer.as_bytes(), inviter: *cx.me.as_bytes(), binding: *exporter };
+        let entropy = cx.random();
+        let (exchange, answer) =
+            Inviter::new(code).answer(hello, meeting, entropy).map_err(|_| Refusal::Unknown)?;
+        self.exchanges.insert(peer, (invitation.id(), exchange));
+        Ok(answer)
+    }
+
+    /// Checks the proof that ends a key exchange. A wrong one makes the code void. Returns the
+    /// invitation and this side's proof.
+    pub(crate) fn finish(
+        &mut self,
+        cx: &mut Context,
+        peer: NodeId,
+        proof: &[u8],
+    ) -> Result<(Invitation, Vec<u8>), Refusal> {
+        let (id, exchange) = self.exchanges.remove(&peer).ok_or(Refusal::Unknown)?;
+        let mut invitation = self.all.get(&id).cloned().ok_or(Refusal::Unknown)?;
+        // A void code also ends the exchanges that began before.
+        if invitation.burned {
+            return Err(Refusal::Unknown);
+        }
+        invitation.check(&peer, cx.unix_ms())?;
+        let code = invitation.code.parse::<Code>().map_err(|_| Refusal::Unknown)?;
+        let mut inviter = Inviter::new(code);
+        match inviter.admit(exchange, proof) {
+            Ok((answer, _)) => Ok((invitation, answer.to_vec())),
+            Err(_) => {
+                debug_assert_eq!(inviter.state(), CodeState::Burned);
+                invitation.burned = true;
+                self.keep(cx, invitation);
+                Err(Refusal::Unknown)
+            }
+        }
+    }
+
+    /// Returns the invitations that can still be used. The one that expires last comes first.
+    pub(crate) fn open(&self, unix_ms: u64) -> Vec<&Invitation> {
+        let mut open: Vec<_> = self.all.values().filter(|invitation| invitation.is_open(unix_ms)).collect();
+        open.sort_by_key(|invitation| std::cmp::Reverse(invitation.expires_unix_ms));
+        open
+    }
+
+    /// Withdraws an invitation by its code or its full text. Returns `false` if none can be used.
+    pub(crate) fn withdraw(&mut self, cx: &mut Context, text: &str) -> bool {
+        let written = |text: &str| text.parse::<Code>().ok().map(|code| code.to_string());
+        let (code, id) = (written(text), text.parse::<ticket::Ticket>().ok().map(|ticket| ticket.id()));
+        let is_meant =
+            |one: &&Invitation| id == Some(one.id()) || code.is_some() && written(&one.code) == code;
+        let open = self.open(cx.unix_ms()).into_iter().find(is_meant).cloned();
+        let Some(invitation) = open else { return false };
+        self.keep(cx, Invitation { expires_unix_ms: 0, ..invitation });
+        true
+    }
+
+    /// Reserves an open invitation for one device, and makes its code void. It replaces earlier
+    /// offers of its space to that device. Returns `false` if the text is not such an invitation.
+    pub(crate) fn offer(&mut self, cx: &mut Context, text: &str, to: NodeId) -> bool {
+        let (id, recipient) = (text.parse::<ticket::Ticket>().ok().map(|it| it.id()), Some(*to.as_bytes()));
+        let open: Vec<Invitation> = self.open(cx.unix_ms()).into_iter().cloned().collect();
+        let Some(new) = open.iter().find(|one| Some(one.id()) == id).cloned() else { return false };
+        for earlier in open.into_iter().filter(|one| (one.space, one.recipient) == (new.space, recipient)) {
+            self.keep(cx, Invitation { expires_unix_ms: 0, ..earlier });
+        }
+        self.keep(cx, Invitation { recipient, is_declined: None, burned: true, ..new });
+        true
+    }
+
+    /// Returns all devices that an invitation was ever offered to.
+    pub(crate) fn recipients(&self) -> BTreeSet<NodeId> {
+        self.all.values().filter_map(Invitation::recipient).collect()
+    }
+
+    /// Notes that a device has declined an invitation, if it was offered to that device.
+    pub(crate) fn note_declined(&mut self, cx: &mut Context, id: &[u8; 16], by: NodeId) {
+        if let Some(one) = self.all.get(id).filter(|one| one.recipient() == Some(by) && !one.is_declined()) {
+            self.keep(cx, Invitation { is_declined: Some(true), ..one.clone() });
+        }
+    }
+
+    /// Notes which device used an invitation. This is on disk before the answer leaves.
+    pub(crate) fn use_up(&mut self, cx: &mut Context, mut invitation: Invitation, peer: NodeId) {
+        invitation.used_by = Some(*peer.as_bytes());
+        self.keep(cx, invitation);
+    }
+
+    /// Ends the key exchange of a peer that disconnected.
+    pub(crate) fn peer_gone(&mut self, peer: &NodeId) {
+        self.exchanges.remove(peer);
+    }
+
+    /// Returns the rendezvous keys of all usable codes. The code for a keeper is announced until it
+    /// expires, even after use. The reason: a user who types it into `join` is told to use `keep`,
+    /// and must then redeem it again.
+    pub(crate) fn open_codes(&self, unix_ms: u64) -> Vec<[u8; 32]> {
+        let is_kept = |i: &Invitation| i.access == KEEPER && unix_ms < i.expires_unix_ms;
+        let open = self.all.values().filter(|i| (i.is_open(unix_ms) || is_kept(i)) && !i.burned);
+        open.filter_map(|i| i.code.parse::<Code>().ok()).map(|c| c.rendezvous()).collect()
+    }
+}

@@ -1,0 +1,121 @@
+//! Admits a device that has proved an invitation or a code (NODE-6).
+
+use cs_identity::{NodeId, SpaceId};
+use cs_proto::api::Access;
+use cs_proto::wire::{ABILITY_BUNDLES, ABILITY_SHORTENING, Message, Purpose, Refusal, Succession};
+
+use crate::base::context::Context;
+use crate::base::event::Event;
+use crate::node::joining::invitations::Invitation;
+use crate::node::peers::Peer;
+use crate::node::succession;
+use crate::replica::tag_of;
+use crate::space::Space;
+use crate::space::guests::bridge;
+use crate::space::spaces::Spaces;
+
+/// Why a device is not admitted.
+pub(crate) enum Denial {
+    Invalid(Refusal),
+    /// It expects another space, or wants to be a keeper.
+    OtherPurpose,
+}
+
+impl Denial {
+    const UNKNOWN: Self = Self::Invalid(Refusal::Unknown);
+
+    pub(crate) fn message(self) -> Message {
+        match self {
+            Self::Invalid(why) => Message::Refused { why, has_other_purpose: None },
+            Self::OtherPurpose => Message::Refused { why: Refusal::Unknown, has_other_purpose: Some(true) },
+        }
+    }
+}
+
+/// A device that has proved an invitation.
+pub(crate) struct Applicant<'a> {
+    pub(crate) who: NodeId,
+    pub(crate) peer: &'a Peer,
+    pub(crate) invitation: &'a Invitation,
+    /// What it expects to join. Older nodes do not say.
+    pub(crate) purpose: Option<Purpose>,
+}
+
+impl Applicant<'_> {
+    /// Gives it the rights of its invitation. Returns the space that it joins: that of the
+    /// invitation, or a bridge to it (NODE-96).
+    pub(crate) fn admit(&self, cx: &mut Context, spaces: &mut Spaces) -> Result<SpaceId, Denial> {
+        let Self { who, peer, invitation, .. } = *self;
+        let invited = spaces.get(&invitation.space()).ok_or(Denial::UNKNOWN)?;
+        let (id, access, history) = if bridge::is_needed(invited, peer.abilities) {
+            let id = self.bridge(cx, spaces).inspect_err(|denial| {
+                if !matches!(denial, Denial::Invalid(Refusal::Used)) {
+                    cx.event(Event::TooOldToJoin { peer: who });
+                }
+            })?;
+            let access = invitation.access().map(|it| if it == Access::Manage { Access::Write } else { it });
+            (id, access, Some(true))
+        } else {
+            self.check_use(cx, Some(invited))?;
+            self.check_device(cx, invited)?;
+            (invited.id, invitation.access(), invitation.history)
+        };
+        let space = spaces.get_mut(&id).ok_or(Denial::UNKNOWN)?;
+        space.admit(cx, who, access, history, invitation.until_unix_ms).map_err(|_| Denial::UNKNOWN)?;
+        if peer.abilities & ABILITY_BUNDLES == 0 {
+            let boxes = space.replica.boxes_for_older_node(cx, who);
+            space.state_all(cx, &cx.key.clone(), boxes.into_iter()).map_err(|_| Denial::UNKNOWN)?;
+        }
+        Ok(id)
+    }
+
+    /// Fails if it expects something else than `space`, or has lost its rights there since it used
+    /// the invitation.
+    fn check_use(&self, cx: &Context, space: Option<&Space>) -> Result<(), Denial> {
+        let Self { who, peer, invitation, purpose } = self;
+        let fits = purpose.as_ref().is_none_or(|purpose| match purpose {
+            Purpose::Keeper => invitation.access().is_none(),
+            Purpose::Space(tag) => space.is_some_and(|it| *tag == tag_of(&it.id, &peer.exporter)),
+        });
+        let is_gone = |it: &Space| {
+            it.replica.members.rights_of(cx, who).is_empty() || it.replica.members.is_departing(who)
+        };
+        if !fits {
+            Err(Denial::OtherPurpose)
+        } else if invitation.is_used() && space.is_none_or(is_gone) {
+            Err(Denial::Invalid(Refusal::Used))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Fails if it would have more rights than its invitation gives, or could not sync the space.
+    fn check_device(&self, cx: &mut Context, space: &Space) -> Result<(), Denial> {
+        let (Self { who, peer, invitation, .. }, members) = (self, &space.replica.members);
+        if members.graph.root() == Some(*who)
+            && members.has_root_left()
+            && invitation.access() != Some(Access::Manage)
+        {
+            succession::send(cx, peer, space.id, Succession::Required);
+            return Err(Denial::UNKNOWN);
+        }
+        if space.replica.prune_list.gone() > 0 && peer.abilities & ABILITY_SHORTENING == 0 {
+            cx.event(Event::TooOldToJoin { peer: *who });
+            return Err(Denial::UNKNOWN);
+        }
+        Ok(())
+    }
+
+    /// Returns the bridge for an older device. A keeper gets none, since no recovery would find its
+    /// pieces. A bridge lists old versions, so the invitation must give the history.
+    fn bridge(&self, cx: &mut Context, spaces: &mut Spaces) -> Result<SpaceId, Denial> {
+        let (invitation, outer) = (self.invitation, self.invitation.space());
+        self.check_use(cx, bridge::find(cx, spaces, outer).map(|id| &spaces[&id]))?;
+        let has_history =
+            invitation.history.unwrap_or_else(|| spaces[&outer].replica.members.gives_history());
+        if invitation.access().is_none() || !has_history {
+            return Err(Denial::UNKNOWN);
+        }
+        bridge::prepare(cx, spaces, outer, self.who).map_err(|_| Denial::UNKNOWN)
+    }
+}

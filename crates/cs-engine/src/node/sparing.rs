@@ -1,0 +1,103 @@
+//! Ends sessions between devices of a large space that neither of them needs (NODE-39).
+//!
+//! Only a device itself knows which sessions it needs. So each side states in its hello that the
+//! session is *spare*, which means not needed. The session ends when both have stated that. Older
+//! nodes never state it, and keep their sessions.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cs_identity::NodeId;
+
+use crate::base::ports::Output;
+use crate::node::Node;
+
+/// How often neighbours are chosen in large spaces.
+const INTERVAL: Duration = Duration::from_secs(3);
+
+/// A session is spare if it was not needed for this time.
+const UNUSED: Duration = Duration::from_secs(30);
+
+/// Which of the two sides still need a session.
+#[derive(Debug, Default)]
+pub(crate) struct Need {
+    unused_since: Option<Duration>,
+    pub(crate) is_spare_here: bool,
+    pub(crate) is_spare_there: bool,
+}
+
+impl Node {
+    /// Orders the devices of all spaces again, after their members changed.
+    pub(crate) fn order_neighbours(&mut self) {
+        self.spaces
+            .values_mut()
+            .for_each(|space| space.neighbours.order(&self.cx, &space.replica, space.paused));
+        self.find_distant();
+        // A planned round is not cancelled when a space becomes small. That round marks the
+        // sessions as needed again.
+        if self.has_large_space() {
+            self.neighbours_at.get_or_insert(self.cx.now + INTERVAL);
+        }
+    }
+
+    pub(crate) fn on_neighbours_timeout(&mut self) {
+        let now = self.cx.now;
+        if self.neighbours_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        self.neighbours_at = self.has_large_space().then_some(now + INTERVAL);
+        for space in self.spaces.values_mut() {
+            let anchor = space.neighbours.anchor;
+            let is_transferring = space.files.paths.under_way() > 0;
+            space.neighbours.judge_trial(&mut self.cx, is_transferring, |id| {
+                self.network.round_trip(self.peers.get(id)?.session)
+            });
+            let (is_awaited, has_sources) =
+                (space.questions.lack_content(), !space.files.paths.has_stranded());
+            space.neighbours.choose(&self.cx, &space.replica, &space.links, is_awaited, has_sources);
+            if anchor != space.neighbours.anchor {
+                self.health_totals.place_soon(now);
+            }
+        }
+        self.find_distant();
+        let peers: Vec<NodeId> = self.peers.keys().copied().collect();
+        peers.into_iter().for_each(|peer| self.review_session(peer));
+    }
+
+    fn has_large_space(&self) -> bool {
+        self.spaces.values().any(|space| space.neighbours.is_large())
+    }
+
+    /// Finds the members that are not neighbours in any common space, and are not this person's
+    /// devices.
+    fn find_distant(&mut self) {
+        let running = || self.spaces.values().filter(|space| !space.paused);
+        let mut distant: BTreeSet<NodeId> =
+            running().flat_map(|space| &space.neighbours.distant).copied().collect();
+        distant.retain(|id| {
+            !self.health_totals.own_devices.contains(id)
+                && running().all(|space| {
+                    space.neighbours.distant.contains(id) || !space.replica.members.is_member(id)
+                })
+        });
+        self.discovery.distant = distant;
+    }
+
+    fn review_session(&mut self, id: NodeId) {
+        let now = self.cx.now;
+        let is_needed = !self.discovery.distant.contains(&id)
+            || !self.joins.is_empty()
+            || self.discovery.hubs.homes().any(|hub| hub.id == id);
+        let is_receiving = self.spaces.values().any(|space| space.files.transfers.fetch.bytes() > 0);
+        let Some(peer) = self.peers.get_mut(&id) else { return };
+        let need = &mut peer.need;
+        need.unused_since = (!is_needed).then(|| need.unused_since.unwrap_or(now));
+        let is_spare = need.unused_since.is_some_and(|since| since + UNUSED <= now)
+            && (need.is_spare_here || !is_receiving);
+        if is_spare && need.is_spare_there {
+            self.cx.push(Output::Close { session: peer.session });
+        } else if std::mem::replace(&mut need.is_spare_here, is_spare) != is_spare {
+            self.say_hello(id);
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The members of a space and their rights, as the control statements give them.
+//!
+//! `rights`, `roles` and `ending` read the statements. `admission` and `epochs` compute new ones,
+//! which the caller signs. `room` has the limits that statements reach over the years.
+
+pub(crate) mod admission;
+pub(crate) mod ending;
+pub(crate) mod epochs;
+mod rights;
+mod roles;
+pub(crate) mod room;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_identity::control::{ControlGraph, Statement};
+use cs_identity::{NodeId, Signed, SpaceId};
+
+use crate::base::fault::Fault;
+use crate::replica::members::ending::Ending;
+
+pub(crate) use rights::access_name;
+pub(crate) use roles::{LEFT, RECOVERY_KEY, SPARE_KEY};
+
+/// The control statements of a space, and what follows from them.
+pub(crate) struct Members {
+    /// The ID of this device.
+    pub(crate) me: NodeId,
+    pub(crate) graph: ControlGraph,
+    /// The device that each admitted spare key belongs to.
+    spare_keys: BTreeMap<NodeId, NodeId>,
+    /// The spare keys whose secrets this device has, admitted or not.
+    own_keys: BTreeSet<NodeId>,
+    pub(crate) ending: Ending,
+}
+
+impl Members {
+    pub(crate) fn new(id: SpaceId, me: NodeId) -> Self {
+        Self {
+            me,
+            graph: ControlGraph::new(id),
+            spare_keys: BTreeMap::new(),
+            own_keys: BTreeSet::new(),
+            ending: Ending::default(),
+        }
+    }
+
+    /// Reads the members of another graph than that of the replica.
+    pub(crate) fn of(me: NodeId, graph: ControlGraph) -> Self {
+        let mut members = Self::new(graph.space(), me);
+        members.graph = graph;
+        members.review_spare_keys();
+        members
+    }
+
+    /// Adds a verified statement to the graph.
+    pub(crate) fn insert(&mut self, signed: Signed<Statement>) -> Result<(), Fault> {
+        self.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
+    }
+}

@@ -1,0 +1,190 @@
+//! What each member is: a device, a keeper, a recovery key, or a spare key of a device.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_identity::control::{Action, Statement};
+use cs_identity::{NodeId, OpId, Rights, Signed};
+use cs_keeper::is_keeper;
+
+use crate::base::context::Context;
+use crate::replica::members::Members;
+use crate::replica::replication::Links;
+
+/// The kind of extension statement by which a member announces that it has left the space.
+pub(crate) const LEFT: u8 = 131;
+
+/// The kind of extension statement that marks a member as a recovery key. The body is the member's
+/// ID.
+pub(crate) const RECOVERY_KEY: u8 = 130;
+
+/// The kind of extension statement that names the device of a spare key. Its body is the ID of the
+/// key, then that of the device.
+pub(crate) const SPARE_KEY: u8 = 132;
+
+impl Members {
+    /// Returns the other members that hold content. Keepers and recovery keys do not.
+    pub(crate) fn other_devices(&self) -> impl Iterator<Item = NodeId> {
+        let (me, keys, gone) = (self.me, self.recovery_keys(), self.departed());
+        let is_device = move |node: &NodeId| *node != me && !keys.contains(node) && !gone.contains(node);
+        self.readers().into_iter().filter(is_device).filter(|node| !self.ending.has_ended(node))
+    }
+
+    /// Returns all members that store the space.
+    pub(crate) fn all_keepers(&self) -> Vec<NodeId> {
+        let members = self.graph.members().into_iter();
+        members.filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| who).collect()
+    }
+
+    /// Returns the members that managers or former roots name as recovery keys.
+    pub(crate) fn recovery_keys(&self) -> Vec<NodeId> {
+        let was_root = |who: &NodeId| self.graph.eras().any(|first| first.author == *who);
+        let by_managers =
+            self.marked_keys().filter(|(by, _)| was_root(by) || self.managing_grant_of(by).is_ok());
+        by_managers.map(|(_, key)| key).collect()
+    }
+
+    /// Returns the recovery keys that can admit a device, the oldest first.
+    pub(crate) fn valid_recovery_keys(&self) -> Vec<NodeId> {
+        self.marked_keys().map(|(_, key)| key).filter(|key| self.managing_grant_of(key).is_ok()).collect()
+    }
+
+    /// Returns the author of each statement that marks a recovery key, and that key.
+    pub(crate) fn marked_keys(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
+        self.graph.statements().filter_map(|statement| {
+            let Action::Extension { kind: RECOVERY_KEY, body } = &statement.action else { return None };
+            Some((statement.author, NodeId::from_bytes(body.as_slice().try_into().ok()?).ok()?))
+        })
+    }
+
+    /// Returns the authors of a member's grants.
+    pub(crate) fn granters_of(&self, member: &NodeId) -> Vec<NodeId> {
+        let grants = self.graph.grants_of(member).into_iter();
+        grants.filter_map(|(grant, _)| Some(self.graph.get(&grant)?.author)).collect()
+    }
+
+    /// Returns the readers and keepers whose access comes from a device, also through members that it admitted.
+    /// This device is left out, and so are those that it admitted.
+    pub(crate) fn admitted_by(&self, cx: &Context, device: NodeId) -> BTreeSet<NodeId> {
+        let mut found = BTreeSet::from([device]);
+        for statement in self.graph.statements().filter(|it| it.author != self.me) {
+            if let Some(grant) = statement.action.as_grant().filter(|_| found.contains(&statement.author)) {
+                found.insert(grant.holder);
+            }
+        }
+        let is_listed = |who: &NodeId| {
+            ![device, self.me].contains(who)
+                && self.graph.root() != Some(*who)
+                && self.rights_of(cx, who).contains(Rights::RELAY)
+                && !self.is_spare_key(who)
+                && self.granters_of(who).iter().any(|by| *by != self.me && found.contains(by))
+        };
+        found.iter().copied().filter(is_listed).collect()
+    }
+
+    /// Returns the members that have left, unless they were admitted again since.
+    pub(crate) fn departed(&self) -> Vec<NodeId> {
+        let said =
+            self.graph.statements().filter(|one| matches!(one.action, Action::Extension { kind: LEFT, .. }));
+        // The clocks of two devices may differ, so dates are compared only if the two statements
+        // are concurrent.
+        let knows = |one: &OpId, other: &OpId| self.graph.since(&[*one]).all(|new| new.id() != *other);
+        let is_newer = |grant: &OpId, farewell: &Signed<Statement>| {
+            let dated_later = || self.graph.get(grant).is_some_and(|grant| grant.unix_ms > farewell.unix_ms);
+            knows(grant, &farewell.id()) || !knows(&farewell.id(), grant) && dated_later()
+        };
+        let is_still_away = |farewell: &&Signed<Statement>| {
+            let grants = self.graph.grants_of(&farewell.author);
+            !grants.iter().any(|(grant, _)| is_newer(grant, farewell))
+        };
+        said.filter(is_still_away).map(|one| one.author).collect()
+    }
+
+    /// Whether a member has left the space, and its old rights are still to be revoked.
+    pub(crate) fn is_departing(&self, who: &NodeId) -> bool {
+        self.graph.root() != Some(*who) && self.is_member(who) && self.departed().contains(who)
+    }
+
+    /// Whether the root has left the space. Only a succession ends its rights.
+    pub(crate) fn has_root_left(&self) -> bool {
+        let last = self.graph.statements_of_era().filter(|it| Some(it.author) == self.graph.root()).last();
+        last.is_some_and(|last| {
+            matches!(last.action, Action::Extension { kind: LEFT, .. })
+                && self.departed().contains(&last.author)
+        })
+    }
+
+    /// Returns the device that owns a signing key, which may be a spare key.
+    pub(crate) fn device_of(&self, author: &NodeId) -> NodeId {
+        self.spare_keys.get(author).copied().unwrap_or(*author)
+    }
+
+    pub(crate) fn is_spare_key(&self, member: &NodeId) -> bool {
+        self.spare_keys.contains_key(member)
+    }
+
+    pub(crate) fn spare_keys_of(&self, device: &NodeId) -> Vec<NodeId> {
+        let owned = self.spare_keys.iter().filter(|(_, owner)| *owner == device);
+        owned.map(|(key, _)| *key).collect()
+    }
+
+    /// Whether `author` is one of this device's own keys.
+    pub(crate) fn is_own(&self, author: &NodeId) -> bool {
+        *author == self.me || self.own_keys.contains(author)
+    }
+
+    /// Returns all members and their rights, without spare keys, and without members whose access
+    /// has ended.
+    pub(crate) fn members_without_spare_keys(&self) -> impl Iterator<Item = (NodeId, Rights)> {
+        let members = self.graph.members().into_iter();
+        members.filter(|(who, _)| !self.is_spare_key(who) && !self.ending.has_ended(who))
+    }
+
+    /// Notes a spare key whose secret this device has.
+    pub(crate) fn add_own_key(&mut self, key: NodeId) {
+        self.own_keys.insert(key);
+    }
+
+    /// Reads from the control graph which device each spare key belongs to. Only managers and their
+    /// issuers can declare a spare key. They cannot declare a key that may do more than write to be
+    /// one, since that would hide it from all others.
+    pub(crate) fn review_spare_keys(&mut self) {
+        let mut devices = BTreeMap::new();
+        for statement in self.graph.statements() {
+            let Action::Extension { kind: SPARE_KEY, body } = &statement.action else { continue };
+            let [key, device] = body.as_chunks::<32>().0 else { continue };
+            let (Ok(key), Ok(device)) = (NodeId::from_bytes(key), NodeId::from_bytes(device)) else {
+                continue;
+            };
+            let by = devices.get(&statement.author).unwrap_or(&statement.author);
+            let only_writes =
+                [Rights::RELAY, Rights::READ, Rights::MANAGE].iter().all(|it| !self.ever_had(&key, *it));
+            if self.ever_had(by, Rights::MANAGE) && only_writes {
+                devices.insert(key, device);
+            }
+        }
+        self.spare_keys = devices;
+    }
+
+    /// Returns the recovery keys that a device has made. They are revoked with it, so that its
+    /// owner cannot come back with one. The key that admitted this device is left out.
+    pub(crate) fn recovery_keys_of(&self, maker: &NodeId) -> Vec<NodeId> {
+        let mut keys = self.valid_recovery_keys();
+        let own = self.granters_of(&self.me);
+        keys.retain(|key| *key != self.me && !own.contains(key) && self.granters_of(key).contains(maker));
+        keys
+    }
+
+    /// Returns the members that have left, or whose access has ended, and whose rights this device
+    /// must revoke. Of the connected managers, the one with the lowest ID does that.
+    pub(crate) fn to_see_off(&self, cx: &Context, links: &Links) -> Vec<NodeId> {
+        let mut managers = links.keys().filter(|peer| self.managing_grant_of(peer).is_ok());
+        let is_first = managers.all(|other| cx.me < *other);
+        if !is_first || self.may_invite(cx).is_err() {
+            return Vec::new();
+        }
+        let may_be_revoked = |who: &NodeId| *who != cx.me && self.graph.root() != Some(*who);
+        let over = self.departed().into_iter().chain(self.ended_members(cx));
+        let over: BTreeSet<NodeId> = over.filter(may_be_revoked).filter(|who| self.is_member(who)).collect();
+        over.into_iter().collect()
+    }
+}

@@ -1,0 +1,207 @@
+//! Chooses the devices of a large space with which this device keeps a session (NODE-39).
+//!
+//! In a small space, every device is connected to every other. In a large one, that would cost
+//! traffic that grows with the square of the number of devices. There a device has *neighbours*:
+//!
+//! - The next device that answers, on each of three rings. A ring orders all devices by a hash. One
+//!   ring is enough to connect all running devices. Three rings keep the number of hops low.
+//! - The *anchor*: the first device that answers, with managers first. All devices choose the same
+//!   one. So one manager sees every member, and adds up their health.
+//!
+//! On the last ring, the nearer of the next two devices is the neighbour. A *trial* connects both
+//! once a day, while no file is being transferred, and compares their round trips. So at most two
+//! devices choose the same neighbour on that ring. Only the anchor has more than eight neighbours.
+//!
+//! Devices that were skipped because they did not answer are still dialled, so that parts of the
+//! space that were cut off join again. Keepers and the other devices of the same person are dialled
+//! too. All other devices are *distant*: they are not dialled. No device is distant while content
+//! is missing that no neighbour has.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cs_identity::{NodeId, Rights};
+
+use crate::base::context::Context;
+use crate::base::troubles::Improved;
+use crate::replica::Replica;
+use crate::replica::replication::Links;
+
+/// A space with more devices than this is large.
+const SMALL: usize = 16;
+
+const RINGS: u8 = 3;
+
+/// How long this device waits for its neighbours to get missing content, before it asks all
+/// devices.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The time until the first trial, and between two trials.
+const FIRST_TRIAL_AFTER: Duration = Duration::from_secs(15 * 60);
+const TRIAL_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The length of a trial. The transport reports round trips once a minute.
+const TRIAL_FOR: Duration = Duration::from_secs(90);
+
+/// To replace a neighbour, a device must shorten the round trip by at least this much, and by at
+/// least a quarter.
+const LEAST_GAIN: Duration = Duration::from_millis(5);
+
+/// The choice of neighbours. Empty in a small space.
+#[derive(Debug, Default)]
+pub(crate) struct Neighbours {
+    /// The search for the anchor, followed by one search for each ring.
+    searches: Vec<Search>,
+    pub(crate) distant: BTreeSet<NodeId>,
+    pub(crate) anchor: Option<NodeId>,
+    /// Since when content is missing that no connected device has.
+    lacks_since: Option<Duration>,
+    /// When the present or the next trial begins.
+    trial_at: Option<Duration>,
+    /// The device that a trial found to be the nearer one.
+    nearer: Option<NodeId>,
+    /// Whether a command has failed for which distant devices could have helped.
+    pub(crate) needs_all: bool,
+}
+
+/// A search along a list of devices for the first one that answers.
+#[derive(Debug, Default)]
+struct Search {
+    order: Vec<NodeId>,
+    /// How many devices at the start of `order` are dialled.
+    reach: usize,
+}
+
+impl Search {
+    /// Returns the first dialled device that is connected. If there is none, doubles the number of
+    /// dialled devices.
+    fn step(&mut self, is_connected: impl Fn(&NodeId) -> bool) -> Option<NodeId> {
+        let found = self.dialled().position(is_connected);
+        self.reach = found.map_or((self.reach * 2).max(1).min(self.order.len()), |at| at + 1);
+        found.map(|at| self.order[at])
+    }
+
+    fn dialled(&self) -> impl Iterator<Item = &NodeId> {
+        self.order.iter().take(self.reach)
+    }
+}
+
+impl Neighbours {
+    pub(crate) fn is_large(&self) -> bool {
+        !self.searches.is_empty()
+    }
+
+    /// Returns the two devices of a trial, the present neighbour first.
+    fn rivals(&mut self) -> Option<&mut [NodeId; 2]> {
+        self.searches.last_mut()?.order.first_chunk_mut()
+    }
+
+    fn prefer_nearer(&mut self) {
+        let nearer = self.nearer;
+        if let Some(rivals) = self.rivals().filter(|[_, other]| Some(*other) == nearer) {
+            rivals.reverse();
+        }
+    }
+
+    /// Orders the devices again, after the members changed.
+    pub(crate) fn order(&mut self, cx: &Context, replica: &Replica, is_paused: bool) {
+        let others: Vec<NodeId> = replica.members.other_devices().collect();
+        if others.len() < SMALL || is_paused {
+            *self = Self::default();
+            return;
+        }
+        let rank = |id: &NodeId| (!replica.members.rights_of(cx, id).contains(Rights::MANAGE), *id);
+        let own = rank(&cx.me);
+        let mut anchors: Vec<NodeId> = others.iter().copied().filter(|id| rank(id) < own).collect();
+        anchors.sort_by_cached_key(rank);
+        let orders = std::iter::once(anchors).chain((0..RINGS).map(|number| ring(number, &cx.me, &others)));
+        let mut reaches = std::mem::take(&mut self.searches).into_iter().map(|search| search.reach);
+        self.searches = orders.map(|order| Search { order, reach: reaches.next().unwrap_or(1) }).collect();
+        self.prefer_nearer();
+        self.trial_at.get_or_insert(cx.now + FIRST_TRIAL_AFTER);
+        self.find_distant(cx.now);
+    }
+
+    /// Continues the searches. Devices had a few seconds to answer since the last call.
+    /// `is_awaited`: a user waits for content that no connected device has. `has_sources`: connected
+    /// devices have all content that the folder needs.
+    pub(crate) fn choose(
+        &mut self,
+        cx: &Context,
+        replica: &Replica,
+        links: &Links,
+        is_awaited: bool,
+        has_sources: bool,
+    ) {
+        let is_connected = |id: &NodeId| {
+            links.get(id).is_some_and(|link| link.theirs.is_some() && replica.scope.is_within(link))
+        };
+        let found: Vec<_> = self.searches.iter_mut().map(|search| search.step(is_connected)).collect();
+        self.anchor = found.first().map(|anchor| anchor.unwrap_or(cx.me));
+        if std::mem::take(&mut self.needs_all) || is_awaited {
+            // A user is waiting, so all devices are dialled at once.
+            self.lacks_since = Some(Duration::ZERO);
+        } else if has_sources {
+            self.lacks_since = None;
+        } else {
+            self.lacks_since.get_or_insert(cx.now);
+        }
+        self.find_distant(cx.now);
+    }
+
+    /// Ends a trial that has lasted long enough. The other device replaces the neighbour only if it
+    /// is nearer.
+    pub(crate) fn judge_trial(
+        &mut self,
+        cx: &mut Context,
+        is_transferring: bool,
+        round_trip: impl Fn(&NodeId) -> Option<Duration>,
+    ) {
+        let Some(at) = self.trial_at.as_mut().filter(|at| **at <= cx.now) else { return };
+        if is_transferring {
+            // Transfers lengthen round trips.
+            *at = cx.now + FIRST_TRIAL_AFTER;
+        } else if *at + TRIAL_FOR <= cx.now {
+            *at = cx.now + TRIAL_INTERVAL;
+            let Some(&mut [present, other]) = self.rivals() else { return };
+            let (Some(before), Some(after)) = (round_trip(&present), round_trip(&other)) else { return };
+            let is_nearer = after + LEAST_GAIN.max(before / 4) <= before;
+            self.nearer = Some(if is_nearer { other } else { present });
+            self.prefer_nearer();
+            let what = if is_nearer { Improved::Neighbour } else { Improved::NeighbourUndone };
+            cx.tried(what, before.as_millis() as u64, after.as_millis() as u64);
+        }
+    }
+
+    fn find_distant(&mut self, now: Duration) {
+        let is_trial = self.trial_at.is_some_and(|at| at <= now);
+        let rivals = self.rivals().filter(|_| is_trial).copied();
+        let Self { searches, distant, lacks_since, .. } = self;
+        let needs_all = lacks_since.is_some_and(|since| since + PATIENCE <= now);
+        let all = searches.last().filter(|_| !needs_all).into_iter().flat_map(|ring| &ring.order);
+        *distant = all.copied().collect();
+        let dialled = searches.iter().flat_map(Search::dialled).chain(rivals.iter().flatten());
+        dialled.for_each(|id| _ = distant.remove(id));
+    }
+
+    /// Returns the other devices that are connected, or that this device dials.
+    pub(crate) fn devices_in_sight(&self, replica: &Replica, links: &Links) -> impl Iterator<Item = NodeId> {
+        replica.members.other_devices().filter(|id| !self.is_out_of_sight(links, id))
+    }
+
+    /// Whether a device is distant and not connected. This device then knows nothing recent about
+    /// it.
+    pub(crate) fn is_out_of_sight(&self, links: &Links, device: &NodeId) -> bool {
+        self.distant.contains(device) && !links.contains_key(device)
+    }
+}
+
+/// Returns the other devices in the order in which they follow `me` on a ring.
+fn ring(number: u8, me: &NodeId, others: &[NodeId]) -> Vec<NodeId> {
+    let place = |id: &NodeId| {
+        blake3::derive_key("cosync 2026 ring of devices", &[&[number][..], id.as_bytes()].concat())
+    };
+    let (mut order, own) = (others.to_vec(), place(me));
+    order.sort_by_cached_key(|id| (place(id) < own, place(id)));
+    order
+}

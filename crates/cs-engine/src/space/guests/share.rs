@@ -1,0 +1,177 @@
+//! What a space knows of itself as a *part*: a directory of another space that guests get.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_folder::{Command, Content, LocalChange, Lodging, RelPath};
+use cs_identity::{NodeId, OpId, SpaceId};
+
+use crate::base::context::Context;
+use crate::files::tree::Tree;
+use crate::files::{Files, TROUBLE_RETRY, View};
+use crate::replica::Replica;
+
+/// The key prefix of [`Place`] in the store. The ID of the part follows.
+const PLACE: &[u8] = b"part/";
+
+/// The most changes that are compared with each new operation. More of them wait for a timer.
+const MAX_WATCHED: usize = 1024;
+
+/// Where a part belongs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub(crate) outer: SpaceId,
+    pub(crate) path: RelPath,
+    /// Whether this device has the part only because it manages the outer space.
+    pub(crate) is_adopted: bool,
+}
+
+impl Place {
+    /// Returns the directory that guests get. `None` for a bridge, which has the whole folder.
+    pub(crate) fn dir(&self) -> Option<&RelPath> {
+        Some(&self.path).filter(|path| Lodging::at(path).is_none())
+    }
+
+    pub(super) fn load(cx: &Context, part: &SpaceId) -> Option<Self> {
+        let bytes = cx.store.local(&[PLACE, part.as_bytes()].concat())?;
+        let (outer, [is_adopted, path @ ..]) = bytes.split_first_chunk()? else { return None };
+        Some(Self {
+            outer: SpaceId::from_bytes(*outer),
+            path: RelPath::new(path).ok()?,
+            is_adopted: *is_adopted == 1,
+        })
+    }
+}
+
+/// The state of a space as a part. It is empty for other spaces.
+#[derive(Debug, Default)]
+pub(crate) struct GuestShare {
+    place: Option<Place>,
+    /// The other members that manage the outer space.
+    pub(super) hosts: BTreeSet<NodeId>,
+    pub(super) has_guests: bool,
+    /// A manager of the part that is no longer a member of the outer space.
+    pub(super) stranger: Option<NodeId>,
+    /// Whether the outer space waits for a decision about a successor. Any host may be the thief.
+    pub(super) is_in_doubt: bool,
+    stands_by: bool,
+    /// Changes in the folder for which no version has arrived.
+    unmatched: BTreeMap<RelPath, Content>,
+    /// The number of operations when `unmatched` was last compared.
+    compared: usize,
+}
+
+impl GuestShare {
+    pub(crate) fn load(cx: &Context, id: &SpaceId) -> Self {
+        Self { place: Place::load(cx, id), ..Self::default() }
+    }
+
+    pub(crate) fn place(&self) -> Option<&Place> {
+        self.place.as_ref()
+    }
+
+    /// Stores where the part belongs. The record stays if the user leaves the part, so that it is
+    /// not adopted again.
+    pub(super) fn set_place(&mut self, cx: &mut Context, id: &SpaceId, place: Option<Place>) {
+        let key = [PLACE, id.as_bytes()].concat();
+        match &place {
+            Some(Place { outer, path, is_adopted }) => {
+                cx.store.put_local(
+                    &key,
+                    &[outer.as_bytes(), &[u8::from(*is_adopted)][..], path.as_bytes()].concat(),
+                );
+            }
+            None => {
+                cx.store.remove_local(&key);
+                (self.hosts, self.stranger, self.is_in_doubt) = Default::default();
+            }
+        }
+        self.place = place;
+    }
+
+    pub(crate) fn is_adopted(&self) -> bool {
+        self.place.as_ref().is_some_and(|place| place.is_adopted)
+    }
+
+    pub(crate) fn is_bridge(&self) -> bool {
+        self.place.as_ref().is_some_and(|place| place.dir().is_none())
+    }
+
+    /// Whether lists of spaces leave it out: the user never asked for it, and it has no guest.
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.is_adopted() && !self.has_guests
+    }
+
+    /// Whether this device leaves it to another host to pass changes on. It then writes no file of
+    /// the part, and signs no edit of one (NODE-84).
+    pub(crate) fn stands_by(&self) -> bool {
+        self.stands_by
+    }
+
+    /// Sets whether this device stands by. Returns whether it has to take over now.
+    pub(super) fn set_standby(&mut self, stands_by: bool) -> bool {
+        if !stands_by {
+            self.unmatched.clear();
+        }
+        std::mem::replace(&mut self.stands_by, stands_by) && !stands_by
+    }
+
+    /// Takes out of `changes` those that another host passes on. The folder notes their versions, or
+    /// reports them again when these have arrived.
+    pub(crate) fn follow(
+        &mut self,
+        cx: &mut Context,
+        (replica, tree): (&Replica, &mut Tree),
+        files: &mut Files,
+        changes: &mut Vec<LocalChange>,
+    ) {
+        if self.hosts.is_empty() && !self.stands_by {
+            return;
+        }
+        let mut confirmed = Vec::new();
+        changes.retain(|change| {
+            let path = &change.path;
+            self.unmatched.remove(path);
+            if View::new(tree, replica).known_as(cx, files, change).is_some() {
+                return true;
+            }
+            if let Some(version) = passed_on(cx, replica, tree, change) {
+                files.take_back(path);
+                files.paths.clear_unwritten(path);
+                tree.set_on_disk(path, vec![version]);
+                confirmed.push((path.clone(), change.content.clone(), vec![version]));
+                return false;
+            }
+            if self.stands_by {
+                files.read_again(cx, path, TROUBLE_RETRY);
+                self.unmatched.insert(path.clone(), change.content.clone());
+            }
+            !self.stands_by
+        });
+        if !confirmed.is_empty() {
+            files.send(cx, Command::Confirm { changes: confirmed });
+        }
+    }
+
+    /// Has the folder report the changes again whose versions have arrived since.
+    pub(super) fn look_again(&mut self, cx: &mut Context, replica: &Replica, tree: &Tree, files: &Files) {
+        let count = replica.operations.len();
+        if std::mem::replace(&mut self.compared, count) == count || self.unmatched.len() > MAX_WATCHED {
+            return;
+        }
+        self.unmatched.retain(|path, content| {
+            let has_arrived = tree.node(path).is_some_and(|node| node.shows(content));
+            if has_arrived {
+                files.send(cx, Command::Scan { scope: Some(path.clone()) });
+            }
+            !has_arrived
+        });
+    }
+}
+
+/// Returns the version that another host has signed for a change, although newer ones follow it.
+fn passed_on(cx: &Context, replica: &Replica, tree: &Tree, change: &LocalChange) -> Option<OpId> {
+    // A file that comes back after its deletion is an edit, even if it has old content.
+    let is_back = change.base.is_empty() && tree.node(&change.path)?.is_gone();
+    let base = replica.drafts.resolve(&change.base);
+    replica.version_with(cx, &change.path, &change.content, &base).filter(|_| !is_back)
+}
