@@ -38,7 +38,9 @@ pub(crate) fn docs(_: &Workspace, arguments: &[String]) -> Result<(), Failure> {
 }
 
 pub(crate) fn find_layers(workspace: &Workspace) -> Result<Findings, Failure> {
-    Ok(printed(layers::check(&workspace.packages), "layers: edges"))
+    let mut findings = layers::check(&workspace.packages);
+    layers::folders::check(&Tree::read(&workspace.root)?, &mut findings);
+    Ok(printed(findings, "layers: edges and files"))
 }
 
 pub(crate) fn find_cites(workspace: &Workspace) -> Result<Findings, Failure> {

@@ -38,7 +38,7 @@ const TASKS: &[Task] = &[
     Task {
         name: "layers",
         arguments: "",
-        about: "check the dependencies between crates against the layers",
+        about: "check that crates, and the folders of the large ones, import only downward",
         takes: "a second",
         run: checks::layers,
     },

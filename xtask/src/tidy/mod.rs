@@ -7,6 +7,8 @@ mod systems;
 mod text;
 mod types;
 
+pub(crate) use types::implemented;
+
 use crate::layers::NODE_PARTS;
 use crate::report::{Finding, Findings};
 use crate::tree::{RustFile, Tree, crate_and_rest};

@@ -7,20 +7,12 @@ use crate::tidy::functions::function;
 use crate::tree::{RustFile, crate_and_rest};
 
 const MAX_METHODS: usize = 200;
-/// The most files with an `impl` block of one type.
-const MAX_FILES: usize = 15;
-
-#[derive(Default)]
-struct Size<'a> {
-    methods: usize,
-    files: BTreeSet<&'a str>,
-}
 
 /// Measures the types of shipped code. Implementations of traits count too, so an extension trait
 /// hides nothing. Namesakes in one crate are told apart by the top-level modules that define them.
 pub(crate) fn check(files: &[RustFile<'_>], findings: &mut Vec<Finding>) {
     let defined = definitions(files);
-    let mut sizes: BTreeMap<(&str, &str, Option<&str>), Size<'_>> = BTreeMap::new();
+    let mut methods: BTreeMap<(&str, &str, Option<&str>), usize> = BTreeMap::new();
     for file in files {
         let Some((home, module)) = crate_and_module(file.path) else { continue };
         let mut open = None;
@@ -29,21 +21,17 @@ pub(crate) fn check(files: &[RustFile<'_>], findings: &mut Vec<Finding>) {
             let Some(name) = open else { continue };
             let is_namesake =
                 defined.get(&(home, name)).is_some_and(|all| all.len() > 1 && all.contains(module));
-            let size = sizes.entry((home, name, is_namesake.then_some(module))).or_default();
-            size.files.insert(file.path);
-            size.methods += usize::from(function(&line.code).is_some());
+            *methods.entry((home, name, is_namesake.then_some(module))).or_default() +=
+                usize::from(function(&line.code).is_some());
             // rustfmt indents everything inside the block.
             if !line.code.starts_with(' ') && line.code.trim_end().ends_with('}') {
                 open = None;
             }
         }
     }
-    for ((home, name, _), Size { methods, files }) in sizes {
-        let counts = [(methods, MAX_METHODS, "methods"), (files.len(), MAX_FILES, "files with an `impl`")];
-        for (count, most, what) in counts.into_iter().filter(|(count, most, _)| count > most) {
-            let what = format!("`{name}` has {count} {what}, more than {most}");
-            findings.push(Finding::refused(&format!("crates/{home}"), 0, what));
-        }
+    for ((home, name, _), count) in methods.into_iter().filter(|(_, count)| *count > MAX_METHODS) {
+        let what = format!("`{name}` has {count} methods, more than {MAX_METHODS}");
+        findings.push(Finding::refused(&format!("crates/{home}"), 0, what));
     }
 }
 
@@ -68,7 +56,7 @@ fn crate_and_module(path: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns the name of the type if a line begins an `impl` block.
-fn implemented(code: &str) -> Option<&str> {
+pub(crate) fn implemented(code: &str) -> Option<&str> {
     let header = code.strip_prefix("impl").filter(|rest| rest.starts_with([' ', '<']))?;
     let mut depth = 0;
     let (_, after_generics) = header.split_once(|c| {
@@ -101,14 +89,20 @@ mod tests {
 
     #[test]
     fn namesakes_in_different_modules_are_different_types() {
-        assert_eq!(said_of(16, "struct A;\nimpl A {}\n"), [""; 0]);
+        assert_eq!(said_of(201, "struct A;\nimpl A {\n    fn a() {}\n}\n"), [""; 0]);
     }
 
     #[test]
-    fn every_form_of_impl_counts_as_a_file_of_its_type() {
-        for text in ["impl A {}\n", "impl<T: Into<u8>> A<T> {}\n", "impl<T> More<T> for crate::A {}\n"] {
-            assert_eq!(said_of(15, text), [""; 0]);
-            assert_eq!(said_of(16, text), ["`A` has 16 files with an `impl`, more than 15"]);
+    fn every_form_of_impl_counts_for_its_type() {
+        for header in ["impl A", "impl<T: Into<u8>> A<T>", "impl<T> More<T> for crate::A"] {
+            let text = format!(
+                "{header} {{
+    fn a() {{}}
+}}
+"
+            );
+            assert_eq!(said_of(200, &text), [""; 0]);
+            assert_eq!(said_of(201, &text), ["`A` has 201 methods, more than 200"]);
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Checks every dependency between crates against the list of layers.
 
+pub(crate) mod folders;
+
 use crate::report::{Finding, Findings};
 use crate::workspace::{DependencyKind, Package};
 
