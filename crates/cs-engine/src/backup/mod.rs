@@ -1,4 +1,5 @@
-//! Layer 5: the backup. *Keepers* are machines that store a space for its members and cannot read it (NODE-20).
+//! Layer 5: the backup. *Keepers* are machines that store a space for its members and cannot read
+//! it (NODE-20).
 //!
 //! A keeper is a member with the right to relay, and without any key. It takes part in the sync of
 //! operations like every member. So two devices that are never online together can still exchange

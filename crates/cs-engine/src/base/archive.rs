@@ -237,7 +237,8 @@ impl Archive {
         self.put_local(EXAMINED, &self.log_bytes().to_le_bytes());
     }
 
-    /// Makes the next upkeep check how much of the store is unused, even if the store has not grown.
+    /// Makes the next upkeep check how much of the store is unused, even if the store has not
+    /// grown.
     pub(crate) fn examine_soon(&mut self) {
         self.remove_local(EXAMINED);
     }

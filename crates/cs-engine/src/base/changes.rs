@@ -102,8 +102,8 @@ impl Span {
     }
 }
 
-/// Notes a change of the space with this name. `entry` returns the change as `log` shows it, or `None` if this
-/// device cannot read it.
+/// Notes a change of the space with this name. `entry` returns the change as `log` shows it, or
+/// `None` if this device cannot read it.
 pub(crate) fn note_change(
     cx: &mut Context,
     space: &str,

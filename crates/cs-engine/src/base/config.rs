@@ -19,8 +19,9 @@ pub struct Config {
     pub is_hub: bool,
     /// Relays that this node prefers to those of its hubs.
     pub relays: Vec<Relay>,
-    /// Whether this node is probably not publicly reachable. [`Input::Network`](crate::Input::Network)
-    /// later replaces this guess by what the transport found.
+    /// Whether this node is probably not publicly reachable.
+    /// [`Input::Network`](crate::Input::Network) later replaces this guess by what the transport
+    /// found.
     pub is_hidden: bool,
     /// Whether damaged parts were removed from the store. Statements about members may have been
     /// lost with them. The node then looks for members among all peers whose addresses it stored.

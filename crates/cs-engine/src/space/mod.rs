@@ -13,8 +13,8 @@
 //! - `settings`: the name, the folder or another local choice is stored or loaded.
 //!
 //! `spaces` has all spaces of this device, and `guests` shares a directory as a space of its own.
-//! `reports` describes a space, with the parts that `views` lends to it. The other modules are named
-//! after the feature that they connect.
+//! `reports` describes a space, with the parts that `views` lends to it. The other modules are
+//! named after the feature that they connect.
 
 mod documents;
 mod folder;

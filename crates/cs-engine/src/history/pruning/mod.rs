@@ -9,8 +9,8 @@
 //! another list with the same number, only that key forks.
 //!
 //! `choice` finds the versions that can go, and `replica::prune_list` reads the lists.
-//! `remains` handles the removed versions that a device still has. Documents are not pruned, since their value is
-//! computed from all their changes.
+//! `remains` handles the removed versions that a device still has. Documents are not pruned, since
+//! their value is computed from all their changes.
 
 mod choice;
 mod remains;
@@ -84,7 +84,7 @@ pub(crate) struct Round {
 }
 
 impl Pruning {
-    /// Reads the lists of managers again, and updates the prune_list. Returns whether they changed.
+    /// Reads the lists of managers again, and updates the prune list. Returns whether they changed.
     pub(crate) fn review(&mut self, cx: &mut Context, replica: &mut Replica) -> bool {
         if replica.members.may_invite(cx).is_ok() && retention(replica).values().any(|days| *days > 0) {
             at_the_latest(&mut self.look_at, cx.now + SOON);

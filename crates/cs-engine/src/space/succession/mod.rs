@@ -19,7 +19,8 @@ use crate::replica::eras::{shut_out, without};
 use crate::space::Space;
 use crate::space::succession::redo::Redo;
 
-/// Makes this device the root, with the graph of [`plan::successor`](crate::space::succession::plan).
+/// Makes this device the root, with the graph of
+/// [`plan::successor`](crate::space::succession::plan).
 pub(crate) fn succeed(space: &mut Space, cx: &mut Context, graph: ControlGraph) -> Result<(), Fault> {
     space.signer.check_not_restored()?;
     enter(space, cx, graph)?;
