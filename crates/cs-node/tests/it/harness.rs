@@ -70,16 +70,7 @@ impl Node {
     }
 
     pub(crate) fn run(&self, args: &[&str]) -> Done {
-        let mut command = self.command(args);
-        let child =
-            command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let (pid, (sender, output)) = (child.id(), channel());
-        std::thread::spawn(move || sender.send(child.wait_with_output()));
-        if let Ok(output) = output.recv_timeout(DEADLINE) {
-            return Done::of(output.unwrap());
-        }
-        let _ = Command::new("kill").args(["-KILL", &pid.to_string()]).status();
-        panic!("it does not end: {args:?}");
+        Done::run(&mut self.command(args))
     }
 
     /// Runs a command that must succeed, and returns the object that it prints.
@@ -124,19 +115,12 @@ impl Node {
     pub(crate) fn serve(&self, args: &[&str]) -> (Foreground, Value) {
         let command = self.command(&[args, &["--json"]].concat());
         // If the tests run under `nohup`, the command would inherit that it ignores signals.
-        let mut child = Command::new("env")
-            .args(["--default-signal=HUP,INT", "--unset=COSYNC_HOME", "--unset=COSYNC_LOG"])
-            .arg(command.get_program())
-            .args(command.get_args())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        let running = Foreground(child);
-        (running, object(&line))
+        Foreground::start(
+            Command::new("env")
+                .args(["--default-signal=HUP,INT", "--unset=COSYNC_HOME", "--unset=COSYNC_LOG"])
+                .arg(command.get_program())
+                .args(command.get_args()),
+        )
     }
 
     /// Returns the first space of the node.
@@ -153,10 +137,22 @@ pub(crate) fn bare(args: &[&str]) -> Command {
     command
 }
 
+fn spawn(command: &mut Command) -> Child {
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+}
+
 /// A process in the foreground. It is killed if the test ends early.
 pub(crate) struct Foreground(Child);
 
 impl Foreground {
+    /// Starts a command, and returns the object that it prints first.
+    pub(crate) fn start(command: &mut Command) -> (Self, Value) {
+        let mut running = Self(spawn(command));
+        let mut line = String::new();
+        BufReader::new(running.0.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        (running, object(&line))
+    }
+
     /// Sends a signal by its name.
     pub(crate) fn signal(&self, name: &str) {
         let sent =
@@ -189,6 +185,18 @@ pub(crate) struct Done {
 }
 
 impl Done {
+    /// Runs a command, which must end in time.
+    pub(crate) fn run(command: &mut Command) -> Self {
+        let child = spawn(command);
+        let (pid, (sender, output)) = (child.id(), channel());
+        std::thread::spawn(move || sender.send(child.wait_with_output()));
+        if let Ok(output) = output.recv_timeout(DEADLINE) {
+            return Self::of(output.unwrap());
+        }
+        let _ = Command::new("kill").args(["-KILL", &pid.to_string()]).status();
+        panic!("it does not end: {command:?}");
+    }
+
     pub(crate) fn of(output: Output) -> Self {
         let done = Self {
             code: output.status.code().expect("not killed"),

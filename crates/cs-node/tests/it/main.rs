@@ -21,6 +21,8 @@ mod offers;
 mod parts;
 mod past;
 mod recovery;
+#[cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
+mod released;
 mod service;
 mod session;
 mod settings;
