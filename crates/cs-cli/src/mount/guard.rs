@@ -14,8 +14,8 @@ use rustix::io::Errno;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin};
 
-use crate::background;
 use crate::client::Client;
+use crate::client::launch::background;
 
 /// What the guard reads when the mount has ended in an orderly way.
 const DONE: &[u8] = b"done";

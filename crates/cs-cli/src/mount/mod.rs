@@ -45,11 +45,12 @@ use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use crate::args::Mount;
 use crate::client::Client;
-use crate::foreground::{Signals, Way};
-use crate::words::safe;
-use crate::{background, place};
+use crate::client::launch::background;
+use crate::client::launch::foreground::{Signals, Way};
+use crate::commands::args::Mount;
+use crate::system::place;
+use crate::text::words::safe;
 use cache::Cache;
 use folder::Folder;
 use guard::Guard;

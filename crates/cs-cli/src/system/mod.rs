@@ -1,7 +1,7 @@
 //! Everything in which the command differs between systems. `unix.rs` and `windows.rs` have the same
 //! items.
 
-pub(crate) mod service;
+pub(crate) mod place;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]
@@ -29,7 +29,7 @@ pub(crate) enum Signal {
 #[cfg(not(all(feature = "mount", target_os = "linux")))]
 pub(crate) async fn mount(
     _: &crate::client::Client,
-    _: crate::args::Mount,
+    _: crate::commands::args::Mount,
 ) -> Result<(), cs_proto::api::Problem> {
     let (what, hint) = match cfg!(target_os = "linux") {
         true => (

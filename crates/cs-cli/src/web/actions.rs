@@ -10,11 +10,12 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::input::values::at_home;
+use crate::commands::versions;
+use crate::system::place;
+use crate::text::input::values::at_home;
 use crate::web::jobs::{self, Work};
 use crate::web::pages::{merging, settings};
 use crate::web::{Shared, content, picker, results};
-use crate::{place, versions};
 
 /// The commands that a form may name. Others would need a terminal, or never end.
 const COMMANDS: &str = "accept attach device follow free ignore internet invite join keep leave limit move \

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, Uri, header};
 use cs_folder::system::write_private;
 use serde::{Deserialize, Serialize};
 
-use crate::config::Listen;
+use crate::text::config::Listen;
 
 /// The choices of `cosync web`, which later starts keep.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,12 +16,16 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Child;
 
-use crate::args::{Node, Web};
 use crate::client::Client;
+use crate::client::launch::background;
+use crate::commands::args::{Node, Web};
+use crate::commands::start;
+use crate::system;
+use crate::system::place;
+use crate::text::output;
 use crate::web::address::Address;
 use crate::web::sign_ins::SignIns;
 use crate::web::{Shared, lock, server};
-use crate::{background, place, start, system, text};
 
 /// A server without a fixed address ends after this time without a visitor.
 const IDLE_LIMIT: Duration = Duration::from_secs(30 * 60);
@@ -50,7 +54,7 @@ pub(crate) async fn run(client: &Client, web: Web) -> Result<(), Problem> {
     if web.serve {
         return serve(client)
             .await
-            .inspect_err(|problem| _ = client.out.text(&format!("{}\n", text::problem_object(problem))));
+            .inspect_err(|problem| _ = client.out.text(&format!("{}\n", output::problem_object(problem))));
     }
     if web.sign_out {
         SignIns::of(&client.home).end_all().map_err(unusable)?;
@@ -88,7 +92,9 @@ pub(crate) fn resume(client: &Client) {
         tokio::spawn(async move {
             match read_link(&mut server).await {
                 Ok(_) => drop(server.wait().await),
-                Err(problem) => tracing::warn!(target: crate::trace::TARGET, "{}", problem.message),
+                Err(problem) => {
+                    tracing::warn!(target: crate::client::launch::trace::TARGET, "{}", problem.message)
+                }
             }
         });
     }

@@ -19,13 +19,13 @@ use hyper::body::Frame;
 use maud::{Markup, html};
 use tokio::sync::mpsc;
 
-use crate::past::Source;
-use crate::versions::other_version;
+use crate::commands::past::Source;
+use crate::commands::versions::other_version;
+use crate::text::words::size;
 use crate::web::actions::Form;
 use crate::web::route::encoded;
 use crate::web::widgets::{last_name, plain};
 use crate::web::{Shared, lock, secret};
-use crate::words::size;
 
 /// How long a link waits for its browser, and how many links wait. Each holds some chunks.
 const LINK_LIMIT: Duration = Duration::from_secs(60);

@@ -10,13 +10,14 @@ use cs_daemon::Home;
 use cs_proto::api::{Problem, ProblemCode};
 use tokio::sync::{Notify, watch};
 
-use crate::args::{Args, Command};
 use crate::client::Client;
-use crate::dialogue::{self, Transcript};
-use crate::text::Output;
+use crate::client::launch::restart;
+use crate::commands::args::{Args, Command};
+use crate::commands::dispatch;
+use crate::text::dialogue::{self, Transcript};
+use crate::text::output::Output;
 use crate::web::actions::Form;
 use crate::web::{lock, secret};
-use crate::{dispatch, restart};
 
 /// The most jobs that run at once.
 const AT_ONCE: usize = 16;

@@ -36,7 +36,7 @@ use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response, Space,
 pub(crate) use address::{host, listen};
 
 use crate::client::Line;
-use crate::versions::other_version;
+use crate::commands::versions::other_version;
 use address::Address;
 use sign_ins::SignIns;
 

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use cs_proto::api::{Problem, ProblemCode};
 use maud::{Markup, html};
 
-use crate::input::values::at_home;
+use crate::commands::recovery;
+use crate::system::place;
+use crate::text::input::values::at_home;
+use crate::text::words::{number, safe};
 use crate::web::actions::Form;
 use crate::web::widgets::icon;
-use crate::words::{number, safe};
-use crate::{place, recovery};
 
 /// The most directories that are listed.
 const SHOWN: usize = 300;

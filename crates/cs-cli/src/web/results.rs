@@ -7,14 +7,14 @@ use qrcode::render::svg;
 use qrcode::{EcLevel, QrCode};
 use serde_json::Value;
 
-use crate::dialogue::Transcript;
-use crate::input::moment::{local, moment};
-use crate::show::ROUNDING_MS;
+use crate::commands::invited;
+use crate::text::dialogue::Transcript;
+use crate::text::input::moment::{local, moment};
+use crate::text::show::{ROUNDING_MS, copies};
+use crate::text::words::{now_ms, number, safe, when};
 use crate::web::Shared;
 use crate::web::actions::{Form, Outcome};
 use crate::web::widgets::{self, Tone, button, counted, mark, paragraphs, prose};
-use crate::words::{now_ms, number, safe, when};
-use crate::{copies, invited};
 
 /// The most paths that the preview of a rewind names.
 const PATHS: usize = 200;

@@ -72,7 +72,7 @@ async fn nothing_is_done_without_a_key_or_outside_the_commands_of_the_page() {
         );
     }
     assert_eq!(send(&host, "POST", "/do", &with_key, setting).await.status, StatusCode::OK);
-    assert!(!crate::config::Config::read(&dir.path().join("config.toml")).unwrap().lan);
+    assert!(!crate::text::config::Config::read(&dir.path().join("config.toml")).unwrap().lan);
 }
 
 #[tokio::test]

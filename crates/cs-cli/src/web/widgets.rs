@@ -5,8 +5,8 @@ use std::fmt::Display;
 use cs_proto::api::Problem;
 use maud::{Markup, html};
 
-use crate::input::moment::{exact, local};
-use crate::words::{now_ms, number, safe, when};
+use crate::text::input::moment::{exact, local};
+use crate::text::words::{now_ms, number, safe, when};
 
 /// The page that does the work of a command which a message names.
 const PAGES: [(&str, &str); 12] = [

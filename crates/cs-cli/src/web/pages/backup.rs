@@ -3,12 +3,13 @@
 use cs_proto::api::{Keeper, Problem, Recipient, Safety, Space};
 use maud::{Markup, html};
 
+use crate::commands::offers;
+use crate::text::show;
+use crate::text::words::{count, safe, size};
 use crate::web::Shared;
 use crate::web::actions::Form;
 use crate::web::pages::{devices, safety};
 use crate::web::widgets::{Tone, ago, button, careful, icon, prose, state};
-use crate::words::{count, safe, size};
-use crate::{offers, show};
 
 pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     let status = node.status().await?;

@@ -10,13 +10,13 @@ use maud::{Markup, html};
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::show;
-use crate::sides::author;
-use crate::versions::other_version;
+use crate::commands::sides::author;
+use crate::commands::versions::other_version;
+use crate::text::show;
+use crate::text::words::{brief, count, now_ms, safe, size, when};
 use crate::web::pages::{merging, notices};
 use crate::web::widgets::{button, careful, plain, prose};
 use crate::web::{Shared, lock};
-use crate::words::{brief, count, now_ms, safe, size, when};
 
 /// Most conflicts whose contents are compared. The others only have a list of their versions.
 pub(super) const COMPARED: usize = 20;

@@ -4,13 +4,13 @@ use cs_proto::api::{Invitation, Member, Problem, ProblemCode, RECOVERY_KEY, Repl
 use maud::{Markup, html};
 use serde_json::json;
 
-use crate::show::{self, ROUNDING_MS};
+use crate::text::show::{self, ROUNDING_MS};
+use crate::text::words::{now_ms, safe};
 use crate::web::Shared;
 use crate::web::actions::Form;
 use crate::web::pages::start;
 use crate::web::route::Route;
 use crate::web::widgets::{ago, button, careful, icon, prose};
-use crate::words::{now_ms, safe};
 
 pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     let status = node.status().await?;

@@ -7,14 +7,14 @@ use cs_proto::api::{BrowsePage, BrowseQuery, BrowseView, Call, Entry, Problem, R
 use cs_proto::build;
 use maud::{Markup, html};
 
-use crate::show;
-use crate::versions::other_version;
+use crate::commands::versions::other_version;
+use crate::text::show;
+use crate::text::words::{safe, size};
 use crate::web::Shared;
 use crate::web::actions::Form;
 use crate::web::pages::safety;
 use crate::web::route::Route;
 use crate::web::widgets::{self, Tone, actions_heading, ago, button, counted, icon, last_name, state};
-use crate::words::{safe, size};
 
 /// The most rows of a page.
 const ROWS: usize = 100;

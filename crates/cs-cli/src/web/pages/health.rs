@@ -3,11 +3,11 @@
 use cs_proto::api::{Health, HealthHour, Level, Problem, Reply, Request};
 use maud::{Markup, html};
 
-use crate::show;
+use crate::text::show;
+use crate::text::words::{count, now_ms, number, safe, when};
 use crate::web::Shared;
 use crate::web::pages::charts;
 use crate::web::widgets::{self, Tone, prose, state};
-use crate::words::{count, now_ms, number, safe, when};
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
 

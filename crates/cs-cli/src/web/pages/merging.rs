@@ -7,12 +7,12 @@ use cs_proto::api::{Conflict, Problem, ProblemCode, Request};
 use maud::{Markup, html};
 use serde_json::json;
 
-use crate::sides::{Sides, author};
+use crate::commands::sides::{Sides, author};
+use crate::text::words::safe;
 use crate::web::actions::Form;
 use crate::web::pages::decisions::{COMPARED, LINES};
 use crate::web::widgets::plain;
 use crate::web::{Shared, lock};
-use crate::words::safe;
 
 /// The name of the form's request, which the server handles itself.
 pub(crate) const REQUEST: &str = "merge-parts";

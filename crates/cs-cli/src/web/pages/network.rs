@@ -3,7 +3,7 @@
 use cs_proto::api::{Net, Problem, Reply, Request};
 use maud::{Markup, html};
 
-use crate::show;
+use crate::text::show;
 use crate::web::Shared;
 use crate::web::pages::health;
 

@@ -5,14 +5,15 @@ use cs_proto::api::{
 };
 use maud::{Markup, html};
 
-use crate::input::moment::exact;
+use crate::commands::{offers, proposal};
+use crate::text::input::moment::exact;
+use crate::text::show;
+use crate::text::words::safe;
 use crate::web::Shared;
 use crate::web::actions::Form;
 use crate::web::pages::start;
 use crate::web::route::Route;
 use crate::web::widgets::{ago, button, careful, counted, folder_field, prose};
-use crate::words::safe;
-use crate::{offers, proposal, show};
 
 /// Most notices of one kind.
 const SHOWN: usize = 5;

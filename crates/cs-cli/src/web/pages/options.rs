@@ -3,13 +3,13 @@
 use cs_proto::api::{BrowseView, PathPolicy, Problem, Reply, Request, Space};
 use maud::{Markup, html};
 
-use crate::internet;
+use crate::commands::internet;
+use crate::text::words::safe;
 use crate::web::actions::Form;
 use crate::web::pages::{devices, files};
 use crate::web::route::Route;
 use crate::web::widgets::{button, careful, choice, folder_field, icon, last_name, problem};
 use crate::web::{Shared, jobs};
-use crate::words::safe;
 
 pub(super) async fn page(node: &Shared, route: &Route) -> Result<Markup, Problem> {
     let space = node.space(&route.id).await?;

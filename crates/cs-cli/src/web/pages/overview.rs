@@ -8,13 +8,13 @@ use cs_proto::api::{Call, Entry, Problem, Reply, Request, Response, Safety, Spac
 use maud::{Markup, html};
 use serde_json::json;
 
-use crate::show;
+use crate::text::show;
+use crate::text::words::{number, safe, size, span};
 use crate::web::pages::rates::Rate;
 use crate::web::pages::{notices, safety, start};
 use crate::web::route::Route;
 use crate::web::widgets::{Tone, actions_heading, ago, button, counted, icon, prose, state};
 use crate::web::{Shared, lock};
-use crate::words::{number, safe, size, span};
 
 /// Most devices in the overview. Those that need help or lack something are first.
 const DEVICES: usize = 30;

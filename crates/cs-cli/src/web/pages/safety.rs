@@ -6,7 +6,7 @@ use std::time::Instant;
 use cs_proto::api::{Reply, Request, Safety, Space};
 use maud::{Markup, html};
 
-use crate::show;
+use crate::text::show;
 use crate::web::widgets::{Tone, counted, mark};
 use crate::web::{Shared, lock};
 

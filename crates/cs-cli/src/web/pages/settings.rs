@@ -4,12 +4,12 @@ use cs_proto::api::{Direction, Limit, Problem, Reply, Request};
 use maud::{Markup, html};
 use serde_json::{Map, Value};
 
-use crate::config::{Config, KEYS};
-use crate::show;
+use crate::text::config::{Config, KEYS};
+use crate::text::show;
+use crate::text::words::{size, span};
 use crate::web::Shared;
 use crate::web::actions::Form;
 use crate::web::widgets::{Tone, button, careful, choice, state};
-use crate::words::{size, span};
 
 /// The label of each setting, and an example. The first [`USUAL`] ones are always shown.
 const LABELS: [(&str, &str, &str); 13] = [

@@ -3,7 +3,7 @@
 use cs_proto::api::{Problem, Status};
 use maud::{Markup, html};
 
-use crate::show;
+use crate::text::show;
 use crate::web::Shared;
 use crate::web::actions::Form;
 use crate::web::widgets::{choice, folder_field, icon};

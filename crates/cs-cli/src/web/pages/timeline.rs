@@ -3,15 +3,15 @@
 use cs_proto::api::{BrowseView, LogEntry, Problem, ProblemCode, Reply, Request};
 use maud::{Markup, html};
 
-use crate::input::moment::{exact, moment};
-use crate::show;
-use crate::versions::other_version;
+use crate::commands::versions::other_version;
+use crate::text::input::moment::{exact, moment};
+use crate::text::show;
+use crate::text::words::number;
 use crate::web::Shared;
 use crate::web::actions::Form;
 use crate::web::pages::files;
 use crate::web::route::Route;
 use crate::web::widgets::{self, last_name};
-use crate::words::number;
 
 /// The changes that are read. The node has this many at hand, without a look at its whole history.
 const CHANGES: usize = 200;

@@ -3,15 +3,15 @@
 use cs_proto::api::{BrowseView, LogEntry, Problem, Reply, Request};
 use maud::{Markup, html};
 
-use crate::input::moment::moment;
-use crate::show;
-use crate::versions::other_version;
+use crate::commands::versions::other_version;
+use crate::text::input::moment::moment;
+use crate::text::show;
+use crate::text::words::{safe, size};
 use crate::web::Shared;
 use crate::web::actions::Form;
 use crate::web::pages::{decisions, files, safety};
 use crate::web::route::Route;
 use crate::web::widgets::{self, button};
-use crate::words::{safe, size};
 
 /// The versions that are listed at first, and with each further step.
 const VERSIONS: usize = 50;

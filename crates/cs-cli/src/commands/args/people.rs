@@ -1,0 +1,131 @@
+//! Arguments about invitations and devices.
+
+use std::time::Duration;
+
+use clap::{Args as ClapArgs, Subcommand};
+use cs_proto::api::Access;
+
+use super::InSpace;
+use crate::commands::args::complete;
+use crate::text::input::values::{end, lifetime, yes_or_no};
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Invitation {
+    /// The invited device may only read
+    #[arg(long, conflicts_with = "manage")]
+    pub(crate) read_only: bool,
+    /// The invited device may also invite and revoke others
+    #[arg(long)]
+    pub(crate) manage: bool,
+    /// How long the invitation works: 30min, 12h, 7d
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = lifetime)]
+    pub(crate) expires: Duration,
+    /// Whether the invited device may read what was written before it joins. With `share`, this
+    /// also holds for all later devices
+    #[arg(long, value_name = "yes|no", value_parser = yes_or_no)]
+    pub(crate) history: Option<bool>,
+    /// Let the devices of this space find each other across the internet, through the BitTorrent DHT
+    /// and public STUN servers. These see their IP addresses
+    #[arg(long)]
+    pub(crate) internet: bool,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Invite {
+    #[command(flatten)]
+    pub(crate) space: InSpace,
+    #[command(flatten)]
+    pub(crate) access: Invitation,
+    /// Share only this directory. The guest gets it as a folder of its own, and sees nothing of the
+    /// rest
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["history", "keeper"], add = complete::paths())]
+    pub(crate) path: Option<String>,
+    /// End the access after a time (30d) or after a date (2027-01-31)
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["manage", "keeper"], value_parser = end)]
+    pub(crate) until: Option<u64>,
+    /// Invite a keeper: a machine that stores the space and cannot read it. Run `cosync keep CODE`
+    /// there
+    #[arg(long, conflicts_with_all = ["read_only", "manage", "history"])]
+    pub(crate) keeper: bool,
+    /// Offer the space to a device or server that this one knows already, without a code
+    #[arg(long, value_name = "DEVICE", add = complete::devices())]
+    pub(crate) with: Option<String>,
+    /// Print the QR code even if standard output is not a terminal
+    #[arg(long)]
+    pub(crate) qr: bool,
+}
+
+impl Invitation {
+    pub(crate) fn access(&self) -> Access {
+        match (self.read_only, self.manage) {
+            (true, _) => Access::Read,
+            (_, true) => Access::Manage,
+            _ => Access::Write,
+        }
+    }
+}
+
+/// What becomes of the access of a lost device.
+#[derive(Clone, Copy, Debug, ClapArgs)]
+pub(crate) struct EndAccess {
+    /// End the lost device's access to all spaces, without asking
+    #[arg(long)]
+    pub(crate) revoke: bool,
+    /// Also revoke the devices and guests that it has admitted
+    #[arg(long, requires = "revoke")]
+    pub(crate) admitted: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DeviceCommand {
+    /// List your devices
+    List,
+    /// Run this on a new device of yours. It prints the text that `device add` needs on your first
+    /// device
+    Consent {
+        /// Full ID of your first device, as `cosync id` prints it there
+        person: String,
+    },
+    /// Add a device to your own devices; the first time, this prints a key for `device recover`
+    Add {
+        /// ID of the device, in full
+        node: String,
+        /// The text that `device consent` printed on that device
+        consent: String,
+        /// A name for the new device
+        #[arg(long, default_value = "device")]
+        label: String,
+    },
+    /// Remove one of your own devices, and offer to end its access to all spaces
+    Remove {
+        /// ID of the device, the beginning of it, or its label
+        #[arg(value_name = "DEVICE", add = complete::devices())]
+        node: String,
+        #[command(flatten)]
+        end: EndAccess,
+    },
+    /// Print a key that brings everything back from keepers when all devices are gone
+    ///
+    /// Anybody who has the key can read and manage the spaces. Keep it on paper or in a safe.
+    /// `cosync revoke` makes the key invalid.
+    RecoveryKey,
+    /// Invite and revoke with a device that was restored from a backup, when all others are gone
+    ///
+    /// Such a device normally waits until it has met another one, which tells it what the backup
+    /// lacks. If it does not wait and such a device comes back, it can lose the right to manage.
+    TakeOver,
+    /// Replace your lost or stolen first device with this device
+    ///
+    /// It offers to end the access of that device to all spaces.
+    ///
+    /// With a key of `device recovery-key`, `device recover KEY DIR` is the same as `recover`.
+    Recover {
+        /// Full ID of the device on which you first ran `device add`
+        person: String,
+        /// The key that `device add` or the last `device recover` printed, or `-` to read it from
+        /// standard input
+        key: String,
+        #[command(flatten)]
+        end: EndAccess,
+    },
+}

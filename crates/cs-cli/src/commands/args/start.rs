@@ -1,0 +1,297 @@
+//! Arguments of the commands that can start cosync, and the options for that.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args as ClapArgs;
+
+use super::InSpace;
+use super::people::Invitation;
+use super::server::Terms;
+use crate::commands::args::complete;
+use crate::commands::comparison::Choice;
+use crate::text::config::{Bootstrap, Config, External, Listen, RelayPlace, Role, Size};
+use crate::text::input::moment::moment;
+use crate::text::input::values::{inner_path, path, time};
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Share {
+    /// The folder to share
+    #[arg(value_parser = path())]
+    pub(crate) dir: PathBuf,
+    /// Name of the space [default: the folder's name]
+    #[arg(long)]
+    pub(crate) name: Option<String>,
+    #[command(flatten)]
+    pub(crate) access: Invitation,
+    /// Offer the space to a device or server that this one knows already, without a code. May be
+    /// repeated
+    #[arg(long, value_name = "DEVICE", add = complete::devices())]
+    pub(crate) with: Vec<String>,
+    /// Print the QR code even if standard output is not a terminal
+    #[arg(long)]
+    pub(crate) qr: bool,
+    #[command(flatten)]
+    pub(crate) wait: Wait,
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Mount {
+    #[command(flatten)]
+    pub(crate) space: InSpace,
+    /// An empty directory, in which the files will appear
+    #[arg(value_parser = path())]
+    pub(crate) dir: PathBuf,
+    /// Disk space for caching content that is not in the folder
+    #[arg(long, value_name = "SIZE", default_value = "1 GB")]
+    pub(crate) cache: Size,
+    /// Run in the background, and return once the directory is mounted
+    #[arg(short, long)]
+    pub(crate) detach: bool,
+    /// Used by `--detach` itself: keeps running when the terminal closes
+    #[arg(long, hide = true, conflicts_with = "detach")]
+    pub(crate) detached: bool,
+    /// Used by `mount` itself: unmounts the directory if the other process is killed
+    #[arg(long, hide = true)]
+    pub(crate) guard: bool,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Join {
+    /// A code (XXXXX-XXXXX) or an invitation (cosync:…)
+    pub(crate) invitation: String,
+    /// The folder, which is created if it is missing. If you name none, cosync asks. Without a
+    /// terminal, it then syncs only documents
+    #[arg(value_parser = path())]
+    pub(crate) dir: Option<PathBuf>,
+    /// The rest of a code that was typed with blanks
+    #[arg(hide = true)]
+    pub(crate) more: Vec<String>,
+    /// Sync only this file or directory; `cosync want` adds others later. May be repeated
+    #[arg(long, value_name = "PATH", requires = "dir", value_parser = inner_path())]
+    pub(crate) only: Vec<String>,
+    /// List all files, but fetch only those of `--only`. `cosync fetch` fetches others later
+    #[arg(long, requires = "dir")]
+    pub(crate) listed: bool,
+    /// Which version to keep of files here that differ from the space's [default: both, as a conflict]
+    #[arg(long = "keep", visible_alias = "ours", value_name = "WHICH")]
+    pub(crate) ours: Option<Choice>,
+    /// Ask nothing; keep both versions of files that differ
+    #[arg(short, long, conflicts_with = "ours")]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) search: Search,
+}
+
+impl Join {
+    /// Returns the arguments of a join of a whole space, by a node that runs.
+    pub(crate) fn of(invitation: String, dir: PathBuf, ours: Option<Choice>, yes: bool) -> Self {
+        let search = Search { timeout: None, wait: Wait { no_wait: false }, node: Node::default() };
+        Self {
+            invitation,
+            dir: Some(dir),
+            more: Vec::new(),
+            only: Vec::new(),
+            listed: false,
+            ours,
+            yes,
+            search,
+        }
+    }
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Keep {
+    /// A code (XXXXX-XXXXX) or an invitation (cosync:…) from `cosync invite --keeper`
+    pub(crate) invitation: String,
+    /// The rest of a code that was typed with blanks
+    #[arg(hide = true)]
+    pub(crate) more: Vec<String>,
+    #[command(flatten)]
+    pub(crate) terms: Terms,
+    #[command(flatten)]
+    pub(crate) search: Search,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Recover {
+    /// The key that `cosync device recovery-key` printed, or `-` to read it from standard input
+    pub(crate) key: String,
+    /// Where the files go. If there are several spaces, each gets a subdirectory
+    #[arg(value_parser = path())]
+    pub(crate) dir: PathBuf,
+    /// Read the `--dir` of a keeper that no longer runs, such as its disk in this machine. May be
+    /// repeated
+    #[arg(long, value_name = "KEEPER_DIR", value_parser = path())]
+    pub(crate) from: Vec<PathBuf>,
+    /// Bring back only this file or directory; `cosync fetch` gets others later. May be repeated
+    #[arg(long, value_name = "PATH", value_parser = inner_path())]
+    pub(crate) only: Vec<String>,
+    /// Write a copy of the files as they were at this local time, such as "yesterday 18:00". The
+    /// copy is not synced
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    pub(crate) at: Option<u64>,
+    #[command(flatten)]
+    pub(crate) search: Search,
+}
+
+/// Options of the commands that first look for another device.
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Search {
+    /// End the search for the other device after this time: 10s, 5m [default: 45s]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) wait: Wait,
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
+
+impl Search {
+    /// Returns the time limit of the search in seconds, for a request.
+    pub(crate) fn limit_s(&self) -> Option<u64> {
+        self.timeout.map(|time| time.as_secs())
+    }
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Up {
+    /// Run in the background, and return once cosync answers
+    #[arg(short, long)]
+    pub(crate) detach: bool,
+    /// Used by `--detach` itself: prints whether the start succeeded, and logs to standard error
+    #[arg(long, hide = true, conflicts_with = "detach")]
+    pub(crate) detached: bool,
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Wait {
+    /// Return at once; cosync continues in the background
+    #[arg(long, visible_alias = "detach")]
+    pub(crate) no_wait: bool,
+}
+
+/// Options for the start of cosync. Each changes the same setting of the configuration file.
+#[derive(Debug, Default, ClapArgs)]
+#[command(next_help_heading = "Options for starting cosync, which later starts keep")]
+pub(crate) struct Node {
+    /// Address to listen on, such as `0.0.0.0:4040` or `[::]:4040`; may be repeated [default: every
+    /// interface, with a port that stays the same]
+    #[arg(long, value_name = "ADDR")]
+    pub(crate) listen: Vec<Listen>,
+    /// A device that helps to find other devices; may be repeated
+    #[arg(long, value_name = "ID@HOST:PORT")]
+    pub(crate) bootstrap: Vec<Bootstrap>,
+    /// A relay to try first: a hub or a TURN server. Append `/tcp` or `/tls` to use that transport.
+    /// May be repeated
+    #[arg(long, value_name = "ID@HOST:PORT|USER:PASSWORD@HOST:PORT")]
+    pub(crate) relay: Vec<RelayPlace>,
+    /// Public address of this machine if no network interface has it, as in most clouds; may be
+    /// repeated [default: the address that other devices see]
+    #[arg(long, value_name = "IP")]
+    pub(crate) external: Vec<External>,
+    /// Serve metrics for Prometheus on this TCP address, such as `127.0.0.1:9464`; may be repeated
+    #[arg(long, value_name = "ADDR")]
+    pub(crate) metrics: Vec<Listen>,
+    /// Do not ask the router for a port
+    #[arg(long, overrides_with = "port_mapping")]
+    pub(crate) no_port_mapping: bool,
+    /// Ask the router for a port, even if the configuration file forbids it
+    #[arg(long, overrides_with = "no_port_mapping")]
+    pub(crate) port_mapping: bool,
+    /// Do not look for devices on the local network, and do not announce this device there
+    #[arg(long, overrides_with = "lan")]
+    pub(crate) no_lan: bool,
+    /// Look for devices on the local network, even if the configuration file forbids it
+    #[arg(long, overrides_with = "no_lan")]
+    pub(crate) lan: bool,
+    /// How this device helps others to connect
+    #[arg(long, ignore_case = true)]
+    pub(crate) role: Option<Role>,
+    /// Start even if the store (the history in the state directory) is damaged. This sets the
+    /// damaged part aside. Missing changes come back from other devices. Only for this start
+    #[arg(long)]
+    pub(crate) salvage: bool,
+}
+
+impl Node {
+    /// Returns whether any of these options was given.
+    pub(crate) fn is_given(&self) -> bool {
+        !self.to_args().is_empty()
+    }
+
+    /// Returns whether the node asks the router for a port.
+    pub(crate) fn asks_router(&self, file: &Config) -> bool {
+        self.port_mapping || (file.port_mapping && !self.no_port_mapping)
+    }
+
+    /// Returns the settings that these options change, with their values.
+    pub(crate) fn settings(&self) -> Vec<(&'static str, Vec<String>)> {
+        fn texts<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
+            values.into_iter().map(|value| value.to_string()).collect()
+        }
+        let truth = |yes: bool, no: bool| texts((yes || no).then_some(yes));
+        let all = [
+            ("node.listen", texts(&self.listen)),
+            ("node.bootstrap", texts(&self.bootstrap)),
+            ("node.relays", texts(&self.relay)),
+            ("node.external", texts(self.external.iter().map(|ip| ip.0))),
+            ("node.metrics", texts(&self.metrics)),
+            ("node.role", texts(self.role)),
+            ("node.lan", truth(self.lan, self.no_lan)),
+            ("node.port-mapping", truth(self.port_mapping, self.no_port_mapping)),
+        ];
+        all.into_iter().filter(|(_, values)| !values.is_empty()).collect()
+    }
+
+    /// Returns the same options as arguments for another process.
+    pub(crate) fn to_args(&self) -> Vec<String> {
+        let option = |key: &str, value: &str| match (key.trim_start_matches("node."), value) {
+            ("relays", _) => format!("--relay={value}"),
+            (name, "true") => format!("--{name}"),
+            (name, "false") => format!("--no-{name}"),
+            (name, _) => format!("--{name}={value}"),
+        };
+        let settings = self.settings();
+        let options = settings.iter().flat_map(|(key, values)| values.iter().map(|value| option(key, value)));
+        options.chain(self.salvage.then(|| "--salvage".to_owned())).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use crate::commands::args::{Args, Command};
+
+    #[test]
+    fn options_of_a_node_are_passed_unchanged_to_a_background_process() {
+        let given = [
+            "cosync",
+            "up",
+            "--listen",
+            "127.0.0.1:0",
+            "--listen",
+            "[::1]:9",
+            "--no-lan",
+            "--external",
+            "62.0.0.1",
+            "--role",
+            "bootstrap",
+            "--salvage",
+            "--port-mapping",
+            "--metrics",
+            ":9464",
+        ];
+        let Command::Up(up) = Args::try_parse_from(given).unwrap().command else { panic!("another command") };
+        let again = ["cosync".to_owned(), "up".to_owned()].into_iter().chain(up.node.to_args());
+        let Command::Up(again) = Args::try_parse_from(again).unwrap().command else {
+            panic!("another command")
+        };
+        assert_eq!(format!("{:?}", again.node), format!("{:?}", up.node));
+    }
+}

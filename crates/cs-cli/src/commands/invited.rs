@@ -1,0 +1,127 @@
+//! `cosync invite`: prints an invitation as text and as a QR code.
+
+use cs_proto::api::{InviteWith, Invited, Problem, ProblemCode, Reply, Request};
+use cs_proto::ticket::TicketWith;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use qrcode::render::unicode::Dense1x2;
+use qrcode::{EcLevel, QrCode};
+
+use crate::client::{Client, Line};
+use crate::commands::args::Invite;
+use crate::commands::{internet, keeping, offers};
+use crate::text::{live, show, words};
+
+pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Problem> {
+    let (access, expires_s) = (invite.access.access(), invite.access.expires.as_secs());
+    let (space, history, path, until) =
+        (invite.space.space, invite.access.history, invite.path, invite.until);
+    let line = client.line();
+    let recipient = match &invite.with {
+        Some(device) => Some(offers::find(&line, device).await?),
+        None => None,
+    };
+    if invite.access.internet {
+        internet::check(&line).await?;
+    }
+    let is_to_keep = invite.keeper || recipient.as_ref().is_some_and(|to| to.is_keeper);
+    let request = match (&path, until) {
+        (None, None) if is_to_keep => Request::InviteKeeper { space, expires_s },
+        _ if is_to_keep => {
+            let hint = "Leave `--path` and `--until` out.";
+            return Err(Problem::new(
+                ProblemCode::Usage,
+                "A server keeps a whole space, without an end.",
+                hint,
+            ));
+        }
+        (None, None) => Request::Invite { space, access, expires_s, history },
+        _ => {
+            let (path, until_unix_ms) = (path.clone(), until);
+            Request::InviteWith(InviteWith { space, path, access, expires_s, history, until_unix_ms })
+        }
+    };
+    let mut reply = live::patiently(client.out, "preparing the invitation", client.ask(request)).await?;
+    if let (true, Reply::Invited(invited)) = (invite.access.internet, &mut reply) {
+        internet::choose(&line, invited).await?;
+    }
+    let mut head = String::new();
+    if let (Some(path), Reply::Invited(invited)) = (path.filter(|path| !path.is_empty()), &reply) {
+        let (path, name) = (words::safe(&path), words::safe(&invited.name));
+        head = format!("The guest gets `{path}` alone. On this device, that is the space `{name}`.\n");
+    }
+    if let Some(end) = until.and_then(|ms| Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok()) {
+        let end = end.to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%d %H:%M");
+        head.push_str(&format!("The access ends on {end}.\n"));
+    }
+    if !head.is_empty() {
+        head.push('\n');
+    }
+    match (recipient, &reply) {
+        (Some(to), Reply::Invited(invited)) => {
+            head += &offers::send(client, &line, invited, &to, is_to_keep).await?;
+            offers::print(client, invited, &[to], &head)
+        }
+        _ if is_to_keep => keeping::print_invitation(client, &reply).await,
+        _ => print(client, &line, &reply, &head, invite.qr).await,
+    }
+}
+
+/// Prints an invitation below `head`. The short code is left out if no device can find it.
+pub(crate) async fn print(
+    client: &Client,
+    line: &Line,
+    reply: &Reply,
+    head: &str,
+    qr: bool,
+) -> Result<(), Problem> {
+    let Reply::Invited(invited) = reply else { return client.out.reply(reply) };
+    if client.out.is_json() {
+        return client.out.reply(reply);
+    }
+    let (whole, code) = if is_found_by_code(line).await {
+        (show::whole_invitation(invited), show::code(invited, words::now_ms()))
+    } else {
+        (show::only_invitation(invited, words::now_ms()), String::new())
+    };
+    let reach = match invited.invitation.parse::<TicketWith>() {
+        Ok(ticket) if ticket.internet => format!("{}\n\n", internet::MEANING),
+        Ok(ticket) if !ticket.bootstrap.is_empty() => String::new(),
+        _ => "If the other device is behind another router, add `--internet`.\n\n".to_owned(),
+    };
+    let mut text = format!("{head}{reach}{whole}\n");
+    if let Some(picture) = qr_code(invited)
+        && (qr || has_room(&[&text, &picture, &code]))
+    {
+        text.push_str(&format!("{picture}\n\n"));
+    }
+    client.out.text(&format!("{text}{code}"))
+}
+
+/// Returns whether a new device can find this one by a short code. An older node does not report
+/// this; the result is then `true`.
+pub(crate) async fn is_found_by_code(line: &Line) -> bool {
+    !matches!(line.ask(Request::ThisDevice).await, Ok(Reply::ThisDevice { is_found_by_code: false, .. }))
+}
+
+/// Returns whether standard output is a terminal that can show all of these texts at once.
+fn has_room(texts: &[&str]) -> bool {
+    let Some((width, height)) = terminal_size::terminal_size_of(std::io::stdout()) else { return false };
+    let width = usize::from(width.0);
+    let rows = |line: &str| line.chars().count().div_ceil(width.max(1)).max(1);
+    // Four rows are left for the prompt, or for the state of the node.
+    let needed: usize = texts.iter().flat_map(|text| text.lines()).map(rows).sum::<usize>() + 4;
+    let is_wide = texts.iter().flat_map(|text| text.lines()).all(|line| {
+        // A line break would make the QR code unreadable.
+        !line.contains('█') || line.chars().count() <= width
+    });
+    is_wide && needed <= usize::from(height.0)
+}
+
+/// Returns the invitation as a QR code of half blocks, light on dark. It uses capital letters,
+/// which make the QR code smaller. Invitations ignore case.
+fn qr_code(invited: &Invited) -> Option<String> {
+    let text = invited.invitation.to_ascii_uppercase();
+    let code = QrCode::with_error_correction_level(text, EcLevel::L).ok()?;
+    Some(code.render::<Dense1x2>().dark_color(Dense1x2::Light).light_color(Dense1x2::Dark).build())
+}

@@ -1,0 +1,232 @@
+//! `cosync revoke`, `device remove` and `device recover`: end the access of a device, and of those
+//! that it has admitted.
+
+use cs_proto::api::{
+    AccessQuery, AccessReport, Admitted, AdmittedKind, Call, Device, Problem, Reply, Request, Response,
+};
+use cs_proto::build;
+
+use crate::client::Client;
+use crate::commands::args::{EndAccess, Revoke};
+use crate::commands::copies::{Haste, check_copies};
+use crate::commands::succession;
+use crate::commands::versions::other_version;
+use crate::text::input;
+use crate::text::words::{safe, short};
+
+/// Runs `cosync revoke`.
+pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem> {
+    let Revoke { space, node, yes, now, admitted, all_spaces } = asked;
+    let (space, haste) = (space.space, Haste { yes, now });
+    let query = build!(AccessQuery { space: space.clone(), all_spaces, node });
+    let report = access(client, query).await?;
+    let mut ending = Ending { client, haste, said: Vec::new(), failure: None };
+    if report.spaces.is_empty() && !all_spaces && !admitted {
+        // The node explains why it is no member.
+        ending.end(space, &report.node).await;
+    }
+    ending.run(&report, admitted).await?;
+    if ending.said.is_empty() && ending.failure.is_none() {
+        ending.said.push(format!("{} has access to no space of this device.", report.name));
+    }
+    if !ending.said.is_empty() {
+        ending.print(None)?;
+    }
+    ending.failure.map_or(Ok(()), Err)
+}
+
+/// Runs `cosync device remove`.
+pub(crate) async fn remove(client: &Client, node: String, end: EndAccess) -> Result<(), Problem> {
+    let before = own_devices(client).await?;
+    let reply = client.ask(Request::DeviceRemove { node }).await?;
+    let after = own_devices(client).await?;
+    let Some(removed) = before.into_iter().find(|one| after.iter().all(|left| left.node != one.node)) else {
+        return client.out.reply(&reply);
+    };
+    let report = access(client, build!(AccessQuery { all_spaces: true, node: removed.node })).await?;
+    offer(client, reply, &report, end).await
+}
+
+/// Runs `cosync device recover`.
+pub(crate) async fn recover(
+    client: &Client,
+    person: String,
+    key: String,
+    end: EndAccess,
+) -> Result<(), Problem> {
+    let key = if key == "-" { std::io::read_to_string(std::io::stdin()).unwrap_or_default() } else { key };
+    let query = build!(AccessQuery { all_spaces: true, node: person.clone(), is_person: true });
+    let replaced = access(client, query).await;
+    let reply = client.ask(Request::DeviceRecover { person, key }).await?;
+    match replaced {
+        Ok(report) => offer(client, reply, &report, end).await,
+        // This device spoke for the person before, and has only renewed the key.
+        Err(_) => client.out.reply(&reply),
+    }
+}
+
+/// Prints the reply to a command about a lost device, and offers to end its access in all spaces.
+async fn offer(client: &Client, reply: Reply, report: &AccessReport, end: EndAccess) -> Result<(), Problem> {
+    // A person sees the reply before any question, since it may have a key that is shown only once.
+    let unprinted =
+        if client.out.is_json() { Some(reply) } else { client.out.reply(&reply).map(|()| None)? };
+    let haste = Haste { yes: end.revoke, now: false };
+    let mut ending = Ending { client, haste, said: Vec::new(), failure: None };
+    let names: Vec<String> = report.spaces.iter().map(|it| format!("`{}`", it.space)).collect();
+    let has = format!("{} still has access to {}.", report.name, names.join(", "));
+    if names.is_empty() || end.revoke || input::confirm(&format!("{} End it?", safe(&has))) == Some(true) {
+        let declined = ending.run(report, end.admitted).await.err();
+        ending.failure = ending.failure.or(declined);
+    } else {
+        ending.said.push(format!("{has} `cosync revoke {} --all-spaces` ends it.", short(&report.node)));
+        ending.said.extend(remaining(report, &report.admitted.iter().collect::<Vec<_>>(), true));
+    }
+    ending.said.push("Nothing was changed in spaces that this device does not have.".to_owned());
+    ending.print(unprinted)?;
+    ending.failure.map_or(Ok(()), Err)
+}
+
+/// The revocations of one command. One that fails does not stop the others.
+struct Ending<'a> {
+    client: &'a Client,
+    haste: Haste,
+    /// The lines of the answer.
+    said: Vec<String>,
+    failure: Option<Problem>,
+}
+
+impl Ending<'_> {
+    /// Ends the access of a device in the spaces of a report. Fails only if the user declines.
+    async fn run(&mut self, report: &AccessReport, with_admitted: bool) -> Result<(), Problem> {
+        for one in report.spaces.iter().filter(|it| it.is_managed_here) {
+            check_copies(self.client, &one.space, &report.node, self.haste).await?;
+        }
+        let mut stay: Vec<&Admitted> = report.admitted.iter().filter(|it| !it.is_revoked_with_it).collect();
+        if stay.iter().any(|it| may_end(it))
+            && (with_admitted || !self.haste.yes && wants_to_end_admitted(report))
+        {
+            // They go first, so that they get no keys of the time after the device.
+            for one in std::mem::take(&mut stay) {
+                if !may_end(one) || !self.end(Some(one.space.clone()), &one.node).await {
+                    stay.push(one);
+                }
+            }
+        }
+        for one in &report.spaces {
+            let has_ended = match one.is_root && one.is_managed_here {
+                true => self.take_over(&one.space, report).await,
+                false => self.end(Some(one.space.clone()), &report.node).await,
+            };
+            if !has_ended && report.spaces.len() > 1 {
+                let why = if one.is_managed_here { "" } else { ", which this device does not manage" };
+                self.said.push(format!("{} still has access to `{}`{why}.", report.name, one.space));
+            }
+        }
+        if self.failure.is_none() || !self.said.is_empty() {
+            self.said.extend(remaining(report, &stay, false));
+        }
+        Ok(())
+    }
+
+    /// Ends the access of one member in one space. Returns whether that worked.
+    async fn end(&mut self, space: Option<String>, node: &str) -> bool {
+        match end_access(self.client, space, node).await {
+            Ok(message) => self.said.push(message),
+            Err(problem) => {
+                self.failure.get_or_insert(problem);
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Does the same for the root of a space, which only a succession shuts out.
+    async fn take_over(&mut self, space: &str, root: &AccessReport) -> bool {
+        let done =
+            succession::revoke_root(self.client, space, (&root.node, &root.name), self.haste.yes).await;
+        done.map(|lines| self.said.extend(lines))
+            .map_err(|problem| _ = self.failure.get_or_insert(problem))
+            .is_ok()
+    }
+
+    /// Prints the lines. A program gets them in the message of one reply.
+    fn print(&self, reply: Option<Reply>) -> Result<(), Problem> {
+        if !self.client.out.is_json() {
+            return self.said.iter().try_for_each(|line| self.client.out.text(&format!("{}\n", safe(line))));
+        }
+        let mut reply = reply.unwrap_or(Reply::Done { message: String::new() });
+        if let Reply::Done { message } | Reply::Recovery { message, .. } = &mut reply {
+            *message = format!("{message} {}", self.said.join(" ")).trim_start().to_owned();
+        }
+        self.client.out.reply(&reply)
+    }
+}
+
+/// Revokes one member of one space, and returns what the node says about that. All commands end
+/// access here.
+async fn end_access(client: &Client, space: Option<String>, node: &str) -> Result<String, Problem> {
+    match client.ask(Request::Revoke { space, node: node.to_owned() }).await? {
+        Reply::Done { message } => Ok(message),
+        _ => Err(other_version()),
+    }
+}
+
+/// Whether a member may be revoked together with others. A keeper reads nothing, and may have the only
+/// backup. So the user must name it.
+fn may_end(one: &Admitted) -> bool {
+    one.kind != AdmittedKind::Keeper
+}
+
+fn wants_to_end_admitted(report: &AccessReport) -> bool {
+    let line = |one: &Admitted| {
+        let fate = match one {
+            Admitted { is_revoked_with_it: true, .. } => ": ends in any case",
+            _ if !may_end(one) => ": stays, and reads nothing",
+            _ => "",
+        };
+        format!("  {}{fate}\n", safe(&described(one)))
+    };
+    let list: String = report.admitted.iter().map(line).collect();
+    let question = format!("{} has admitted:\n{list}End the access of all these too?", safe(&report.name));
+    input::confirm(&question) == Some(true)
+}
+
+/// Returns the lines that name admitted members which keep their access. `has_access` is whether
+/// the device that admitted them keeps its own.
+fn remaining(report: &AccessReport, stay: &[&Admitted], has_access: bool) -> Vec<String> {
+    if stay.is_empty() {
+        return Vec::new();
+    }
+    let head = format!("{} has admitted these, and they still have access:", report.name);
+    let advice = match has_access && stay.iter().any(|it| may_end(it)) {
+        true => "Add `--admitted` to end theirs too.",
+        false => "`cosync revoke ID` ends the access of each one that you do not know.",
+    };
+    let lines = stay.iter().map(|one| format!("  {}", described(one)));
+    [head].into_iter().chain(lines).chain([advice.to_owned()]).collect()
+}
+
+fn described(one: &Admitted) -> String {
+    let kind = match one.kind {
+        AdmittedKind::Guest => "guest",
+        AdmittedKind::Keeper => "keeper",
+        AdmittedKind::RecoveryKey => "recovery key",
+        _ => "device",
+    };
+    let name = one.name.as_ref().map(|name| format!(" {name}")).unwrap_or_default();
+    format!("{kind}{name} ({}) in `{}`", short(&one.node), one.space)
+}
+
+async fn access(client: &Client, query: AccessQuery) -> Result<AccessReport, Problem> {
+    match client.call(Call::Access(query)).await? {
+        Response::Access(report) => Ok(report),
+        _ => Err(other_version()),
+    }
+}
+
+async fn own_devices(client: &Client) -> Result<Vec<Device>, Problem> {
+    match client.ask(Request::Devices).await? {
+        Reply::Devices { devices, .. } => Ok(devices),
+        _ => Err(other_version()),
+    }
+}

@@ -1,0 +1,58 @@
+//! `cosync overwrites`: lists mass overwrites, and gives up the versions before them.
+
+use cs_proto::api::{Call, MassOverwrite, OverwritesQuery, Problem, Response, Space};
+use cs_proto::build;
+
+use crate::client::Client;
+use crate::text::words::{count, now_ms, safe, when};
+
+/// `status` names this many overwrites of a space, the newest ones.
+const LINES_MAX: usize = 3;
+
+pub(crate) async fn run(client: &Client, space: Option<String>, accept: bool) -> Result<(), Problem> {
+    let overwrites = ask(client, build!(OverwritesQuery { space, accept })).await?;
+    let text = if overwrites.is_empty() {
+        "This device keeps no versions from before a mass overwrite.\n".to_owned()
+    } else if accept {
+        let accepted = count(overwrites.len() as u64, "overwrite is", "overwrites are");
+        format!("{accepted} accepted. The earlier versions are removed when their room is needed.\n")
+    } else {
+        let end = "The earlier versions stay for 30 days. `cosync overwrites accept` allows removing them earlier.\n";
+        overwrites.iter().map(describe).chain([end.to_owned()]).collect()
+    };
+    client.out.own("overwrites", serde_json::json!({ "overwrites": overwrites }), &text)
+}
+
+fn describe(mass: &MassOverwrite) -> String {
+    let more = if mass.files > mass.paths.len() as u64 { ", ..." } else { "" };
+    let (time, paths) = (when(mass.before_unix_ms, now_ms()), safe(&mass.paths.join(", ")));
+    format!("{time}: {}\n  {paths}{more}\n", safe(&mass.to_string()))
+}
+
+/// Adds the recent overwrites to the text and the JSON object of a status.
+pub(crate) async fn add_to_status(
+    client: &Client,
+    spaces: &[Space],
+    (text, object): (&mut String, &mut serde_json::Value),
+) {
+    // An older node does not know this request.
+    let all = ask(client, OverwritesQuery::default()).await.unwrap_or_default();
+    for (at, space) in spaces.iter().enumerate() {
+        let news: Vec<_> = all.iter().filter(|mass| mass.is_news && mass.space == space.id).collect();
+        for mass in news.iter().skip(news.len().saturating_sub(LINES_MAX)) {
+            let time = when(mass.before_unix_ms, now_ms());
+            text.push_str(&safe(&format!("{}, {time}: {mass}", space.name)));
+            text.push('\n');
+        }
+        if !news.is_empty() {
+            object["spaces"][at]["overwrites"] = serde_json::json!(news);
+        }
+    }
+}
+
+async fn ask(client: &Client, query: OverwritesQuery) -> Result<Vec<MassOverwrite>, Problem> {
+    match client.call(Call::Overwrites(query)).await? {
+        Response::Overwrites(listed) => Ok(listed.overwrites),
+        _ => unreachable!("this call has this response"),
+    }
+}

@@ -1,0 +1,220 @@
+//! `cosync free`, `cosync fetch` and `cosync ls --tree`: which content is on this device.
+
+use std::collections::BTreeMap;
+
+use cs_proto::api::{
+    Arrival, DeviceHolding, Entry, Freed, Problem, ProblemCode, Reply, Request, SpaceState, Status,
+};
+use serde::Serialize;
+
+use crate::client::Client;
+use crate::commands::args::Command;
+use crate::commands::{moving, request, restore};
+use crate::text::live::{self, Live};
+use crate::text::show;
+use crate::text::words::{count, now_ms, safe, size, table, when};
+
+/// Most files that are named one by one.
+const NAMED: usize = 20;
+
+pub(crate) async fn free(
+    client: &Client,
+    space: Option<String>,
+    copies: u32,
+    paths: Vec<String>,
+) -> Result<(), Problem> {
+    let request = Request::Free { space, paths, copies };
+    let mut before = None;
+    let text = |status: &Status| {
+        let elsewhere: u64 = status.spaces.iter().map(|space| space.files_elsewhere).sum();
+        let done = elsewhere.saturating_sub(*before.get_or_insert(elsewhere));
+        let done = count(done, "file is", "files are");
+        Some(format!("{done} freed; waiting for others to prove that they have the next one"))
+    };
+    let reply = live::told(&mut Live::new(client.out), &client.line(), request, text).await?;
+    let Reply::Freed(freed) = &reply else { return client.out.reply(&reply) };
+    let all = freed.files + freed.stays.len() as u64;
+    if client.out.is_json() || all != 1 || freed.stays.is_empty() {
+        client.out.reply(&reply)?;
+    }
+    let hint =
+        "`cosync who` lists the devices and keepers. What they have can be freed while they are connected.";
+    match freed.stays.as_slice() {
+        [] => Ok(()),
+        [one] => Err(Problem::new(ProblemCode::Failed, format!("{} stays: {}.", one.path, one.why), hint)),
+        stays => {
+            Err(Problem::new(ProblemCode::Failed, format!("{} of {all} files stay here.", stays.len()), hint))
+        }
+    }
+}
+
+/// Returns the text that says what was freed, and what stays.
+pub(crate) fn freed(freed: &Freed) -> String {
+    let files = count(freed.files, "file", "files");
+    let mut text = match freed.files {
+        0 if freed.stays.is_empty() => "None of its content was on this device.\n".to_owned(),
+        0 => String::new(),
+        _ => format!("Freed {files}, {}. `cosync fetch` brings the content back.\n", size(freed.bytes)),
+    };
+    for one in freed.stays.iter().take(NAMED) {
+        text.push_str(&format!("{} stays: {}.\n", safe(&one.path), safe(&one.why)));
+    }
+    if freed.stays.len() > NAMED {
+        text.push_str(&format!("{} more files stay.\n", freed.stays.len() - NAMED));
+    }
+    text
+}
+
+pub(crate) async fn fetch(client: &Client, space: Option<String>, paths: Vec<String>) -> Result<(), Problem> {
+    client.ask(Request::Want { space: space.clone(), paths: paths.clone() }).await?;
+    let mut all = Arrival::default();
+    for path in &paths {
+        let arrival = restore::wait(client, space.clone(), path, "fetching").await?;
+        if arrival.files_missing > 0 {
+            let space = moving::find_space(client, space.as_deref()).await?;
+            if space.state == SpaceState::Paused {
+                let what = format!("{} is not here yet: `{}` is paused.", safe(path), safe(&space.name));
+                return Err(Problem::new(ProblemCode::Failed, what, "It is fetched after `cosync resume`."));
+            }
+            return Err(missing(path, &arrival, &space.devices, now_ms()));
+        }
+        all.files += arrival.files;
+        all.bytes += arrival.bytes;
+    }
+    if client.out.is_json() {
+        return client.out.reply(&Reply::Arrival(all));
+    }
+    client.out.text(&format!("Here: {}, {}.\n", count(all.files, "file", "files"), size(all.bytes)))
+}
+
+/// Returns the problem that explains which content is missing, which devices have it, and when they
+/// were last seen.
+fn missing(path: &str, arrival: &Arrival, devices: &[DeviceHolding], now_ms: u64) -> Problem {
+    let what = match arrival.files {
+        1 => format!("{} is not here yet", safe(path)),
+        _ => format!("{} of {} are not here yet", count(arrival.files_missing, "file", "files"), safe(path)),
+    };
+    if let Some(problem) = &arrival.problem {
+        let what = format!("{what}: {problem}.");
+        return Problem::new(ProblemCode::Disk, what, "It is fetched as soon as that is solved.");
+    }
+    if arrival.files_unavailable == 0 {
+        let what = format!("{what}: it is still on its way.");
+        return Problem::new(ProblemCode::Unreachable, what, "`cosync status` shows how far it is.");
+    }
+    let away = devices.iter().filter(|device| !device.connected).map(|device| {
+        let has = if device.complete { "has it" } else { "may have it" };
+        let since = match device.seen_unix_ms {
+            Some(seen) => format!("was last seen {}", when(seen, now_ms)),
+            None => "was never connected to this device".to_owned(),
+        };
+        format!("{} {has}, and {since}", show::called(device.name.as_deref(), &device.node))
+    });
+    let away: Vec<String> = away.collect();
+    let who = if away.is_empty() { "no connected device has it".to_owned() } else { away.join("; ") };
+    let hint = "It is fetched as soon as a device that has it connects.";
+    Problem::new(ProblemCode::Unreachable, format!("{what}: {who}."), hint)
+}
+
+/// Files and bytes in and below a directory.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+struct Sum {
+    files_here: u64,
+    bytes_here: u64,
+    files_elsewhere: u64,
+    bytes_elsewhere: u64,
+}
+
+/// Runs `cosync ls --tree`.
+pub(crate) async fn tree(client: &Client, command: Command) -> Result<(), Problem> {
+    let request = request::of(command)?;
+    let named = request::named(&request).map(str::to_owned);
+    let reply = client.ask(request).await?;
+    crate::commands::dispatch::refuse_nothing(&reply, named)?;
+    let Reply::Entries { entries } = &reply else { return client.out.reply(&reply) };
+    let sums = sums(entries);
+    let object = serde_json::json!({ "directories": sums });
+    let mut rows = vec![[">HERE", "", ">ELSEWHERE", "", "DIRECTORY"].map(str::to_owned).to_vec()];
+    rows.extend(sums.iter().map(|(path, sum)| {
+        let files = |files| if files == 0 { String::new() } else { count(files, "file", "files") };
+        let bytes = |files, bytes| if files == 0 { "-".to_owned() } else { size(bytes) };
+        let depth = if path.is_empty() { 0 } else { 1 + path.matches('/').count() };
+        let name = path.rsplit('/').next().filter(|name| !name.is_empty()).unwrap_or(".");
+        vec![
+            bytes(sum.files_here, sum.bytes_here),
+            files(sum.files_here),
+            bytes(sum.files_elsewhere, sum.bytes_elsewhere),
+            files(sum.files_elsewhere),
+            format!("{}{}", "  ".repeat(depth), safe(name)),
+        ]
+    }));
+    client.out.own("tree", object, &table(&rows))
+}
+
+/// Returns the sums of all directories. The empty path has the sum of everything.
+fn sums(entries: &[Entry]) -> BTreeMap<String, Sum> {
+    let mut sums = BTreeMap::from([(String::new(), Sum::default())]);
+    for entry in entries.iter().filter(|entry| matches!(entry.kind.as_str(), "file" | "link" | "directory")) {
+        if entry.kind == "directory" {
+            sums.entry(entry.path.clone()).or_default();
+            continue;
+        }
+        let slashes = entry.path.match_indices('/').map(|(at, _)| &entry.path[..at]);
+        for above in std::iter::once("").chain(slashes) {
+            let sum = sums.entry(above.to_owned()).or_default();
+            if entry.elsewhere || entry.pending {
+                sum.files_elsewhere += 1;
+                sum.bytes_elsewhere += entry.size;
+            } else {
+                sum.files_here += 1;
+                sum.bytes_here += entry.size;
+            }
+        }
+    }
+    sums
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(path: &str, size: u64, elsewhere: bool) -> Entry {
+        let json = serde_json::json!({
+            "path": path, "kind": "file", "size": size, "changed_unix_ms": 0, "author": "", "conflict": false,
+            "pending": false, "elsewhere": elsewhere,
+        });
+        serde_json::from_value(json).unwrap()
+    }
+
+    #[test]
+    fn each_directory_and_the_whole_space_show_their_totals() {
+        let sums = sums(&[entry("a/b/x", 5, true), entry("a/y", 7, false), entry("z", 1, false)]);
+        let sum = |here: (u64, u64), elsewhere: (u64, u64)| Sum {
+            files_here: here.0,
+            bytes_here: here.1,
+            files_elsewhere: elsewhere.0,
+            bytes_elsewhere: elsewhere.1,
+        };
+        assert_eq!(sums[""], sum((2, 8), (1, 5)));
+        assert_eq!(sums["a"], sum((1, 7), (1, 5)));
+        assert_eq!(sums["a/b"], sum((0, 0), (1, 5)));
+        assert_eq!(sums.len(), 3);
+    }
+
+    #[test]
+    fn a_wait_for_content_shows_its_holders_and_since_when_they_are_offline() {
+        let device = |complete: bool, seen: u64| -> DeviceHolding {
+            let json = serde_json::json!({
+                "node": "abcdefghijkl", "name": "laptop", "connected": false, "complete": complete, "seen_unix_ms": seen,
+            });
+            serde_json::from_value(json).unwrap()
+        };
+        let json =
+            r#"{"files": 1, "bytes": 9, "files_missing": 1, "bytes_missing": 9, "files_unavailable": 1}"#;
+        let arrival: Arrival = serde_json::from_str(json).unwrap();
+        let now = 10_000_000;
+        let told = missing("film.mp4", &arrival, &[device(true, now - 7_200_000)], now).message;
+        assert_eq!(told, "film.mp4 is not here yet: laptop has it, and was last seen 2 h ago.");
+        assert!(missing("film.mp4", &arrival, &[], now).message.contains("no connected device has it"));
+    }
+}

@@ -1,0 +1,43 @@
+//! The text that `cosync` alone prints: all commands by purpose, on one screen.
+
+/// Each line begins with a purpose, and commands follow.
+pub(crate) const OVERVIEW: &str = "\
+cosync keeps folders and documents in sync between devices, with no server.
+
+  See what there is      status  ls  log  cat  diff  who  watch  web
+  Get something back     restore  overwrites  revert  recover
+  Decide what to keep    conflicts  deletions  ignore  want  skip  policy
+  Make room, and delete  free  fetch  mount  rm  purge
+  Invite, name, remove   invite  invitations  name  trust  revoke  device
+  Add or change a space  accept  rename  move  pause  resume  leave
+  Keep it safe           safe  keep  succeed  follow
+  Reach other networks   internet  serve  attach
+  JSON documents         get  put  set
+  Run cosync here        up  down  limit  service  config  id  completions
+  Find a fault           doctor  health  logs  net  dht
+  See how it works       demo
+
+`cosync help COMMAND` explains a command, `cosync --help` lists everything.
+
+Begin with a folder on one device, which prints a code for the other:
+
+  cosync share ~/notes
+  cosync join XXXXX-XXXXX ~/notes
+";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::args::Args;
+    use clap::CommandFactory;
+
+    #[test]
+    fn every_command_is_on_one_screen() {
+        let words: Vec<&str> = OVERVIEW.split_whitespace().collect();
+        for command in Args::command().get_subcommands().filter(|command| !command.is_hide_set()) {
+            assert!(words.contains(&command.get_name()), "{}", command.get_name());
+        }
+        // One row is left for the prompt.
+        assert!(OVERVIEW.lines().count() < 24 && OVERVIEW.lines().all(|line| line.len() <= 80));
+    }
+}

@@ -1,0 +1,151 @@
+//! The report of `cosync safe`, as text.
+
+use cs_proto::api::{Checked, Keeper, Safety};
+
+use crate::text::show;
+use crate::text::words::{self, count, safe as printable, size, table, when};
+
+/// Returns the text that says what would be lost with this device.
+pub(crate) fn text(safety: &Safety) -> String {
+    let mut text = if safety.each.is_empty() { String::new() } else { files_table(safety) + "\n" };
+    text.push_str(&format!("{}, {}\n", count(safety.files, "file", "files"), size(safety.bytes)));
+    if safety.ignores {
+        text.push_str("Files that `.cosyncignore` names are not synced, and were not checked.\n");
+    }
+    if safety.holdings.is_empty() {
+        text.push_str("No other device has this space: `cosync invite` adds one.\n");
+    }
+    for device in &safety.holdings {
+        let who = show::called(device.name.as_deref(), &device.node);
+        text.push_str(&format!("{who} {}.\n", show::holding(device, words::now_ms())));
+    }
+    if safety.keepers.is_empty() {
+        text.push_str("No keeper stores this space: `cosync invite --keeper` adds one.\n");
+    } else {
+        text.push_str(&format!(
+            "Keepers have {} of {}, {}.\n",
+            safety.files_kept,
+            count(safety.files, "file", "files"),
+            size(safety.bytes_kept)
+        ));
+        if let Some(unix_ms) = safety.confirmed_unix_ms {
+            text.push_str(&format!("They confirmed this {}.\n", when(unix_ms, words::now_ms())));
+        }
+        if safety.bytes_kept < safety.bytes {
+            text.push_str(&format!(
+                "They have not confirmed the other {} yet.\n",
+                size(safety.bytes - safety.bytes_kept)
+            ));
+        }
+        if let Some(spare) = safety.may_be_lost {
+            let away = safety.keepers.iter().filter(|keeper| !keeper.connected && !keeper.distrusted).count();
+            text.push_str(&margin(spare, away as u64));
+        }
+        text.push('\n');
+        text.push_str(&keepers_table(&safety.keepers));
+    }
+    let checked: String = safety.checked.iter().filter_map(checked).collect();
+    if !checked.is_empty() {
+        text.push_str(&format!("\n{checked}"));
+    }
+    for warning in safety.no_room.iter().chain(&safety.warning) {
+        text.push_str(&format!("\n{}\n", printable(warning)));
+    }
+    if !safety.examples.is_empty() {
+        text.push_str("\nOnly on this device:\n");
+        safety.examples.iter().for_each(|path| text.push_str(&format!("  {}\n", printable(path))));
+    }
+    text
+}
+
+/// Says what a check has found on a device or keeper. `None` if there is nothing to say.
+pub(crate) fn checked(member: &Checked) -> Option<String> {
+    // Machines may have equal names.
+    let who = member.name.as_ref().map_or_else(
+        || words::short(&member.node).to_owned(),
+        |name| format!("{} ({})", printable(name), words::short(&member.node)),
+    );
+    let files = count(member.damaged_files, "file", "files");
+    let examples = printable(&member.examples.join(", "));
+    Some(match member {
+        Checked { me: true, .. } => {
+            format!("This device cannot read {files} as synced, such as {examples}.\n")
+        }
+        Checked { damaged: true, is_keeper: true, .. } => {
+            format!("{who} had lost or damaged pieces. Their repair has begun.\n")
+        }
+        Checked { damaged: true, .. } => format!("{who} could not prove {files}, such as {examples}.\n"),
+        Checked { incomplete: true, .. } => format!("{who} stopped answering during the check.\n"),
+        Checked { bytes: 0, .. } => return None,
+        _ => format!("{who} has proved {}.\n", size(member.bytes)),
+    })
+}
+
+/// Says how many keepers may be lost. Those that are away may be lost already.
+fn margin(spare: u64, away: u64) -> String {
+    let any = format!("Any {} may be lost without harm", count(spare, "keeper", "keepers"));
+    match (spare, away) {
+        (0, 0) => String::new(),
+        (_, 0) => format!("{any}.\n"),
+        _ if away <= spare => format!("{any}, and {} away now.\n", count(away, "is", "are")),
+        _ => format!(
+            "{} away. Until enough are back, keepers may be unable to restore these files.\n",
+            count(away, "keeper is", "keepers are")
+        ),
+    }
+}
+
+fn files_table(safety: &Safety) -> String {
+    let head = ["DEVICES", ">KEEPERS", ">MAY FAIL", "CONFIRMED", "PATH"].map(str::to_owned).to_vec();
+    let now_ms = words::now_ms();
+    let rows = safety.each.iter().map(|file| {
+        let others = safety.holdings.iter().filter(|device| file.whole_on.contains(&device.node));
+        let others = others.map(|device| show::called(device.name.as_deref(), &device.node));
+        let devices: Vec<String> = file.here.then(|| "here".to_owned()).into_iter().chain(others).collect();
+        vec![
+            if devices.is_empty() { "unknown".to_owned() } else { devices.join(", ") },
+            file.keepers.to_string(),
+            file.may_be_lost.map_or("-".to_owned(), |spare| spare.to_string()),
+            match file.confirmed_unix_ms {
+                Some(unix_ms) => when(unix_ms, now_ms),
+                None if safety.keepers.is_empty() => "-".to_owned(),
+                None => "not yet".to_owned(),
+            },
+            printable(&file.path),
+        ]
+    });
+    table(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
+}
+
+fn keepers_table(keepers: &[Keeper]) -> String {
+    let head = ["KEEPER", "STATE", ">FREE", ">ROOM", "ID"].map(str::to_owned).to_vec();
+    let rows = keepers.iter().map(|keeper| {
+        vec![
+            show::called(keeper.name.as_deref(), &keeper.node),
+            match keeper.seen_unix_ms {
+                _ if keeper.distrusted => "fails checks".to_owned(),
+                _ if keeper.full => "full".to_owned(),
+                _ if keeper.connected && keeper.room.is_none() => "offers no storage".to_owned(),
+                _ if keeper.connected => "connected".to_owned(),
+                Some(seen) => format!("seen {}", when(seen, words::now_ms())),
+                None => "away".to_owned(),
+            },
+            keeper.free.map(size).unwrap_or_default(),
+            keeper.room.map(size).unwrap_or_default(),
+            words::short(&keeper.node).to_owned(),
+        ]
+    });
+    table(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keepers_that_are_away_count_against_those_that_may_be_lost() {
+        assert_eq!(margin(2, 0), "Any 2 keepers may be lost without harm.\n");
+        assert_eq!(margin(1, 1), "Any 1 keeper may be lost without harm, and 1 is away now.\n");
+        assert!(margin(1, 2).starts_with("2 keepers are away. Until enough are back"));
+    }
+}

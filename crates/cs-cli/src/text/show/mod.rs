@@ -1,0 +1,558 @@
+//! Texts of replies.
+
+pub(crate) mod copies;
+pub(crate) mod dht;
+mod net;
+
+use std::time::Duration;
+
+use cs_proto::api::{
+    Builds, Conflict, Device, DeviceHolding, Entry, Finding, Health, HeldDeletion, Indicator, Invitation,
+    Invited, Level, LogEntry, Logs, Member, PathPolicy, RECOVERY_KEY, Reply, Space, SpaceHealth, SpaceState,
+    Status,
+};
+
+use crate::commands::{comparison, limits, pausing, purging, selection, versions, watch};
+use crate::text::words::{brief, count, exact_span, number, safe, short, size, table, when};
+
+/// Added to a remaining time, so that an invitation for one day does not show as 23 hours.
+pub(crate) const ROUNDING_MS: u64 = 30_000;
+
+/// Returns the whole text of a reply, with its line breaks.
+pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
+    match reply {
+        Reply::Status(status) => self::status(status, None, now_ms),
+        Reply::Invited(invited) => invitation(invited, now_ms),
+        Reply::Joined { name, .. } => format!("Joined `{}`.\n", safe(name)),
+        Reply::Comparison(comparison) => comparison::summary(comparison),
+        Reply::Entries { entries } => self::entries(entries, now_ms),
+        Reply::Document { value, .. } | Reply::Version { value, .. } => format!("{value:#}\n"),
+        Reply::Log { entries } => log(entries, now_ms),
+        Reply::Conflicts { conflicts } => self::conflicts(conflicts, now_ms),
+        Reply::Content(content) => String::from_utf8_lossy(&content.bytes().unwrap_or_default()).into_owned(),
+        Reply::Difference(difference) => versions::difference(difference),
+        Reply::Deletions { deletions } => self::deletions(deletions, now_ms),
+        Reply::Members { members } => self::members(members, &Builds::default(), now_ms),
+        Reply::Devices { person, is_frozen, devices } => self::own_devices(person, *is_frozen, devices),
+        Reply::Consent { consent } => format!("{consent}\n"),
+        Reply::Recovery { message, recovery } => recovered(message, recovery.as_deref()),
+        Reply::Findings { findings } => self::findings(findings),
+        Reply::Invitations { invitations } => self::invitations(invitations, now_ms),
+        Reply::Policies { policies } => self::policies(policies),
+        Reply::RecoveryKey { spaces, key } => format!(
+            "Write this key down, and do not store it on your devices. It is shown once.\n\
+             The key lets anybody read and manage {}.\n\
+             It also opens each space that this device creates later.\n\
+             When all devices are gone, `cosync recover KEY DIR` gets everything back \
+             from keepers:\n\n  {key}\n",
+            count(*spaces, "space", "spaces")
+        ),
+        Reply::Recoverable { spaces } => spaces.iter().map(|it| format!("{}\n", safe(&it.name))).collect(),
+        Reply::Limits { limits, waits, .. } => limits::text(limits, *waits),
+        Reply::Pauses { pauses } => pausing::pauses(pauses),
+        Reply::Safe(safety) => copies::text(safety),
+        Reply::Health(health) => self::health(health),
+        Reply::HealthOfAll { spaces } => spaces.iter().map(health_of_all).collect::<Vec<_>>().join("\n"),
+        Reply::Logs(logs) => self::logs(logs, now_ms),
+        Reply::Net(net) => net::text(net),
+        Reply::Dht(found) => dht::found(found, now_ms),
+        Reply::Arrival(arrival) => {
+            let (here, all) = (arrival.files - arrival.files_missing, arrival.files);
+            format!("{here} of {}\n", count(all, "file", "files"))
+        }
+        Reply::Freed(freed) => selection::freed(freed),
+        // No command prints these.
+        Reply::Absent(_) | Reply::Layout(_) | Reply::Chunk { .. } | Reply::ThisDevice { .. } => String::new(),
+        Reply::Purges { purges } => purging::text(purges),
+        Reply::Changes { events, .. } => events.iter().map(watch::shown).collect(),
+        Reply::Done { message } => format!("{}\n", safe(message)),
+    }
+}
+
+/// Returns the state of a node. Without a `name`, the device is shown by its host name.
+pub(crate) fn status(status: &Status, name: Option<&str>, now_ms: u64) -> String {
+    let listen = if status.listen.is_empty() { "nowhere".to_owned() } else { status.listen.join(", ") };
+    let host = safe(name.unwrap_or(&cs_daemon::host_name()));
+    let mut text = format!("device     {host}, {}\nlistening  {listen}\n", status.node);
+    for join in &status.joining {
+        text.push_str(&format!("joining    {join}\n"));
+    }
+    if status.spaces.is_empty() {
+        text.push_str("\nNo spaces yet: `cosync share DIR` makes one, `cosync join CODE DIR` joins one.\n");
+        return text;
+    }
+    let head = ["SPACE", "STATE", ">FILES", ">SIZE", ">DOCUMENTS", "DEVICES", "FOLDER"];
+    let mut rows = vec![head.map(str::to_owned).to_vec()];
+    rows.extend(status.spaces.iter().map(|space| {
+        vec![
+            safe(&space.name),
+            state(space),
+            match space.files_elsewhere {
+                _ if space.keeps.is_some() => "-".to_owned(),
+                0 => space.files.to_string(),
+                elsewhere => format!("{} ({elsewhere} elsewhere)", space.files),
+            },
+            // A keeper knows what it stores, but not the files.
+            space.keeps.map_or_else(|| size(space.bytes), |keeps| size(keeps.used)),
+            space.documents.to_string(),
+            devices(space),
+            space.folder.as_deref().map_or_else(|| "none".to_owned(), safe),
+        ]
+    }));
+    text.push('\n');
+    text.push_str(&table(&rows));
+    let is_one = status.spaces.len() == 1;
+    let worries: String = status.spaces.iter().map(|space| worries(space, is_one, now_ms)).collect();
+    if !worries.is_empty() {
+        text.push('\n');
+        text.push_str(&worries);
+    }
+    if !status.peers.is_empty() {
+        let mut rows = vec![["DEVICE", "ADDRESS", "SPACES"].map(str::to_owned).to_vec()];
+        rows.extend(status.peers.iter().map(|peer| {
+            vec![
+                called(peer.name.as_deref(), &peer.node),
+                peer.address.clone(),
+                safe(&peer.spaces.join(", ")),
+            ]
+        }));
+        text.push('\n');
+        text.push_str(&table(&rows));
+    }
+    text
+}
+
+/// Returns the state of a space in a word or two.
+pub(crate) fn state(space: &Space) -> String {
+    match space.state {
+        SpaceState::Scanning => "scanning the folder".to_owned(),
+        SpaceState::Syncing if space.files_wanted > 0 => {
+            format!("receiving {}", count(space.files_wanted, "file", "files"))
+        }
+        SpaceState::Syncing => "comparing".to_owned(),
+        SpaceState::UpToDate => "up to date".to_owned(),
+        SpaceState::Alone => "nobody connected".to_owned(),
+        SpaceState::Paused => "paused".to_owned(),
+        SpaceState::Stopped => "stopped".to_owned(),
+    }
+}
+
+/// Returns how many other devices are connected, and how many of them have everything.
+pub(crate) fn devices(space: &Space) -> String {
+    match (space.connected, space.in_sync_with) {
+        (0, _) => "no other device connected".to_owned(),
+        (1, 1) => "1 other device has everything".to_owned(),
+        (n, all) if n == all => format!("{n} other devices have everything"),
+        (1, _) => "1 other device connected".to_owned(),
+        (n, all) => format!("{all} of {n} other devices have everything"),
+    }
+}
+
+/// Returns the name of a device, or the beginning of its ID.
+pub(crate) fn called(name: Option<&str>, node: &str) -> String {
+    name.map_or_else(|| short(node).to_owned(), safe)
+}
+
+/// Describes what a device has: `has 25 of 1,001 files, disk full, seen 3 min ago`.
+pub(crate) fn holding(device: &DeviceHolding, now_ms: u64) -> String {
+    let mut text = match (device.complete, device.files, device.known) {
+        (true, ..) => "has everything".to_owned(),
+        (_, Some(files), Some(known)) if files < known => {
+            format!(
+                "has {} of {} {}",
+                number(files),
+                number(known),
+                if known == 1 { "file" } else { "files" }
+            )
+        }
+        (_, Some(_), Some(_)) => "lacks the newest changes".to_owned(),
+        _ => match &device.trouble {
+            Some(why) => return safe(why),
+            None => "has not reported what it has".to_owned(),
+        },
+    };
+    if let Some(trouble) = &device.trouble {
+        text.push_str(&format!(", {}", safe(trouble)));
+    }
+    match device.seen_unix_ms {
+        _ if device.connected => {}
+        Some(seen) => text.push_str(&format!(", seen {}", when(seen, now_ms))),
+        None => text.push_str(", never connected to this device"),
+    }
+    text
+}
+
+/// Lists the problems and decisions that wait for the user, one line each. The proposed commands
+/// name the space, unless it is the only one (`is_one`).
+fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
+    let name = safe(&space.name);
+    let named = match space.name.contains(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)) {
+        _ if is_one => String::new(),
+        true => format!(" -s {}", short(&space.id)),
+        false => format!(" -s {name}"),
+    };
+    let mut text = String::new();
+    // A revoked device gets no news, so it cannot know what the others have.
+    let is_revoked = space.access == "none";
+    for device in space.devices.iter().filter(|device| !device.complete && !is_revoked) {
+        let who = called(device.name.as_deref(), &device.node);
+        text.push_str(&format!("{name}: {who} {}.\n", holding(device, now_ms)));
+    }
+    let mut unvouched = space.devices.iter().filter_map(|device| device.unvouched.as_deref());
+    unvouched
+        .by_ref()
+        .take(LINES_MAX)
+        .for_each(|notice| text.push_str(&format!("{name}: {}\n", safe(notice))));
+    if unvouched.next().is_some() {
+        text.push_str(&format!("{name}: `cosync doctor` names more such members.\n"));
+    }
+    if space.conflicts > 0 {
+        let conflicts = count(space.conflicts, "file was", "files were");
+        let what = if space.conflicts == 1 { "shows it" } else { "lists them" };
+        text.push_str(&format!(
+            "{name}: {conflicts} changed on two devices at once: `cosync conflicts{named}` {what}.\n"
+        ));
+    }
+    if space.held_deletions > 0 {
+        let held = count(space.held_deletions, "deletion by others is", "deletions by others are");
+        text.push_str(&format!(
+            "{name}: {held} held back. `cosync deletions{named}` lists the files, and your choices.\n"
+        ));
+    }
+    text + &problems(space)
+}
+
+/// The core reports at most this many paths with problems for a space.
+const PROBLEMS_MAX: usize = 100;
+
+/// If more paths than this have the same problem, they share one line.
+const LINES_MAX: usize = 3;
+
+/// Lists what is wrong with single paths. Many paths with the same problem share a line.
+fn problems(space: &Space) -> String {
+    let name = safe(&space.name);
+    let mut by_reason: Vec<(&str, Vec<&str>)> = Vec::new();
+    for problem in &space.problems {
+        match by_reason.iter_mut().find(|(why, _)| *why == problem.why) {
+            Some((_, paths)) => paths.push(&problem.path),
+            None => by_reason.push((problem.why.as_str(), vec![problem.path.as_str()])),
+        }
+    }
+    let mut text = String::new();
+    for (why, paths) in by_reason {
+        if let Some(more) = paths.len().checked_sub(LINES_MAX).filter(|more| *more > 0) {
+            let named: Vec<String> = paths.iter().take(LINES_MAX).map(|path| safe(path)).collect();
+            let least = if space.problems.len() >= PROBLEMS_MAX { "at least " } else { "" };
+            let more = count(more as u64, "other", "others");
+            text.push_str(&format!("{name}: {} and {least}{more}: {}\n", named.join(", "), safe(why)));
+            continue;
+        }
+        for path in paths {
+            let path = if path.is_empty() { String::new() } else { format!("{}: ", safe(path)) };
+            text.push_str(&format!("{name}: {path}{}\n", safe(why)));
+        }
+    }
+    text
+}
+
+/// Returns the text of a new invitation without its QR code. The code to type comes last.
+pub(crate) fn invitation(invited: &Invited, now_ms: u64) -> String {
+    format!("{}\n{}", whole_invitation(invited), code(invited, now_ms))
+}
+
+/// Returns the command for a device in another network.
+pub(crate) fn whole_invitation(invited: &Invited) -> String {
+    let from = match crate::commands::internet::is_in(&invited.invitation) {
+        true => "From any network, run this",
+        false => "From another network, if this device can be reached from there",
+    };
+    format!("{from}:\n\n  cosync join {}\n", invited.invitation)
+}
+
+pub(crate) fn code(invited: &Invited, now_ms: u64) -> String {
+    let terms = terms(invited, now_ms);
+    format!(
+        "On the other device, in the same network, type this ({terms}):\n\n  cosync join {}\n",
+        invited.code
+    )
+}
+
+/// Returns the command with the full invitation, for when no device can find the short code.
+pub(crate) fn only_invitation(invited: &Invited, now_ms: u64) -> String {
+    let terms = terms(invited, now_ms);
+    format!("On the other device, run this ({terms}):\n\n  cosync join {}\n", invited.invitation)
+}
+
+fn terms(invited: &Invited, now_ms: u64) -> String {
+    let left = (invited.expires_unix_ms + ROUNDING_MS).saturating_sub(now_ms);
+    format!("valid for {}, works once", exact_span(Duration::from_millis(left)))
+}
+
+fn entries(entries: &[Entry], now_ms: u64) -> String {
+    if entries.is_empty() {
+        return "Nothing here yet.\n".to_owned();
+    }
+    let mut rows = vec![["KIND", ">SIZE", "CHANGED", "BY", "PATH"].map(str::to_owned).to_vec()];
+    rows.extend(entries.iter().map(|entry| {
+        let size = if entry.kind == "file" { size(entry.size) } else { String::new() };
+        let mut path = safe(&entry.path);
+        if entry.conflict {
+            path.push_str("  (in conflict)");
+        }
+        if entry.pending {
+            path.push_str("  (on its way)");
+        }
+        if entry.elsewhere {
+            path.push_str("  (elsewhere)");
+        }
+        vec![
+            entry.kind.clone(),
+            size,
+            when(entry.changed_unix_ms, now_ms),
+            called(entry.by.as_deref(), &entry.author),
+            path,
+        ]
+    }));
+    table(&rows)
+}
+
+fn log(entries: &[LogEntry], now_ms: u64) -> String {
+    if entries.is_empty() {
+        return "No changes yet.\n".to_owned();
+    }
+    let mut rows = vec![["ID", "WHEN", "BY", "WHAT", "PATH"].map(str::to_owned).to_vec()];
+    rows.extend(entries.iter().map(|entry| {
+        vec![
+            short(&entry.id).to_owned(),
+            when(entry.unix_ms, now_ms),
+            called(entry.by.as_deref(), &entry.author),
+            entry.what.clone(),
+            safe(&entry.path),
+        ]
+    }));
+    table(&rows)
+}
+
+fn conflicts(conflicts: &[Conflict], now_ms: u64) -> String {
+    if conflicts.is_empty() {
+        return "No conflicts.\n".to_owned();
+    }
+    let mut text = String::new();
+    for conflict in conflicts {
+        text.push_str(&format!("{}\n", safe(&conflict.path)));
+        let mut rows = vec![["  VERSION", "WHEN", "BY", "WHAT"].map(str::to_owned).to_vec()];
+        rows.extend(conflict.versions.iter().enumerate().map(|(at, version)| {
+            let author = if version.mine {
+                "this device".to_owned()
+            } else {
+                called(version.by.as_deref(), &version.author)
+            };
+            let here = if at == 0 { "  (in the folder)" } else { "" };
+            vec![
+                format!("  {}", short(&version.id)),
+                when(version.unix_ms, now_ms),
+                author.to_owned(),
+                format!("{}{here}", brief(&version.what)),
+            ]
+        }));
+        text.push_str(&table(&rows));
+    }
+    text.push_str("\n`cosync conflicts resolve PATH --keep mine|theirs|newest|both|VERSION` decides one.\n");
+    text
+}
+
+fn deletions(deletions: &[HeldDeletion], now_ms: u64) -> String {
+    if deletions.is_empty() {
+        return "No deletions are held back.\n".to_owned();
+    }
+    let mut rows = vec![[">SIZE", "DELETED", "BY", "PATH"].map(str::to_owned).to_vec()];
+    rows.extend(deletions.iter().map(|deletion| {
+        let size = if deletion.kind == "file" { size(deletion.size) } else { String::new() };
+        let by = called(deletion.by.as_deref(), &deletion.author);
+        vec![size, when(deletion.deleted_unix_ms, now_ms), by, safe(&deletion.path)]
+    }));
+    let advice = "`cosync deletions accept [PATH...]` deletes the files here too.\n\
+        `cosync deletions restore [PATH...]` brings them back on all devices.";
+    format!("{}\n{advice}\n", table(&rows))
+}
+
+pub(crate) fn members(members: &[Member], builds: &Builds, now_ms: u64) -> String {
+    let mut rows =
+        vec![["DEVICE", "NAME", "ACCESS", "STATE", "VERSION", "TRUST"].map(str::to_owned).to_vec()];
+    rows.extend(members.iter().map(|member| {
+        let is_key = member.called.as_deref() == Some(RECOVERY_KEY);
+        let state = match (&member.has, member.connected) {
+            _ if member.me => "this device".to_owned(),
+            _ if member.access == "none" => "gets no changes".to_owned(),
+            // A recovery key is on paper, and a keeper has no files to report.
+            _ if is_key => "on paper".to_owned(),
+            (_, true) if member.access == "relay" => "connected".to_owned(),
+            (Some(device), _) if member.access == "relay" => match device.seen_unix_ms {
+                Some(seen) => format!("seen {}", when(seen, now_ms)),
+                None => "never connected to this device".to_owned(),
+            },
+            (Some(device), _) => holding(device, now_ms),
+            (None, true) => "connected".to_owned(),
+            (None, false) => "away".to_owned(),
+        };
+        let name = member.called.as_deref().map_or_else(|| "-".to_owned(), safe);
+        let access = match member.access.as_str() {
+            "relay" => "keeper",
+            "none" => "ended",
+            access => access,
+        };
+        let build = builds.devices.get(&member.node).map_or_else(|| "-".to_owned(), |build| safe(build));
+        // Trust is about people and their devices.
+        let trust = if is_key { String::new() } else { safe(&member.why) };
+        vec![short(&member.node).to_owned(), name, access.to_owned(), state, build, trust]
+    }));
+    let warned = members.iter().filter_map(|member| Some((member, member.warning.as_deref()?)));
+    let warnings = warned.map(|(member, why)| format!("{}: {}\n", short(&member.node), safe(why)));
+    warnings.fold(table(&rows), |text, warning| text + &warning)
+}
+
+fn own_devices(person: &str, is_frozen: bool, devices: &[Device]) -> String {
+    let mut rows = vec![["DEVICE", "NAME", ""].map(str::to_owned).to_vec()];
+    rows.extend(devices.iter().map(|device| {
+        let what = match (device.me, device.speaks) {
+            (true, true) => "this device, manages the others",
+            (true, false) => "this device",
+            (false, true) => "manages the others",
+            (false, false) => "",
+        };
+        vec![short(&device.node).to_owned(), safe(&device.label), what.to_owned()]
+    }));
+    let frozen =
+        "Two machines signed with your key, so it is invalid. `cosync device recover` replaces it.\n";
+    format!("person     {person}\n{}{}", table(&rows), if is_frozen { frozen } else { "" })
+}
+
+fn recovered(message: &str, recovery: Option<&str>) -> String {
+    let mut text = format!("{}\n", safe(message));
+    if let Some(key) = recovery {
+        text.push_str(
+            "Write this key down, and do not store it on your devices. It is shown once. If this\n",
+        );
+        text.push_str(&format!("device is lost or stolen, `cosync device recover` needs it:\n\n  {key}\n"));
+    }
+    text
+}
+
+/// Formats a value with its unit, which is the last part of the indicator's name.
+pub(crate) fn indicated(indicator: &Indicator, value: u64) -> String {
+    match indicator.name.rsplit('-').next() {
+        Some("ms") => format!("{} ms", number(value)),
+        Some("s") => format!("{} s", number(value)),
+        Some("percent") => format!("{value} %"),
+        Some("bytes") => size(value),
+        _ => number(value),
+    }
+}
+
+fn logs(logs: &Logs, now_ms: u64) -> String {
+    let mut rows = vec![["WHEN", "DEVICE", "LEVEL", "WHAT"].map(str::to_owned).to_vec()];
+    rows.extend(logs.lines.iter().map(|line| {
+        let device = called(line.called.as_deref(), &line.device);
+        vec![when(line.unix_ms, now_ms), device, line.level.clone(), safe(&line.text)]
+    }));
+    let missing = [
+        (
+            logs.partial,
+            "shows only its lines",
+            "show only their lines",
+            " about spaces that this device manages",
+        ),
+        (
+            logs.withheld,
+            "shows its log",
+            "show their logs",
+            " only to managers and to devices of the same person",
+        ),
+        (logs.away, "is", "are", " not connected"),
+        (logs.asked.saturating_sub(logs.answered), "has", "have", " not answered"),
+    ];
+    let notes: String = missing
+        .into_iter()
+        .filter(|(devices, ..)| *devices > 0)
+        .map(|(devices, one, many, rest)| {
+            format!(
+                "{}{rest}.\n",
+                count(devices, &format!("other device {one}"), &format!("other devices {many}"))
+            )
+        })
+        .collect();
+    let lines = if logs.lines.is_empty() { String::new() } else { table(&rows) };
+    match notes.is_empty() {
+        true if lines.is_empty() => "There are no log lines.\n".to_owned(),
+        true => lines,
+        false => format!("{lines}{notes}`cosync logs` on a device shows all of its lines.\n"),
+    }
+}
+
+fn health(health: &Health) -> String {
+    let connected =
+        format!("{} of {}", health.connected, count(health.devices, "other device is", "other devices are"));
+    format!("{connected} connected.\n\n{}", indicators(&health.indicators))
+}
+
+fn health_of_all(health: &SpaceHealth) -> String {
+    let SpaceHealth { name, devices, covered, age_s, .. } = health;
+    let devices = count(*devices, "device", "devices");
+    let name = safe(name);
+    format!(
+        "{name}: numbers of {covered} of {devices}, up to {age_s} s old\n\n{}",
+        indicators(&health.indicators)
+    )
+}
+
+fn indicators(indicators: &[Indicator]) -> String {
+    let mut rows = vec![["", "WHAT", ">VALUE", ">TARGET"].map(str::to_owned).to_vec()];
+    rows.extend(indicators.iter().map(|indicator| {
+        let value = indicator
+            .value
+            .map_or_else(|| "not measured yet".to_owned(), |value| indicated(indicator, value));
+        let mark = if indicator.is_met { "fine" } else { "MISSED" };
+        vec![mark.to_owned(), indicator.text.clone(), value, indicated(indicator, indicator.target)]
+    }));
+    table(&rows)
+}
+
+fn invitations(invitations: &[Invitation], now_ms: u64) -> String {
+    if invitations.is_empty() {
+        return "No invitation is open: `cosync invite` makes one.\n".to_owned();
+    }
+    let mut rows = vec![["CODE", "SPACE", "ACCESS", "ENDS"].map(str::to_owned).to_vec()];
+    rows.extend(invitations.iter().map(|one| {
+        let access = if one.access == "relay" { "keeper".to_owned() } else { one.access.clone() };
+        vec![one.code.clone(), safe(&one.space), access, when(one.expires_unix_ms, now_ms)]
+    }));
+    table(&rows)
+}
+
+fn policies(policies: &[PathPolicy]) -> String {
+    if policies.is_empty() {
+        return "No policy is set: `cosync help policy set` explains them.\n".to_owned();
+    }
+    let mut rows = vec![["POLICY", "VALUE", "PATH"].map(str::to_owned).to_vec()];
+    rows.extend(policies.iter().map(|policy| {
+        let path = if policy.path.is_empty() { "everything".to_owned() } else { safe(&policy.path) };
+        vec![policy.name.clone(), policy.value.clone(), path]
+    }));
+    table(&rows)
+}
+
+fn findings(findings: &[Finding]) -> String {
+    let mut text = String::new();
+    for finding in findings {
+        let mark = match finding.level {
+            Level::Problem => "problem",
+            Level::Waiting => "waiting",
+            Level::Fine => "fine   ",
+        };
+        text.push_str(&format!("{mark}  {}: {}\n", safe(&finding.subject), safe(&finding.finding)));
+        if let Some(advice) = &finding.advice {
+            text.push_str(&format!("         -> {}\n", safe(advice)));
+        }
+    }
+    text
+}
