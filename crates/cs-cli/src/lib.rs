@@ -9,9 +9,6 @@ mod system;
 mod text;
 mod web;
 
-pub use commands::dispatch::run;
+pub use program::run;
 pub use text::input::moment::moment_twice;
 pub use web::route::link_twice;
-
-/// The version of this program, with its commit.
-const BUILD: &str = env!("COSYNC_VERSION");

@@ -1,23 +1,21 @@
-//! Sends requests to the node: over its socket, or directly if this process runs it.
+//! How a command reaches the node: over its socket, or directly if this process runs it.
+//!
+//! `launch` starts and stops a node. `locate` and `spaces` find the space and the paths that a command
+//! means, and `waiting` shows the progress of long requests.
 
 pub(crate) mod launch;
 pub(crate) mod locate;
 pub(crate) mod moved;
+pub(crate) mod spaces;
+pub(crate) mod waiting;
 
-use std::io::Read;
 use std::path::PathBuf;
 
 use cs_daemon::{Handle, Home, http};
-use cs_folder::text;
 use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response};
 
-use crate::text::input::json;
 use crate::text::live;
 use crate::text::output::Output;
-
-/// Largest JSON text read from standard input, in bytes. It is larger than the limit of the API,
-/// since white space is removed before the request is sent.
-const MAX_INPUT: u64 = 64 << 20;
 
 /// The state directory and the output of a command.
 #[derive(Debug)]
@@ -77,35 +75,11 @@ impl Client {
     }
 }
 
-/// Reads the JSON value of a `put`: the argument itself, or standard input for `-`.
-pub(crate) fn read_json(typed: &str) -> Result<serde_json::Value, Problem> {
-    let refuse = |what: String, hint: &str| Err(Problem::new(ProblemCode::Usage, what, hint));
-    if typed != "-" {
-        return json::read(typed).or_else(|unread| {
-            let hint = "Put the value in single quotes, as in '{\"milk\": true}', or pipe it in and give `-` as the value.";
-            refuse(format!("The value is not JSON: {unread}."), hint)
-        });
-    }
-    let mut input = Vec::new();
-    if let Err(error) = std::io::stdin().lock().take(MAX_INPUT + 1).read_to_end(&mut input) {
-        return refuse(
-            format!("Standard input cannot be read: {error}."),
-            "Pipe the value in, or give it as an argument.",
-        );
-    }
-    if input.len() as u64 > MAX_INPUT {
-        return refuse(
-            "The value on standard input is longer than 64 MiB.".to_owned(),
-            "A document holds at most 16 MiB. Put larger data into files of the folder.",
-        );
-    }
-    let text = match text::decode(&input) {
-        Ok(text) => text,
-        Err(place) => {
-            return refuse(format!("Standard input, {place}."), "Save the file as UTF-8, and try again.");
-        }
-    };
-    json::read(&text).or_else(|unread| {
-        refuse(format!("Standard input is not JSON: {unread}."), "Correct it there, and try again.")
-    })
+/// Returns the problem of a reply that this program does not understand.
+pub(crate) fn other_version() -> Problem {
+    Problem::new(
+        ProblemCode::Failed,
+        "The running cosync has another version than this command.",
+        "Restart it: `cosync down`, then `cosync up`.",
+    )
 }

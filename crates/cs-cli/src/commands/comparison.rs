@@ -5,25 +5,16 @@ use std::io::{BufRead, IsTerminal, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use clap::ValueEnum;
 use cs_proto::api::{Comparison, Ours, Problem, ProblemCode, Reply, Request};
 
 use crate::client::{Client, Line};
+use crate::commands::args::Choice;
 use crate::system::Signals;
 use crate::text::live::Live;
-use crate::text::words::{count, safe};
+use crate::text::show::comparison::summary;
 
 /// How often the command asks how much of the folder has been compared.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-
-/// The values of `--keep`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Choice {
-    /// Take the space's version of each file. Yours stays among the old versions for a while
-    Theirs,
-    /// Take this device's version of each file, on all devices
-    Mine,
-}
 
 /// Decides about files that differ: by `--keep`, by a question if a person is at the terminal, or
 /// by keeping both.
@@ -132,29 +123,4 @@ fn ask(comparison: &Comparison) -> Ours {
             _ => eprintln!("Type b, t or m."),
         }
     }
-}
-
-/// Describes how the files of the folder compare with the space, for a person.
-pub(crate) fn summary(comparison: &Comparison) -> String {
-    let mut text = String::new();
-    if comparison.differ > 0 {
-        let differ = count(comparison.differ, "file differs", "files differ");
-        text.push_str(&format!("{differ} from the space's:\n"));
-    }
-    for path in &comparison.examples {
-        text.push_str(&format!("  {}\n", safe(path)));
-    }
-    let more = comparison.differ.saturating_sub(comparison.examples.len() as u64);
-    if more > 0 {
-        text.push_str(&format!("  and {more} more\n"));
-    }
-    if comparison.older > 0 {
-        let older = count(comparison.older, "file is an earlier version", "files are earlier versions");
-        text.push_str(&format!("{older}, and will be brought up to date.\n"));
-    }
-    if comparison.only_here > 0 {
-        let only = count(comparison.only_here, "file is only here", "files are only here");
-        text.push_str(&format!("{only}, and will be shared.\n"));
-    }
-    text
 }

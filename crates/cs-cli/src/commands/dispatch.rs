@@ -1,140 +1,27 @@
-//! Reads the arguments, and gives each command to the module that runs it.
+//! Gives each command to the module that runs it.
 
-use std::process::ExitCode;
-
-use clap::{CommandFactory, Parser};
-use cs_daemon::Home;
 use cs_proto::api::{Indicator, Problem, ProblemCode, Reply};
 
-use crate::client::launch::background;
-use crate::client::{Client, locate};
-use crate::commands::args::{
-    Args, Command, ConflictsCommand, DeviceCommand, InSpace, OverwritesCommand, complete,
-};
+use crate::client::Client;
+use crate::commands::args::{Command, ConflictsCommand, DeviceCommand, InSpace, OverwritesCommand};
 use crate::commands::{
-    copies, demo, each, ignoring, internet, invited, keeping, lost, moving, offers, overwrites, past,
-    pausing, purging, recovery, request, resolving, restore, selection, server, service, settings, start,
-    succession, versions, watch, who,
+    copies, demo, each, ignoring, internet, invited, keeping, lost, moving, overwrites, past, purging,
+    recovery, request, resolving, restore, selection, server, service, settings, start, status, succession,
+    versions, watch, who,
 };
-use crate::program::{habits, overview, reference};
-use crate::text::input::values::with_units;
-use crate::text::output::Output;
 use crate::text::words;
-use crate::{system, web};
 
-/// Runs the command that the arguments of this process name. Returns the exit code of
-/// [`ProblemCode::exit_code`].
-pub fn run() -> ExitCode {
-    system::with_large_stack(run_here)
-}
-
-fn run_here() -> ExitCode {
-    complete::answer();
-    if std::env::args_os().len() < 2 {
-        // Goes to standard error with code 2, as for every other incomplete command line.
-        eprint!("{}", overview::OVERVIEW);
-        return ExitCode::from(ProblemCode::Usage.exit_code());
-    }
-    let args = match Args::try_parse_from(recovery::with_either_command(with_units(std::env::args_os()))) {
-        Ok(args) => args,
-        Err(error) => return refuse_arguments(error),
-    };
-    let out = Output::new(args.json);
-    match carry_out(args, out) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(problem) => {
-            out.problem(&problem);
-            ExitCode::from(problem.code.exit_code())
-        }
-    }
-}
-
-/// Prints what is wrong with the arguments, as JSON if `--json` is among them. Also prints the help
-/// and the version, which clap returns as errors.
-fn refuse_arguments(mut error: clap::Error) -> ExitCode {
-    habits::without_harm(&mut error);
-    let is_json = std::env::args_os().any(|arg| arg == "--json");
-    if let Some(problem) = habits::advice(&error) {
-        Output::new(is_json).problem(&problem);
-    } else if error.use_stderr() && is_json {
-        let what = first_line(&error);
-        let problem =
-            Problem::new(ProblemCode::Usage, what, "`cosync help` lists the commands and their options.");
-        Output::new(true).problem(&problem);
-    } else {
-        // A closed pipe is no reason to fail.
-        let _ = error.print();
-    }
-    ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
-}
-
-/// Returns what is wrong with a command line, without the usage.
-pub(crate) fn first_line(error: &clap::Error) -> String {
-    error.render().to_string().lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned()
-}
-
-fn carry_out(args: Args, out: Output) -> Result<(), Problem> {
-    if let Command::Completions { shell } = args.command {
-        return out.bytes(&complete::script(shell));
-    }
-    if let Command::Man { dir } = &args.command {
-        let Some(dir) = dir else { return out.text(&reference::page()) };
-        return clap_mangen::generate_to(Args::command(), dir).map_err(|error| {
-            let what = format!("No manual pages can be written to {}: {error}.", dir.display());
-            Problem::new(ProblemCode::Disk, what, "Name an existing directory that you can write to.")
-        });
-    }
-    let home = Home::find(args.home).map_err(|error| {
-        Problem::new(
-            ProblemCode::Usage,
-            format!("There is no place for the state directory: {error}."),
-            "Name one by `--home DIR` or the variable COSYNC_HOME.",
-        )
-    })?;
-    // Two threads: the node's own work and its sockets. Folders have threads of their own.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.map_err(|error| {
-        Problem::new(
-            ProblemCode::Failed,
-            format!("cosync cannot start a thread: {error}."),
-            "Free some memory or processes.",
-        )
-    })?;
-    let result = runtime.block_on(act(args.command, args.space, &Client::new(home, out)));
-    // A name lookup may still hang. It must not delay the end of the process.
-    runtime.shutdown_background();
-    result
-}
-
-async fn act(mut command: Command, mut space: Option<String>, client: &Client) -> Result<(), Problem> {
-    if let Command::Doctor { subject: subject @ None } = &mut command {
-        *subject = space.take();
-    }
-    match command.subject() {
-        Some(subject) => locate::locate(client, subject).await?,
-        None if space.is_some() => {
-            return Err(Problem::new(
-                ProblemCode::Usage,
-                "This command is not about one space.",
-                "Leave `--space` out.",
-            ));
-        }
-        None => {}
-    }
-    dispatch(command, client).await
-}
-
-/// Runs a command whose space and paths are known.
+/// Runs a command whose space and paths are known. The program itself runs `web`, `mount`, `man` and
+/// `completions`.
 pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
     match command {
         Command::Share(share) => start::share(client, share).await,
         Command::Join(join) => start::join(client, join).await,
-        Command::Accept(accept) => offers::accept(client, accept).await,
+        Command::Accept(accept) => start::accept(client, accept).await,
         Command::Internet { space, is_on } => internet::run(client, space.space, is_on).await,
         Command::Serve(serve) => server::serve(client, serve).await,
         Command::Attach(attach) => server::attach(client, attach).await,
         Command::Recover(recover) => recovery::recover(client, recover).await,
-        Command::Web(page) => web::command::run(client, page).await,
         Command::Service { command } => service::run(client, command).await,
         Command::Ignore { space, patterns, remove } => {
             ignoring::run(client, space.space, patterns, remove).await
@@ -147,13 +34,12 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
         Command::Succeed(asked) => succession::succeed(client, asked).await,
         Command::Follow(asked) => succession::follow(client, asked).await,
         Command::Keep(keep) => keeping::keep(client, keep).await,
-        Command::Status { space: InSpace { space: Some(named) } } => moving::status(client, &named).await,
+        Command::Status { space: InSpace { space: Some(named) } } => status::of_one(client, &named).await,
         Command::Ls { tree: true, .. } => selection::tree(client, command).await,
         Command::Ls { space, path, at, deleted, .. } if deleted || at.is_some() => {
             past::ls(client, space.space, path, at).await
         }
         Command::Free { space, copies, paths } => selection::free(client, space.space, copies, paths).await,
-        Command::Mount(mount) => system::mount(client, mount).await,
         Command::Fetch { space, paths } => selection::fetch(client, space.space, paths).await,
         Command::Safe(asked) => copies::safe(client, asked).await,
         Command::Revoke(asked) => lost::revoke(client, asked).await,
@@ -164,9 +50,9 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
             lost::recover(client, person, key, end).await
         }
         Command::Who { space } => who::run(client, space.space).await,
-        Command::Status { .. } => pausing::status(client).await,
+        Command::Status { .. } => status::of_all(client).await,
         Command::Up(up) => start::up(client, up).await,
-        Command::Down => background::down(client).await,
+        Command::Down => start::down(client).await,
         Command::Id => settings::id(client),
         Command::Config { command } => settings::run(client, command).await,
         Command::Demo(demo) => demo::run(client.out, demo).await,
@@ -202,7 +88,7 @@ async fn ask(client: &Client, command: Command) -> Result<(), Problem> {
     let request = request::of(command)?;
     let named = request::named(&request).map(str::to_owned);
     let reply = client.ask(request).await?;
-    refuse_nothing(&reply, named)?;
+    request::refuse_nothing(&reply, named)?;
     let Reply::Version { path, value, conflicts, at } = &reply else {
         client.out.reply(&reply)?;
         return match &reply {
@@ -223,24 +109,6 @@ async fn ask(client: &Client, command: Command) -> Result<(), Problem> {
         ));
     }
     Ok(())
-}
-
-/// Returns an error if the user named a path and the reply lists nothing.
-pub(crate) fn refuse_nothing(reply: &Reply, named: Option<String>) -> Result<(), Problem> {
-    let Some(path) = named else { return Ok(()) };
-    match reply {
-        Reply::Entries { entries } if entries.is_empty() => Err(Problem::new(
-            ProblemCode::NotFound,
-            format!("There is nothing at `{path}`."),
-            "`cosync ls` lists what there is. After `join --only`, run `cosync want --listed` first.",
-        )),
-        Reply::Conflicts { conflicts } if conflicts.is_empty() => Err(Problem::new(
-            ProblemCode::NotFound,
-            format!("`{path}` is not in conflict."),
-            "`cosync conflicts` lists all conflicts.",
-        )),
-        _ => Ok(()),
-    }
 }
 
 fn targets_met(indicators: &[Indicator]) -> Result<(), Problem> {

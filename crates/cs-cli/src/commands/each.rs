@@ -3,7 +3,8 @@
 use cs_proto::api::{MAX_DOCUMENT, MAX_PUT_EACH, Problem, ProblemCode, Reply, Request};
 use serde_json::{Map, Value};
 
-use crate::client::{Client, read_json};
+use crate::client::Client;
+use crate::text::input::json;
 use crate::text::live::Live;
 use crate::text::words::{count, number, safe};
 
@@ -17,7 +18,7 @@ pub(crate) async fn put(
     path: String,
     typed: &str,
 ) -> Result<(), Problem> {
-    let Value::Object(values) = read_json(typed)? else {
+    let Value::Object(values) = json::of_argument(typed)? else {
         let hint = r#"Give an object with a value for each name, such as '{"a.json": [1], "b.json": [2]}'."#;
         return Err(Problem::new(ProblemCode::Usage, "With `--each`, the value must be an object.", hint));
     };

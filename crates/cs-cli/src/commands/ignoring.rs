@@ -9,9 +9,8 @@ use cs_folder::text::{CURLY_QUOTES, decode};
 use cs_folder::{DirVfs, IGNORE_FILE};
 use cs_proto::api::{Problem, ProblemCode, Reply};
 
-use crate::client::Client;
 use crate::client::locate::is_place;
-use crate::commands::moving;
+use crate::client::{Client, spaces};
 use crate::system::{place, with_slashes};
 use crate::text::input::values::at_home;
 use crate::text::words;
@@ -23,7 +22,7 @@ pub(crate) async fn run(
     patterns: Vec<String>,
     removes: bool,
 ) -> Result<(), Problem> {
-    let (space, folder) = moving::find(client, named.as_deref()).await?;
+    let (space, folder) = spaces::find(client, named.as_deref()).await?;
     let [shared, local] = [IGNORE_FILE, LOCAL_IGNORE_FILE].map(|name| folder.join(name));
     let (text, local_text) = (read(&shared)?, read(&local)?);
     if patterns.is_empty() {

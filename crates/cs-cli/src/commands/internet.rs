@@ -49,11 +49,6 @@ pub(crate) async fn choose(line: &Line, invited: &mut Invited) -> Result<(), Pro
     Ok(())
 }
 
-/// Whether an invitation leads through the BitTorrent DHT.
-pub(crate) fn is_in(invitation: &str) -> bool {
-    invitation.parse().is_ok_and(|ticket: TicketWith| ticket.internet)
-}
-
 /// Whether a space uses the BitTorrent DHT. An older node does not know the request.
 pub(crate) async fn is_on(line: &Line, space: &str) -> bool {
     let used = ask(line, InternetQuery::default()).await.unwrap_or_default();

@@ -9,7 +9,7 @@ use qrcode::{EcLevel, QrCode};
 
 use crate::client::{Client, Line};
 use crate::commands::args::Invite;
-use crate::commands::{internet, keeping, offers};
+use crate::commands::{internet, offers};
 use crate::text::{live, show, words};
 
 pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Problem> {
@@ -62,7 +62,7 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
             head += &offers::send(client, &line, invited, &to, is_to_keep).await?;
             offers::print(client, invited, &[to], &head)
         }
-        _ if is_to_keep => keeping::print_invitation(client, &reply).await,
+        _ if is_to_keep => print_for_keeper(client, &reply).await,
         _ => print(client, &line, &reply, &head, invite.qr).await,
     }
 }
@@ -124,4 +124,26 @@ fn qr_code(invited: &Invited) -> Option<String> {
     let text = invited.invitation.to_ascii_uppercase();
     let code = QrCode::with_error_correction_level(text, EcLevel::L).ok()?;
     Some(code.render::<Dense1x2>().dark_color(Dense1x2::Light).light_color(Dense1x2::Dark).build())
+}
+
+/// Prints the invitation of `cosync invite --keeper`.
+async fn print_for_keeper(client: &Client, reply: &Reply) -> Result<(), Problem> {
+    let Reply::Invited(invited) = reply else { return client.out.reply(reply) };
+    if client.out.is_json() {
+        return client.out.reply(reply);
+    }
+    let (ticket, other) = if is_found_by_code(&client.line()).await {
+        let other = " If it is not found from that machine's network, use this instead:";
+        (&invited.code, format!("{other}\n\n  {}", invited.invitation))
+    } else {
+        (&invited.invitation, String::new())
+    };
+    client.out.text(&format!(
+        "To store `{}` on another machine, which cannot read it, run this there:\n\n  \
+         cosync keep {ticket} --room 100GB\n\nIt works once, and ends {}.{other}\n\n\
+         Add `--hold 14d`, and a stolen device cannot destroy the backup within 14 days.\n\
+         A rented server cannot reach a device behind a router: run `cosync serve` there instead.\n",
+        words::safe(&invited.name),
+        words::when(invited.expires_unix_ms, words::now_ms()),
+    ))
 }

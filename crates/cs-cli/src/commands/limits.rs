@@ -1,11 +1,9 @@
-//! Texts and arguments of `limit`.
+//! `cosync limit`: reads a rate and times of day.
 
-use cs_proto::api::{Direction, Limit, Problem, ProblemCode, Request, Times};
+use cs_proto::api::{Direction, Problem, ProblemCode, Request, Times};
 
 use crate::commands::args::{LimitCommand, LimitTo};
 use crate::text::input::values::rate;
-use crate::text::show::called;
-use crate::text::words::{size, table};
 
 pub(crate) fn request(command: Option<LimitCommand>) -> Result<Request, Problem> {
     let (direction, LimitTo { words, device }) = match command {
@@ -43,33 +41,6 @@ fn rate_and_times(words: &[String]) -> Result<(Option<u64>, Option<Times>), Prob
         Ok(rate) => Ok((Some(rate), times)),
         Err(wrong) => refuse(format!("`{typed}`: {wrong}.")),
     }
-}
-
-/// Shown while the network is metered.
-pub(crate) const WAITS: &str =
-    "This network is metered, so content waits. `cosync limit metered off` transfers it anyway.\n";
-
-/// Lists the limits for `limit`.
-pub(crate) fn text(limits: &[Limit], waits: bool) -> String {
-    format!("{}{}", list(limits), if waits { WAITS } else { "" })
-}
-
-fn list(limits: &[Limit]) -> String {
-    if limits.is_empty() {
-        return "No limits. `cosync limit up 2MB/s` sets one, also for times of day.\n".to_owned();
-    }
-    let mut rows = vec![["", ">RATE", "TIMES", "DEVICE", ""].map(str::to_owned).to_vec()];
-    rows.extend(limits.iter().map(|limit| {
-        let direction = if limit.direction == Direction::Up { "up" } else { "down" };
-        vec![
-            direction.to_owned(),
-            limit.rate.map_or_else(|| "no limit".to_owned(), |rate| format!("{}/s", size(rate))),
-            limit.times.map_or_else(|| "always".to_owned(), |times| times.to_string()),
-            limit.device.as_ref().map_or("all together".to_owned(), |id| called(limit.name.as_deref(), id)),
-            if limit.active { "holds now" } else { "" }.to_owned(),
-        ]
-    }));
-    table(&rows)
 }
 
 #[cfg(test)]

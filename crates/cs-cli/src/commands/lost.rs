@@ -6,11 +6,10 @@ use cs_proto::api::{
 };
 use cs_proto::build;
 
-use crate::client::Client;
+use crate::client::{Client, other_version};
 use crate::commands::args::{EndAccess, Revoke};
 use crate::commands::copies::{Haste, check_copies};
 use crate::commands::succession;
-use crate::commands::versions::other_version;
 use crate::text::input;
 use crate::text::words::{safe, short};
 

@@ -1,80 +1,19 @@
-//! `cosync move` and `cosync leave`. Also finds the space that a command means.
+//! `cosync move` and `cosync leave`.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cs_folder::{DirVfs, RESERVED, count_old_files, unpack_old_files};
-use cs_proto::api::{Problem, ProblemCode, Reply, Request, Space};
+use cs_proto::api::{Problem, ProblemCode, Reply, Request};
 
-use crate::client::{Client, moved};
+use crate::client::{Client, moved, spaces, waiting};
 use crate::system::place;
 use crate::text::live::{self, Live};
 use crate::text::words::count;
 
 /// How often the command checks whether the node has closed the space.
 const POLL: Duration = Duration::from_millis(100);
-
-/// Returns the space that the user means, with its folder.
-pub(crate) async fn find(client: &Client, named: Option<&str>) -> Result<(Space, PathBuf), Problem> {
-    let space = find_space(client, named).await?;
-    match space.folder.clone() {
-        Some(folder) => Ok((space, folder.into())),
-        None => Err(Problem::new(
-            ProblemCode::Folder,
-            format!("`{}` has no folder on this device.", space.name),
-            "`cosync move DIR` gives it one.",
-        )),
-    }
-}
-
-/// Returns the space that the user means.
-pub(crate) async fn find_space(client: &Client, named: Option<&str>) -> Result<Space, Problem> {
-    let Reply::Status(status) = client.ask(Request::Status).await? else {
-        unreachable!("`status` has this reply")
-    };
-    one_of(status.spaces, named)
-}
-
-/// Runs `cosync status` for one space.
-pub(crate) async fn status(client: &Client, named: &str) -> Result<(), Problem> {
-    let Reply::Status(mut status) = client.ask(Request::Status).await? else {
-        unreachable!("`status` has this reply")
-    };
-    status.spaces = vec![one_of(status.spaces, Some(named))?];
-    let (spaces, reply) = (status.spaces.clone(), Reply::Status(status));
-    let mut text = crate::text::show::reply(&reply, crate::text::words::now_ms());
-    let mut object = serde_json::to_value(&reply).unwrap_or_default();
-    crate::commands::overwrites::add_to_status(client, &spaces, (&mut text, &mut object)).await;
-    client.out.own("status", object, &text)
-}
-
-fn one_of(spaces: Vec<Space>, named: Option<&str>) -> Result<Space, Problem> {
-    let folders: Vec<String> = spaces.iter().filter_map(|space| space.folder.clone()).collect();
-    let is_inner =
-        |dir: &String| folders.iter().any(|outer| outer != dir && Path::new(dir).starts_with(outer));
-    let is_meant = |space: &Space| match named {
-        Some(named) => space.name == named || space.id.starts_with(named),
-        None => !space.folder.as_ref().is_some_and(is_inner),
-    };
-    let mut meant = spaces.into_iter().filter(is_meant);
-    match (meant.next(), meant.next()) {
-        (Some(space), None) => Ok(space),
-        (None, _) => Err(Problem::new(
-            ProblemCode::NotFound,
-            "There is no such space.",
-            "`cosync status` lists the spaces of this device.",
-        )),
-        (Some(one), Some(other)) => {
-            let names: Vec<String> = [one, other].into_iter().chain(meant).map(|space| space.name).collect();
-            Err(Problem::new(
-                ProblemCode::Usage,
-                format!("This device has more than one space: {}.", names.join(", ")),
-                "Choose one with `--space NAME`, or go to its folder.",
-            ))
-        }
-    }
-}
 
 /// Runs `cosync move`.
 pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) -> Result<(), Problem> {
@@ -84,7 +23,7 @@ pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) 
     let folders: Vec<(String, PathBuf)> =
         status.spaces.iter().filter_map(|one| Some((one.name.clone(), one.folder.clone()?.into()))).collect();
     let named = named.or_else(|| Some(moved::space_at(&status, to)?.id.clone()));
-    let space = one_of(status.spaces, named.as_deref())?;
+    let space = spaces::one_of(status.spaces, named.as_deref())?;
     let Some(from) = space.folder.clone().map(PathBuf::from) else {
         let folder = place::to_begin(&client.home, to)?;
         return client.out.reply(&client.ask(Request::Move { space: Some(space.id), folder }).await?);
@@ -161,10 +100,10 @@ pub(crate) async fn leave(
     if !deletes_files {
         return client.out.reply(&client.ask(Request::Leave { space: named }).await?);
     }
-    let (space, folder) = find(client, named.as_deref()).await?;
+    let (space, folder) = spaces::find(client, named.as_deref()).await?;
     let request = Request::LeaveEmpty { space: Some(space.id.clone()) };
     let text = |_: &_| Some(format!("removing files from {} that other devices have", folder.display()));
-    let reply = live::told(&mut Live::new(client.out), &client.line(), request, text).await?;
+    let reply = waiting::told(&mut Live::new(client.out), &client.line(), request, text).await?;
     let Reply::Freed(freed) = &reply else { return client.out.reply(&reply) };
     if let Some(first) = freed.stays.iter().find(|one| !one.changed) {
         let what = format!("{} stays, and this device stays in the space: {}.", first.path, first.why);

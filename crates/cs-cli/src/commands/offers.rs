@@ -1,4 +1,4 @@
-//! `--with` and `cosync accept`: a space goes to a device that is known already, without a code.
+//! Offers, as by `--with`: a space goes to a device that is known already, without a code.
 
 use std::time::Duration;
 
@@ -9,8 +9,6 @@ use cs_proto::build;
 use serde_json::json;
 
 use crate::client::{Client, Line};
-use crate::commands::args::{Accept, Join};
-use crate::commands::{proposal, start};
 use crate::text::live;
 use crate::text::words::{now_ms, safe, short, when};
 
@@ -89,23 +87,8 @@ pub(crate) fn print(client: &Client, invited: &Invited, to: &[Recipient], text: 
     client.out.own("offered", json!({ "space": invited.space, "name": invited.name, "to": to }), text)
 }
 
-pub(crate) async fn accept(client: &Client, accept: Accept) -> Result<(), Problem> {
-    let offers = list(&client.line()).await?.received;
-    let offer = choose(&offers, accept.name.as_deref())?;
-    if accept.decline {
-        return client.out.reply(&client.ask(Request::Withdraw { code: offer.invitation.clone() }).await?);
-    }
-    let dir = accept.dir.unwrap_or_else(|| proposal::at_home_for(&offer.name));
-    client.out.note(&format!(
-        "The files of `{}` are written to {}.",
-        safe(&offer.name),
-        safe(&dir.to_string_lossy())
-    ));
-    start::join(client, Join::of(offer.invitation.clone(), dir, accept.ours, accept.yes)).await
-}
-
 /// Returns the offer with this name or beginning of an ID. Without one, returns the only offer.
-fn choose<'a>(offers: &'a [Offer], typed: Option<&str>) -> Result<&'a Offer, Problem> {
+pub(crate) fn choose<'a>(offers: &'a [Offer], typed: Option<&str>) -> Result<&'a Offer, Problem> {
     let is_name = offers.iter().any(|one| Some(one.name.as_str()) == typed);
     let fits = |one: &&Offer| {
         typed.is_none_or(|it| if is_name { one.name == it } else { one.space.starts_with(it) })

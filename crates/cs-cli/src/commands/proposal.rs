@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use cs_proto::api::{Problem, Request};
 
 use crate::client::{Client, Line};
-use crate::commands::recovery;
 use crate::system::place;
 use crate::text::input::values::at_home;
 use crate::text::words::safe;
@@ -57,7 +56,7 @@ pub(crate) fn at_home_for(name: &str) -> PathBuf {
 /// Returns a directory with the name of the space. Appends a number if a directory of that name is
 /// not empty.
 fn free(above: &Path, name: &str) -> PathBuf {
-    let name = recovery::folder_name(name);
+    let name = place::folder_name(name);
     let numbered = (2..100).map(|number| above.join(format!("{}-{number}", name.display())));
     let first = above.join(&name);
     std::iter::once(first.clone()).chain(numbered).find(|dir| place::is_free(dir)).unwrap_or(first)

@@ -11,13 +11,11 @@ use cs_proto::api::{
 use cs_proto::build;
 use cs_proto::ticket::{RecoveryKey, TicketError};
 
-use crate::client::{Client, Line};
+use crate::client::launch::serving;
+use crate::client::{Client, Line, other_version, waiting};
 use crate::commands::args::Recover;
 use crate::commands::past::copy;
-use crate::commands::start;
-use crate::commands::versions::other_version;
-use crate::system;
-use crate::system::place;
+use crate::system::place::{self, folder_name};
 use crate::text::input;
 use crate::text::live::{self, Live};
 use crate::text::words::{count, safe};
@@ -44,12 +42,12 @@ pub(crate) async fn recover(client: &Client, asked: Recover) -> Result<(), Probl
     let from: Vec<String> = asked.from.iter().map(|dir| place::to_read(dir)).collect::<Result<_, _>>()?;
     let limit_s = search.limit_s().or((!from.is_empty()).then_some(SEARCH_WITH_DISKS_S));
     let with = build!(RecoverWith { key: key.to_string(), only: asked.only.clone(), from, limit_s });
-    start::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, live: &mut Live| {
+    serving::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, live: &mut Live| {
         let request = match with.from.is_empty() {
             true => Request::Recoverable { key: with.key.clone(), limit_s }.into(),
             false => Call::RecoverWith(with.clone()),
         };
-        let Reply::Recoverable { mut spaces } = live::join(live, line, request).await? else {
+        let Reply::Recoverable { mut spaces } = waiting::join(live, line, request).await? else {
             return Err(other_version());
         };
         if asked.at.is_some() {
@@ -127,7 +125,7 @@ impl Recovery<'_> {
     async fn enter(&mut self, space: &Recoverable, folder: Option<String>) -> Result<String, Problem> {
         let mut asked = self.with.clone();
         (asked.space, asked.folder) = (space.space.clone(), folder);
-        match live::join(self.live, self.line, Call::RecoverWith(asked)).await? {
+        match waiting::join(self.live, self.line, Call::RecoverWith(asked)).await? {
             Reply::Joined { name, .. } => Ok(name),
             _ => Err(other_version()),
         }
@@ -267,15 +265,6 @@ fn not_found(space: &Recoverable) -> Problem {
         format!("`{}` is not restored: no keeper of it was found that accepts the key.", space.name),
         "If it has keepers, start them, and run this command again.",
     )
-}
-
-/// Turns the name of a space into a directory name.
-pub(crate) fn folder_name(name: &str) -> PathBuf {
-    let name: String = name.chars().map(|c| if c.is_control() { '_' } else { c }).collect();
-    match name.as_str() {
-        "" | "." | ".." => PathBuf::from("space"),
-        _ => PathBuf::from(system::fit_name(&name)),
-    }
 }
 
 #[cfg(test)]

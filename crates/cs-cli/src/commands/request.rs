@@ -1,12 +1,11 @@
 //! Turns commands into requests to the running node.
 
-use cs_proto::api::{Problem, Request, Trust};
+use cs_proto::api::{Problem, ProblemCode, Reply, Request, Trust};
 
-use crate::client;
 use crate::commands::args::{Command, ConflictsCommand, DeletionsCommand, DeviceCommand, PolicyCommand};
-use crate::commands::{limits, pausing};
+use crate::commands::{dht, limits, pausing};
+use crate::text::input::json;
 use crate::text::input::ticket::tidy;
-use crate::text::show::dht;
 
 /// Returns the request for a command that needs only one request.
 pub(crate) fn of(command: Command) -> Result<Request, Problem> {
@@ -18,7 +17,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         Command::Get { space, path } => Request::Read { space: space.space, path },
         Command::Put { space, path, value, base, .. } => put(space.space, path, &value, base)?,
         Command::Set { space, path, key, value } => {
-            Request::Set { space: space.space, path, key, value: client::read_json(&value)? }
+            Request::Set { space: space.space, path, key, value: json::of_argument(&value)? }
         }
         Command::Log { space, path, limit } => {
             Request::Log { space: space.space, path: below_top(path), limit }
@@ -101,7 +100,7 @@ fn trust(is_marginal: bool, is_withdrawn: bool) -> Trust {
 }
 
 fn put(space: Option<String>, path: String, value: &str, base: Option<String>) -> Result<Request, Problem> {
-    let value = client::read_json(value)?;
+    let value = json::of_argument(value)?;
     Ok(match base {
         None => Request::Put { space, path, value },
         Some(base) => Request::Merge { space, path, base, value },
@@ -156,5 +155,23 @@ pub(crate) fn named(request: &Request) -> Option<&str> {
         }
         Request::Conflicts { path, .. } => path.as_deref(),
         _ => None,
+    }
+}
+
+/// Returns an error if the user named a path and the reply lists nothing.
+pub(crate) fn refuse_nothing(reply: &Reply, named: Option<String>) -> Result<(), Problem> {
+    let Some(path) = named else { return Ok(()) };
+    match reply {
+        Reply::Entries { entries } if entries.is_empty() => Err(Problem::new(
+            ProblemCode::NotFound,
+            format!("There is nothing at `{path}`."),
+            "`cosync ls` lists what there is. After `join --only`, run `cosync want --listed` first.",
+        )),
+        Reply::Conflicts { conflicts } if conflicts.is_empty() => Err(Problem::new(
+            ProblemCode::NotFound,
+            format!("`{path}` is not in conflict."),
+            "`cosync conflicts` lists all conflicts.",
+        )),
+        _ => Ok(()),
     }
 }

@@ -3,19 +3,15 @@
 use std::collections::BTreeMap;
 
 use cs_proto::api::{
-    Arrival, DeviceHolding, Entry, Freed, Problem, ProblemCode, Reply, Request, SpaceState, Status,
+    Arrival, DeviceHolding, Entry, Problem, ProblemCode, Reply, Request, SpaceState, Status,
 };
 use serde::Serialize;
 
-use crate::client::Client;
+use crate::client::{Client, spaces, waiting};
 use crate::commands::args::Command;
-use crate::commands::{moving, request, restore};
-use crate::text::live::{self, Live};
-use crate::text::show;
-use crate::text::words::{count, now_ms, safe, size, table, when};
-
-/// Most files that are named one by one.
-const NAMED: usize = 20;
+use crate::commands::{request, restore};
+use crate::text::live::Live;
+use crate::text::words::{self, count, now_ms, safe, size, table, when};
 
 pub(crate) async fn free(
     client: &Client,
@@ -31,7 +27,7 @@ pub(crate) async fn free(
         let done = count(done, "file is", "files are");
         Some(format!("{done} freed; waiting for others to prove that they have the next one"))
     };
-    let reply = live::told(&mut Live::new(client.out), &client.line(), request, text).await?;
+    let reply = waiting::told(&mut Live::new(client.out), &client.line(), request, text).await?;
     let Reply::Freed(freed) = &reply else { return client.out.reply(&reply) };
     let all = freed.files + freed.stays.len() as u64;
     if client.out.is_json() || all != 1 || freed.stays.is_empty() {
@@ -48,30 +44,13 @@ pub(crate) async fn free(
     }
 }
 
-/// Returns the text that says what was freed, and what stays.
-pub(crate) fn freed(freed: &Freed) -> String {
-    let files = count(freed.files, "file", "files");
-    let mut text = match freed.files {
-        0 if freed.stays.is_empty() => "None of its content was on this device.\n".to_owned(),
-        0 => String::new(),
-        _ => format!("Freed {files}, {}. `cosync fetch` brings the content back.\n", size(freed.bytes)),
-    };
-    for one in freed.stays.iter().take(NAMED) {
-        text.push_str(&format!("{} stays: {}.\n", safe(&one.path), safe(&one.why)));
-    }
-    if freed.stays.len() > NAMED {
-        text.push_str(&format!("{} more files stay.\n", freed.stays.len() - NAMED));
-    }
-    text
-}
-
 pub(crate) async fn fetch(client: &Client, space: Option<String>, paths: Vec<String>) -> Result<(), Problem> {
     client.ask(Request::Want { space: space.clone(), paths: paths.clone() }).await?;
     let mut all = Arrival::default();
     for path in &paths {
         let arrival = restore::wait(client, space.clone(), path, "fetching").await?;
         if arrival.files_missing > 0 {
-            let space = moving::find_space(client, space.as_deref()).await?;
+            let space = spaces::find_space(client, space.as_deref()).await?;
             if space.state == SpaceState::Paused {
                 let what = format!("{} is not here yet: `{}` is paused.", safe(path), safe(&space.name));
                 return Err(Problem::new(ProblemCode::Failed, what, "It is fetched after `cosync resume`."));
@@ -108,7 +87,7 @@ fn missing(path: &str, arrival: &Arrival, devices: &[DeviceHolding], now_ms: u64
             Some(seen) => format!("was last seen {}", when(seen, now_ms)),
             None => "was never connected to this device".to_owned(),
         };
-        format!("{} {has}, and {since}", show::called(device.name.as_deref(), &device.node))
+        format!("{} {has}, and {since}", words::called(device.name.as_deref(), &device.node))
     });
     let away: Vec<String> = away.collect();
     let who = if away.is_empty() { "no connected device has it".to_owned() } else { away.join("; ") };
@@ -130,7 +109,7 @@ pub(crate) async fn tree(client: &Client, command: Command) -> Result<(), Proble
     let request = request::of(command)?;
     let named = request::named(&request).map(str::to_owned);
     let reply = client.ask(request).await?;
-    crate::commands::dispatch::refuse_nothing(&reply, named)?;
+    request::refuse_nothing(&reply, named)?;
     let Reply::Entries { entries } = &reply else { return client.out.reply(&reply) };
     let sums = sums(entries);
     let object = serde_json::json!({ "directories": sums });

@@ -11,9 +11,11 @@ use cs_transport::mapping::is_global;
 use cs_transport::net::RelayConfig;
 use serde_json::json;
 
+use crate::client::launch::options::Node;
+use crate::client::launch::serving;
 use crate::client::{Client, Line};
-use crate::commands::args::{Attach, Node, Serve};
-use crate::commands::{keeping, offers, start};
+use crate::commands::args::{Attach, Serve};
+use crate::commands::{keeping, offers};
 use crate::system::place;
 use crate::text::config::{Config, Listen, Role};
 use crate::text::input;
@@ -46,7 +48,7 @@ pub(crate) async fn serve(client: &Client, mut serve: Serve) -> Result<(), Probl
         hold_s: serve.terms.hold,
         new_line: serve.new_line
     });
-    start::with_node(client, &serve.node, serve.wait.no_wait, async |line: &Line, _: &mut Live| {
+    serving::with_node(client, &serve.node, serve.wait.no_wait, async |line: &Line, _: &mut Live| {
         let mut served = ask_line(line, query.clone()).await?;
         for _ in 0..MAPPING_LOOKS.0 {
             if has_public_ipv4(&served) || !asks_router {
@@ -131,7 +133,7 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
     let pasted = input::ticket::of_server(&attach.line);
     let query = build!(AttachQuery { line: pasted, limit_s: attach.search.limit_s() });
     let search = &attach.search;
-    start::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, _: &mut Live| {
+    serving::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, _: &mut Live| {
         let answer =
             live::patiently(client.out, "connecting to the server", line.call(Call::Attach(query))).await?;
         let Response::Attached(attached) = answer else { unreachable!("this call has this response") };

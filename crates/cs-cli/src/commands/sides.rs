@@ -7,7 +7,7 @@ use cs_merge::Merged;
 use cs_proto::api::{COMMON_VERSION, Problem, Reply, Request, Version};
 use data_encoding::BASE64;
 
-use crate::text::show;
+use crate::text::words;
 
 /// The contents of a conflict.
 pub(crate) struct Sides {
@@ -77,7 +77,7 @@ impl Sides {
 pub(crate) fn author(version: &Version) -> String {
     match version.mine {
         true => "This device".to_owned(),
-        false => show::called(version.by.as_deref(), &version.author),
+        false => words::called(version.by.as_deref(), &version.author),
     }
 }
 

@@ -1,37 +1,26 @@
-//! `cosync share`, `join` and `up`, which can run a node themselves.
+//! `cosync share`, `join`, `accept`, `up` and `down`: the commands that begin and end syncing.
 
-use std::future::Future;
-use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
 
-use cs_daemon::{Named, NamedKind, Options, StartError};
 use cs_proto::api::{Ours, Problem, ProblemCode, Reply, Request, SpaceState};
-use cs_store::StoreError;
-use cs_transport::net::{Relay, RelayCredentials, RelayTransport, TurnServer};
 use serde_json::json;
 
-use crate::client::launch::foreground::{self, Running, Way};
-use crate::client::launch::{background, restart};
-use crate::client::{Client, Line, moved};
-use crate::commands::args::{Join, Node, Share, Up};
+use crate::client::launch::foreground::{Running, Way};
+use crate::client::launch::options::Node;
+use crate::client::launch::{background, problems, serving};
+use crate::client::{Client, Line, moved, waiting};
+use crate::commands::args::{Accept, Join, Share, Up};
 use crate::commands::{comparison, ignoring, internet, invited, offers, proposal};
 use crate::system::place;
-use crate::text::config::{Config, Over, RelayPlace, RelayUser, Role};
+use crate::text::config::Config;
+use crate::text::input::ticket;
 use crate::text::live::{self, Live};
-use crate::text::{input, output, words};
-use crate::web;
-
-/// Advice for a damaged store.
-const SALVAGE: &str = "`cosync up --salvage` puts the damaged part aside and continues with the rest. Missing changes \
-                       come back from other devices. Check the disk.";
+use crate::text::output;
+use crate::text::words::{self, safe};
 
 /// Says how long a node in the foreground runs.
 const UNTIL: &str = "Ctrl-C stops syncing. To keep it running, use `cosync service install` \
                      (also after a restart) or `cosync up --detach`.";
-
-/// Longest wait for a name server.
-const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> {
     let folder = place::to_share(&client.home, &share.dir)?;
@@ -46,7 +35,7 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
     let (access, expires_s) = (share.access.access(), share.access.expires.as_secs());
     let history = share.access.history;
     let request = Request::Share { folder: folder.clone(), name: share.name, access, expires_s, history };
-    with_node(client, &share.node, share.wait.no_wait, async |line: &Line, _live: &mut Live| {
+    serving::with_node(client, &share.node, share.wait.no_wait, async |line: &Line, _live: &mut Live| {
         if moved::id_at(Path::new(&folder)).is_some()
             && let Ok(Reply::Status(status)) = line.ask(Request::Status).await
             && let Some(space) = moved::space_at(&status, Path::new(&folder))
@@ -92,10 +81,10 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
 }
 
 pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
-    let (ticket, dir) = input::ticket::and_folder(&join.invitation, join.dir, &join.more)?;
+    let (ticket, dir) = ticket::and_folder(&join.invitation, join.dir, &join.more)?;
     let folder = dir.as_deref().map(|dir| place::to_join(&client.home, dir)).transpose()?;
     let limit_s = join.search.limit_s();
-    let is_by_internet = internet::is_in(&ticket);
+    let is_by_internet = ticket::is_by_internet(&ticket);
     let wait = !join.search.wait.no_wait;
     let ours = comparison::ours(join.ours, join.yes);
     let has_files = folder.as_ref().is_some_and(|dir| comparison::holds_files(Path::new(dir)));
@@ -114,11 +103,11 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
         Some(folder) if !is_plain => Request::JoinWith { ticket, folder, limit_s, ours: first, only, listed },
         folder => Request::Join { ticket, folder, limit_s },
     };
-    with_node(client, &join.search.node, !wait, async |line: &Line, live: &mut Live| {
+    serving::with_node(client, &join.search.node, !wait, async |line: &Line, live: &mut Live| {
         if is_by_internet && internet::check(line).await.is_ok() {
             client.out.note(internet::MEANING);
         }
-        let reply = live::join(live, line, request).await?;
+        let reply = waiting::join(live, line, request).await?;
         client.out.reply(&reply)?;
         let Reply::Joined { space, name } = &reply else { return Ok(()) };
         if !is_by_internet && internet::is_on(line, space).await {
@@ -168,7 +157,7 @@ async fn follow(
     match (line, folder.map(words::safe)) {
         (Line::Socket(_), Some(folder)) if client.out.is_live() => {
             client.out.note("Its content is on its way; Ctrl-C ends only this display.");
-            let end = match live::first_sync(live, line, space).await? {
+            let end = match waiting::first_sync(live, line, space).await? {
                 true => ", except what `cosync status` names.",
                 false => ". `cosync status` shows what happens from now on.",
             };
@@ -187,7 +176,7 @@ async fn follow(
 
 pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
     if client.is_running().await {
-        return Err(already_running(client));
+        return Err(problems::already_running(client));
     }
     if up.detached {
         return detached(client, &up.node).await;
@@ -196,7 +185,7 @@ pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
         let started = background::start(client, &up.node).await?;
         let log = client.home.log();
         let (listen, stops) = state(&client.line()).await?;
-        stops.iter().for_each(|why| foreground::warn(client, &words::safe(why)));
+        stops.iter().for_each(|why| problems::warn(client, &words::safe(why)));
         let text = format!(
             "cosync runs in the background; `cosync down` stops it.\n\n{}log        {}\n",
             about(client, &started.node, &listen),
@@ -213,7 +202,7 @@ pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
     if client.out.is_live() {
         client.out.note(UNTIL);
     }
-    stay(client, running, Way::Foreground).await
+    serving::stay(client, running, Way::Foreground).await
 }
 
 /// Returns the addresses that a node listens on, and why spaces have stopped.
@@ -242,281 +231,31 @@ async fn detached(client: &Client, node: &Node) -> Result<(), Problem> {
     };
     let started = background::Started { node: running.id(), pid: std::process::id() };
     client.out.text(&format!("{}\n", started.line()))?;
-    stay(client, running, Way::Background).await
+    serving::stay(client, running, Way::Background).await
 }
 
-/// Runs a node, and its page if that has a fixed address, until the node is stopped.
-async fn stay(client: &Client, running: Running, way: Way) -> Result<(), Problem> {
-    restart::arrived(client);
-    web::command::resume(client);
-    running.until_stopped(client).await.map(|()| restart::if_asked(client, way))
-}
-
-/// Runs `work` with the running node. If there is none, starts one, which continues afterwards.
-pub(crate) async fn with_node<F>(client: &Client, node: &Node, no_wait: bool, work: F) -> Result<(), Problem>
-where
-    F: AsyncFnOnce(&Line, &mut Live) -> Result<(), Problem>,
-{
-    let running = client.is_running().await;
-    if running && node.is_given() {
-        client.out.note("note: cosync is running already, so options of its start have no effect; `cosync down` stops it.");
+pub(crate) async fn down(client: &Client) -> Result<(), Problem> {
+    if !client.is_running().await {
+        // The request fails, with a problem that tells the user what to do.
+        return client.ask(Request::Stop).await.map(|_| ());
     }
-    if running {
-        return work(&client.line(), &mut Live::new(client.out)).await;
-    }
-    if no_wait {
-        background::start(client, node).await?;
-        let line = client.line();
-        let before = count_spaces(&line).await;
-        let done = work(&line, &mut Live::new(client.out)).await;
-        if done.is_err() && count_spaces(&line).await <= before {
-            // Stops the node, which was started only for this. The error of `work` is the one to
-            // report.
-            let _ = background::stop(client).await;
-        }
-        return done;
-    }
-    let mut running = Running::start(client, node, Way::Foreground).await?;
-    let line = running.line();
-    match running.interruptible(async |live: &mut Live| work(&line, live).await).await {
-        Ok(()) => stay(client, running, Way::Foreground).await,
-        Err(problem) => {
-            running.stop(client).await?;
-            Err(problem)
-        }
-    }
-}
-
-/// Returns how many spaces the node has. `None` if it does not answer.
-async fn count_spaces(line: &Line) -> Option<usize> {
-    match line.ask(Request::Status).await {
-        Ok(Reply::Status(status)) => Some(status.spaces.len()),
-        _ => None,
-    }
-}
-
-fn already_running(client: &Client) -> Problem {
-    Problem::new(
-        ProblemCode::NotRunning,
-        format!("cosync is running already, on the state directory {}.", client.home.path().display()),
-        "Other commands use it. `cosync down` stops it; `--home DIR` runs another one next to it.",
-    )
-}
-
-/// Returns the options of the node: from the command line, then the configuration file, then the
-/// defaults.
-pub(crate) async fn options(client: &Client, node: &Node) -> Result<Options, Problem> {
-    let file = Config::read(&client.home.config())?;
-    let listen = if node.listen.is_empty() { &file.listen } else { &node.listen };
-    let mut bootstrap = Vec::new();
-    for named in if node.bootstrap.is_empty() { &file.bootstrap } else { &node.bootstrap } {
-        let found = patient_look_up(client, &named.host, named.port).await;
-        match found {
-            Ok(found) => bootstrap.extend(found.into_iter().map(|addr| (named.id, addr))),
-            Err(problem) if !node.bootstrap.is_empty() => return Err(problem),
-            // An offline device still starts, since it remembers other devices.
-            Err(problem) => foreground::warn(client, &format!("{} Continuing without it.", problem.message)),
-        }
-    }
-    let mut relays = Vec::new();
-    for named in relays_of(node, &file).iter().filter(|named| named.over != Over::Tls) {
-        match patient_look_up(client, &named.host, named.port).await {
-            Ok(found) => relays.extend(found.into_iter().map(|addr| relay(named, addr))),
-            Err(problem) if !node.relay.is_empty() => return Err(problem),
-            Err(problem) => foreground::warn(client, &format!("{} Continuing without it.", problem.message)),
-        }
-    }
-    let role = node.role.unwrap_or(file.role);
-    Ok(Options {
-        listen: listen.iter().map(|l| l.0).collect(),
-        bootstrap,
-        is_bootstrap: role == Role::Bootstrap,
-        is_hub: role == Role::Hub,
-        relays,
-        no_port_mapping: !node.asks_router(&file),
-        lan: node.lan || (file.lan && !node.no_lan),
-        salvage: node.salvage,
+    background::stop(client).await?;
+    client.out.reply(&Reply::Done {
+        message: "cosync is stopped. Nothing is synced until it runs again.".to_owned(),
     })
 }
 
-/// Returns the role of this device.
-pub(crate) fn role(client: &Client, node: &Node) -> Result<Role, Problem> {
-    Ok(node.role.unwrap_or(Config::read(&client.home.config())?.role))
-}
-
-/// Returns the host names that the node uses. Their addresses may change while it runs.
-pub(crate) fn names(client: &Client, node: &Node) -> Result<Vec<Named>, Problem> {
-    let file = Config::read(&client.home.config())?;
-    let bootstrap = if node.bootstrap.is_empty() { &file.bootstrap } else { &node.bootstrap };
-    let nodes = bootstrap.iter().map(|named| Named {
-        host: named.host.clone(),
-        port: named.port,
-        what: NamedKind::Bootstrap(named.id),
-    });
-    let relays = relays_of(node, &file).iter().filter(|named| named.over != Over::Tls).map(|named| {
-        let (transport, credentials) = access(named);
-        let what = NamedKind::Relay { transport, credentials };
-        Named { host: named.host.clone(), port: named.port, what }
-    });
-    Ok(nodes.chain(relays).collect())
-}
-
-/// Returns the relays that are used over TLS. The transport looks their names up itself, since it
-/// checks them against the certificate.
-pub(crate) fn turn_servers(client: &Client, node: &Node) -> Result<Vec<TurnServer>, Problem> {
-    let file = Config::read(&client.home.config())?;
-    let named = relays_of(node, &file).iter().filter(|named| named.over == Over::Tls);
-    named.map(server).collect()
-}
-
-fn server(named: &RelayPlace) -> Result<TurnServer, Problem> {
-    let (host, port) = (&named.host, named.port);
-    let place = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-    let uri = format!("turns:{place}").parse().map_err(|fault| {
-        let hint = "Use the host name that the server's certificate was issued for.";
-        Problem::new(ProblemCode::Usage, format!("The relay `{place}/tls` cannot be used: {fault}."), hint)
-    })?;
-    Ok(TurnServer { uri, credentials: access(named).1 })
-}
-
-fn relays_of<'a>(node: &'a Node, file: &'a Config) -> &'a [RelayPlace] {
-    if node.relay.is_empty() { &file.relays } else { &node.relay }
-}
-
-fn relay(named: &RelayPlace, addr: SocketAddr) -> Relay {
-    let (transport, credentials) = access(named);
-    Relay { addr, transport, credentials }
-}
-
-fn access(named: &RelayPlace) -> (RelayTransport, RelayCredentials) {
-    let transport = if named.over == Over::Udp { RelayTransport::Udp } else { RelayTransport::Tcp };
-    let credentials = match &named.who {
-        RelayUser::Node(id) => RelayCredentials::Node(*id),
-        RelayUser::Named { user, password } => {
-            RelayCredentials::Password { username: user.clone(), password: password.clone().into() }
-        }
-    };
-    (transport, credentials)
-}
-
-async fn patient_look_up(client: &Client, host: &str, port: u16) -> Result<Vec<SocketAddr>, Problem> {
-    live::patiently(client.out, &format!("looking up {host}"), look_up(host, port)).await
-}
-
-async fn look_up(host: &str, port: u16) -> Result<Vec<SocketAddr>, Problem> {
-    let failed = |why: String| {
-        Problem::new(
-            ProblemCode::Unreachable,
-            format!("The host `{host}` cannot be looked up: {why}."),
-            "Check the name and the network, or give its numeric address.",
-        )
-    };
-    let lookup = tokio::net::lookup_host((host, port));
-    let found =
-        within(LOOKUP_LIMIT, lookup).await.ok_or_else(|| failed("no name server answered".to_owned()))?;
-    let found: Vec<_> = found.map_err(|error| failed(place::plain(&error)))?.collect();
-    if found.is_empty() { Err(failed("it has no address".to_owned())) } else { Ok(found) }
-}
-
-async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
-    tokio::time::timeout(limit, work).await.ok()
-}
-
-/// Returns the problem for a node that does not start.
-pub(crate) fn problem_of(client: &Client, error: &StartError) -> Problem {
-    let home = client.home.path().display();
-    match error {
-        StartError::Locked(_) => already_running(client),
-        StartError::Home(_, error) if error.kind() == std::io::ErrorKind::InvalidData => Problem::new(
-            ProblemCode::Corrupt,
-            format!("The key of this device, identity.key in {home}, {error}."),
-            "Restore it from a backup. If there is none, move it and identity.id away: the device then gets a new ID, and needs \
-             new invitations.",
-        ),
-        StartError::Home(_, error) => home_problem(client, error),
-        StartError::Store(error) => store_problem(client, error),
-        StartError::Broken(error) => broken(client, error),
-        StartError::Bind(error) => Problem::new(
-            ProblemCode::Failed,
-            match error {
-                cs_transport::net::BindError::Socket { address, source } => {
-                    format!("cosync cannot listen on {address}: {}.", place::plain(source))
-                }
-                other => format!("cosync cannot listen: {other}."),
-            },
-            "Choose another address by `--listen ADDR`; port 0 selects a free port.",
-        ),
-        other => Problem::new(
-            ProblemCode::Failed,
-            format!("cosync does not start: {other}."),
-            "Set COSYNC_LOG=debug and try again for details.",
-        ),
+pub(crate) async fn accept(client: &Client, accept: Accept) -> Result<(), Problem> {
+    let offers = offers::list(&client.line()).await?.received;
+    let offer = offers::choose(&offers, accept.name.as_deref())?;
+    if accept.decline {
+        return client.out.reply(&client.ask(Request::Withdraw { code: offer.invitation.clone() }).await?);
     }
-}
-
-/// Returns the problem for a state directory that cannot be used.
-pub(crate) fn home_problem(client: &Client, error: &std::io::Error) -> Problem {
-    let full = error.kind() == std::io::ErrorKind::StorageFull;
-    Problem::new(
-        ProblemCode::Disk,
-        format!(
-            "The state directory {} cannot be used: {}.",
-            client.home.path().display(),
-            place::plain(error)
-        ),
-        if full {
-            "Make room on its disk; nothing was lost."
-        } else {
-            "Make it a directory that you can write to, or choose another by `--home DIR`."
-        },
-    )
-}
-
-/// Returns the problem for a store that was opened, but cannot be read.
-pub(crate) fn broken(client: &Client, error: &StoreError) -> Problem {
-    let home = client.home.path().display();
-    let what = match error {
-        StoreError::Corrupt { segment, offset } => {
-            format!("The store in {home} is damaged: segment {segment}, at byte {offset}.")
-        }
-        other => format!("The store in {home} cannot be read: {other}."),
-    };
-    Problem::new(ProblemCode::Corrupt, what, SALVAGE)
-}
-
-fn store_problem(client: &Client, error: &cs_store::OpenError) -> Problem {
-    let home = client.home.path().display();
-    match error {
-        cs_store::OpenError::Corrupt(damage) if damage.is_absent() => Problem::new(
-            ProblemCode::Corrupt,
-            format!(
-                "The file {home}/store/log-{:08} is missing or empty. It has what this device knows of its spaces.",
-                damage.segment
-            ),
-            "Put it back from a backup, if you have one. Without it, `cosync up --salvage` continues with the rest. \
-             Your other devices then send what is missing.",
-        ),
-        cs_store::OpenError::Corrupt(damage) => Problem::new(
-            ProblemCode::Corrupt,
-            format!(
-                "The store in {home} is damaged: segment {}, bytes {} to {}. {} in there can be saved. Nothing was changed.",
-                damage.segment,
-                damage.from,
-                damage.until,
-                words::count(damage.salvaged.into(), "operation", "operations"),
-            ),
-            SALVAGE,
-        ),
-        cs_store::OpenError::Newer => Problem::new(
-            ProblemCode::Failed,
-            format!("The state directory {home} was written by a later version of cosync."),
-            "Update cosync, or choose another state directory by `--home DIR`.",
-        ),
-        cs_store::OpenError::Io(kind) => home_problem(client, &std::io::Error::from(*kind)),
-        other => Problem::new(
-            ProblemCode::Failed,
-            format!("The store in {home} cannot be opened: {other}."),
-            "Set COSYNC_LOG=debug and try again for details.",
-        ),
-    }
+    let dir = accept.dir.unwrap_or_else(|| proposal::at_home_for(&offer.name));
+    client.out.note(&format!(
+        "The files of `{}` are written to {}.",
+        safe(&offer.name),
+        safe(&dir.to_string_lossy())
+    ));
+    join(client, Join::of(offer.invitation.clone(), dir, accept.ours, accept.yes)).await
 }

@@ -7,9 +7,8 @@ use cs_proto::api::{
 };
 use cs_proto::build;
 
-use crate::client::Client;
+use crate::client::{Client, other_version};
 use crate::commands::args;
-use crate::commands::versions::other_version;
 use crate::text::words::{count, now_ms, safe, short, when};
 use crate::text::{input, live};
 

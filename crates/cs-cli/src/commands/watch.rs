@@ -1,13 +1,12 @@
 //! `cosync watch`: prints what happens, and runs a program when the user has to act.
 
 use std::env;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::fmt::Display;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use clap::Args;
 use cs_daemon::events::Reader;
 use cs_proto::api::{Event, Problem, ProblemCode};
 use tokio::io::AsyncWriteExt;
@@ -15,23 +14,16 @@ use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
+use crate::commands::args::Watch;
 use crate::system::is_program;
-use crate::text::words::{now_ms, safe};
+use crate::text::show;
+use crate::text::words::now_ms;
 
 /// The time between attempts to reach a node that has ended.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long the program of `--notify` may take.
 const NOTIFY_LIMIT: Duration = Duration::from_secs(30);
-
-/// Arguments of `cosync watch`.
-#[derive(Args, Debug)]
-pub(crate) struct Watch {
-    /// Run this program when something needs a decision, with the event as JSON on its standard
-    /// input
-    #[arg(long, value_name = "PROGRAM")]
-    notify: Option<OsString>,
-}
 
 /// Prints events until it is interrupted.
 pub(crate) async fn run(client: &Client, watch: Watch) -> Result<(), Problem> {
@@ -66,18 +58,11 @@ pub(crate) async fn run(client: &Client, watch: Watch) -> Result<(), Problem> {
 /// Prints an event, and runs the program if the user has to act.
 async fn report(client: &Client, watch: &Watch, event: &Event) -> Result<(), Problem> {
     let object = serde_json::to_value(event).expect("it has text and numbers alone");
-    client.out.own("event", object, &shown(event))?;
+    client.out.own("event", object, &show::event(event))?;
     match &watch.notify {
         Some(program) if event.needs_you => notify(program, event).await,
         _ => Ok(()),
     }
-}
-
-/// Formats an event as a line.
-pub(crate) fn shown(event: &Event) -> String {
-    let mark = if event.needs_you { "! " } else { "  " };
-    let space = event.space.as_ref().map_or_else(String::new, |space| format!("{}: ", safe(space)));
-    format!("{mark}{space}{}\n", safe(&event.text))
 }
 
 /// Runs the program without a shell. Its exit code does not matter, but it must exist.

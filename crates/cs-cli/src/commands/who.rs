@@ -2,8 +2,8 @@
 
 use cs_proto::api::{Builds, Call, Problem, Reply, Request, Response};
 
-use crate::BUILD;
 use crate::client::Client;
+use crate::system::BUILD;
 use crate::text::show;
 use crate::text::words::now_ms;
 

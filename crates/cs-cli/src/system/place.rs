@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use cs_daemon::Home;
 use cs_proto::api::{Problem, ProblemCode};
 
-use crate::system::{self, canonical};
+use crate::system;
+use crate::system::canonical;
 
 /// Returns the folder of a `share` as an absolute path without symbolic links.
 pub(crate) fn to_share(home: &Home, dir: &Path) -> Result<String, Problem> {
@@ -88,6 +89,15 @@ pub(crate) fn real(path: &Path) -> PathBuf {
         (Some((_, real)), Some(rest)) if !rest.as_os_str().is_empty() => real.join(rest),
         (Some((_, real)), _) => real,
         _ => path.to_owned(),
+    }
+}
+
+/// Turns the name of a space into a directory name.
+pub(crate) fn folder_name(name: &str) -> PathBuf {
+    let name: String = name.chars().map(|c| if c.is_control() { '_' } else { c }).collect();
+    match name.as_str() {
+        "" | "." | ".." => PathBuf::from("space"),
+        _ => PathBuf::from(system::fit_name(&name)),
     }
 }
 

@@ -7,17 +7,15 @@ use std::io::{self, Write};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use cs_proto::api::{Call, Problem, Reply, Request, Space, SpaceState, Status};
+use cs_proto::api::{Problem, Space, SpaceState, Status};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::client::Line;
-use crate::commands::versions::other_version;
 use crate::text::output::Output;
 use crate::text::show;
 use crate::text::words::{count, safe, size, span};
 
 /// After this time, a command that waits shows what it waits for.
-const PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
 
 /// How often the state is read: `REDRAW` on a terminal, `REPEAT` without a terminal.
 const REDRAW: Duration = Duration::from_millis(250);
@@ -67,55 +65,6 @@ pub(crate) async fn wait<T, P: PartialEq>(
         }
         tokio::time::sleep((begun.elapsed() / 4).clamp(REDRAW / 10, REDRAW)).await;
     }
-}
-
-/// Waits for the answer to a `join`, and shows what the node waits for.
-pub(crate) async fn join(live: &mut Live, line: &Line, call: impl Into<Call>) -> Result<Reply, Problem> {
-    told(live, line, call, |status| status.joining.first().cloned()).await
-}
-
-/// Waits for an answer. Meanwhile shows the text that `text` makes of the node's status.
-pub(crate) async fn told(
-    live: &mut Live,
-    line: &Line,
-    call: impl Into<Call>,
-    mut text: impl FnMut(&Status) -> Option<String>,
-) -> Result<Reply, Problem> {
-    let mut answer = pin!(line.call(call.into()));
-    loop {
-        tokio::select! {
-            answer = &mut answer => {
-                live.clear();
-                return answer?.into_reply().ok_or_else(other_version);
-            }
-            () = tokio::time::sleep(live.interval().min(PATIENCE / 2)) => {}
-        }
-        if let Ok(Reply::Status(status)) = line.ask(Request::Status).await
-            && let Some(text) = text(&status)
-        {
-            live.show(&text);
-        }
-    }
-}
-
-/// Shows progress until all known content of a space is here, as far as the disk can hold it.
-/// Returns whether a path has a problem.
-pub(crate) async fn first_sync(live: &mut Live, line: &Line, space: &str) -> Result<bool, Problem> {
-    let has_gaps = loop {
-        let Reply::Status(mut status) = line.ask(Request::Status).await? else { return Ok(false) };
-        status.spaces.retain(|s| s.id == space);
-        match status.spaces.first() {
-            // The state is about this device. Others may still lack content.
-            Some(s) if s.state == SpaceState::UpToDate => {
-                break s.problems.iter().any(|it| !it.path.is_empty());
-            }
-            Some(_) => live.status(&status),
-            None => break false,
-        }
-        tokio::time::sleep(live.interval()).await;
-    };
-    live.clear();
-    Ok(has_gaps)
 }
 
 /// The lines at the bottom of the terminal.

@@ -119,6 +119,11 @@ pub(crate) fn table(rows: &[Vec<String>]) -> String {
     text
 }
 
+/// Returns the name of a device, or the beginning of its ID.
+pub(crate) fn called(name: Option<&str>, node: &str) -> String {
+    name.map_or_else(|| short(node).to_owned(), safe)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

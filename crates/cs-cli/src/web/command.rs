@@ -3,27 +3,24 @@
 use std::fs::{self, File};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cs_daemon::{Home, http};
+use cs_daemon::http;
 use cs_folder::system::create_private;
 use cs_proto::api::{Problem, ProblemCode, Reply};
 use serde_json::json;
-use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::Child;
 
 use crate::client::Client;
-use crate::client::launch::background;
-use crate::commands::args::{Node, Web};
-use crate::commands::start;
+use crate::client::launch::options::Node;
+use crate::client::launch::page::{CHOSEN, chosen, failed, file, link};
+use crate::client::launch::{background, problems};
+use crate::commands::args::Web;
 use crate::system;
 use crate::system::place;
+use crate::text::config::page::Address;
 use crate::text::output;
-use crate::web::address::Address;
 use crate::web::sign_ins::SignIns;
 use crate::web::{Shared, lock, server};
 
@@ -40,9 +37,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// Some browsers do not return until they are closed. The command waits this long for a failure.
 const BROWSER_LIMIT: Duration = Duration::from_secs(2);
 
-/// The files of the page in the state directory: the user's choices, the lock that the server holds,
-/// and its choices and socket.
-const CHOSEN: &str = "address.json";
+/// The files of the server in the state directory: the lock that it holds, and its choices and socket.
 const LOCK: &str = "lock";
 const SERVING: &str = "serving.json";
 
@@ -50,7 +45,7 @@ const PLAIN_HTTP: &str = "The page uses plain HTTP. Anybody who can watch the ne
                           over your sign-in.";
 
 pub(crate) async fn run(client: &Client, web: Web) -> Result<(), Problem> {
-    let unusable = |error| start::home_problem(client, &error);
+    let unusable = |error| problems::home_problem(client, &error);
     if web.serve {
         return serve(client)
             .await
@@ -82,30 +77,6 @@ pub(crate) async fn run(client: &Client, web: Web) -> Result<(), Problem> {
         open(client, &url).await;
     }
     Ok(())
-}
-
-/// Starts the server together with a node, if the page has a fixed address.
-pub(crate) fn resume(client: &Client) {
-    if chosen(&client.home).listen.is_some()
-        && let Ok(mut server) = spawn(client)
-    {
-        tokio::spawn(async move {
-            match read_link(&mut server).await {
-                Ok(_) => drop(server.wait().await),
-                Err(problem) => {
-                    tracing::warn!(target: crate::client::launch::trace::TARGET, "{}", problem.message)
-                }
-            }
-        });
-    }
-}
-
-fn file(home: &Home, name: &str) -> PathBuf {
-    home.path().join("web").join(name)
-}
-
-fn chosen(home: &Home) -> Address {
-    Address::read(&file(home, CHOSEN))
 }
 
 /// Returns the address that the options ask for. Fails if it cannot be used, before anything changes.
@@ -152,32 +123,6 @@ fn explain(client: &Client, address: &Address) {
         client.out.note(&format!("warning: {PLAIN_HTTP}"));
     }
     client.out.note("This link signs a browser in. It works once, within an hour:");
-}
-
-fn failed(error: io::Error) -> Problem {
-    let what = format!("The page cannot be served: {}.", place::plain(&error));
-    Problem::new(ProblemCode::Failed, what, "Try again, or use `cosync status`.")
-}
-
-/// Makes sure that the server runs, and returns a link that signs in.
-async fn link(client: &Client) -> Result<String, Problem> {
-    read_link(&mut spawn(client).map_err(failed)?).await
-}
-
-fn spawn(client: &Client) -> io::Result<Child> {
-    system::spawn_lasting(background::command(client, &["web", "--serve"])?.stderr(Stdio::null()))
-}
-
-async fn read_link(server: &mut Child) -> Result<String, Problem> {
-    let mut line = String::new();
-    if let Some(out) = server.stdout.take() {
-        BufReader::new(out).read_line(&mut line).await.map_err(failed)?;
-    }
-    match line.trim() {
-        url if url.starts_with("http") => Ok(url.to_owned()),
-        other => Err(serde_json::from_str(other)
-            .unwrap_or_else(|_| failed(io::Error::other("it ended while it started")))),
-    }
 }
 
 /// Opens the page in the browser, if there is a desktop. The file that leads there is in the home

@@ -19,10 +19,10 @@ use hyper::body::Frame;
 use maud::{Markup, html};
 use tokio::sync::mpsc;
 
+use crate::client::other_version;
 use crate::commands::past::Source;
-use crate::commands::versions::other_version;
 use crate::text::words::size;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::route::encoded;
 use crate::web::widgets::{last_name, plain};
 use crate::web::{Shared, lock, secret};

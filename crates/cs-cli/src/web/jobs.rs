@@ -12,11 +12,11 @@ use tokio::sync::{Notify, watch};
 
 use crate::client::Client;
 use crate::client::launch::restart;
-use crate::commands::args::{Args, Command};
+use crate::commands::args::{self, Args, Command};
 use crate::commands::dispatch;
 use crate::text::dialogue::{self, Transcript};
 use crate::text::output::Output;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::{lock, secret};
 
 /// The most jobs that run at once.
@@ -55,7 +55,7 @@ pub(super) fn parse(words: &[String]) -> Result<Command, Problem> {
     let args = Args::try_parse_from(["cosync".to_owned()].iter().chain(words)).map_err(|error| {
         let what = match std::error::Error::source(&error) {
             Some(cause) => format!("A value cannot be used: {cause}."),
-            None => dispatch::first_line(&error),
+            None => args::first_line(&error),
         };
         Problem::new(ProblemCode::Usage, what, "Correct the form, and send it again.")
     })?;

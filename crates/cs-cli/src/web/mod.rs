@@ -6,11 +6,11 @@
 //! | Module | Job |
 //! |---|---|
 //! | `command` | starts the node, the server and the browser |
-//! | `address` | where the server listens, and which `Host` and `Origin` it accepts |
+//! | `address` | which `Host` and `Origin` the server accepts |
 //! | `sign_ins` | the links that work once, and the keys that browsers get for them |
 //! | `server` | the routes of HTTP |
 //! | `pages` | what each page shows |
-//! | `actions` | what a form asks for. Most forms are a command line |
+//! | `form`, `actions` | what a form asks for. Most forms are a command line |
 //! | `jobs`, `results` | runs such a line as a terminal would, and shows its output |
 //! | `content`, `picker` | downloads and previews; the choice of a directory |
 
@@ -18,6 +18,7 @@ mod actions;
 mod address;
 pub(crate) mod command;
 mod content;
+mod form;
 mod jobs;
 mod pages;
 mod picker;
@@ -33,11 +34,8 @@ use std::time::Instant;
 use cs_daemon::Home;
 use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response, Space, Status};
 
-pub(crate) use address::{host, listen};
-
-use crate::client::Line;
-use crate::commands::versions::other_version;
-use address::Address;
+use crate::client::{Line, other_version};
+use crate::text::config::page::Address;
 use sign_ins::SignIns;
 
 /// The state of the server.

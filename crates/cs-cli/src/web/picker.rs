@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 use cs_proto::api::{Problem, ProblemCode};
 use maud::{Markup, html};
 
-use crate::commands::recovery;
 use crate::system::place;
 use crate::text::input::values::at_home;
 use crate::text::words::{number, safe};
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::widgets::icon;
 
 /// The most directories that are listed.
@@ -25,7 +24,7 @@ pub(super) async fn dialog(form: &Form) -> Result<Markup, Problem> {
         let typed = typed.unwrap_or_default();
         let mut dir = typed.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("/")).to_owned();
         if !new.is_empty() {
-            dir.push(recovery::folder_name(&new));
+            dir.push(place::folder_name(&new));
             std::fs::create_dir_all(&dir).map_err(|error| {
                 let what = format!("{} cannot be created: {}.", dir.display(), place::plain(&error));
                 Problem::new(ProblemCode::Folder, what, "Choose another name or place.")

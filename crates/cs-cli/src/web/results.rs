@@ -13,7 +13,7 @@ use crate::text::input::moment::{local, moment};
 use crate::text::show::{ROUNDING_MS, copies};
 use crate::text::words::{now_ms, number, safe, when};
 use crate::web::Shared;
-use crate::web::actions::{Form, Outcome};
+use crate::web::form::Form;
 use crate::web::widgets::{self, Tone, button, counted, mark, paragraphs, prose};
 
 /// The most paths that the preview of a rewind names.
@@ -219,4 +219,16 @@ fn skipped(object: &Value) -> Markup {
             } }
         }
     }
+}
+
+/// What came of a form.
+pub(super) enum Outcome {
+    Done(Markup),
+    Failed(Markup),
+    /// A job shows its progress, or asks a question.
+    Open {
+        job: String,
+        markup: Markup,
+    },
+    Bytes(Vec<u8>),
 }

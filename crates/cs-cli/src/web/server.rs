@@ -10,8 +10,8 @@ use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
 use cs_proto::api::ProblemCode;
 
-use crate::web::actions::{self, Outcome};
-use crate::web::{Shared, pages, sign_ins, widgets};
+use crate::web::results::Outcome;
+use crate::web::{Shared, actions, address, pages, sign_ins, widgets};
 
 /// Longest body of a request in bytes.
 const MAX_BODY: usize = 256 << 10;
@@ -69,7 +69,7 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
 async fn guard(State(shared): Node, request: Request, next: Next) -> Response {
     const FOREIGN: &str =
         "The page does not answer under this name. `cosync web --listen PORT --host NAME` allows one.";
-    let mut response = match shared.address.allows(request.headers()) {
+    let mut response = match address::allows(&shared.address, request.headers()) {
         true => next.run(request).await,
         false => (StatusCode::FORBIDDEN, FOREIGN).into_response(),
     };

@@ -5,14 +5,14 @@ use std::io;
 use std::process::Stdio;
 use std::time::Duration;
 
-use cs_proto::api::{API_VERSION, Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{API_VERSION, Problem, ProblemCode, Request};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 use crate::client::Client;
-use crate::commands::args::Node;
-use crate::commands::{settings, start};
+use crate::client::launch::options::{self, Node};
+use crate::client::launch::problems;
 use crate::system;
 use crate::text::live;
 
@@ -35,7 +35,7 @@ impl Started {
 
 /// Starts a node in the background and returns when it answers.
 pub(crate) async fn start(client: &Client, node: &Node) -> Result<Started, Problem> {
-    let unusable = |error: io::Error| start::home_problem(client, &error);
+    let unusable = |error: io::Error| problems::home_problem(client, &error);
     let log = open_log(client).map_err(unusable)?;
     let failed = |error: io::Error| {
         let what = format!("cosync cannot be started in the background: {error}.");
@@ -50,7 +50,7 @@ pub(crate) async fn start(client: &Client, node: &Node) -> Result<Started, Probl
         read.map_err(failed)?;
     }
     if let Ok(started) = serde_json::from_str::<Started>(&line) {
-        settings::remember(client, node);
+        options::remember(client, node);
         return Ok(started);
     }
     Err(serde_json::from_str::<Problem>(&line).unwrap_or_else(|_| {
@@ -75,17 +75,6 @@ pub(crate) fn command(client: &Client, arguments: &[&str]) -> io::Result<Command
 pub(crate) fn open_log(client: &Client) -> io::Result<File> {
     client.home.create()?;
     system::private_file().append(true).open(client.home.log())
-}
-
-pub(crate) async fn down(client: &Client) -> Result<(), Problem> {
-    if !client.is_running().await {
-        // The request fails, with a problem that tells the user what to do.
-        return client.ask(Request::Stop).await.map(|_| ());
-    }
-    stop(client).await?;
-    client.out.reply(&Reply::Done {
-        message: "cosync is stopped. Nothing is synced until it runs again.".to_owned(),
-    })
 }
 
 /// Stops the node that runs, and waits until it has ended.

@@ -13,12 +13,11 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::client::launch::{relays, trace};
+use crate::client::launch::options::{self, Node};
+use crate::client::launch::{problems, relays, trace};
 use crate::client::{Client, Line};
-use crate::commands::args::Node;
-use crate::commands::{settings, start};
 use crate::system;
-use crate::system::Signal;
+use crate::system::{Signal, place};
 use crate::text::config::{Config, Listen, Role};
 use crate::text::live::Live;
 use crate::text::words;
@@ -57,7 +56,7 @@ impl Running {
         // From here on, a signal stops the node in an orderly way instead of killing it.
         let signals = Signals::catch(way)?;
         system::allow_many_files();
-        let options = start::options(client, node).await?;
+        let options = options::of(client, node).await?;
         let (sender, events) = unbounded_channel();
         let log = move |event: &Event| {
             trace::event(event);
@@ -68,8 +67,8 @@ impl Running {
         };
         let Config { old_versions, relay_command, compression, external, metrics, internet, .. } =
             Config::read(&client.home.config())?;
-        let turn_servers = start::turn_servers(client, node)?;
-        let refused = |error| start::problem_of(client, &error);
+        let turn_servers = options::turn_servers(client, node)?;
+        let refused = |error| problems::problem_of(client, &error);
         let (starting, handle) = Starting::new(&client.home, options).await.map_err(refused)?;
         for Listen(addr) in if node.metrics.is_empty() { &metrics } else { &node.metrics } {
             let listener = TcpListener::bind(addr).await.map_err(|error| metrics_problem(addr, &error))?;
@@ -81,8 +80,8 @@ impl Running {
         let (mut driver, recovery) = starting.finish(Box::new(log)).await.map_err(refused)?;
         driver.set_kept_limit(old_versions.0);
         driver.set_compression(compression);
-        driver.set_build(crate::BUILD);
-        driver.follow(start::names(client, node)?);
+        driver.set_build(crate::system::BUILD);
+        driver.follow(options::names(client, node)?);
         driver.set_turn_servers(turn_servers);
         if !relay_command.0.is_empty() {
             driver.set_turn_provider(move || relays::ask(relay_command.0.clone()));
@@ -90,11 +89,11 @@ impl Running {
         let external = if node.external.is_empty() { &external } else { &node.external };
         driver.set_external(external.iter().map(|ip| ip.0).collect());
         driver.set_internet_servers(internet);
-        driver.serve_members(start::role(client, node)? == Role::Auto);
+        driver.serve_members(options::role(client, node)? == Role::Auto);
         tell_recovery(client, &recovery);
         // For a node in the background, the command that started it does this.
         if way == Way::Foreground {
-            settings::remember(client, node);
+            options::remember(client, node);
         }
         tracing::info!(target: trace::TARGET, node = %handle.id(), home = %client.home.path().display(), "started");
         let node = tokio::spawn(driver.run());
@@ -193,7 +192,7 @@ impl Running {
                 // `down` waits until the socket is closed.
                 self.api.abort();
                 let _ = self.api.await;
-                warn(client, "the disk did not finish in time, and cosync ended without waiting. No confirmed change \
+                problems::warn(client, "the disk did not finish in time, and cosync ended without waiting. No confirmed change \
                               is lost.");
                 Ok(())
             }
@@ -231,7 +230,7 @@ impl Signals {
 fn tell_recovery(client: &Client, recovery: &Recovery) {
     for damage in &recovery.damage {
         if damage.is_absent() {
-            warn(
+            problems::warn(
                 client,
                 &format!("The file store/log-{:08} of the state directory was missing.", damage.segment),
             );
@@ -244,27 +243,18 @@ fn tell_recovery(client: &Client, recovery: &Recovery) {
             damage.until,
             words::count(damage.salvaged.into(), "operation", "operations"),
         );
-        warn(client, &what);
+        problems::warn(client, &what);
     }
     for kept in &recovery.kept_aside {
-        warn(client, &format!("The damaged part is kept as {kept}."));
+        problems::warn(client, &format!("The damaged part is kept as {kept}."));
     }
     if recovery.torn_bytes > 0 {
         tracing::info!(target: trace::TARGET, bytes = recovery.torn_bytes, "removed the incomplete end of an interrupted write");
     }
 }
 
-/// Prints a warning for a person, or logs it if the output is JSON.
-pub(crate) fn warn(client: &Client, what: &str) {
-    if client.out.is_json() {
-        tracing::warn!(target: trace::TARGET, "{what}");
-    } else {
-        client.out.note(&format!("note: {what}"));
-    }
-}
-
 fn metrics_problem(addr: &SocketAddr, error: &io::Error) -> Problem {
-    let what = format!("cosync cannot serve metrics on {addr}: {}.", crate::system::place::plain(error));
+    let what = format!("cosync cannot serve metrics on {addr}: {}.", place::plain(error));
     Problem::new(
         ProblemCode::Failed,
         what,
@@ -274,7 +264,7 @@ fn metrics_problem(addr: &SocketAddr, error: &io::Error) -> Problem {
 
 fn socket_problem(client: &Client, error: &io::Error) -> Problem {
     if error.kind() != io::ErrorKind::InvalidInput {
-        return start::home_problem(client, error);
+        return problems::home_problem(client, error);
     }
     Problem::new(
         ProblemCode::Usage,
@@ -289,7 +279,7 @@ fn socket_problem(client: &Client, error: &io::Error) -> Problem {
 
 /// Returns the problem with which the node ended, if there is one.
 fn how(client: &Client, ended: Result<Result<(), StoreError>, JoinError>) -> Result<(), Problem> {
-    ended.map_err(|_| fault())?.map_err(|error| start::broken(client, &error))
+    ended.map_err(|_| fault())?.map_err(|error| problems::broken(client, &error))
 }
 
 fn fault() -> Problem {

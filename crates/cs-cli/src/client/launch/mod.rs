@@ -1,7 +1,11 @@
-//! Starts and stops a node.
+//! Starts and stops a node: `foreground` in this process, and `background` in a new one.
 
 pub(crate) mod background;
 pub(crate) mod foreground;
-pub(crate) mod relays;
+pub(crate) mod options;
+pub(crate) mod page;
+pub(crate) mod problems;
+mod relays;
 pub(crate) mod restart;
-pub(crate) mod trace;
+pub(crate) mod serving;
+mod trace;

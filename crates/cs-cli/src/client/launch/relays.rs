@@ -4,6 +4,7 @@
 use cs_transport::turn::{MAX_OFFER, Offer};
 use tokio::io::{AsyncRead, AsyncReadExt, copy, sink};
 
+use crate::client::launch::trace;
 use crate::system::Job;
 
 /// Most bytes of standard error that are kept for the error message.
@@ -15,7 +16,7 @@ pub(crate) async fn ask(command: String) -> Option<Offer> {
     let offer = run(&command).await;
     if let Err(why) = &offer {
         tracing::warn!(
-            target: crate::client::launch::trace::TARGET,
+            target: trace::TARGET,
             "The command of the setting `relay-command` gave no TURN servers: {why}. It runs again later. Try it in a shell."
         );
     }

@@ -10,10 +10,9 @@ use std::time::{Duration, Instant};
 use cs_proto::api::{Problem, ProblemCode, Request};
 
 use crate::client::Client;
-use crate::client::launch::background;
 use crate::client::launch::foreground::Way;
-use crate::commands::args::Node;
-use crate::commands::start;
+use crate::client::launch::options::Node;
+use crate::client::launch::{background, problems};
 use crate::system;
 
 /// A node that is away for this long has not replaced itself.
@@ -27,7 +26,7 @@ fn marker(client: &Client) -> PathBuf {
 
 /// Restarts the node, or starts it. Returns when the new one runs.
 pub(crate) async fn run(client: &Client) -> Result<(), Problem> {
-    std::fs::write(marker(client), "").map_err(|error| start::home_problem(client, &error))?;
+    std::fs::write(marker(client), "").map_err(|error| problems::home_problem(client, &error))?;
     // The node may end before its answer is written.
     let _ = client.ask(Request::Stop).await;
     let (begun, mut seen_at) = (Instant::now(), Instant::now());

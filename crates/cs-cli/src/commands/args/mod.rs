@@ -17,20 +17,18 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 
-use crate::commands::service::ServiceCommand;
-use crate::commands::watch::Watch;
 use crate::text::input::moment::moment;
 use crate::text::input::values::{path, time, yes_or_no};
 
 pub(crate) use copies::{Revoke, Safe};
 pub(crate) use decisions::{ConflictsCommand, DeletionsCommand, OverwritesCommand, PolicyCommand};
 pub(crate) use limits::{LimitCommand, LimitTo};
-pub(crate) use node::{ConfigCommand, Demo, DhtCommand, Web};
+pub(crate) use node::{ConfigCommand, Demo, DhtCommand, ServiceCommand, Watch, Web};
 pub(crate) use past::Restore;
 pub(crate) use people::{DeviceCommand, EndAccess, Invite};
 pub(crate) use server::{Accept, Attach, Serve};
 pub(crate) use space::{InSpace, SpaceFirst};
-pub(crate) use start::{Join, Keep, Mount, Node, Recover, Share, Up};
+pub(crate) use start::{Choice, Join, Keep, Mount, Recover, Share, Up};
 pub(crate) use succession::{Follow, Succeed};
 
 /// Keeps folders and documents in sync between devices, without a server.
@@ -40,7 +38,7 @@ pub(crate) use succession::{Follow, Succeed};
 /// `--detach`. Most other commands work only while cosync runs. A shared folder with its documents,
 /// devices and history is called a space.
 #[derive(Debug, Parser)]
-#[command(name = "cosync", version = crate::BUILD, max_term_width = 100)]
+#[command(name = "cosync", version = crate::system::BUILD, max_term_width = 100)]
 #[command(after_long_help = AFTER_HELP, infer_subcommands = false)]
 pub(crate) struct Args {
     /// Where cosync keeps its state
@@ -534,6 +532,11 @@ pub(crate) enum Command {
         /// The shell that will run the script
         shell: clap_complete::Shell,
     },
+}
+
+/// Returns what is wrong with a command line, without the usage.
+pub(crate) fn first_line(error: &clap::Error) -> String {
+    error.render().to_string().lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned()
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
-//! Arguments of the commands for settings, the web page, the DHT and the demo.
+//! Arguments of the commands for settings, the service, events, the web page, the DHT and the demo.
 
+use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args as ClapArgs, Subcommand};
 
 use crate::commands::args::complete;
+use crate::text::config::page;
 use crate::text::input::values::path;
-use crate::web;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
@@ -40,10 +41,10 @@ pub(crate) enum ConfigCommand {
 pub(crate) struct Web {
     /// Serve the page on this port or address whenever cosync runs, such as 8484. Browsers then stay
     /// signed in [default: a free port of this machine, until nobody looks for half an hour]
-    #[arg(long, value_name = "[IP:]PORT", value_parser = web::listen)]
+    #[arg(long, value_name = "[IP:]PORT", value_parser = page::listen)]
     pub(crate) listen: Option<SocketAddr>,
     /// Also answer under this name, as behind a reverse proxy: nas.example.org; may be repeated
-    #[arg(long, value_name = "NAME|URL", requires = "listen", value_parser = web::host)]
+    #[arg(long, value_name = "NAME|URL", requires = "listen", value_parser = page::host)]
     pub(crate) host: Vec<String>,
     /// Allow an address that other machines can reach, although nothing encrypts the page
     #[arg(long, requires = "listen")]
@@ -97,5 +98,37 @@ pub(crate) enum DhtCommand {
         /// Publish the content of this file
         #[arg(long, value_name = "FILE", conflicts_with = "value", value_parser = path())]
         file: Option<PathBuf>,
+    },
+}
+
+/// Arguments of `cosync watch`.
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Watch {
+    /// Run this program when something needs a decision, with the event as JSON on its standard
+    /// input
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) notify: Option<OsString>,
+}
+
+/// The subcommands of `cosync service`.
+#[derive(Clone, Copy, Debug, Subcommand)]
+pub(crate) enum ServiceCommand {
+    /// Start cosync now and whenever the machine starts, with the settings that it has. On Windows
+    /// and macOS, it starts when you log in
+    Install {
+        /// Install a unit of the system, as for a server; needs Linux and root. cosync runs as the
+        /// owner of the state directory, and may use port 443
+        #[arg(long)]
+        system: bool,
+        /// Run only while you are logged in, as an encrypted home directory requires
+        #[arg(long, conflicts_with = "system")]
+        at_login: bool,
+    },
+    /// Stop cosync, and do not start it any more
+    #[command(alias = "uninstall")]
+    Remove {
+        /// Remove a unit of the system; needs root
+        #[arg(long)]
+        system: bool,
     },
 }

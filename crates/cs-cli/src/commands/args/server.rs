@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use clap::Args as ClapArgs;
 
-use super::start::{Node, Search, Wait};
-use crate::commands::comparison::Choice;
+use super::start::{Choice, Search, Wait};
+use crate::client::launch::options::Node;
 use crate::text::config::Size;
-use crate::text::input::values::path;
+use crate::text::input::values::{hold, path};
 
 /// How a machine stores spaces for others: one with `keep`, and all with `serve`.
 #[derive(Debug, ClapArgs)]
@@ -25,7 +25,7 @@ pub(crate) struct Terms {
     pub(crate) place: Option<String>,
     /// Delay purges and other removals by this time, such as 14d, so that a stolen device cannot destroy
     /// the backup. A revoked recovery key works here for that long too [default: none]
-    #[arg(long, value_name = "TIME", value_parser = crate::commands::keeping::hold)]
+    #[arg(long, value_name = "TIME", value_parser = hold)]
     pub(crate) hold: Option<u64>,
 }
 

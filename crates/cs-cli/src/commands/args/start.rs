@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args as ClapArgs;
+use clap::{Args as ClapArgs, ValueEnum};
 
 use super::InSpace;
 use super::people::Invitation;
 use super::server::Terms;
+use crate::client::launch::options::Node;
 use crate::commands::args::complete;
-use crate::commands::comparison::Choice;
-use crate::text::config::{Bootstrap, Config, External, Listen, RelayPlace, Role, Size};
+use crate::text::config::Size;
 use crate::text::input::moment::moment;
 use crate::text::input::values::{inner_path, path, time};
 
@@ -175,91 +175,13 @@ pub(crate) struct Wait {
     pub(crate) no_wait: bool,
 }
 
-/// Options for the start of cosync. Each changes the same setting of the configuration file.
-#[derive(Debug, Default, ClapArgs)]
-#[command(next_help_heading = "Options for starting cosync, which later starts keep")]
-pub(crate) struct Node {
-    /// Address to listen on, such as `0.0.0.0:4040` or `[::]:4040`; may be repeated [default: every
-    /// interface, with a port that stays the same]
-    #[arg(long, value_name = "ADDR")]
-    pub(crate) listen: Vec<Listen>,
-    /// A device that helps to find other devices; may be repeated
-    #[arg(long, value_name = "ID@HOST:PORT")]
-    pub(crate) bootstrap: Vec<Bootstrap>,
-    /// A relay to try first: a hub or a TURN server. Append `/tcp` or `/tls` to use that transport.
-    /// May be repeated
-    #[arg(long, value_name = "ID@HOST:PORT|USER:PASSWORD@HOST:PORT")]
-    pub(crate) relay: Vec<RelayPlace>,
-    /// Public address of this machine if no network interface has it, as in most clouds; may be
-    /// repeated [default: the address that other devices see]
-    #[arg(long, value_name = "IP")]
-    pub(crate) external: Vec<External>,
-    /// Serve metrics for Prometheus on this TCP address, such as `127.0.0.1:9464`; may be repeated
-    #[arg(long, value_name = "ADDR")]
-    pub(crate) metrics: Vec<Listen>,
-    /// Do not ask the router for a port
-    #[arg(long, overrides_with = "port_mapping")]
-    pub(crate) no_port_mapping: bool,
-    /// Ask the router for a port, even if the configuration file forbids it
-    #[arg(long, overrides_with = "no_port_mapping")]
-    pub(crate) port_mapping: bool,
-    /// Do not look for devices on the local network, and do not announce this device there
-    #[arg(long, overrides_with = "lan")]
-    pub(crate) no_lan: bool,
-    /// Look for devices on the local network, even if the configuration file forbids it
-    #[arg(long, overrides_with = "no_lan")]
-    pub(crate) lan: bool,
-    /// How this device helps others to connect
-    #[arg(long, ignore_case = true)]
-    pub(crate) role: Option<Role>,
-    /// Start even if the store (the history in the state directory) is damaged. This sets the
-    /// damaged part aside. Missing changes come back from other devices. Only for this start
-    #[arg(long)]
-    pub(crate) salvage: bool,
-}
-
-impl Node {
-    /// Returns whether any of these options was given.
-    pub(crate) fn is_given(&self) -> bool {
-        !self.to_args().is_empty()
-    }
-
-    /// Returns whether the node asks the router for a port.
-    pub(crate) fn asks_router(&self, file: &Config) -> bool {
-        self.port_mapping || (file.port_mapping && !self.no_port_mapping)
-    }
-
-    /// Returns the settings that these options change, with their values.
-    pub(crate) fn settings(&self) -> Vec<(&'static str, Vec<String>)> {
-        fn texts<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
-            values.into_iter().map(|value| value.to_string()).collect()
-        }
-        let truth = |yes: bool, no: bool| texts((yes || no).then_some(yes));
-        let all = [
-            ("node.listen", texts(&self.listen)),
-            ("node.bootstrap", texts(&self.bootstrap)),
-            ("node.relays", texts(&self.relay)),
-            ("node.external", texts(self.external.iter().map(|ip| ip.0))),
-            ("node.metrics", texts(&self.metrics)),
-            ("node.role", texts(self.role)),
-            ("node.lan", truth(self.lan, self.no_lan)),
-            ("node.port-mapping", truth(self.port_mapping, self.no_port_mapping)),
-        ];
-        all.into_iter().filter(|(_, values)| !values.is_empty()).collect()
-    }
-
-    /// Returns the same options as arguments for another process.
-    pub(crate) fn to_args(&self) -> Vec<String> {
-        let option = |key: &str, value: &str| match (key.trim_start_matches("node."), value) {
-            ("relays", _) => format!("--relay={value}"),
-            (name, "true") => format!("--{name}"),
-            (name, "false") => format!("--no-{name}"),
-            (name, _) => format!("--{name}={value}"),
-        };
-        let settings = self.settings();
-        let options = settings.iter().flat_map(|(key, values)| values.iter().map(|value| option(key, value)));
-        options.chain(self.salvage.then(|| "--salvage".to_owned())).collect()
-    }
+/// The values of `--keep`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Choice {
+    /// Take the space's version of each file. Yours stays among the old versions for a while
+    Theirs,
+    /// Take this device's version of each file, on all devices
+    Mine,
 }
 
 #[cfg(test)]

@@ -15,8 +15,7 @@ pub(crate) use revoke::{Haste, check_copies};
 use crate::client::Client;
 use crate::commands::args::Safe;
 use crate::text::live::{self, Live};
-use crate::text::show;
-use crate::text::words::{count, size};
+use crate::text::words::{self, count, size};
 
 /// Runs `cosync safe`.
 pub(crate) async fn safe(client: &Client, asked: Safe) -> Result<(), Problem> {
@@ -71,7 +70,7 @@ async fn check(client: &Client, query: CheckQuery) -> Result<Safety, Problem> {
 }
 
 fn progress(members: &[Checked]) -> String {
-    let member = |it: &Checked| format!("{} {}%", show::called(it.name.as_deref(), &it.node), it.percent);
+    let member = |it: &Checked| format!("{} {}%", words::called(it.name.as_deref(), &it.node), it.percent);
     let open: Vec<String> = members.iter().filter(|it| it.percent < 100).map(member).collect();
     match members.iter().map(|it| it.bytes).sum() {
         _ if open.is_empty() => "waiting for the keepers to confirm the files".to_owned(),

@@ -9,8 +9,7 @@ use cs_proto::api::{Obstacle, PastEntry, Problem, ProblemCode, Reply, Request};
 use data_encoding::BASE64;
 use tokio::sync::Semaphore;
 
-use crate::client::Line;
-use crate::commands::versions::other_version;
+use crate::client::{Line, other_version};
 
 /// The most files, and the most chunks, that are read at once. The node accepts 64 connections.
 const AT_ONCE: usize = 24;

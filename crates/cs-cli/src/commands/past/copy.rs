@@ -10,10 +10,9 @@ use cs_folder::RelPath;
 use cs_proto::api::{Obstacle, PastEntry, PastSelection, Problem, ProblemCode};
 use serde_json::json;
 
-use crate::client::Client;
+use crate::client::{Client, other_version};
 use crate::commands::past::content::{Source, decoded, in_order, obstacle_of};
 use crate::commands::past::{Pages, Skipped};
-use crate::commands::versions::other_version;
 use crate::system;
 use crate::text::input::moment::local;
 use crate::text::live::Live;

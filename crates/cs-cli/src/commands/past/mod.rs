@@ -11,9 +11,8 @@ use cs_proto::api::{
 use cs_proto::build;
 use serde_json::{Value, json};
 
-use crate::client::Client;
+use crate::client::{Client, other_version};
 use crate::commands::args::Restore;
-use crate::commands::versions::other_version;
 use crate::text::input::moment::local;
 use crate::text::words::{count, safe};
 pub(crate) use content::Source;

@@ -9,11 +9,10 @@ use cs_proto::api::{
 use cs_proto::build;
 use serde_json::{Value, json};
 
-use crate::client::Client;
+use crate::client::{Client, other_version};
 use crate::commands::args::Restore;
 use crate::commands::past::content::{Source, in_order, obstacle_of};
 use crate::commands::past::{Pages, Skipped};
-use crate::commands::versions::other_version;
 use crate::text::dialogue;
 use crate::text::input::confirm;
 use crate::text::input::moment::{exact, local};

@@ -1,5 +1,7 @@
 //! The configuration file. The options of a start change it.
 
+pub(crate) mod edit;
+pub(crate) mod page;
 mod values;
 
 use std::collections::BTreeSet;

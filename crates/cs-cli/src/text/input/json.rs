@@ -1,13 +1,20 @@
 //! Reads JSON as people write it: with comments, trailing commas, or a code fence around it.
 
 use std::fmt;
+use std::io::Read;
 
+use cs_folder::text;
+use cs_proto::api::{Problem, ProblemCode};
 use jsonc_parser::ast::{Object, Value};
 use jsonc_parser::common::Ranged;
 use jsonc_parser::errors::ParseErrorKind;
 use jsonc_parser::{CollectOptions, ParseOptions, parse_to_ast};
 
 use cs_folder::text::{CURLY_QUOTES, place};
+
+/// Largest JSON text read from standard input, in bytes. It is larger than the limit of the API,
+/// since white space is removed before the request is sent.
+const MAX_INPUT: u64 = 64 << 20;
 
 /// Why a text cannot be read, and where. Lines and columns are counted from 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,6 +140,39 @@ fn number(text: &str) -> Result<serde_json::Value, String> {
     }
     let number = text.parse().ok().and_then(serde_json::Number::from_f64);
     number.map(Into::into).ok_or_else(|| format!("{text} is too large a number"))
+}
+
+/// Reads the JSON value of a `put`: the argument itself, or standard input for `-`.
+pub(crate) fn of_argument(typed: &str) -> Result<serde_json::Value, Problem> {
+    let refuse = |what: String, hint: &str| Err(Problem::new(ProblemCode::Usage, what, hint));
+    if typed != "-" {
+        return read(typed).or_else(|unread| {
+            let hint = "Put the value in single quotes, as in '{\"milk\": true}', or pipe it in and give `-` as the value.";
+            refuse(format!("The value is not JSON: {unread}."), hint)
+        });
+    }
+    let mut input = Vec::new();
+    if let Err(error) = std::io::stdin().lock().take(MAX_INPUT + 1).read_to_end(&mut input) {
+        return refuse(
+            format!("Standard input cannot be read: {error}."),
+            "Pipe the value in, or give it as an argument.",
+        );
+    }
+    if input.len() as u64 > MAX_INPUT {
+        return refuse(
+            "The value on standard input is longer than 64 MiB.".to_owned(),
+            "A document holds at most 16 MiB. Put larger data into files of the folder.",
+        );
+    }
+    let text = match text::decode(&input) {
+        Ok(text) => text,
+        Err(place) => {
+            return refuse(format!("Standard input, {place}."), "Save the file as UTF-8, and try again.");
+        }
+    };
+    read(&text).or_else(|unread| {
+        refuse(format!("Standard input is not JSON: {unread}."), "Correct it there, and try again.")
+    })
 }
 
 #[cfg(test)]

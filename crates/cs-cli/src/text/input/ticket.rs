@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use cs_engine::check_ticket;
 use cs_proto::api::{Problem, ProblemCode};
+use cs_proto::ticket::TicketWith;
 
 use crate::text::input::values::at_home;
 
@@ -121,6 +122,11 @@ fn unexpected(word: &str) -> Problem {
         format!("`{word}` is neither part of the code nor the folder."),
         "Type the code, then one folder. Put a folder with blanks in its name in quotes.",
     )
+}
+
+/// Whether an invitation leads through the BitTorrent DHT.
+pub(crate) fn is_by_internet(invitation: &str) -> bool {
+    invitation.parse().is_ok_and(|ticket: TicketWith| ticket.internet)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
+use cs_proto::api::KeepWith;
 use jiff::ZonedDateTime;
 use jiff::civil::Date;
 
@@ -120,6 +121,15 @@ pub(crate) fn at_home(path: &Path) -> PathBuf {
         (Some(home), Some(inside)) => home.join(inside),
         _ => path.to_owned(),
     }
+}
+
+/// Reads the time of `--hold`, and returns its seconds.
+pub(crate) fn hold(typed: &str) -> Result<u64, String> {
+    if ["none", "0"].contains(&typed.trim().to_lowercase().as_str()) {
+        return Ok(0);
+    }
+    let seconds = Some(time(typed)?.as_secs()).filter(|it| *it <= KeepWith::MAX_HOLD_S);
+    seconds.ok_or_else(|| "a hold is at most a year".to_owned())
 }
 
 #[cfg(test)]

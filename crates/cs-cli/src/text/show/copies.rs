@@ -16,7 +16,7 @@ pub(crate) fn text(safety: &Safety) -> String {
         text.push_str("No other device has this space: `cosync invite` adds one.\n");
     }
     for device in &safety.holdings {
-        let who = show::called(device.name.as_deref(), &device.node);
+        let who = words::called(device.name.as_deref(), &device.node);
         text.push_str(&format!("{who} {}.\n", show::holding(device, words::now_ms())));
     }
     if safety.keepers.is_empty() {
@@ -100,7 +100,7 @@ fn files_table(safety: &Safety) -> String {
     let now_ms = words::now_ms();
     let rows = safety.each.iter().map(|file| {
         let others = safety.holdings.iter().filter(|device| file.whole_on.contains(&device.node));
-        let others = others.map(|device| show::called(device.name.as_deref(), &device.node));
+        let others = others.map(|device| words::called(device.name.as_deref(), &device.node));
         let devices: Vec<String> = file.here.then(|| "here".to_owned()).into_iter().chain(others).collect();
         vec![
             if devices.is_empty() { "unknown".to_owned() } else { devices.join(", ") },
@@ -121,7 +121,7 @@ fn keepers_table(keepers: &[Keeper]) -> String {
     let head = ["KEEPER", "STATE", ">FREE", ">ROOM", "ID"].map(str::to_owned).to_vec();
     let rows = keepers.iter().map(|keeper| {
         vec![
-            show::called(keeper.name.as_deref(), &keeper.node),
+            words::called(keeper.name.as_deref(), &keeper.node),
             match keeper.seen_unix_ms {
                 _ if keeper.distrusted => "fails checks".to_owned(),
                 _ if keeper.full => "full".to_owned(),

@@ -1,22 +1,30 @@
 //! Texts of replies.
 
+pub(crate) mod comparison;
 pub(crate) mod copies;
-pub(crate) mod dht;
+mod dht;
+pub(crate) mod difference;
+pub(crate) mod limits;
 mod net;
+pub(crate) mod pauses;
+mod purges;
 
 use std::time::Duration;
 
 use cs_proto::api::{
-    Builds, Conflict, Device, DeviceHolding, Entry, Finding, Health, HeldDeletion, Indicator, Invitation,
-    Invited, Level, LogEntry, Logs, Member, PathPolicy, RECOVERY_KEY, Reply, Space, SpaceHealth, SpaceState,
-    Status,
+    Builds, Conflict, Device, DeviceHolding, Entry, Event, Finding, Freed, Health, HeldDeletion, Indicator,
+    Invitation, Invited, Level, LogEntry, Logs, Member, PathPolicy, RECOVERY_KEY, Reply, Space, SpaceHealth,
+    SpaceState, Status,
 };
 
-use crate::commands::{comparison, limits, pausing, purging, selection, versions, watch};
-use crate::text::words::{brief, count, exact_span, number, safe, short, size, table, when};
+use crate::text::input::ticket;
+use crate::text::words::{brief, called, count, exact_span, number, safe, short, size, table, when};
 
 /// Added to a remaining time, so that an invitation for one day does not show as 23 hours.
 pub(crate) const ROUNDING_MS: u64 = 30_000;
+
+/// Most files that are named one by one.
+const NAMED: usize = 20;
 
 /// Returns the whole text of a reply, with its line breaks.
 pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
@@ -30,7 +38,7 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Log { entries } => log(entries, now_ms),
         Reply::Conflicts { conflicts } => self::conflicts(conflicts, now_ms),
         Reply::Content(content) => String::from_utf8_lossy(&content.bytes().unwrap_or_default()).into_owned(),
-        Reply::Difference(difference) => versions::difference(difference),
+        Reply::Difference(difference) => difference::text(difference),
         Reply::Deletions { deletions } => self::deletions(deletions, now_ms),
         Reply::Members { members } => self::members(members, &Builds::default(), now_ms),
         Reply::Devices { person, is_frozen, devices } => self::own_devices(person, *is_frozen, devices),
@@ -49,7 +57,7 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         ),
         Reply::Recoverable { spaces } => spaces.iter().map(|it| format!("{}\n", safe(&it.name))).collect(),
         Reply::Limits { limits, waits, .. } => limits::text(limits, *waits),
-        Reply::Pauses { pauses } => pausing::pauses(pauses),
+        Reply::Pauses { pauses } => pauses::text(pauses),
         Reply::Safe(safety) => copies::text(safety),
         Reply::Health(health) => self::health(health),
         Reply::HealthOfAll { spaces } => spaces.iter().map(health_of_all).collect::<Vec<_>>().join("\n"),
@@ -60,11 +68,11 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
             let (here, all) = (arrival.files - arrival.files_missing, arrival.files);
             format!("{here} of {}\n", count(all, "file", "files"))
         }
-        Reply::Freed(freed) => selection::freed(freed),
+        Reply::Freed(freed) => self::freed(freed),
         // No command prints these.
         Reply::Absent(_) | Reply::Layout(_) | Reply::Chunk { .. } | Reply::ThisDevice { .. } => String::new(),
-        Reply::Purges { purges } => purging::text(purges),
-        Reply::Changes { events, .. } => events.iter().map(watch::shown).collect(),
+        Reply::Purges { purges } => purges::text(purges),
+        Reply::Changes { events, .. } => events.iter().map(event).collect(),
         Reply::Done { message } => format!("{}\n", safe(message)),
     }
 }
@@ -146,11 +154,6 @@ pub(crate) fn devices(space: &Space) -> String {
         (1, _) => "1 other device connected".to_owned(),
         (n, all) => format!("{all} of {n} other devices have everything"),
     }
-}
-
-/// Returns the name of a device, or the beginning of its ID.
-pub(crate) fn called(name: Option<&str>, node: &str) -> String {
-    name.map_or_else(|| short(node).to_owned(), safe)
 }
 
 /// Describes what a device has: `has 25 of 1,001 files, disk full, seen 3 min ago`.
@@ -262,7 +265,7 @@ pub(crate) fn invitation(invited: &Invited, now_ms: u64) -> String {
 
 /// Returns the command for a device in another network.
 pub(crate) fn whole_invitation(invited: &Invited) -> String {
-    let from = match crate::commands::internet::is_in(&invited.invitation) {
+    let from = match ticket::is_by_internet(&invited.invitation) {
         true => "From any network, run this",
         false => "From another network, if this device can be reached from there",
     };
@@ -555,4 +558,28 @@ fn findings(findings: &[Finding]) -> String {
         }
     }
     text
+}
+
+/// Returns the text that says what was freed, and what stays.
+pub(crate) fn freed(freed: &Freed) -> String {
+    let files = count(freed.files, "file", "files");
+    let mut text = match freed.files {
+        0 if freed.stays.is_empty() => "None of its content was on this device.\n".to_owned(),
+        0 => String::new(),
+        _ => format!("Freed {files}, {}. `cosync fetch` brings the content back.\n", size(freed.bytes)),
+    };
+    for one in freed.stays.iter().take(NAMED) {
+        text.push_str(&format!("{} stays: {}.\n", safe(&one.path), safe(&one.why)));
+    }
+    if freed.stays.len() > NAMED {
+        text.push_str(&format!("{} more files stay.\n", freed.stays.len() - NAMED));
+    }
+    text
+}
+
+/// Formats an event as a line.
+pub(crate) fn event(event: &Event) -> String {
+    let mark = if event.needs_you { "! " } else { "  " };
+    let space = event.space.as_ref().map_or_else(String::new, |space| format!("{}: ", safe(space)));
+    format!("{mark}{space}{}\n", safe(&event.text))
 }

@@ -2,8 +2,8 @@
 
 use cs_proto::api::{Net, NetCount, NetHolder, NetHub, NetPath, NetRelay, PortMapping};
 
-use crate::text::show::{called, dht};
-use crate::text::words::{safe, table};
+use crate::text::show::dht;
+use crate::text::words::{called, safe, table};
 
 /// Returns the whole text, with its line breaks.
 pub(crate) fn text(net: &Net) -> String {

@@ -4,10 +4,9 @@ use cs_proto::api::{Keeper, Problem, Recipient, Safety, Space};
 use maud::{Markup, html};
 
 use crate::commands::offers;
-use crate::text::show;
-use crate::text::words::{count, safe, size};
+use crate::text::words::{self, count, safe, size};
 use crate::web::Shared;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::pages::{devices, safety};
 use crate::web::widgets::{Tone, ago, button, careful, icon, prose, state};
 
@@ -88,7 +87,7 @@ fn copies(space: &Space, safety: Option<&Safety>, servers: &[Recipient]) -> Mark
 }
 
 fn keeper(space: &Space, keeper: &Keeper) -> Markup {
-    let name = show::called(keeper.name.as_deref(), &keeper.node);
+    let name = words::called(keeper.name.as_deref(), &keeper.node);
     html! {
         li {
             span.name {

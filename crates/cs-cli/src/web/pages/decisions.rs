@@ -10,25 +10,19 @@ use maud::{Markup, html};
 use serde_json::json;
 use tokio::time::timeout;
 
+use crate::client::other_version;
 use crate::commands::sides::author;
-use crate::commands::versions::other_version;
-use crate::text::show;
-use crate::text::words::{brief, count, now_ms, safe, size, when};
-use crate::web::pages::{merging, notices};
+use crate::text::words::{self, brief, count, now_ms, safe, size, when};
+use crate::web::pages::merging::{self, COMPARED, LINES};
+use crate::web::pages::notices;
 use crate::web::widgets::{button, careful, plain, prose};
 use crate::web::{Shared, lock};
-
-/// Most conflicts whose contents are compared. The others only have a list of their versions.
-pub(super) const COMPARED: usize = 20;
 
 /// Most conflicts of a space that are listed.
 const LISTED: usize = 100;
 
 /// How long the page waits for the contents of the conflicts of a space.
 const PATIENCE: Duration = Duration::from_millis(500);
-
-/// Most lines that are shown of a version.
-pub(super) const LINES: usize = 200;
 
 /// Differences between two versions, by their IDs. They never change, so each is requested only
 /// once.
@@ -196,7 +190,7 @@ fn held(space: &Space, deletions: &[HeldDeletion]) -> Markup {
             ul { @for one in deletions.iter().take(20) {
                 li {
                     (safe(&one.path)) " "
-                    span.faint { (size(one.size)) ", by " (show::called(one.by.as_deref(), &one.author)) }
+                    span.faint { (size(one.size)) ", by " (words::called(one.by.as_deref(), &one.author)) }
                 }
             } }
             @if deletions.len() > 20 { p.faint { "and " (deletions.len() - 20) " more" } }

@@ -5,9 +5,9 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use crate::text::show::{self, ROUNDING_MS};
-use crate::text::words::{now_ms, safe};
+use crate::text::words::{self, now_ms, safe};
 use crate::web::Shared;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::pages::start;
 use crate::web::route::Route;
 use crate::web::widgets::{ago, button, careful, icon, prose};
@@ -43,7 +43,7 @@ pub(super) async fn one(node: &Shared, id: &str) -> Result<Markup, Problem> {
         let what = "That device has access to no folder of this one.";
         return Err(Problem::new(ProblemCode::NotFound, what, "`cosync who` lists those that have."));
     };
-    let name = show::called(first.called.as_deref(), id);
+    let name = words::called(first.called.as_deref(), id);
     // One of the person's own devices must also lose its certificate.
     let is_certified = matches!(node.ask(Request::Devices).await, Ok(Reply::Devices { devices, .. })
         if devices.iter().any(|it| it.node == id) && devices.iter().any(|it| it.me && it.speaks));
@@ -114,7 +114,7 @@ async fn invitations(node: &Shared, space: &Space) -> Vec<Invitation> {
 }
 
 fn row(space: &Space, member: &Member) -> Markup {
-    let name = show::called(member.called.as_deref(), &member.node);
+    let name = words::called(member.called.as_deref(), &member.node);
     let picture = if is_paper(member) {
         "key"
     } else if member.access == "relay" {

@@ -7,11 +7,10 @@ use cs_proto::api::{BrowsePage, BrowseQuery, BrowseView, Call, Entry, Problem, R
 use cs_proto::build;
 use maud::{Markup, html};
 
-use crate::commands::versions::other_version;
-use crate::text::show;
-use crate::text::words::{safe, size};
+use crate::client::other_version;
+use crate::text::words::{self, safe, size};
 use crate::web::Shared;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::pages::safety;
 use crate::web::route::Route;
 use crate::web::widgets::{self, Tone, actions_heading, ago, button, counted, icon, last_name, state};
@@ -226,7 +225,7 @@ fn row(route: &Route, entry: &Entry, cell: Markup) -> Markup {
             }
             td.number { @if entry.kind == "file" { (size(entry.size)) } }
             td.wide.time { (ago(entry.changed_unix_ms)) }
-            td.wide { (show::called(entry.by.as_deref(), &entry.author)) }
+            td.wide { (words::called(entry.by.as_deref(), &entry.author)) }
             @if !cell.0.is_empty() { td.time { (cell) } }
         }
     }

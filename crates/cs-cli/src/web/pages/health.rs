@@ -4,7 +4,7 @@ use cs_proto::api::{Health, HealthHour, Level, Problem, Reply, Request};
 use maud::{Markup, html};
 
 use crate::text::show;
-use crate::text::words::{count, now_ms, number, safe, when};
+use crate::text::words::{self, count, now_ms, number, safe, when};
 use crate::web::Shared;
 use crate::web::pages::charts;
 use crate::web::widgets::{self, Tone, prose, state};
@@ -115,7 +115,7 @@ async fn logs(node: &Shared) -> Result<Markup, Problem> {
             @for line in logs.lines.iter().rev().take(LINES) {
                 tr {
                     td.time { (when(line.unix_ms, now_ms())) }
-                    td { (show::called(line.called.as_deref(), &line.device)) }
+                    td { (words::called(line.called.as_deref(), &line.device)) }
                     td.long.bad[line.level == "error"] { (safe(&line.text)) }
                 }
             }

@@ -9,8 +9,7 @@ use serde_json::json;
 
 use crate::commands::sides::{Sides, author};
 use crate::text::words::safe;
-use crate::web::actions::Form;
-use crate::web::pages::decisions::{COMPARED, LINES};
+use crate::web::form::Form;
 use crate::web::widgets::plain;
 use crate::web::{Shared, lock};
 
@@ -22,6 +21,12 @@ const PARTS: usize = 100;
 
 /// The conflicts that have a form, by the IDs of their versions. `None` if they are not text.
 pub(super) type Merges = BTreeMap<String, Option<(Sides, Merged)>>;
+
+/// Most conflicts whose contents are compared. The others only have a list of their versions.
+pub(super) const COMPARED: usize = 20;
+
+/// Most lines that are shown of a version.
+pub(super) const LINES: usize = 200;
 
 /// Reads the sides of a conflict for its form.
 pub(super) async fn prepare(node: &Shared, space: &str, conflict: &Conflict) {

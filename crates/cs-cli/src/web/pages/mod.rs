@@ -25,7 +25,7 @@ use cs_proto::api::ProblemCode;
 use maud::{Markup, html};
 
 use crate::web::Shared;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::route::Route;
 use crate::web::widgets::{button, problem};
 

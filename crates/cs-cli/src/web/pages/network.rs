@@ -3,7 +3,7 @@
 use cs_proto::api::{Net, Problem, Reply, Request};
 use maud::{Markup, html};
 
-use crate::text::show;
+use crate::text::words;
 use crate::web::Shared;
 use crate::web::pages::health;
 
@@ -25,7 +25,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
             tr { th { "Device" } th { "Path" } th.number { "Round trip" } th.number.wide { "Lost" } }
             @for session in &sessions { @for path in session.paths.iter().filter(|path| path.in_use) {
                 tr {
-                    td { (show::called(session.name.as_deref(), &session.node)) }
+                    td { (words::called(session.name.as_deref(), &session.node)) }
                     td { @if path.relay.is_some() { "over a relay" } @else { "directly, " (path.address) } }
                     td.number { (path.rtt_us / 1000) " ms" }
                     td.number.wide { (path.loss_permille / 10) " %" }
@@ -35,7 +35,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
         @if !hubs.is_empty() {
             h2 { "Hubs" }
             ul { @for hub in &hubs {
-                li { (show::called(hub.name.as_deref(), &hub.node)) @if !hub.connected { " (not connected)" } }
+                li { (words::called(hub.name.as_deref(), &hub.node)) @if !hub.connected { " (not connected)" } }
             } }
         }
         @if !relays.is_empty() {

@@ -7,10 +7,9 @@ use maud::{Markup, html};
 
 use crate::commands::{offers, proposal};
 use crate::text::input::moment::exact;
-use crate::text::show;
-use crate::text::words::safe;
+use crate::text::words::{self, safe};
 use crate::web::Shared;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::pages::start;
 use crate::web::route::Route;
 use crate::web::widgets::{ago, button, careful, counted, folder_field, prose};
@@ -58,8 +57,8 @@ fn offer(offer: &Offer) -> Markup {
 
 /// A thief can ask too. So the code is not shown here, and must come from the other device.
 fn successor(it: &Successor) -> Markup {
-    let name = show::called(it.by.name.as_deref(), &it.by.node);
-    let loses: Vec<String> = it.loses.iter().map(|it| show::called(it.name.as_deref(), &it.node)).collect();
+    let name = words::called(it.by.name.as_deref(), &it.by.node);
+    let loses: Vec<String> = it.loses.iter().map(|it| words::called(it.name.as_deref(), &it.node)).collect();
     let follow = Form::command("follow");
     html! {
         section.card.notice data-key=(format!("successor-{}-{}", it.by.node, it.unix_ms)) {

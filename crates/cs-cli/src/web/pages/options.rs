@@ -5,7 +5,7 @@ use maud::{Markup, html};
 
 use crate::commands::internet;
 use crate::text::words::safe;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::pages::{devices, files};
 use crate::web::route::Route;
 use crate::web::widgets::{button, careful, choice, folder_field, icon, last_name, problem};

@@ -9,7 +9,7 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use crate::text::show;
-use crate::text::words::{number, safe, size, span};
+use crate::text::words::{self, number, safe, size, span};
 use crate::web::pages::rates::Rate;
 use crate::web::pages::{notices, safety, start};
 use crate::web::route::Route;
@@ -133,7 +133,7 @@ fn verdict(folders: &[Folder<'_>]) -> (Tone, String, Markup) {
         let advice = html! { a href="#/decide" { "See what waits for you." } };
         (Tone::Bad, counted(waits, "thing needs you", "things need you"), advice)
     } else if let Some(device) = stuck {
-        let name = show::called(device.name.as_deref(), &device.node);
+        let name = words::called(device.name.as_deref(), &device.node);
         (Tone::Bad, format!("{name} does not sync"), html! { "Open cosync there to see what it needs." })
     } else if paused > 0 {
         (
@@ -273,7 +273,7 @@ async fn devices(node: &Shared, folders: &[Folder<'_>]) -> Vec<(String, Device)>
         });
         for (id, name, is_connected, seen_unix_ms, row) in devices.chain(keepers) {
             let sum = all.entry(id.clone()).or_default();
-            (sum.name, sum.is_keeper) = (show::called(name.as_deref(), id), row.is_keeper);
+            (sum.name, sum.is_keeper) = (words::called(name.as_deref(), id), row.is_keeper);
             sum.spaces.push(safe(&space.name));
             sum.is_connected |= is_connected;
             sum.lacks_something |= row.lacks_something;

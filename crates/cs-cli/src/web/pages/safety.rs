@@ -6,7 +6,7 @@ use std::time::Instant;
 use cs_proto::api::{Reply, Request, Safety, Space};
 use maud::{Markup, html};
 
-use crate::text::show;
+use crate::text::words;
 use crate::web::widgets::{Tone, counted, mark};
 use crate::web::{Shared, lock};
 
@@ -58,7 +58,7 @@ pub(super) fn verdict(safety: Option<&Safety>) -> Markup {
 /// Explains the mark in a sentence.
 pub(super) fn reason(safety: &Safety) -> Markup {
     let devices = safety.holdings.iter().filter(|device| safety.whole_on.contains(&device.node));
-    let mut holders: Vec<String> = devices.map(|it| show::called(it.name.as_deref(), &it.node)).collect();
+    let mut holders: Vec<String> = devices.map(|it| words::called(it.name.as_deref(), &it.node)).collect();
     holders.extend((safety.files_kept == safety.files).then(|| "the keepers".to_owned()));
     html! {
         @if safety.unchecked.is_some() { "The folder could not be checked for new files." }

@@ -5,10 +5,9 @@ use maud::{Markup, html};
 use serde_json::{Map, Value};
 
 use crate::text::config::{Config, KEYS};
-use crate::text::show;
-use crate::text::words::{size, span};
+use crate::text::words::{self, size, span};
 use crate::web::Shared;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::widgets::{Tone, button, careful, choice, state};
 
 /// The label of each setting, and an example. The first [`USUAL`] ones are always shown.
@@ -86,7 +85,7 @@ fn limit(limit: &Limit) -> Markup {
             span.sentence {
                 (verb) ": " (limit.rate.map_or("no limit".to_owned(), |rate| size(rate) + "/s"))
                 @if let Some(times) = limit.times { ", " (times) }
-                @if let Some(id) = &limit.device { ", for " (show::called(limit.name.as_deref(), id)) }
+                @if let Some(id) = &limit.device { ", for " (words::called(limit.name.as_deref(), id)) }
             }
             @if limit.active { (state(Tone::Busy, "holds now")) }
             (button(&format!("Remove limits for {verb}"), &remove.says("The limits are removed.")))

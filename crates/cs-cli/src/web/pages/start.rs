@@ -3,9 +3,9 @@
 use cs_proto::api::{Problem, Status};
 use maud::{Markup, html};
 
-use crate::text::show;
+use crate::text::words;
 use crate::web::Shared;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::widgets::{choice, folder_field, icon};
 
 pub(super) fn welcome() -> Markup {
@@ -51,7 +51,7 @@ pub(super) fn recipients(status: &Status, space: &str) -> Markup {
     let others =
         status.spaces.iter().flat_map(|it| &it.devices).filter(|it| members().all(|own| own.node != it.node));
     let mut known: Vec<(String, &str)> =
-        others.map(|it| (show::called(it.name.as_deref(), &it.node), &*it.node)).collect();
+        others.map(|it| (words::called(it.name.as_deref(), &it.node), &*it.node)).collect();
     known.sort();
     known.dedup();
     let choices: Vec<(&str, &str)> = [("", "A new device, by a code")]

@@ -3,12 +3,11 @@
 use cs_proto::api::{BrowseView, LogEntry, Problem, ProblemCode, Reply, Request};
 use maud::{Markup, html};
 
-use crate::commands::versions::other_version;
+use crate::client::other_version;
 use crate::text::input::moment::{exact, moment};
-use crate::text::show;
-use crate::text::words::number;
+use crate::text::words::{self, number};
 use crate::web::Shared;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::pages::files;
 use crate::web::route::Route;
 use crate::web::widgets::{self, last_name};
@@ -91,7 +90,7 @@ fn moments(here: &Route, changes: &[LogEntry], at: Option<u64>) -> Markup {
                 (link(Some(last.unix_ms), html! {
                     (widgets::moment(last.unix_ms))
                     small {
-                        (show::called(last.by.as_deref(), &last.author)) " " (last.what) " "
+                        (words::called(last.by.as_deref(), &last.author)) " " (last.what) " "
                         (last_name(&last.path))
                         @if group.len() > 1 { ", and " (number(group.len() as u64 - 1)) " more" }
                     }

@@ -3,12 +3,11 @@
 use cs_proto::api::{BrowseView, LogEntry, Problem, Reply, Request};
 use maud::{Markup, html};
 
-use crate::commands::versions::other_version;
+use crate::client::other_version;
 use crate::text::input::moment::moment;
-use crate::text::show;
-use crate::text::words::{safe, size};
+use crate::text::words::{self, safe, size};
 use crate::web::Shared;
-use crate::web::actions::Form;
+use crate::web::form::Form;
 use crate::web::pages::{decisions, files, safety};
 use crate::web::route::Route;
 use crate::web::widgets::{self, button};
@@ -89,7 +88,7 @@ fn version(route: &Route, entry: &LogEntry, is_newest: bool, before: Option<&Log
             div {
                 (widgets::moment(entry.unix_ms))
                 small {
-                    (show::called(entry.by.as_deref(), &entry.author)) ": " (entry.what)
+                    (words::called(entry.by.as_deref(), &entry.author)) ": " (entry.what)
                     @if is_newest { ", the newest version" }
                 }
             }

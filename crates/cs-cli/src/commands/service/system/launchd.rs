@@ -10,11 +10,9 @@ use cs_proto::api::{Problem, ProblemCode, Request};
 use quick_xml::escape::escape;
 use tokio::time::{sleep, timeout};
 
-use super::{STARTED_OTHERWISE, execute, for_user_only, homeless, missing, name_for, unwritten};
+use super::{STARTED_OTHERWISE, Scope, execute, for_user_only, homeless, missing, name_for, unwritten};
 use crate::client::Client;
-use crate::client::launch::background;
-use crate::commands::service::Scope;
-use crate::commands::start;
+use crate::client::launch::{background, problems};
 use crate::system::place;
 use crate::text::live;
 
@@ -78,7 +76,7 @@ impl Agent {
         // Undoes `launchctl disable`. It fails without a session, before anything has changed.
         self.launchctl(&["enable", &self.target()]).await?;
         // launchd creates no directory, and would let everybody read the log.
-        background::open_log(client).map_err(|error| start::home_problem(client, &error))?;
+        background::open_log(client).map_err(|error| problems::home_problem(client, &error))?;
         let written = fs::create_dir_all(self.path.parent().unwrap_or(&self.path))
             .and_then(|()| fs::write(&self.path, text))
             // launchd refuses a file that others may write.

@@ -39,8 +39,8 @@ fn missing(home: &Path, hint: &str) -> Problem {
 
 /// Refuses `--system`.
 #[cfg(any(windows, target_os = "macos", test))]
-fn for_user_only(scope: crate::commands::service::Scope) -> Result<(), Problem> {
-    if scope != crate::commands::service::Scope::System {
+fn for_user_only(scope: Scope) -> Result<(), Problem> {
+    if scope != Scope::System {
         return Ok(());
     }
     let hint = "Leave it out. On this system, cosync starts when you log in.";
@@ -67,4 +67,15 @@ async fn execute(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> Re
         Ok(done) => Err(String::from_utf8_lossy(&done.stderr).trim().to_owned()),
         Err(error) => Err(error.to_string()),
     }
+}
+
+/// When a service starts, and for whom.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// With the machine, as a service of the system.
+    System,
+    /// For this user, as early as the system allows.
+    User,
+    /// Only while this user is logged in.
+    Login,
 }

@@ -10,12 +10,10 @@ use cs_proto::api::{Problem, ProblemCode};
 use winreg::RegKey;
 use winreg::enums::{HKEY_CURRENT_USER, KEY_SET_VALUE};
 
-use super::{STARTED_OTHERWISE, for_user_only, missing, name_for};
+use super::{STARTED_OTHERWISE, Scope, for_user_only, missing, name_for};
 use crate::client::Client;
-use crate::client::launch::background;
-use crate::commands::args::Node;
-use crate::commands::service::Scope;
-use crate::commands::start;
+use crate::client::launch::options::Node;
+use crate::client::launch::{background, problems};
 use crate::system::place;
 
 const RUN: &str = r"Software\Microsoft\Windows\CurrentVersion\Run";
@@ -28,7 +26,7 @@ const MAX_COMMAND: usize = 260;
 
 pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Problem> {
     for_user_only(scope)?;
-    client.home.create().map_err(|error| start::home_problem(client, &error))?;
+    client.home.create().map_err(|error| problems::home_problem(client, &error))?;
     let home = place::real(client.home.path());
     let (name, command) = (name_for(&home), command(&std::env::current_exe().map_err(refused)?, &home)?);
     let (run, _) = RegKey::predef(HKEY_CURRENT_USER).create_subkey(RUN).map_err(refused)?;

@@ -8,11 +8,9 @@ use std::path::{Path, PathBuf};
 use cs_proto::api::{Problem, ProblemCode};
 use etcetera::BaseStrategy;
 
-use super::{STARTED_OTHERWISE, execute, homeless, missing, name_for, unit, unwritten};
+use super::{STARTED_OTHERWISE, Scope, execute, homeless, missing, name_for, unit, unwritten};
 use crate::client::Client;
-use crate::client::launch::background;
-use crate::commands::service::Scope;
-use crate::commands::start;
+use crate::client::launch::{background, problems};
 use crate::text::live;
 
 /// The unit of a state directory, which may not exist yet.
@@ -83,7 +81,7 @@ fn owner(client: &Client) -> Result<u32, Problem> {
         ));
     }
     let created = if home.exists() { Ok(()) } else { client.home.create() };
-    created.and_then(|()| Ok(home.metadata()?.uid())).map_err(|error| start::home_problem(client, &error))
+    created.and_then(|()| Ok(home.metadata()?.uid())).map_err(|error| problems::home_problem(client, &error))
 }
 
 pub(crate) async fn remove(client: &Client, scope: Scope) -> Result<String, Problem> {
