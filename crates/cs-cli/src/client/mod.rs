@@ -6,14 +6,16 @@
 pub(crate) mod launch;
 pub(crate) mod locate;
 pub(crate) mod moved;
+mod queries;
 pub(crate) mod spaces;
 pub(crate) mod waiting;
 
 use std::path::PathBuf;
 
 use cs_daemon::{Handle, Home, http};
-use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response};
+use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response, Status};
 
+use crate::client::queries::Query;
 use crate::text::live;
 use crate::text::output::Output;
 
@@ -47,6 +49,15 @@ impl Line {
             Self::Socket(path) => http::call(path, &call).await,
         }
     }
+
+    pub(crate) async fn query<Q: Query>(&self, query: Q) -> Result<Q::Answer, Problem> {
+        Q::answer(self.call(query.into_call()).await?).ok_or_else(other_version)
+    }
+
+    pub(crate) async fn status(&self) -> Result<Status, Problem> {
+        let Reply::Status(status) = self.ask(Request::Status).await? else { return Err(other_version()) };
+        Ok(status)
+    }
 }
 
 impl Client {
@@ -66,12 +77,26 @@ impl Client {
 
     /// Sends one request to the running node.
     pub(crate) async fn ask(&self, request: Request) -> Result<Reply, Problem> {
-        live::patiently(self.out, "waiting for cosync to answer", self.line().ask(request)).await
+        self.patiently(self.line().ask(request)).await
     }
 
     /// Sends one call to the running node.
     pub(crate) async fn call(&self, call: Call) -> Result<Response, Problem> {
-        live::patiently(self.out, "waiting for cosync to answer", self.line().call(call)).await
+        self.patiently(self.line().call(call)).await
+    }
+
+    /// Sends one query to the running node.
+    pub(crate) async fn query<Q: Query>(&self, query: Q) -> Result<Q::Answer, Problem> {
+        self.patiently(self.line().query(query)).await
+    }
+
+    /// Asks the running node for its status.
+    pub(crate) async fn status(&self) -> Result<Status, Problem> {
+        self.patiently(self.line().status()).await
+    }
+
+    async fn patiently<T>(&self, answer: impl Future<Output = T>) -> T {
+        live::patiently(self.out, "waiting for cosync to answer", answer).await
     }
 }
 

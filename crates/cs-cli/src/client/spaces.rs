@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use cs_proto::api::{Problem, ProblemCode, Reply, Request, Space};
+use cs_proto::api::{Problem, ProblemCode, Space};
 
 use crate::client::Client;
 
@@ -21,9 +21,7 @@ pub(crate) async fn find(client: &Client, named: Option<&str>) -> Result<(Space,
 
 /// Returns the space that the user means.
 pub(crate) async fn find_space(client: &Client, named: Option<&str>) -> Result<Space, Problem> {
-    let Reply::Status(status) = client.ask(Request::Status).await? else {
-        unreachable!("`status` has this reply")
-    };
+    let status = client.status().await?;
     one_of(status.spaces, named)
 }
 

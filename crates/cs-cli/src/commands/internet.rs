@@ -1,8 +1,6 @@
 //! `cosync internet` and `--internet`: the devices of a space meet through the BitTorrent DHT.
 
-use cs_proto::api::{
-    Call, InternetQuery, InternetUse, Invited, Problem, ProblemCode, Reply, Request, Response,
-};
+use cs_proto::api::{InternetQuery, Invited, Problem, ProblemCode, Reply, Request};
 use cs_proto::build;
 use cs_proto::ticket::TicketWith;
 
@@ -14,7 +12,7 @@ pub(crate) const MEANING: &str = "Devices of this space find each other through 
     servers, which see their IP addresses. `cosync internet off` ends that on this device.";
 
 pub(crate) async fn run(client: &Client, space: Option<String>, is_on: Option<bool>) -> Result<(), Problem> {
-    let used = ask(&client.line(), build!(InternetQuery { space, is_on })).await?;
+    let used = client.line().query(build!(InternetQuery { space, is_on })).await?;
     let Reply::Status(status) = client.ask(Request::Status).await? else { return Ok(()) };
     let chosen = status.spaces.iter().filter(|space| used.spaces.contains(&space.id));
     let names: Vec<String> = chosen.map(|space| format!("`{}`", safe(&space.name))).collect();
@@ -32,7 +30,7 @@ pub(crate) async fn run(client: &Client, space: Option<String>, is_on: Option<bo
 
 /// Fails if the node cannot use the BitTorrent DHT.
 pub(crate) async fn check(line: &Line) -> Result<(), Problem> {
-    if ask(line, InternetQuery::default()).await?.is_available {
+    if line.query(InternetQuery::default()).await?.is_available {
         return Ok(());
     }
     let hint = "Install a cosync with the feature `internet`, or use a server: `cosync help serve`.";
@@ -41,7 +39,7 @@ pub(crate) async fn check(line: &Line) -> Result<(), Problem> {
 
 /// Turns the choice on for the space of a new invitation, and writes it into the invitation.
 pub(crate) async fn choose(line: &Line, invited: &mut Invited) -> Result<(), Problem> {
-    ask(line, build!(InternetQuery { space: Some(invited.space.clone()), is_on: Some(true) })).await?;
+    line.query(build!(InternetQuery { space: Some(invited.space.clone()), is_on: Some(true) })).await?;
     if let Ok(mut ticket) = invited.invitation.parse::<TicketWith>() {
         ticket.internet = true;
         invited.invitation = ticket.to_string();
@@ -51,13 +49,6 @@ pub(crate) async fn choose(line: &Line, invited: &mut Invited) -> Result<(), Pro
 
 /// Whether a space uses the BitTorrent DHT. An older node does not know the request.
 pub(crate) async fn is_on(line: &Line, space: &str) -> bool {
-    let used = ask(line, InternetQuery::default()).await.unwrap_or_default();
+    let used = line.query(InternetQuery::default()).await.unwrap_or_default();
     used.is_available && used.spaces.iter().any(|id| id == space)
-}
-
-async fn ask(line: &Line, query: InternetQuery) -> Result<InternetUse, Problem> {
-    match line.call(Call::Internet(query)).await? {
-        Response::Internet(used) => Ok(used),
-        _ => unreachable!("this call has this response"),
-    }
 }

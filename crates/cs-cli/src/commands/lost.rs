@@ -1,9 +1,7 @@
 //! `cosync revoke`, `device remove` and `device recover`: end the access of a device, and of those
 //! that it has admitted.
 
-use cs_proto::api::{
-    AccessQuery, AccessReport, Admitted, AdmittedKind, Call, Device, Problem, Reply, Request, Response,
-};
+use cs_proto::api::{AccessQuery, AccessReport, Admitted, AdmittedKind, Device, Problem, Reply, Request};
 use cs_proto::build;
 
 use crate::client::{Client, other_version};
@@ -18,7 +16,7 @@ pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem
     let Revoke { space, node, yes, now, admitted, all_spaces } = asked;
     let (space, haste) = (space.space, Haste { yes, now });
     let query = build!(AccessQuery { space: space.clone(), all_spaces, node });
-    let report = access(client, query).await?;
+    let report = client.query(query).await?;
     let mut ending = Ending { client, haste, said: Vec::new(), failure: None };
     if report.spaces.is_empty() && !all_spaces && !admitted {
         // The node explains why it is no member.
@@ -42,7 +40,7 @@ pub(crate) async fn remove(client: &Client, node: String, end: EndAccess) -> Res
     let Some(removed) = before.into_iter().find(|one| after.iter().all(|left| left.node != one.node)) else {
         return client.out.reply(&reply);
     };
-    let report = access(client, build!(AccessQuery { all_spaces: true, node: removed.node })).await?;
+    let report = client.query(build!(AccessQuery { all_spaces: true, node: removed.node })).await?;
     offer(client, reply, &report, end).await
 }
 
@@ -55,7 +53,7 @@ pub(crate) async fn recover(
 ) -> Result<(), Problem> {
     let key = if key == "-" { std::io::read_to_string(std::io::stdin()).unwrap_or_default() } else { key };
     let query = build!(AccessQuery { all_spaces: true, node: person.clone(), is_person: true });
-    let replaced = access(client, query).await;
+    let replaced = client.query(query).await;
     let reply = client.ask(Request::DeviceRecover { person, key }).await?;
     match replaced {
         Ok(report) => offer(client, reply, &report, end).await,
@@ -214,13 +212,6 @@ fn described(one: &Admitted) -> String {
     };
     let name = one.name.as_ref().map(|name| format!(" {name}")).unwrap_or_default();
     format!("{kind}{name} ({}) in `{}`", short(&one.node), one.space)
-}
-
-async fn access(client: &Client, query: AccessQuery) -> Result<AccessReport, Problem> {
-    match client.call(Call::Access(query)).await? {
-        Response::Access(report) => Ok(report),
-        _ => Err(other_version()),
-    }
 }
 
 async fn own_devices(client: &Client) -> Result<Vec<Device>, Problem> {

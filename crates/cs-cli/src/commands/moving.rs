@@ -17,9 +17,7 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// Runs `cosync move`.
 pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) -> Result<(), Problem> {
-    let Reply::Status(status) = client.ask(Request::Status).await? else {
-        unreachable!("`status` has this reply")
-    };
+    let status = client.status().await?;
     let folders: Vec<(String, PathBuf)> =
         status.spaces.iter().filter_map(|one| Some((one.name.clone(), one.folder.clone()?.into()))).collect();
     let named = named.or_else(|| Some(moved::space_at(&status, to)?.id.clone()));

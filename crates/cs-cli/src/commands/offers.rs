@@ -8,7 +8,7 @@ use cs_proto::api::{
 use cs_proto::build;
 use serde_json::json;
 
-use crate::client::{Client, Line};
+use crate::client::{Client, Line, other_version};
 use crate::text::live;
 use crate::text::words::{now_ms, safe, short, when};
 
@@ -17,7 +17,7 @@ const TAKE_LIMIT: Duration = Duration::from_secs(20);
 
 /// Returns the member or server with this name.
 pub(crate) async fn find(line: &Line, device: &str) -> Result<Recipient, Problem> {
-    ask(line, build!(OfferQuery { device: device.to_owned() })).await
+    line.query(build!(OfferQuery { device: device.to_owned() })).await
 }
 
 /// Offers a space to a device that does not have it. `invite` makes the invitation. Returns a
@@ -35,9 +35,7 @@ pub(crate) async fn offer(
         return Ok(format!("{} has `{}` already.\n", safe(&to.name), safe(name)));
     }
     let is_to_keep = matches!(invite, Request::InviteKeeper { .. });
-    let Reply::Invited(invited) = line.ask(invite).await? else {
-        unreachable!("this request has this reply")
-    };
+    let Reply::Invited(invited) = line.ask(invite).await? else { return Err(other_version()) };
     send(client, line, &invited, to, is_to_keep).await
 }
 
@@ -49,7 +47,7 @@ pub(crate) async fn send(
     to: &Recipient,
     is_to_keep: bool,
 ) -> Result<String, Problem> {
-    ask(line, build!(OfferQuery { device: to.node.clone(), invitation: Some(invited.invitation.clone()) }))
+    line.query(build!(OfferQuery { device: to.node.clone(), invitation: Some(invited.invitation.clone()) }))
         .await?;
     let (name, device, ends) = (safe(&invited.name), safe(&to.name), when(invited.expires_unix_ms, now_ms()));
     if !is_to_keep {
@@ -172,14 +170,7 @@ pub(crate) async fn add_to_status(client: &Client, (text, object): (&mut String,
 pub(crate) async fn list(line: &Line) -> Result<Offers, Problem> {
     match line.call(Call::Offers).await? {
         Response::Offers(offers) => Ok(offers),
-        _ => unreachable!("this call has this response"),
-    }
-}
-
-async fn ask(line: &Line, query: OfferQuery) -> Result<Recipient, Problem> {
-    match line.call(Call::Offer(query)).await? {
-        Response::Recipient(recipient) => Ok(recipient),
-        _ => unreachable!("this call has this response"),
+        _ => Err(other_version()),
     }
 }
 

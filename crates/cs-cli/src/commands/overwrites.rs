@@ -1,6 +1,6 @@
 //! `cosync overwrites`: lists mass overwrites, and gives up the versions before them.
 
-use cs_proto::api::{Call, MassOverwrite, OverwritesQuery, Problem, Response, Space};
+use cs_proto::api::{MassOverwrite, OverwritesQuery, Problem, Space};
 use cs_proto::build;
 
 use crate::client::Client;
@@ -10,7 +10,7 @@ use crate::text::words::{count, now_ms, safe, when};
 const LINES_MAX: usize = 3;
 
 pub(crate) async fn run(client: &Client, space: Option<String>, accept: bool) -> Result<(), Problem> {
-    let overwrites = ask(client, build!(OverwritesQuery { space, accept })).await?;
+    let overwrites = client.query(build!(OverwritesQuery { space, accept })).await?.overwrites;
     let text = if overwrites.is_empty() {
         "This device keeps no versions from before a mass overwrite.\n".to_owned()
     } else if accept {
@@ -36,7 +36,7 @@ pub(crate) async fn add_to_status(
     (text, object): (&mut String, &mut serde_json::Value),
 ) {
     // An older node does not know this request.
-    let all = ask(client, OverwritesQuery::default()).await.unwrap_or_default();
+    let all = client.query(OverwritesQuery::default()).await.map(|it| it.overwrites).unwrap_or_default();
     for (at, space) in spaces.iter().enumerate() {
         let news: Vec<_> = all.iter().filter(|mass| mass.is_news && mass.space == space.id).collect();
         for mass in news.iter().skip(news.len().saturating_sub(LINES_MAX)) {
@@ -47,12 +47,5 @@ pub(crate) async fn add_to_status(
         if !news.is_empty() {
             object["spaces"][at]["overwrites"] = serde_json::json!(news);
         }
-    }
-}
-
-async fn ask(client: &Client, query: OverwritesQuery) -> Result<Vec<MassOverwrite>, Problem> {
-    match client.call(Call::Overwrites(query)).await? {
-        Response::Overwrites(listed) => Ok(listed.overwrites),
-        _ => unreachable!("this call has this response"),
     }
 }

@@ -134,9 +134,7 @@ impl Recovery<'_> {
     /// Shows the progress of a space until it is up to date, or makes no more progress.
     async fn until_rest(&mut self, id: &str) -> Result<Space, Problem> {
         let space = live::wait(PATIENCE, async || {
-            let Reply::Status(mut status) = self.line.ask(Request::Status).await? else {
-                return Err(other_version());
-            };
+            let mut status = self.line.status().await?;
             status.spaces.retain(|space| space.id == id);
             self.live.status(&status);
             let space = status.spaces.pop().ok_or_else(|| {

@@ -4,7 +4,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use cs_proto::api::{
-    AttachQuery, Call, Problem, ProblemCode, Recipient, Reply, Request, Response, ServeQuery, ServerLine,
+    AttachQuery, Call, Problem, ProblemCode, Recipient, Reply, Request, ServeQuery, ServerLine,
 };
 use cs_proto::build;
 use cs_transport::mapping::is_global;
@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::client::launch::options::Node;
 use crate::client::launch::serving;
-use crate::client::{Client, Line};
+use crate::client::{Client, Line, other_version};
 use crate::commands::args::{Attach, Serve};
 use crate::commands::{keeping, offers};
 use crate::system::place;
@@ -49,13 +49,13 @@ pub(crate) async fn serve(client: &Client, mut serve: Serve) -> Result<(), Probl
         new_line: serve.new_line
     });
     serving::with_node(client, &serve.node, serve.wait.no_wait, async |line: &Line, _: &mut Live| {
-        let mut served = ask_line(line, query.clone()).await?;
+        let mut served = line.query(query.clone()).await?;
         for _ in 0..MAPPING_LOOKS.0 {
             if has_public_ipv4(&served) || !asks_router {
                 break;
             }
             tokio::time::sleep(MAPPING_LOOKS.1).await;
-            served = ask_line(line, build!(ServeQuery { room: query.room })).await?;
+            served = line.query(build!(ServeQuery { room: query.room })).await?;
         }
         client.out.own("server-line", json!(served), &instructions(&served, &query, line))
     })
@@ -76,13 +76,6 @@ async fn check_role(client: &Client) -> Result<(), Problem> {
     }
     let hint = "Run `cosync down`, and then this command again. Its spaces stay.";
     Err(Problem::new(ProblemCode::NotRunning, "cosync is running already, and not as a hub.", hint))
-}
-
-async fn ask_line(line: &Line, query: ServeQuery) -> Result<ServerLine, Problem> {
-    match line.call(Call::Serve(query)).await? {
-        Response::ServerLine(served) => Ok(served),
-        _ => unreachable!("this call has this response"),
-    }
 }
 
 /// Many networks have no IPv6, so a public address of that family is not enough.
@@ -128,15 +121,13 @@ fn instructions(served: &ServerLine, query: &ServeQuery, line: &Line) -> String 
 pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Problem> {
     if let Some(server) = attach.forget {
         let reply = client.call(Call::ForgetServer { server }).await?.into_reply();
-        return client.out.reply(&reply.expect("this call has a reply"));
+        return client.out.reply(&reply.ok_or_else(other_version)?);
     }
     let pasted = input::ticket::of_server(&attach.line);
     let query = build!(AttachQuery { line: pasted, limit_s: attach.search.limit_s() });
     let search = &attach.search;
     serving::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, _: &mut Live| {
-        let answer =
-            live::patiently(client.out, "connecting to the server", line.call(Call::Attach(query))).await?;
-        let Response::Attached(attached) = answer else { unreachable!("this call has this response") };
+        let attached = live::patiently(client.out, "connecting to the server", line.query(query)).await?;
         let name = safe(&attached.server.name);
         let mut text =
             format!("{name} is a server of this device now, with {} of room.\n", size(attached.room));

@@ -42,9 +42,7 @@ pub(crate) async fn of_all(client: &Client) -> Result<(), Problem> {
 
 /// Runs `cosync status` for one space.
 pub(crate) async fn of_one(client: &Client, named: &str) -> Result<(), Problem> {
-    let Reply::Status(mut status) = client.ask(Request::Status).await? else {
-        unreachable!("`status` has this reply")
-    };
+    let mut status = client.status().await?;
     status.spaces = vec![spaces::one_of(status.spaces, Some(named))?];
     let (spaces, reply) = (status.spaces.clone(), Reply::Status(status));
     let mut text = show::reply(&reply, now_ms());

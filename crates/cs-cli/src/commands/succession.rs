@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{
-    Call, Follow, Problem, ProblemCode, Response, Succeed, Successor, SuccessorMember, SuccessorState,
-};
+use cs_proto::api::{Follow, Problem, ProblemCode, Succeed, Successor, SuccessorMember, SuccessorState};
 use cs_proto::build;
 
-use crate::client::{Client, other_version};
+use crate::client::Client;
 use crate::commands::args;
 use crate::text::words::{count, now_ms, safe, short, when};
 use crate::text::{input, live};
@@ -42,10 +40,7 @@ async fn take_over(
     why: Option<String>,
     yes: bool,
 ) -> Result<Successor, Problem> {
-    let call = async |query| match client.call(Call::Succeed(query)).await? {
-        Response::Successor(successor) => Ok(*successor),
-        _ => Err(other_version()),
-    };
+    let call = async |query: Succeed| client.query(query).await.map(|successor| *successor);
     if !yes {
         let plan = call(query.clone()).await?;
         let mut lines = Vec::from_iter(why);
@@ -110,7 +105,7 @@ pub(crate) async fn follow(client: &Client, asked: args::Follow) -> Result<(), P
     let code = match asked.code.clone() {
         Some(code) => code,
         None => {
-            let all = list(client, query.clone()).await?;
+            let all = client.query(query.clone()).await?.successors;
             match choose(&all, &asked)? {
                 Some(code) => code,
                 None => return print(client, &all),
@@ -118,9 +113,9 @@ pub(crate) async fn follow(client: &Client, asked: args::Follow) -> Result<(), P
         }
     };
     let plain = |code: &str| code.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
-    list(client, build!(Follow { code: Some(code.clone()), ..query.clone() })).await?;
+    client.query(build!(Follow { code: Some(code.clone()), ..query.clone() })).await?;
     let followed = live::wait(WAIT, async || {
-        let mut all = list(client, query.clone()).await?;
+        let mut all = client.query(query.clone()).await?.successors;
         all.retain(|it| plain(&it.code) == plain(&code));
         let waits = all.iter().any(|it| it.state == SuccessorState::Accepted);
         Ok((all, waits.then_some(())))
@@ -152,13 +147,6 @@ fn choose(all: &[Successor], asked: &args::Follow) -> Result<Option<String>, Pro
             "Several devices ask to take over. One of them may be a thief.",
             "`cosync follow` lists them. Name the right one by its code.",
         )),
-    }
-}
-
-async fn list(client: &Client, query: Follow) -> Result<Vec<Successor>, Problem> {
-    match client.call(Call::Follow(query)).await? {
-        Response::Successors(all) => Ok(all.successors),
-        _ => Err(other_version()),
     }
 }
 

@@ -34,7 +34,7 @@ use std::time::Instant;
 use cs_daemon::Home;
 use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response, Space, Status};
 
-use crate::client::{Line, other_version};
+use crate::client::Line;
 use crate::text::config::page::Address;
 use sign_ins::SignIns;
 
@@ -75,10 +75,7 @@ impl Shared {
     }
 
     async fn status(&self) -> Result<Status, Problem> {
-        match self.ask(Request::Status).await? {
-            Reply::Status(status) => Ok(status),
-            _ => Err(other_version()),
-        }
+        self.line().status().await
     }
 
     async fn space(&self, id: &str) -> Result<Space, Problem> {

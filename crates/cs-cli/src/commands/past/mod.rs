@@ -5,13 +5,12 @@ pub(crate) mod copy;
 mod rewind;
 
 use cs_proto::api::{
-    Call, Entry, FileContent, Obstacle, PastEntry, PastQuery, PastSelection, Problem, ProblemCode, Reply,
-    Response,
+    Entry, FileContent, Obstacle, PastEntry, PastQuery, PastSelection, Problem, ProblemCode, Reply,
 };
 use cs_proto::build;
 use serde_json::{Value, json};
 
-use crate::client::{Client, other_version};
+use crate::client::Client;
 use crate::commands::args::Restore;
 use crate::text::input::moment::local;
 use crate::text::words::{count, safe};
@@ -118,9 +117,7 @@ impl Pages {
         if self.is_done {
             return Ok(None);
         }
-        let Response::Past(page) = client.call(Call::Past(self.query.clone())).await? else {
-            return Err(other_version());
-        };
+        let page = client.query(self.query.clone()).await?;
         self.is_done = page.next.is_none();
         self.query.after = page.next;
         self.has_history |= page.has_history;

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use cs_proto::api::{
-    Call, Layout, PastEntry, PastQuery, Problem, ProblemCode, Reply, Request, Response, Rewind, RewindStep,
-    Rewound,
+    Layout, PastEntry, PastQuery, Problem, ProblemCode, Request, Rewind, RewindStep, Rewound,
 };
 use cs_proto::build;
 use serde_json::{Value, json};
 
-use crate::client::{Client, other_version};
+use crate::client::Client;
 use crate::commands::args::Restore;
 use crate::commands::past::content::{Source, in_order, obstacle_of};
 use crate::commands::past::{Pages, Skipped};
@@ -186,13 +185,10 @@ async fn wait(client: &Client, rewind: &Rewind, steps: &[RewindStep]) -> Result<
 
 /// Returns a number that changes while a large file arrives.
 async fn bytes_wanted(client: &Client) -> Result<u64, Problem> {
-    let Reply::Status(status) = client.ask(Request::Status).await? else { return Err(other_version()) };
+    let status = client.status().await?;
     Ok(status.spaces.iter().map(|space| space.bytes_wanted).sum())
 }
 
 async fn send(client: &Client, rewind: &Rewind, steps: Vec<RewindStep>) -> Result<Rewound, Problem> {
-    match client.call(Call::Rewind(build!(Rewind { steps, ..rewind.clone() }))).await? {
-        Response::Rewound(rewound) => Ok(rewound),
-        _ => Err(other_version()),
-    }
+    client.query(build!(Rewind { steps, ..rewind.clone() })).await
 }

@@ -3,11 +3,10 @@
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
-use cs_proto::api::{BrowsePage, BrowseQuery, BrowseView, Call, Entry, Problem, Response, Space};
+use cs_proto::api::{BrowsePage, BrowseQuery, BrowseView, Entry, Problem, Space};
 use cs_proto::build;
 use maud::{Markup, html};
 
-use crate::client::other_version;
 use crate::text::words::{self, safe, size};
 use crate::web::Shared;
 use crate::web::form::Form;
@@ -80,9 +79,7 @@ pub(super) async fn browse(node: &Shared, route: &Route, view: BrowseView) -> Re
     let (mut all, begun) = (BrowsePage::default(), Instant::now());
     loop {
         query.limit = ROWS - all.entries.len();
-        let Response::Browse(mut page) = node.call(Call::Browse(query.clone())).await? else {
-            return Err(other_version());
-        };
+        let mut page = node.line().query(query.clone()).await?;
         all.entries.append(&mut page.entries);
         page.unknown += all.unknown;
         all = build!(BrowsePage { entries: all.entries, ..page });

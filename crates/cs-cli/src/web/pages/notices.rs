@@ -1,8 +1,6 @@
 //! News from other devices that the user should act on: offers, takeovers and mass overwrites.
 
-use cs_proto::api::{
-    Call, Follow, MassOverwrite, Offer, OverwritesQuery, Response, Status, Successor, SuccessorState,
-};
+use cs_proto::api::{Follow, MassOverwrite, Offer, OverwritesQuery, Status, Successor, SuccessorState};
 use maud::{Markup, html};
 
 use crate::commands::{offers, proposal};
@@ -20,10 +18,10 @@ const SHOWN: usize = 5;
 /// Returns a card for each notice.
 pub(super) async fn all(node: &Shared, status: &Status) -> Vec<Markup> {
     let mut cards = Vec::new();
-    if let Ok(Response::Successors(all)) = node.call(Call::Follow(Follow::default())).await {
+    if let Ok(all) = node.line().query(Follow::default()).await {
         cards.extend(all.successors.iter().filter(|it| it.state == SuccessorState::Open).map(successor));
     }
-    if let Ok(Response::Overwrites(all)) = node.call(Call::Overwrites(OverwritesQuery::default())).await {
+    if let Ok(all) = node.line().query(OverwritesQuery::default()).await {
         cards.extend(all.overwrites.iter().rev().filter(|it| it.is_news).take(SHOWN).map(overwrite));
     }
     let devices = status.spaces.iter().flat_map(|space| &space.devices);

@@ -1,0 +1,43 @@
+//! Queries that know the type of their answer, so that no command matches on a response.
+
+use cs_proto::api::{self, Call, Response};
+
+/// A call with one kind of answer.
+pub(crate) trait Query {
+    type Answer;
+
+    fn into_call(self) -> Call;
+
+    /// Returns `None` for a response of another kind.
+    fn answer(response: Response) -> Option<Self::Answer>;
+}
+
+macro_rules! queries {
+    ($($call:ident($query:ty) -> $response:ident($answer:ty),)*) => {$(
+        impl Query for $query {
+            type Answer = $answer;
+
+            fn into_call(self) -> Call {
+                Call::$call(self)
+            }
+
+            fn answer(response: Response) -> Option<$answer> {
+                if let Response::$response(answer) = response { Some(answer) } else { None }
+            }
+        }
+    )*};
+}
+
+queries! {
+    Access(api::AccessQuery) -> Access(api::AccessReport),
+    Attach(api::AttachQuery) -> Attached(api::Attached),
+    Browse(api::BrowseQuery) -> Browse(api::BrowsePage),
+    Follow(api::Follow) -> Successors(api::Successors),
+    Internet(api::InternetQuery) -> Internet(api::InternetUse),
+    Offer(api::OfferQuery) -> Recipient(api::Recipient),
+    Overwrites(api::OverwritesQuery) -> Overwrites(api::MassOverwrites),
+    Past(api::PastQuery) -> Past(api::PastPage),
+    Rewind(api::Rewind) -> Rewound(api::Rewound),
+    Serve(api::ServeQuery) -> ServerLine(api::ServerLine),
+    Succeed(api::Succeed) -> Successor(Box<api::Successor>),
+}
