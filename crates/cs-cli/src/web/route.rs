@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use data_encoding::HEXUPPER_PERMISSIVE;
+
 /// The address of a page. `Display` writes it as the target of a link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Route {
@@ -20,10 +22,10 @@ impl Route {
 
     pub(super) fn read(text: &str) -> Self {
         let (place, query) = text.split_once('?').unwrap_or((text, ""));
-        let mut parts = place.trim_start_matches('/').splitn(3, '/').map(decoded);
+        let mut parts = place.strip_prefix('/').unwrap_or(place).splitn(3, '/').map(decoded);
         let [page, id, path] = [(); 3].map(|()| parts.next().unwrap_or_default());
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-        Self { page, id, path, query: pairs.map(|(name, value)| (name.to_owned(), decoded(value))).collect() }
+        Self { page, id, path, query: pairs.map(|(name, value)| (decoded(name), decoded(value))).collect() }
     }
 
     /// Returns a value of the query. A missing one is empty.
@@ -46,11 +48,11 @@ impl Route {
 
 impl fmt::Display for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "#/{}/{}/{}", encoded(&self.page), encoded(&self.id), encoded(&self.path))?;
+        write!(f, "#/{}/{}/{}", segment(&self.page), segment(&self.id), encoded(&self.path))?;
         let marks = std::iter::once('?').chain(std::iter::repeat('&'));
         marks
             .zip(&self.query)
-            .try_for_each(|(mark, (name, value))| write!(f, "{mark}{name}={}", encoded(value)))
+            .try_for_each(|(mark, (name, value))| write!(f, "{mark}{}={}", encoded(name), encoded(value)))
     }
 }
 
@@ -75,14 +77,19 @@ pub(super) fn encoded(path: &str) -> String {
     text
 }
 
+/// Encodes a part that a `/` ends.
+fn segment(text: &str) -> String {
+    encoded(text).replace('/', "%2F")
+}
+
 fn decoded(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((&byte, behind)) = rest.split_first() {
-        let digits = behind.first_chunk::<2>().and_then(|digits| std::str::from_utf8(digits).ok());
-        match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()).filter(|_| byte == b'%') {
+        let digits = behind.first_chunk::<2>().filter(|_| byte == b'%');
+        match digits.and_then(|digits| HEXUPPER_PERMISSIVE.decode(digits).ok()) {
             Some(code) => {
-                bytes.push(code);
+                bytes.extend(code);
                 rest = &behind[2..];
             }
             None => {
@@ -104,6 +111,18 @@ mod tests {
             let route = Route::new("files", "id", text).with("search", text).with("after", "x=");
             assert_eq!(Route::read(&route.to_string()[1..]), route);
         }
-        assert_eq!(decoded("%zz%4"), "%zz%4");
+        assert_eq!(decoded("%zz%+1%2f%4"), "%zz%+1/%4");
+    }
+
+    #[test]
+    fn no_part_of_an_address_runs_into_another() {
+        let texts = ["", "/", "/a", "a/", "%2F", "?", "&a="];
+        for (page, id) in texts.into_iter().flat_map(|page| texts.map(|id| (page, id))) {
+            for text in texts {
+                let route = Route::new(page, id, text).with(text, "1");
+                assert_eq!(Route::read(&route.to_string()[1..]), route);
+            }
+        }
+        assert_eq!(link_twice("%2Fa"), ["#/%2Fa//"; 2]);
     }
 }
