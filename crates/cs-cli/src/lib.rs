@@ -11,4 +11,6 @@ mod web;
 
 pub use program::run;
 pub use text::input::moment::moment_twice;
+pub use web::actions::form_words;
+pub use web::address::page_allows;
 pub use web::route::link_twice;

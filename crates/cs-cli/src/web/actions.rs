@@ -64,6 +64,22 @@ pub(super) async fn carry_out(node: &Arc<Shared>, body: &str, is_async: bool) ->
     follow(node, node.jobs.start(&node.home, form, work)?, &Form::default(), limit).await
 }
 
+/// Reads a form as far as its commands or its request, and runs nothing. Returns its command line,
+/// and that of the form as a page would write it. For the fuzzer.
+#[doc(hidden)]
+#[must_use]
+pub fn form_words(body: &str) -> Option<[Vec<String>; 2]> {
+    let form: Form = serde_json::from_str(body).ok()?;
+    let again = serde_json::from_str(&form.to_string()).as_ref().map(Form::words).unwrap_or_default();
+    let words = form.words();
+    match form.text("request") {
+        "command" => _ = jobs::parse(&words),
+        "settings" => settings::changes(&form).for_each(|words| _ = jobs::parse(&words)),
+        _ => _ = serde_json::from_value::<Request>(form.0.into()),
+    }
+    Some([words, again])
+}
+
 /// Passes on the answer or the stop that a form has for a job, and reports how far the job is.
 async fn follow(node: &Shared, id: String, form: &Form, limit: Duration) -> Result<Outcome, Problem> {
     let job = node.jobs.find(&id)?;

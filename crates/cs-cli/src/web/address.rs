@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Uri, header};
 
 use crate::text::config::page::Address;
 
@@ -26,6 +26,19 @@ pub(super) fn allows(address: &Address, headers: &HeaderMap) -> bool {
         site.is_some_and(|site| host == site || named().any(|name| name == site))
     };
     (is_known || named().any(|name| name.host() == host.host())) && text(header::ORIGIN).is_none_or(is_own)
+}
+
+/// Returns whether a page on the loopback allows these headers, and whether it allows the host alone.
+/// `None` if no header can have these values. For the fuzzer.
+#[doc(hidden)]
+#[must_use]
+pub fn page_allows(host: &[u8], origin: Option<&[u8]>) -> Option<[bool; 2]> {
+    let mut headers = HeaderMap::from_iter([(header::HOST, HeaderValue::from_bytes(host).ok()?)]);
+    let is_allowed_alone = allows(&Address::default(), &headers);
+    if let Some(origin) = origin {
+        headers.insert(header::ORIGIN, HeaderValue::from_bytes(origin).ok()?);
+    }
+    Some([allows(&Address::default(), &headers), is_allowed_alone])
 }
 
 #[cfg(test)]

@@ -14,8 +14,8 @@
 //! | `jobs`, `results` | runs such a line as a terminal would, and shows its output |
 //! | `content`, `picker` | downloads and previews; the choice of a directory |
 
-mod actions;
-mod address;
+pub(crate) mod actions;
+pub(crate) mod address;
 pub(crate) mod command;
 mod content;
 mod form;
