@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use cs_proto::api::{Problem, ProblemCode, Space};
+use cs_proto::api::{Candidate, Problem, ProblemCode, Space, choose_space};
 
 use crate::client::Client;
 
@@ -25,29 +25,17 @@ pub(crate) async fn find_space(client: &Client, named: Option<&str>) -> Result<S
     one_of(status.spaces, named)
 }
 
-pub(crate) fn one_of(spaces: Vec<Space>, named: Option<&str>) -> Result<Space, Problem> {
-    let folders: Vec<String> = spaces.iter().filter_map(|space| space.folder.clone()).collect();
-    let is_inner =
-        |dir: &String| folders.iter().any(|outer| outer != dir && Path::new(dir).starts_with(outer));
-    let is_meant = |space: &Space| match named {
-        Some(named) => space.name == named || space.id.starts_with(named),
-        None => !space.folder.as_ref().is_some_and(is_inner),
-    };
-    let mut meant = spaces.into_iter().filter(is_meant);
-    match (meant.next(), meant.next()) {
-        (Some(space), None) => Ok(space),
-        (None, _) => Err(Problem::new(
-            ProblemCode::NotFound,
-            "There is no such space.",
-            "`cosync status` lists the spaces of this device.",
-        )),
-        (Some(one), Some(other)) => {
-            let names: Vec<String> = [one, other].into_iter().chain(meant).map(|space| space.name).collect();
-            Err(Problem::new(
-                ProblemCode::Usage,
-                format!("This device has more than one space: {}.", names.join(", ")),
-                "Choose one with `--space NAME`, or go to its folder.",
-            ))
-        }
-    }
+/// Chooses among the spaces of a status, by the rule of the node.
+pub(crate) fn one_of(mut spaces: Vec<Space>, named: Option<&str>) -> Result<Space, Problem> {
+    let folders = || spaces.iter().filter_map(|space| space.folder.as_ref());
+    let is_inner = |dir: &String| folders().any(|outer| outer != dir && Path::new(dir).starts_with(outer));
+    let candidates = spaces.iter().map(|space| Candidate {
+        id: &space.id,
+        name: &space.name,
+        is_inner: space.folder.as_ref().is_some_and(is_inner),
+        is_listed: true,
+    });
+    let id = choose_space(candidates, named)?;
+    let at = spaces.iter().position(|space| space.id == *id).expect("it is one of the candidates");
+    Ok(spaces.swap_remove(at))
 }

@@ -99,6 +99,24 @@ fn commands_use_the_space_of_the_current_directory_and_paths_on_disk() {
 }
 
 #[test]
+fn all_commands_choose_a_space_by_one_rule() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let first = a.share(&lab.folder("first", &[]), &[]);
+    let id = first["space"].as_str().unwrap();
+    let (name, longer) = (&id[..8], &id[..9]);
+    a.json(&["share", lab.folder("second", &[]).to_str().unwrap(), "--name", name]);
+    assert_eq!(a.json(&["status", "-s", name])["spaces"][0]["name"], name, "a name comes before an ID");
+    assert_eq!(a.json(&["status", "-s", longer])["spaces"][0]["name"], "first");
+    for command in ["ls", "ignore"] {
+        a.json(&[command, "-s", name]);
+    }
+    for named in [&["-s", "no such"][..], &["-s", ""], &[]] {
+        assert_eq!(a.problem(&[&["ignore"], named].concat()), a.problem(&[&["ls"], named].concat()));
+    }
+}
+
+#[test]
 fn a_space_that_was_joined_without_a_folder_gets_one_later() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
