@@ -189,7 +189,9 @@ mod tests {
         assert!(why(to_join(&home, &root.join("file/below"))).contains("not a directory"));
         assert!(why(to_join(&home, &root.join("dangling"))).contains("no such file"));
         assert!(to_join(&home, &root.join("missing")).is_ok());
-        assert!(why(to_join(&home, Path::new("/proc/missing"))).contains("it cannot be created"));
+        // Linux grants a process all access to this directory, also without root, but creates nothing.
+        #[cfg(target_os = "linux")]
+        assert!(why(to_join(&home, Path::new("/proc/self/fd/new"))).contains("it cannot be created"));
         assert!(!root.join("missing").exists());
     }
 
