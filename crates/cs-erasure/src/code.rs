@@ -333,7 +333,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kernel::product_by_element;
+    use crate::compare_kernels;
 
     fn bytes(len: usize, seed: u64) -> Vec<u8> {
         let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
@@ -346,62 +346,16 @@ mod tests {
         (0..len).map(|_| next()).collect()
     }
 
-    /// Rebuilds shards with every kernel, at odd addresses, and compares them with the lost ones.
-    fn rebuilds(data: usize, parity: usize, len: usize, shift: usize, seed: u64) {
+    /// Compares the kernels on random shards, with random losses.
+    fn compare(data: usize, parity: usize, len: usize, shift: usize, seed: u64) {
         let code = Code::new(data, parity).expect("in range");
         let len = if code.shape.is_wide() { len & !1 } else { len };
-        let mut whole: Vec<Vec<u8>> = (0..data).map(|i| bytes(len, seed + i as u64)).collect();
-        let mut parities = vec![vec![0; len]; parity];
-        code.encode(&whole, &mut parities).expect("shards that fit");
-        whole.append(&mut parities);
+        let shards: Vec<Vec<u8>> = (0..data).map(|i| bytes(len, seed + i as u64)).collect();
         let mut numbers: Vec<usize> = (0..data + parity).collect();
         numbers.sort_by_key(|i| bytes(8, seed ^ *i as u64));
-        let (available, wanted) = numbers.split_at(data);
-        let wanted = &wanted[..1 + seed as usize % wanted.len()];
-        let repair = code.repair(available, wanted).expect("enough shards");
-        let backing: Vec<Vec<u8>> =
-            repair.sources().iter().map(|i| [&vec![1; shift], &whole[*i][..]].concat()).collect();
-        let sources: Vec<&[u8]> = backing.iter().map(|shard| &shard[shift..]).collect();
-        for kernel in Kernel::available() {
-            let mut out = vec![vec![0xee; len + shift]; wanted.len()];
-            let mut targets: Vec<&mut [u8]> = out.iter_mut().map(|shard| &mut shard[shift..]).collect();
-            repair.run_with(kernel, &sources, &mut targets);
-            for (index, out) in wanted.iter().zip(&out) {
-                assert!(
-                    out[shift..] == whole[*index][..],
-                    "{kernel:?} ({data}, {parity}) {len} shard {index}"
-                );
-            }
-        }
-    }
-
-    /// Computes parity with every kernel, at odd addresses, and compares it with the matrix.
-    fn agrees(data: usize, parity: usize, len: usize, shift: usize, seed: u64) {
-        let code = Code::new(data, parity).expect("in range");
-        let len = if code.shape.is_wide() { len & !1 } else { len };
-        let backing: Vec<Vec<u8>> = (0..data).map(|i| bytes(len + shift, seed + i as u64)).collect();
-        let sources: Vec<&[u8]> = backing.iter().map(|shard| &shard[shift..]).collect();
-        let rows: Vec<u16> = (0..parity * data).map(|i| code.coefficient(i / data, i % data)).collect();
-        let mut expected = vec![vec![0; len]; parity];
-        let mut targets: Vec<&mut [u8]> = expected.iter_mut().map(|shard| &mut shard[..]).collect();
-        product_by_element(&rows, &sources, &mut targets, code.shape.is_wide(), false);
-        for kernel in Kernel::available() {
-            let mut out = vec![vec![0xee; len + shift + 1]; parity];
-            let mut targets: Vec<&mut [u8]> =
-                out.iter_mut().map(|shard| &mut shard[shift..shift + len]).collect();
-            code.encode_with(kernel, &sources, &mut targets);
-            for (row, (out, expected)) in out.iter().zip(&expected).enumerate() {
-                assert_eq!(
-                    out[shift..shift + len],
-                    expected[..],
-                    "{kernel:?} ({data}, {parity}) {len} row {row}"
-                );
-                assert!(
-                    out[..shift].iter().chain(&out[shift + len..]).all(|byte| *byte == 0xee),
-                    "{kernel:?}"
-                );
-            }
-        }
+        let (available, lost) = numbers.split_at(data);
+        let repair = code.repair(available, &lost[..1 + seed as usize % parity]).expect("enough shards");
+        compare_kernels(&code, &repair, &shards, shift);
     }
 
     /// With `--nocapture`, this shows which kernels of this processor the other tests compare.
@@ -453,8 +407,8 @@ mod tests {
             (600, 200),
         ];
         for (i, (data, parity)) in geometries.into_iter().enumerate() {
-            agrees(data, parity, [2, 64, 66, 130][i % 4], i % 3, i as u64);
-            rebuilds(data, parity, [130, 66, 64, 2][i % 4], i % 3, !0 >> (i + 1));
+            compare(data, parity, [2, 64, 66, 130][i % 4], i % 3, i as u64);
+            compare(data, parity, [130, 66, 64, 2][i % 4], i % 3, !0 >> (i + 1));
         }
     }
 
@@ -468,8 +422,7 @@ mod tests {
             more in prop::sample::select(vec![0usize, 0, 0, 220]), swap: bool,
         ) {
             let (data, parity) = if swap { (data + more, parity) } else { (data, parity + more) };
-            agrees(data, parity, len.min(200_000 / (data * parity)), shift, seed >> 1);
-            rebuilds(data, parity, len.min(200_000 / (data * parity)), shift, seed >> 1);
+            compare(data, parity, len.min(200_000 / (data * parity)), shift, seed >> 1);
         }
     }
 }

@@ -9,6 +9,7 @@ mod any;
 mod checksum;
 mod code;
 mod columns;
+mod comparison;
 mod decode;
 mod fault;
 mod gf16;
@@ -29,6 +30,7 @@ pub use any::AnyCode;
 #[cfg(feature = "checksum")]
 pub use checksum::{Checksum, ShardKey};
 pub use code::Code;
+pub use comparison::compare_kernels;
 pub use fault::{ConfigError, Refused};
 pub use lrc::Lrc;
 pub use plans::Plans;

@@ -6,8 +6,8 @@
 //! loads and stores by pointer. The functions that other modules call check the safety conditions,
 //! in release builds too.
 //!
-//! The tests compare every kernel of the processor with `scalar`. The tests for NEON can run under
-//! QEMU:
+//! The tests and the fuzzer compare every kernel of the processor with `scalar`. The tests for NEON
+//! can run under QEMU:
 //!
 //! ```sh
 //! export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
