@@ -88,7 +88,7 @@ impl LanDiscovery {
         loop {
             match self.events.recv_async().await {
                 Ok(event) => {
-                    if let Some(event) = self.read(&event) {
+                    if let Some(event) = lan_event(self.me, &event) {
                         return Some(event);
                     }
                 }
@@ -144,20 +144,6 @@ impl LanDiscovery {
         self.announced = Some((port, full_name));
         Ok(())
     }
-
-    fn read(&self, event: &ServiceEvent) -> Option<LanEvent> {
-        match event {
-            ServiceEvent::ServiceResolved(service) => {
-                let peer = node_of(&service.fullname).filter(|peer| *peer != self.me)?;
-                Some(LanEvent::Found { peer, addrs: addresses(service), txt: texts(service) })
-            }
-            ServiceEvent::ServiceRemoved(_, full_name) => {
-                let peer = node_of(full_name).filter(|peer| *peer != self.me)?;
-                Some(LanEvent::Lost { peer })
-            }
-            _ => None,
-        }
-    }
 }
 
 impl Drop for LanDiscovery {
@@ -180,6 +166,23 @@ impl core::fmt::Debug for LanDiscovery {
 fn check(txt: &[(&str, &str)]) -> Result<(), LanError> {
     let is_short = |(key, value): &(&str, &str)| key.len() + value.len() < TEXT_BYTES_MAX;
     if txt.len() <= TEXTS_MAX && txt.iter().all(is_short) { Ok(()) } else { Err(LanError::Malformed) }
+}
+
+/// Reads what the mDNS daemon has received. Public for the fuzzer.
+#[doc(hidden)]
+#[must_use]
+pub fn lan_event(me: NodeId, event: &ServiceEvent) -> Option<LanEvent> {
+    match event {
+        ServiceEvent::ServiceResolved(service) => {
+            let peer = node_of(&service.fullname).filter(|peer| *peer != me)?;
+            Some(LanEvent::Found { peer, addrs: addresses(service), txt: texts(service) })
+        }
+        ServiceEvent::ServiceRemoved(_, full_name) => {
+            let peer = node_of(full_name).filter(|peer| *peer != me)?;
+            Some(LanEvent::Lost { peer })
+        }
+        _ => None,
+    }
 }
 
 fn node_of(full_name: &str) -> Option<NodeId> {

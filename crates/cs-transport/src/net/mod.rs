@@ -64,7 +64,7 @@ pub use config::{BindError, EndpointConfig};
 pub use counters::Counters;
 pub use endpoint::Endpoint;
 pub use event::{DialFault, DialId, Event, Events, RpcToken, SendRefused, SessionEnd, SessionId};
-pub use lan::{LanDiscovery, LanError, LanEvent};
+pub use lan::{LanDiscovery, LanError, LanEvent, lan_event};
 pub use mapping::{MappingConfig, PortMapping};
 pub use names::{Names, Resolved};
 pub use pace::Rates;
