@@ -4,12 +4,12 @@
 use std::env;
 use std::sync::LazyLock;
 
-use cs_fuzz::{TARGETS, Target};
+use cs_fuzz::{Target, targets};
 
 static TARGET: LazyLock<&Target> = LazyLock::new(|| {
     let name = env::var("FUZZ_TARGET").unwrap_or_default();
-    TARGETS.iter().find(|target| target.name == name).unwrap_or_else(|| {
-        let names: Vec<&str> = TARGETS.iter().map(|target| target.name).collect();
+    targets().find(|target| target.name == name).unwrap_or_else(|| {
+        let names: Vec<&str> = targets().map(|target| target.name).collect();
         panic!("FUZZ_TARGET is \"{name}\"; it must be one of {}", names.join(", "))
     })
 });

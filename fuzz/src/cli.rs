@@ -1,5 +1,12 @@
 //! What people type on the command line, and in the browser.
 
+use crate::Target;
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("cli_moment", moment, moment_seeds),
+    Target::new("cli_page_address", page_address, page_address_seeds),
+];
+
 /// Reads a past time. The exact text for it must read as the same time.
 pub fn moment(bytes: &[u8]) -> bool {
     let read = cs_cli::moment_twice(&String::from_utf8_lossy(bytes));

@@ -4,7 +4,21 @@ use cs_crdt::three_way::{self, Keep};
 use cs_crdt::wire::{Change, SNAPSHOT_VERSION};
 use cs_crdt::{Document, EditError, Expand, Fold, Id, Path, Presence, Schema, Transaction, Value};
 
+use crate::Target;
 use crate::laws::{bytes_of, join, one_encoding, same_value, split};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("crdt_change", change, change_seeds),
+    Target::new("crdt_changes", changes, changes_seeds),
+    Target::new("crdt_history", history, history_seeds),
+    Target::new("crdt_json", json, json_seeds),
+    Target::new("crdt_presence", presence, presence_seeds),
+    Target::new("crdt_schedule", schedule, schedule_seeds),
+    Target::new("crdt_schema", schema, schema_seeds),
+    Target::new("crdt_snapshot", snapshot, snapshot_seeds),
+    Target::new("crdt_three_way", three_way, three_way_seeds),
+    Target::new("crdt_update", update, update_seeds),
+];
 
 /// Decodes a change.
 pub fn change(bytes: &[u8]) -> bool {

@@ -10,7 +10,22 @@ use cs_crypto::recovery::{self, Share};
 use cs_crypto::sealed::StorageSecret;
 use cs_crypto::secret_file::{self, Cost};
 
+use crate::Target;
 use crate::laws::{join, split};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("crypto_epoch", epoch, epoch_seeds),
+    Target::new("crypto_hpke", hpke, hpke_seeds),
+    Target::new("crypto_invite", invite, invite_seeds),
+    Target::new("crypto_noise", noise, noise_seeds),
+    Target::new("crypto_prekeys", prekeys, prekeys_seeds),
+    Target::new("crypto_protocol", protocol, protocol_seeds),
+    Target::new("crypto_ratchet", ratchet, ratchet_seeds),
+    Target::new("crypto_ratchet_state", ratchet_state, ratchet_state_seeds),
+    Target::new("crypto_sealed_chunk", sealed_chunk, sealed_chunk_seeds),
+    Target::new("crypto_secret_file", secret_file, secret_file_seeds),
+    Target::new("crypto_share", share, share_seeds),
+];
 
 const ALICE: [u8; 32] = [1; 32];
 const BOB: [u8; 32] = [2; 32];

@@ -10,8 +10,16 @@ use cs_dht::{
 };
 use cs_identity::Signed;
 
+use crate::Target;
 use crate::identity::{key, node};
 use crate::laws::{bytes_of, join, one_encoding, split};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("dht_machine", machine, machine_seeds),
+    Target::new("dht_record", record, record_seeds),
+    Target::new("dht_reply", reply, reply_seeds),
+    Target::new("dht_request", request, request_seeds),
+];
 
 const NOW_MS: u64 = 1_700_000_000_000;
 

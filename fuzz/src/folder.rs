@@ -1,12 +1,23 @@
 //! The files of cs-folder that users and crashes can change: ignore rules, the list and the packs
-//! of old versions, and the refs of a git repository.
+//! of old versions, and the refs of a git repository. Also the versions that peers send.
 
 use cs_folder::ignore::{LOCAL_IGNORE_FILE, Patterns, take_over_stignore};
 use cs_folder::{
-    ChunkKey, Folder, Index, MemVfs, Options, RelPath, Retention, Scope, Version, Vfs, count_old_files,
-    is_pack, packed_refs, version_of_document,
+    ChunkKey, ChunkList, ChunkRef, Content, FileVersion, Folder, Index, MemVfs, Options, RelPath, Retention,
+    Scope, Version, Vfs, count_old_files, is_pack, packed_refs, version_of_document,
 };
 use data_encoding::HEXLOWER;
+
+use crate::Target;
+use crate::laws::{bytes_of, one_encoding};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("folder_file_version", file_version, file_version_seeds),
+    Target::new("folder_ignore", ignore, ignore_seeds),
+    Target::new("folder_kept_list", kept_list, kept_list_seeds),
+    Target::new("folder_pack", pack, pack_seeds),
+    Target::new("folder_packed_refs", git_refs, git_refs_seeds),
+];
 
 /// Reads rules in the syntax of git and of Syncthing. Accepts them if they can be taken over.
 pub fn ignore(bytes: &[u8]) -> bool {
@@ -90,4 +101,32 @@ pub fn git_refs(bytes: &[u8]) -> bool {
 pub fn git_refs_seeds() -> Vec<Vec<u8>> {
     let id = "1f".repeat(20);
     vec![format!("# pack-refs with: peeled\n{id} refs/tags/a/b\n^{id}\n").into_bytes()]
+}
+
+/// Decodes a version of a file or directory, as a sealed operation contains it.
+pub fn file_version(bytes: &[u8]) -> bool {
+    if let Ok(version) = FileVersion::from_bytes(bytes) {
+        if let Some((what, to)) = version.departure() {
+            assert_eq!(version.clone().with_departure(what, &to), version);
+        }
+        if let Some(origin) = version.origin() {
+            assert_eq!(version.clone().with_origin(&origin), version);
+        }
+    }
+    one_encoding(bytes, FileVersion::from_bytes, |version| bytes_of(|out| version.encode(out)))
+}
+
+/// A file, a directory, a link and a removal.
+pub fn file_version_seeds() -> Vec<Vec<u8>> {
+    let path = || RelPath::new(b"notes/todo.md".to_vec()).expect("a path");
+    let chunks =
+        ChunkList::Inline(vec![ChunkRef { id: [1; 32], len: 10 }, ChunkRef { id: [2; 32], len: 20 }]);
+    let contents = [
+        Content::File { size: 30, exec: true, mtime_ns: -5, chunks },
+        Content::File { size: 0, exec: false, mtime_ns: 5, chunks: ChunkList::Inline(Vec::new()) },
+        Content::Dir,
+        Content::Symlink { target: b"../elsewhere".to_vec() },
+        Content::Deleted,
+    ];
+    contents.map(|content| bytes_of(|out| FileVersion::new(path(), content).encode(out))).to_vec()
 }

@@ -8,8 +8,16 @@ use cs_gossip::reconcile::{
 use cs_gossip::wire::{Ask, Broadcast, Message, MessageId, Way, Word};
 use cs_gossip::{Config, Gossip, Input, Lane};
 
+use crate::Target;
 use crate::identity::node;
 use crate::laws::{bytes_of, join, one_encoding, split};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("gossip_machine", machine, machine_seeds),
+    Target::new("gossip_message", message, message_seeds),
+    Target::new("gossip_reconcile", reconcile, reconcile_seeds),
+    Target::new("gossip_reconcile_message", reconcile_message, reconcile_message_seeds),
+];
 
 /// Decodes a message of a topic.
 pub fn message(bytes: &[u8]) -> bool {

@@ -10,11 +10,30 @@ use cs_identity::person::{
 use cs_identity::trust::{Attestation, Attested, Level, Petnames, Policy, WebOfTrust};
 use cs_identity::wire::whole;
 use cs_identity::{
-    Area, BlindPath, CloneProof, NodeId, OpId, Rights, SecretKey, Signed, SpaceId, StateClaim, TIME_END_MS,
-    Tag, Unverified,
+    Area, BlindPath, CloneProof, NodeId, OpId, Rights, SecretKey, Signable, Signature, Signed, SpaceId,
+    StateClaim, TIME_END_MS, Tag, Unverified,
 };
 
-use crate::laws::{bytes_of, encoded, join, one_encoding, split, unverified};
+use crate::Target;
+use crate::laws::{bytes_of, join, one_encoding, split};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("identity_area", area, area_seeds),
+    Target::new("identity_attestation", attestation, attestation_seeds),
+    Target::new("identity_chain", chain, chain_seeds),
+    Target::new("identity_claim", claim, claim_seeds),
+    Target::new("identity_clone", clone, clone_seeds),
+    Target::new("identity_graph", graph, graph_seeds),
+    Target::new("identity_path", path, path_seeds),
+    Target::new("identity_people", people, people_seeds),
+    Target::new("identity_person", person, person_seeds),
+    Target::new("identity_petnames", petnames, petnames_seeds),
+    Target::new("identity_policy", policy, policy_seeds),
+    Target::new("identity_presentation", presentation, presentation_seeds),
+    Target::new("identity_statement", statement, statement_seeds),
+    Target::new("identity_text", text, text_seeds),
+    Target::new("identity_trust", trust, trust_seeds),
+];
 
 /// Decodes a blinded path.
 pub fn path(bytes: &[u8]) -> bool {
@@ -284,6 +303,21 @@ pub fn statement_seeds() -> Vec<Vec<u8>> {
 pub fn graph_seeds() -> Vec<Vec<u8>> {
     let history = history();
     vec![join(history.iter().map(Signed::bytes)), join(history.iter().rev().map(Signed::bytes))]
+}
+
+/// Decodes a signed value without a check of its signature. The fuzzer cannot make signatures, but
+/// a hostile author can sign anything.
+pub(crate) fn unverified<T: Signable>(bytes: &[u8]) -> Result<Signed<T>, T::Error> {
+    Unverified::from_bytes(bytes).map(Unverified::assume_verified)
+}
+
+/// Encodes a signed value again, with its original signature.
+pub(crate) fn encoded<T: Signable>(signed: &Signed<T>) -> Vec<u8> {
+    let signature =
+        signed.bytes().last_chunk::<{ Signature::LEN }>().expect("a signed value ends with a signature");
+    let mut bytes = bytes_of(|out| signed.value().encode(out));
+    bytes.extend_from_slice(signature);
+    bytes
 }
 
 pub(crate) fn key(number: u8) -> SecretKey {

@@ -2,11 +2,9 @@
 
 use std::fmt::Debug;
 
-use cs_identity::{Signable, Signature, Signed, Unverified};
-
 /// Checks a format with one encoding for each value. Accepted bytes must be the encoding of their
 /// value, and no strict prefix of them may be accepted. Returns whether `bytes` were accepted.
-pub(crate) fn one_encoding<'a, T: PartialEq + Debug, E: Debug>(
+pub fn one_encoding<'a, T: PartialEq + Debug, E: Debug>(
     bytes: &'a [u8],
     decode: impl Fn(&'a [u8]) -> Result<T, E>,
     encode: impl Fn(&T) -> Vec<u8>,
@@ -21,7 +19,7 @@ pub(crate) fn one_encoding<'a, T: PartialEq + Debug, E: Debug>(
 
 /// Checks a format in which a value can have several encodings. The encoder's output must decode to
 /// the same value.
-pub(crate) fn same_value<T: PartialEq + Debug, E: Debug>(
+pub fn same_value<T: PartialEq + Debug, E: Debug>(
     value: &T,
     decode: impl Fn(&[u8]) -> Result<T, E>,
     encode: impl Fn(&T) -> Vec<u8>,
@@ -33,23 +31,8 @@ pub(crate) fn same_value<T: PartialEq + Debug, E: Debug>(
     );
 }
 
-/// Decodes a signed value without a check of its signature. The fuzzer cannot make signatures, but
-/// a hostile author can sign anything.
-pub(crate) fn unverified<T: Signable>(bytes: &[u8]) -> Result<Signed<T>, T::Error> {
-    Unverified::from_bytes(bytes).map(Unverified::assume_verified)
-}
-
-/// Encodes a signed value again, with its original signature.
-pub(crate) fn encoded<T: Signable>(signed: &Signed<T>) -> Vec<u8> {
-    let signature =
-        signed.bytes().last_chunk::<{ Signature::LEN }>().expect("a signed value ends with a signature");
-    let mut bytes = bytes_of(|out| signed.value().encode(out));
-    bytes.extend_from_slice(signature);
-    bytes
-}
-
 /// Splits an input into messages, as [`join`] writes them. Any bytes are a valid list of messages.
-pub(crate) fn split(mut bytes: &[u8]) -> Vec<&[u8]> {
+pub fn split(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut messages = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk::<2>() {
         let length = usize::from(u16::from_be_bytes(*length)).min(rest.len());
@@ -61,7 +44,7 @@ pub(crate) fn split(mut bytes: &[u8]) -> Vec<&[u8]> {
 }
 
 /// Joins messages to one input, each after its length in two bytes.
-pub(crate) fn join<M: AsRef<[u8]>>(messages: impl IntoIterator<Item = M>) -> Vec<u8> {
+pub fn join<M: AsRef<[u8]>>(messages: impl IntoIterator<Item = M>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for message in messages {
         let length = u16::try_from(message.as_ref().len()).expect("seeds are short");
@@ -72,7 +55,7 @@ pub(crate) fn join<M: AsRef<[u8]>>(messages: impl IntoIterator<Item = M>) -> Vec
 }
 
 /// Returns the bytes that an encoder appends.
-pub(crate) fn bytes_of(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+pub fn bytes_of(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode(&mut bytes);
     bytes

@@ -2,7 +2,13 @@
 
 use cs_merge::{Commented, Method, fuller, propose};
 
+use crate::Target;
 use crate::laws::{join, split};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("merge_commented", commented, commented_seeds),
+    Target::new("merge_file", file, file_seeds),
+];
 
 /// Merges a name, a base and two sides in every way.
 pub fn file(bytes: &[u8]) -> bool {

@@ -9,8 +9,18 @@ use cs_shard::{
     RolesInput, Subnet, Summary, Top, Tree, TreeConfig, TreeInput, Weight, Zone,
 };
 
+use crate::Target;
 use crate::identity::node;
 use crate::laws::{bytes_of, join, one_encoding, split};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("shard_map", map, map_seeds),
+    Target::new("shard_roles", roles, roles_seeds),
+    Target::new("shard_roles_message", roles_message, roles_message_seeds),
+    Target::new("shard_summary", summary, summary_seeds),
+    Target::new("shard_tree", tree, tree_seeds),
+    Target::new("shard_tree_message", tree_message, tree_message_seeds),
+];
 
 /// Decodes a partition map.
 pub fn map(bytes: &[u8]) -> bool {

@@ -4,8 +4,14 @@ use cs_identity::{OpId, Signed, SpaceId};
 use cs_store::Operation;
 use cs_store::segment::{Coding, Label, Packer, SegmentInfo};
 
-use crate::identity::{key, place};
-use crate::laws::{encoded, one_encoding, unverified};
+use crate::Target;
+use crate::identity::{encoded, key, place, unverified};
+use crate::laws::one_encoding;
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("store_operation", operation, operation_seeds),
+    Target::new("store_segment", segment, segment_seeds),
+];
 
 /// Decodes a signed operation. The signature is not checked, since the fuzzer cannot make one.
 pub fn operation(bytes: &[u8]) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cs_fuzz::TARGETS;
+use cs_fuzz::targets;
 
 /// Maximum bytes of all stored inputs, so that a clone of the repository stays small.
 const MAX_CORPUS: u64 = 1 << 20;
@@ -20,14 +20,14 @@ fn names(folder: &Path) -> BTreeSet<String> {
 
 #[test]
 fn every_target_has_a_corpus_and_a_name_of_its_own() {
-    let targets: BTreeSet<String> = TARGETS.iter().map(|target| target.name.to_owned()).collect();
-    assert_eq!(TARGETS.len(), targets.len(), "two targets have the same name");
-    assert_eq!(targets, names(&here("corpus")), "run the binary `seeds`, as README.md says");
+    let own: BTreeSet<String> = targets().map(|target| target.name.to_owned()).collect();
+    assert_eq!(targets().count(), own.len(), "two targets have the same name");
+    assert_eq!(own, names(&here("corpus")), "run the example `seeds`, as README.md says");
 }
 
 #[test]
 fn every_seed_is_accepted_by_its_target() {
-    for target in TARGETS {
+    for target in targets() {
         for (number, seed) in (target.seeds)().iter().enumerate() {
             assert!((target.run)(seed), "{} refuses its seed {number}", target.name);
         }
@@ -37,7 +37,7 @@ fn every_seed_is_accepted_by_its_target() {
 #[test]
 fn no_known_input_breaks_a_target() {
     let mut total = 0;
-    for target in TARGETS {
+    for target in targets() {
         let folder = here("corpus").join(target.name);
         for name in names(&folder) {
             let bytes = fs::read(folder.join(&name)).expect("readable");
@@ -51,7 +51,7 @@ fn no_known_input_breaks_a_target() {
 /// Does what a fuzzer tries first: cuts each seed, and changes it in a few places.
 #[test]
 fn seeds_cut_and_altered_break_no_target() {
-    for target in TARGETS {
+    for target in targets() {
         for seed in (target.seeds)().iter().filter(|seed| seed.len() < 2048) {
             let step = seed.len() / 24 + 1;
             for at in (0..seed.len()).step_by(step) {

@@ -1,9 +1,7 @@
-//! Decoders of cs-node: messages between nodes, versions of files, invitations, recovery keys.
+//! Decoders of cs-proto: messages between nodes, calls of the local API, invitations, recovery keys.
 
 use std::net::SocketAddr;
 
-use cs_engine::rewrite_json;
-use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_proto::api::Call;
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
@@ -13,8 +11,21 @@ use cs_proto::wire::{
 };
 use data_encoding::BASE32_NOPAD;
 
-use crate::identity::{key, node, place};
-use crate::laws::{bytes_of, encoded, one_encoding, same_value, unverified};
+use crate::Target;
+use crate::identity::{encoded, key, node, place, unverified};
+use crate::laws::{one_encoding, same_value};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("proto_bundle", bundle, bundle_seeds),
+    Target::new("proto_call", call, call_seeds),
+    Target::new("proto_message", message, message_seeds),
+    Target::new("proto_purge_note", purge_note, purge_note_seeds),
+    Target::new("proto_purged_segments", purged_segments, purged_segments_seeds),
+    Target::new("proto_recovery_proof", recovery_proof, recovery_proof_seeds),
+    Target::new("proto_shortening", shortening, shortening_seeds),
+    Target::new("proto_ticket", ticket, ticket_seeds),
+    Target::new("proto_ticket_record", ticket_record, ticket_record_seeds),
+];
 
 /// Decodes a message between nodes. In CBOR, a value can have several encodings. This does no harm
 /// here, since these messages are neither signed nor hashed.
@@ -22,46 +33,6 @@ pub fn message(bytes: &[u8]) -> bool {
     let Ok(frame) = Frame::from_bytes(bytes) else { return false };
     same_value(&frame, Frame::from_bytes, Frame::to_bytes);
     true
-}
-
-/// Decodes a version of a file or directory, as a sealed operation contains it.
-pub fn file_version(bytes: &[u8]) -> bool {
-    if let Ok(version) = FileVersion::from_bytes(bytes) {
-        if let Some((what, to)) = version.departure() {
-            assert_eq!(version.clone().with_departure(what, &to), version);
-        }
-        if let Some(origin) = version.origin() {
-            assert_eq!(version.clone().with_origin(&origin), version);
-        }
-    }
-    one_encoding(bytes, FileVersion::from_bytes, |version| bytes_of(|out| version.encode(out)))
-}
-
-/// Reads two JSON texts with a zero byte between them, and writes the value of the second one in
-/// the layout of the first one.
-pub fn json_text(bytes: &[u8]) -> bool {
-    let mut texts = bytes.splitn(2, |byte| *byte == 0);
-    let (old, new) = (texts.next().unwrap_or_default(), texts.next().unwrap_or(bytes));
-    let (Some(plain), Some(text)) = (rewrite_json(b"", new), rewrite_json(old, new)) else { return false };
-    if rewrite_json(b"", old).is_none() {
-        // A mistake in the layout, such as a repeated key, may stay. No node rewrites such a text.
-        return false;
-    }
-    // `1.0` may have become `1`, so the values are compared in one layout.
-    assert_eq!(rewrite_json(&plain, &text).as_ref(), Some(&plain), "the layout changed the value");
-    true
-}
-
-/// Texts with each layout, a byte order mark, comments, and numbers in several forms.
-pub fn json_text_seeds() -> Vec<Vec<u8>> {
-    let seeds = [
-        "{\n\t\"z\": {},\n\t\"n\": 1.00\n}\0{\"n\":1,\"z\":{\"a\":[null]}}",
-        "[10.323759005323595]\0[10.323759005323597]",
-        "[2E3, \"\\u00e4\", true]\0[7,2000,\"ä\"]",
-        "\u{feff}{\r\n \"a\": 2\r\n}\r\n\0{\"a\":2,\"b\":-0.5}",
-        "{\"a\":1}\0// note\n{\"a\": 18446744073709551615, /* end */}",
-    ];
-    seeds.map(Vec::from).to_vec()
 }
 
 /// Reads a call of the local API. Whether its value stays text must not change its meaning.
@@ -241,21 +212,6 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
         .chain(frames.iter().map(Frame::to_bytes))
         .chain([compressed])
         .collect()
-}
-
-/// A file, a directory, a link and a removal.
-pub fn file_version_seeds() -> Vec<Vec<u8>> {
-    let path = || RelPath::new(b"notes/todo.md".to_vec()).expect("a path");
-    let chunks =
-        ChunkList::Inline(vec![ChunkRef { id: [1; 32], len: 10 }, ChunkRef { id: [2; 32], len: 20 }]);
-    let contents = [
-        Content::File { size: 30, exec: true, mtime_ns: -5, chunks },
-        Content::File { size: 0, exec: false, mtime_ns: 5, chunks: ChunkList::Inline(Vec::new()) },
-        Content::Dir,
-        Content::Symlink { target: b"../elsewhere".to_vec() },
-        Content::Deleted,
-    ];
-    contents.map(|content| bytes_of(|out| FileVersion::new(path(), content).encode(out))).to_vec()
 }
 
 /// An invitation with all optional fields, and one with none.

@@ -1,5 +1,11 @@
 //! Decoders of cs-transport for datagrams and streams.
 
+pub mod bittorrent;
+pub mod conversation;
+pub mod lan;
+pub mod paths;
+pub mod turn;
+
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 
 use cs_identity::SecretKey;
@@ -18,7 +24,29 @@ use cs_transport::wire::{
     ParkMessage, Proposal, Request, StreamKind, append_aes, classify, encode_length, names_aes,
 };
 
+use crate::Target;
 use crate::laws::{bytes_of, one_encoding};
+
+pub(crate) const TARGETS: &[Target] = &[
+    Target::new("transport_bittorrent", bittorrent::reply, bittorrent::reply_seeds),
+    Target::new("transport_card", paths::card, paths::card_seeds),
+    Target::new("transport_conversation", conversation::conversation, conversation::conversation_seeds),
+    Target::new("transport_handshake", handshake, handshake_seeds),
+    Target::new("transport_lan", lan::announcement, lan::announcement_seeds),
+    Target::new("transport_link", link, link_seeds),
+    Target::new("transport_nat_pmp", nat_pmp, nat_pmp_seeds),
+    Target::new("transport_parking", parking, parking_seeds),
+    Target::new("transport_pcp", pcp, pcp_seeds),
+    Target::new("transport_punch", paths::punch, paths::punch_seeds),
+    Target::new("transport_rpc", rpc, rpc_seeds),
+    Target::new("transport_signal", paths::signal, paths::signal_seeds),
+    Target::new("transport_stun", stun, stun_seeds),
+    Target::new("transport_turn_client", turn::client, turn::client_seeds),
+    Target::new("transport_turn_frames", turn::frames, turn::frames_seeds),
+    Target::new("transport_turn_offer", turn::offer, turn::offer_seeds),
+    Target::new("transport_turn_server", turn::server, turn::server_seeds),
+    Target::new("transport_upnp", upnp, upnp_seeds),
+];
 
 const NOW_MS: u64 = 1_700_000_000_000;
 
