@@ -93,9 +93,9 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "fuzz",
-        arguments: "[TARGET] [--seconds N] [--replay]",
+        arguments: "[TARGET|CRATE]... [--seconds N] [--replay]",
         about: "fuzz the decoders, or replay the known inputs",
-        takes: "a minute a target; --replay: a minute",
+        takes: "half a minute a target, after a build of its own; --replay: seconds",
         run: fuzz::run,
     },
     Task {
