@@ -1,9 +1,7 @@
 //! Ignore files, the default list, and rules that come from Syncthing.
 
-use std::path::Path;
-
 use super::harness::*;
-use crate::ignore::{DEFAULT_LIST, take_over_stignore};
+use crate::ignore::take_over_stignore;
 use crate::*;
 
 fn with_files(files: &[(&str, &[u8])]) -> Peer {
@@ -56,15 +54,6 @@ fn the_default_list_leaves_out_locks_but_no_work() {
         ".stversions/d/a",
     ];
     assert_sends(&mut with_files(&[(IGNORE_FILE, b"!kept~")]), &work, &litter);
-}
-
-#[test]
-fn the_manual_has_the_whole_default_list() {
-    let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../cs-node/manual/ignoring.md");
-    let manual = std::fs::read_to_string(manual).unwrap();
-    for pattern in DEFAULT_LIST.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        assert!(manual.contains(&format!("`{pattern}`")), "{pattern}");
-    }
 }
 
 /// The exception in the ignore file of `old` stands for a version without the default list.

@@ -1,8 +1,18 @@
-//! Folders that Syncthing has used.
+//! The default list of ignored files, and folders that Syncthing has used.
 
 use std::fs;
 
+use cs_folder::ignore::DEFAULT_LIST;
+
 use crate::harness::{LOCAL, Lab, until, until_file};
+
+#[test]
+fn the_manual_has_the_whole_default_list() {
+    let manual = include_str!("../../manual/ignoring.md");
+    for pattern in DEFAULT_LIST.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        assert!(manual.contains(&format!("`{pattern}`")), "{pattern}");
+    }
+}
 
 #[test]
 fn share_and_join_take_over_an_stignore_and_say_so() {
