@@ -94,8 +94,10 @@ fn a_relay_over_tcp_that_falls_silent_is_missed_and_used_again() {
     let (hub, contacts) = matrix::hub(&lab, &host);
     let node = matrix::node(&lab, "a", &home.hosts()[0], &contacts[..1]);
     wait_for_allocation(&node);
-    let signal =
-        |name| assert!(Command::new("kill").arg(name).arg(hub.pid().to_string()).status().unwrap().success());
+    let signal = |name| {
+        let kill = format!("kill {name} {}", hub.pid());
+        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+    };
     signal("-STOP");
     wait_for(&node, "A relay did not answer", Level::Waiting);
     signal("-CONT");

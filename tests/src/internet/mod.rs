@@ -11,6 +11,7 @@ mod rules;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
 
 pub use home::{Home, Kind};
@@ -87,7 +88,8 @@ impl Internet {
         netns::clean_up_after_the_dead();
         let number = BUILT.fetch_add(1, Ordering::Relaxed);
         let prefix = format!("{}{}-{number}", netns::PREFIX, std::process::id());
-        let Some(core) = Netns::add(&format!("{prefix}-core")) else {
+        let has_nft = Command::new("nft").arg("--version").output().is_ok();
+        let Some(core) = Netns::add(&format!("{prefix}-core")).filter(|_| has_nft) else {
             skipped("only root, with iproute2 and nftables, can build the networks of this test");
             return None;
         };

@@ -1,6 +1,6 @@
 //! Compares merges of text with those of `git merge-file` (CRDT-21). Needs git.
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, io::Write, path::Path, process::Command};
 
 use cs_crdt::three_way;
 
@@ -10,6 +10,9 @@ const CASES: usize = 100;
 
 #[test]
 fn texts_merge_as_in_git_with_no_more_conflicts() {
+    if git(&["--version"]).is_none() {
+        return skipped("git is not installed");
+    }
     let mut random = Random(1);
     let cases = (0..CASES).map(|_| [BASE.to_owned(), edited(&mut random), edited(&mut random)]);
     let conflicts = compare("random", cases);
@@ -20,17 +23,28 @@ fn texts_merge_as_in_git_with_no_more_conflicts() {
 #[test]
 fn the_history_of_a_real_text_merges_as_in_git() {
     const FILE: &str = "../cs-node/README.md";
-    let git = |arguments: &[&str]| {
-        String::from_utf8(Command::new("git").args(arguments).output().unwrap().stdout).unwrap()
-    };
-    if git(&["rev-parse", "--is-shallow-repository"]).trim() != "false" {
-        return eprintln!("not compared: this copy of the project has no history");
+    const VERSIONS: usize = 60;
+    let is_whole = git(&["rev-parse", "--is-shallow-repository"]).is_some_and(|it| it.trim() == "false");
+    let commits = git(&["log", "--reverse", "--format=%H", "--", FILE]).unwrap_or_default();
+    // A copy that was committed again has a history, but too short a one.
+    if !is_whole || commits.lines().count() < VERSIONS {
+        return skipped("needs git, and a clone with the history of the project");
     }
-    let commits = git(&["log", "--reverse", "--format=%H", "--", FILE]);
-    let texts: Vec<String> =
-        commits.lines().take(60).map(|commit| git(&["show", &format!("{commit}:{FILE}")])).collect();
+    let show = |commit| git(&["show", &format!("{commit}:{FILE}")]).unwrap();
+    let texts: Vec<String> = commits.lines().take(VERSIONS).map(show).collect();
     let conflicts = compare("history", texts.windows(3).map(|three| [1, 0, 2].map(|at| three[at].clone())));
     assert!((5..50).contains(&conflicts), "{conflicts} conflicts: one outcome is too rare");
+}
+
+/// Returns what git prints. `None` if it fails, or is not installed.
+fn git(arguments: &[&str]) -> Option<String> {
+    let done = Command::new("git").args(arguments).output().ok()?;
+    done.status.success().then(|| String::from_utf8(done.stdout).unwrap())
+}
+
+/// Bypasses the output capture of the tests, so that a skip does not look like a success.
+fn skipped(why: &str) {
+    let _ = writeln!(std::io::stdout(), "\nskipped: {why}");
 }
 
 /// Merges each base with its two sides, here and in git. Returns the number of conflicts.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
@@ -117,6 +118,10 @@ fn ignored_by_git(dir: &Path, paths: &[String]) -> BTreeSet<String> {
 /// git gets all names and patterns in the composed form, and the folder gets either form.
 #[test]
 fn a_scan_leaves_out_the_files_that_git_ignores() {
+    if Command::new("git").arg("--version").output().is_err() {
+        // Bypasses the output capture of the tests, so that a skip does not look like a success.
+        return drop(writeln!(std::io::stdout(), "\nskipped: git is not installed"));
+    }
     let (disk, mut dice) = (tempfile::tempdir().unwrap(), Dice(noise(57, 1 << 18).into_iter()));
     let (mut peer, mut files) = (Peer::new(0), Vec::new());
     for round in 0..120 {

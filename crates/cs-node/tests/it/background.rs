@@ -7,7 +7,7 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::harness::{LOCAL, Lab, until};
+use crate::harness::{LOCAL, Lab, signal, until};
 
 #[test]
 fn a_node_in_the_background_answers_at_once_and_down_waits_for_its_end() {
@@ -81,8 +81,7 @@ fn a_node_that_was_killed_leaves_nothing_in_the_way() {
     let folder = lab.folder("notes", &[("a", "one")]);
     let started = node.up(&[]);
     node.json(&["share", folder.to_str().unwrap()]);
-    let killed = Command::new("kill").args(["-KILL", &started["pid"].to_string()]).status().unwrap();
-    assert!(killed.success());
+    assert!(signal("KILL", &started["pid"]));
     until("the end of the node", || (node.run(&["status"]).code == 4).then_some(()));
     assert_eq!(node.up(&[])["node"], started["node"]);
     assert_eq!(node.space()["name"], "notes");

@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use crate::harness::{Done, Lab, bare};
+use crate::harness::{Done, Lab, bare, signal};
 
 #[test]
 fn a_planted_fault_fails_its_step_and_nothing_is_left_behind() {
@@ -30,17 +30,12 @@ fn a_signal_ends_the_nodes_and_removes_their_folders() {
         nodes.clear();
         assert_ne!(told.read_line(&mut nodes).unwrap(), 0, "it ended before its nodes ran");
     }
-    assert!(signal("-TERM", &demo.id().to_string()));
+    assert!(signal("TERM", demo.id()));
     let done = Done::of(demo.wait_with_output().unwrap());
     assert_eq!(done.code, 1);
     assert!(done.err.starts_with("error: Stopped by a signal"), "{}", done.err);
     let pids: Vec<&str> = nodes.split("(process ").skip(1).filter_map(|p| p.split(')').next()).collect();
     assert_eq!(pids.len(), 4, "{nodes}");
-    assert!(pids.iter().all(|pid| !signal("-0", pid)), "{pids:?}");
+    assert!(pids.iter().all(|pid| !signal("0", pid)), "{pids:?}");
     assert_eq!(fs::read_dir(&tmp).unwrap().count(), 0);
-}
-
-/// Sends a signal to a process. Returns whether the process exists.
-fn signal(kind: &str, pid: &str) -> bool {
-    Command::new("kill").args([kind, pid]).stderr(Stdio::null()).status().unwrap().success()
 }

@@ -1,7 +1,8 @@
 //! Nodes as processes, which end with the test, and functions that wait for a condition.
 
+use std::fmt::Display;
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::channel;
@@ -141,6 +142,19 @@ fn spawn(command: &mut Command) -> Child {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
+/// Sends a signal by its name. Returns whether the process exists. Uses the shell's own `kill`,
+/// since small systems lack the program.
+pub(crate) fn signal(name: &str, pid: impl Display) -> bool {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("kill -{name} {pid}")]).stderr(Stdio::null()).status().unwrap().success()
+}
+
+/// Reports that the calling test is skipped, and why. Bypasses the output capture of the tests, so
+/// that a skip does not look like a success.
+pub(crate) fn skipped(why: &str) {
+    let _ = writeln!(std::io::stdout(), "\nskipped: {why}");
+}
+
 /// A process in the foreground. It is killed if the test ends early.
 pub(crate) struct Foreground(Child);
 
@@ -155,9 +169,7 @@ impl Foreground {
 
     /// Sends a signal by its name.
     pub(crate) fn signal(&self, name: &str) {
-        let sent =
-            Command::new("kill").args([&format!("-{name}"), &self.0.id().to_string()]).status().unwrap();
-        assert!(sent.success());
+        assert!(signal(name, self.0.id()));
     }
 
     /// Waits for its end, and returns its exit code and standard error.
@@ -193,7 +205,7 @@ impl Done {
         if let Ok(output) = output.recv_timeout(DEADLINE) {
             return Self::of(output.unwrap());
         }
-        let _ = Command::new("kill").args(["-KILL", &pid.to_string()]).status();
+        signal("KILL", pid);
         panic!("it does not end: {command:?}");
     }
 

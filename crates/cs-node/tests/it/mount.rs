@@ -14,13 +14,15 @@ use cs_node::api::{Layout, Reply, Request};
 use cs_node::folder::{ChunkRef, wire};
 use data_encoding::BASE64;
 
-use crate::harness::{Foreground, LOCAL, Lab, Node, until, until_file};
+use crate::harness::{Foreground, LOCAL, Lab, Node, skipped, until, until_file};
 
 /// The size of a file in bytes. Its list of chunks is too long to fit into its operation.
 const FILM: u32 = 40_000_000;
 
 fn film() -> Vec<u8> {
-    (0..FILM / 4).flat_map(|n| n.wrapping_mul(2_654_435_761).to_le_bytes()).collect()
+    let mut film = vec![0; FILM as usize];
+    blake3::Hasher::new().finalize_xof().fill(&mut film);
+    film
 }
 
 /// Two nodes. The second one only lists what the first one has.
@@ -68,8 +70,7 @@ pub(crate) fn mount(lab: &Lab, node: &Node) -> Option<(Foreground, PathBuf)> {
     let dir = lab.folder("mnt", &[]);
     let name = dir.to_str().unwrap();
     if let Some(why) = obstacle() {
-        // Bypasses the output capture of the tests, so that a skip does not look like a success.
-        let _ = writeln!(std::io::stdout(), "\nskipped: what needs a mount, since {why}");
+        skipped(&format!("what needs a mount, since {why}"));
         let problem = node.problem(&["mount", name]);
         assert_eq!(problem["exit_code"], 1, "{problem}");
         return None;

@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::harness::{Foreground, Lab, Node, until, until_file};
+use crate::harness::{Foreground, Lab, Node, skipped, until, until_file};
 use crate::mount::{join_listed, mount, names};
 
 /// Two nodes. The second one only lists the files of the first, and has the mount.
@@ -271,6 +271,6 @@ fn locks_and_memory_maps_work_between_the_mount_and_the_folder() {
     let lab = Lab::new();
     let Some(_setting) = setting(&lab, |dir| put(dir, &[("f", "0123456789")])) else { return };
     let python = Command::new("python3").args(["-c", LOCKS_AND_MAPS]).current_dir(lab.path("")).output();
-    let done = python.expect("python3 is installed");
+    let Ok(done) = python else { return skipped("python3 is not installed") };
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
 }

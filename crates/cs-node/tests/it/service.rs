@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use crate::harness::{Done, Lab, Node};
+use crate::harness::{Done, Lab, Node, skipped};
 
 const UNITS: &str = "user/.config/systemd/user";
 
@@ -85,7 +85,7 @@ fn each_state_directory_has_a_unit_that_systemd_accepts_whatever_its_path() {
             let done = Done::of(done);
             assert!(done.code == 0 && !done.err.contains("cosync"), "{done:?}");
         }
-        Err(_) => println!("\nskipped: systemd-analyze is not installed"),
+        Err(_) => skipped("systemd-analyze is not installed"),
     }
     assert_eq!(service(&lab, &odd, "remove").code, 0);
     assert_eq!(units(&lab), [lab.path(UNITS).join("cosync.service")]);
