@@ -84,6 +84,8 @@ pub(crate) fn purity(workspace: &Workspace) -> Command {
 pub(crate) fn doc_command() -> Command {
     let mut command = cargo();
     command.args(["doc", "--workspace", "--no-deps"]).env("RUSTDOCFLAGS", "-D warnings");
+    // With an example, cargo chooses the features of the tests, and reuses what clippy compiled.
+    command.args(["--lib", "--bins", "--example", "sim"]);
     command
 }
 

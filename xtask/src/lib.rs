@@ -122,15 +122,15 @@ const TASKS: &[Task] = &[
     Task {
         name: "ci",
         arguments: "",
-        about: "run all checks, and all tests together",
-        takes: "many minutes",
+        about: "run the matrix without single crates and other systems",
+        takes: "a quarter of an hour",
         run: matrix::ci,
     },
     Task {
         name: "test-matrix",
         arguments: "[--full] [--only WORD] [--list]",
-        about: "run all checks and tests, and compile each crate alone",
-        takes: "half an hour; --full: a few hours",
+        about: "run the checks and tests, and compile crates alone and for other systems",
+        takes: "twenty minutes; --full: a few hours",
         run: matrix::run,
     },
 ];

@@ -33,23 +33,48 @@ impl AddAssign for Tally {
 
 /// Runs a program to its end, without input.
 pub(crate) fn stream(command: &mut Command) -> Result<Run, Failure> {
-    let mut tests: Option<Tally> = None;
-    let mut skipped = 0;
+    stream_and(command, || {})
+}
+
+/// Does the same as [`stream`], and calls `on_line` for each line of standard output.
+pub(crate) fn stream_and(command: &mut Command, mut on_line: impl FnMut()) -> Result<Run, Failure> {
+    let mut output = String::new();
     let is_success = each_line(command, |line| {
         print!("{line}");
-        if let Some(tally) = closing_line(line) {
-            *tests.get_or_insert_default() += tally;
-        }
-        if line.starts_with("skipped: ") {
-            skipped += 1;
-        }
+        output += line;
+        on_line();
+    })?;
+    Ok(Run { is_success, tests: tally(&output) })
+}
+
+/// Runs a program to its end at the lowest priority. Appends all that it prints to `printed`.
+pub(crate) fn in_background(command: &Command, printed: &mut String) -> Result<Run, Failure> {
+    let mut nice = Command::new("nice");
+    nice.args(["-n", "19"]).arg(command.get_program()).args(command.get_args());
+    nice.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let done = nice.stdin(Stdio::null()).output();
+    let done = done.map_err(|error| Failure::new(format!("{}: {error}", words(command))))?;
+    let [stderr, stdout] = [&done.stderr, &done.stdout].map(|bytes| String::from_utf8_lossy(bytes));
+    *printed += &format!("+ {}\n{stderr}{stdout}", words(command));
+    Ok(Run { is_success: done.status.success(), tests: tally(&stdout) })
+}
+
+/// Returns whether [`in_background`] works on this machine.
+pub(crate) fn has_nice() -> bool {
+    answers(Command::new("nice").arg("true"))
+}
+
+/// Adds up the results of all test runners in an output. `None` if it has none.
+fn tally(output: &str) -> Option<Tally> {
+    let mut tally = output.lines().filter_map(closing_line).reduce(|mut sum, more| {
+        sum += more;
+        sum
     })?;
     // libtest counts a test that reports itself as skipped among the passed ones.
-    if let Some(tally) = &mut tests {
-        tally.skipped += skipped;
-        tally.passed = tally.passed.saturating_sub(skipped);
-    }
-    Ok(Run { is_success, tests })
+    let skipped = output.lines().filter(|line| line.starts_with("skipped: ")).count();
+    tally.skipped += skipped;
+    tally.passed = tally.passed.saturating_sub(skipped);
+    Some(tally)
 }
 
 /// Runs a program that must succeed.
