@@ -13,7 +13,6 @@ use crate::backup::guesses::Guesses;
 use crate::backup::{Action, View};
 use crate::base::archive::Archive;
 use crate::base::context::Context;
-use crate::base::ports;
 use crate::base::troubles::{Of, Trouble};
 
 #[derive(Default)]
@@ -75,7 +74,7 @@ impl Client {
                 Output::Send(to, what) => view.send(cx, to, what),
                 Output::Disconnect(keeper) => {
                     if let Some(link) = view.links.get(&keeper) {
-                        cx.push(ports::Output::Close { session: link.session });
+                        cx.outbox.close(link.session);
                     }
                 }
                 Output::Event(event) => self.tasks.push_back(Task::Event(event)),

@@ -17,7 +17,6 @@ use crate::backup::history::{self, History};
 use crate::backup::{Action, KeeperTerms, Keepers, View};
 use crate::base::context::Context;
 use crate::base::event::Event;
-use crate::base::ports::Output;
 
 /// The time between two looks whether the directory is there.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -81,7 +80,7 @@ impl Keepers {
     fn stop(&mut self, cx: &mut Context, view: &View<'_>, stop: Stop) {
         if self.store.is_open() {
             // An offer ends only with its session. The members connect again at once.
-            view.links.values().for_each(|link| cx.push(Output::Close { session: link.session }));
+            view.links.values().for_each(|link| cx.outbox.close(link.session));
         }
         self.close_vault();
         if self.vault.stop.replace(stop) != Some(stop) {

@@ -5,7 +5,7 @@
 //! every time that it has seen in an operation. So an operation is always dated after those that it
 //! follows, also when wall clocks differ.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -24,7 +24,8 @@ use crate::base::changes::Changes;
 use crate::base::event::{Event, Severity};
 use crate::base::journal::Journal;
 use crate::base::key::Key;
-use crate::base::ports::{CommandId, Effect, Output, SessionId};
+use crate::base::outbox::Outbox;
+use crate::base::ports::{CommandId, SessionId};
 use crate::base::troubles::{Improved, Improvements, Of, Trouble, Troubles};
 
 /// Returns 32 unpredictable bytes at each call, for keys and nonces. A node takes them from the
@@ -102,7 +103,7 @@ pub(crate) struct Context {
     pub(crate) changes: Changes,
     pub(crate) troubles: Troubles,
     pub(crate) improvements: Improvements,
-    pub(crate) outbox: VecDeque<Effect>,
+    pub(crate) outbox: Outbox,
 }
 
 impl Context {
@@ -140,7 +141,7 @@ impl Context {
             changes: Changes::default(),
             troubles: Troubles::default(),
             improvements: Improvements::new(),
-            outbox: VecDeque::new(),
+            outbox: Outbox::default(),
         };
         cx.set_wall_clock(unix_ms);
         cx
@@ -228,17 +229,13 @@ impl Context {
         (self.entropy)()
     }
 
-    pub(crate) fn push(&mut self, output: Output) {
-        self.outbox.push_back(Effect::Output(output));
-    }
-
     /// Answers a call.
     pub(crate) fn respond(&mut self, id: CommandId, result: Result<Response, Problem>) {
-        self.outbox.push_back(Effect::Response { id, result });
+        self.outbox.respond(id, result);
     }
 
     pub(crate) fn send(&mut self, session: SessionId, lane: Lane, message: &Message) {
-        self.push(Output::Send { session, lane, bytes: message.to_bytes() });
+        self.outbox.send(session, lane, message.to_bytes());
     }
 
     pub(crate) fn event(&mut self, event: Event) {
@@ -249,7 +246,7 @@ impl Context {
         if is_kept_now && event.severity() >= Severity::Warn {
             self.journal.save(&mut self.store);
         }
-        self.push(Output::Event(event));
+        self.outbox.event(event);
     }
 
     /// Notes that a trouble was found.

@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `ports`, `config`, `connectivity`, `work` | the values that enter and leave the engine |
 //! | `context` | identity, time, store and outbox |
+//! | `outbox` | the effects that wait to leave, and the only way to a folder |
 //! | `key` | the secret key, which only signs and decrypts |
 //! | `archive` | the store, and the repair of its index |
 //! | `fault`, `answer`, `text` | refusals, answers and words for people |
 //! | `event`, `journal`, `changes`, `troubles` | what has happened, for `logs`, `watch` and `doctor` |
 //! | `pages` | a map from paths to values that takes little memory |
+//! | `watched` | a map from paths to values that notes its changes |
 //! | `holders` | the choice of the device or keeper from which content is fetched |
 
 pub(crate) mod answer;
@@ -22,8 +24,10 @@ pub(crate) mod fault;
 pub(crate) mod holders;
 pub(crate) mod journal;
 pub(crate) mod key;
+pub(crate) mod outbox;
 pub(crate) mod pages;
 pub(crate) mod ports;
 pub(crate) mod text;
 pub(crate) mod troubles;
+pub(crate) mod watched;
 pub(crate) mod work;

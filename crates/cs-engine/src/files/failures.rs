@@ -3,19 +3,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::{Command, Content, RelPath, Why};
+use cs_folder::{Content, RelPath, Why};
 
 use crate::base::context::{Context, at_the_latest};
 use crate::base::fault::Fault;
-use crate::files::paths::{Failure, PathState};
-use crate::files::plan::Wait;
+use crate::files::gate::Instruction;
+use crate::files::paths::{Failure, Flag, PathState};
 use crate::files::tree::{PathNode, Totals, Tree};
 use crate::files::{Files, FolderState, TROUBLE_RETRY};
 
 impl Files {
-    /// Whether nothing can be applied to a path now.
+    /// Whether a path has an edit without an operation, or has just failed.
     pub(crate) fn is_stuck(&self, path: &RelPath) -> bool {
-        Wait::of(self.paths.get(path)).is_some()
+        let state = self.paths.get(path);
+        state.is_unwritten || state.is_backing_off || state.is_edited
     }
 
     /// Whether the folder waits for content that no connected device has. `has_source` is true if
@@ -26,7 +27,8 @@ impl Files {
 
     /// Whether the folder cannot read a path, or a directory above it.
     pub(crate) fn cannot_reach(&self, path: &RelPath) -> bool {
-        path.ancestors().chain([path.clone()]).any(|at| self.paths.get(&at).fails_by(Why::is_out_of_reach))
+        let hidden = self.paths.flagged(Flag::OutOfReach);
+        !hidden.is_empty() && path.ancestors().chain([path.clone()]).any(|at| hidden.contains(&at))
     }
 
     /// Returns how many files this device knows of and could not give to another one.
@@ -42,14 +44,21 @@ impl Files {
     /// were changed or removed without the right to do so, or the folder cannot reach them.
     /// Returns whether the number has changed.
     pub(crate) fn count_altered(&mut self, tree: &Tree) -> bool {
-        let hidden = self.paths.with(|state| state.fails_by(Why::is_out_of_reach));
+        if !std::mem::take(&mut self.paths.needs_recount) {
+            return false;
+        }
+        let hidden = self.paths.flagged(Flag::OutOfReach).iter();
         let hidden = hidden.flat_map(|dir| tree.below(dir).map(|(path, _)| path));
-        let paths: BTreeSet<&RelPath> =
-            hidden.chain(self.paths.with(|state| state.refused.is_some())).collect();
+        let paths: BTreeSet<&RelPath> = hidden.chain(self.paths.flagged(Flag::Refused)).collect();
         let settled = paths.into_iter().filter_map(|path| tree.node(path)).filter(|node| node.is_settled());
         let altered =
             settled.filter_map(PathNode::winner).map(|winner| Totals::of(&winner.content).files).sum();
         std::mem::replace(&mut self.altered, altered) != altered
+    }
+
+    /// Notes that the versions of a path change, or what the folder holds there.
+    pub(super) fn doubt_altered(&mut self, path: &RelPath) {
+        self.paths.needs_recount |= self.paths.is_refused(path) || self.cannot_reach(path);
     }
 
     /// Returns the paths that may hold content for which no operation exists. Either the folder
@@ -59,7 +68,7 @@ impl Files {
             state.failure.as_ref().is_some_and(|it| it.why.is_none_or(Why::may_hide_content))
         };
         let failed = self.paths.with(may_hide).filter(|path| !tree.is_unsettled(path));
-        failed.chain(self.paths.with(|state| state.is_unwritten)).chain(&self.put_off)
+        failed.chain(self.paths.flagged(Flag::Unwritten)).chain(&self.put_off)
     }
 
     /// Handles a path that the folder cannot read or update. It is tried again later.
@@ -96,7 +105,7 @@ impl Files {
     /// edit, the next version replaces it. Otherwise the edit stays and is tried again.
     pub(crate) fn withdraw(&mut self, cx: &mut Context, path: RelPath, content: &Content, fault: Fault) {
         if fault == Fault::Forbidden {
-            self.send(cx, Command::Withdraw { path: path.clone() });
+            self.send(cx, Instruction::withdraw(path.clone()));
             self.paths
                 .edit(&path, |state| (state.failure, state.refused) = (None, Some(Totals::of(content))));
         } else {
@@ -107,7 +116,7 @@ impl Files {
     /// Leaves an edit in the folder until it can become an operation. Nothing replaces it until
     /// then.
     pub(crate) fn leave_edit(&mut self, cx: &mut Context, path: RelPath, why: String) {
-        self.send(cx, Command::Withdraw { path: path.clone() });
+        self.send(cx, Instruction::withdraw(path.clone()));
         self.paths.edit(&path, |state| state.is_unwritten = true);
         self.paths.fail(&path, why);
         self.retry_at = Some(cx.now + TROUBLE_RETRY);
@@ -115,29 +124,29 @@ impl Files {
 
     /// Leaves an edit in the folder without a failure, and reads it again within this time.
     pub(crate) fn read_again(&mut self, cx: &mut Context, path: &RelPath, within: Duration) {
-        self.send(cx, Command::Withdraw { path: path.clone() });
+        self.send(cx, Instruction::withdraw(path.clone()));
         self.paths.edit(path, |state| state.is_unwritten = true);
         at_the_latest(&mut self.retry_at, cx.now + within);
     }
 
     /// Asks the folder to report again the edits that could not become operations.
     pub(crate) fn write_again(&mut self, cx: &mut Context) {
-        for path in self.paths.with(|state| state.is_unwritten).cloned().collect::<Vec<_>>() {
+        for path in self.paths.flagged(Flag::Unwritten).clone() {
             self.paths.edit(&path, |state| (state.is_unwritten, state.is_edited) = (false, true));
-            self.send(cx, Command::Scan { scope: Some(path) });
+            self.send(cx, Instruction::scan(Some(path)));
         }
     }
 
-    /// Forgets the refused changes at and below a path. Returns those that are still in the folder,
-    /// and the number of those that were replaced.
-    pub(crate) fn take_refused(&mut self, top: &RelPath) -> (Vec<RelPath>, usize) {
-        let (mut refused, mut replaced) = (Vec::new(), 0);
+    /// Forgets the refused changes at and below a path, also those that were replaced. Returns
+    /// their number.
+    pub(crate) fn forget_refused(&mut self, top: &RelPath) -> usize {
+        let mut count = 0;
         self.paths.edit_all(|path, state| {
             if top.holds(path) {
-                refused.extend(state.refused.take().map(|_| path.clone()));
-                replaced += usize::from(std::mem::take(&mut state.was_replaced));
+                count +=
+                    state.refused.take().iter().len() + usize::from(std::mem::take(&mut state.was_replaced));
             }
         });
-        (refused, replaced)
+        count
     }
 }

@@ -522,6 +522,10 @@ impl Fetch {
         window: impl Fn(&NodeId) -> u64,
         asks: &mut Grouped,
     ) {
+        if self.peers.values().all(|owing| owing.chunks == 0) {
+            // The search would go through all parked chunks for nothing.
+            return;
+        }
         for peer in peers {
             let owing = self.peers.entry(*peer).or_default();
             if owing.bytes > 0 || owing.is_silent {

@@ -7,11 +7,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::{Command, Content, LocalChange, RelPath, Why, is_ignore_file};
+use cs_folder::{Content, LocalChange, RelPath, Why, is_ignore_file};
 
 use crate::base::context::Context;
+use crate::files::Files;
+use crate::files::gate::Instruction;
+use crate::files::plan::{Permit, Planner, Surroundings};
+use crate::files::reasons::Intent;
 use crate::files::tree::{PathNode, Tree};
-use crate::files::{Batch, Files};
 use crate::replica::Replica;
 
 /// The longest wait for the ignore files. After that, the folder joins without them.
@@ -37,18 +40,16 @@ pub(crate) struct IgnoreFile {
 }
 
 /// Returns the ignore files of the space that the folder lacks.
-fn lacking_ignore_files(tree: &Tree) -> Batch {
-    let version = |(path, node): (RelPath, PathNode)| {
-        let content = node.winner().map(|winner| winner.content.clone())?;
-        matches!(content, Content::File { .. }).then(|| (path, content, node.winning()))
-    };
-    tree.unsettled().filter(|(path, _)| is_ignore_file(path)).filter_map(version).collect()
+fn lacking_ignore_files(tree: &Tree) -> impl Iterator<Item = RelPath> {
+    let is_file =
+        |node: &PathNode| node.winner().is_some_and(|it| matches!(it.content, Content::File { .. }));
+    tree.unsettled().filter(move |(path, node)| is_ignore_file(path) && is_file(node)).map(|(path, _)| path)
 }
 
 impl IgnoreFile {
     /// Compares the ignore file again, after the user answered what to do with files that differ.
     pub(crate) fn doubt(&mut self, tree: &Tree) {
-        if !lacking_ignore_files(tree).is_empty() {
+        if lacking_ignore_files(tree).next().is_some() {
             *self = Self::default();
         }
     }
@@ -66,29 +67,38 @@ impl IgnoreFile {
 
 impl Files {
     /// Begins the first scan of a folder. If the folder joins and lacks ignore files of the space,
-    /// it gets them first: the command for that is returned.
-    pub(crate) fn begin_first_scan(&mut self, cx: &mut Context, tree: &Tree) -> Option<Command> {
+    /// it gets them first: the permits for that are returned.
+    pub(crate) fn begin_first_scan(
+        &mut self,
+        cx: &mut Context,
+        tree: &Tree,
+        around: &dyn Surroundings,
+    ) -> Vec<Permit> {
         if !self.is_open() {
-            return None;
+            return Vec::new();
         }
-        let is_joining = self.joining.ours.is_some();
-        let ignore_file = &mut self.joining.ignore_file;
-        ignore_file.tries += 1;
-        let may_wait = is_joining && ignore_file.tries <= TRIES;
-        let lacking = if may_wait { lacking_ignore_files(tree) } else { Batch::new() };
-        if lacking.is_empty() {
+        self.joining.ignore_file.tries += 1;
+        let mut permits = Vec::new();
+        if self.joining.ours.is_some() && self.joining.ignore_file.tries <= TRIES {
+            let planner = Planner { me: cx.me, files: self, tree, around };
+            permits.extend(
+                lacking_ignore_files(tree).filter_map(|it| planner.plan(Intent::IgnoreFile, &it).permit()),
+            );
+        }
+        if permits.is_empty() {
             self.scan_by_rules(cx);
-            return None;
+            return permits;
         }
+        let ignore_file = &mut self.joining.ignore_file;
         ignore_file.until = Some(cx.now + LIMIT);
-        ignore_file.awaited = lacking.iter().map(|(path, ..)| path.clone()).collect();
+        ignore_file.awaited = permits.iter().map(|permit| permit.path().clone()).collect();
         ignore_file.has_own = false;
-        Some(self.begin(lacking))
+        permits
     }
 
     fn scan_by_rules(&mut self, cx: &mut Context) {
         self.joining.ignore_file = IgnoreFile { is_settled: true, ..IgnoreFile::default() };
-        self.send(cx, Command::Scan { scope: None });
+        self.send(cx, Instruction::scan(None));
     }
 
     /// Handles the folder's answer for a path. After the answer for the last ignore file, the first
@@ -100,11 +110,7 @@ impl Files {
             return;
         }
         // The scan for the folder's own ignore files may have ended already.
-        if ignore_file.has_own {
-            self.send(cx, Command::Scan { scope: None })
-        } else {
-            self.scan_by_rules(cx)
-        }
+        if ignore_file.has_own { self.send(cx, Instruction::scan(None)) } else { self.scan_by_rules(cx) }
     }
 
     /// Notes that the folder has an ignore file of its own. The folder then begins a scan by
@@ -163,7 +169,7 @@ impl Files {
         let (now, later): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|change| is_ignore_file(&change.path));
         for change in later {
-            self.send(cx, Command::Withdraw { path: change.path });
+            self.send(cx, Instruction::withdraw(change.path));
         }
         now
     }

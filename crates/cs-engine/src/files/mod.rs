@@ -3,8 +3,11 @@
 //! - **State**: `tree` has the known and the last synced versions of each path, and `paths` its
 //!   local state. `selection` has the paths that this device keeps. `versions` lists all versions of
 //!   a file, and `failures` handles paths that fail.
-//! - **Versions of others**: `plan` decides about one path, and `updates` runs it for all. The
-//!   folder names the chunks that it lacks, and `transfers` and `fetch` ask peers for them.
+//! - **One gate**: `plan` decides whether a path changes, by the table in `reasons`. It returns a
+//!   permit, and `gate` sends no change to the folder without one. `parking` sets a path aside
+//!   until its reason to wait changes.
+//! - **Versions of others**: `updates` plans the paths that are not parked. The folder names the
+//!   chunks that it lacks, and `transfers` and `fetch` ask peers for them.
 //! - **Concurrent versions**: `merging` merges them, and lets them follow renames.
 //! - **Files that belong together**: `groups` changes the files of a database or repository at once.
 //! - **Local edits**: `edits` finds whether a change needs an operation, and `rollbacks` whether it
@@ -12,8 +15,7 @@
 //! - **Against loss**: `deletions` holds back mass deletions. `old_versions` releases only replaced
 //!   content, `overwrites` keeps the versions before a mass overwrite, and `orphans` lists old
 //!   versions whose operations are lost.
-//! - **Bytes**: `serving` sends chunks to peers, `reader` reads files, and `made` places files that
-//!   the core makes.
+//! - **Bytes**: `serving` sends chunks to peers, and `reader` reads files.
 
 mod carried;
 pub(crate) mod comparison;
@@ -21,16 +23,18 @@ pub(crate) mod deletions;
 mod edits;
 mod failures;
 pub(crate) mod fetch;
+pub(crate) mod gate;
 pub(crate) mod groups;
 pub(crate) mod ignoring;
-pub(crate) mod made;
 pub(crate) mod merging;
 mod old_versions;
 pub(crate) mod orphans;
 pub(crate) mod overwrites;
+mod parking;
 mod paths;
 pub(crate) mod plan;
 pub(crate) mod reader;
+pub(crate) mod reasons;
 mod rollbacks;
 pub(crate) mod selection;
 pub(crate) mod serving;
@@ -39,17 +43,15 @@ pub(crate) mod tree;
 mod updates;
 pub(crate) mod versions;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cs_folder::{ChunkRef, Command, Content, RelPath};
-use cs_identity::{OpId, SpaceId};
+use cs_folder::{ChunkRef, RelPath};
+use cs_identity::SpaceId;
 use cs_proto::api::{Problem, ProblemCode};
 
 use crate::base::context::Context;
 use crate::base::event::Event;
-use crate::base::ports::{Effect, Output};
 use crate::base::troubles::{Of, Trouble};
 use crate::files::carried::Carried;
 use crate::files::comparison::Joining;
@@ -58,8 +60,8 @@ use crate::files::groups::Groups;
 use crate::files::ignoring::IgnoreFile;
 use crate::files::old_versions::OldVersions;
 use crate::files::overwrites::Overwrites;
-use crate::files::paths::Paths;
-use crate::files::plan::Wait;
+use crate::files::parking::Audit;
+use crate::files::paths::{Flag, Paths};
 use crate::files::serving::Uploads;
 use crate::files::transfers::Transfers;
 use crate::files::tree::Tree;
@@ -81,9 +83,6 @@ pub(crate) enum FolderState {
     Ready,
     Failed(String),
 }
-
-/// Paths, each with a content and the versions that it belongs to.
-pub(crate) type Batch = Vec<(RelPath, Content, Vec<OpId>)>;
 
 /// The versions of a space.
 #[derive(Clone, Copy)]
@@ -117,9 +116,9 @@ pub(crate) struct Files {
     pub(crate) overwrites: Overwrites,
     /// The changed files that the last scan has not read.
     pub(crate) put_off: Vec<RelPath>,
-    /// For `status`, the first paths that waited in the last plan, with the reason and its
-    /// beginning.
-    waits: BTreeMap<RelPath, (Wait, Duration)>,
+    /// Whether a writer could endorse forked versions when the parked paths were last woken.
+    may_be_endorsed: bool,
+    audit: Audit,
     /// The last failure that was logged. The same one is not logged again.
     noted_failure: Option<String>,
     /// How many files of the space the folder lacks because of refused changes, or cannot read.
@@ -148,7 +147,8 @@ impl Files {
             old_versions: OldVersions::default(),
             overwrites: Overwrites::default(),
             put_off: Vec::new(),
-            waits: BTreeMap::new(),
+            may_be_endorsed: false,
+            audit: Audit::default(),
             noted_failure: None,
             altered: 0,
             opened_unix_ms: 0,
@@ -189,17 +189,10 @@ impl Files {
         self.deletions.end_hold(path);
     }
 
-    /// Sends a command to the folder, if it is open.
-    pub(crate) fn send(&self, cx: &mut Context, command: Command) {
-        if self.is_open() {
-            cx.outbox.push_back(Effect::Folder { space: self.space, command });
-        }
-    }
-
     /// Asks the driver to open the folder, if the space has one and its keys are known.
     pub(crate) fn open(&self, cx: &mut Context, replica: &Replica, create: bool) {
         if let (Some(dir), Some(chunk_key)) = (self.dir.clone(), replica.keys.chunk_key()) {
-            cx.push(Output::OpenFolder { space: self.space, dir, chunk_key, create });
+            cx.outbox.open_folder(self.space, dir, chunk_key, create);
         }
     }
 
@@ -231,6 +224,9 @@ impl Files {
         self.begin_opening(tree);
         (self.state, self.opened_unix_ms) = (FolderState::Scanning, cx.unix_ms());
         self.paths.cancel_if(|_| true);
+        self.paths.needs_recount = true;
+        self.deletions.doubt();
+        tree.wake_below(None);
         self.transfers.fetch.nothing_unwritten();
         self.joining.ignore_file = IgnoreFile::default();
         self.old_versions.reset();
@@ -255,7 +251,7 @@ impl Files {
 
     /// Notes that a scan has reported all edits.
     pub(crate) fn scanned(&mut self, cx: &mut Context) {
-        self.paths.edit_all(|_, state| state.is_edited = false);
+        self.paths.edit_flagged(Flag::Edited, |state| state.is_edited = false);
         self.noted_failure = None;
         cx.healed(Trouble::Folder, Of::Space(self.space));
     }

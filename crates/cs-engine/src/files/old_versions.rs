@@ -11,31 +11,25 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{Command, Content, Departure, KeptId, KeptVersion, RelPath, shows_document};
+use cs_folder::{Content, Departure, KeptId, KeptVersion, RelPath, shows_document};
 use cs_identity::OpId;
 
 use crate::base::context::{Context, at_the_latest};
 use crate::files::deletions::guard::QUIET;
+use crate::files::gate::Instruction;
 use crate::files::paths::Paths;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::versions::file_versions;
 use crate::files::{Files, View, orphans};
 use crate::replica::{Body, Replica};
 
-/// The shortest time between two reviews. Each goes through all conflicts and retained versions.
+/// The shortest time between two reviews. Each goes through all retained versions.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time after which the account of copies is asked again.
 const COPIES_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Files {
-    /// Notes a version that the tree is about to get, since it may be part of a mass overwrite.
-    pub(crate) fn note_version(&mut self, tree: &Tree, path: &RelPath, deps: &[OpId], new: &Head) {
-        if self.dir.is_some() {
-            self.overwrites.note(tree, path, deps, new, !self.is_open());
-        }
-    }
-
     /// Returns a function that lists the versions in the folder at a path that a user has replaced.
     pub(crate) fn replaced_versions(&self, view: View<'_>) -> impl Fn(&RelPath) -> Vec<OpId> {
         let resolve = resolver(view.replica);
@@ -88,7 +82,7 @@ impl Files {
         if self.overwrites.spared().next().is_some() {
             self.overwrites.accept(cx, &self.space);
             self.old_versions.doubt();
-            self.send(cx, Command::WaiveWarning);
+            self.send(cx, Instruction::waive_warning());
             at_the_latest(&mut self.retry_at, cx.now + QUIET);
         }
     }
@@ -102,7 +96,7 @@ impl Files {
         &mut self,
         cx: &mut Context,
         View { tree, replica }: View<'_>,
-        decide: impl FnOnce(&mut OldVersions, &Proof<'_>) -> Vec<Command>,
+        decide: impl FnOnce(&mut OldVersions, &Proof<'_>) -> Vec<Instruction>,
     ) {
         if !self.is_open() {
             return;
@@ -114,7 +108,7 @@ impl Files {
                     .then_some(Pin::UntilReview),
             };
         let proof = Proof { tree, paths: &self.paths, resolve: &resolver(replica), hold: &hold };
-        decide(&mut self.old_versions, &proof).into_iter().for_each(|command| self.send(cx, command));
+        decide(&mut self.old_versions, &proof).into_iter().for_each(|it| self.send(cx, it));
     }
 }
 
@@ -184,13 +178,41 @@ impl Proof<'_> {
     }
 }
 
+/// Old versions that a user has replaced. Only this module can find that.
+pub(super) struct Replaced(Vec<KeptId>);
+
+impl Replaced {
+    pub(super) fn into_ids(self) -> Vec<KeptId> {
+        self.0
+    }
+}
+
+/// The bytes of a side of a conflict.
+#[derive(Debug, Default)]
+struct Side {
+    paths: BTreeSet<RelPath>,
+    /// The old versions with these bytes. They are not judged while the side stays.
+    kept: Vec<(KeptId, KeptVersion)>,
+}
+
+impl Side {
+    fn keep(&mut self, id: KeptId, kept: KeptVersion) {
+        self.kept.retain(|(known, _)| *known != id);
+        self.kept.push((id, kept));
+    }
+}
+
 /// The old versions that the folder must keep.
 #[derive(Debug, Default)]
 pub(crate) struct OldVersions {
     retained: BTreeMap<KeptId, KeptVersion>,
-    /// The bytes of each side of a conflict, with its paths, until it is replaced or in the folder.
+    /// The bytes of each side of a conflict, until it is replaced or in the folder.
     /// The folder stores equal bytes once, so the only copy may be the old version of another path.
-    sides: BTreeMap<OpId, BTreeSet<RelPath>>,
+    sides: BTreeMap<OpId, Side>,
+    /// The sides with a path whose conflict has ended. All others stay until a conflict changes.
+    leaving: BTreeSet<OpId>,
+    /// The last value of [`Tree::conflict_changes`].
+    conflict_changes: u64,
     /// The paths that this device does not keep, and whose present bytes are among the old versions.
     /// Each has whether a copy elsewhere counted when the account was last asked.
     elsewhere: BTreeMap<RelPath, bool>,
@@ -202,77 +224,81 @@ pub(crate) struct OldVersions {
 
 impl OldVersions {
     /// Takes a report of the folder, and returns the answer.
-    fn take(&mut self, proof: &Proof<'_>, kept: Vec<(KeptId, KeptVersion)>) -> Vec<Command> {
+    fn take(&mut self, proof: &Proof<'_>, kept: Vec<(KeptId, KeptVersion)>) -> Vec<Instruction> {
         let retain = self.retract(proof);
         kept.iter().for_each(|(id, _)| _ = self.retained.remove(id));
-        let versions = self.judge(proof, kept);
-        retain.into_iter().chain([Command::Release { versions }]).collect()
+        retain.into_iter().chain([Instruction::release(self.judge(proof, kept))]).collect()
     }
 
     /// Releases the versions that were replaced since they were reported.
-    fn review(&mut self, now: Duration, proof: &Proof<'_>) -> Vec<Command> {
+    fn review(&mut self, now: Duration, proof: &Proof<'_>) -> Vec<Instruction> {
         if !self.is_in_doubt && self.reviewed_at.is_some_and(|at| now < at + REVIEW_INTERVAL) {
             return Vec::new();
         }
         self.reviewed_at = Some(now);
         let retain = self.retract(proof);
         let retained = std::mem::take(&mut self.retained);
-        let versions = self.judge(proof, retained);
-        retain.into_iter().chain((!versions.is_empty()).then_some(Command::Release { versions })).collect()
+        let replaced = self.judge(proof, retained);
+        retain.into_iter().chain((!replaced.0.is_empty()).then(|| Instruction::release(replaced))).collect()
     }
 
     /// Takes back the releases of content that may count again.
-    fn retract(&mut self, Proof { tree, paths, .. }: &Proof<'_>) -> Option<Command> {
-        let heads = |path: &RelPath| tree.node(path).map(PathNode::heads).unwrap_or_default();
-        let is_open = |path: &RelPath| {
-            tree.conflicts().contains(path) || tree.is_unsettled(path) || paths.is_applying(path)
-        };
-        self.sides.retain(|bytes, at| {
-            let has_them = |head: &Head| head.content.any_version() == Some(*bytes);
-            at.retain(|path| is_open(path) && heads(path).iter().any(has_them));
-            !at.is_empty()
-        });
+    fn retract(&mut self, Proof { tree, paths, .. }: &Proof<'_>) -> Option<Instruction> {
         let mut new = Vec::new();
-        for path in tree.conflicts() {
-            for Head { content, .. } in heads(path) {
-                if content
-                    .any_version()
-                    .is_some_and(|bytes| self.sides.entry(bytes).or_default().insert(path.clone()))
-                {
-                    new.push(content.clone());
+        if std::mem::replace(&mut self.conflict_changes, tree.conflict_changes()) != tree.conflict_changes() {
+            self.leaving.extend(self.sides.keys());
+            for path in tree.conflicts() {
+                for Head { content, .. } in tree.node(path).map(PathNode::heads).unwrap_or_default() {
+                    let is_new = |bytes| self.sides.entry(bytes).or_default().paths.insert(path.clone());
+                    new.extend(content.any_version().is_some_and(is_new).then(|| content.clone()));
                 }
             }
         }
+        std::mem::take(&mut self.leaving).into_iter().for_each(|bytes| self.review_side(tree, paths, bytes));
         match std::mem::take(&mut self.is_in_doubt) {
-            true => Some(Command::Retain { contents: None }),
-            false => (!new.is_empty()).then_some(Command::Retain { contents: Some(new) }),
+            true => Some(Instruction::retain(None)),
+            false => (!new.is_empty()).then(|| Instruction::retain(Some(new))),
         }
     }
 
-    /// Returns the versions that may go, and remembers those that the next review must judge.
-    fn judge(
-        &mut self,
-        proof: &Proof<'_>,
-        all: impl IntoIterator<Item = (KeptId, KeptVersion)>,
-    ) -> Vec<KeptId> {
+    /// Forgets the paths that no longer need the bytes of a side. After the last one, the next
+    /// review judges the old versions with these bytes.
+    fn review_side(&mut self, tree: &Tree, paths: &Paths, bytes: OpId) {
+        let Some(side) = self.sides.get_mut(&bytes) else { return };
+        side.paths.retain(|path| {
+            let is_open =
+                tree.conflicts().contains(path) || tree.is_unsettled(path) || paths.is_applying(path);
+            let heads = tree.node(path).map(PathNode::heads).unwrap_or_default();
+            is_open && heads.iter().any(|head| head.content.any_version() == Some(bytes))
+        });
+        if side.paths.is_empty() {
+            self.retained.extend(self.sides.remove(&bytes).into_iter().flat_map(|side| side.kept));
+        } else if !side.paths.is_subset(tree.conflicts()) {
+            self.leaving.insert(bytes);
+        }
+    }
+
+    /// Returns the versions that may go, and remembers those that must be judged again.
+    fn judge(&mut self, proof: &Proof<'_>, all: impl IntoIterator<Item = (KeptId, KeptVersion)>) -> Replaced {
         let mut released = Vec::new();
         for (id, kept) in all {
             let hold = (proof.hold)(&kept);
-            match hold.or_else(|| self.is_needed(proof, &kept).then_some(Pin::UntilReview)) {
-                None => released.push(id),
-                Some(Pin::UntilReview) => drop(self.retained.insert(id, kept)),
-                Some(Pin::UntilDoubt) => {}
+            let hold = hold.or_else(|| self.is_needed(proof, &kept).then_some(Pin::UntilReview));
+            match (hold, kept.content.any_version().and_then(|bytes| self.sides.get_mut(&bytes))) {
+                (Some(Pin::UntilDoubt), _) => {}
+                (_, Some(side)) => side.keep(id, kept),
+                (Some(Pin::UntilReview), None) => drop(self.retained.insert(id, kept)),
+                (None, None) => released.push(id),
             }
         }
-        released
+        Replaced(released)
     }
 
     fn is_needed(&mut self, proof: &Proof<'_>, kept: &KeptVersion) -> bool {
         let is_last_copy = proof.head_of(kept).is_some_and(|node| {
             !node.is_elsewhere() || !*self.elsewhere.entry(kept.path.clone()).or_default()
         });
-        let is_side = kept.content.any_version().is_some_and(|bytes| self.sides.contains_key(&bytes));
-        is_last_copy || is_side || !proof.is_known(kept)
+        is_last_copy || !proof.is_known(kept)
     }
 
     /// Asks for which paths that this device does not keep a copy counts, if that is due.
@@ -302,6 +328,7 @@ impl OldVersions {
     /// Notes that the folder was opened. It reports all old versions again.
     pub(super) fn reset(&mut self) {
         self.retained.clear();
+        self.sides.values_mut().for_each(|side| side.kept.clear());
     }
 
     /// Returns the bytes that must stay, as `Content::any_version` names them.
@@ -312,7 +339,7 @@ impl OldVersions {
 
 #[cfg(test)]
 mod tests {
-    use cs_folder::{ChunkList, ChunkRef, Content};
+    use cs_folder::{ChunkList, ChunkRef, Command, Content};
     use cs_identity::SecretKey;
 
     use super::*;
@@ -348,12 +375,14 @@ mod tests {
                 kept_unix_ms: 0,
             };
             let answer = self.old.take(&Self::proof(&self.tree, &self.paths), vec![(kept.id(), kept)]);
-            matches!(answer.last(), Some(Command::Release { versions }) if versions.len() == 1)
+            let last = answer.into_iter().next_back().map(Command::from);
+            matches!(last, Some(Command::Release { versions }) if versions.len() == 1)
         }
 
         fn review(&mut self) -> Vec<Command> {
             self.now += REVIEW_INTERVAL;
-            self.old.review(self.now, &Self::proof(&self.tree, &self.paths))
+            let answer = self.old.review(self.now, &Self::proof(&self.tree, &self.paths));
+            answer.into_iter().map(Command::from).collect()
         }
     }
 

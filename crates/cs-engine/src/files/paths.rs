@@ -1,11 +1,12 @@
 //! The local state of each path: what the folder is doing there, and what it holds beside the last
 //! synced version. A path at rest takes no memory.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use cs_folder::{Access, RelPath, VfsError, Why};
 use cs_identity::OpId;
 
+use crate::base::watched::Watched;
 use crate::files::tree::Totals;
 
 /// The local state of one path.
@@ -76,43 +77,55 @@ impl PathState {
     }
 }
 
-/// The numbers of paths in the states that are asked for too often to count them each time.
-#[derive(Debug, Default)]
-struct Counts {
-    applying: usize,
-    stranded: usize,
-    downloads: usize,
-    without_room: usize,
+/// The states that are asked for too often to search for them each time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Flag {
+    Applying,
+    Stranded,
+    PartialDownload,
+    NoRoom,
+    Edited,
+    Unwritten,
+    Refused,
+    OutOfReach,
 }
 
-impl Counts {
-    /// Changes a state. Returns whether it differs from that of a path at rest.
-    fn edit(&mut self, state: &mut PathState, edit: impl FnOnce(&mut PathState)) -> bool {
-        self.of(state).for_each(|count| *count -= 1);
-        edit(state);
-        self.of(state).for_each(|count| *count += 1);
-        *state != PathState::default()
-    }
+impl Flag {
+    const ALL: [Self; 8] = [
+        Self::Applying,
+        Self::Stranded,
+        Self::PartialDownload,
+        Self::NoRoom,
+        Self::Edited,
+        Self::Unwritten,
+        Self::Refused,
+        Self::OutOfReach,
+    ];
 
-    fn of(&mut self, state: &PathState) -> impl Iterator<Item = &mut usize> {
-        let counts = [
-            state.transfer.is_some().then_some(&mut self.applying),
-            state.is_stranded().then_some(&mut self.stranded),
-            state.has_download().then_some(&mut self.downloads),
-            state.fails_by(Why::is_disk_full).then_some(&mut self.without_room),
-        ];
-        counts.into_iter().flatten()
+    fn is_set(self, state: &PathState) -> bool {
+        match self {
+            Self::Applying => state.transfer.is_some(),
+            Self::Stranded => state.is_stranded(),
+            Self::PartialDownload => state.has_partial_download,
+            Self::NoRoom => state.fails_by(Why::is_disk_full),
+            Self::Edited => state.is_edited,
+            Self::Unwritten => state.is_unwritten,
+            Self::Refused => state.refused.is_some(),
+            Self::OutOfReach => state.fails_by(Why::is_out_of_reach),
+        }
     }
 }
 
 /// The local state of all paths.
 #[derive(Debug, Default)]
 pub(crate) struct Paths {
-    states: BTreeMap<RelPath, PathState>,
+    states: Watched<PathState>,
     at_rest: PathState,
-    counts: Counts,
+    flagged: [BTreeSet<RelPath>; Flag::ALL.len()],
     /// Whether a stranded transfer was cancelled. Its chunks may not be needed any more.
     pub(super) has_leftovers: bool,
+    /// Whether the paths that are refused or out of reach have changed since they were counted.
+    pub(super) needs_recount: bool,
 }
 
 impl Paths {
@@ -120,19 +133,51 @@ impl Paths {
         self.states.get(path).unwrap_or(&self.at_rest)
     }
 
+    /// Changes a state. Every change uses this method, so that the flags stay consistent.
     pub(super) fn edit(&mut self, path: &RelPath, edit: impl FnOnce(&mut PathState)) {
-        let mut state = self.states.remove(path).unwrap_or_default();
-        if self.counts.edit(&mut state, edit) {
-            self.states.insert(path.clone(), state);
+        let mut state = self.get(path).clone();
+        edit(&mut state);
+        self.replace(path, state);
+    }
+
+    fn replace(&mut self, path: &RelPath, state: PathState) {
+        let before = self.states.get(path).unwrap_or(&self.at_rest);
+        for flag in Flag::ALL.into_iter().filter(|flag| flag.is_set(before) != flag.is_set(&state)) {
+            let flagged = &mut self.flagged[flag as usize];
+            if !flagged.remove(path) {
+                flagged.insert(path.clone());
+            }
+            self.needs_recount |= matches!(flag, Flag::Refused | Flag::OutOfReach);
+        }
+        if state == self.at_rest {
+            self.states.remove(path);
+        } else {
+            self.states.set(path, state);
         }
     }
 
-    pub(super) fn edit_all(&mut self, mut edit: impl FnMut(&RelPath, &mut PathState)) {
-        self.states.retain(|path, state| self.counts.edit(state, |state| edit(path, state)));
+    /// Changes the paths that have a flag.
+    pub(super) fn edit_flagged(&mut self, flag: Flag, edit: impl Fn(&mut PathState)) {
+        self.flagged(flag).clone().iter().for_each(|path| self.edit(path, &edit));
     }
 
+    /// Changes all paths that are not at rest. That is too slow for each event.
+    pub(super) fn edit_all(&mut self, mut edit: impl FnMut(&RelPath, &mut PathState)) {
+        self.states.paths_with(|_| true).iter().for_each(|path| self.edit(path, |state| edit(path, state)));
+    }
+
+    pub(super) fn flagged(&self, flag: Flag) -> &BTreeSet<RelPath> {
+        &self.flagged[flag as usize]
+    }
+
+    /// Searches all paths that are not at rest. That is too slow for each event.
     pub(super) fn with(&self, is_it: impl Fn(&PathState) -> bool) -> impl Iterator<Item = &RelPath> {
         self.states.iter().filter(move |(_, state)| is_it(state)).map(|(path, _)| path)
+    }
+
+    /// Returns the paths whose state has changed since the last call.
+    pub(super) fn take_changed(&mut self) -> BTreeSet<RelPath> {
+        self.states.take_changed()
     }
 
     /// Notes that the folder is asked to apply these versions.
@@ -149,16 +194,16 @@ impl Paths {
 
     pub(super) fn cancel_if(&mut self, is_it: impl Fn(&Transfer) -> bool) {
         self.has_leftovers |= self.has_stranded();
-        self.edit_all(|_, state| _ = state.transfer.take_if(|transfer| is_it(transfer)));
+        self.edit_flagged(Flag::Applying, |state| _ = state.transfer.take_if(|transfer| is_it(transfer)));
     }
 
     /// Returns the paths that are being applied, with the versions that they will have.
     pub(super) fn transfers(&self) -> impl Iterator<Item = (&RelPath, &Vec<OpId>)> {
-        self.states.iter().filter_map(|(path, state)| Some((path, &state.transfer.as_ref()?.versions)))
+        self.applying().filter_map(|path| Some((path, &self.get(path).transfer.as_ref()?.versions)))
     }
 
     pub(crate) fn applying(&self) -> impl Iterator<Item = &RelPath> {
-        self.with(|state| state.transfer.is_some())
+        self.flagged(Flag::Applying).iter()
     }
 
     pub(crate) fn is_applying(&self, path: &RelPath) -> bool {
@@ -167,7 +212,7 @@ impl Paths {
 
     /// Returns the paths whose content is on no connected device.
     pub(crate) fn stranded(&self) -> impl Iterator<Item = &RelPath> {
-        self.with(PathState::is_stranded)
+        self.flagged(Flag::Stranded).iter()
     }
 
     pub(crate) fn is_stranded(&self, path: &RelPath) -> bool {
@@ -175,21 +220,21 @@ impl Paths {
     }
 
     pub(crate) fn has_stranded(&self) -> bool {
-        self.counts.stranded > 0
+        !self.flagged(Flag::Stranded).is_empty()
     }
 
     /// Returns how many paths are being applied, except the stranded ones.
     pub(crate) fn under_way(&self) -> usize {
-        self.counts.applying - self.counts.stranded
+        self.flagged(Flag::Applying).len() - self.flagged(Flag::Stranded).len()
     }
 
     pub(crate) fn has_downloads(&self) -> bool {
-        self.counts.downloads > 0
+        !self.flagged(Flag::Applying).is_empty() || !self.flagged(Flag::PartialDownload).is_empty()
     }
 
     /// Whether any file has no room on the disk.
     pub(crate) fn is_disk_full(&self) -> bool {
-        self.counts.without_room > 0
+        !self.flagged(Flag::NoRoom).is_empty()
     }
 
     pub(crate) fn lacks_room(&self, path: &RelPath) -> bool {
@@ -232,7 +277,7 @@ impl Paths {
 
     /// Returns the changes that this device had no right to make, with their sizes.
     pub(crate) fn refused(&self) -> impl Iterator<Item = (&RelPath, Totals)> {
-        self.states.iter().filter_map(|(path, state)| Some((path, state.refused?)))
+        self.flagged(Flag::Refused).iter().filter_map(|path| Some((path, self.get(path).refused?)))
     }
 
     pub(crate) fn is_refused(&self, path: &RelPath) -> bool {

@@ -1,49 +1,212 @@
-//! Decides what happens to a path, from its known versions, its last synced version and its local
-//! state. [`plan`] is pure: `updates` gathers its inputs, and carries out its result.
+//! Decides whether the folder changes at a path. Only this module can make a [`Permit`], and `gate`
+//! lets no change pass without one.
+//!
+//! A caller names only a path and an [`Intent`]. The [`Planner`] gathers the facts itself, also the
+//! new content: from the versions of the path, or from the feature that has prepared it. [`plan`]
+//! is a pure function of these facts.
 
-use std::fmt;
-
-use cs_folder::Content;
+use cs_folder::{Content, RelPath, is_ignore_file};
 use cs_identity::{NodeId, OpId};
 
 use crate::files::paths::PathState;
-use crate::files::tree::{Head, is_settled, winner, winning};
+use crate::files::reasons::{Intent, Wait, Waits};
+use crate::files::tree::{self, Head, PathNode, Tree, is_settled, winner, winning};
+use crate::files::{Files, FolderState};
 
-/// The last synced versions of a path: those whose content the folder holds.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Base<'a> {
-    pub(super) versions: &'a [OpId],
-    pub(super) standing: Standing,
+/// The result of planning a path.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Plan {
+    /// There is nothing to do for this intent.
+    Rest,
+    Permit(Permit),
+    Wait(Wait),
+}
+
+/// Allows one change of one path. Use it before anything else happens.
+#[derive(Debug, PartialEq, Eq)]
+#[must_use]
+pub(crate) struct Permit {
+    intent: Intent,
+    path: RelPath,
+    deed: Deed,
+}
+
+/// What the folder does at a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Deed {
+    /// It writes this content, which belongs to these versions.
+    Put(Content, Vec<OpId>),
+    /// It removes the file with these versions, before this Unix time.
+    Free { versions: Vec<OpId>, until_ms: u64 },
+    /// It removes the old versions at and below the path.
+    Purge,
+}
+
+/// What the planner must know of the rest of the space.
+pub(crate) trait Surroundings {
+    /// Returns the reasons that hold for all paths.
+    fn state(&self) -> Waits;
+
+    /// Whether a writer may still endorse the versions of a forked log.
+    fn may_be_endorsed(&self) -> bool;
+
+    /// Returns the work of other features that needs a path as it is.
+    fn claims(&self, path: &RelPath) -> Waits;
+
+    /// Returns what the feature behind an intent is about to do at a path.
+    fn prepared(&self, tree: &Tree, intent: Intent, path: &RelPath) -> Option<Deed>;
+}
+
+/// Gathers the facts about paths, and plans them.
+#[derive(Clone, Copy)]
+pub(crate) struct Planner<'a> {
+    pub(crate) me: NodeId,
+    pub(crate) files: &'a Files,
+    pub(crate) tree: &'a Tree,
+    pub(crate) around: &'a dyn Surroundings,
+}
+
+impl Planner<'_> {
+    pub(crate) fn plan(&self, intent: Intent, path: &RelPath) -> Plan {
+        self.plan_node(intent, path, self.tree.node(path).unwrap_or(&PathNode::default()))
+    }
+
+    /// The same as [`Self::plan`], for a caller that has a copy of the path's node.
+    pub(super) fn plan_node(&self, intent: Intent, path: &RelPath, node: &PathNode) -> Plan {
+        plan(intent, &self.facts(intent, path, node))
+    }
+
+    /// Returns a permit again, unless a reason to wait has arisen since it was made.
+    pub(crate) fn renew(&self, permit: Permit) -> Option<Permit> {
+        self.wait(permit.intent, &permit.path).is_none().then_some(permit)
+    }
+
+    /// Returns why a path cannot change now. Features ask this before they prepare a change.
+    pub(crate) fn wait(&self, intent: Intent, path: &RelPath) -> Option<Wait> {
+        intent.wait(self.reasons(intent, path))
+    }
+
+    /// Returns why no path can change now.
+    pub(crate) fn wait_of_all(&self, intent: Intent) -> Option<Wait> {
+        intent.wait(self.files.reasons() | self.around.state())
+    }
+
+    /// Returns the reasons that hold for a path: at least those that an intent minds.
+    pub(super) fn reasons(&self, intent: Intent, path: &RelPath) -> Waits {
+        self.facts(intent, path, self.tree.node(path).unwrap_or(&PathNode::default())).reasons()
+    }
+
+    fn facts<'a>(&'a self, intent: Intent, path: &'a RelPath, node: &'a PathNode) -> Facts<'a> {
+        let Self { me, files, tree, around } = *self;
+        let standing = if around.may_be_endorsed() && tree.awaits_endorsement(node) {
+            Standing::Forked
+        } else if tree.is_withdrawn(node) {
+            Standing::Void
+        } else {
+            Standing::Sound
+        };
+        // The search for a group is the most costly part.
+        let of_group = intent.minds().contains(Wait::GroupChange).then(|| files.groups.reasons(tree, path));
+        Facts {
+            me,
+            path,
+            heads: node.heads(),
+            base: &node.on_disk,
+            standing,
+            is_kept: !node.is_elsewhere(),
+            is_joining: files.joining.ours().is_some(),
+            state: files.paths.get(path),
+            consent: files.deletions.consent(path),
+            around: files.reasons() | around.state() | of_group.unwrap_or_default() | around.claims(path),
+            prepared: around.prepared(tree, intent, path),
+        }
+    }
+}
+
+impl Files {
+    /// Returns why a path cannot change now, as far as the folder and the versions show that. It
+    /// serves features that cannot borrow a [`Planner`], since they are a part of its surroundings.
+    pub(crate) fn foresee(&self, tree: &Tree, intent: Intent, path: &RelPath) -> Option<Wait> {
+        let (heads, base) = tree.node(path).map(|node| (node.heads(), &node.on_disk[..])).unwrap_or_default();
+        intent.wait(self.reasons() | local_reasons(self.paths.get(path), heads, base))
+    }
+
+    fn reasons(&self) -> Waits {
+        Waits::when(&[
+            (Wait::Closed, !self.is_open()),
+            (Wait::FirstScan, self.state == FolderState::Scanning),
+            (Wait::Question, self.joining.is_asking()),
+        ])
+    }
+}
+
+impl Plan {
+    pub(crate) fn permit(self) -> Option<Permit> {
+        if let Self::Permit(permit) = self { Some(permit) } else { None }
+    }
+}
+
+impl Permit {
+    pub(super) fn intent(&self) -> Intent {
+        self.intent
+    }
+
+    pub(crate) fn path(&self) -> &RelPath {
+        &self.path
+    }
+
+    pub(super) fn deed(&self) -> &Deed {
+        &self.deed
+    }
+
+    /// Returns what the path holds afterwards.
+    pub(crate) fn content(&self) -> &Content {
+        match &self.deed {
+            Deed::Put(content, _) => content,
+            Deed::Free { .. } | Deed::Purge => &Content::Deleted,
+        }
+    }
+
+    /// Allows a group to remove a member before it writes that member.
+    pub(super) fn removal(&self) -> Option<Self> {
+        let deed = Deed::Put(Content::Deleted, Vec::new());
+        (self.intent == Intent::Member).then(|| Self { intent: self.intent, path: self.path.clone(), deed })
+    }
+
+    #[cfg(test)]
+    pub(super) fn for_test(intent: Intent, path: RelPath, content: Content) -> Self {
+        Self { intent, path, deed: Deed::Put(content, Vec::new()) }
+    }
+}
+
+/// Everything that decides about a path.
+#[derive(Debug)]
+struct Facts<'a> {
+    me: NodeId,
+    path: &'a RelPath,
+    /// The versions that nothing supersedes.
+    heads: &'a [Head],
+    /// The last synced versions: those whose content the folder holds.
+    base: &'a [OpId],
+    standing: Standing,
+    is_kept: bool,
+    is_joining: bool,
+    state: &'a PathState,
+    consent: Consent,
+    /// The reasons that come from the space, the group and other features.
+    around: Waits,
+    prepared: Option<Deed>,
 }
 
 /// Whether the last synced versions still count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+enum Standing {
     /// They count, or nothing is known against them.
     Sound,
     /// Their log forked, nothing newer counts, and a writer may still endorse them.
     Forked,
     /// They will never count.
     Void,
-}
-
-/// What this device has at a path, and does there.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Local<'a> {
-    pub(super) me: NodeId,
-    pub(super) state: &'a PathState,
-    pub(super) claim: Option<Claim>,
-    pub(super) consent: Consent,
-}
-
-/// Work of another feature, which needs the path as it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Claim {
-    Merge,
-    /// The file may be a renamed one that this device does not keep.
-    Rename,
-    /// A command writes the file.
-    Write,
 }
 
 /// The decision of the deletion guard about a path.
@@ -55,236 +218,66 @@ pub(super) enum Consent {
     Given,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Plan<'a> {
-    /// The folder has what belongs there.
-    Rest,
-    /// The folder must get this content, which belongs to these versions.
-    Apply(&'a Content, Vec<OpId>),
-    Wait(Wait),
-}
-
-/// Why a path does not change now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wait {
-    Transfer,
-    Source,
-    Retry,
-    Unwritten,
-    Scan,
-    Endorsement,
-    Claim(Claim),
-    Operation,
-    Guard,
-    Person,
-}
-
-/// Plans one path. `heads` are its versions that nothing supersedes.
-pub(super) fn plan<'a>(heads: &'a [Head], base: Base<'_>, local: Local<'_>) -> Plan<'a> {
-    if is_settled(heads, base.versions) {
-        return Plan::Rest;
-    }
-    let versions = winning(heads);
-    if local.state.is_applying(&versions) {
-        return Plan::Wait(if local.state.is_stranded() { Wait::Source } else { Wait::Transfer });
-    }
-    let endorsement = (base.standing == Standing::Forked).then_some(Wait::Endorsement);
-    if let Some(wait) = Wait::of(local.state).or(endorsement).or(local.claim.map(Wait::Claim)) {
-        return Plan::Wait(wait);
-    }
-    match (winner(heads), local.consent) {
-        (None, _) if base.standing == Standing::Void => Plan::Apply(&Content::Deleted, versions),
-        (None, _) => Plan::Wait(Wait::Operation),
-        (Some(head), Consent::Given) => Plan::Apply(&head.content, versions),
-        (Some(head), _) if head.content != Content::Deleted || head.author == local.me => {
-            Plan::Apply(&head.content, versions)
-        }
-        (Some(_), Consent::Undecided) => Plan::Wait(Wait::Guard),
-        (Some(_), Consent::Held) => Plan::Wait(Wait::Person),
+fn plan(intent: Intent, facts: &Facts<'_>) -> Plan {
+    match (facts.deed(intent), intent.wait(facts.reasons())) {
+        (None, _) => Plan::Rest,
+        (Some(_), Some(wait)) => Plan::Wait(wait),
+        (Some(deed), None) => Plan::Permit(Permit { intent, path: facts.path.clone(), deed }),
     }
 }
 
-impl Wait {
-    /// Returns why nothing at all can be written to a path now.
-    pub(super) fn of(state: &PathState) -> Option<Self> {
-        match state {
-            PathState { is_unwritten: true, .. } => Some(Self::Unwritten),
-            PathState { is_backing_off: true, .. } => Some(Self::Retry),
-            PathState { is_edited: true, .. } => Some(Self::Scan),
-            _ => None,
-        }
-    }
-
-    /// Whether `status` sums up the paths with this reason, so that they need no lines of their
-    /// own.
-    pub(super) fn is_summed_up(self) -> bool {
-        matches!(self, Self::Transfer | Self::Source | Self::Guard | Self::Person)
-    }
-}
-
-impl fmt::Display for Wait {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match self {
-            Self::Transfer => "its content, which is on its way",
-            Self::Source => "a device that has its content",
-            Self::Retry => "another attempt after a failure",
-            Self::Unwritten => "your edit to be recorded",
-            Self::Scan => "a scan to read your edit",
-            Self::Endorsement => "a device that may write to confirm the version here; connect one",
-            Self::Claim(Claim::Merge) => "a merge of its versions",
-            Self::Claim(Claim::Rename) => "the rest of a possible rename",
-            Self::Claim(Claim::Write) => "a command that writes it",
-            Self::Operation => "the lost record of its version; connect a device, or save the file again",
-            Self::Guard => "further deletions, to see whether there are too many",
-            Self::Person => "your decision about its deletion",
+impl Facts<'_> {
+    /// Returns what an intent would do at the path. `None` if it has no business there.
+    fn deed(&self, intent: Intent) -> Option<Deed> {
+        let content = winner(self.heads).map_or(&Content::Deleted, |head| &head.content);
+        let versions = winning(self.heads);
+        let is_due = self.is_kept && !is_settled(self.heads, self.base);
+        let puts_newest = match intent {
+            Intent::Remote | Intent::Member => is_due,
+            Intent::Upkeep => is_due && *content == Content::Deleted,
+            Intent::Prefetch => is_due && content.size() > 0,
+            Intent::Cancel => {
+                let has_nothing_left = self.base.is_empty() && *content == Content::Deleted;
+                has_nothing_left && self.state.has_download() && !self.state.is_applying(&versions)
+            }
+            Intent::IgnoreFile => {
+                let is_file = matches!(content, Content::File { .. });
+                is_due && is_file && self.is_joining && is_ignore_file(self.path)
+            }
+            Intent::Restore => self.state.refused.is_some(),
+            Intent::Merge | Intent::Document | Intent::Write | Intent::Free | Intent::Purge => {
+                return self.prepared.clone();
+            }
         };
-        write!(f, "it waits for {what}")
+        puts_newest.then(|| Deed::Put(content.clone(), versions))
     }
+
+    fn reasons(&self) -> Waits {
+        let winner = winner(self.heads);
+        let is_deleted = winner.is_some_and(|it| it.content == Content::Deleted && it.author != self.me);
+        let of_versions = Waits::when(&[
+            (Wait::Endorsement, self.standing == Standing::Forked),
+            (Wait::Operation, winner.is_none() && self.standing != Standing::Void),
+            (Wait::Guard, is_deleted && self.consent == Consent::Undecided),
+            (Wait::Person, is_deleted && self.consent == Consent::Held),
+        ]);
+        self.around | local_reasons(self.state, self.heads, self.base) | of_versions
+    }
+}
+
+fn local_reasons(state: &PathState, heads: &[Head], base: &[OpId]) -> Waits {
+    let is_applying = state.transfer.is_some() && state.is_applying(&winning(heads));
+    Waits::when(&[
+        (Wait::Conflict, tree::losers(heads).next().is_some()),
+        (Wait::Source, is_applying && state.is_stranded()),
+        (Wait::Transfer, is_applying && !state.is_stranded()),
+        (Wait::Unwritten, state.is_unwritten),
+        (Wait::Retry, state.is_backing_off),
+        (Wait::Scan, state.is_edited),
+        (Wait::Refused, state.refused.is_some()),
+        (Wait::Version, !is_settled(heads, base)),
+    ])
 }
 
 #[cfg(test)]
-mod tests {
-    use cs_identity::SecretKey;
-    use proptest::prelude::*;
-    use proptest::sample::{select, subsequence};
-    use proptest::test_runner::RngSeed;
-    use proptest::{bool::weighted, collection::vec, option};
-
-    use super::*;
-    use crate::files::paths::Transfer;
-
-    #[derive(Clone, Debug)]
-    struct Case {
-        me: NodeId,
-        heads: Vec<Head>,
-        base: Vec<OpId>,
-        standing: Standing,
-        state: PathState,
-        claim: Option<Claim>,
-        consent: Consent,
-    }
-
-    impl Case {
-        fn plan(&self) -> Plan<'_> {
-            let local = Local { me: self.me, state: &self.state, claim: self.claim, consent: self.consent };
-            plan(&self.heads, Base { versions: &self.base, standing: self.standing }, local)
-        }
-
-        /// Lets the thing happen that the path waits for.
-        fn end(&mut self, wait: Wait) {
-            match wait {
-                Wait::Transfer => self.base = self.state.transfer.take().unwrap().versions,
-                Wait::Source => self.state.transfer.as_mut().unwrap().is_stranded = false,
-                Wait::Retry => self.state.is_backing_off = false,
-                Wait::Unwritten => self.state.is_unwritten = false,
-                Wait::Scan => self.state.is_edited = false,
-                Wait::Endorsement => self.standing = Standing::Sound,
-                Wait::Claim(_) => self.claim = None,
-                Wait::Operation => self.standing = Standing::Void,
-                Wait::Guard => self.consent = Consent::Held,
-                Wait::Person => self.consent = Consent::Given,
-            }
-        }
-    }
-
-    fn id(n: u8) -> OpId {
-        OpId::from_bytes([n; 32])
-    }
-
-    fn heads(authors: [NodeId; 2]) -> impl Strategy<Value = Vec<Head>> {
-        let link = |n| Content::Symlink { target: vec![n] };
-        let content = select(vec![Content::Deleted, Content::Deleted, Content::Dir, link(1), link(2)]);
-        let head = |(n, (author, clock, content))| Head { id: id(n), author, clock, content };
-        vec((select(authors.to_vec()), 0..3u64, content), 0..4)
-            .prop_map(move |all| (0..).zip(all).map(head).collect())
-    }
-
-    fn case() -> impl Strategy<Value = Case> {
-        let [me, other] = [1, 2].map(|n| SecretKey::from_bytes([n; 32]).node_id());
-        let ids = || subsequence((0..4).map(id).collect::<Vec<_>>(), 0..3);
-        let transfer =
-            (ids(), any::<bool>()).prop_map(|(versions, is_stranded)| Transfer { versions, is_stranded });
-        let state = (option::of(transfer), [weighted(0.1); 3]).prop_map(
-            |(transfer, [is_edited, is_unwritten, is_backing_off])| PathState {
-                transfer,
-                is_edited,
-                is_unwritten,
-                is_backing_off,
-                ..PathState::default()
-            },
-        );
-        let standing = select(vec![Standing::Sound, Standing::Forked, Standing::Void]);
-        let claim = option::weighted(0.1, select(vec![Claim::Merge, Claim::Rename, Claim::Write]));
-        let consent = select(vec![Consent::Undecided, Consent::Held, Consent::Given]);
-        (heads([me, other]), ids(), standing, state, claim, consent).prop_map(
-            move |(heads, base, standing, state, claim, consent)| Case {
-                me,
-                heads,
-                base,
-                standing,
-                state,
-                claim,
-                consent,
-            },
-        )
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(1), ..Default::default() })]
-
-        #[test]
-        fn nothing_replaces_content_that_may_be_only_here(case in case()) {
-            let has_edit = case.state.is_edited || case.state.is_unwritten;
-            if has_edit || case.claim.is_some() || case.standing == Standing::Forked {
-                prop_assert!(!matches!(case.plan(), Plan::Apply(..)));
-            }
-        }
-
-        #[test]
-        fn a_deletion_needs_all_versions_and_consent(case in case()) {
-            if let Plan::Apply(Content::Deleted, _) = case.plan() {
-                prop_assert!(case.heads.iter().all(|head| head.content == Content::Deleted));
-                match case.heads.iter().max_by_key(|head| (head.clock, head.id)) {
-                    Some(last) => prop_assert!(last.author == case.me || case.consent == Consent::Given),
-                    None => prop_assert_eq!(case.standing, Standing::Void),
-                }
-            }
-        }
-
-        /// The next edit supersedes the applied versions, so it would decide a conflict unseen.
-        #[test]
-        fn applied_versions_are_the_deletions_and_those_with_the_applied_content(case in case()) {
-            if let Plan::Apply(content, versions) = case.plan() {
-                for head in &case.heads {
-                    let is_seen = [content, &Content::Deleted].contains(&&head.content);
-                    prop_assert_eq!(versions.contains(&head.id), is_seen);
-                }
-            }
-        }
-
-        #[test]
-        fn the_order_of_arrival_does_not_matter(case in case()) {
-            let mut reversed = case.clone();
-            reversed.heads.reverse();
-            prop_assert_eq!(case.plan(), reversed.plan());
-        }
-
-        #[test]
-        fn each_wait_names_its_cause_and_one_action_brings_the_path_to_rest(mut case in case()) {
-            let mut steps = Vec::new();
-            loop {
-                let wait = match case.plan() {
-                    Plan::Rest => break,
-                    Plan::Wait(wait) => Some(wait),
-                    Plan::Apply(_, versions) => {
-                        case.state.transfer = Some(Transfer { versions, is_stranded: true });
-                        None
-                    }
-                };
-                prop_assert!(!steps.contains(&wait), "{wait:?} again after {steps:?}");
-                steps.push(wait);
-                wait.into_iter().for_each(|wait| case.end(wait));
-            }
-        }
-    }
-}
+mod tests;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use cs_folder::Command;
 use cs_identity::{BlindPath, NodeId, OpId, Rights, SpaceId};
 use cs_proto::wire::{ABILITY_COMPRESSION, MAX_IDS, Message, split_pairs};
 use cs_shard::ReadQueue;
@@ -10,7 +9,7 @@ use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::base::ports::Effect;
+use crate::files::gate::Instruction;
 use crate::replica::Replica;
 use crate::replica::replication::Links;
 
@@ -25,7 +24,7 @@ pub(crate) struct Uploads {
 #[derive(Debug)]
 pub(crate) enum Action {
     /// Let the folder read a chunk.
-    Read(Command),
+    Read(Instruction),
     Refuse {
         to: NodeId,
         id: [u8; 32],
@@ -73,7 +72,7 @@ impl Uploads {
                 continue;
             }
             link.serving.insert(id, version);
-            self.actions.push(Action::Read(Command::ReadChunk { peer: from, id, version: Some(version) }));
+            self.actions.push(Action::Read(Instruction::serve(from, id, version)));
         }
         Ok(())
     }
@@ -105,8 +104,7 @@ impl Uploads {
         self.bytes_sent += data.len() as u64;
         let message = Message::Chunk { space: space.into(), id: id.into(), data: Some(data), is_busy: None };
         if cx.compresses && link.can(ABILITY_COMPRESSION) {
-            cx.outbox
-                .push_back(Effect::SendCompressible { session: link.session, bytes: message.to_bytes() });
+            cx.outbox.send_compressible(link.session, message.to_bytes());
         } else {
             cx.send(link.session, Lane::Bulk, &message);
         }

@@ -10,7 +10,7 @@ use cs_identity::{NodeId, OpId, Rights};
 use crate::base::context::Context;
 use crate::base::event::Event;
 use crate::files::fetch::{Asks, Fetch, WINDOW, allowed_window};
-use crate::files::paths::Paths;
+use crate::files::paths::{Flag, Paths};
 use crate::files::tree::Tree;
 use crate::replica::replication::Links;
 use crate::replica::replication::link::Link;
@@ -79,9 +79,9 @@ impl Transfers {
 
     /// Wants the content again that no device had.
     pub(crate) fn retry(&mut self, paths: &mut Paths) {
-        if paths.has_stranded() {
-            paths.edit_all(|_, state| state.transfer.iter_mut().for_each(|it| it.is_stranded = false));
-        }
+        paths.edit_flagged(Flag::Stranded, |state| {
+            state.transfer.iter_mut().for_each(|it| it.is_stranded = false)
+        });
         self.fetch.retry();
     }
 

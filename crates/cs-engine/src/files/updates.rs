@@ -1,22 +1,25 @@
-//! Plans all paths at which the folder must change.
+//! Plans the paths at which the folder must change, and that are not parked.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_folder::{Command, Content, RelPath};
-use cs_identity::NodeId;
+use cs_folder::RelPath;
+use cs_identity::OpId;
 
 use crate::base::context::Context;
 use crate::files::groups::GroupWait;
-use crate::files::plan::{Base, Claim, Local, Plan, Standing, Wait, plan};
-use crate::files::tree::{PathNode, Tree};
-use crate::files::{Batch, Files, FolderState};
+use crate::files::plan::{Permit, Plan, Planner, Surroundings};
+use crate::files::reasons::Intent;
+use crate::files::tree::{Head, Tree};
+use crate::files::{Files, FolderState};
 
 /// The most paths that the folder applies at once. It bounds the memory while many files arrive.
 const MAX_APPLYING: usize = 1024;
 
 /// The most paths in one `Apply` command. The folder makes them durable as one batch.
 const APPLY_BATCH: usize = 256;
+
+/// How many paths are copied from the tree at once, to plan them.
+const STEP: usize = 24;
 
 /// Most waits end by themselves within this time. `status` names those that last longer.
 const USUAL_WAIT: Duration = Duration::from_secs(60);
@@ -25,105 +28,87 @@ const USUAL_WAIT: Duration = Duration::from_secs(60);
 const WAITS_MAX: usize = 20;
 
 impl Files {
-    /// Returns the next paths to apply. `claim` returns the work of other features on a path.
-    pub(crate) fn next_batch(
+    /// Returns the permits for the next paths, and parks those that must wait. The state of the
+    /// space must allow such changes, and the parked paths must have been woken.
+    pub(crate) fn next_permits(
         &mut self,
         cx: &Context,
         tree: &mut Tree,
-        may_be_endorsed: bool,
-        claim: impl Fn(&RelPath) -> Option<Claim>,
-    ) -> Batch {
-        let (mut batch, mut waits) = (self.cancel_settled(tree), BTreeMap::new());
-        let mut unsettled = tree.unsettled_from(None);
-        while let Some((path, node)) = unsettled.next() {
-            if self.paths.under_way() + batch.len() >= MAX_APPLYING || batch.len() >= APPLY_BATCH {
+        around: &dyn Surroundings,
+    ) -> Vec<Permit> {
+        if self.audit.begin(cx.now) {
+            let mut audit = std::mem::take(&mut self.audit);
+            tree.uncounted(|| audit.check_paths(Planner { me: cx.me, files: self, tree, around }));
+            self.audit = audit;
+        }
+        let (mut permits, mut from) = (self.cancel_settled(cx, tree, around), None);
+        let most = MAX_APPLYING.saturating_sub(self.paths.under_way()).min(APPLY_BATCH);
+        while permits.len() < most {
+            let mut awake = Vec::from_iter(tree.awake(from).take(STEP + 1));
+            from = awake.drain(STEP.min(awake.len())..).next().map(|(path, _)| path);
+            for (path, node) in awake {
+                let planner = Planner { me: cx.me, files: self, tree, around };
+                match planner.plan_node(Intent::Remote, &path, &node) {
+                    Plan::Permit(_) if permits.len() == most => break,
+                    Plan::Permit(permit) => permits.push(permit),
+                    Plan::Wait(wait) => self.park(cx.now, tree, &path, wait),
+                    Plan::Rest => {}
+                }
+            }
+            if from.is_none() {
                 break;
             }
-            if let Some(top) = self.groups.withholds(tree, &path) {
-                if !self.is_stuck(&path) {
-                    self.groups.notice(cx.now, &path);
-                }
-                let Some(top) = top else { break };
-                // A group may have very many paths, so they are skipped at once. No name has the
-                // byte 0, which stands for the separator in the order of paths.
-                if let Ok(next) = RelPath::new([top.as_bytes(), b"\x01"].concat()) {
-                    unsettled = tree.unsettled_from(Some(next));
-                }
-                continue;
-            }
-            let local = self.local(cx.me, &path, claim(&path));
-            let state = local.state;
-            match plan(node.heads(), base(tree, &node, may_be_endorsed), local) {
-                Plan::Apply(content, versions) => batch.push((path, content.clone(), versions)),
-                Plan::Wait(Wait::Guard | Wait::Person) => {
-                    self.deletions.submit(cx.now, &path);
-                    self.paths.cancel(&path);
-                }
-                // The text of a failure has the details, and is shown at once.
-                Plan::Wait(wait)
-                    if !wait.is_summed_up() && state.failure.is_none() && waits.len() < WAITS_MAX =>
-                {
-                    let since = self
-                        .waits
-                        .get(&path)
-                        .filter(|(before, _)| *before == wait)
-                        .map_or(cx.now, |(_, since)| *since);
-                    waits.insert(path, (wait, since));
-                }
-                Plan::Wait(_) | Plan::Rest => {}
-            }
         }
-        self.waits = waits;
-        batch
-    }
-
-    pub(super) fn local(&self, me: NodeId, path: &RelPath, claim: Option<Claim>) -> Local<'_> {
-        Local { me, state: self.paths.get(path), claim, consent: self.deletions.consent(path) }
+        permits
     }
 
     /// Returns the paths and groups that have waited unusually long, with their reasons. A group
     /// that waits for a program is returned at once, since only the user can end that.
-    pub(crate) fn long_waits(&self, now: Duration) -> impl Iterator<Item = (&RelPath, String)> {
+    pub(crate) fn long_waits<'a>(
+        &'a self,
+        now: Duration,
+        tree: &'a Tree,
+    ) -> impl Iterator<Item = (&'a RelPath, String)> {
         let is_long = move |since: Duration| self.state == FolderState::Ready && since + USUAL_WAIT <= now;
-        let paths = self.waits.iter().filter(move |(_, (_, since))| is_long(*since));
+        // The text of a failure has the details, and is shown at once.
+        let paths = tree
+            .named_waits()
+            .filter(move |(path, _, since)| is_long(*since) && self.paths.failure(path).is_none());
         let groups = self.groups.holds().filter(move |(_, hold, since)| match hold {
             GroupWait::Program(_) => true,
             GroupWait::Decision => false,
             _ => is_long(*since),
         });
         let groups = groups.take(WAITS_MAX).map(|(root, hold, _)| (root, hold.to_string()));
-        paths.map(|(path, (wait, _))| (path, wait.to_string())).chain(groups)
-    }
-
-    /// Notes that the folder is asked to apply a batch, and returns the command.
-    pub(crate) fn begin(&mut self, batch: Batch) -> Command {
-        for (path, _, versions) in &batch {
-            self.deletions.end_hold(path);
-            self.paths.begin(path, versions.clone());
-        }
-        Command::apply(batch)
+        paths.take(WAITS_MAX).map(|(path, wait, _)| (path, wait.to_string())).chain(groups)
     }
 
     /// Stops the work on paths that need no change any more. Returns deletions for those that were
     /// deleted before they were placed, so that the folder removes the chunks that it has fetched.
-    fn cancel_settled(&mut self, tree: &mut Tree) -> Batch {
-        let mut batch = Vec::new();
+    fn cancel_settled(&mut self, cx: &Context, tree: &mut Tree, around: &dyn Surroundings) -> Vec<Permit> {
+        let mut permits = Vec::new();
         for path in tree.take_settled(|path| self.paths.get(path).has_download()) {
             if self.paths.is_stranded(&path) {
                 self.take_back(&path);
             }
-            let has_download = self.paths.get(&path).has_download();
-            self.paths.edit(&path, |state| state.has_partial_download = false);
-            let Some(node) = tree.node(&path).filter(|node| has_download && node.has_nothing_left()) else {
-                continue;
-            };
-            let versions = node.winning();
-            if !self.paths.get(&path).is_applying(&versions) {
+            let planner = Planner { me: cx.me, files: self, tree, around };
+            if let Plan::Permit(permit) = planner.plan(Intent::Cancel, &path) {
                 self.transfers.give_up(&self.paths, &path);
-                batch.push((path, Content::Deleted, versions));
+                permits.push(permit);
             }
+            self.paths.edit(&path, |state| state.has_partial_download = false);
         }
-        batch
+        permits
+    }
+
+    /// Notes a version that the tree is about to get. It may be part of a mass overwrite, or bring
+    /// back content whose deletion is held.
+    pub(crate) fn note_version(&mut self, tree: &Tree, path: &RelPath, deps: &[OpId], new: &Head) {
+        if self.dir.is_some() {
+            self.overwrites.note(tree, path, deps, new, !self.is_open());
+        }
+        self.deletions.note_version(tree, path, new);
+        self.doubt_altered(path);
     }
 
     /// Notes that the folder has applied a path.
@@ -132,6 +117,7 @@ impl Files {
         self.paths.clear_failure(path);
         self.paths.edit(path, |state| state.was_replaced |= state.refused.take().is_some());
         self.deletions.applied(path);
+        self.doubt_altered(path);
         self.heed_ignore_file(now, path);
     }
 
@@ -139,19 +125,9 @@ impl Files {
     /// count.
     pub(crate) fn doubt_versions(&mut self) {
         self.paths.cancel_if(|transfer| transfer.is_stranded);
+        self.paths.needs_recount = true;
+        self.deletions.doubt();
         self.old_versions.doubt();
         self.groups.forget_versions();
     }
-}
-
-/// Returns the last synced versions of a path.
-pub(super) fn base<'a>(tree: &Tree, node: &'a PathNode, may_be_endorsed: bool) -> Base<'a> {
-    let standing = if may_be_endorsed && tree.awaits_endorsement(node) {
-        Standing::Forked
-    } else if tree.is_withdrawn(node) {
-        Standing::Void
-    } else {
-        Standing::Sound
-    };
-    Base { versions: &node.on_disk, standing }
 }

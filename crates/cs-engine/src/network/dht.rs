@@ -12,7 +12,7 @@ use data_encoding::HEXLOWER;
 
 use crate::base::answer::Answer;
 use crate::base::context::Context;
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
 use crate::base::text::counted;
 use crate::network::discovery::Discovery;
 use crate::network::public_hubs;
@@ -20,8 +20,8 @@ use crate::network::public_hubs;
 /// The most lookups that are remembered for `net`.
 const TRACES_MAX: usize = 8;
 
-/// Returns the most bytes that the answer to an [`Output::Rpc`] can have. The DHT pads its own
-/// requests for their answers (DHT-2), so the transport need not.
+/// Returns the most bytes that the answer to an [`Output::Rpc`](crate::Output::Rpc) can have. The
+/// DHT pads its own requests for their answers (DHT-2), so the transport need not.
 #[must_use]
 pub fn longest_answer(request: &[u8]) -> usize {
     if public_hubs::is_for_hubs(request) { cs_transport::wire::MAX_RPC } else { request.len() }
@@ -45,7 +45,7 @@ impl Asked {
         if let Some(id) = self.commands.remove(&lookup) {
             let is_found = !found.records.is_empty() || found.replicas.is_some_and(|replicas| replicas > 0);
             let result = if is_found { Ok(Reply::Dht(found)) } else { Err(nothing(event, &found)) };
-            cx.push(Output::Answer { id, result });
+            cx.outbox.answer(id, result);
         }
     }
 

@@ -19,7 +19,7 @@ use cs_identity::{NodeId, Signed};
 use crate::base::config::Config;
 use crate::base::connectivity::Network;
 use crate::base::context::Context;
-use crate::base::ports::{Moved, Output};
+use crate::base::ports::Moved;
 use crate::base::troubles::{Of, Trouble};
 use crate::network::announcing::offer_in;
 use crate::network::contacts;
@@ -272,7 +272,7 @@ impl Discovery {
     }
 
     pub(crate) fn tell_relays(&self, cx: &mut Context) {
-        cx.push(Output::Relays { relays: self.hubs.relays(cx.me) });
+        cx.outbox.relays(self.hubs.relays(cx.me));
     }
 
     /// Takes the addresses at which a member serves as a hub. Empty if it does not.
@@ -404,7 +404,7 @@ impl Discovery {
         let circles = self.circles.iter().filter(|circle| circle.contains(&peer));
         let members = circles.flatten().filter(|member| self.connected.contains(*member)).copied();
         let via = self.hubs.via(&peer, &known.hubs, members, &self.connected);
-        cx.push(Output::Dial { peer, addrs, via });
+        cx.outbox.dial(peer, addrs, via);
     }
 
     fn sought(&self) -> impl Iterator<Item = NodeId> {
@@ -485,7 +485,7 @@ impl Discovery {
             let wanted = !offered.is_empty() || !sought.is_empty();
             self.codes_at = wanted.then_some(cx.now + CODE_INTERVAL);
             if !sought.is_empty() {
-                cx.push(Output::SearchLan);
+                cx.outbox.search_lan();
             }
             if wanted && self.dht.has_contacts() {
                 self.meet(cx, offered, sought);
@@ -536,9 +536,9 @@ impl Discovery {
         while let Some(output) = self.dht.poll_output() {
             match output {
                 cs_dht::Output::Request { rpc, to, addr, bytes } => {
-                    cx.push(Output::Rpc { rpc: rpc.0, to, addr, bytes });
+                    cx.outbox.rpc(rpc.0, to, addr, bytes);
                 }
-                cs_dht::Output::Reply { token, bytes } => cx.push(Output::RpcReply { token, bytes }),
+                cs_dht::Output::Reply { token, bytes } => cx.outbox.rpc_reply(token, bytes),
                 cs_dht::Output::Event(event) => {
                     self.asked.on_event(cx, &event);
                     self.on_event(cx, event, &mut found);

@@ -32,7 +32,6 @@ use cs_shard::{
 use cs_transport::mapping::is_global;
 
 use crate::base::context::Context;
-use crate::base::ports::Output;
 use crate::base::troubles::Improved;
 use crate::network::discovery::{Discovery, Purpose};
 use crate::network::reporting::tree_of;
@@ -317,7 +316,7 @@ impl Discovery {
         }
         if let Some(Asker { token, .. }) = asker {
             // Without an answer, the asker would repeat its message.
-            cx.push(Output::RpcReply { token, bytes: answer.unwrap_or_else(|| vec![ROLES]) });
+            cx.outbox.rpc_reply(token, answer.unwrap_or_else(|| vec![ROLES]));
         }
         self.use_attached(cx);
     }
@@ -383,7 +382,7 @@ impl Discovery {
 
     fn tell_hub(&mut self, cx: &mut Context, to: NodeId, addr: SocketAddr, bytes: Vec<u8>) {
         self.public.requests += 1;
-        cx.push(Output::Rpc { rpc: OURS | self.public.requests, to, addr, bytes });
+        cx.outbox.rpc(OURS | self.public.requests, to, addr, bytes);
     }
 
     fn addr_of(&self, hub: &NodeId) -> Option<SocketAddr> {

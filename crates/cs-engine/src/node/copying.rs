@@ -7,10 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use cs_folder::{ChunkId, ChunkKey, ChunkList, ChunkRef, Command, Content, Event, RelPath};
+use cs_folder::{ChunkId, ChunkKey, ChunkList, ChunkRef, Content, Event, RelPath};
 use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::Context;
+use crate::files::gate::Instruction;
 use crate::files::reader::{Reader, STALLED};
 use crate::files::tree::Tree;
 use crate::replica::Replica;
@@ -191,10 +192,9 @@ impl Copying {
         }
         let Some(bytes) = copy.reader.take(cx.now, id, data.as_deref()) else { return };
         let found = copy.cut(bytes);
-        let Some(space) = spaces.get_mut(&copy.into).filter(|_| !found.is_empty()) else { return };
-        space.files.transfers.fetch.hand_over(found.iter().map(|(chunk, _)| u64::from(chunk.len)).sum());
-        let chunks = found.into_iter().map(|(chunk, bytes)| (cx.me, chunk.id, bytes)).collect();
-        space.tell_folder(cx, Command::WriteChunks { chunks });
+        if let Some(space) = spaces.get_mut(&copy.into) {
+            space.files.hand_over(cx, found);
+        }
     }
 
     /// Continues the first copy. Ends copies that are complete or have failed.
@@ -209,7 +209,7 @@ impl Copying {
             if spaces.get(&copy.into).is_some_and(|into| into.files.transfers.fetch.has_room()) {
                 let peer = cx.me;
                 for id in copy.reader.take_wanted() {
-                    from.tell_folder(cx, Command::read(peer, id));
+                    from.tell_folder(cx, Instruction::read(peer, id));
                 }
             }
             return;

@@ -91,7 +91,7 @@ impl Node {
         self.commit_retry_at.get_or_insert(self.cx.now + COMMIT_RETRY);
         if !std::mem::replace(&mut self.is_disk_full, true) {
             self.cx.trouble(Trouble::Disk, Of::Me);
-            self.cx.outbox.push_front(Effect::Output(Output::Event(Event::StoreFull)));
+            self.cx.outbox.event_first(Event::StoreFull);
         }
     }
 
@@ -112,8 +112,7 @@ impl Node {
             | Effect::SendCompressible { .. } => false,
             Effect::Response { .. } => true,
         };
-        let at = self.cx.outbox.iter().position(leaves)?;
-        Some(match self.cx.outbox.remove(at)? {
+        Some(match self.cx.outbox.pop_where(leaves)? {
             Effect::Output(Output::Answer { id, result }) if !self.questions.remove(&id) => {
                 Effect::Output(Output::Answer { id, result: result.and(Err(not_saved())) })
             }

@@ -7,7 +7,6 @@ use cs_identity::SpaceId;
 use cs_proto::api::Reply;
 
 use crate::base::answer::done;
-use crate::base::ports::Output;
 use crate::base::text::counted;
 use crate::node::Node;
 use crate::space::{Space, settings};
@@ -36,7 +35,7 @@ impl Node {
         for space in self.spaces.values_mut() {
             space.broadcast.leave(&mut self.cx, &space.links, &space.neighbours);
         }
-        self.cx.push(Output::Stop);
+        self.cx.outbox.stop();
     }
 
     /// Removes the spaces that this device has left.
@@ -50,7 +49,7 @@ impl Node {
     pub(crate) fn end_space(&mut self, id: SpaceId) {
         let Some(mut space) = self.spaces.remove(&id) else { return };
         space.retain_links(&mut self.cx, |_| false);
-        self.cx.push(Output::CloseFolder { space: id });
+        self.cx.outbox.close_folder(id);
         settings::forget_settings(&mut self.cx, id);
         self.spaces_changed();
         // Makes `after` compute the wanted peers again.
@@ -65,7 +64,7 @@ impl Node {
             message += " Its key keeps all rights until you run `cosync succeed` on another device.";
         }
         for command in space.leavers {
-            self.cx.push(Output::Answer { id: command, result: done(message.clone()) });
+            self.cx.outbox.answer(command, done(message.clone()));
         }
     }
 }

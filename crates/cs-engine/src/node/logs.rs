@@ -21,7 +21,7 @@ use crate::base::answer::Answer;
 use crate::base::context::Context;
 use crate::base::event::Severity;
 use crate::base::journal::Line;
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
 use crate::node::peers::Peers;
 use crate::node::people::trust;
 use crate::space::spaces::Spaces;
@@ -172,7 +172,7 @@ impl Gatherings {
                 }
                 None => Ok(Reply::Logs(logs)),
             };
-            cx.push(Output::Answer { id, result });
+            cx.outbox.answer(id, result);
         }
     }
 }

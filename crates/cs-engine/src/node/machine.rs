@@ -140,6 +140,14 @@ impl<D: Disk> NodeCore<D> {
         crate::node::overview::interim_answers(&mut self.node)
     }
 
+    /// Returns a number that grows with each path that is read and each group that is reviewed.
+    /// Tests measure the cost of an event by it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn steps(&self) -> u64 {
+        self.node.spaces.values().map(|space| space.tree.reads() + space.files.groups.looks()).sum()
+    }
+
     /// Returns the error if the store cannot be read. The node then stops.
     #[must_use]
     pub fn broken(&self) -> Option<StoreError> {

@@ -393,7 +393,7 @@ impl Node {
         while let Some(at) = self.joins.iter().position(late) {
             let join = self.joins.remove(at);
             let problem = self.introductions.internet.failure(&join).unwrap_or_else(|| join.failure());
-            self.cx.push(Output::Answer { id: join.command, result: Err(problem) });
+            self.cx.outbox.answer(join.command, Err(problem));
         }
     }
 
@@ -412,7 +412,7 @@ impl Node {
         if std::mem::take(&mut self.is_disk_full) {
             self.cx.healed(Trouble::Disk, Of::Me);
         }
-        let output = self.cx.outbox.pop_front().inspect(|effect| self.traffic.note_effect(effect));
+        let output = self.cx.outbox.pop().inspect(|effect| self.traffic.note_effect(effect));
         if let Some(Effect::Output(Output::Answer { id, .. }) | Effect::Response { id, .. }) = &output {
             self.questions.remove(id);
         }
@@ -455,7 +455,7 @@ impl Node {
         if let Some(error) = self.cx.store.broken().filter(|_| !self.stopped) {
             self.stopped = true;
             self.cx.event(Event::StoreBroken(error));
-            self.cx.push(Output::Stop);
+            self.cx.outbox.stop();
         }
     }
 

@@ -21,7 +21,7 @@ use minicbor::bytes::ByteVec;
 
 use crate::base::event::Event;
 use crate::base::fault::Fault;
-use crate::base::ports::{Output, SessionId};
+use crate::base::ports::SessionId;
 use crate::node::clocks::{self, JUMP_MS, TheirClock};
 use crate::node::joining::entering::Entry;
 use crate::node::joining::invitations::Invitation;
@@ -249,7 +249,7 @@ impl Node {
         let Some(known) = self.peers.get_mut(&peer).filter(|p| p.session == session) else { return Ok(()) };
         known.received += bytes.len() as u64;
         if self.is_overfull() {
-            self.cx.push(Output::Close { session });
+            self.cx.outbox.close(session);
             return Ok(());
         }
         let taken = Frame::from_bytes(bytes).map(|frame| match frame {
@@ -273,7 +273,7 @@ impl Node {
             Ok(Ok(())) => None,
             Ok(Err(fault)) => {
                 if fault == Fault::Flood {
-                    self.cx.push(Output::Close { session });
+                    self.cx.outbox.close(session);
                 }
                 mistake_of_peer(fault)
             }
@@ -395,7 +395,7 @@ impl Node {
     fn on_succession(&mut self, peer: NodeId, id: SpaceId, what: Succession) -> Result<(), Fault> {
         if what == Succession::Required {
             for join in self.joins.extract_if(.., |join| join.concerns(&peer)) {
-                self.cx.push(Output::Answer { id: join.command, result: Err(Joining::still_root()) });
+                self.cx.outbox.answer(join.command, Err(Joining::still_root()));
             }
         } else if let Some(space) = self.spaces.get_mut(&id)
             && self.exchange.take(&mut self.cx, space, &self.peers, peer, what)?
@@ -419,7 +419,7 @@ impl Node {
         let Some(known) = self.peers.get_mut(&peer) else { return };
         if version < VERSION {
             let session = known.session;
-            self.cx.push(Output::Close { session });
+            self.cx.outbox.close(session);
             return;
         }
         known.tags = tags.as_chunks::<16>().0.to_vec();
@@ -517,7 +517,7 @@ impl Node {
         };
         let mut join = self.joins.remove(at);
         let problem = if has_other_purpose { join.wrong_purpose() } else { join.refused(why) };
-        self.cx.push(Output::Answer { id: join.command, result: Err(problem) });
+        self.cx.outbox.answer(join.command, Err(problem));
     }
 
     /// Takes the space that an inviter sent. The command is answered once the folder is open.
@@ -540,7 +540,7 @@ impl Node {
     pub(crate) fn announce_codes(&mut self) {
         let open = self.invitations.open_codes(self.cx.unix_ms());
         let codes = open.iter().map(|c| std::array::from_fn(|i| c[i])).collect();
-        self.cx.push(Output::Announce { codes });
+        self.cx.outbox.announce(codes);
         self.discovery.codes_changed(self.cx.now);
         self.introductions.changed(self.cx.now);
     }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use cs_identity::NodeId;
 
-use crate::base::ports::Output;
 use crate::node::Node;
 
 /// How often neighbours are chosen in large spaces.
@@ -95,7 +94,7 @@ impl Node {
         let is_spare = need.unused_since.is_some_and(|since| since + UNUSED <= now)
             && (need.is_spare_here || !is_receiving);
         if is_spare && need.is_spare_there {
-            self.cx.push(Output::Close { session: peer.session });
+            self.cx.outbox.close(peer.session);
         } else if std::mem::replace(&mut need.is_spare_here, is_spare) != is_spare {
             self.say_hello(id);
         }

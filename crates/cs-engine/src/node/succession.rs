@@ -14,7 +14,6 @@ use minicbor::bytes::ByteVec;
 use crate::base::context::Context;
 use crate::base::event::Event;
 use crate::base::fault::Fault;
-use crate::base::ports::Output;
 use crate::node::joining::MAX_WELCOME;
 use crate::node::peers::{Peer, Peers};
 use crate::replica::eras::proposal::Proposal;
@@ -175,7 +174,7 @@ pub(crate) fn verified(known: &ControlGraph, statements: &[ByteVec]) -> Vec<Sign
 pub(crate) fn send(cx: &mut Context, peer: &Peer, space: SpaceId, what: Succession) {
     if peer.abilities & ABILITY_SUCCESSION != 0 {
         let bytes = Frame::Succession { space: space.into(), what }.to_bytes();
-        cx.push(Output::Send { session: peer.session, lane: Lane::Control, bytes });
+        cx.outbox.send(peer.session, Lane::Control, bytes);
     }
 }
 

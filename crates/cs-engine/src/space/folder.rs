@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_folder::{Access, Command, Event, RelPath};
+use cs_folder::{Access, Event, RelPath};
 use cs_identity::{BlindPath, NodeId, OpId};
 use cs_proto::api::Ours;
 use cs_proto::wire::Message;
@@ -12,21 +12,17 @@ use crate::backup::KEEPERS;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::holders::Need;
-use crate::documents::projection::Projection;
 use crate::files::fetch::Asks;
-use crate::files::made::ToPlace;
-use crate::files::merging::{self, Merging};
-use crate::files::plan::Claim;
+use crate::files::gate::Instruction;
 use crate::files::serving::{self, Action};
 use crate::files::{FolderState, View, orphans};
 use crate::history::copies::Channels;
 use crate::history::pruning;
-use crate::history::selective_sync::Moved;
 use crate::replica::replication::summaries;
 use crate::space::{Space, groups};
 
-/// After this many applied paths, the core looks for more paths to apply. The search goes through
-/// all paths that are being applied, so it is too slow to repeat after every path.
+/// After this many applied paths, the core looks for more paths to apply. So the folder gets
+/// them in batches, each of which it makes durable at once.
 const LOOK_EVERY: usize = 128;
 
 impl Space {
@@ -64,7 +60,7 @@ impl Space {
                 self.files.uploads.refuse_unread(&mut self.links);
                 self.serve(cx);
             }
-            Event::Dirty { scope } => self.tell_folder(cx, Command::Scan { scope }),
+            Event::Dirty { scope } => self.tell_folder(cx, Instruction::scan(scope)),
             Event::PutOff { paths } => self.files.put_off = paths,
             Event::Scanned => self.scanned(cx),
             Event::Renamed { .. } if self.guest_share.stands_by() => return Ok(()),
@@ -170,32 +166,14 @@ impl Space {
         }
     }
 
-    /// Sends a command to the folder. Adds to each update who may read it, and what it replaces.
-    pub(crate) fn tell_folder(&self, cx: &mut Context, mut command: Command) {
-        if let Command::Apply { updates } | Command::Stage { updates, .. } = &mut command {
-            let replaced = self.files.replaced_versions(View::new(&self.tree, &self.replica));
-            let view = merging::View { replica: &self.replica, tree: &self.tree };
-            for update in updates {
-                (update.access, update.replaces) = (self.access_of(&update.path), replaced(&update.path));
-                update.renamed_to = view.new_name_of_held(cx, &update.path);
-            }
-        }
-        self.files.send(cx, command);
-    }
-
     /// Returns who may read the version that belongs in the folder.
     pub(crate) fn access_of(&self, path: &RelPath) -> Option<Access> {
-        if let Some(merged) = self.merging.placing(path) {
+        if let Some((_, merged)) = self.merging.placing(path) {
             return Some(self.tree.inherited_access(merged));
         }
         self.projection
             .readers_of(path)
             .or_else(|| Some(self.tree.access(&self.tree.node(path)?.winner()?.id)))
-    }
-
-    /// Asks the folder to place files. From then on, it holds the given versions at each path.
-    pub(crate) fn place(&mut self, cx: &mut Context, files: impl IntoIterator<Item = ToPlace>) {
-        self.files.place(cx, files).into_iter().for_each(|command| self.tell_folder(cx, command));
     }
 
     /// Whether the first scan must wait until a member has sent all versions.
@@ -204,9 +182,9 @@ impl Space {
     }
 
     pub(crate) fn begin_first_scan(&mut self, cx: &mut Context) {
-        if let Some(command) = self.files.begin_first_scan(cx, &self.tree) {
-            self.tell_folder(cx, command);
-        }
+        let (files, tree, around) = self.planning(cx);
+        let permits = files.begin_first_scan(cx, tree, &around);
+        self.carry_out(cx, permits);
     }
 
     /// Whether a joining folder must be scanned again, since the first scan did not have the
@@ -235,13 +213,7 @@ impl Space {
             self.files.old_versions.note_copies(cx.now, answers);
         }
         self.files.review_releases(cx, View::new(&self.tree, &self.replica), &self.name);
-        let may_change = !self.paused
-            && !self.guest_share.stands_by()
-            && self.files.state == FolderState::Ready
-            && !self.files.joining.is_asking();
-        if may_change {
-            groups::review(self, cx);
-        }
+        groups::review(self, cx);
         self.merge_conflicts(cx);
         self.render_documents(cx);
         if !self.files.paths.has_downloads() {
@@ -251,22 +223,8 @@ impl Space {
         if self.paused {
             return;
         }
-        if may_change {
-            self.apply_unsettled(cx);
-        }
+        self.apply_unsettled(cx);
         self.ask_for_chunks(cx);
-    }
-
-    fn apply_unsettled(&mut self, cx: &mut Context) {
-        let may_be_endorsed = self.signer.may_be_endorsed(cx, &self.links);
-        let claim = |path: &RelPath| claim((&self.merging, &self.moved, &self.projection), path);
-        let mut batch = self.files.next_batch(cx, &mut self.tree, may_be_endorsed, claim);
-        self.hold_moved(cx, &mut batch);
-        if !batch.is_empty() {
-            self.files.retract_releases(cx, View::new(&self.tree, &self.replica));
-            let command = self.files.begin(batch);
-            self.tell_folder(cx, command);
-        }
     }
 
     /// Runs what is due for the folder.
@@ -306,10 +264,7 @@ impl Space {
         let keepers = self.keepers.as_peer(&self.replica, &self.links);
         let Some(asks) = self.files.transfers.assign(cx, &self.links, keepers) else { return };
         self.send_asks(cx, asks);
-        while self.files.transfers.note_stranded(&mut self.files.paths, &self.tree)
-            && self.files.state == FolderState::Ready
-            && !self.guest_share.stands_by()
-        {
+        while self.files.transfers.note_stranded(&mut self.files.paths, &self.tree) {
             self.apply_unsettled(cx);
         }
     }
@@ -368,7 +323,7 @@ impl Space {
                     if !self.files.is_open() {
                         self.files.transfers.fetch.written(data.len() as u64);
                     }
-                    self.tell_folder(cx, Command::WriteChunks { chunks: vec![(from, id, data)] });
+                    self.tell_folder(cx, Instruction::write_chunks(vec![(from, id, data)]));
                 }
             }
         }
@@ -392,7 +347,7 @@ impl Space {
     fn serve(&mut self, cx: &mut Context) {
         for action in self.files.uploads.take_actions() {
             match action {
-                Action::Read(command) => self.tell_folder(cx, command),
+                Action::Read(read) => self.tell_folder(cx, read),
                 Action::Refuse { to, id, is_busy } => self.refuse_chunk(cx, to, id, is_busy),
             }
         }
@@ -407,17 +362,4 @@ impl Space {
         let message = Message::Chunk { space: self.id.into(), id: id.into(), data: None, is_busy };
         self.links.send(cx, to, Lane::Control, &message);
     }
-}
-
-/// Returns the work of another feature that needs a path as it is.
-pub(super) fn claim(
-    (merging, moved, projection): (&Merging, &Moved, &Projection),
-    path: &RelPath,
-) -> Option<Claim> {
-    let claims = [
-        (merging.holds(path), Claim::Merge),
-        (moved.holds(path), Claim::Rename),
-        (projection.holds(path), Claim::Write),
-    ];
-    claims.into_iter().find_map(|(holds, claim)| holds.then_some(claim))
 }

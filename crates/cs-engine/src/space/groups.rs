@@ -9,28 +9,31 @@ use cs_proto::api::{Problem, ProblemCode};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::files::View;
-use crate::files::groups::{Action, Around};
+use crate::files::groups::{Action, Outside};
+use crate::files::reasons::Intent;
 use crate::space::Space;
 
-/// Seals this device's changes of groups, and applies those of others. The folder must be ready.
+/// Seals this device's changes of groups, and applies those of others.
 pub(super) fn review(space: &mut Space, cx: &mut Context) {
-    let is_owed = space.links.values().any(|link| link.is_owed());
-    if !space.files.groups.begin_review(&cx.me, is_owed, space.replica.drafts.len() > 0) {
+    if !space.allows(cx, Intent::Member) {
         return;
     }
-    let (may_sign, may_be_endorsed) = (space.may_sign(cx), space.signer.may_be_endorsed(cx, &space.links));
-    let mine = space.summary();
-    let Space { files, tree, replica, links, merging, moved, projection, .. } = space;
+    space.wake_parked(cx);
+    let is_behind = space.links.values().any(|link| link.is_owed());
+    if !space.files.groups.begin_review(&cx.me, &mut space.tree, is_behind, space.replica.drafts.len() > 0) {
+        return;
+    }
+    let (may_sign, mine) = (space.may_sign(cx), space.summary());
+    let (files, tree, around) = space.planning(cx);
+    let (replica, links) = (around.replica, around.links);
     // If versions were pruned or are left out here, their count can never be reached.
     let cannot_count = LazyCell::new(|| replica.prune_list.gone() > 0 || !replica.has_opened_all());
     let has_all_from = |author: &NodeId| {
         let mut in_sync = links.iter().filter(|(_, link)| link.is_in_sync(&mine));
         *author == replica.members.me || in_sync.any(|(peer, _)| peer == author || *cannot_count)
     };
-    let claim = |path: &RelPath| super::folder::claim((merging, moved, projection), path);
-    let view = View::new(tree, replica);
-    let around = Around { view, may_sign, may_be_endorsed, has_all_from: &has_all_from, claim: &claim };
-    let actions = files.review_groups(cx, &around);
+    let outside = Outside { replica, is_behind, may_sign, has_all_from: &has_all_from };
+    let actions = files.review_groups(cx, tree, &around, &outside);
     // A group whose version cannot be written is tried again later.
     let _ = act(space, cx, actions);
 }
@@ -61,9 +64,9 @@ fn act(space: &mut Space, cx: &mut Context, actions: Vec<Action>) -> Result<(), 
     let mut written = Ok(());
     for action in actions {
         match action {
-            Action::Folder(command) => {
+            Action::Folder(instruction) => {
                 space.files.retract_releases(cx, View::new(&space.tree, &space.replica));
-                space.tell_folder(cx, command);
+                space.tell_folder(cx, instruction);
             }
             Action::StopMerges => space.merging.suspend(&mut space.tree),
             Action::Write((version, deps)) => {

@@ -1,6 +1,6 @@
 //! Connects a space with its [`Keepers`].
 
-use cs_folder::{ChunkId, Command};
+use cs_folder::ChunkId;
 use cs_identity::{NodeId, OpId, Unverified};
 use cs_proto::api::{Problem, ProblemCode};
 use cs_proto::wire::{Keeping, MAX_IDS};
@@ -11,6 +11,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::holders::Holders;
 use crate::files::FolderState;
+use crate::files::gate::Instruction;
 use crate::history::copies::Risk;
 use crate::space::Space;
 
@@ -36,7 +37,7 @@ impl Space {
         let result = call(&mut self.keepers, cx, &view, holders);
         for action in self.keepers.finish(cx, &view, holders) {
             match action {
-                Action::ReadChunk(id) => self.tell_folder(cx, Command::read(cx.me, id)),
+                Action::ReadChunk(id) => self.tell_folder(cx, Instruction::read(cx.me, id)),
                 Action::Deliver { chunk, data } => self.on_chunk(cx, *KEEPERS, chunk, data),
                 Action::FetchAgain => self.fetch_again(cx),
                 Action::WasRead { chunk, data } => {
@@ -85,7 +86,7 @@ impl Space {
 
     pub(crate) fn read_own_chunks(&self, cx: &mut Context, ids: Vec<ChunkId>) {
         for id in ids {
-            self.tell_folder(cx, Command::read(cx.me, id));
+            self.tell_folder(cx, Instruction::read(cx.me, id));
         }
     }
 

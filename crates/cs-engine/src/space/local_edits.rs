@@ -1,6 +1,6 @@
 //! Turns what the user of this device did to files into operations.
 
-use cs_folder::{Command, Content, FileVersion, LocalChange, RelPath, Renamed};
+use cs_folder::{Content, FileVersion, LocalChange, RelPath, Renamed};
 use cs_identity::OpId;
 use cs_proto::api::{Comparison, Ours};
 
@@ -8,7 +8,8 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::files::comparison::Compared;
 use crate::files::deletions::guard::Amount;
-use crate::files::tree::PathNode;
+use crate::files::gate::Instruction;
+use crate::files::reasons::Intent;
 use crate::files::{FolderState, View, merging};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
@@ -65,7 +66,7 @@ impl Space {
             confirmed.push((path, content, versions));
         }
         if !confirmed.is_empty() {
-            self.tell_folder(cx, Command::Confirm { changes: confirmed });
+            self.tell_folder(cx, Instruction::confirm(confirmed));
         }
         Ok(())
     }
@@ -124,7 +125,7 @@ impl Space {
             }
         }
         if !confirmed.is_empty() {
-            self.tell_folder(cx, Command::Confirm { changes: confirmed });
+            self.tell_folder(cx, Instruction::confirm(confirmed));
         }
         Ok(())
     }
@@ -199,25 +200,19 @@ impl Space {
     /// Drops the changes at and below a path that this device had no right to make. Returns how
     /// many there were.
     pub(crate) fn revert(&mut self, cx: &mut Context, path: &RelPath) -> usize {
-        let (reverted, replaced) = self.files.take_refused(path);
-        let is_document = |path: &RelPath| self.projection.is_shown(path);
+        let refused = self.files.paths.refused().map(|(at, _)| at).filter(|at| path.holds(at));
         let (documents, files): (Vec<RelPath>, Vec<RelPath>) =
-            reverted.iter().cloned().partition(is_document);
-        let proper = |path: &RelPath| {
-            let node = self.tree.node(path);
-            let content = node.and_then(PathNode::winner).map_or(Content::Deleted, |w| w.content.clone());
-            (path.clone(), content, node.map(PathNode::winning).unwrap_or_default())
-        };
-        let versions: Vec<_> = files.iter().map(proper).collect();
-        if !versions.is_empty() {
-            let command = self.files.begin(versions);
-            self.tell_folder(cx, command);
-        }
+            refused.cloned().partition(|at| self.projection.is_shown(at));
+        let permits = self.with_planner(cx, |planner| {
+            files.iter().filter_map(|at| planner.plan(Intent::Restore, at).permit()).collect()
+        });
+        let count = self.files.forget_refused(path);
+        self.carry_out(cx, permits);
         for path in documents {
             self.projection.render_again(path);
         }
         self.render_documents(cx);
-        reverted.len() + replaced
+        count
     }
 
     /// Carries out a person's decision about all held deletions, or about those at and below the

@@ -7,13 +7,13 @@ use serde_json::Value;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::base::ports::{Effect, Output};
 use crate::base::text::show;
 use crate::base::work::Worked;
 use crate::files::FolderState;
 use crate::files::merging::beside::{beside, other_sides};
 use crate::files::merging::rules::{self, Rules};
 use crate::files::merging::{Action, Outcome, Question, Rule, View, following};
+use crate::files::reasons::Intent;
 use crate::replica::replication::summaries::for_link;
 use crate::space::Space;
 
@@ -23,23 +23,19 @@ impl Space {
         self.answer_questions(cx);
         self.read_rules(cx);
         self.merging.begin_round(cx.now);
-        if self.paused
-            || self.guest_share.stands_by()
-            || self.files.state != FolderState::Ready
-            || !self.may_sign(cx)
-        {
+        if self.files.state == FolderState::Ready {
+            // A device that is the only member finds out here that it may sign.
+            self.signer.is_caught_up(cx, &self.replica);
+        }
+        if !self.allows(cx, Intent::Merge) {
             return self.merging.suspend(&mut self.tree);
         }
         self.move_followers(cx);
+        self.wake_parked(cx);
         for path in self.tree.take_disputed() {
-            if self.files.is_stuck(&path)
-                || self.files.groups.defers_merge(&self.tree, &path)
-                || self.merging.following.holds(&path)
-            {
-                // An edit, a change of its group or a rename is about to change this path.
-                self.tree.dispute(path);
-            } else {
-                self.merging.examine(cx, &View { replica: &self.replica, tree: &self.tree }, path);
+            match self.with_planner(cx, |planner| planner.wait(Intent::Merge, &path)) {
+                Some(wait) => self.files.park_conflict(cx.now, &mut self.tree, &path, wait),
+                None => self.merging.examine(cx, &View { replica: &self.replica, tree: &self.tree }, path),
             }
         }
         for path in self.merging.due(cx.now) {
@@ -80,8 +76,8 @@ impl Space {
     fn act_for_merge(&mut self, cx: &mut Context, action: Action) {
         match action {
             Action::Read(ids) => self.read_own_chunks(cx, ids),
-            Action::Work(work) => cx.outbox.push_back(Effect::Work(work)),
-            Action::Place(file) => self.place(cx, [file]),
+            Action::Work(work) => cx.outbox.work(work),
+            Action::Place(file) => self.place(cx, Intent::Merge, vec![file]),
             Action::Examine(path) => self.tree.dispute(path),
             Action::Write { version, deps, keeps_others } => {
                 let path = version.path.clone();
@@ -144,7 +140,7 @@ impl Space {
             self.questions.take_ended(cx.now, &self.links, &self.neighbours, &self.files.transfers.fetch)
         {
             match outcome {
-                Outcome::Answer(result) => cx.push(Output::Answer { id, result: *result }),
+                Outcome::Answer(result) => cx.outbox.answer(id, *result),
                 Outcome::Json(asked, texts) => {
                     self.project(cx, |it, cx, view| it.answer_json(cx, view, id, *asked, &texts))
                 }

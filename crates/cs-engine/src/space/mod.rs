@@ -8,6 +8,7 @@
 //! - `statements`, `operations`: the replica grows, and everything that depends on it is updated.
 //! - `signing`: an edit of this device becomes an operation or a draft.
 //! - `folder`, `local_edits`: the folder reports something, or must be updated.
+//! - `planning`: a feature wants to change the folder, and needs a permit.
 //! - `documents`: the user edits a document.
 //! - `removal`: versions are purged or pruned.
 //! - `settings`: the name, the folder or another local choice is stored or loaded.
@@ -25,6 +26,7 @@ mod local_edits;
 mod merge;
 mod messages;
 mod operations;
+mod planning;
 mod projection;
 mod removal;
 pub(crate) mod reports;

@@ -3,16 +3,18 @@
 
 use std::time::Duration;
 
-use cs_folder::{Access, Command, Content, Event, FileVersion, LocalChange, RelPath};
+use cs_folder::{Access, Content, Event, FileVersion, LocalChange, RelPath};
 use cs_identity::OpId;
 use cs_proto::api::Problem;
 
 use crate::base::answer::written;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
 use crate::base::text::show;
 use crate::documents::projection::{Action, Places, Projection, Round, Update, View, with_readers};
+use crate::files::gate::Instruction;
+use crate::files::reasons::Intent;
 use crate::space::Space;
 
 /// The wait before a file is read again, if it changed while it was read.
@@ -52,7 +54,9 @@ impl Space {
         if self.projection.edits().next().is_none() {
             self.files.joining.documents_read();
         }
-        if !self.projection.begins_round(cx, &self.files) {
+        self.wake_parked(cx);
+        let is_allowed = self.allows(cx, Intent::Document);
+        if !self.projection.begins_round(cx, is_allowed) {
             return;
         }
         let mut round = Round::new(self.signer.is_caught_up(cx, &self.replica), self.freeing.is_leaving());
@@ -126,8 +130,8 @@ impl Space {
             Action::TakeAsFiles(changes) => _ = self.take_local_changes(cx, changes),
             Action::FinishWriting(command, change) => self.finish_writing(cx, command, change),
             Action::AskUser(change, value) => self.files.joining.defer_document(change, value),
-            Action::Folder(command) => self.tell_folder(cx, command),
-            Action::Place(texts) => self.place(cx, texts),
+            Action::Read(id) => self.tell_folder(cx, Instruction::read(cx.me, id)),
+            Action::Place(intent, texts) => self.place(cx, intent, texts),
             Action::Confirm(path, content, versions) => self.confirm(cx, &path, content, versions),
             Action::Withdraw(change, fault) => self.files.withdraw(cx, change.path, &change.content, fault),
             Action::Leave(path, why) => self.files.leave_edit(cx, path, why),
@@ -182,7 +186,7 @@ impl Space {
         self.files.paths.clear_failure(path);
         self.files.paths.clear_refused(path);
         self.files.paths.set_access(path, None);
-        self.tell_folder(cx, Command::Confirm { changes: vec![(path.clone(), content, versions)] });
+        self.tell_folder(cx, Instruction::confirm(vec![(path.clone(), content, versions)]));
     }
 
     /// Schedules reading an edited file again, because it changed while it was read.
@@ -197,7 +201,7 @@ impl Space {
             self.confirm(cx, &change.path, change.content, vec![id]);
             written(&show(&change.path), true)
         });
-        cx.push(Output::Answer { id: command, result });
+        cx.outbox.answer(command, result);
         self.settle(cx);
     }
 }

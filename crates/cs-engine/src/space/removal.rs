@@ -1,10 +1,11 @@
 //! Connects a space with the two features that remove history: [`purging`] and [`pruning`].
 
-use cs_folder::{Command, RelPath};
+use cs_folder::RelPath;
 use cs_proto::api;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::files::reasons::Intent;
 use crate::history::pruning::{self, Round};
 use crate::history::purging::{self, Action, Device, Purging};
 use crate::space::Space;
@@ -50,7 +51,8 @@ impl Space {
                 Action::AcceptDeletion(path) => {
                     self.files.deletions.accept(&path);
                 }
-                Action::Purge(path) => self.tell_folder(cx, Command::Purge { path }),
+                // If the planner refuses, the next check of the order asks again.
+                Action::Purge(path) => _ = self.change_path(cx, Intent::Purge, &path),
                 Action::Settle => self.settle(cx),
             }
         }

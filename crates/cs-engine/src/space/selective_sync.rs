@@ -1,6 +1,6 @@
 //! Connects [`selective_sync`](crate::history::selective_sync) with the folder and the peers of a space.
 
-use cs_folder::{Command, Content, Event, RelPath};
+use cs_folder::{Event, RelPath};
 use cs_identity::{NodeId, OpId};
 use cs_proto::api::Reply;
 use cs_proto::wire::{Freeing as Say, Message};
@@ -8,7 +8,8 @@ use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
+use crate::files::reasons::Intent;
 use crate::files::selection::Selection;
 use crate::history::selective_sync::freeing::Action;
 use crate::history::selective_sync::jobs::Goal;
@@ -55,8 +56,11 @@ impl Space {
                     Action::ReadBack(pairs) => {
                         self.with_keepers(cx, |keepers, _, _, _| keepers.read_back(pairs))
                     }
-                    Action::Remove { path, versions, until_ms } => {
-                        self.tell_folder(cx, Command::Free { path, versions, until_ms });
+                    Action::Remove(path) => {
+                        if !self.change_path(cx, Intent::Free, &path) {
+                            self.freeing.note_not_removed(&path, None);
+                            goes_on = true;
+                        }
                     }
                     Action::RemoveDocuments => {
                         self.render_all();
@@ -68,9 +72,7 @@ impl Space {
                     }
                     Action::DialAll => self.neighbours.needs_all = true,
                     Action::Leave => self.say_goodbye(cx),
-                    Action::Answer(id, freed) => {
-                        cx.push(Output::Answer { id, result: Ok(Reply::Freed(freed)) })
-                    }
+                    Action::Answer(id, freed) => cx.outbox.answer(id, Ok(Reply::Freed(freed))),
                 }
             }
             if !goes_on || !self.freeing.has_jobs() {
@@ -185,14 +187,6 @@ impl Space {
         let Some(parts) = self.moved.check(cx, &self.tree) else { return self.settle(cx) };
         self.select(cx, parts);
         self.keep_settings(cx);
-    }
-
-    /// Removes from `batch` the new files that may only have been renamed.
-    pub(crate) fn hold_moved(&mut self, cx: &mut Context, batch: &mut Vec<(RelPath, Content, Vec<OpId>)>) {
-        if self.moved.forget_fetched(&self.tree) {
-            self.keep_settings(cx);
-        }
-        self.moved.hold(cx, &self.replica, &self.tree, batch);
     }
 
     /// Renames the absent files of the directories that the user has renamed.

@@ -12,7 +12,6 @@ use crate::backup::KeeperTerms;
 use crate::base::context::Context;
 use crate::base::event::Event;
 use crate::base::fault::Fault;
-use crate::base::ports::Output;
 use crate::documents::projection::Projection;
 use crate::files::Files;
 use crate::files::selection::Selection;
@@ -163,7 +162,7 @@ impl Space {
 
     /// Closes the folder, and forgets what was in it. The new one is not opened yet.
     pub(crate) fn change_folder(&mut self, cx: &mut Context, dir: Option<PathBuf>) {
-        cx.push(Output::CloseFolder { space: self.id });
+        cx.outbox.close_folder(self.id);
         self.files = Files::new(self.id, dir);
         self.tree.forget_disk();
         self.projection = Projection::default();

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Command, Content, FileVersion, LocalChange, RelPath};
+use cs_folder::{Content, FileVersion, LocalChange, RelPath};
 use cs_identity::OpId;
 use cs_proto::wire::Set;
 
 use crate::base::changes::note_change;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::files::gate::Instruction;
 use crate::files::tree::Head;
 use crate::history::{log, pruning};
 use crate::replica::Body;
@@ -94,6 +95,7 @@ impl Space {
         clock: u64,
     ) -> Result<OpId, Fault> {
         let draft = self.replica.new_draft(cx, edit, deps, clock)?;
+        self.files.groups.notice_draft(cx.now, draft.path());
         let id = self.show_draft(draft);
         note_change(cx, &self.name, || {
             Some((log::draft_entry(&self.replica, &id, self.replica.drafts.get(&id)?), None))
@@ -250,7 +252,7 @@ impl Space {
             }
         }
         if !changes.is_empty() {
-            self.tell_folder(cx, Command::Confirm { changes });
+            self.tell_folder(cx, Instruction::confirm(changes));
         }
     }
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use cs_folder::Command;
 use cs_identity::control::{Action, Draft, Statement};
 use cs_identity::{Area, NodeId, OpId, Rights, Signed};
 use cs_proto::api::Access;
@@ -12,6 +11,7 @@ use minicbor::bytes::ByteVec;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::key::Key;
+use crate::files::gate::Instruction;
 use crate::replica::members::{RECOVERY_KEY, admission, epochs};
 use crate::replica::replication::credentials;
 use crate::replica::signer::spare_keys::{self, naming};
@@ -114,7 +114,7 @@ impl Space {
         } else if !could_write && self.replica.keys.writing().is_some() {
             // Edits that had to wait for a key are found by a new scan.
             self.files.paths.clear_failures();
-            self.tell_folder(cx, Command::Scan { scope: None });
+            self.tell_folder(cx, Instruction::scan(None));
         }
         if self.replica.has_extension(new) {
             self.replica.members.review_spare_keys();

@@ -6,14 +6,14 @@
 
 pub(crate) mod packing;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::iter::{once, successors};
 use std::ops::Bound;
 
 use cs_folder::RelPath;
 
-use packing::{Authors, Packed, pack, unpack};
+use packing::{Authors, MARKS, Packed, pack, unpack};
 
 /// A page with more values is split. Opening a page takes a few microseconds.
 const VALUES_MAX: usize = if cfg!(test) { 3 } else { 24 };
@@ -27,11 +27,12 @@ pub(crate) struct Pages<V> {
     pages: Vec<Page<V>>,
     /// The other pages, by their lowest path.
     starts: BTreeMap<RelPath, usize>,
-    /// The entries of `starts` whose pages have marked values.
-    marked: BTreeMap<RelPath, usize>,
+    /// For each mark, the entries of `starts` whose pages have values with it.
+    marked: [BTreeMap<RelPath, usize>; MARKS],
     opened: RefCell<Vec<usize>>,
     authors: Authors,
     len: usize,
+    reads: Cell<u64>,
 }
 
 #[derive(Debug)]
@@ -42,13 +43,13 @@ struct Page<V> {
     open: OnceCell<Vec<Entry<V>>>,
     /// The number of the next page. The last page has 0 here.
     next: u32,
-    /// How many of its values are marked.
-    marked: u16,
+    /// For each mark, whether any of its values has it.
+    marked: [bool; MARKS],
 }
 
 impl<V> Page<V> {
     fn of(entries: Vec<Entry<V>>, next: u32) -> Self {
-        Self { packed: Box::default(), is_changed: true, open: entries.into(), next, marked: 0 }
+        Self { packed: Box::default(), is_changed: true, open: entries.into(), next, marked: [false; MARKS] }
     }
 }
 
@@ -57,10 +58,11 @@ impl<V> Default for Pages<V> {
         Self {
             pages: vec![Page::of(Vec::new(), 0)],
             starts: BTreeMap::new(),
-            marked: BTreeMap::new(),
+            marked: Default::default(),
             opened: vec![0].into(),
             authors: Authors::default(),
             len: 0,
+            reads: Cell::new(0),
         }
     }
 }
@@ -68,6 +70,18 @@ impl<V> Default for Pages<V> {
 impl<V: Packed> Pages<V> {
     pub(crate) fn len(&self) -> usize {
         self.len
+    }
+
+    /// Returns how many values were looked up or copied so far.
+    pub(crate) fn reads(&self) -> u64 {
+        self.reads.get()
+    }
+
+    /// Runs a check whose reads do not count.
+    pub(crate) fn uncounted(&self, check: impl FnOnce()) {
+        let before = self.reads.get();
+        check();
+        self.reads.set(before);
     }
 
     pub(crate) fn get(&self, path: &RelPath) -> Option<&V> {
@@ -87,14 +101,14 @@ impl<V: Packed> Pages<V> {
         self.following(page).flat_map(|page| self.copy(page)).skip(at)
     }
 
-    /// Returns copies of the marked values from a path on. Reads only pages that have some.
-    pub(crate) fn marked(&self, from: Option<RelPath>) -> impl Iterator<Item = Entry<V>> {
+    /// Returns copies of the values with a mark from a path on. Reads only pages that have some.
+    pub(crate) fn marked(&self, mark: usize, from: Option<RelPath>) -> impl Iterator<Item = Entry<V>> {
         let after = from.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-        let later = self.marked.range::<RelPath, _>((after, Bound::Unbounded)).map(|(_, page)| *page);
-        let first =
-            once(from.as_ref().map_or(0, |from| self.page_of(from))).filter(|at| self.pages[*at].marked > 0);
+        let later = self.marked[mark].range::<RelPath, _>((after, Bound::Unbounded)).map(|(_, page)| *page);
+        let first = once(from.as_ref().map_or(0, |from| self.page_of(from)))
+            .filter(move |at| self.pages[*at].marked[mark]);
         let entries = first.chain(later).flat_map(|page| self.copy(page));
-        entries.filter(move |(path, value)| value.is_marked() && Some(path) >= from.as_ref())
+        entries.filter(move |(path, value)| value.marks()[mark] && Some(path) >= from.as_ref())
     }
 
     /// Lets `edit` change the value of a path. A new value has the default.
@@ -120,7 +134,7 @@ impl<V: Packed> Pages<V> {
             let rest = entries.split_off(stay);
             self.add_page(number, rest);
         }
-        self.recount(number);
+        self.remark(number);
     }
 
     /// Closes all pages, if many are open.
@@ -146,6 +160,7 @@ impl<V: Packed> Pages<V> {
 
     fn open(&self, number: usize) -> &[Entry<V>] {
         let page = &self.pages[number];
+        self.reads.update(|reads| reads + 1);
         page.open.get_or_init(|| {
             self.opened.borrow_mut().push(number);
             unpack(&self.authors, &page.packed)
@@ -154,7 +169,9 @@ impl<V: Packed> Pages<V> {
 
     fn copy(&self, number: usize) -> Vec<Entry<V>> {
         let Page { packed, open, .. } = &self.pages[number];
-        open.get().map_or_else(|| unpack(&self.authors, packed), Vec::clone)
+        let entries = open.get().map_or_else(|| unpack(&self.authors, packed), Vec::clone);
+        self.reads.update(|reads| reads + entries.len() as u64);
+        entries
     }
 
     fn page_of(&self, path: &RelPath) -> usize {
@@ -181,20 +198,22 @@ impl<V: Packed> Pages<V> {
         self.starts.insert(entries[0].0.clone(), number);
         self.pages.push(Page::of(entries, next));
         self.opened.get_mut().push(number);
-        self.recount(number);
+        self.remark(number);
     }
 
-    /// Counts the marked values of a page, after it was changed.
-    fn recount(&mut self, number: usize) {
+    /// Notes the marks of a page, after it was changed.
+    fn remark(&mut self, number: usize) {
         let page = &mut self.pages[number];
         let entries = page.open.get().expect("a changed page is open");
-        let count = entries.iter().filter(|(_, value)| value.is_marked()).count() as u16;
         // Every page but the first begins with the path that it has in `starts`.
         let (start, _) = &entries[0];
-        match (std::mem::replace(&mut page.marked, count), count) {
-            (0, 1..) if number > 0 => drop(self.marked.insert(start.clone(), number)),
-            (1.., 0) => drop(self.marked.remove(start)),
-            _ => {}
+        for (mark, pages) in self.marked.iter_mut().enumerate() {
+            let is_marked = entries.iter().any(|(_, value)| value.marks()[mark]);
+            match (std::mem::replace(&mut page.marked[mark], is_marked), is_marked) {
+                (false, true) if number > 0 => drop(pages.insert(start.clone(), number)),
+                (true, false) => drop(pages.remove(start)),
+                _ => {}
+            }
         }
     }
 }
@@ -266,9 +285,10 @@ pub(crate) mod tests {
                     prop_assert!(pages.copies(from).eq(wanted().map(|(path, value)| (path.clone(), value.clone()))));
                     prop_assert!(pages.from(from).eq(wanted()));
                 }
-                for from in [Some(&probe), None] {
-                    let wanted = map.iter().filter(|(path, value)| Some(*path) >= from && value.is_marked());
-                    prop_assert!(pages.marked(from.cloned()).eq(wanted.map(|(path, value)| (path.clone(), value.clone()))));
+                for (mark, from) in (0..MARKS).flat_map(|mark| [(mark, Some(&probe)), (mark, None)]) {
+                    let is_wanted = |(path, value): &Entry<V>| Some(path) >= from && value.marks()[mark];
+                    let wanted = map.clone().into_iter().filter(is_wanted);
+                    prop_assert!(pages.marked(mark, from.cloned()).eq(wanted));
                 }
             }
         });
@@ -283,8 +303,8 @@ pub(crate) mod tests {
             input.split_off_first().copied()
         }
 
-        fn is_marked(&self) -> bool {
-            true
+        fn marks(&self) -> [bool; MARKS] {
+            [true; MARKS]
         }
     }
 
@@ -296,7 +316,7 @@ pub(crate) mod tests {
         let open = |pages: &Pages<u8>| pages.pages.iter().filter(|page| page.open.get().is_some()).count();
         assert!(open(&pages) <= 4, "{}", open(&pages));
         pages.close();
-        let counts = (pages.copies(Bound::Unbounded).count(), pages.marked(None).count());
+        let counts = (pages.copies(Bound::Unbounded).count(), pages.marked(0, None).count());
         assert_eq!((counts, open(&pages)), ((100, 100), 0));
     }
 }

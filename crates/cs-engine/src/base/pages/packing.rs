@@ -8,6 +8,9 @@ use cs_folder::{ChunkList, ChunkRef, Content, RelPath};
 use cs_identity::wire::{put_bytes, put_varint, take_array, take_bytes, take_u8, take_varint};
 use cs_identity::{NodeId, OpId};
 
+/// How many marks a value can have.
+pub(crate) const MARKS: usize = 2;
+
 /// A value that [`Pages`](super::Pages) can hold.
 pub(crate) trait Packed: Clone {
     /// How many pages of such values may stay open. An open page takes about 8 kB.
@@ -17,9 +20,9 @@ pub(crate) trait Packed: Clone {
 
     fn unpack(authors: &Authors, input: &mut &[u8]) -> Option<Self>;
 
-    /// Whether [`Pages::marked`](super::Pages::marked) returns this value.
-    fn is_marked(&self) -> bool {
-        false
+    /// Returns for which marks [`Pages::marked`](super::Pages::marked) returns this value.
+    fn marks(&self) -> [bool; MARKS] {
+        [false; MARKS]
     }
 }
 

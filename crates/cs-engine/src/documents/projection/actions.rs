@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cs_crdt::Json;
-use cs_folder::{Access, Command, Content, LocalChange, RelPath};
+use cs_folder::{Access, ChunkId, Content, LocalChange, RelPath};
 use cs_identity::OpId;
 
 use crate::base::fault::Fault;
 use crate::base::ports::CommandId;
-use crate::files::made::ToPlace;
+use crate::files::gate::ToPlace;
+use crate::files::reasons::Intent;
 
 /// A step that changes another part of the space. All actions that follow from one are carried out
 /// before the next one.
@@ -26,8 +27,9 @@ pub(crate) enum Action {
     FinishWriting(CommandId, LocalChange),
     /// Holds back a file with this value until the user decides how the folder joins the space.
     AskUser(LocalChange, Option<Json>),
-    Folder(Command),
-    Place(Vec<ToPlace>),
+    Read(ChunkId),
+    /// Has the folder write or remove the files that [`placing`](super::Projection::placing) names.
+    Place(Intent, Vec<ToPlace>),
     /// Accepts an edit. The folder knows the file by these IDs from now on.
     Confirm(RelPath, Content, Vec<OpId>),
     /// Refuses an edit that could not be stored.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cs_crdt::Json;
-use cs_folder::{ChunkRef, Command, Content, FileVersion, LocalChange, RelPath};
+use cs_folder::{ChunkRef, Content, FileVersion, LocalChange, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
@@ -19,6 +19,7 @@ use crate::documents::projection::actions::Then;
 use crate::documents::projection::shown::{Shown, shown_before_crash, shown_value};
 use crate::documents::projection::{Action, Job, Left, Projection, Update, View, text};
 use crate::files::merging::Reading;
+use crate::files::reasons::Intent;
 
 /// A rename appears as a deleted file and a new one, and a scan may find only one of them. This is
 /// how long this device waits for the second half after the scan.
@@ -154,7 +155,7 @@ impl Projection {
     ) {
         view.documents.note_text(content.size());
         let reading = Reading::new(cx.now, vec![(OpId::from_bytes([0; 32]), content)]);
-        self.actions.extend(reading.ids().map(|id| Action::Folder(Command::read(cx.me, id))));
+        self.actions.extend(reading.ids().map(Action::Read));
         let is_complete = reading.is_complete();
         self.begin(path, Job::Reading { reading, edit });
         if is_complete {
@@ -173,7 +174,7 @@ impl Projection {
         match (edit, text) {
             (None, old) => {
                 let text = self.make_text(cx, view, path, old);
-                self.act(Action::Place(Vec::from_iter(text)));
+                self.act(Action::Place(Intent::Document, Vec::from_iter(text)));
             }
             (Some(edit), Some(text)) => self.take_edit(cx, view, edit, text),
             (Some(_), None) => self.act(Action::ReadAgain(path.clone())),

@@ -13,13 +13,14 @@ use serde_json::Value;
 use crate::base::answer::written;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
 use crate::base::text::show;
 use crate::base::work::Made;
 use crate::documents::limits::check_keys;
 use crate::documents::projection::{Action, Job, PATIENCE, Projection, View, text};
 use crate::documents::{merged, whole, write};
 use crate::files::merging::questions::{Ask, Asked, Change};
+use crate::files::reasons::Intent;
 
 /// A file that a command has changed. It becomes a version once the folder holds it.
 #[derive(Debug)]
@@ -31,6 +32,10 @@ pub(super) struct Written {
 }
 
 impl Written {
+    pub(super) fn content(&self) -> &Content {
+        &self.change.content
+    }
+
     pub(super) fn finish(self) -> Action {
         Action::FinishWriting(self.command, self.change)
     }
@@ -38,7 +43,7 @@ impl Written {
     pub(super) fn refuse(self, cx: &mut Context, why: &str) {
         let message = format!("`{}` could not be written: {why}.", show(&self.change.path));
         let problem = Problem::new(ProblemCode::Failed, message, "Nothing was changed. Try again.");
-        cx.push(Output::Answer { id: self.command, result: Err(problem) });
+        cx.outbox.answer(self.command, Err(problem));
     }
 }
 
@@ -54,7 +59,7 @@ impl Projection {
         texts: &[Vec<u8>],
     ) {
         if let Some(result) = self.use_json(cx, view, command, asked, texts).transpose() {
-            cx.push(Output::Answer { id: command, result });
+            cx.outbox.answer(command, result);
         }
     }
 
@@ -122,11 +127,11 @@ impl Projection {
         }
         let mtime_ns = Duration::from_millis(cx.unix_ms()).as_nanos();
         let made = Made::new(key, text, exec, i64::try_from(mtime_ns).unwrap_or(i64::MAX));
-        let (id, content) = (OpId::from_bytes(cx.random()), made.content.clone());
+        let (id, content) = (OpId::from_bytes(cx.random()), made.content);
         let change = LocalChange { path: path.clone(), base, content };
         let written = Box::new(Written { command, id, change });
         self.begin(&path, Job::Writing { written, until: cx.now + PATIENCE });
-        self.act(Action::Place(vec![(path, made, vec![id])]));
+        self.act(Action::Place(Intent::Write, vec![(path, made.pieces)]));
         Ok(())
     }
 }

@@ -47,24 +47,27 @@ pub(crate) use actions::{Action, Update};
 pub(crate) use places::Places;
 pub(crate) use readers::with_readers;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::slice;
 use std::time::Duration;
 
 use cs_crdt::Json;
-use cs_folder::{Access, Command, Content, LocalChange, RelPath, shows_document};
-use cs_identity::Rights;
+use cs_folder::{Access, Content, LocalChange, RelPath, shows_document};
+use cs_identity::{OpId, Rights};
 
 use crate::base::context::{Context, at_the_latest};
+use crate::base::watched::Watched;
 use crate::base::work::Made;
 use crate::documents::Documents;
 use crate::documents::list::Entry;
 use crate::documents::projection::files::Written;
 use crate::documents::projection::shown::Shown;
 use crate::documents::projection::shown_files::ShownFiles;
-use crate::files::made::ToPlace;
+use crate::files::Files;
+use crate::files::gate::ToPlace;
 use crate::files::merging::Reading;
+use crate::files::reasons::Intent;
 use crate::files::tree::Tree;
-use crate::files::{Files, FolderState};
 use crate::replica::Replica;
 use crate::replica::drafts::Edit;
 
@@ -94,7 +97,9 @@ pub(crate) struct Projection {
     due: BTreeSet<RelPath>,
     /// Documents whose file must be compared with their value, even if their version is the same.
     doubted: BTreeSet<RelPath>,
-    jobs: BTreeMap<RelPath, Job>,
+    /// Due documents whose file has an edit or a failure. They wait until that changes.
+    parked: BTreeSet<RelPath>,
+    jobs: Watched<Job>,
     /// No job is late before this time.
     late_at: Option<Duration>,
     /// The earliest time of the next round, and whether documents wait for it.
@@ -252,6 +257,30 @@ impl Projection {
         matches!(self.jobs.get(path), Some(Job::Writing { .. }))
     }
 
+    /// Returns the paths for which [`Self::holds`] may have changed since the last call.
+    pub(crate) fn take_claimed(&mut self) -> BTreeSet<RelPath> {
+        self.jobs.take_changed()
+    }
+
+    /// Returns what is being placed at a path for a document or a command, with its ID.
+    pub(crate) fn placing(&self, intent: Intent, path: &RelPath) -> Option<(&Content, &[OpId])> {
+        match (intent, self.jobs.get(path)?) {
+            (Intent::Document, Job::Placing { shown, .. }) => {
+                Some((&shown.content, slice::from_ref(&shown.id)))
+            }
+            (Intent::Document, Job::Removing { .. }) => Some((&Content::Deleted, &[])),
+            (Intent::Write, Job::Writing { written, .. }) => {
+                Some((written.content(), slice::from_ref(&written.id)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Makes the parked documents among these paths due again, since their local state has changed.
+    pub(crate) fn wake(&mut self, changed: &BTreeSet<RelPath>) {
+        self.due.extend(changed.iter().filter_map(|path| self.parked.take(path)));
+    }
+
     /// Whether the folder holds the file of a document at this path.
     pub(crate) fn is_shown(&self, path: &RelPath) -> bool {
         self.shown.get(path).is_some()
@@ -284,9 +313,8 @@ impl Projection {
     }
 
     /// Returns whether a round of writing files begins now. If it must wait, sets the timer.
-    pub(crate) fn begins_round(&mut self, cx: &Context, files: &Files) -> bool {
-        let has_work =
-            files.state == FolderState::Ready && !files.joining.is_asking() && !self.due.is_empty();
+    pub(crate) fn begins_round(&mut self, cx: &Context, is_allowed: bool) -> bool {
+        let has_work = is_allowed && !self.due.is_empty();
         let is_full = self.jobs.is_empty() && self.due.len() >= MAX_JOBS;
         self.is_round_due = has_work && cx.now < self.round_at && !is_full;
         has_work && !self.is_round_due
@@ -308,8 +336,12 @@ impl Projection {
                 // The rest of the edit makes the document due again.
                 continue;
             }
-            if self.jobs.contains_key(&path) || view.files.is_stuck(&path) {
+            if self.jobs.contains_key(&path) {
                 round.skipped.push(path);
+                continue;
+            }
+            if view.files.foresee(view.tree, Intent::Document, &path).is_some() {
+                self.parked.insert(path);
                 continue;
             }
             let text = self.render(cx, view, round, &path);
@@ -325,7 +357,7 @@ impl Projection {
             return Some(path);
         }
         self.due.extend(round.skipped.drain(..));
-        self.act(Action::Place(std::mem::take(&mut round.texts)));
+        self.act(Action::Place(Intent::Document, std::mem::take(&mut round.texts)));
         None
     }
 
@@ -402,8 +434,7 @@ impl Projection {
 
     fn remove_text(&mut self, cx: &Context, path: &RelPath) {
         self.begin(path, Job::Removing { until: cx.now + PATIENCE });
-        let versions = vec![(path.clone(), Content::Deleted, Vec::new())];
-        self.act(Action::Folder(Command::apply(versions)));
+        self.act(Action::Place(Intent::Document, vec![(path.clone(), Vec::new())]));
     }
 
     /// Returns the next text of a document, which the caller must place. `old` is its present text.
@@ -428,10 +459,9 @@ impl Projection {
         let mtime_ns = view.documents.entry(path).map_or(0, Entry::mtime_ns);
         let made = Made::new(view.replica.keys.cutting()?, &text, exec, mtime_ns);
         drop(text);
-        let shown = self.describe(cx, view, path, (&value, true), made.content.clone());
-        let versions = vec![shown.id];
+        let shown = self.describe(cx, view, path, (&value, true), made.content);
         self.begin(path, Job::Placing { shown: Box::new(shown), until: cx.now + PATIENCE });
-        Some((path.clone(), made, versions))
+        Some((path.clone(), made.pieces))
     }
 
     /// Notes that the folder holds a text with the value `value` of a document.

@@ -89,8 +89,8 @@ impl Projection {
         true
     }
 
-    /// Ends the work on a file that the folder could not place.
-    fn end_placing(&mut self, cx: &mut Context, path: &RelPath, why: &str) {
+    /// Ends the work on a file that cannot be placed now.
+    pub(crate) fn end_placing(&mut self, cx: &mut Context, path: &RelPath, why: &str) {
         if !matches!(self.jobs.get(path), Some(Job::Reading { .. })) {
             self.end_rendering(cx, path, why);
         }
@@ -100,13 +100,13 @@ impl Projection {
     /// Returns the paths that are ready for [`Self::finish_reading`].
     pub(crate) fn take_chunk(&mut self, id: &ChunkId, data: Option<&[u8]>) -> Vec<RelPath> {
         let mut read = Vec::new();
-        for (path, job) in &mut self.jobs {
-            let Job::Reading { reading, .. } = job else { continue };
-            if reading.waits_for(id) {
-                reading.take(id, data);
-                if reading.is_complete() || !reading.take_absent().is_empty() {
-                    read.push(path.clone());
-                }
+        for path in
+            self.jobs.paths_with(|job| matches!(job, Job::Reading { reading, .. } if reading.waits_for(id)))
+        {
+            let Some(Job::Reading { reading, .. }) = self.jobs.get_mut(&path) else { continue };
+            reading.take(id, data);
+            if reading.is_complete() || !reading.take_absent().is_empty() {
+                read.push(path);
             }
         }
         read

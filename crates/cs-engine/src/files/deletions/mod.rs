@@ -27,10 +27,11 @@ use cs_proto::{api, build};
 use crate::base::context::{Context, at_the_latest};
 use crate::base::event::Event;
 use crate::base::text::show;
+use crate::base::watched::Watched;
 use crate::files::View;
 use crate::files::deletions::atomic::whole;
 use crate::files::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
-use crate::files::deletions::pending_deletions::{PendingDeletion, Sorted};
+use crate::files::deletions::pending_deletions::{Grounds, PendingDeletion, Sorted};
 use crate::files::plan::Consent;
 use crate::files::tree::{Head, Totals, Tree};
 use crate::replica::replication::Links;
@@ -48,10 +49,11 @@ const GUARD: &[u8] = b"deletions/";
 /// The decisions about paths that others deleted.
 #[derive(Debug, Default)]
 pub(crate) struct Deletions {
-    /// Paths whose deletion waits for a person. Some may have become irrelevant since.
-    held: BTreeSet<RelPath>,
-    /// Paths that may be deleted here.
-    accepted: BTreeSet<RelPath>,
+    /// The paths that may be deleted here, and those whose deletion waits for a person. Some may
+    /// have become irrelevant since.
+    consents: Watched<Consent>,
+    /// What the last decision depends on. `None` if that has changed.
+    grounds: Option<Grounds>,
     /// When the deletions that are neither held nor accepted are next decided.
     pub(super) decide_at: Option<Duration>,
     /// Since when the decision waits for operations that are still arriving.
@@ -127,41 +129,58 @@ impl<'a> Decisions<'a> {
 
 impl Deletions {
     pub(super) fn consent(&self, path: &RelPath) -> Consent {
-        if self.accepted.contains(path) {
-            Consent::Given
-        } else if self.held.contains(path) {
-            Consent::Held
-        } else {
-            Consent::Undecided
-        }
+        self.consents.get(path).copied().unwrap_or(Consent::Undecided)
+    }
+
+    /// Returns the paths whose consent has changed since the last call.
+    pub(super) fn take_changed(&mut self) -> BTreeSet<RelPath> {
+        self.consents.take_changed()
     }
 
     /// Plans the decision about a deleted path, unless the guard knows it.
     pub(super) fn submit(&mut self, now: Duration, path: &RelPath) {
-        if !self.held.contains(path) && !self.pending.contains_key(path) {
+        if self.consent(path) != Consent::Held && !self.pending.contains_key(path) {
             self.look_at(now + PAUSE);
         }
     }
 
+    /// Whether the guard knows a deleted path, or is about to find it.
+    pub(super) fn will_decide(&self, path: &RelPath) -> bool {
+        self.decide_at.is_some() || self.pending.contains_key(path)
+    }
+
     /// Allows a deletion without a decision of the guard.
     pub(crate) fn accept(&mut self, path: &RelPath) {
-        self.held.remove(path);
-        self.accepted.insert(path.clone());
+        self.consents.set(path, Consent::Given);
+        self.grounds.take_if(|_| self.pending.contains_key(path));
     }
 
     pub(super) fn end_hold(&mut self, path: &RelPath) {
-        self.held.remove(path);
+        if self.consent(path) == Consent::Held {
+            self.consents.remove(path);
+        }
+        self.grounds.take_if(|_| self.pending.contains_key(path));
     }
 
     /// Notes that the folder has changed a path. Its next deletion needs a new decision.
     pub(super) fn applied(&mut self, path: &RelPath) {
-        self.accepted.remove(path);
+        self.consents.remove(path);
     }
 
-    /// Plans a new decision after a change of the space. Deleted content may be there again under
-    /// another name.
+    /// Notes a version that the tree is about to get.
+    pub(super) fn note_version(&mut self, tree: &Tree, path: &RelPath, new: &Head) {
+        self.grounds.take_if(|it| self.pending.contains_key(path) || it.may_change(tree, path, new));
+    }
+
+    /// Notes that any path may have other versions now.
+    pub(super) fn doubt(&mut self) {
+        self.grounds = None;
+    }
+
+    /// Plans a new decision after a change of the space, if that may have another result. Deleted
+    /// content may be there again under another name.
     pub(crate) fn look_again(&mut self, now: Duration) {
-        if !self.pending.is_empty() || self.guard.is_holding() {
+        if self.grounds.is_none() && (!self.pending.is_empty() || self.guard.is_holding()) {
             self.look_at(now + QUIET);
         }
     }
@@ -172,7 +191,9 @@ impl Deletions {
 
     /// Returns the deletions that wait for a person.
     pub(crate) fn held(&self, tree: &Tree) -> impl Iterator<Item = &RelPath> {
-        self.held.iter().filter(|path| tree.is_unsettled(path))
+        let is_held =
+            |(path, consent): &(&RelPath, &Consent)| **consent == Consent::Held && tree.is_unsettled(path);
+        self.consents.iter().filter(is_held).map(|(path, _)| path)
     }
 
     /// Returns the paths whose deletion is held back, with the size of what the folder holds there.
@@ -225,7 +246,7 @@ impl Deletions {
         for (ref path, node) in view.tree.unsettled() {
             let is_foreign = |head: &&Head| head.content == Content::Deleted && head.author != cx.me;
             let Some(head) = node.winner().filter(is_foreign) else { continue };
-            if self.accepted.contains(path) {
+            if self.consent(path) == Consent::Given {
                 continue;
             }
             if self.guard.is_agreed(&head.author, head.clock) {
@@ -245,7 +266,7 @@ impl Deletions {
             pending.insert(path.clone(), entry);
         }
         short_lived::mark(cx, view, &mut pending);
-        self.accepted.extend(agreed);
+        agreed.into_iter().for_each(|path| self.consents.insert(path, Consent::Given));
         let now = Amount::of(view.tree);
         let present = self.present.unwrap_or(now).least(now);
         self.present = (!pending.is_empty()).then_some(present);
@@ -253,16 +274,21 @@ impl Deletions {
     }
 
     fn decide(&mut self, cx: &mut Context, View { tree, replica }: View<'_>) {
-        let held_before = self.held.len();
+        let held_before = self.consents.values().filter(|it| **it == Consent::Held).count();
         let now = Amount::of(tree);
-        let Self { pending, guard, held, accepted, present, .. } = self;
+        let Self { pending, guard, consents, present, .. } = self;
         let present = present.unwrap_or(now).least(now);
         let decisions = Decisions::make(cx.now, Sorted::of(tree, pending), guard, present);
-        *held = decisions.hold.into_iter().cloned().collect();
+        let held = BTreeSet::from_iter(decisions.hold);
+        consents.retain(|path, consent| *consent != Consent::Held || held.contains(path));
+        held.iter().for_each(|path| consents.set(path, Consent::Held));
         let passed: Vec<RelPath> = decisions.pass.into_iter().cloned().collect();
         let (count, look_at) = (held.len(), decisions.look_at);
-        passed.iter().for_each(|path| drop(pending.remove(path)));
-        accepted.extend(passed);
+        for path in passed {
+            pending.remove(&path);
+            consents.insert(path, Consent::Given);
+        }
+        self.grounds = Some(Grounds::of(&self.pending));
         if let Some(at) = look_at {
             self.look_at(at);
         }
@@ -301,11 +327,10 @@ impl Deletions {
     }
 
     pub(crate) fn accept_held(&mut self, chosen: &[RelPath], is_all: bool) {
-        let Self { pending, guard, held, accepted, .. } = self;
+        let Self { pending, guard, consents, .. } = self;
         let mut agreed: BTreeMap<NodeId, u64> = BTreeMap::new();
         for path in chosen {
-            held.remove(path);
-            accepted.insert(path.clone());
+            consents.set(path, Consent::Given);
             if let Some(PendingDeletion { author, clock, .. }) = pending.remove(path) {
                 let last = agreed.entry(author).or_default();
                 *last = clock.max(*last);
@@ -318,7 +343,7 @@ impl Deletions {
 
     /// Notes that a person has restored a held path.
     pub(crate) fn restored(&mut self, path: &RelPath) {
-        self.held.remove(path);
+        self.end_hold(path);
         self.pending.remove(path);
     }
 

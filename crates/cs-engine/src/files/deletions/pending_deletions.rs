@@ -132,6 +132,36 @@ impl<'a> Sorted<'a> {
     }
 }
 
+/// What [`Sorted::of`] looks for in the rest of the space. Other versions do not change its result.
+#[derive(Debug)]
+pub(super) struct Grounds {
+    /// The deleted data, by `Content::any_version`. `None` stands for links and empty files.
+    data: BTreeSet<Option<OpId>>,
+    /// The main files and repositories of the deleted paths.
+    wholes: BTreeSet<RelPath>,
+}
+
+impl Grounds {
+    pub(super) fn of(pending: &BTreeMap<RelPath, PendingDeletion>) -> Self {
+        let contents = pending.values().filter_map(|entry| entry.content.as_ref());
+        Self {
+            data: contents.filter(|it| Data::of(it).is_some()).map(Content::any_version).collect(),
+            wholes: pending.keys().flat_map(|path| [main_file(path), repository(path)]).flatten().collect(),
+        }
+    }
+
+    /// Whether a new version of a path may change how the deletions are sorted. It may also make
+    /// an older version the winner.
+    pub(super) fn may_change(&self, tree: &Tree, path: &RelPath, new: &Head) -> bool {
+        let is_sought =
+            |it: &Head| Data::of(&it.content).is_some() && self.data.contains(&it.content.any_version());
+        let heads = || tree.node(path).map(PathNode::heads).unwrap_or_default().iter().chain([new]);
+        let is_in_whole =
+            || self.wholes.contains(path) || repository(path).is_some_and(|it| self.wholes.contains(&it));
+        !self.data.is_empty() && heads().any(is_sought) || !self.wholes.is_empty() && is_in_whole()
+    }
+}
+
 /// The facts about the rest of the space by which deletions are sorted.
 struct Around<'a> {
     /// Deleted content that has another copy.

@@ -17,6 +17,7 @@
 //! | `plan` | decides whether a group changes, and in which order |
 //! | `review` | seals local changes, and leads the folder through those of others |
 //! | `progress` | keeps how far the folder is with each group |
+//! | `parking` | chooses the groups that need a review |
 //! | `sides` | finds what the sides of a conflict hold |
 //! | `conflicts` | lists the conflicts of groups, and takes decisions |
 
@@ -24,14 +25,16 @@ mod conflicts;
 mod kinds;
 mod ledger;
 mod marks;
+mod parking;
 mod plan;
 mod progress;
 mod review;
 mod sides;
 
 pub(crate) use marks::is_seal;
+pub(crate) use parking::Outside;
 pub(crate) use plan::GroupWait;
-pub(crate) use review::{Action, Around};
+pub(crate) use review::Action;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -40,11 +43,15 @@ use cs_folder::{Content, FileVersion, LocalChange, RelPath};
 use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
+use crate::base::watched::Watched;
 use crate::files::View;
 use crate::files::groups::kinds::{Kind, Part, Role};
 use crate::files::groups::ledger::{Ledger, Sealed};
 use crate::files::groups::marks::{Mark, Seal, Weight};
+use crate::files::groups::parking::Parked;
 use crate::files::groups::progress::Progress;
+use crate::files::parking::Audit;
+use crate::files::reasons::{Wait, Waits};
 use crate::files::tree::{Head, PathNode, Tree};
 
 /// The groups of a space.
@@ -53,7 +60,9 @@ pub(crate) struct Groups {
     /// The kind of each group, by its root.
     roots: Roots,
     ledgers: BTreeMap<RelPath, Ledger>,
-    progress: BTreeMap<RelPath, Progress>,
+    progress: Watched<Progress>,
+    parked: Parked,
+    audit: Audit,
     /// The groups that are not at rest.
     active: BTreeSet<RelPath>,
     /// The groups whose state this device has changed since its last seal.
@@ -64,6 +73,8 @@ pub(crate) struct Groups {
     is_off: bool,
     /// The number of the last request to the folder.
     ticket: u64,
+    /// The group of each request that is not answered yet.
+    asked: BTreeMap<u64, RelPath>,
     review_at: Option<Duration>,
 }
 
@@ -88,11 +99,16 @@ impl Roots {
 impl Groups {
     /// Ignores groups from now on, as a released node does.
     pub(crate) fn turn_off(&mut self) {
-        *self = Self { is_off: true, ..Self::default() };
+        if !self.is_off {
+            *self = Self { is_off: true, ..Self::default() };
+            self.parked.regrouped.insert(None);
+        }
     }
 
     fn add(&mut self, root: RelPath, kind: Kind) {
-        if !self.is_off && Seal::path(&root).is_some() {
+        if !self.is_off && self.roots.0.get(&root) != Some(&kind) && Seal::path(&root).is_some() {
+            self.parked.shrunk.extend(self.roots.find(&root).map(|(outer, ..)| outer.clone()));
+            self.parked.regrouped.extend(kind.whole(&root));
             self.roots.0.insert(root, kind);
         }
     }
@@ -129,7 +145,7 @@ impl Groups {
         let Some((root, _, (role, _))) = self.roots.find(path) else { return };
         let root = root.clone();
         if role != Role::Working {
-            self.progress.entry(root.clone()).or_default().has_unmarked |= !version.is_merge();
+            self.progress.or_default(&root).has_unmarked |= !version.is_merge();
         }
         if role != Role::Working || self.active.contains(&root) {
             self.wake(root);
@@ -144,7 +160,7 @@ impl Groups {
 
     /// Plans to look at a group again.
     fn wake(&mut self, root: RelPath) {
-        self.progress.entry(root.clone()).or_default().has_news = true;
+        self.progress.or_default(&root).has_news = true;
         self.active.insert(root);
     }
 
@@ -183,22 +199,18 @@ impl Groups {
         with_mark(version, root, kind, weight)
     }
 
-    /// Returns the directory in which no path changes by itself now, if this path is in one. The
-    /// inner `None` is the whole folder. A group changes these paths together, or waits.
-    pub(super) fn withholds(&self, tree: &Tree, path: &RelPath) -> Option<Option<RelPath>> {
-        match self.roots.find(path)? {
-            (root, Kind::Git, (Role::Working, _)) => self.holds_working(tree, root).then(|| root.parent()),
-            (root, Kind::Git, _) => Some(Some(root.clone())),
-            (_, Kind::Sqlite, _) => Some(Some(path.clone())),
+    /// Returns the reasons for which a path does not change by itself now.
+    pub(super) fn reasons(&self, tree: &Tree, path: &RelPath) -> Waits {
+        let Some((root, kind, (role, _))) = self.roots.find(path) else { return Waits::default() };
+        if role != Role::Working {
+            return Waits::when(&[(Wait::Group, true), (Wait::GroupChange, self.active.contains(root))]);
         }
-    }
-
-    /// Whether the versions of a path must not be merged now.
-    pub(crate) fn defers_merge(&self, tree: &Tree, path: &RelPath) -> bool {
-        self.roots.find(path).is_some_and(|(root, _, (role, _))| match role {
-            Role::Working => self.holds_working(tree, root),
-            _ => self.active.contains(root),
-        })
+        let [is_contested, holds_working] = self.progress.get(root).map(Progress::holds).unwrap_or_default();
+        let is_here = (self.is_behind || holds_working) && is_here(tree, root, kind);
+        Waits::when(&[
+            (Wait::GroupChange, is_contested || holds_working && is_here),
+            (Wait::Behind, self.is_behind && is_here),
+        ])
     }
 
     /// Whether a path is a member of a group, and not just a working file.
@@ -206,11 +218,9 @@ impl Groups {
         self.roots.find(path).is_some_and(|(.., (role, _))| role != Role::Working)
     }
 
-    fn holds_working(&self, tree: &Tree, root: &RelPath) -> bool {
-        let progress = self.progress.get(root);
-        progress.is_some_and(|it| it.is_contested)
-            || (self.is_behind || progress.is_some_and(|it| it.holds_working))
-                && is_here(tree, root, Kind::Git)
+    /// Returns how often a review has looked at a group.
+    pub(crate) fn looks(&self) -> u64 {
+        self.ticket
     }
 
     fn members<'a>(&'a self, view: View<'a>, root: &RelPath) -> Option<Members<'a>> {

@@ -1,25 +1,24 @@
 //! Decides what happens to a group (NODE-59). [`plan`] and [`order`] are pure: `review` gathers
 //! their inputs, and carries out their results.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt;
 
 use cs_folder::{Content, RelPath};
-use cs_identity::{NodeId, OpId};
+use cs_identity::NodeId;
 
-use crate::files::Batch;
 use crate::files::groups::kinds::{Kind, Step};
 use crate::files::groups::ledger::{Ledger, Sealed};
 use crate::files::groups::marks::{State, Weight};
-use crate::files::plan::Wait;
+use crate::files::plan::Permit;
+use crate::files::reasons::Wait;
 
 /// What this device knows beside the ledger of a group.
 #[derive(Clone, Copy)]
 pub(super) struct Facts<'a> {
     pub(super) me: NodeId,
     /// Whether operations are known to be on their way.
-    pub(super) is_behind: bool,
+    pub(super) is_behind: &'a dyn Fn() -> bool,
     /// Whether a device can still finish a change. A revoked one cannot.
     pub(super) may_write: &'a dyn Fn(&NodeId) -> bool,
     /// Whether no more of the versions that a device counted will come.
@@ -67,7 +66,7 @@ pub(super) fn plan<'a>(ledger: &'a Ledger, facts: Facts<'_>) -> Plan<'a> {
 /// Returns a reason to wait if a change has begun, and its end is not known.
 pub(super) fn unfinished(ledger: &Ledger, facts: Facts<'_>) -> Option<GroupWait> {
     let open = || ledger.open().map(|(author, _)| author).filter(|author| (facts.may_write)(author));
-    if facts.is_behind || open().any(|author| *author != facts.me) {
+    if open().any(|author| *author != facts.me) || (facts.is_behind)() {
         return Some(GroupWait::Rest);
     }
     open().next().map(|_| GroupWait::OwnChange)
@@ -84,35 +83,32 @@ pub(super) fn holds_working_files(ledger: &Ledger, here: &State, facts: Facts<'_
 }
 
 /// New content for one member.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct Change {
-    pub(super) path: RelPath,
+    pub(super) permit: Permit,
     pub(super) step: Step,
-    pub(super) content: Content,
-    pub(super) versions: Vec<OpId>,
     /// Whether it is a journal, and the folder has one with other bytes.
     pub(super) replaces_journal: bool,
 }
 
 /// Returns the changes in an order in which the group is whole after each one.
-pub(super) fn order(changes: Vec<Change>) -> Batch {
+pub(super) fn order(changes: Vec<Change>) -> Vec<Permit> {
     let (deleted, mut written): (Vec<Change>, Vec<Change>) =
-        changes.into_iter().partition(|change| change.content == Content::Deleted);
-    written.sort_by(|a, b| (a.step, &a.path).cmp(&(b.step, &b.path)));
-    let files: BTreeSet<&RelPath> =
-        written.iter().filter(|change| change.content != Content::Dir).map(|change| &change.path).collect();
+        changes.into_iter().partition(|change| *change.permit.content() == Content::Deleted);
+    written.sort_by(|a, b| (a.step, a.permit.path()).cmp(&(b.step, b.permit.path())));
+    let files = written.iter().map(|change| &change.permit).filter(|it| *it.content() != Content::Dir);
+    let files: BTreeSet<&RelPath> = files.map(Permit::path).collect();
     let is_in_the_way = |change: &Change| {
-        change.step == Step::Journal || change.path.ancestors().any(|above| files.contains(&above))
+        change.step == Step::Journal || change.permit.path().ancestors().any(|above| files.contains(&above))
     };
-    let (mut first, mut last): (Vec<Change>, Vec<Change>) = deleted.into_iter().partition(is_in_the_way);
+    let (first, mut last): (Vec<Change>, Vec<Change>) = deleted.into_iter().partition(is_in_the_way);
+    let mut first: Vec<Permit> = first.into_iter().map(|change| change.permit).collect();
     if written.iter().any(|change| change.step != Step::Journal) {
-        let old = written.iter().filter(|change| change.replaces_journal);
-        first.extend(old.map(|it| Change { content: Content::Deleted, versions: Vec::new(), ..it.clone() }));
+        first.extend(written.iter().filter(|it| it.replaces_journal).filter_map(|it| it.permit.removal()));
     }
-    first.sort_by(|a, b| b.path.cmp(&a.path));
-    last.sort_by_cached_key(|change| Reverse((change.step, change.path.clone())));
-    let all = first.into_iter().chain(written).chain(last);
-    all.map(|change| (change.path, change.content, change.versions)).collect()
+    first.sort_by(|a, b| b.path().cmp(a.path()));
+    last.sort_by(|a, b| (b.step, b.permit.path()).cmp(&(a.step, a.permit.path())));
+    first.into_iter().chain(written.into_iter().chain(last).map(|change| change.permit)).collect()
 }
 
 impl fmt::Display for GroupWait {

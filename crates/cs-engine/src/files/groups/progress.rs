@@ -3,16 +3,18 @@
 use std::time::Duration;
 
 use cs_folder::{Content, Event, FileVersion, RelPath};
-use cs_identity::{NodeId, OpId, SpaceId};
+use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::{Context, at_the_latest};
+use crate::files::gate::Staged;
 use crate::files::groups::Groups;
 use crate::files::groups::kinds::Role;
 use crate::files::groups::marks::{Seal, State, device};
 use crate::files::groups::plan::GroupWait;
 use crate::files::groups::review::{PACE, Sealing};
+use crate::files::paths::Flag;
 use crate::files::tree::PathNode;
-use crate::files::{Batch, Files, TROUBLE_RETRY, View};
+use crate::files::{Files, TROUBLE_RETRY, View};
 
 /// The key prefix in the store for the state that the folder holds. The ID of the space and a hash
 /// of the root follow.
@@ -37,10 +39,8 @@ pub(super) struct Progress {
     pub(super) hold: Option<(GroupWait, Duration)>,
     /// Whether the states have diverged, and differ.
     pub(super) is_contested: bool,
-    pub(super) looked_at: Duration,
     pub(super) look_at: Duration,
-    /// The changes whose content the folder has, or fetches.
-    pub(super) staged: Batch,
+    pub(super) staged: Staged,
     pub(super) phase: Phase,
     /// Whether a survey has found no edit. This holds only until the next review.
     pub(super) is_calm: bool,
@@ -93,7 +93,32 @@ impl Progress {
         self.hold = self.hold.filter(|(before, _)| *before == hold).or(Some((hold, now)));
     }
 
-    fn ticket(&self) -> Option<u64> {
+    /// Whether the group waits for something that no operation and no answer of the folder shows.
+    pub(super) fn waits(&self) -> bool {
+        self.hold.is_some_and(|(hold, _)| hold != GroupWait::Decision)
+    }
+
+    /// Returns the two causes for which the working files stay as they are.
+    pub(super) fn holds(&self) -> [bool; 2] {
+        [self.is_contested, self.holds_working]
+    }
+
+    /// Returns a copy with which a parked group can be planned from the start. `None` unless only a
+    /// change of its reason would wake the group.
+    pub(super) fn for_audit(&self) -> Option<Self> {
+        let is_parked = self.waits() && !self.has_news && self.ticket().is_none();
+        let Self { holds_working, is_contested, .. } = *self;
+        is_parked.then(|| Self {
+            here: self.here.clone(),
+            has_news: true,
+            holds_working,
+            is_contested,
+            ..Self::default()
+        })
+    }
+
+    /// Returns the number of the request that the folder has not answered.
+    pub(super) fn ticket(&self) -> Option<u64> {
         match self.phase {
             Phase::Staging(ticket) | Phase::Surveying { ticket, .. } | Phase::Placing(ticket, _) => {
                 Some(ticket)
@@ -117,31 +142,12 @@ impl Groups {
         self.review_at.take_if(|at| *at <= now);
     }
 
-    /// Begins a review. Returns whether any group is not at rest.
-    pub(crate) fn begin_review(&mut self, me: &NodeId, is_behind: bool, has_drafts: bool) -> bool {
-        // An edit of a state may have got no version.
-        let is_open = |root: &RelPath| self.ledgers.get(root).and_then(|it| it.open_by(me)).is_some();
-        self.changing.retain(|root| has_drafts || is_open(root));
-        self.is_behind = is_behind;
-        !self.active.is_empty()
-    }
-
     /// Forgets all requests to the folder, which will not answer them or must begin again.
     pub(crate) fn restart(&mut self) {
-        for (root, progress) in &mut self.progress {
-            (progress.phase, progress.has_news) = (Phase::Idle, true);
-            self.active.insert(root.clone());
-        }
-    }
-
-    /// Plans a look at the group of a path that must change, unless that is planned.
-    pub(in crate::files) fn notice(&mut self, now: Duration, path: &RelPath) {
-        let Some((root, ..)) = self.roots.find(path).filter(|(root, ..)| !self.active.contains(root)) else {
-            return;
-        };
-        if self.is_inner(path) {
-            self.wake(root.clone());
-            at_the_latest(&mut self.review_at, now + PACE);
+        self.asked.clear();
+        for root in self.progress.paths_with(|_| true) {
+            self.progress.or_default(&root).phase = Phase::Idle;
+            self.wake(root);
         }
     }
 
@@ -168,7 +174,7 @@ impl Groups {
 
     /// Notes whether a seal could be written.
     pub(crate) fn sealed(&mut self, cx: &mut Context, space: &SpaceId, sealing: Sealing, is_written: bool) {
-        let progress = self.progress.entry(sealing.root.clone()).or_default();
+        let progress = self.progress.or_default(&sealing.root);
         if is_written && sealing.is_here {
             progress.reach(&sealing.state);
             progress.save(cx, space, &sealing.root);
@@ -186,7 +192,7 @@ impl Groups {
 
     fn look_after(&mut self, now: Duration, root: &RelPath, wait: Duration) {
         self.wake(root.clone());
-        self.progress.entry(root.clone()).or_default().look_at = now + wait;
+        self.progress.or_default(root).look_at = now + wait;
         at_the_latest(&mut self.review_at, now + wait);
     }
 }
@@ -213,11 +219,11 @@ impl Files {
     /// Notes that the folder fetches a member, or has failed to.
     fn on_member_news(&mut self, view: View<'_>, path: &RelPath, is_fetching: bool) {
         let Some((root, ..)) = self.groups.roots.find(path) else { return };
-        let Some(progress) = self.groups.progress.get_mut(root).filter(|it| !it.staged.is_empty()) else {
+        if self.groups.progress.get(root).is_none_or(|it| it.staged.permits().is_empty()) {
             return;
-        };
+        }
         if !is_fetching {
-            progress.has_news = true;
+            self.groups.progress.or_default(root).has_news = true;
         } else if let Some(node) = view.tree.node(path) {
             self.paths.begin(path, node.winning());
         }
@@ -231,7 +237,7 @@ impl Files {
         };
         let Some((root, _, (Role::Working, _))) = self.groups.roots.find(path) else { return };
         if view.tree.node(path).is_some_and(|node| !node.on_disk.is_empty()) {
-            let progress = self.groups.progress.entry(root.clone()).or_default();
+            let progress = self.groups.progress.or_default(root);
             progress.load(cx, &self.space, root).versions.raise(device(&head.author), head.clock);
             progress.is_unsaved = true;
             self.groups.wake(root.clone());
@@ -239,9 +245,8 @@ impl Files {
     }
 
     fn on_answer(&mut self, cx: &Context, ticket: u64, event: &Event) {
-        let Groups { roots, ledgers, progress, active, .. } = &mut self.groups;
-        let asks = |root: &&RelPath| progress.get(*root).is_some_and(|it| it.ticket() == Some(ticket));
-        let Some(root) = active.iter().find(asks).cloned() else { return };
+        let Groups { roots, ledgers, progress, asked, .. } = &mut self.groups;
+        let Some(root) = asked.remove(&ticket) else { return };
         let (Some(progress), Some(kind)) = (progress.get_mut(&root), roots.0.get(&root)) else { return };
         let mut wait = Duration::ZERO;
         progress.phase = match (std::mem::take(&mut progress.phase), event) {
@@ -250,7 +255,7 @@ impl Files {
                 let is_inner = |path: &RelPath| {
                     roots.find(path).is_some_and(|(of, _, (role, _))| *of == root && role != Role::Working)
                 };
-                let mut unread = self.put_off.iter().chain(self.paths.with(|state| state.is_unwritten));
+                let mut unread = self.put_off.iter().chain(self.paths.flagged(Flag::Unwritten));
                 let last = ledgers.get(&root).map_or(0, |ledger| ledger.last_inner(&cx.me));
                 progress.is_calm = last == edited && !unread.any(is_inner);
                 if !progress.is_calm {
@@ -266,7 +271,7 @@ impl Files {
             }
             (Phase::Placing(_, state), Event::Placed { is_complete: true, .. }) => {
                 state.iter().for_each(|state| progress.reach(state));
-                (progress.staged, progress.hold) = (Vec::new(), None);
+                (progress.staged, progress.hold) = (Staged::default(), None);
                 Phase::Idle
             }
             _ => {

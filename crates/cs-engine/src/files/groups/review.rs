@@ -8,22 +8,25 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::{Command, Content, RelPath, Terms, Why};
-use cs_identity::{NodeId, OpId, Rights};
+use cs_folder::{Content, RelPath, Terms, Why};
+use cs_identity::{NodeId, OpId};
 
-use crate::base::context::{Context, at_the_latest};
+use crate::base::context::Context;
+use crate::files::gate::Instruction;
 use crate::files::groups::kinds::{Kind, Role, Step};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{State, Weight, device};
+use crate::files::groups::parking::{Fact, Outside, Reader};
 use crate::files::groups::plan::{
     Change, Facts, GroupWait, Plan, holds_working_files, order, plan, unfinished,
 };
 use crate::files::groups::progress::{Phase, Progress};
 use crate::files::groups::sides::{Write, joined};
 use crate::files::groups::{Members, is_here};
-use crate::files::plan::{self as path_plan, Claim, Wait};
-use crate::files::tree::{Head, PathNode};
-use crate::files::{Batch, Files, View, updates};
+use crate::files::plan::{self as path_plan, Permit, Planner, Surroundings};
+use crate::files::reasons::{Intent, Wait};
+use crate::files::tree::{Head, Tree};
+use crate::files::{Files, View};
 
 /// The shortest time between two looks at a group, and what each unsettled member adds to it.
 pub(super) const PACE: Duration = Duration::from_millis(20);
@@ -32,19 +35,12 @@ const PACE_PER_MEMBER: Duration = Duration::from_micros(50);
 /// Released nodes write no seal. Their change counts as complete after this time without news.
 const UNMARKED_QUIET: Duration = Duration::from_secs(1);
 
-/// What a review reads beside the folder's own state.
-pub(crate) struct Around<'a> {
-    pub(crate) view: View<'a>,
-    pub(crate) may_sign: bool,
-    pub(crate) may_be_endorsed: bool,
-    /// Whether no more of the operations that a device had will come.
-    pub(crate) has_all_from: &'a dyn Fn(&NodeId) -> bool,
-    pub(crate) claim: &'a dyn Fn(&RelPath) -> Option<Claim>,
-}
+/// How many parked groups one audit plans again.
+const AUDITED: usize = 4;
 
 /// The work that a review leaves to the space.
 pub(crate) enum Action {
-    Folder(Command),
+    Folder(Instruction),
     Write(Write),
     /// Write the version that `Groups::seal` returns.
     Seal(Sealing),
@@ -63,96 +59,137 @@ pub(crate) struct Sealing {
 }
 
 impl Files {
-    /// Looks at the groups that are not at rest. The folder must be ready.
-    pub(crate) fn review_groups(&mut self, cx: &mut Context, around: &Around<'_>) -> Vec<Action> {
+    /// Looks at the groups for which something has changed. The state of the space must allow
+    /// changes of members, and the parked groups must have been woken.
+    pub(crate) fn review_groups(
+        &mut self,
+        cx: &mut Context,
+        tree: &mut Tree,
+        around: &dyn Surroundings,
+        outside: &Outside<'_>,
+    ) -> Vec<Action> {
+        let due = self.groups.take_due(cx, outside);
+        if self.groups.audit.begin(cx.now) {
+            tree.uncounted(|| audit(cx, Planner { me: cx.me, files: self, tree, around }, outside));
+        }
         let mut actions = Vec::new();
-        for root in self.groups.active.clone() {
+        for root in due {
             let mut progress = self.groups.progress.remove(&root).unwrap_or_default();
             progress.load(cx, &self.space, &root);
-            let Some(members) = self.groups.members(around.view, &root) else {
-                self.groups.active.remove(&root);
-                continue;
-            };
-            let ticket = self.groups.ticket + 1;
-            let mut review = Review {
-                files: self,
-                around,
-                members,
-                progress: &mut progress,
-                ticket,
-                actions: &mut actions,
-                effects: Effects::default(),
-            };
-            let is_at_rest = review.run(cx);
-            let effects = review.effects;
-            self.groups.ticket = ticket;
+            let (held, reader) = (progress.holds(), Reader::new(outside));
+            progress.ticket().into_iter().for_each(|ticket| _ = self.groups.asked.remove(&ticket));
+            self.groups.ticket += 1;
+            let planner = Planner { me: cx.me, files: self, tree, around };
+            let effects = look(cx, planner, (outside, &reader), &root, &mut progress);
+            self.groups.asked.extend(progress.ticket().map(|ticket| (ticket, root.clone())));
             effects.accepted.iter().for_each(|path| self.deletions.accept(path));
             effects.submitted.iter().for_each(|path| self.deletions.submit(cx.now, path));
             for path in effects.dropped {
                 self.transfers.give_up(&self.paths, &path);
                 self.paths.cancel(&path);
             }
-            if is_at_rest {
+            if effects.is_at_rest {
                 self.groups.active.remove(&root);
-            } else if progress.has_news && progress.look_at > cx.now {
-                at_the_latest(&mut self.groups.review_at, progress.look_at);
+            } else {
+                let look_at = Some(progress.look_at).filter(|at| progress.has_news && *at > cx.now);
+                self.groups.park(&root, reader, look_at);
+                effects.awaited.into_iter().for_each(|path| tree.watch(path, root.clone()));
             }
+            if effects.is_at_rest || progress.holds() != held {
+                self.groups.wake_members(tree, &root);
+            }
+            actions.extend(effects.actions);
             progress.save(cx, &self.space, &root);
             self.groups.progress.insert(root, progress);
         }
+        self.groups.end_review();
         actions
     }
 }
 
-/// What a review changes in the state of paths.
+/// Plans some parked groups from the start.
+///
+/// # Panics
+/// If one has no reason to wait any more.
+fn audit(cx: &Context, planner: Planner<'_>, outside: &Outside<'_>) {
+    let groups = &planner.files.groups;
+    for root in groups.audit.sample(groups.active.iter(), AUDITED) {
+        let Some(parked) = groups.progress.get(root) else { continue };
+        let Some(mut fresh) = parked.for_audit() else { continue };
+        let effects = look(cx, planner, (outside, &Reader::new(outside)), root, &mut fresh);
+        let is_same = effects.actions.is_empty() && fresh.waits() && fresh.holds() == parked.holds();
+        assert!(is_same, "the group {root:?} missed the end of {:?}", parked.hold);
+    }
+}
+
+/// Does what is due for a group.
+fn look(
+    cx: &Context,
+    planner: Planner<'_>,
+    (outside, reader): (&Outside<'_>, &Reader<'_>),
+    root: &RelPath,
+    progress: &mut Progress,
+) -> Effects {
+    let groups = &planner.files.groups;
+    let Some(members) = groups.members(View::new(planner.tree, outside.replica), root) else {
+        return Effects { is_at_rest: true, ..Effects::default() };
+    };
+    let mut review =
+        Review { planner, reader, members, progress, ticket: groups.ticket, effects: Effects::default() };
+    let is_at_rest = review.run(cx);
+    Effects { is_at_rest, ..review.effects }
+}
+
+/// The result of one look at a group.
 #[derive(Default)]
 struct Effects {
+    is_at_rest: bool,
+    actions: Vec<Action>,
     /// Deletions that need no decision of the guard, and those that do.
     accepted: Vec<RelPath>,
     submitted: Vec<RelPath>,
     /// Paths whose content is not fetched any more.
     dropped: Vec<RelPath>,
+    /// The member that holds the group back.
+    awaited: Option<RelPath>,
 }
 
 /// One look at one group.
-struct Review<'a> {
-    files: &'a Files,
-    around: &'a Around<'a>,
+struct Review<'a, 'r> {
+    planner: Planner<'a>,
+    reader: &'a Reader<'r>,
     members: Members<'a>,
     progress: &'a mut Progress,
     /// The number for a request to the folder.
     ticket: u64,
-    actions: &'a mut Vec<Action>,
     effects: Effects,
 }
 
-impl Review<'_> {
+impl Review<'_, '_> {
     /// Does what is due. Returns whether the group is at rest.
     fn run(&mut self, cx: &Context) -> bool {
-        let (ledger, replica) = (self.members.ledger, self.around.view.replica);
-        let may_write = |device: &NodeId| replica.members.rights_of(cx, device).contains(Rights::WRITE);
-        let is_behind = self.files.groups.is_behind;
-        let facts =
-            Facts { me: cx.me, is_behind, may_write: &may_write, has_all_from: self.around.has_all_from };
+        let (ledger, reader) = (self.members.ledger, self.reader);
+        let facts = Facts {
+            me: cx.me,
+            is_behind: &|| reader.read(cx, Fact::IsBehind),
+            may_write: &|device: &NodeId| reader.read(cx, Fact::MayWrite(*device)),
+            has_all_from: &|device: &NodeId| reader.read(cx, Fact::HasAllFrom(*device)),
+        };
         let holds_working = self.progress.here().is_some_and(|here| holds_working_files(ledger, here, facts));
         if holds_working && !self.progress.holds_working {
-            self.actions.push(Action::StopMerges);
+            self.effects.actions.push(Action::StopMerges);
         }
         self.progress.holds_working = holds_working;
         if std::mem::take(&mut self.progress.has_unmarked) {
             self.progress.look_at = self.progress.look_at.max(cx.now + UNMARKED_QUIET);
         }
-        // No event shows the end of most waits. So each later input is a reason to look again.
-        let waits = self.progress.hold.is_some_and(|(hold, _)| hold != GroupWait::Decision);
-        self.progress.has_news |= waits && self.progress.looked_at < cx.now;
         let is_asking = matches!(self.progress.phase, Phase::Surveying { .. } | Phase::Placing(..));
         let is_calm = std::mem::take(&mut self.progress.is_calm);
         if is_asking || !self.progress.has_news || self.progress.look_at > cx.now {
             return false;
         }
-        (self.progress.has_news, self.progress.looked_at, self.progress.look_at) =
-            (false, cx.now, cx.now + PACE);
-        let is_sealable = self.around.may_sign && replica.drafts.len() == 0 && may_write(&cx.me);
+        (self.progress.has_news, self.progress.look_at) = (false, cx.now + PACE);
+        let is_sealable = reader.read(cx, Fact::MaySign) && (facts.may_write)(&cx.me);
         if let Some(weight) = ledger.open_by(&cx.me).filter(|_| is_sealable) {
             self.seal(cx, weight, is_calm);
             return false;
@@ -189,7 +226,7 @@ impl Review<'_> {
             held.versions.join(&self.members.versions_here(cx, &state));
             let corrections = self.members.corrections(cx, &held);
             is_major |= !corrections.is_empty();
-            self.actions.extend(corrections.into_iter().map(Action::Write));
+            self.effects.actions.extend(corrections.into_iter().map(Action::Write));
             if is_major {
                 state = held;
             }
@@ -198,14 +235,19 @@ impl Review<'_> {
         let last = ledger.last_seal(&cx.me).map(Sealed::state);
         let state =
             last.filter(|last| !is_major && last.changes.includes(&state.changes)).cloned().unwrap_or(state);
-        self.actions.push(Action::Seal(Sealing { root: root.clone(), state, is_major, is_here: is_major }));
+        self.effects.actions.push(Action::Seal(Sealing {
+            root: root.clone(),
+            state,
+            is_major,
+            is_here: is_major,
+        }));
     }
 
     fn survey(&mut self, cx: &Context, scopes: Vec<Option<RelPath>>) {
         let (ticket, edited) = (self.ticket, self.members.ledger.last_inner(&cx.me));
         let is_staged = matches!(self.progress.phase, Phase::Staged);
         self.progress.phase = Phase::Surveying { ticket, edited, is_staged };
-        self.actions.push(Action::Folder(Command::Survey { ticket, scopes }));
+        self.effects.actions.push(Action::Folder(Instruction::survey(ticket, scopes)));
     }
 
     fn diverge(&mut self, cx: &Context, sides: &[&Sealed], unfinished: Option<GroupWait>, is_sealable: bool) {
@@ -214,23 +256,31 @@ impl Review<'_> {
             self.wait(cx, unfinished.unwrap_or(GroupWait::Rest));
             if unfinished.is_none() && is_sealable {
                 let (root, state) = (self.members.root.clone(), joined(sides));
-                self.actions.push(Action::Seal(Sealing { root, state, is_major: false, is_here: false }));
+                self.effects.actions.push(Action::Seal(Sealing {
+                    root,
+                    state,
+                    is_major: false,
+                    is_here: false,
+                }));
             }
             return;
         }
         self.progress.wait(cx.now, GroupWait::Decision);
         if let Some(kept) = self.overtaking(cx, sides).filter(|_| unfinished.is_none() && is_sealable) {
             let ((writes, state), root) = (self.members.decide(cx, sides, kept), self.members.root.clone());
-            self.actions.extend(writes.into_iter().map(Action::Write));
-            return self.actions.push(Action::Seal(Sealing { root, state, is_major: true, is_here: false }));
+            self.effects.actions.extend(writes.into_iter().map(Action::Write));
+            return self.effects.actions.push(Action::Seal(Sealing {
+                root,
+                state,
+                is_major: true,
+                is_here: false,
+            }));
         }
         // Every decision keeps the objects of all sides. Their device may be gone by then.
-        let object = |(path, node, (role, _)): (RelPath, PathNode, _)| {
-            let head = node.winner().filter(|head| role == Role::Object && head.content.size() > 0)?;
-            Some((path, head.content.clone(), node.winning()))
-        };
-        let objects: Batch = self.members.unsettled().filter_map(object).collect();
-        if objects != self.progress.staged {
+        let objects = self.members.unsettled().filter(|(.., (role, _))| *role == Role::Object);
+        let fetch = |(path, node, _)| self.planner.plan_node(Intent::Prefetch, &path, &node).permit();
+        let objects: Vec<Permit> = objects.filter_map(fetch).collect();
+        if objects != self.progress.staged.permits() {
             self.stage(cx, objects);
         }
     }
@@ -263,7 +313,7 @@ impl Review<'_> {
             }
         };
         if batch.is_empty() {
-            if !self.progress.staged.is_empty() {
+            if !self.progress.staged.permits().is_empty() {
                 self.stage(cx, batch);
             }
             tip.iter().for_each(|tip| self.progress.reach(tip.state()));
@@ -273,17 +323,15 @@ impl Review<'_> {
         }
         let Members { root, kind, .. } = self.members;
         match self.progress.phase {
-            _ if batch != self.progress.staged => self.stage(cx, batch),
+            _ if batch != self.progress.staged.permits() => self.stage(cx, batch),
             Phase::Idle => self.stage(cx, batch),
             Phase::Staged if is_calm => {
                 let (unless_open, unless_present) = kind.signs_of_use(root);
                 let terms = Terms::new(unless_open, unless_present, self.rescue_label(cx, tip));
-                self.progress.phase = Phase::Placing(self.ticket, tip.map(|tip| tip.state().clone()));
-                self.actions.push(Action::Folder(Command::Place {
-                    ticket: self.ticket,
-                    root: root.clone(),
-                    terms,
-                }));
+                if let Some(place) = self.progress.staged.place(self.ticket, root.clone(), terms, &batch) {
+                    self.progress.phase = Phase::Placing(self.ticket, tip.map(|tip| tip.state().clone()));
+                    self.effects.actions.push(Action::Folder(place));
+                }
             }
             Phase::Staged => self.survey(cx, kind.inner(root)),
             _ => {}
@@ -291,104 +339,113 @@ impl Review<'_> {
         false
     }
 
-    fn stage(&mut self, cx: &Context, batch: Batch) {
-        let kept: BTreeSet<&RelPath> = batch.iter().map(|(path, ..)| path).collect();
-        let before = std::mem::replace(&mut self.progress.staged, batch.clone());
-        self.effects
-            .dropped
-            .extend(before.into_iter().map(|(path, ..)| path).filter(|it| !kept.contains(it)));
+    fn stage(&mut self, cx: &Context, batch: Vec<Permit>) {
+        let kept: BTreeSet<&RelPath> = batch.iter().map(Permit::path).collect();
+        let before = self.progress.staged.permits().iter().map(Permit::path);
+        self.effects.dropped.extend(before.filter(|path| !kept.contains(path)).cloned());
         if !self.progress.is_contested {
             self.progress.hold = None;
         }
         self.progress.phase = Phase::Staging(self.ticket);
         self.progress.look_at = self.progress.look_at.max(cx.now + PACE);
-        self.actions.push(Action::Folder(Command::stage(self.ticket, self.members.root.clone(), batch)));
+        let stage = self.progress.staged.stage(self.ticket, self.members.root.clone(), batch);
+        self.effects.actions.push(Action::Folder(stage));
     }
 
     /// Writes the versions that single members need before they can be applied. Returns whether
     /// there were any.
     fn choose(&mut self, cx: &Context, tip: Option<&Sealed>) -> bool {
-        let (members, tree) = (self.members, self.around.view.tree);
-        let settled = tree.conflicts().iter().filter(|path| !tree.is_unsettled(path)).filter_map(|path| {
+        let (members, tree) = (self.members, self.planner.tree);
+        let tops = members.kind.inner(members.root);
+        let inside = tops
+            .iter()
+            .flatten()
+            .flat_map(|top| tree.conflicts().range(top..).take_while(move |it| top.holds(it)));
+        let settled = inside.filter(|path| !tree.is_unsettled(path)).filter_map(|path| {
             let part = members.part(path)?;
             Some((path.clone(), tree.node(path)?.clone(), part))
         });
         let choices = members.unsettled().chain(settled);
         let choices =
             choices.filter_map(|(path, node, (role, _))| members.choice(cx, tip, (&path, &node, role)));
-        let before = self.actions.len();
-        self.actions.extend(choices.map(Action::Write));
+        let before = self.effects.actions.len();
+        self.effects.actions.extend(choices.map(Action::Write));
         let will_rescue = self.rescue_label(cx, tip).is_some();
-        self.actions.extend(members.revivals(cx, will_rescue).into_iter().map(Action::Write));
-        self.actions.len() > before
+        self.effects.actions.extend(members.revivals(cx, will_rescue).into_iter().map(Action::Write));
+        self.effects.actions.len() > before
     }
 
     /// Returns the members that change together, or why they cannot.
     fn gather(&mut self, cx: &Context, tip: Option<&Sealed>) -> Result<Vec<Change>, GroupWait> {
-        let Self { members, files, around, .. } = *self;
-        let Members { root, kind, .. } = members;
-        let is_here = is_here(around.view.tree, root, kind);
+        let Self { members, planner, .. } = *self;
+        let is_here = is_here(planner.tree, members.root, members.kind);
         let (mut changes, mut hold, mut has_inner) = (Vec::new(), None, false);
         // A path whose versions have all ceased to count is removed.
         let void = Head { id: OpId::from_bytes([0; 32]), author: cx.me, clock: 0, content: Content::Deleted };
         for (path, node, (role, step)) in members.unsettled() {
             self.progress.look_at += PACE_PER_MEMBER;
             let head = node.winner().unwrap_or(&void);
-            let mut local = files.local(cx.me, &path, (around.claim)(&path));
-            if is_here && members.is_upkeep(head) {
-                local.consent = path_plan::Consent::Given;
-                self.effects.accepted.push(path.clone());
-            }
-            let base = updates::base(around.view.tree, &node, around.may_be_endorsed);
-            let wait = match path_plan::plan(node.heads(), base, local) {
-                path_plan::Plan::Wait(Wait::Transfer | Wait::Source) => None,
-                path_plan::Plan::Wait(wait) => Some(wait),
-                _ => None,
-            };
+            let intent = if is_here && members.is_upkeep(head) { Intent::Upkeep } else { Intent::Member };
+            self.effects.accepted.extend((intent == Intent::Upkeep).then(|| path.clone()));
             if role == Role::Working {
                 let is_of_state = tip.is_some_and(|tip| tip.covers(&head.author, head.clock));
-                let comes_with_state = is_of_state && is_here && self.progress.holds_working;
-                if !comes_with_state || wait.is_some() || node.in_conflict() {
-                    continue;
+                if is_of_state && is_here && self.progress.holds_working && !node.in_conflict() {
+                    let permit = planner.plan_node(intent, &path, &node).permit();
+                    changes.extend(permit.map(|permit| self.change(cx, permit, step)));
                 }
-            } else if let Some(wait) = wait {
-                self.effects.submitted.extend((wait == Wait::Guard).then(|| path.clone()));
-                // The group is whole without a path that is ignored here, and with a spare directory.
-                let is_spare = wait == Wait::Retry
-                    && local.state.fails_by(|why| matches!(why, Why::Ignored | Why::NotEmpty));
-                hold = hold.or((!is_spare).then_some(GroupWait::Member(wait)));
                 continue;
-            } else if head.author != cx.me && around.view.replica.drafts.len() > 0 {
-                hold = Some(GroupWait::OwnChange);
             }
-            has_inner |= role != Role::Working;
-            changes.push(self.change(cx, path, &node, step));
+            match planner.plan_node(intent, &path, &node) {
+                path_plan::Plan::Permit(permit) => {
+                    if head.author != cx.me && self.reader.read(cx, Fact::HasDrafts) {
+                        (hold, self.effects.awaited) = (Some(GroupWait::OwnChange), Some(path));
+                    }
+                    has_inner = true;
+                    changes.push(self.change(cx, permit, step));
+                }
+                path_plan::Plan::Wait(wait) => {
+                    self.effects.submitted.extend((wait == Wait::Guard).then(|| path.clone()));
+                    // The group is whole without a path that is ignored here, and with a spare
+                    // directory.
+                    let is_spare = wait == Wait::Retry
+                        && planner
+                            .files
+                            .paths
+                            .get(&path)
+                            .fails_by(|why| matches!(why, Why::Ignored | Why::NotEmpty));
+                    if hold.is_none() && !is_spare {
+                        (hold, self.effects.awaited) = (Some(GroupWait::Member(wait)), Some(path));
+                    }
+                }
+                path_plan::Plan::Rest => {}
+            }
         }
         if has_inner {
-            changes.extend(self.refused(cx));
+            changes.extend(self.refused());
         }
         hold.map_or(Ok(if has_inner { changes } else { Vec::new() }), Err)
     }
 
     /// Returns the changes that undo what a program did here without the right to share it. Its
     /// journal or branch would not fit the new state.
-    fn refused(&self, cx: &Context) -> Vec<Change> {
-        let tree = self.around.view.tree;
+    fn refused(&self) -> Vec<Change> {
         let undo = |(path, _): (&RelPath, _)| {
             let (_, step) = self.members.part(path).filter(|(role, _)| *role == Role::State)?;
-            let node = tree.node(path).cloned().unwrap_or_default();
-            let change = self.change(cx, path.clone(), &node, step);
-            (!node.needs_change()).then_some(Change { replaces_journal: false, ..change })
+            let permit = self.planner.plan(Intent::Restore, path).permit()?;
+            (!self.planner.tree.is_unsettled(path)).then_some(Change {
+                permit,
+                step,
+                replaces_journal: false,
+            })
         };
-        self.files.paths.refused().filter_map(undo).collect()
+        self.planner.files.paths.refused().filter_map(undo).collect()
     }
 
-    fn change(&self, cx: &Context, path: RelPath, node: &PathNode, step: Step) -> Change {
-        let content = node.winner().map_or(Content::Deleted, |head| head.content.clone());
-        let differs = |old: Content| old != Content::Deleted && !old.same_bytes(&content);
-        let replaces_journal =
-            step == Step::Journal && self.around.view.content_on_disk(cx, &path).is_some_and(differs);
-        Change { path, step, content, versions: node.winning(), replaces_journal }
+    fn change(&self, cx: &Context, permit: Permit, step: Step) -> Change {
+        let differs = |old: Content| old != Content::Deleted && !old.same_bytes(permit.content());
+        let replaces_journal = step == Step::Journal
+            && self.members.view.content_on_disk(cx, permit.path()).is_some_and(differs);
+        Change { permit, step, replaces_journal }
     }
 
     /// Returns the name for the branches of this folder, if they have lost a conflict.

@@ -15,6 +15,7 @@ use cs_folder::{Content, Departure, FileVersion, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::{Context, at_the_latest};
+use crate::base::watched::Watched;
 use crate::files::groups::Groups;
 use crate::files::merging::View;
 use crate::files::merging::destination::{Destination, RenamedDirs};
@@ -38,9 +39,9 @@ pub(crate) type ToWrite = (FileVersion, Vec<OpId>);
 pub(crate) struct Following {
     pub(crate) dirs: RenamedDirs,
     /// The paths to examine.
-    queue: BTreeSet<RelPath>,
+    queue: Watched<()>,
     /// The paths with a version on its way, and whether the folder still leaves them as they are.
-    leaving: BTreeMap<RelPath, bool>,
+    leaving: Watched<bool>,
     /// When each hold ends, the earliest first.
     hold_ends: VecDeque<(Duration, RelPath)>,
     /// For each path, the paths that are examined again when it changes.
@@ -61,7 +62,11 @@ impl Following {
 
     /// Whether the folder must leave a path as it is for now.
     pub(crate) fn holds(&self, path: &RelPath) -> bool {
-        self.queue.contains(path) || self.leaving.get(path) == Some(&true)
+        self.queue.contains_key(path) || self.leaving.get(path) == Some(&true)
+    }
+
+    pub(super) fn take_claimed(&mut self) -> impl Iterator<Item = RelPath> + use<> {
+        self.queue.take_changed().into_iter().chain(self.leaving.take_changed())
     }
 
     /// Notes a version that the tree has taken.
@@ -69,7 +74,7 @@ impl Following {
         self.note_change(path);
         let Some(node) = tree.node(path).filter(|node| !node.is_gone()) else { return };
         if node.heads().len() > 1 || self.dirs.above(tree, path).is_some() {
-            self.queue.insert(path.clone());
+            self.queue.insert(path.clone(), ());
         }
     }
 
@@ -77,9 +82,9 @@ impl Following {
     /// whether a path waited for that.
     pub(crate) fn note_change(&mut self, path: &RelPath) -> bool {
         let before = self.queue.len();
-        self.queue.extend(self.awaited.remove(path).into_iter().flatten());
+        self.awaited.remove(path).into_iter().flatten().for_each(|waiting| self.queue.insert(waiting, ()));
         if self.leaving.contains_key(path) {
-            self.queue.insert(path.clone());
+            self.queue.insert(path.clone(), ());
         }
         self.queue.len() > before
     }
@@ -88,7 +93,7 @@ impl Following {
     pub(super) fn expire(&mut self, now: Duration) {
         self.look_at.take_if(|at| *at <= now);
         while let Some((_, path)) = self.hold_ends.pop_front_if(|(at, _)| *at <= now) {
-            self.leaving.entry(path).and_modify(|is_held| *is_held = false);
+            self.leaving.get_mut(&path).into_iter().for_each(|is_held| *is_held = false);
         }
     }
 
@@ -97,7 +102,7 @@ impl Following {
     pub(crate) fn enter_dirs(&mut self, now: Duration, tree: &Tree, is_level: Option<bool>) {
         for dir in self.dirs.take_complete(is_level == Some(true)) {
             let left = tree.below(&dir).filter(|(_, node)| !node.is_gone());
-            self.queue.extend(left.map(|(path, _)| path.clone()));
+            left.for_each(|(path, _)| self.queue.insert(path.clone(), ()));
         }
         if is_level == Some(false) && self.dirs.has_new() {
             at_the_latest(&mut self.look_at, now + LEVEL_INTERVAL);
@@ -111,7 +116,8 @@ impl Following {
         view: &View<'_>,
         groups: &Groups,
     ) -> Option<Vec<ToWrite>> {
-        let path = self.queue.pop_first()?;
+        let path = self.queue.keys().next()?.clone();
+        self.queue.remove(&path);
         let mut writes = Vec::new();
         let is_of_group = groups.is_inner(&path) || groups.conflict_at(&path).is_some();
         let steps = if is_of_group { Vec::new() } else { self.steps(cx, view, &path) };

@@ -59,9 +59,10 @@ use cs_folder::{ChunkId, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Rights};
 
 use crate::base::context::Context;
+use crate::base::watched::Watched;
 use crate::base::work::{Ticket, Work, Worked};
 use crate::files::fetch::Fetch;
-use crate::files::made::ToPlace;
+use crate::files::gate::ToPlace;
 use crate::files::merging::following::Following;
 use crate::files::merging::history::Record;
 use crate::files::merging::plan::Plan;
@@ -101,12 +102,12 @@ const QUEUE: Duration = Duration::from_millis(50);
 /// The conflicts of a space, and the merges in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Merging {
-    cases: BTreeMap<RelPath, Case>,
+    cases: Watched<Case>,
     /// Conflicts that did not merge, with their versions.
     left: BTreeMap<RelPath, Vec<OpId>>,
     /// The conflicts that did not merge only because a content was missing. Another device may have
     /// it. The value is true if the folder keeps its side until then.
-    lacking: BTreeMap<RelPath, bool>,
+    lacking: Watched<bool>,
     /// The number of the last [`Work`].
     works: u64,
     look_at: Option<Duration>,
@@ -236,15 +237,23 @@ impl Merging {
     pub(crate) fn holds(&self, path: &RelPath) -> bool {
         let holds =
             |case: &Case| case.hold != MergeDelay::Over || matches!(case.stage, Stage::Placing { .. });
-        self.cases.get(path).is_some_and(holds)
-            || self.lacking.get(path) == Some(&true)
-            || self.following.holds(path)
+        self.cases.get(path).is_some_and(holds) || self.lacking.get(path) == Some(&true)
     }
 
-    /// Returns the versions whose merge the folder is placing.
-    pub(crate) fn placing(&self, path: &RelPath) -> Option<&[OpId]> {
+    /// Returns the paths for which [`Self::holds`] or [`Following::holds`] may have changed since
+    /// the last call.
+    pub(crate) fn take_claimed(&mut self) -> impl Iterator<Item = RelPath> + use<> {
+        self.cases
+            .take_changed()
+            .into_iter()
+            .chain(self.lacking.take_changed())
+            .chain(self.following.take_claimed())
+    }
+
+    /// Returns the merged file that the folder is placing, with the merged versions.
+    pub(crate) fn placing(&self, path: &RelPath) -> Option<(&Content, &[OpId])> {
         match &self.cases.get(path)?.stage {
-            Stage::Placing { deps, .. } => Some(deps),
+            Stage::Placing { content, deps, .. } => Some((content, deps)),
             _ => None,
         }
     }
@@ -278,7 +287,7 @@ impl Merging {
 
     /// Drops all merges in progress. Their conflicts are examined again once merging is possible.
     pub(crate) fn suspend(&mut self, tree: &mut Tree) {
-        std::mem::take(&mut self.cases).into_keys().for_each(|path| tree.dispute(path));
+        self.cases.drain().for_each(|path| tree.dispute(path));
     }
 
     /// Returns the paths for which [`Self::advance`] is due. Merges that would exceed
@@ -286,12 +295,17 @@ impl Merging {
     pub(crate) fn due(&mut self, now: Duration) -> Vec<RelPath> {
         let is_busy = |case: &&Case| matches!(case.stage, Stage::Reading(_) | Stage::Working { .. });
         let room = MAX_READING.saturating_sub(self.cases.values().filter(is_busy).count());
-        let begins = |case: &&mut Case| {
+        let begins = |case: &Case| {
             matches!(case.stage, Stage::Waiting { until } if until <= now) && !case.plans.is_empty()
         };
-        let mut queue: Vec<&mut Case> = self.cases.values_mut().filter(begins).collect();
-        queue.sort_by_key(|case| case.begun_at);
-        queue.into_iter().skip(room).for_each(|case| case.stage = Stage::Waiting { until: now + QUEUE });
+        let mut queue = self.cases.paths_with(begins);
+        queue.sort_by_cached_key(|path| self.cases[path].begun_at);
+        for path in queue.iter().skip(room) {
+            self.cases
+                .get_mut(path)
+                .into_iter()
+                .for_each(|case| case.stage = Stage::Waiting { until: now + QUEUE });
+        }
         let is_due = |case: &Case| case.until() <= now || case.hold.end().is_some_and(|until| until <= now);
         self.cases.iter().filter(|(_, case)| is_due(case)).map(|(path, _)| path.clone()).collect()
     }
@@ -417,11 +431,12 @@ impl Merging {
         data: Option<&[u8]>,
     ) -> (Vec<(OpId, ChunkRef)>, Vec<RelPath>) {
         let (mut wanted, mut ready) = (Vec::new(), Vec::new());
-        for (path, case) in &mut self.cases {
-            let Stage::Reading(reading) = &mut case.stage else { continue };
-            if !reading.waits_for(id) {
+        for path in
+            &self.cases.paths_with(|case| matches!(&case.stage, Stage::Reading(it) if it.waits_for(id)))
+        {
+            let Some(Case { stage: Stage::Reading(reading), .. }) = self.cases.get_mut(path) else {
                 continue;
-            }
+            };
             reading.take(id, data);
             if reading.is_complete() || reading.is_binary() && self.rules.merging(path) == Rule::Utf8 {
                 ready.push(path.clone());
@@ -490,8 +505,8 @@ impl Merging {
             return None;
         }
         let (deps, until) = (case.plans.pop_front()?.deps, cx.now + STEP_LIMIT);
-        case.stage = Stage::Placing { content: made.content.clone(), deps: deps.clone(), until };
-        Some(Action::Place((path, made, deps)))
+        case.stage = Stage::Placing { content: made.content, deps, until };
+        Some(Action::Place((path, made.pieces)))
     }
 
     /// Notes that the folder has placed a file. `None` if that was not a merge of these versions.
@@ -530,7 +545,7 @@ impl Merging {
 
     /// Retries the merges that lacked a content. Another device may have it now.
     pub(crate) fn retry(&mut self, now: Duration, tree: &mut Tree) {
-        for path in std::mem::take(&mut self.lacking).into_keys() {
+        for path in self.lacking.drain() {
             self.left.remove(&path);
             tree.dispute(path);
         }
@@ -546,7 +561,7 @@ impl Merging {
     /// Takes new merge rules. All conflicts are then examined again.
     pub(crate) fn set_rules(&mut self, tree: &mut Tree, rules: Rules) {
         self.rules = rules;
-        self.lacking.clear();
+        self.lacking.retain(|_, _| false);
         self.suspend(tree);
         std::mem::take(&mut self.left).into_keys().for_each(|path| tree.dispute(path));
     }

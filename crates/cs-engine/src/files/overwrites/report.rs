@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use cs_folder::{RelPath, Why};
+use cs_folder::RelPath;
 use cs_identity::{NodeId, SpaceId};
 use cs_proto::{api, build};
 
@@ -47,7 +47,7 @@ impl Overwrites {
                     the new content waits. Make room, or decide: `cosync overwrites` shows how to undo the \
                     overwrite, and `cosync overwrites accept` allows removing the old versions.";
         self.spared().next()?;
-        paths.with(|state| state.fails_by(Why::is_disk_full)).next().map(|_| text.to_owned())
+        paths.is_disk_full().then(|| text.to_owned())
     }
 }
 

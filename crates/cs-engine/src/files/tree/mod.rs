@@ -9,6 +9,7 @@
 //! deletion.
 
 mod packing;
+mod parking;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -18,8 +19,14 @@ use cs_identity::{NodeId, OpId};
 
 use crate::base::pages::Pages;
 use crate::files::orphans::Orphans;
+use crate::files::reasons::Wait;
 use crate::files::selection::Selection;
+use crate::files::tree::parking::Parking;
 use crate::replica::drafts::{Draft, Edit};
+
+/// The marks of nodes in their pages: all unsettled ones, and those that are not parked.
+const UNSETTLED: usize = 0;
+const AWAKE: usize = 1;
 
 /// A version that nothing supersedes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +63,8 @@ pub(crate) struct PathNode {
     /// at this path.
     pub(crate) on_disk: Vec<OpId>,
     need: Need,
+    /// Why an unsettled path was last parked.
+    reason: Option<Wait>,
 }
 
 /// What the folder needs at a path.
@@ -67,10 +76,12 @@ enum Need {
     Change,
     /// This device does not keep the path, and the folder has nothing of it.
     Elsewhere,
+    /// The path is unsettled, and is not planned before its reason to wait changes.
+    Parked,
 }
 
 impl Need {
-    const ALL: [Self; 3] = [Self::Nothing, Self::Change, Self::Elsewhere];
+    const ALL: [Self; 4] = [Self::Nothing, Self::Change, Self::Elsewhere, Self::Parked];
 }
 
 impl PathNode {
@@ -100,10 +111,7 @@ impl PathNode {
 
     /// Returns the heads whose content differs from that of the winner. Deletions are left out.
     pub(crate) fn losers(&self) -> impl Iterator<Item = &Head> {
-        let winner = self.winner();
-        self.heads.iter().filter(move |h| {
-            h.content != Content::Deleted && winner.is_some_and(|w| !h.content.same_data(&w.content))
-        })
+        losers(&self.heads)
     }
 
     /// Returns the heads whose content the folder holds. Deletions are left out.
@@ -129,7 +137,12 @@ impl PathNode {
     /// Whether the folder must still change at this path. It need not if this device does not keep
     /// the path.
     pub(crate) fn needs_change(&self) -> bool {
-        self.need == Need::Change
+        matches!(self.need, Need::Change | Need::Parked)
+    }
+
+    /// Returns the reason under which the path is parked.
+    pub(super) fn parked(&self) -> Option<Wait> {
+        self.reason.filter(|_| self.need == Need::Parked)
     }
 
     /// Whether the path is in no part that this device keeps, and the folder has nothing of it.
@@ -161,6 +174,14 @@ impl PathNode {
 /// See [`PathNode::winner`].
 pub(crate) fn winner(heads: &[Head]) -> Option<&Head> {
     heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.clock, h.id))
+}
+
+/// See [`PathNode::losers`].
+pub(super) fn losers(heads: &[Head]) -> impl Iterator<Item = &Head> {
+    let winner = winner(heads);
+    heads.iter().filter(move |h| {
+        h.content != Content::Deleted && winner.is_some_and(|w| !h.content.same_data(&w.content))
+    })
 }
 
 /// See [`PathNode::winning`].
@@ -234,12 +255,17 @@ pub(crate) struct Tree {
     conflicts: BTreeSet<RelPath>,
     /// Paths whose conflict began, changed or ended since the last [`Tree::take_disputed`].
     disputed: BTreeSet<RelPath>,
+    /// How often a conflict has begun, changed or ended.
+    conflict_changes: u64,
+    parking: Parking,
     totals: Totals,
     /// The part of `totals` whose content is not in the folder.
     lacking: Totals,
     selection: Selection,
     /// The part of `lacking` that this device does not keep.
     absent: Totals,
+    /// The [`glimpse`] of each content that was absent at any time since the start.
+    glimpses: BTreeSet<u32>,
     pub(crate) orphans: Orphans,
 }
 
@@ -305,12 +331,14 @@ impl Tree {
     pub(crate) fn pass_over(&mut self, id: OpId, deps: &[OpId]) {
         let behind = resolve(&self.transparent, deps);
         self.transparent.insert(id, behind);
+        self.parking.has_verdicts = true;
     }
 
     /// Notes that an operation, given to [`Tree::pass_over`], does not count only because its
     /// author's log forked.
     pub(crate) fn note_forked(&mut self, id: OpId) {
         self.forked.insert(id);
+        self.parking.has_verdicts = true;
     }
 
     /// Returns the operations that do not count only because a log forked.
@@ -333,17 +361,18 @@ impl Tree {
 
     /// Forgets all versions, and returns what the folder holds. Used to build the tree again.
     pub(crate) fn take_on_disk(&mut self) -> Vec<(RelPath, Vec<OpId>)> {
-        let Self { nodes, selection, orphans, .. } = std::mem::take(self);
-        *self = Self { selection, orphans, ..Self::default() };
+        let Self { nodes, selection, orphans, conflict_changes, .. } = std::mem::take(self);
+        *self = Self { selection, orphans, conflict_changes: conflict_changes + 1, ..Self::default() };
         let held = nodes.copies(Bound::Unbounded).filter(|(_, node)| !node.on_disk.is_empty());
         held.map(|(path, node)| (path, node.on_disk)).collect()
     }
 
     /// Changes a node. Every change must use this method, so that the sets and totals stay
-    /// consistent with the nodes.
+    /// consistent with the nodes, and a parked path wakes.
     fn change(&mut self, path: &RelPath, edit: impl FnOnce(&mut PathNode)) {
         self.nodes.edit(path, |node| {
             let (before, was_unsettled) = (weights(node), node.needs_change());
+            let was_waiting = self.parking.note_change(path, node.parked().is_some());
             edit(node);
             node.need = match node.is_settled() {
                 true => Need::Nothing,
@@ -357,6 +386,10 @@ impl Tree {
             self.unsettled = self.unsettled + usize::from(node.needs_change()) - usize::from(was_unsettled);
             if was_unsettled && !node.needs_change() {
                 self.settled.insert(path.clone());
+                self.parking.forget_reason(path, node);
+            }
+            if node.is_elsewhere() {
+                self.glimpses.extend(node.winner().and_then(|winner| glimpse(&winner.content)));
             }
             let (was, is) = (self.conflicts.contains(path), node.in_conflict());
             if is && !was {
@@ -364,7 +397,8 @@ impl Tree {
             } else if was && !is {
                 self.conflicts.remove(path);
             }
-            if was || is {
+            self.conflict_changes += u64::from(was || is);
+            if was || is || was_waiting {
                 self.disputed.insert(path.clone());
             }
         });
@@ -444,12 +478,12 @@ impl Tree {
 
     /// Returns copies of the paths at which the folder must still change, in path order.
     pub(crate) fn unsettled(&self) -> impl Iterator<Item = (RelPath, PathNode)> {
-        self.nodes.marked(None)
+        self.nodes.marked(UNSETTLED, None)
     }
 
     /// The same as [`Tree::unsettled`], without the paths before `from`.
     pub(crate) fn unsettled_from(&self, from: Option<RelPath>) -> impl Iterator<Item = (RelPath, PathNode)> {
-        self.nodes.marked(from)
+        self.nodes.marked(UNSETTLED, from)
     }
 
     pub(crate) fn count_unsettled(&self) -> usize {
@@ -462,7 +496,7 @@ impl Tree {
 
     /// Whether the folder must still change at a path, or below it.
     pub(crate) fn has_unsettled_in(&self, path: &RelPath) -> bool {
-        self.nodes.marked(Some(path.clone())).next().is_some_and(|(next, _)| path.holds(&next))
+        self.nodes.marked(UNSETTLED, Some(path.clone())).next().is_some_and(|(next, _)| path.holds(&next))
     }
 
     /// Returns the versions that the folder must still get at a path.
@@ -506,6 +540,11 @@ impl Tree {
         &self.conflicts
     }
 
+    /// Returns a number that grows whenever a conflict begins, changes or ends.
+    pub(super) fn conflict_changes(&self) -> u64 {
+        self.conflict_changes
+    }
+
     /// Returns the paths whose conflict began, changed or ended since the last call.
     pub(crate) fn take_disputed(&mut self) -> BTreeSet<RelPath> {
         std::mem::take(&mut self.disputed)
@@ -540,6 +579,26 @@ impl Tree {
     pub(crate) fn absent(&self) -> Totals {
         self.absent
     }
+
+    /// Whether a path that this device does not keep may have this content, or may have had it.
+    pub(crate) fn may_be_absent(&self, content: &Content) -> bool {
+        glimpse(content).is_some_and(|glimpse| self.glimpses.contains(&glimpse))
+    }
+
+    /// Returns how many nodes were read so far.
+    pub(crate) fn reads(&self) -> u64 {
+        self.nodes.reads()
+    }
+
+    /// Runs a check whose reads do not count.
+    pub(super) fn uncounted(&self, check: impl FnOnce()) {
+        self.nodes.uncounted(check);
+    }
+}
+
+/// Returns the beginning of the ID of a content's first chunk.
+fn glimpse(content: &Content) -> Option<u32> {
+    Some(u32::from_le_bytes(*content.refs().first()?.id.first_chunk()?))
 }
 
 /// Replaces each operation in `deps` that does not count by the last ones before it that do.

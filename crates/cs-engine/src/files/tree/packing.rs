@@ -4,12 +4,16 @@ use cs_identity::wire::{put_varint, take_array, take_u8};
 
 use super::{Head, Need, PathNode};
 use crate::base::pages::packing::{
-    Authors, Packed, put_content, put_ids, take_content, take_id, take_ids, take_list,
+    Authors, MARKS, Packed, put_content, put_ids, take_content, take_id, take_ids, take_list,
 };
+use crate::files::reasons::Wait;
 
 /// Flags next to the [`Need`] of a node, for the two usual cases. Otherwise the versions are listed.
 const NOTHING_ON_DISK: u8 = 4;
 const HEAD_ON_DISK: u8 = 8;
+
+/// A flag for a node whose reason to wait follows.
+const HAS_REASON: u8 = 16;
 
 impl Packed for PathNode {
     const OPEN_MAX: usize = 256;
@@ -20,7 +24,8 @@ impl Packed for PathNode {
             ([version], [head, ..]) if *version == head.id => HEAD_ON_DISK,
             _ => 0,
         };
-        out.push(self.need as u8 | on_disk);
+        out.push(self.need as u8 | on_disk | self.reason.map_or(0, |_| HAS_REASON));
+        out.extend(self.reason.map(|wait| wait as u8));
         put_varint(out, self.heads.len() as u64);
         for Head { id, author, clock, content } in &self.heads {
             out.extend_from_slice(id.as_bytes());
@@ -36,6 +41,10 @@ impl Packed for PathNode {
     fn unpack(authors: &Authors, input: &mut &[u8]) -> Option<Self> {
         let flags = take_u8(input).ok()?;
         let need = *Need::ALL.get(usize::from(flags % NOTHING_ON_DISK))?;
+        let reason = match flags & HAS_REASON {
+            0 => None,
+            _ => Some(*Wait::ALL.get(usize::from(take_u8(input).ok()?))?),
+        };
         let heads = take_list(input, |input| {
             Some(Head {
                 id: take_id(input)?,
@@ -44,24 +53,26 @@ impl Packed for PathNode {
                 content: take_content(input)?,
             })
         })?;
-        let on_disk = match flags - need as u8 {
+        let on_disk = match flags & (NOTHING_ON_DISK | HEAD_ON_DISK) {
             NOTHING_ON_DISK => Vec::new(),
             HEAD_ON_DISK => vec![heads.first()?.id],
             _ => take_ids(input)?,
         };
-        Some(Self { heads, on_disk, need })
+        Some(Self { heads, on_disk, need, reason })
     }
 
-    /// Marks the unsettled nodes.
-    fn is_marked(&self) -> bool {
-        self.need == Need::Change
+    /// Returns the marks `UNSETTLED` and `AWAKE`.
+    fn marks(&self) -> [bool; MARKS] {
+        [self.needs_change(), self.need == Need::Change]
     }
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::collection::vec as some;
+    use proptest::option;
     use proptest::prelude::*;
+    use proptest::sample::select;
 
     use super::*;
     use crate::base::pages::tests::{author, check_map, content, id};
@@ -70,7 +81,12 @@ mod tests {
     fn pages_of_nodes_are_an_ordered_map() {
         let head = (id(), author(), any::<u64>(), content());
         let head = head.prop_map(|(id, author, clock, content)| Head { id, author, clock, content });
-        let node = (some(head, 0..3), some(id(), 0..3), 0usize..3);
-        check_map(node.prop_map(|(heads, on_disk, need)| PathNode { heads, on_disk, need: Need::ALL[need] }));
+        let node = (
+            some(head, 0..3),
+            some(id(), 0..3),
+            select(Need::ALL.to_vec()),
+            option::of(select(Wait::ALL.to_vec())),
+        );
+        check_map(node.prop_map(|(heads, on_disk, need, reason)| PathNode { heads, on_disk, need, reason }));
     }
 }

@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use cs_crypto::holding::Holding;
-use cs_folder::{ChunkId, Command, Content, RelPath};
+use cs_folder::{ChunkId, Content, RelPath};
 use cs_identity::{NodeId, OpId};
 use cs_proto::wire::{ABILITY_FREEING, Freeing as Say, Message};
 use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
 use crate::files::Files;
+use crate::files::gate::Instruction;
 use crate::files::reader::{Reader, STALLED};
 use crate::history::selective_sync::pass::Pass;
 use crate::replica::Replica;
@@ -263,7 +264,7 @@ impl File {
                     pass.reader
                         .take_wanted()
                         .into_iter()
-                        .for_each(|id| to.files.send(cx, Command::read(me, id)));
+                        .for_each(|id| to.files.send(cx, Instruction::read(me, id)));
                     Own::Reading(pass)
                 }
             },

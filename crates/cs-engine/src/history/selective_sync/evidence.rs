@@ -10,10 +10,11 @@ use cs_proto::wire::ABILITY_FREEING;
 use crate::backup::KEEPERS;
 use crate::base::context::Context;
 use crate::files::Files;
+use crate::files::reasons::{Intent, Wait};
 use crate::files::tree::Tree;
 use crate::history::copies;
 use crate::history::selective_sync::Leases;
-use crate::history::selective_sync::freeing::Holder;
+use crate::history::selective_sync::freeing::{Holder, NO_FOLDER};
 use crate::replica::replication::link::Links;
 
 /// The parts of a space that decide whether a file can be freed.
@@ -33,16 +34,13 @@ impl View<'_> {
     pub(super) fn freeable(&self, path: &RelPath) -> Result<Option<(OpId, Content)>, &'static str> {
         let node = self.tree.node(path).filter(|node| !node.on_disk.is_empty() && !node.is_gone());
         let Some(node) = node else { return Ok(None) };
-        if node.in_conflict() {
-            return Err("it has concurrent versions: `cosync conflicts` lists them");
+        match self.files.foresee(self.tree, Intent::Free, path) {
+            None => Ok(node.winner().map(|winner| (winner.id, winner.content.clone()))),
+            Some(Wait::Closed) => Err(NO_FOLDER),
+            Some(Wait::Conflict) => Err("it has concurrent versions: `cosync conflicts` lists them"),
+            Some(Wait::Version) => Err("a newer version of it is on its way here"),
+            Some(_) => Err("it was changed here, and nobody else has the change yet"),
         }
-        if self.files.is_stuck(path) || self.files.paths.is_refused(path) {
-            return Err("it was changed here, and nobody else has the change yet");
-        }
-        if !node.is_settled() {
-            return Err("a newer version of it is on its way here");
-        }
-        Ok(node.winner().map(|winner| (winner.id, winner.content.clone())))
     }
 
     /// Whether keepers have a file, or a connected older node that cannot prove it.

@@ -56,6 +56,7 @@ const TRIES: u32 = 8;
 const PAUSE_MAX_MS: u64 = 3_000;
 
 const CHANGED: &str = "it was changed at this moment";
+pub(super) const NO_FOLDER: &str = "the folder could not be used at this moment";
 
 /// The files that this device is freeing.
 #[derive(Debug, Default)]
@@ -79,12 +80,8 @@ pub(crate) enum Action {
     Read(Vec<ChunkId>),
     /// Read these chunks of a version from keepers, for [`Freeing::take_kept_chunk`].
     ReadBack(Vec<(OpId, ChunkId)>),
-    /// Remove the file with these versions from this folder alone, before this Unix time.
-    Remove {
-        path: RelPath,
-        versions: Vec<OpId>,
-        until_ms: u64,
-    },
+    /// Remove a file from this folder alone. [`Freeing::may_remove_until`] has the time limit.
+    Remove(RelPath),
     /// Remove the files that show documents.
     RemoveDocuments,
     /// Keep these parts from now on, also after a restart.
@@ -382,17 +379,13 @@ impl Freeing {
     fn remove_freed(&mut self, cx: &Context, view: &View<'_>, version: OpId, asked: Asked) {
         let Some(path) = self.files.get(&version).map(|file| file.path.clone()) else { return };
         let is_same = matches!(view.freeable(&path), Ok(Some((now, _))) if now == version);
-        let is_late = asked.at + REMOVE_WITHIN <= cx.now || !view.files.is_open();
-        if !is_same || is_late {
+        if !is_same || asked.at + REMOVE_WITHIN <= cx.now {
             return self.stays(version, CHANGED);
         }
         if let Some(file) = self.files.get_mut(&version) {
             file.stage = Stage::Removing(asked);
         }
-        let versions = view.tree.node(&path).map(|node| node.winning()).unwrap_or_default();
-        if let Some(until_ms) = self.may_remove_until(&path) {
-            self.actions.push_back(Action::Remove { path, versions, until_ms });
-        }
+        self.actions.push_back(Action::Remove(path));
     }
 
     /// Notes that the folder has removed a path. Returns whether the path was being freed.
@@ -546,7 +539,7 @@ impl Freeing {
     pub(crate) fn stop(&mut self) {
         let versions: Vec<OpId> = self.files.keys().copied().collect();
         for version in versions {
-            self.stays(version, "the folder could not be used at this moment");
+            self.stays(version, NO_FOLDER);
         }
     }
 

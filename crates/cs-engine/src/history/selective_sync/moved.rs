@@ -14,6 +14,8 @@ use cs_identity::OpId;
 use minicbor::bytes::ByteVec;
 
 use crate::base::context::Context;
+use crate::base::watched::Watched;
+use crate::files::plan::Permit;
 use crate::files::selection::Selection;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::history::selective_sync::following::Deleted;
@@ -39,7 +41,7 @@ const STORED_BYTES: usize = 256 << 10;
 #[derive(Debug, Default)]
 pub(crate) struct Moved {
     /// The files that wait, with the old name, and when the wait ends.
-    waiting: BTreeMap<RelPath, (RelPath, Duration)>,
+    waiting: Watched<(RelPath, Duration)>,
     copies: BTreeSet<RelPath>,
     /// Paths that the user asked for, until all files at and below them are here.
     wanted: BTreeSet<RelPath>,
@@ -50,6 +52,11 @@ pub(crate) struct Moved {
 impl Moved {
     pub(crate) fn holds(&self, path: &RelPath) -> bool {
         self.waiting.contains_key(path)
+    }
+
+    /// Returns the paths for which [`Self::holds`] may have changed since the last call.
+    pub(crate) fn take_claimed(&mut self) -> BTreeSet<RelPath> {
+        self.waiting.take_changed()
     }
 
     /// Whether a file is fetched even if it looks renamed.
@@ -90,48 +97,49 @@ impl Moved {
         had_some && self.wanted.is_empty()
     }
 
-    /// Removes from `batch` the new files that may only have been renamed, and makes them wait.
-    pub(crate) fn hold(
+    /// Claims the new files among these that may only have been renamed. Returns whether there are
+    /// any.
+    pub(crate) fn claim_renamed(
         &mut self,
         cx: &Context,
         replica: &Replica,
         tree: &Tree,
-        batch: &mut Vec<(RelPath, Content, Vec<OpId>)>,
-    ) {
+        permits: &[Permit],
+    ) -> bool {
         let mut new: BTreeMap<ChunkId, Vec<(RelPath, Head)>> = BTreeMap::new();
-        for (path, content, _) in &*batch {
-            let node = tree.node(path).filter(|node| node.on_disk.is_empty());
-            let (Some(first), Some(head)) = (content.refs().first(), node.and_then(PathNode::winner)) else {
-                continue;
-            };
+        for permit in permits.iter().filter(|permit| tree.may_be_absent(permit.content())) {
+            let path = permit.path();
+            let head = tree.node(path).filter(|node| node.on_disk.is_empty()).and_then(PathNode::winner);
+            let (Some(first), Some(head)) = (permit.content().refs().first(), head) else { continue };
             if tree.selection().has_gaps_around(path) && !self.is_fetched(path) {
                 new.entry(first.id).or_default().push((path.clone(), head.clone()));
             }
         }
         if new.is_empty() {
-            return;
+            return false;
         }
         let former = former_names(cx, replica, tree, &new);
-        for (path, content, _) in batch.extract_if(.., |(path, ..)| former.contains_key(path)) {
-            let until = cx.now + WAIT + Duration::from_secs(content.size() / BYTES_A_SECOND);
-            self.waiting.insert(path.clone(), (former[&path].clone(), until));
+        for (path, head) in new.into_values().flatten() {
+            let Some(from) = former.get(&path) else { continue };
+            let until = cx.now + WAIT + Duration::from_secs(head.content.size() / BYTES_A_SECOND);
+            self.waiting.insert(path, (from.clone(), until));
             self.look_at.get_or_insert(cx.now + LOOK_EVERY);
         }
+        !former.is_empty()
     }
 
     /// Checks the old names. Returns the parts to keep from now on, if renames have changed them.
     pub(crate) fn check(&mut self, cx: &Context, tree: &Tree) -> Option<Selection> {
         let mut parts = tree.selection().clone();
-        for (path, (from, until)) in std::mem::take(&mut self.waiting) {
-            let is_gone = tree.node(&from).is_none_or(PathNode::is_gone);
+        self.waiting.retain(|path, (from, until)| {
+            let is_gone = tree.node(from).is_none_or(PathNode::is_gone);
             if is_gone {
-                parts.set(&new_part(tree, &path, &from), false);
-            } else if until <= cx.now {
-                self.copies.insert(path);
-            } else {
-                self.waiting.insert(path, (from, until));
+                parts.set(&new_part(tree, path, from), false);
+            } else if *until <= cx.now {
+                self.copies.insert(path.clone());
             }
-        }
+            !is_gone && cx.now < *until
+        });
         self.look_at = (!self.waiting.is_empty()).then_some(cx.now + LOOK_EVERY);
         (parts != *tree.selection() && parts.fits()).then_some(parts)
     }

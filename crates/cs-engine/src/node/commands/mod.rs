@@ -3,7 +3,7 @@
 //!
 //! [`Node::command`] gives each request to the method that answers it. Some answers must wait for a
 //! folder, a file or another device. Such a method returns `None`, and the answer follows as an
-//! [`Output::Answer`] with the number of the command.
+//! [`Output::Answer`](crate::Output::Answer) with the number of the command.
 
 mod absent;
 mod browsing;
@@ -40,7 +40,7 @@ use cs_proto::ticket::{TicketError, TicketWith};
 use crate::backup::{self, KeeperTerms};
 use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::changes;
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
 use crate::files::selection::Selection;
 use crate::history::log;
 use crate::node::joining::entering::Entry;
@@ -180,7 +180,7 @@ impl Node {
             if let Ok(reply) = &mut result {
                 trust::name_authors(&self.cx, reply);
             }
-            self.cx.push(Output::Answer { id, result });
+            self.cx.outbox.answer(id, result);
         }
     }
 

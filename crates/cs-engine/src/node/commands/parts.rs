@@ -1,7 +1,7 @@
 //! Requests that choose which content this device keeps: `want`, `skip`, `free`, and
 //! `leave --delete-files`. Also `rm`, which deletes on all devices.
 
-use cs_folder::{Command, RelPath, is_reserved};
+use cs_folder::{RelPath, is_reserved};
 use cs_identity::SpaceId;
 use cs_proto::api::{Problem, ProblemCode};
 
@@ -9,6 +9,7 @@ use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
 use crate::base::text::{counted, show};
+use crate::files::gate::Instruction;
 use crate::history::selective_sync::jobs::Goal;
 use crate::node::commands::places;
 use crate::space::guests;
@@ -109,7 +110,7 @@ pub(crate) fn leave_empty(
 /// instead, and answers when the scan has ended.
 pub(crate) fn scan(cx: &mut Context, spaces: &Spaces, named: Option<&str>) -> Answer {
     let id = spaces.find_ready(named)?;
-    spaces[&id].tell_folder(cx, Command::Scan { scope: None });
+    spaces[&id].tell_folder(cx, Instruction::scan(None));
     done("The folder is being scanned.".to_owned())
 }
 

@@ -9,7 +9,7 @@ use cs_proto::api::{self, Access, InviteWith, Invited, Problem, ProblemCode, Rep
 
 use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::context::Context;
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
 use crate::network::discovery::Discovery;
 use crate::node::Node;
 use crate::node::commands::{folder_problem, places};
@@ -105,7 +105,7 @@ impl Node {
         let id = genesis.space();
         let chunk_key = keys.chunk_key().expect("generated just now");
         self.creating.insert(id, Creating { command, genesis, keys, name, dir: dir.clone(), terms });
-        self.cx.push(Output::OpenFolder { space: id, dir, chunk_key, create: false });
+        self.cx.outbox.open_folder(id, dir, chunk_key, false);
         None
     }
 
@@ -126,7 +126,7 @@ impl Node {
                 return;
             }
         };
-        self.cx.push(Output::Answer { id: creating.command, result });
+        self.cx.outbox.answer(creating.command, result);
     }
 
     fn create(&mut self, id: SpaceId, creating: &Creating) -> Result<(), Problem> {

@@ -10,7 +10,7 @@ use cs_identity::BlindPath;
 use cs_proto::api::{Call, Problem, ProblemCode, Request, WithText};
 
 use crate::base::answer::rel_path;
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
 use crate::node::{Node, full_disk};
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -78,7 +78,7 @@ impl Node {
             "This device joined with `--only`, and has not received the list of these files yet.",
             "Try again when `cosync status` shows that it is up to date with another device.",
         );
-        self.cx.push(Output::Answer { id: one.id, result: Err(problem) });
+        self.cx.outbox.answer(one.id, Err(problem));
     }
 
     /// Asks for the operations that a request needs. Returns whether some may still be missing.

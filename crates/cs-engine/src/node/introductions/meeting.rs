@@ -15,7 +15,7 @@ use cs_transport::mapping::is_global;
 use cs_transport::wire::{Card, Connect};
 
 use crate::base::context::Context;
-use crate::base::ports::{Effect, InternetStep};
+use crate::base::ports::InternetStep;
 
 /// The wait before the DHT is used. Most devices connect at a known address within it.
 const BEGIN_AFTER: Duration = Duration::from_secs(2);
@@ -299,5 +299,5 @@ impl Meeting {
 }
 
 pub(super) fn step(cx: &mut Context, step: InternetStep) {
-    cx.outbox.push_back(Effect::Internet(step));
+    cx.outbox.internet(step);
 }

@@ -30,7 +30,7 @@ use cs_transport::wire::Lane;
 
 use crate::base::answer::not_found;
 use crate::base::context::{Context, at_the_latest};
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
 use crate::network::discovery::Discovery;
 use crate::node::Node;
 use crate::node::joining::entering::Entry;
@@ -319,7 +319,7 @@ fn send(cx: &mut Context, peer: &Peer, what: Introducing) -> bool {
     let understands = peer.abilities & ABILITY_INTRODUCING != 0;
     if understands {
         let bytes = Frame::Introducing(what).to_bytes();
-        cx.push(Output::Send { session: peer.session, lane: Lane::Control, bytes });
+        cx.outbox.send(peer.session, Lane::Control, bytes);
     }
     understands
 }

@@ -51,7 +51,7 @@ impl Device {
         self.cx.now = now;
         self.internet.handle_timeout(&mut self.cx);
         assert!(self.internet.timeout().is_none_or(|at| at > now));
-        while let Some(Effect::Internet(step)) = self.cx.outbox.pop_front() {
+        while let Some(Effect::Internet(step)) = self.cx.outbox.pop() {
             let (meeting, news) = match step {
                 InternetStep::Gather { meeting } => {
                     let candidates = vec![Candidate {

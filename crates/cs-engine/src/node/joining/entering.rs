@@ -12,7 +12,7 @@ use minicbor::bytes::ByteVec;
 use crate::backup::{KeeperDisk, KeeperTerms, is_keeper};
 use crate::base::context::Context;
 use crate::base::key::Key;
-use crate::base::ports::{CommandId, Output};
+use crate::base::ports::CommandId;
 use crate::files::Files;
 use crate::files::selection::Selection;
 use crate::node::Node;
@@ -56,7 +56,7 @@ impl Node {
             Ok(false) => Ok(self.joined(id)),
             Err(problem) => Err(problem),
         };
-        self.cx.push(Output::Answer { id: command, result });
+        self.cx.outbox.answer(command, result);
     }
 
     /// Creates the space, or updates it if it is here. Returns `true` if its folder is being
@@ -202,7 +202,7 @@ impl Node {
             None => Ok(self.joined(id)),
             Some(why) => Err(folder_problem(why)),
         };
-        self.cx.push(Output::Answer { id: command, result });
+        self.cx.outbox.answer(command, result);
     }
 }
 

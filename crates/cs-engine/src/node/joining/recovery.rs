@@ -30,7 +30,7 @@ use crate::base::answer::rel_path;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::key::Key;
-use crate::base::ports::{CommandId, Output, SessionId};
+use crate::base::ports::{CommandId, SessionId};
 use crate::files::selection::Selection;
 use crate::node::Node;
 use crate::node::joining::entering::Entry;
@@ -432,6 +432,6 @@ impl Node {
                 Ok(Reply::Recoverable { spaces: all.iter().map(row).collect() })
             }
         };
-        self.cx.push(Output::Answer { id: recovery.command, result });
+        self.cx.outbox.answer(recovery.command, result);
     }
 }

@@ -18,7 +18,6 @@ use cs_transport::wire::Lane;
 use crate::backup::recoverable::NAMED;
 use crate::base::answer::Answer;
 use crate::base::context::Context;
-use crate::base::ports::Output;
 use crate::network::discovery::Discovery;
 use crate::node::peers::{Peer, Peers};
 use crate::node::succession::Exchange;
@@ -171,7 +170,5 @@ pub(crate) fn on_recover(
     if answer.is_empty() {
         answer.push(Frame::Message(Message::Refused { why: Refusal::Unknown, has_other_purpose: None }));
     }
-    answer
-        .iter()
-        .for_each(|frame| cx.push(Output::Send { session, lane: Lane::Control, bytes: frame.to_bytes() }));
+    answer.iter().for_each(|frame| cx.outbox.send(session, Lane::Control, frame.to_bytes()));
 }

@@ -7,7 +7,6 @@ use cs_proto::wire::{ABILITY_BUILD, Frame, MAX_NAME};
 use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
-use crate::base::ports::Output;
 use crate::node::peers::Peer;
 use crate::space::spaces::Spaces;
 
@@ -25,7 +24,7 @@ pub(crate) fn fitting(name: &str) -> String {
 pub(crate) fn announce(cx: &mut Context, peer: &Peer) {
     if let Some(name) = cx.build.clone().filter(|_| peer.abilities & ABILITY_BUILD != 0) {
         let bytes = Frame::Build { name }.to_bytes();
-        cx.push(Output::Send { session: peer.session, lane: Lane::Control, bytes });
+        cx.outbox.send(peer.session, Lane::Control, bytes);
     }
 }
 

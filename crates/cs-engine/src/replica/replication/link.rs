@@ -15,7 +15,7 @@ use cs_store::Operation;
 use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
-use crate::base::ports::{Output, SessionId};
+use crate::base::ports::SessionId;
 use crate::replica::Replica;
 use crate::replica::interest::Interest;
 use crate::replica::scope::Overlap;
@@ -212,7 +212,7 @@ impl Links {
     /// Sends a frame to a linked peer, which must have the ability for it.
     pub(crate) fn send_frame(&self, cx: &mut Context, peer: NodeId, frame: &Frame) {
         if let Some(link) = self.get(&peer) {
-            cx.push(Output::Send { session: link.session, lane: Lane::Normal, bytes: frame.to_bytes() });
+            cx.outbox.send(link.session, Lane::Normal, frame.to_bytes());
         }
     }
 

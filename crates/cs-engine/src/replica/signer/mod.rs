@@ -66,7 +66,12 @@ impl Signer {
     /// Whether this device may sign here now. It must know its past operations, no earlier draft
     /// may wait, and its clock must not be ahead.
     pub(crate) fn may_sign(&mut self, cx: &Context, replica: &Replica) -> bool {
-        self.is_caught_up(cx, replica) && replica.drafts.len() == 0 && !cx.is_ahead
+        self.is_caught_up(cx, replica) && self.is_known_to_sign(cx, replica)
+    }
+
+    /// The same as [`Self::may_sign`], with the last result of [`Self::is_caught_up`].
+    pub(crate) fn is_known_to_sign(&self, cx: &Context, replica: &Replica) -> bool {
+        self.is_caught_up && replica.drafts.len() == 0 && !cx.is_ahead
     }
 
     /// Whether this device knows all operations that it has signed here. That is so if it has

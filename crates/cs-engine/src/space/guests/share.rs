@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_folder::{Command, Content, LocalChange, Lodging, RelPath};
+use cs_folder::{Content, LocalChange, Lodging, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::base::context::Context;
+use crate::files::gate::Instruction;
 use crate::files::tree::Tree;
 use crate::files::{Files, TROUBLE_RETRY, View};
 use crate::replica::Replica;
@@ -148,7 +149,7 @@ impl GuestShare {
             !self.stands_by
         });
         if !confirmed.is_empty() {
-            files.send(cx, Command::Confirm { changes: confirmed });
+            files.send(cx, Instruction::confirm(confirmed));
         }
     }
 
@@ -161,7 +162,7 @@ impl GuestShare {
         self.unmatched.retain(|path, content| {
             let has_arrived = tree.node(path).is_some_and(|node| node.shows(content));
             if has_arrived {
-                files.send(cx, Command::Scan { scope: Some(path.clone()) });
+                files.send(cx, Instruction::scan(Some(path.clone())));
             }
             !has_arrived
         });

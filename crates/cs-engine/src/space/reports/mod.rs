@@ -192,7 +192,7 @@ impl Report<'_> {
             .chain(self.projection.hidden_documents(self.places, self.files))
             .take(100);
         let paths = paths.map(|(path, why)| api::PathProblem { path: show(path), why: why.to_owned() });
-        let waits = self.files.long_waits(cx.now).filter(|_| !self.paused);
+        let waits = self.files.long_waits(cx.now, self.tree).filter(|_| !self.paused);
         let waits = waits.map(|(path, why)| api::PathProblem { path: show(path), why });
         notices.chain(paths).chain(waits).collect()
     }

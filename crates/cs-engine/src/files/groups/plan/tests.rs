@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cs_identity::SecretKey;
+use cs_identity::{OpId, SecretKey};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -10,6 +10,7 @@ use proptest::test_runner::RngSeed;
 use super::*;
 use crate::files::groups::kinds::Role;
 use crate::files::groups::marks::{Seal, device};
+use crate::files::reasons::Intent;
 
 /// What a device does in a group.
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +47,7 @@ fn id(n: usize) -> NodeId {
 }
 
 fn facts() -> Facts<'static> {
-    Facts { me: id(9), is_behind: false, may_write: &|_| true, has_all_from: &|_| false }
+    Facts { me: id(9), is_behind: &|| false, may_write: &|_| true, has_all_from: &|_| false }
 }
 
 impl History {
@@ -125,11 +126,15 @@ fn ordered(kind: Kind, root: &str, changes: &[&str]) -> Vec<String> {
         let (_, step) = kind.part(&self::path(root), &path).unwrap();
         let content =
             if text.starts_with('-') { Content::Deleted } else { Content::Symlink { target: vec![1] } };
-        Change { path, step, content, versions: Vec::new(), replaces_journal: step == Step::Journal }
+        Change {
+            permit: Permit::for_test(Intent::Member, path, content),
+            step,
+            replaces_journal: step == Step::Journal,
+        }
     };
-    let show = |(path, content, _): (RelPath, Content, _)| {
-        let sign = if content == Content::Deleted { "-" } else { "" };
-        format!("{sign}{}", crate::base::text::show(&path))
+    let show = |permit: Permit| {
+        let sign = if *permit.content() == Content::Deleted { "-" } else { "" };
+        format!("{sign}{}", crate::base::text::show(permit.path()))
     };
     order(changes.iter().map(change).collect()).into_iter().map(show).collect()
 }

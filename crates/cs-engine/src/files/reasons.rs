@@ -1,0 +1,271 @@
+//! All reasons not to change a path ([`Wait`]), and which of them hold for which change
+//! ([`Intent::minds`]).
+
+use std::fmt;
+use std::ops::BitOr;
+
+/// What a change of the folder is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    /// Gives a path its newest version. That may come from another device, or from a command such
+    /// as `restore`.
+    Remote,
+    /// The same, together with the other members of its group.
+    Member,
+    /// The same, for a deletion that the group's own program made, as in a checkout.
+    Upkeep,
+    /// Only fetches the content of a member, while its group is in conflict.
+    Prefetch,
+    /// Drops the download for a path that was deleted before it arrived.
+    Cancel,
+    /// Places a merged file.
+    Merge,
+    /// Writes or removes the file of a document.
+    Document,
+    /// Places a file that a command has changed.
+    Write,
+    /// Gives a folder that joins an ignore file of the space, before its first scan.
+    IgnoreFile,
+    /// Puts the newest version in place of a change that this device had no right to make.
+    Restore,
+    /// Removes a file from this device only.
+    Free,
+    /// Removes the old versions of a path.
+    Purge,
+}
+
+/// Why a path does not change now. If several reasons hold, the first one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Wait {
+    /// There is no folder, or it is not open.
+    Closed,
+    /// The first scan has not ended, so any path may have an unknown edit.
+    FirstScan,
+    /// `join` asks the user about the files that differ.
+    Question,
+    Pause,
+    /// Another host passes on the changes of this directory (NODE-84).
+    Standby,
+    /// This device may not sign now (NODE-16).
+    Signer,
+    /// The path changes only together with its group.
+    Group,
+    /// The state of its group is about to change, or is in conflict.
+    GroupChange,
+    /// Operations are on their way, and any of them may change the state of its group.
+    Behind,
+    Conflict,
+    /// No connected device has the content that is being fetched.
+    Source,
+    Transfer,
+    /// An edit could not become an operation yet.
+    Unwritten,
+    Retry,
+    /// The next scan reports an edit.
+    Scan,
+    /// The path has a change that this device had no right to make.
+    Refused,
+    /// The log of the version in the folder has forked, and a writer may still endorse it.
+    Endorsement,
+    /// A version follows a rename.
+    Follow,
+    Merge,
+    /// The file may be a renamed one that this device does not keep.
+    Rename,
+    /// A command writes the file.
+    Write,
+    /// The operation of the version in the folder is lost.
+    Operation,
+    /// The deletion guard has not decided.
+    Guard,
+    /// The deletion guard has left the decision to a person.
+    Person,
+    /// The folder lacks the newest version.
+    Version,
+}
+
+/// A set of reasons.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Waits(u32);
+
+impl Intent {
+    /// Returns the first of these reasons that holds back such a change.
+    pub(crate) fn wait(self, reasons: Waits) -> Option<Wait> {
+        Wait::ALL.get((self.minds().0 & reasons.0).trailing_zeros() as usize).copied()
+    }
+
+    /// Returns the reasons that hold back such a change.
+    pub(super) fn minds(self) -> Waits {
+        use Wait::*;
+        let of = Waits::of;
+        let (scanned, edit) = (of(&[Closed, FirstScan, Question]), of(&[Unwritten, Retry, Scan]));
+        let syncing = scanned | of(&[Pause, Standby]);
+        let version = syncing | edit | of(&[Endorsement, Follow, Merge, Rename, Write, Operation]);
+        match self {
+            Self::Remote => version | of(&[Group, GroupChange, Behind, Source, Transfer, Guard, Person]),
+            // The group fetches its members itself.
+            Self::Member => version | of(&[Guard, Person]),
+            Self::Upkeep => version,
+            Self::Prefetch => syncing,
+            // A failure is the usual cause of a partial download.
+            Self::Cancel => syncing | of(&[Unwritten]),
+            // A setting of a repository merges by itself while its group is at rest.
+            Self::Merge => syncing | edit | of(&[Signer, GroupChange, Behind, Follow]),
+            // A `put` shows in the folder during a pause. A host that stands by must write the text
+            // too: it would take the one that arrives through the outer space for an edit.
+            Self::Document => scanned | edit,
+            // Somebody waits for these, and the folder itself refuses to replace an unread edit.
+            Self::Write | Self::IgnoreFile => of(&[Closed, Unwritten]),
+            Self::Restore => of(&[Closed]),
+            Self::Free => edit | of(&[Closed, Conflict, Refused, Version]),
+            Self::Purge => of(&[Closed, FirstScan]),
+        }
+    }
+}
+
+impl Wait {
+    /// All reasons, each at the position of its number.
+    pub(super) const ALL: [Self; 25] = [
+        Self::Closed,
+        Self::FirstScan,
+        Self::Question,
+        Self::Pause,
+        Self::Standby,
+        Self::Signer,
+        Self::Group,
+        Self::GroupChange,
+        Self::Behind,
+        Self::Conflict,
+        Self::Source,
+        Self::Transfer,
+        Self::Unwritten,
+        Self::Retry,
+        Self::Scan,
+        Self::Refused,
+        Self::Endorsement,
+        Self::Follow,
+        Self::Merge,
+        Self::Rename,
+        Self::Write,
+        Self::Operation,
+        Self::Guard,
+        Self::Person,
+        Self::Version,
+    ];
+
+    /// Whether `status` names each path that waits long for this. It sums up the other paths, or
+    /// names their failure or their group.
+    pub(super) fn is_named(self) -> bool {
+        use Wait::*;
+        matches!(self, Unwritten | Scan | Endorsement | Follow | Merge | Rename | Write | Operation)
+    }
+}
+
+impl Waits {
+    pub(super) fn of(reasons: &[Wait]) -> Self {
+        Self(reasons.iter().fold(0, |set, wait| set | 1 << *wait as u32))
+    }
+
+    /// Returns the reasons whose condition is true.
+    pub(crate) fn when(conditions: &[(Wait, bool)]) -> Self {
+        Self(conditions.iter().fold(0, |set, (wait, holds)| set | u32::from(*holds) << *wait as u32))
+    }
+
+    pub(super) fn contains(self, wait: Wait) -> bool {
+        self.0 >> wait as u32 & 1 == 1
+    }
+}
+
+impl BitOr for Waits {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = match self {
+            Self::Closed => "the folder to be opened",
+            Self::FirstScan => "the first scan of the folder",
+            Self::Question => "your answer to `cosync join`",
+            Self::Pause => "the end of the pause",
+            Self::Standby => "the device that passes on the changes of this directory",
+            Self::Signer => "a sync with another device",
+            Self::Group | Self::GroupChange => "the other files of its database or repository",
+            Self::Behind => "changes that are on their way",
+            Self::Conflict => "your decision about its conflict",
+            Self::Source => "a device that has its content",
+            Self::Transfer | Self::Version => "its content, which is on its way",
+            Self::Unwritten => "your edit to be recorded",
+            Self::Retry => "another attempt after a failure",
+            Self::Scan => "a scan to read your edit",
+            Self::Refused => "`cosync revert` to drop your change",
+            Self::Endorsement => "a device that may write to confirm the version here; connect one",
+            Self::Follow | Self::Merge => "a merge of its versions",
+            Self::Rename => "the rest of a possible rename",
+            Self::Write => "a command that writes it",
+            Self::Operation => "the lost record of its version; connect a device, or save the file again",
+            Self::Guard => "further deletions, to see whether there are too many",
+            Self::Person => "your decision about its deletion",
+        };
+        write!(f, "it waits for {what}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_intent_waits_for_its_own_reasons() {
+        use Intent::*;
+        let intents = [
+            Remote, Member, Upkeep, Prefetch, Cancel, Merge, Document, Write, IgnoreFile, Restore, Free,
+            Purge,
+        ];
+        let table = [
+            "Closed      Rem Mem Upk Pre Can Mer Doc Wri Ign Res Fre Pur",
+            "FirstScan   Rem Mem Upk Pre Can Mer Doc  -   -   -   -  Pur",
+            "Question    Rem Mem Upk Pre Can Mer Doc  -   -   -   -   - ",
+            "Pause       Rem Mem Upk Pre Can Mer  -   -   -   -   -   - ",
+            "Standby     Rem Mem Upk Pre Can Mer  -   -   -   -   -   - ",
+            "Signer       -   -   -   -   -  Mer  -   -   -   -   -   - ",
+            "Group       Rem  -   -   -   -   -   -   -   -   -   -   - ",
+            "GroupChange Rem  -   -   -   -  Mer  -   -   -   -   -   - ",
+            "Behind      Rem  -   -   -   -  Mer  -   -   -   -   -   - ",
+            "Conflict     -   -   -   -   -   -   -   -   -   -  Fre  - ",
+            "Source      Rem  -   -   -   -   -   -   -   -   -   -   - ",
+            "Transfer    Rem  -   -   -   -   -   -   -   -   -   -   - ",
+            "Unwritten   Rem Mem Upk  -  Can Mer Doc Wri Ign  -  Fre  - ",
+            "Retry       Rem Mem Upk  -   -  Mer Doc  -   -   -  Fre  - ",
+            "Scan        Rem Mem Upk  -   -  Mer Doc  -   -   -  Fre  - ",
+            "Refused      -   -   -   -   -   -   -   -   -   -  Fre  - ",
+            "Endorsement Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
+            "Follow      Rem Mem Upk  -   -  Mer  -   -   -   -   -   - ",
+            "Merge       Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
+            "Rename      Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
+            "Write       Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
+            "Operation   Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
+            "Guard       Rem Mem  -   -   -   -   -   -   -   -   -   - ",
+            "Person      Rem Mem  -   -   -   -   -   -   -   -   -   - ",
+            "Version      -   -   -   -   -   -   -   -   -   -  Fre  - ",
+        ];
+        let row = |wait: Wait| {
+            let cell = |intent: Intent| match intent.wait(Waits::of(&[wait])) == Some(wait) {
+                true => format!("{:.3}", format!("{intent:?}")),
+                false => " - ".to_owned(),
+            };
+            format!("{:12}{}", format!("{wait:?}"), intents.map(cell).join(" "))
+        };
+        assert_eq!(Wait::ALL.map(row), table);
+    }
+
+    #[test]
+    fn the_first_reason_that_an_intent_minds_counts() {
+        let reasons = Waits::when(&[(Wait::Scan, true), (Wait::Pause, true), (Wait::Closed, false)]);
+        let waits = [Intent::Remote, Intent::Document, Intent::Write].map(|intent| intent.wait(reasons));
+        assert_eq!(waits, [Some(Wait::Pause), Some(Wait::Scan), None]);
+    }
+}
