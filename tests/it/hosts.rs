@@ -173,6 +173,22 @@ fn a_manager_that_frees_the_directory_deletes_nothing_for_the_guests() {
     }
 }
 
+/// NODE-84: n1 stands by, so its edit has no version in the part while n0 hangs.
+#[test]
+fn a_command_does_not_replace_an_edit_that_is_not_recorded_yet() {
+    let mut world = world_with_hosts(43);
+    write(&mut world, 0, "list.json", r#"{"milk": 1}"#);
+    arrives(&mut world, &[1, 2, GUEST], "list.json", Some(r#"{"milk": 1}"#));
+    world.run_for(40 * SECOND).unwrap();
+    world.hang(0);
+    write(&mut world, 1, "list.json", r#"{"milk": 2}"#);
+    world.run_for(2 * SECOND).unwrap();
+    let (space, path) = (Some("part".into()), "list.json".into());
+    let answer = world.ask(1, Request::Set { space, path, key: "tea".into(), value: 1.into() }).unwrap();
+    assert_eq!(read(&world, 1, "list.json").as_deref(), Some(r#"{"milk": 2}"#));
+    assert!(answer.as_ref().is_err_and(|it| it.message.contains("your edit to be recorded")), "{answer:?}");
+}
+
 /// NODE-85.
 #[test]
 fn a_purge_on_any_manager_reaches_the_guests() {

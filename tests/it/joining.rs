@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use cs_folder::Vfs;
-use cs_proto::api::Access;
+use cs_proto::api::{Access, Ours, Request};
 use cs_proto::wire::{Message, Set};
 use cs_tests::sim::{Weather, World};
 
-use crate::stories::{conflicts, file, invite, join, path, put, share};
+use crate::set_back::join_with;
+use crate::stories::{conflicts, file, invite, join, path, put, share, world_of};
 
 const WHILE: Duration = Duration::from_secs(60);
 
@@ -41,4 +42,52 @@ fn two_devices_that_join_at_once_do_not_take_each_other_for_the_space() {
         assert_eq!(found, [Some(b"\0new".to_vec()), None], "n{node}");
         assert_eq!(conflicts(&mut world, node), []);
     }
+}
+
+/// Lets a new machine join and ask its user. Returns what it has at a path before the answer, and
+/// after it.
+fn before_and_after_the_answer(world: &mut World, name: &str) -> [Option<Vec<u8>>; 2] {
+    let joins = world.add_machine();
+    world.run_for(WHILE).unwrap();
+    join_with(world, joins, Ours::Ask);
+    world.run_for(5 * WHILE).unwrap();
+    let before = file(world, joins, name);
+    world.ask(joins, Request::SettleComparison { space: None, ours: Ours::Keep }).unwrap().unwrap();
+    world.run_for(5 * WHILE).unwrap();
+    [before, file(world, joins, name)]
+}
+
+#[test]
+fn no_file_arrives_before_the_answer_if_the_ignore_file_is_on_no_device() {
+    let (mut world, _) = world_of(2, &[]);
+    put(&mut world, 0, ".cosyncignore", b"*.log\n");
+    world.tamper(0, |mut message| {
+        if let Message::Chunk { data, .. } = &mut message {
+            data.take_if(|data| data == b"*.log\n");
+        }
+        Some(message)
+    });
+    assert_eq!(before_and_after_the_answer(&mut world, "a/first"), [None, Some(b"hello".to_vec())]);
+}
+
+/// The two authors ask for no content, so only the new device can merge their edits.
+#[test]
+fn no_merge_is_placed_before_the_answer() {
+    let (mut world, _) = world_of(3, &[Access::Write]);
+    put(&mut world, 0, "text", b"one\n\ntwo\n\nthree\n");
+    world.run_for(WHILE).unwrap();
+    world.partition(|node| node == 0);
+    for (node, text) in [(0, b"ONE\n\ntwo\n\nthree\n"), (1, b"one\n\ntwo\n\nTHREE\n")] {
+        put(&mut world, node, "text", text);
+        world.tamper(node, |mut message| {
+            if let Message::WantChunks { pairs, .. } = &mut message {
+                pairs.clear();
+            }
+            Some(message)
+        });
+    }
+    world.run_for(WHILE).unwrap();
+    world.heal();
+    let merged = b"ONE\n\ntwo\n\nTHREE\n".to_vec();
+    assert_eq!(before_and_after_the_answer(&mut world, "text"), [None, Some(merged)]);
 }

@@ -67,3 +67,4 @@ mod swarms;
 mod systems;
 mod verifying;
 mod vouching;
+mod waiting;

@@ -154,6 +154,12 @@ impl World {
         &self.machines[node].secret
     }
 
+    /// Returns how much work the running node of a machine has done on paths and groups.
+    #[must_use]
+    pub fn steps(&self, node: usize) -> u64 {
+        self.machines[node].process.as_ref().map_or(0, |process| process.core.steps())
+    }
+
     /// Returns the disk of a machine's state directory.
     #[must_use]
     pub fn disk(&self, node: usize) -> MemDisk {
