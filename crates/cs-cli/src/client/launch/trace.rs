@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use cs_engine::{Event, Severity};
 use cs_proto::api::{Problem, ProblemCode, Status};
 use indicatif::ProgressBar;
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
 
 use crate::text::live::Above;
 use crate::text::words::{count, safe, short};
@@ -22,15 +23,14 @@ const LOG_LIMIT: u64 = 8 << 20;
 /// standard error appends to `file`.
 pub(crate) fn begin(file: PathBuf, level: &str, bar: Option<ProgressBar>) -> Result<(), Problem> {
     let wanted = std::env::var(VARIABLE).ok().filter(|v| !v.is_empty());
-    let filter = EnvFilter::try_new(wanted.as_deref().unwrap_or(level)).map_err(|error| {
+    let filter = wanted.as_deref().unwrap_or(level).parse::<Targets>().map_err(|error| {
         Problem::new(
             ProblemCode::Usage,
             format!("{VARIABLE} is `{}`: {error}.", wanted.unwrap_or_default()),
             "Set it to error, warn, info, debug or trace, or to `target=level` with commas between.",
         )
     })?;
-    let log = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+    let log = tracing_subscriber::fmt::layer()
         // Otherwise a failed write to the log would be reported on standard error. That is the same
         // log, so the report would panic.
         .log_internal_errors(false)
@@ -39,7 +39,7 @@ pub(crate) fn begin(file: PathBuf, level: &str, bar: Option<ProgressBar>) -> Res
             Above(bar.clone())
         });
     // Fails only on a second call, which needs no second log.
-    let _ = log.try_init();
+    let _ = tracing_subscriber::registry().with(log).with(filter).try_init();
     Ok(())
 }
 
