@@ -133,7 +133,7 @@ impl Packer<'_> {
             System::Windows => (self.tools.cargo("build", &[triple])?, &[], "cosync.exe"),
         };
         if !self.is_quick {
-            cargo.arg("--release").env("CARGO_PROFILE_RELEASE_STRIP", "true");
+            cargo.arg("--release");
         }
         process::must(cargo.args(PROGRAM).args(flags))?;
         Ok(self.tools.builds.join(triple).join(if self.is_quick { "debug" } else { "release" }).join(file))
