@@ -71,6 +71,18 @@ fn databases_that_wait_for_a_person_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| hold_deletions(world, count, database));
 }
 
+/// No operation shows that the members are settled, since the deletions exist already.
+#[test]
+fn a_database_stops_waiting_when_its_user_deletes_it_too() {
+    let (mut world, _) = world_of(3, &[Access::Write]);
+    hold_deletions(&mut world, 10, database);
+    world.run_for(MINUTE).unwrap();
+    assert_eq!(status(&mut world).problems.len(), 10);
+    world.edit(1, "/d", &["old"], |vfs| vfs.remove_all(&path("old")));
+    world.run_for(MINUTE).unwrap();
+    assert_eq!(status(&mut world).problems, []);
+}
+
 #[test]
 fn ignored_files_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| {
