@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use cs_folder::RelPath;
 use cs_identity::SpaceId;
-use cs_proto::api::{Problem, ProblemCode};
+use cs_proto::api::{Candidate, Problem, ProblemCode, choose_space};
 use cs_proto::wire::MAX_SPACES;
 
-use crate::base::answer::{not_found, rel_path};
+use crate::base::answer::rel_path;
 use crate::space::{Space, guests};
 
 /// The spaces of this device, by their IDs.
@@ -25,38 +25,13 @@ impl Spaces {
     /// Returns the space with this name, or with this ID prefix. Without a name, returns the only
     /// space that is not a part of another.
     pub(crate) fn find(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
-        let is_name = self.values().any(|space| Some(space.name.as_str()) == named);
-        let fits = |space: &&Space| match named {
-            None => guests::outer_of(self, space).is_none(),
-            Some(name) if is_name => space.name == name,
-            Some(start) => space.id.to_string().starts_with(start),
-        };
-        let mut found = self.values().filter(fits);
-        match (found.next(), found.next(), named) {
-            (Some(space), None, _) => Ok(space.id),
-            (None, _, Some(name)) => Err(not_found(
-                format!("There is no space called `{name}`."),
-                "`cosync status` lists the spaces of this device.",
-            )),
-            (None, _, None) => Err(not_found(
-                "This device has no space yet.".to_owned(),
-                "`cosync share DIR` makes one, `cosync join CODE DIR` joins one.",
-            )),
-            (Some(_), Some(_), Some(name)) => Err(Problem::new(
-                ProblemCode::Usage,
-                format!("`{name}` means more than one space."),
-                "Name it by more characters of its ID: `cosync status --json` shows them.",
-            )),
-            (Some(_), Some(_), None) => {
-                let mut names: Vec<&str> = self.listed().map(|space| space.name.as_str()).collect();
-                names.sort_unstable();
-                Err(Problem::new(
-                    ProblemCode::Usage,
-                    format!("This device has more than one space: {}.", names.join(", ")),
-                    "Choose one with `--space NAME`, or go to its folder.",
-                ))
-            }
-        }
+        let candidates = self.values().map(|space| Candidate {
+            id: space.id,
+            name: &space.name,
+            is_inner: guests::outer_of(self, space).is_some(),
+            is_listed: !space.guest_share.is_hidden(),
+        });
+        choose_space(candidates, named)
     }
 
     pub(crate) fn locate(&self, named: Option<&str>, path: String) -> Result<(SpaceId, RelPath), Problem> {
