@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cs_crdt::{Document, Json, Path};
 use cs_folder::RelPath;
-use cs_identity::{NodeId, OpId, Signed};
+use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
 use crate::base::changes::Span;
@@ -12,9 +12,10 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::documents::edits::goes_on;
 use crate::documents::snapshots::History;
+use crate::documents::state::State;
 use crate::documents::version::Version;
 use crate::documents::{Documents, merged, whole, write};
-use crate::files::tree::{Head, resolve};
+use crate::files::tree::resolve;
 use crate::replica::body::KIND_JSON;
 use crate::replica::drafts::Edit;
 use crate::replica::keys::document_id;
@@ -350,15 +351,4 @@ pub(crate) fn before_last_edit(changes: &[(OpId, Body)]) -> Option<usize> {
     };
     let parts = spans.windows(2).rev().take_while(|pair| continues(pair)).count();
     changes.len().checked_sub(parts + 2)
-}
-
-/// What a path holds at some time.
-pub(crate) enum State {
-    /// Its history has not begun.
-    Unused,
-    Deleted,
-    /// A file, link or directory.
-    File(Head),
-    /// A document, with the hybrid time and the author of its last change.
-    Document(Json, (u64, NodeId)),
 }

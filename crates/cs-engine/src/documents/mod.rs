@@ -15,6 +15,7 @@
 //! | `open` | keeps an open document small |
 //! | `history` | rebuilds a document from its changes |
 //! | `snapshots`, `first_changes` | avoid most of that work |
+//! | `state` | has what a path held at some time |
 //! | `version` | names a version of a document |
 //! | `edits` | turns an edit into changes to sign |
 //! | `limits` | checks the keys of a value |
@@ -33,12 +34,14 @@ pub(crate) mod projection;
 mod removed_records;
 pub(crate) mod sides;
 mod snapshots;
+mod state;
 mod survival;
 pub(crate) mod version;
 
 pub(crate) use edits::{Unsigned, merged, next_clock, write};
-pub(crate) use history::{State, before_last_edit, document_before};
+pub(crate) use history::{before_last_edit, document_before};
 pub(crate) use removed_records::hidden_edits;
+pub(crate) use state::State;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,7 +2,7 @@
 //!
 //! | Module | What it does |
 //! |---|---|
-//! | `log` | lists the changes of a space |
+//! | `entries` | lists the changes of a space, for `cosync log` |
 //! | `restore`, `rewind` | find an old version, or what a path held at an earlier time |
 //! | `copies` | decides which copies of a file count, for all commands that rely on one |
 //! | `selective_sync`, `absent` | free content that others have, and list what the folder lacks |
@@ -11,7 +11,7 @@
 
 pub(crate) mod absent;
 pub(crate) mod copies;
-pub(crate) mod log;
+pub(crate) mod entries;
 pub(crate) mod pruning;
 pub(crate) mod purging;
 pub(crate) mod restore;

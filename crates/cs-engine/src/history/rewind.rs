@@ -20,35 +20,6 @@ use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::Edit;
 use crate::replica::keys::document_id;
 
-impl State {
-    pub(crate) fn kind(&self) -> Option<&'static str> {
-        match self {
-            Self::Unused | Self::Deleted => None,
-            Self::File(Head { content: Content::Dir, .. }) => Some("directory"),
-            Self::File(Head { content: Content::Symlink { .. }, .. }) => Some("link"),
-            Self::File(_) => Some("file"),
-            Self::Document(..) => Some("document"),
-        }
-    }
-
-    pub(crate) fn same_data(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::File(a), Self::File(b)) => a.content.same_data(&b.content),
-            (Self::Document(a, _), Self::Document(b, _)) => a == b,
-            _ => self.kind() == other.kind(),
-        }
-    }
-
-    /// Returns the hybrid time and the author of the content.
-    pub(crate) fn origin(&self) -> Option<(u64, NodeId)> {
-        match self {
-            Self::Unused | Self::Deleted => None,
-            Self::File(head) => Some((head.clock, head.author)),
-            Self::Document(_, origin) => Some(*origin),
-        }
-    }
-}
-
 impl Past<'_> {
     /// Returns the next paths at and below `top` that were ever used.
     pub(crate) fn paths(&self, top: Option<&RelPath>, after: Option<&RelPath>, most: usize) -> Vec<RelPath> {

@@ -12,7 +12,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::documents::Documents;
 use crate::files::tree::Head;
-use crate::history::log;
+use crate::history::entries;
 use crate::replica::Body;
 use crate::replica::operations::Taken;
 use crate::space::Space;
@@ -148,7 +148,7 @@ impl Space {
             verdict
         };
         if verdict == Verdict::Valid {
-            note_change(cx, &self.name, || log::operation_entry(&self.replica, operation, body.as_ref()));
+            note_change(cx, &self.name, || entries::operation_entry(&self.replica, operation, body.as_ref()));
         } else if self.replica.is_frozen(operation, verdict) {
             self.signer.endorse_soon(cx, &self.replica);
         }

@@ -11,7 +11,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::files::gate::Instruction;
 use crate::files::tree::Head;
-use crate::history::{log, pruning};
+use crate::history::{entries, pruning};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::{Draft, Edit};
@@ -98,7 +98,7 @@ impl Space {
         self.files.groups.notice_draft(cx.now, draft.path());
         let id = self.show_draft(draft);
         note_change(cx, &self.name, || {
-            Some((log::draft_entry(&self.replica, &id, self.replica.drafts.get(&id)?), None))
+            Some((entries::draft_entry(&self.replica, &id, self.replica.drafts.get(&id)?), None))
         });
         self.replica.store_draft(cx, id);
         Ok(id)

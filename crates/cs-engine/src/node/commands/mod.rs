@@ -42,7 +42,7 @@ use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::changes;
 use crate::base::ports::CommandId;
 use crate::files::selection::Selection;
-use crate::history::log;
+use crate::history::entries;
 use crate::node::joining::entering::Entry;
 use crate::node::joining::recovery::Recovery;
 use crate::node::joining::{Joining, Means, recovery_keys};
@@ -230,7 +230,13 @@ impl Node {
                 let id = spaces.find(space.as_deref())?;
                 let path = path.map(rel_path).transpose()?;
                 Ok(Reply::Log {
-                    entries: log::entries(cx, &spaces[&id].replica, &spaces[&id].tree, path.as_ref(), limit),
+                    entries: entries::newest(
+                        cx,
+                        &spaces[&id].replica,
+                        &spaces[&id].tree,
+                        path.as_ref(),
+                        limit,
+                    ),
                 })
             }
             Request::Changes { after } => Ok(changes::changes(cx, after)),

@@ -21,7 +21,7 @@ type Line = (u64, api::LogEntry, Option<Span>);
 
 /// Returns the newest edits that can be read here, also those that are not signed yet. `only`
 /// limits them to a path and everything below it.
-pub(crate) fn entries(
+pub(crate) fn newest(
     cx: &Context,
     replica: &Replica,
     tree: &Tree,
