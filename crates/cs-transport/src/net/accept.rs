@@ -18,8 +18,8 @@ const HANDSHAKE: Duration = Duration::from_secs(10);
 const REMAINS: Duration = Duration::from_secs(3);
 
 /// Accepts until the endpoint is closed.
-pub(crate) async fn accept_all(shared: Arc<Shared>) {
-    while let Some(incoming) = shared.quic.accept().await {
+pub(crate) async fn accept_all(shared: Arc<Shared>, quic: noq::Endpoint) {
+    while let Some(incoming) = quic.accept().await {
         if shared.peers().connections() >= shared.connections {
             shared.tally.refused.add();
             incoming.refuse();
@@ -35,7 +35,7 @@ pub(crate) async fn accept_all(shared: Arc<Shared>) {
                 let _ = incoming.retry();
             }
             Admission::Accept(place) => {
-                tokio::spawn(accept(shared.clone(), incoming, place));
+                shared.tasks.spawn(accept(shared.clone(), incoming, place));
             }
         }
     }
@@ -65,5 +65,5 @@ async fn accept(shared: Arc<Shared>, incoming: Incoming, place: Place) {
     }
     drop(place);
     // A separate task, because the large state of the handshake is freed when this one ends.
-    tokio::spawn(connection::run(shared, connection, false));
+    shared.tasks.spawn(connection::run(shared.clone(), connection, false));
 }

@@ -123,7 +123,7 @@ impl<'a> Allocation<'a> {
                     Command::Restart => {
                         self.client.renew(self.now());
                         if self.was_up && self.wire.is_stream() {
-                            tokio::spawn(judge_udp(self.shared.clone()));
+                            self.shared.tasks.spawn(judge_udp(self.shared.clone()));
                         }
                     }
                 },
@@ -294,9 +294,9 @@ impl<'a> Allocation<'a> {
                 state(self.shared, self.relay, RelayState::Allocated { relayed });
                 self.shared.allocations.gave(self.relay);
                 if self.wire.is_stream() {
-                    tokio::spawn(judge_udp(self.shared.clone()));
+                    self.shared.tasks.spawn(judge_udp(self.shared.clone()));
                 } else {
-                    tokio::spawn(nat::find_out(self.shared.clone(), self.relay.addr));
+                    self.shared.tasks.spawn(nat::find_out(self.shared.clone(), self.relay.addr));
                 }
             }
             turn::Event::Permitted(ip) | turn::Event::NotPermitted { ip, .. } => {

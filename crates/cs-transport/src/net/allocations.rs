@@ -265,7 +265,7 @@ fn choose(shared: &Arc<Shared>) {
         let (inbox, commands) = mpsc::channel(INBOX);
         let (exit, leaving) = shared.routes.open_exit(Some(key.0));
         let run = hold(shared.clone(), known, exit, commands, leaving);
-        let task = tokio::spawn(run).abort_handle();
+        let task = shared.tasks.spawn(run);
         held.insert(key, Held { inbox, exit, given: None, load: Load::default(), task });
     }
 }
@@ -345,7 +345,7 @@ fn end_of(shared: &Arc<Shared>, known: &Known, end: End) {
         End::Gone | End::Silent | End::Moved => state(shared, &known.relay, RelayState::Unreachable),
     }
     if known.relay.transport == RelayTransport::Udp && shared.allocations.has_stream() {
-        tokio::spawn(judge_udp(shared.clone()));
+        shared.tasks.spawn(judge_udp(shared.clone()));
     }
     leave_alone(shared, known, None);
 }
@@ -376,7 +376,7 @@ fn leave_alone(shared: &Arc<Shared>, known: &Known, code: Option<u16>) {
 fn choose_after(shared: &Arc<Shared>, rest: Duration) {
     let weak = Arc::downgrade(shared);
     // A separate task, because choosing ends the task of the relay that failed.
-    tokio::spawn(async move {
+    shared.tasks.spawn(async move {
         for pause in [Duration::ZERO, rest] {
             sleep(pause).await;
             let Some(shared) = weak.upgrade() else { return };

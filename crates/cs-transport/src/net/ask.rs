@@ -16,6 +16,7 @@ use super::endpoint::Shared;
 use super::event::{Event, RpcToken};
 use super::parking::{self, OpenQuestion};
 use super::rpc::unix_ms;
+use super::tasks::Tasks;
 use crate::quic::{EarlyGate, HandshakeFacts, Peer};
 use crate::rpc::ReplayWindow;
 use crate::wire::{ASK, MAX_ASK};
@@ -101,8 +102,9 @@ async fn first_flight(
     addr: SocketAddr,
     question: &Bytes,
 ) -> Result<Result<Asked, Gone>, AskError> {
-    let connecting = shared.quic.connect_with(shared.early_client.clone(), addr, &peer.to_string());
-    let connecting = connecting.map_err(|_| AskError::Unreachable)?;
+    let connect =
+        |quic: noq::Endpoint| quic.connect_with(shared.early_client.clone(), addr, &peer.to_string()).ok();
+    let connecting = shared.quic().and_then(connect).ok_or(AskError::Unreachable)?;
     let (connection, accepted) = match connecting.into_0rtt() {
         Ok(early) => early,
         Err(connecting) => {
@@ -127,7 +129,7 @@ async fn first_flight(
 
 /// Keeps the new connection as an ordinary one, which can become the session.
 fn keep(shared: &Arc<Shared>, connection: &Connection) {
-    tokio::spawn(connection::run(shared.clone(), connection.clone(), true));
+    shared.tasks.spawn(connection::run(shared.clone(), connection.clone(), true));
 }
 
 /// The connection ended.
@@ -184,7 +186,7 @@ pub(crate) async fn serve(shared: Arc<Shared>, connection: Connection, is_early:
     let Some(peer) = identity else { return };
     while let Ok((sender, receiver)) = connection.accept_bi().await {
         // Each question has a task. The peer's limit of streams bounds their number.
-        tokio::spawn(hand_on(
+        shared.tasks.spawn(hand_on(
             shared.clone(),
             connection.clone(),
             peer.node,
@@ -225,9 +227,9 @@ pub(crate) struct AnswerStream(Option<SendStream>);
 
 impl AnswerStream {
     /// Must run inside a tokio runtime, which sends the rest of a long answer.
-    pub(crate) fn send(mut self, answer: Bytes) {
+    pub(crate) fn send(mut self, tasks: &Tasks, answer: Bytes) {
         let Some(mut stream) = self.0.take() else { return };
-        tokio::spawn(async move {
+        tasks.spawn(async move {
             if stream.write_chunk(answer).await.is_ok() {
                 let _ = stream.finish();
             }

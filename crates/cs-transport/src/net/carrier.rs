@@ -53,7 +53,7 @@ impl Wire {
             let any: IpAddr = if relay.addr.is_ipv4() { [0; 4].into() } else { [0u16; 8].into() };
             let socket = Arc::new(UdpSocket::bind((any, 0)).await?);
             socket.connect(relay.addr).await?;
-            tokio::spawn(read_datagrams(Arc::downgrade(&socket), sender));
+            shared.tasks.spawn(read_datagrams(Arc::downgrade(&socket), sender));
             return Ok((Self::Own(socket), arrivals));
         }
         let stream = timeout(CONNECT, TcpStream::connect(relay.addr)).await.map_err(io::Error::other)??;
@@ -63,12 +63,12 @@ impl Wire {
             Some(name) => {
                 let protected = tls::protect(stream, name, shared.servers.authorities());
                 let (reader, writer) = split(timeout(CONNECT, protected).await.map_err(io::Error::other)??);
-                tokio::spawn(read(reader, sender));
+                shared.tasks.spawn(read(reader, sender));
                 Box::new(writer)
             }
             None => {
                 let (reader, writer) = stream.into_split();
-                tokio::spawn(read(reader, sender));
+                shared.tasks.spawn(read(reader, sender));
                 Box::new(writer)
             }
         };

@@ -54,7 +54,8 @@ pub(crate) fn changed(shared: &Arc<Shared>) {
     // This must happen before QUIC forgets the local addresses of its paths.
     let is_stranded = |link: &&Arc<Link>| has_moved && is_stranded(link, &here);
     let stranded = sessions.iter().filter(is_stranded).cloned().collect::<Vec<_>>();
-    shared.quic.handle_network_change(Some(Arc::new(Hint { here })));
+    let Some(quic) = shared.quic() else { return };
+    quic.handle_network_change(Some(Arc::new(Hint { here })));
     shared.servers.look_again();
     shared.allocations.restart();
     shared.events.try_send(Event::NetworkChanged);

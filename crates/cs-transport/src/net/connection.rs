@@ -70,6 +70,8 @@ pub(crate) struct Link {
     pub(crate) ways: Ways,
     /// Requests another path.
     pub(crate) renew: Notify,
+    /// Set once this connection is the session. `Event::Up` may still wait for room.
+    chosen: OnceLock<()>,
     /// Set once `Event::Up` was sent.
     up: SetOnce<()>,
     closed_here: OnceLock<SessionEnd>,
@@ -88,9 +90,14 @@ impl Link {
     /// Waits until this connection is the session. Returns `false` if it ends before that.
     pub(crate) async fn wait_up(&self) -> bool {
         tokio::select! {
-            _ = self.up.wait() => true,
-            _ = self.connection.closed() => self.is_up(),
+            _ = self.up.wait() => return true,
+            _ = self.connection.closed() => {}
         }
+        // What the peer has sent is acknowledged, so it must be delivered.
+        if self.chosen.get().is_some() {
+            self.up.wait().await;
+        }
+        self.is_up()
     }
 
     pub(crate) fn is_resumed(&self) -> bool {
@@ -184,10 +191,11 @@ fn open(shared: &Shared, connection: Connection, dialled: bool) -> Option<Arc<Li
         dialled,
         lanes: Lanes::new(connection.clone(), peer.node, shared.sending.clone()),
         grants: Grants::default(),
-        signals: SignalLane::new(connection.clone()),
+        signals: SignalLane::new(connection.clone(), shared.tasks.clone()),
         ways: Ways::default(),
         renew: Notify::new(),
         connection,
+        chosen: OnceLock::new(),
         up: SetOnce::new(),
         closed_here: OnceLock::new(),
     });
@@ -252,13 +260,17 @@ async fn act(shared: Arc<Shared>, link: Arc<Link>, outcome: Outcome) {
         Verdict::Decide { number, .. } => Some(LinkMessage::Decide { number }),
         Verdict::Follow { .. } => None,
     };
+    let is_chosen = !matches!(outcome.verdict, Verdict::Offer { .. });
+    if is_chosen {
+        let _ = link.chosen.set(());
+    }
     if let Some(message) = message {
         let mut bytes = Vec::new();
         message.encode(&mut bytes);
         // An error means that the connection has ended, which is noticed elsewhere.
         let _ = send_alone(&link.connection, StreamKind::Link.to_byte(), &[bytes]).await;
     }
-    if matches!(outcome.verdict, Verdict::Offer { .. }) {
+    if !is_chosen {
         return;
     }
     if let Some(old) = outcome.replaced {
@@ -330,11 +342,10 @@ async fn read_lane(shared: &Shared, link: &Link, lane: Lane, stream: RecvStream)
                 let length = bytes.len();
                 if lane == Lane::Bulk {
                     tokio::select! {
-                        // Without a rate limit, a message is delivered even if its session has just
-                        // ended.
                         biased;
                         () = shared.receiving.wait(&link.peer.node, length) => {}
-                        _ = link.connection.closed() => return true,
+                        // The message is acknowledged, so it is delivered, and no more can follow.
+                        _ = link.connection.closed() => {}
                     }
                 }
                 let message = Event::Message { session: link.session(), lane, bytes };

@@ -140,7 +140,7 @@ impl Service {
             Some(relay) if relay.serves_udp() => {
                 if relay.is_to_ask(side.to, side.from) {
                     let (shared, relay, client) = (self.shared.clone(), relay.clone(), side.from);
-                    tokio::spawn(async move {
+                    self.shared.tasks.spawn(async move {
                         // The code that receives the answer notes the address.
                         let _ = observe(&shared, client, ASKING).await;
                         relay.has_asked();

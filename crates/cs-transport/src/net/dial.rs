@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cs_identity::NodeId;
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use noq::{ConnectError, Connection, ConnectionError, PathId};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::connection::{self, Link};
@@ -38,7 +38,7 @@ const DECISION: Duration = Duration::from_secs(5);
 pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, addrs: Vec<SocketAddr>, via: Vec<Via>) -> DialId {
     let (dial, begun) = shared.peers().start_dial(peer);
     if let Some(begun) = begun {
-        tokio::spawn(run(shared.clone(), dial, Sought { peer, addrs, via }, begun));
+        shared.tasks.spawn(run(shared.clone(), dial, Sought { peer, addrs, via }, begun));
     } else if let Some(more) = shared.peers().dialling(&peer) {
         // An error means that the dial has just ended, and needs no more addresses.
         addrs.into_iter().for_each(|addr| _ = more.send(addr));
@@ -63,7 +63,7 @@ pub(crate) fn after_silence(shared: &Arc<Shared>, link: &Link) {
         link.renew.notify_one();
         again(shared, link);
         let limit = shared.dial_timeout;
-        tokio::spawn(async move {
+        shared.tasks.spawn(async move {
             sleep(limit).await;
             drop(place);
         });
@@ -108,7 +108,9 @@ async fn attempt(
         Err(why) => return why,
     };
     // A separate task, because this one ends when the connection becomes the session.
-    let _ = tokio::spawn(connection::run(shared.clone(), connection, true)).await;
+    let (running, ended) = oneshot::channel::<()>();
+    shared.tasks.spawn(connection::run(shared.clone(), connection, true).map(|()| drop(running)));
+    let _ = ended.await;
     // The peer dropped this connection. If it chose another one, the new session soon cancels this
     // task.
     sleep(DECISION).await;
@@ -231,7 +233,7 @@ async fn connect(
 ) -> Result<Connection, DialFault> {
     sleep(after).await;
     let config = shared.jumbo.client(address).unwrap_or_else(|| shared.client.clone());
-    let connecting = shared.quic.connect_with(config, address, name);
+    let connecting = shared.quic().ok_or(DialFault::Closed)?.connect_with(config, address, name);
     let connecting = connecting.map_err(|error| match error {
         ConnectError::EndpointStopping => DialFault::Closed,
         _ => DialFault::NoAddress,

@@ -8,10 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use cs_identity::{NodeId, SecretKey};
-use futures::future::join;
-use noq::{Connection, PathId, VarInt};
-use tokio::sync::{Semaphore, watch};
-use tokio::time::timeout;
+use noq::{Connection, PathId};
+use tokio::sync::{Notify, Semaphore, watch};
 
 use super::accept::accept_all;
 use super::addresses::{canonical, reachable};
@@ -19,10 +17,11 @@ use super::allocations::Allocations;
 use super::ask::{self, AskError};
 use super::change;
 use super::config::{BindError, EndpointConfig};
-use super::connection::{APPLICATION, CloseCode};
+use super::connection::APPLICATION;
 use super::counters::{Counters, Tally};
 use super::datagrams;
 use super::dial;
+use super::ending;
 use super::event::{self, DialId, EventSender, Events, RpcToken, SendRefused, SessionEnd, SessionId, Slot};
 use super::handshakes::Handshakes;
 use super::jumbo::Jumbo;
@@ -42,7 +41,8 @@ use super::settings::{self, client, quic, transport};
 use super::signal::Signals;
 use super::socket::{DatagramSender, SharedSocket};
 use super::stun::{self, Bindings};
-use super::wakeups::Grid;
+use super::tasks::Tasks;
+use super::wakeups::GridRuntime;
 use crate::LocalKey;
 use crate::quic::{ClientCrypto, Entropy, ServerCrypto, lasting_key};
 use crate::registry::Registry;
@@ -52,13 +52,9 @@ use crate::wire::{Answer, Connect, Lane, MAX_MESSAGE};
 
 /// Peers whose Diffie-Hellman product is cached. The cache takes 800 kB.
 const KNOWN_PEERS: usize = 4096;
-/// How long a shutdown waits for peers to acknowledge the data that was sent.
-const FLUSH: Duration = Duration::from_secs(5);
-/// How long a shutdown waits until the close packets are sent.
-const FAREWELL: Duration = Duration::from_secs(1);
 
 /// A node on the network. Clones are cheap and share its sessions. Dropping the last one closes all
-/// sessions.
+/// sessions at once, and frees the ports and tasks within a second.
 ///
 /// ```no_run
 /// use cs_transport::net::{Endpoint, EndpointConfig, Event, Lane};
@@ -80,7 +76,7 @@ struct Handle(Arc<Shared>);
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        self.0.close();
+        ending::begin(&self.0);
     }
 }
 
@@ -90,7 +86,13 @@ pub(crate) struct Shared {
     pub(crate) me: NodeId,
     pub(crate) secret: SecretKey,
     pub(crate) local_key: Arc<LocalKey>,
-    pub(crate) quic: noq::Endpoint,
+    /// `None` after the end, because it owns the sockets that receive.
+    quic: Mutex<Option<noq::Endpoint>>,
+    pub(crate) tasks: Tasks,
+    /// Notified when the endpoint is closed.
+    pub(crate) closed: Notify,
+    /// Its sender is dropped when everything has been freed.
+    pub(crate) alive: watch::Receiver<()>,
     pub(crate) client: noq::ClientConfig,
     /// Configuration of dials with early data (TP-17).
     pub(crate) early_client: noq::ClientConfig,
@@ -133,10 +135,19 @@ impl Shared {
         self.ups.send_modify(|count| *count += 1);
     }
 
-    /// Ends all sessions, and accepts no more.
-    fn close(&self) {
-        self.quic.close(VarInt::from_u32(CloseCode::ShutDown as u32), b"");
-        self.peers().parking.close_all(CloseCode::ShutDown as u64);
+    pub(crate) fn quic(&self) -> Option<noq::Endpoint> {
+        self.quic.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Closes all sockets, and forgets all sessions. The tasks must have ended.
+    pub(crate) fn release(&self) {
+        self.quic.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.outlets.close();
+        self.peers().clear();
+        self.servers.clear();
+        if let Some(relay) = &self.relay {
+            relay.close();
+        }
     }
 
     /// Notes that `by` sees this node at `seen`. A relay that does not know its own outside address
@@ -189,7 +200,8 @@ impl Endpoint {
             config.relay.take().map(|relay| relay::Bound::new(&relay, &local).map(|bound| (bound, relay)));
         let relay = relay.transpose()?;
         let (routes, outlets) = (socket.routes(), socket.outlets());
-        let datagrams = DatagramSender::start(socket.sender());
+        let (tasks, running) = Tasks::new();
+        let datagrams = DatagramSender::start(socket.sender(), &tasks);
         let local_key = Arc::new(LocalKey::new(&config.secret, KNOWN_PEERS));
         let incarnation = u64::from_be_bytes(entropy()?);
         let source: Entropy = Arc::new(|| entropy().expect("the operating system gave randomness before"));
@@ -203,22 +215,26 @@ impl Endpoint {
         let server = ServerCrypto::new(local_key.clone(), incarnation, source).with_early(ask::gate());
         let server = settings::server(server, (*transport).clone(), config.keep_alive)?;
         let jumbo = Jumbo::new(&client, &transport, &server);
-        let (endpoint, runtime) = (quic(&config.secret), Arc::new(Grid::new()));
+        let (endpoint, runtime) = (quic(&config.secret), Arc::new(GridRuntime::new(tasks.clone())));
         let quic = noq::Endpoint::new_with_abstract_socket(endpoint, Some(server), Box::new(socket), runtime);
         let quic = quic.map_err(|source| BindError::Socket { address: first(&local), source })?;
         let (events, receiver) = event::channel(config.event_bytes);
         let relay = relay.map(|(bound, relay)| {
-            let (datagrams, tally, per_second) =
-                (datagrams.clone(), tally.clone(), config.requests_per_second);
-            RelayService::start(relay, bound, &config.secret, &local, datagrams, tally, per_second)
+            let host =
+                relay::Host { datagrams: datagrams.clone(), tally: tally.clone(), tasks: tasks.clone() };
+            RelayService::start(relay, bound, &config.secret, &local, host, config.requests_per_second)
         });
         let relay = relay.transpose()?;
         let me = local_key.node_id();
+        let (living, alive) = watch::channel(());
         let shared = Arc::new(Shared {
             me,
             secret: config.secret.clone(),
             local_key,
-            quic,
+            quic: Mutex::new(Some(quic.clone())),
+            tasks,
+            closed: Notify::new(),
+            alive,
             client,
             early_client,
             jumbo,
@@ -246,11 +262,12 @@ impl Endpoint {
             handshakes: Arc::new(Handshakes::new(config.unvalidated_handshakes)),
             connections: config.connections,
         });
-        tokio::spawn(change::watch(Arc::downgrade(&shared)));
-        tokio::spawn(accept_all(shared.clone()));
-        tokio::spawn(parking::drive(shared.clone()));
+        shared.tasks.spawn(change::watch(Arc::downgrade(&shared)));
+        shared.tasks.spawn(accept_all(shared.clone(), quic));
+        shared.tasks.spawn(parking::drive(shared.clone()));
         let since_ms = unix_ms().saturating_sub(1);
-        tokio::spawn(datagrams::run(shared.clone(), side, config.requests_per_second, since_ms));
+        shared.tasks.spawn(datagrams::run(shared.clone(), side, config.requests_per_second, since_ms));
+        tokio::spawn(ending::supervise(shared.clone(), running, living));
         Ok((Self(Arc::new(Handle(shared))), receiver))
     }
 
@@ -330,7 +347,8 @@ impl Endpoint {
         peers.session(session).map_or_else(|| peers.parking.queued(session), |link| link.lanes.queued())
     }
 
-    /// Ends a session at once, and sends `reason` to the peer. Queued messages are lost.
+    /// Ends a session at once, and sends `reason` to the peer. Queued messages are lost; see
+    /// [`Self::close_within`].
     pub fn close(&self, session: SessionId, reason: u32) {
         let (mut peers, code) = (self.shared().peers(), APPLICATION | u64::from(reason));
         match peers.session(session) {
@@ -416,7 +434,7 @@ impl Endpoint {
                     self.shared().datagrams.send(addr, datagram);
                 }
             }
-            Slot::Stream { stream, .. } if answer.len() <= room => stream.send(answer),
+            Slot::Stream { stream, .. } if answer.len() <= room => stream.send(&self.shared().tasks, answer),
             Slot::Stream { .. } => {}
         }
     }
@@ -568,16 +586,6 @@ impl Endpoint {
     #[must_use]
     pub fn relay_counters(&self) -> Option<RelayCounters> {
         self.shared().relay.as_ref().map(|relay| relay.counters())
-    }
-
-    /// Waits up to 5 s until peers have acknowledged all queued data, then closes every session.
-    /// [`Events`] end after that.
-    pub async fn shutdown(&self) {
-        let shared = self.shared();
-        let _ = timeout(FLUSH, parking::flush(shared)).await;
-        shared.close();
-        let _ = timeout(FAREWELL, join(shared.quic.wait_all_draining(), parking::all_ended(shared))).await;
-        shared.events.finish().await;
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {

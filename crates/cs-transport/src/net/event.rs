@@ -3,7 +3,7 @@
 use core::fmt;
 use core::future::ready;
 use core::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use cs_identity::NodeId;
@@ -244,16 +244,21 @@ impl Events {
     /// Waits for the next event. Returns `None` after a shutdown, when no events are left. It is
     /// safe to cancel.
     pub async fn recv(&mut self) -> Option<Event> {
-        let event = self.0.recv().await?.event;
-        if event.is_none() {
-            self.0.close();
-        }
-        event
+        let queued = self.0.recv().await?;
+        self.open(queued)
     }
 
     /// Returns the next event, if one is waiting.
     pub fn try_recv(&mut self) -> Option<Event> {
-        self.0.try_recv().ok()?.event
+        let queued = self.0.try_recv().ok()?;
+        self.open(queued)
+    }
+
+    fn open(&mut self, queued: Queued) -> Option<Event> {
+        if queued.event.is_none() {
+            self.0.close();
+        }
+        queued.event
     }
 }
 
@@ -264,15 +269,18 @@ pub(crate) struct EventSender {
     channel: mpsc::Sender<Queued>,
     budget: Arc<Semaphore>,
     budget_bytes: usize,
+    /// The place that is reserved for the end.
+    last: Arc<Mutex<Option<mpsc::OwnedPermit<Queued>>>>,
 }
 
 /// Events that may wait, of any size.
 const EVENTS: usize = 1024;
 
 pub(crate) fn channel(budget_bytes: usize) -> (EventSender, Events) {
-    let (channel, receiver) = mpsc::channel(EVENTS);
+    let (channel, receiver) = mpsc::channel(EVENTS + 1);
+    let last = Arc::new(Mutex::new(channel.clone().try_reserve_owned().ok()));
     let budget = Arc::new(Semaphore::new(budget_bytes));
-    (EventSender { channel, budget, budget_bytes }, Events(receiver))
+    (EventSender { channel, budget, budget_bytes, last }, Events(receiver))
 }
 
 impl EventSender {
@@ -305,8 +313,10 @@ impl EventSender {
         self.channel.try_send(Queued { event: Some(event), _budget: None }).is_ok()
     }
 
-    /// Marks the end of the events, after waiting for room.
-    pub(crate) async fn finish(&self) {
-        let _ = self.channel.send(Queued { event: None, _budget: None }).await;
+    /// Marks the end of the events.
+    pub(crate) fn finish(&self) {
+        if let Some(place) = self.last.lock().unwrap_or_else(PoisonError::into_inner).take() {
+            place.send(Queued { event: None, _budget: None });
+        }
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 /// The service name of the announcements.
 const SERVICE: &str = "_cosync._udp.local.";
-/// Time limit for withdrawing the announcement.
+/// Time limit for withdrawing the announcement, and ending the thread.
 const FAREWELL: Duration = Duration::from_millis(500);
 /// Addresses taken from one announcement.
 const ADDRESSES_MAX: usize = 16;
@@ -74,7 +74,10 @@ impl LanDiscovery {
     pub fn start(me: NodeId, port: Option<u16>, txt: &[(&str, &str)]) -> Result<Self, LanError> {
         check(txt)?;
         let daemon = ServiceDaemon::new().map_err(|_| LanError::Unavailable)?;
-        let events = daemon.browse(SERVICE).map_err(|_| LanError::Unavailable)?;
+        let Ok(events) = daemon.browse(SERVICE) else {
+            let _ = daemon.shutdown();
+            return Err(LanError::Unavailable);
+        };
         let mut discovery = Self { daemon, announced: None, events, me };
         if let Some(port) = port {
             discovery.register(port, txt)?;
@@ -122,13 +125,16 @@ impl LanDiscovery {
         }
     }
 
-    /// Withdraws the announcement (RFC 6762 section 10.1), within half a second. Otherwise others
-    /// keep it until it expires.
+    /// Withdraws the announcement (RFC 6762 section 10.1), and waits until the thread reports its
+    /// end, within half a second. A drop does the same without waiting.
     pub async fn close(mut self) {
-        if let Some((_, full_name)) = self.announced.take()
-            && let Ok(said) = self.daemon.unregister(&full_name)
-        {
-            let _ = timeout(FAREWELL, said.recv_async()).await;
+        if let Some((_, full_name)) = self.announced.take() {
+            let _ = self.daemon.unregister(&full_name);
+        }
+        // The thread takes its requests in order. It waits if nobody reads its events.
+        if let Ok(ended) = self.daemon.shutdown() {
+            drop(self);
+            let _ = timeout(FAREWELL, ended.recv_async()).await;
         }
     }
 

@@ -52,7 +52,10 @@ pub(crate) struct Lanes {
 #[derive(Debug, Default)]
 struct Open {
     queues: [Option<Queue>; EXPRESS + 1],
-    writers: JoinSet<()>,
+    /// Each returns whether the peer has acknowledged all its data.
+    writers: JoinSet<bool>,
+    /// Whether the peer may lack data that no task in `writers` answers for.
+    is_in_doubt: bool,
     window: Window,
     closed: bool,
 }
@@ -123,20 +126,26 @@ impl Lanes {
         self.lock().writers.spawn(async move {
             // An error means that the connection has ended, which others report.
             let _ = send_park(&connection, ParkMessage::Resume { id }).await;
+            true
         });
     }
 
     /// Accepts no more messages, and waits until the peer has acknowledged all, or the connection
-    /// ends. Messages that wait because of a limit are dropped.
-    pub(crate) async fn finish(&self) {
-        let mut writers = {
+    /// ends. Messages that wait because of a limit are dropped. Returns whether all was acknowledged.
+    pub(crate) async fn finish(&self) -> bool {
+        let (mut writers, mut is_in_doubt) = {
             let mut open = self.lock();
             open.closed = true;
             open.queues = Default::default();
-            core::mem::take(&mut open.writers)
+            // If this call is cancelled, its writers are aborted, and the doubt stays.
+            (core::mem::take(&mut open.writers), core::mem::replace(&mut open.is_in_doubt, true))
         };
         self.limit.closing.send_replace(true);
-        while writers.join_next().await.is_some() {}
+        while let Some(is_acknowledged) = writers.join_next().await {
+            is_in_doubt |= !matches!(is_acknowledged, Ok(true));
+        }
+        self.lock().is_in_doubt = is_in_doubt;
+        !is_in_doubt
     }
 
     #[cfg(test)]
@@ -214,20 +223,18 @@ struct Writer {
 }
 
 impl Writer {
-    async fn run(self) {
+    /// Returns whether the peer has acknowledged all that this writer took from the queue.
+    async fn run(self) -> bool {
         let mut stream = None;
         let mut messages = Vec::new();
         // An error always means that the connection has ended, which others report.
         while self.receiver.lock().await.recv_many(&mut messages, self.batch).await > 0 {
             if self.write(&mut stream, &mut messages).await.is_err() {
-                return;
+                return false;
             }
         }
-        if let Some(mut stream) = stream
-            && stream.finish().is_ok()
-        {
-            let _ = stream.stopped().await;
-        }
+        let Some(mut stream) = stream else { return true };
+        stream.finish().is_ok() && stream.stopped().await == Ok(None)
     }
 
     async fn write(

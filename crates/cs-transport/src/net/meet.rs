@@ -195,7 +195,7 @@ fn begin(shared: &Arc<Shared>, peer: NodeId, side: Side, mine: &Connect, theirs:
     };
     let permits = shared.clone();
     let theirs_at = ips(theirs);
-    tokio::spawn(async move { permits.allocations.permit(theirs_at).await });
+    shared.tasks.spawn(async move { permits.allocations.permit(theirs_at).await });
     // A relay needs no hole punching. Its quick success would end the attempt before a direct path
     // is found.
     let is_relayed = |candidate: &Candidate| candidate.source == CandidateSource::Relayed;
@@ -257,7 +257,7 @@ pub(crate) fn offer(shared: &Arc<Shared>, peer: NodeId, addr: SocketAddr, how: H
     };
     match (link, dial) {
         (Some(link), _) if link.dialled => {
-            tokio::spawn(open_path(shared.clone(), link, addr));
+            shared.tasks.spawn(open_path(shared.clone(), link, addr));
         }
         // The other side opens the path.
         (Some(_), _) => {}
@@ -270,7 +270,7 @@ pub(crate) fn offer(shared: &Arc<Shared>, peer: NodeId, addr: SocketAddr, how: H
 pub(crate) fn offer_found(shared: &Arc<Shared>, link: &Arc<Link>) {
     if link.dialled {
         for addr in shared.reach.found(&link.peer.node) {
-            tokio::spawn(open_path(shared.clone(), link.clone(), addr));
+            shared.tasks.spawn(open_path(shared.clone(), link.clone(), addr));
         }
     }
 }

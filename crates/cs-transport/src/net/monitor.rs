@@ -363,7 +363,7 @@ impl Monitor<'_> {
         let _ = watched.path.close();
         let packets = self.alert.tails.take(watched.remote);
         if !packets.is_empty() {
-            tokio::spawn(tail::send(self.link.connection.clone(), number, packets));
+            self.shared.tasks.spawn(tail::send(self.link.connection.clone(), number, packets));
         }
     }
 

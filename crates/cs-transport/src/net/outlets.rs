@@ -20,7 +20,6 @@ pub(super) type Way = (SocketAddr, Outlet);
 /// The sockets that all senders share.
 #[derive(Debug)]
 pub(crate) struct Outlets {
-    bound: Vec<(SocketAddr, Arc<UdpSocket>)>,
     ready: Mutex<Ready>,
     /// Counts how often the sockets were prepared. Older senders are replaced.
     time: AtomicU64,
@@ -28,6 +27,7 @@ pub(crate) struct Outlets {
 
 #[derive(Debug)]
 struct Ready {
+    bound: Vec<(SocketAddr, Arc<UdpSocket>)>,
     sockets: Vec<Arc<Udp>>,
     /// All addresses of this machine. Empty if they are unknown.
     here: BTreeSet<IpAddr>,
@@ -35,8 +35,8 @@ struct Ready {
 
 impl Outlets {
     pub(crate) fn new(bound: Vec<(SocketAddr, Arc<UdpSocket>)>) -> io::Result<Self> {
-        let ready = Mutex::new(Ready { sockets: wrap(&bound)?, here: all_addresses() });
-        Ok(Self { bound, ready, time: AtomicU64::new(0) })
+        let ready = Mutex::new(Ready { sockets: wrap(&bound)?, bound, here: all_addresses() });
+        Ok(Self { ready, time: AtomicU64::new(0) })
     }
 
     /// Prepares the sockets again, because addresses and network cards may have changed.
@@ -44,17 +44,22 @@ impl Outlets {
         let mut ready = self.ready();
         ready.here = all_addresses();
         // If that fails, the sockets stay as they are.
-        if let Ok(sockets) = wrap(&self.bound) {
+        if let Ok(sockets) = wrap(&ready.bound) {
             ready.sockets = sockets;
             self.time.fetch_add(1, Ordering::Release);
         }
+    }
+
+    /// Closes the sockets. Senders drop their datagrams from now on.
+    pub(crate) fn close(&self) {
+        self.ready().bound.clear();
     }
 
     /// Returns senders, and the count at which they were prepared.
     pub(super) fn senders(&self) -> (u64, Vec<Way>) {
         let ready = self.ready();
         let senders = ready.sockets.iter().cloned().map(Outlet::new);
-        (self.time(), self.bound.iter().map(|(local, _)| *local).zip(senders).collect())
+        (self.time(), ready.bound.iter().map(|(local, _)| *local).zip(senders).collect())
     }
 
     pub(crate) fn time(&self) -> u64 {

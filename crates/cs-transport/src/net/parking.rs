@@ -11,7 +11,6 @@ use core::time::Duration;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use cs_identity::NodeId;
-use futures::future::{join, join_all};
 use noq::{Connection, PathId, RecvStream};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -154,27 +153,6 @@ pub(crate) async fn link_with(shared: &Shared, peer: &NodeId) -> Option<Arc<Link
     }
 }
 
-/// Waits until peers have acknowledged all messages, also those that wait for a parked session.
-pub(crate) async fn flush(shared: &Shared) {
-    let (live, parked) = {
-        let peers = shared.peers();
-        (peers.all_sessions(), peers.parking.unflushed())
-    };
-    let parked = parked.iter().map(|peer| async move {
-        if let Some(link) = link_with(shared, peer).await {
-            link.lanes.finish().await;
-        }
-    });
-    join(join_all(live.iter().map(|link| link.lanes.finish())), join_all(parked)).await;
-}
-
-/// Waits until all parked sessions have ended, and their last datagrams have left.
-pub(crate) async fn all_ended(shared: &Shared) {
-    let mut changes = shared.ups.subscribe();
-    while shared.peers().parking.len() > 0 && changes.changed().await.is_ok() {}
-    shared.datagrams.flush().await;
-}
-
 /// Keeps the session with a peer from being parked while a question to it is open.
 pub(crate) struct OpenQuestion<'a>(&'a Shared, NodeId);
 
@@ -226,7 +204,7 @@ async fn carry_out(shared: &Arc<Shared>, output: Output) {
         Output::Dial { session, id, addrs } => {
             let hub = shared.peers().parking.session(SessionId(session)).map(|parked| parked.peer.node);
             if let Some(hub) = hub {
-                tokio::spawn(dial_hub(shared.clone(), hub, id, addrs));
+                shared.tasks.spawn(dial_hub(shared.clone(), hub, id, addrs));
             }
         }
         Output::Ended { session, why } => end(shared, SessionId(session), why),
@@ -236,7 +214,7 @@ async fn carry_out(shared: &Arc<Shared>, output: Output) {
 async fn dial_hub(shared: Arc<Shared>, hub: NodeId, id: u64, addrs: Vec<SocketAddr>) {
     while shared.peers().parking.registry.contains(id) {
         if let Ok(connection) = dial::connection_to(&shared, hub, addrs.clone()).await {
-            tokio::spawn(connection::resume(shared, connection, id));
+            shared.tasks.spawn(connection::resume(shared.clone(), connection, id));
             return;
         }
         sleep(REDIAL_AFTER).await;
@@ -259,7 +237,7 @@ fn end(shared: &Arc<Shared>, session: SessionId, end: End) {
     } else if !shared.events.try_send(down()) {
         // A slow program must not delay the renewals of other sessions.
         let events = shared.events.clone();
-        tokio::spawn(async move { events.send(down()).await });
+        shared.tasks.spawn(async move { _ = events.send(down()).await });
     }
     shared.sessions_changed();
 }

@@ -89,7 +89,7 @@ pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, side: Side, config: Punc
         readers: JoinSet::new(),
         is_birthday: false,
     };
-    tokio::spawn(attempt.run(arrivals));
+    shared.tasks.spawn(attempt.run(arrivals));
 }
 
 struct Attempt {
@@ -210,7 +210,7 @@ impl Attempt {
                 let Some(extra) = self.extras.get(usize::from(index)) else { return };
                 let exit = *extra.exit.get_or_init(|| {
                     let (exit, leaving) = self.shared.routes.open_exit(None);
-                    tokio::spawn(carry(self.shared.clone(), extra.socket.clone(), exit, leaving));
+                    self.shared.tasks.spawn(carry(self.shared.clone(), extra.socket.clone(), exit, leaving));
                     exit
                 });
                 self.shared.routes.show(exit, to)

@@ -106,6 +106,11 @@ impl Servers {
         self.refused.notify_one();
     }
 
+    /// Forgets all servers, which ends the lookups of their names.
+    pub(crate) fn clear(&self) {
+        *lock(&self.origins) = Origins::default();
+    }
+
     /// Looks up all host names again.
     pub(crate) fn look_again(&self) {
         let origins = lock(&self.origins);
@@ -196,6 +201,9 @@ pub(crate) fn set_plain(shared: &Arc<Shared>, mut relays: Vec<Relay>) {
 
 /// Sets the servers that are given by URI. `lease` is their validity, if they come from a provider.
 pub(crate) fn set(shared: &Arc<Shared>, mut servers: Vec<TurnServer>, lease: Option<Lease>) {
+    if shared.tasks.is_stopped() {
+        return;
+    }
     // Without the feature, such a server would take the place of one that works.
     servers.retain(|server| cfg!(feature = "tls") || server.uri.carrier != Carrier::Tls);
     servers.truncate(RELAYS_MAX);
@@ -203,7 +211,7 @@ pub(crate) fn set(shared: &Arc<Shared>, mut servers: Vec<TurnServer>, lease: Opt
     let group = origins.group(lease.is_some());
     group.lease = lease;
     if let Some(resolved) = group.set(servers) {
-        tokio::spawn(follow(Arc::downgrade(shared), lease.is_some(), group.hosts.clone(), resolved));
+        shared.tasks.spawn(follow(Arc::downgrade(shared), lease.is_some(), group.hosts.clone(), resolved));
     }
     allocations::set(shared, origins.all());
 }
@@ -229,7 +237,7 @@ pub(crate) fn set_provider<F>(shared: &Arc<Shared>, ask: impl Fn() -> F + Send +
 where
     F: Future<Output = Option<Offer>> + Send + 'static,
 {
-    let task = tokio::spawn(ask_in_time(Arc::downgrade(shared), ask)).abort_handle();
+    let task = shared.tasks.spawn(ask_in_time(Arc::downgrade(shared), ask));
     *lock(&shared.servers.provider) = Some(Asking(task));
 }
 

@@ -18,6 +18,7 @@ use super::lanes::{Reader, open_signals};
 use super::meet;
 use super::peers::Item;
 use super::rpc::unix_ms;
+use super::tasks::Tasks;
 use crate::rpc::{
     Call, CallId, RateLimiter, ReplayFault, ReplayWindow, call_of_answer, open_request, seal_request,
 };
@@ -52,6 +53,7 @@ pub(crate) enum SignalFault {
 #[derive(Debug)]
 pub(crate) struct SignalLane {
     connection: Connection,
+    tasks: Tasks,
     /// Created with the first signal, because most sessions have none.
     queue: OnceLock<mpsc::Sender<SignalMessage>>,
     budget: Mutex<RateLimiter>,
@@ -59,9 +61,9 @@ pub(crate) struct SignalLane {
 }
 
 impl SignalLane {
-    pub(crate) fn new(connection: Connection) -> Self {
+    pub(crate) fn new(connection: Connection, tasks: Tasks) -> Self {
         let budget = Mutex::new(RateLimiter::new(PER_SECOND, BURST, 1));
-        Self { connection, queue: OnceLock::new(), budget, started: Instant::now() }
+        Self { connection, tasks, queue: OnceLock::new(), budget, started: Instant::now() }
     }
 
     /// Queues a signal. Fails if there is no room. Must run inside a tokio runtime.
@@ -69,7 +71,7 @@ impl SignalLane {
         // The writer ends with the connection.
         let queue = self.queue.get_or_init(|| {
             let (queue, receiver) = mpsc::channel(QUEUE);
-            tokio::spawn(write(self.connection.clone(), receiver));
+            self.tasks.spawn(write(self.connection.clone(), receiver));
             queue
         });
         queue.try_send(message).map_err(|_| SendRefused::Gone)
@@ -209,8 +211,8 @@ fn receive(shared: &Arc<Shared>, link: &Arc<Link>, from: [u8; 32], id: u32, byte
         served.fetch_sub(1, Ordering::Relaxed);
         return shared.tally.rate_limited.add();
     }
-    let (shared, link) = (shared.clone(), link.clone());
-    tokio::spawn(async move {
+    let (tasks, shared, link) = (&shared.tasks, shared.clone(), link.clone());
+    tasks.spawn(async move {
         if let Some(bytes) = serve(&shared, &link, &bytes).await {
             send(&shared, &link, SignalMessage::Pass { to: from, id, bytes });
         }

@@ -25,6 +25,7 @@ use super::jumbo::JUMBO_BYTES;
 use super::outlets::{Outlets, Way};
 use super::routes::{Arrived, Routes, is_route};
 use super::system::FAMILY_UNSUPPORTED;
+use super::tasks::Tasks;
 use super::udp::{Inlet, Udp};
 use crate::wire::{Datagram, ParkDatagram, classify};
 
@@ -383,9 +384,9 @@ type Outgoing = (Option<IpAddr>, SocketAddr, Vec<u8>);
 
 impl DatagramSender {
     /// Starts the task, which ends with the last clone.
-    pub(crate) fn start(mut sender: SharedSender) -> Self {
+    pub(crate) fn start(mut sender: SharedSender, tasks: &Tasks) -> Self {
         let (queue, mut datagrams) = mpsc::channel::<Outgoing>(OUT_QUEUE);
-        tokio::spawn(async move {
+        tasks.spawn(async move {
             while let Some((src_ip, destination, contents)) = datagrams.recv().await {
                 let contents = &contents[..];
                 let transmit = Transmit { destination, ecn: None, contents, segment_size: None, src_ip };

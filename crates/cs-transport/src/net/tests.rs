@@ -334,7 +334,7 @@ async fn tp_38_a_late_answer_on_the_only_path_causes_no_more_work() {
     advance_in_steps();
     let (one, two) = (Node::new(1, V6).await, Node::new(2, V4).await);
     let line = Line::to(&two, MS).await;
-    let polls = counted_session(&one.endpoint.shared().quic, &one, &two, line.addr).await;
+    let polls = counted_session(&one.endpoint.shared().quic().unwrap(), &one, &two, line.addr).await;
     let before = polls.read();
     line.set(Some(200 * MS));
     one.link(&two).unwrap().connection.path(noq::PathId::ZERO).unwrap().ping().unwrap();
@@ -347,7 +347,7 @@ async fn tp_38_a_late_answer_on_the_only_path_causes_no_more_work() {
 async fn tp_38_a_keep_alive_of_the_peer_does_not_wake_the_session() {
     advance_in_steps();
     let (one, two) = (Node::new(1, V4).await, Node::new(2, V4).await);
-    let polls = counted_session(&one.endpoint.shared().quic, &one, &two, two.addr).await;
+    let polls = counted_session(&one.endpoint.shared().quic().unwrap(), &one, &two, two.addr).await;
     let link = one.link(&two).unwrap();
     let counts = || (polls.read(), link.connection.stats().udp_tx.datagrams);
     let before = counts();

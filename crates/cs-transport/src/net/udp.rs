@@ -8,7 +8,7 @@ use core::pin::Pin;
 use core::task::{Context, Poll, ready};
 use std::io::{self, ErrorKind, IoSliceMut};
 use std::net::UdpSocket;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use noq::UdpSender;
 use noq::udp::{RecvMeta, Transmit, UdpSocketState};
@@ -21,17 +21,22 @@ use super::wakeups::Inflow;
 /// A socket that does not block, and what is known of its abilities.
 #[derive(Debug)]
 pub(super) struct Udp {
-    socket: Arc<UdpSocket>,
+    /// Weak, because the program can keep a connection, and so a sender, after the endpoint's end.
+    socket: Weak<UdpSocket>,
     pub(super) state: UdpSocketState,
 }
 
 impl Udp {
     pub(super) fn new(socket: &Arc<UdpSocket>) -> io::Result<Self> {
-        Ok(Self { state: UdpSocketState::new((&**socket).into())?, socket: socket.clone() })
+        Ok(Self { state: UdpSocketState::new((&**socket).into())?, socket: Arc::downgrade(socket) })
+    }
+
+    fn socket(&self) -> io::Result<Arc<UdpSocket>> {
+        self.socket.upgrade().ok_or_else(|| ErrorKind::NotConnected.into())
     }
 
     fn watch(&self) -> io::Result<Watched> {
-        Watched::from_std(self.socket.try_clone()?)
+        Watched::from_std(self.socket()?.try_clone()?)
     }
 }
 
@@ -57,7 +62,7 @@ impl UdpSender for Outlet {
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
         let Self { udp, watched } = self.get_mut();
-        let send = || udp.state.try_send((&*udp.socket).into(), transmit);
+        let send = || udp.state.try_send((&*udp.socket()?).into(), transmit);
         loop {
             let sent = match watched {
                 Some(socket) => {
@@ -106,7 +111,7 @@ impl Inlet {
         metas: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
         loop {
-            let mut read = || self.udp.state.recv((&*self.udp.socket).into(), buffers, metas);
+            let mut read = || self.udp.state.recv((&*self.udp.socket()?).into(), buffers, metas);
             let received = match &mut self.wait {
                 Wait::Datagram(socket) => {
                     ready!(socket.poll_recv_ready(cx))?;

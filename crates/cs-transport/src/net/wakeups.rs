@@ -11,6 +11,8 @@ use std::io;
 use noq::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
 use tokio::time::Instant;
 
+use super::tasks::Tasks;
+
 /// The time between two points of the grid.
 const TICK: Duration = Duration::from_millis(5);
 
@@ -64,11 +66,23 @@ impl Inflow {
 }
 
 /// The runtime of tokio, with timers that fire only at the points of a grid.
+#[derive(Debug)]
+pub(super) struct GridRuntime {
+    grid: Grid,
+    tasks: Tasks,
+}
+
+impl GridRuntime {
+    pub(super) fn new(tasks: Tasks) -> Self {
+        Self { grid: Grid::new(), tasks }
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Grid(std::time::Instant);
+struct Grid(std::time::Instant);
 
 impl Grid {
-    pub(super) fn new() -> Self {
+    fn new() -> Self {
         Self(TokioRuntime.now())
     }
 
@@ -79,13 +93,13 @@ impl Grid {
     }
 }
 
-impl Runtime for Grid {
+impl Runtime for GridRuntime {
     fn new_timer(&self, at: std::time::Instant) -> Pin<Box<dyn AsyncTimer>> {
-        Box::pin(Timer { grid: *self, inner: TokioRuntime.new_timer(self.point(at)) })
+        Box::pin(Timer { grid: self.grid, inner: TokioRuntime.new_timer(self.grid.point(at)) })
     }
 
     fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        TokioRuntime.spawn(future);
+        self.tasks.spawn(future);
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Box<dyn AsyncUdpSocket>> {

@@ -4,6 +4,7 @@
 mod asks;
 mod caller;
 mod early;
+mod ending;
 mod hostile;
 mod moves;
 mod nat_model;

@@ -7,10 +7,13 @@ use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddr
 use core::time::Duration;
 use std::io;
 
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::UdpSocket;
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::endpoint::entropy;
 use super::system;
@@ -56,6 +59,8 @@ impl MappingConfig {
 #[derive(Debug)]
 pub struct PortMapping {
     commands: mpsc::Sender<Command>,
+    /// Dropped with `commands`. It starts the time limit, wherever the task waits.
+    open: oneshot::Sender<()>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -63,8 +68,10 @@ pub struct PortMapping {
 enum Command {
     Observed(IpAddr),
     NetworkChanged,
-    Close,
 }
+
+/// The requests by UPnP that are under way.
+type UpnpRequests = FuturesUnordered<BoxFuture<'static, UpnpAnswer>>;
 
 impl PortMapping {
     /// Starts to map a port. Must run inside a tokio runtime. The events end when the returned
@@ -74,8 +81,14 @@ impl PortMapping {
     pub fn start(config: MappingConfig) -> (Self, mpsc::Receiver<Event>) {
         let (commands, receiver) = mpsc::channel(EVENTS);
         let (events, news) = mpsc::channel(EVENTS);
-        let task = tokio::spawn(run(config, receiver, events));
-        (Self { commands, task }, news)
+        let (open, closed) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            tokio::select! {
+                () = run(config, receiver, events) => {}
+                () = closed.then(|_| sleep(FAREWELL)) => {}
+            }
+        });
+        (Self { commands, open, task }, news)
     }
 
     /// Reports the address under which a server on the internet sees this host. This shows whether
@@ -91,11 +104,10 @@ impl PortMapping {
         let _ = self.commands.try_send(Command::NetworkChanged);
     }
 
-    /// Deletes the mapping, within 2 s.
+    /// Deletes the mapping, and ends its task and sockets, within 2 s.
     pub async fn close(self) {
-        let _ = self.commands.send(Command::Close).await;
-        // An error means that the task has already ended.
-        let _ = timeout(FAREWELL, self.task).await;
+        drop((self.commands, self.open));
+        let _ = self.task.await;
     }
 }
 
@@ -108,7 +120,7 @@ async fn run(config: MappingConfig, mut commands: mpsc::Receiver<Command>, event
                 return;
             }
             match timeout(ROUTE_INTERVAL, commands.recv()).await {
-                Ok(None | Some(Command::Close)) => return,
+                Ok(None) => return,
                 _ => continue,
             }
         };
@@ -159,13 +171,13 @@ impl Network {
         };
         let Ok(nonce) = entropy() else { return false };
         let mut mapper = Mapper::new(config, now(), nonce);
-        let (answers, mut answered) = mpsc::channel(4);
+        let mut requests = UpnpRequests::new();
         let (mut bytes, mut announced) = ([0; MAX_PCP], [0; MAX_PCP]);
         let mut look_at = Instant::now() + ROUTE_INTERVAL;
         loop {
             mapper.handle_timeout(now());
             while let Some(output) = mapper.poll_output() {
-                if !self.carry_out(wanted.port, output, &answers, events).await {
+                if !self.carry_out(wanted.port, output, &mut requests, events).await {
                     return false;
                 }
             }
@@ -181,17 +193,17 @@ impl Network {
                     let read = announced.get(..length).unwrap_or_default();
                     mapper.handle_input(now(), Input::Datagram { from, bytes: read });
                 }
-                Some(answer) = answered.recv() => mapper.handle_input(now(), Input::Upnp(answer)),
+                Some(answer) = requests.next() => mapper.handle_input(now(), Input::Upnp(answer)),
                 command = commands.recv() => match command {
                     Some(Command::Observed(address)) => mapper.handle_input(now(), Input::Observed(address)),
                     Some(Command::NetworkChanged) => {
                         mapper.renew(now());
                         look_at = Instant::now();
                     }
-                    None | Some(Command::Close) => {
+                    None => {
                         mapper.close(now());
                         while let Some(output) = mapper.poll_output() {
-                            self.carry_out(wanted.port, output, &answers, events).await;
+                            self.carry_out(wanted.port, output, &mut requests, events).await;
                         }
                         return false;
                     }
@@ -212,7 +224,7 @@ impl Network {
         &self,
         port: u16,
         output: Output,
-        answers: &mpsc::Sender<UpnpAnswer>,
+        requests: &mut UpnpRequests,
         events: &mpsc::Sender<Event>,
     ) -> bool {
         match output {
@@ -220,10 +232,8 @@ impl Network {
             Output::Send(datagram) => _ = self.socket.send(&datagram).await,
             Output::UpnpMap { external_port, lifetime_s } => {
                 let Some((gateway, client)) = self.v4() else { return true };
-                let (client, answers) = (SocketAddrV4::new(client, port), answers.clone());
-                tokio::spawn(async move {
-                    let _ = answers.send(upnp::map(gateway, client, external_port, lifetime_s).await).await;
-                });
+                let client = SocketAddrV4::new(client, port);
+                requests.push(upnp::map(gateway, client, external_port, lifetime_s).boxed());
             }
             Output::UpnpUnmap { external_port } => {
                 let Some((gateway, client)) = self.v4() else { return true };

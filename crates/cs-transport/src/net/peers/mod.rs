@@ -77,6 +77,38 @@ impl Peers {
         self.connections
     }
 
+    /// Returns whether there is neither a connection nor a parked session.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.connections == 0 && self.parking.len() == 0
+    }
+
+    /// Forgets all sessions and dials, without events.
+    pub(crate) fn clear(&mut self) {
+        self.by_node.clear();
+        self.sessions.clear();
+        self.parking.clear();
+    }
+
+    /// Returns the sessions whose peers may not have received everything yet.
+    pub(crate) fn unflushed(&self) -> Vec<(SessionId, NodeId)> {
+        let live = self.sessions.values().filter(|link| self.is_current(link));
+        live.map(|link| (link.session(), link.peer.node)).chain(self.parking.unflushed()).collect()
+    }
+
+    /// Returns the part of [`Self::unflushed`] for one session, or `None` if it has ended.
+    pub(crate) fn unflushed_of(&self, session: SessionId) -> Option<Vec<(SessionId, NodeId)>> {
+        let (peer, is_flushed) = match self.session(session) {
+            Some(link) => (link.peer.node, false),
+            None => self.parking.session(session).map(|parked| (parked.peer.node, parked.is_flushed()))?,
+        };
+        Some(if is_flushed { Vec::new() } else { vec![(session, peer)] })
+    }
+
+    /// Returns whether no other session has replaced that of `link`.
+    fn is_current(&self, link: &Link) -> bool {
+        self.session_with(&link.peer.node) == Some(link.session())
+    }
+
     pub(crate) fn session(&self, session: SessionId) -> Option<&Arc<Link>> {
         self.sessions.get(&session)
     }

@@ -61,6 +61,13 @@ pub(crate) struct Parked {
     waiting: Option<Box<Waiting>>,
 }
 
+impl Parked {
+    /// Returns whether the peer has received everything.
+    pub(super) fn is_flushed(&self) -> bool {
+        self.waiting.is_none() && self.link.is_none()
+    }
+}
+
 #[derive(Debug, Default)]
 struct Waiting {
     items: Vec<Item>,
@@ -100,10 +107,13 @@ impl Parking {
         self.session(session).and_then(|parked| parked.waiting.as_ref()).map_or([0; 4], |all| all.bytes)
     }
 
-    /// Returns the peers that may not have received everything yet.
-    pub(crate) fn unflushed(&self) -> Vec<NodeId> {
-        let open = self.sessions.values().filter(|parked| parked.waiting.is_some() || parked.link.is_some());
-        open.map(|parked| parked.peer.node).collect()
+    pub(super) fn unflushed(&self) -> impl Iterator<Item = (SessionId, NodeId)> {
+        let open = self.sessions.iter().filter(|(_, parked)| !parked.is_flushed());
+        open.map(|(session, parked)| (*session, parked.peer.node))
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.sessions.clear();
     }
 
     /// Asks for a connection. Returns whether the session is parked.

@@ -13,7 +13,7 @@ use super::super::addresses::canonical;
 use super::super::config::BindError;
 use super::super::counters::Tally;
 use super::super::socket::DatagramSender;
-use super::Alternate;
+use super::{Alternate, Host};
 use crate::rpc::RateLimiter;
 use crate::stun::{Corner, Message, Quad};
 
@@ -24,8 +24,9 @@ const SOURCES: usize = 1024;
 
 pub(crate) struct Corners {
     quad: Quad,
-    /// The pairs of address and port that the shared socket does not serve.
-    extra: BTreeMap<Corner, UdpSocket>,
+    /// The pairs of address and port that the shared socket does not serve. Each socket belongs to
+    /// the task that reads it.
+    extra: BTreeMap<Corner, Weak<UdpSocket>>,
     datagrams: DatagramSender,
     tally: Arc<Tally>,
     started: Instant,
@@ -41,7 +42,7 @@ impl core::fmt::Debug for Corners {
 /// The bound sockets, before they are served.
 pub(crate) struct Bound {
     quad: Quad,
-    extra: BTreeMap<Corner, UdpSocket>,
+    extra: BTreeMap<Corner, Arc<UdpSocket>>,
 }
 
 impl Bound {
@@ -57,7 +58,7 @@ impl Bound {
             let address = quad.address(corner);
             if !local.iter().any(|bound| bound.port() == address.port() && covers(*bound, address.ip())) {
                 let socket = bind_one(address).map_err(|source| BindError::Socket { address, source })?;
-                extra.insert(corner, socket);
+                extra.insert(corner, Arc::new(socket));
             }
         }
         Ok(Self { quad, extra })
@@ -65,18 +66,14 @@ impl Bound {
 }
 
 impl Corners {
-    pub(crate) fn start(
-        bound: Bound,
-        datagrams: DatagramSender,
-        tally: Arc<Tally>,
-        requests_per_second: u32,
-    ) -> Arc<Self> {
-        let Bound { quad, extra } = bound;
+    pub(crate) fn start(bound: Bound, host: Host, requests_per_second: u32) -> Arc<Self> {
+        let (Bound { quad, extra: sockets }, Host { datagrams, tally, tasks }) = (bound, host);
+        let extra = sockets.iter().map(|(corner, socket)| (*corner, Arc::downgrade(socket))).collect();
         let requests = RateLimiter::new(requests_per_second, requests_per_second.saturating_mul(2), SOURCES);
         let (started, requests) = (Instant::now(), Mutex::new(requests));
         let corners = Arc::new(Self { quad, extra, datagrams, tally, started, requests });
-        for corner in corners.extra.keys() {
-            tokio::spawn(read(Arc::downgrade(&corners), *corner));
+        for (corner, socket) in sockets {
+            tasks.spawn(read(corners.clone(), corner, socket));
         }
         corners
     }
@@ -85,7 +82,7 @@ impl Corners {
     pub(crate) fn answer(&self, request: &Message<'_>, from: SocketAddr, to: SocketAddr) -> bool {
         let at = self.quad.corner(to);
         let Some(reply) = at.and_then(|at| self.quad.answer(request, from, at)) else { return false };
-        match self.extra.get(&reply.from) {
+        match self.extra.get(&reply.from).and_then(Weak::upgrade) {
             // If the socket's buffer is full, the answer is lost, as in a network.
             Some(socket) => drop(socket.try_send_to(&reply.bytes, reply.to)),
             None => {
@@ -111,16 +108,11 @@ impl Corners {
     }
 }
 
-async fn read(corners: Weak<Corners>, corner: Corner) {
+async fn read(corners: Arc<Corners>, corner: Corner, socket: Arc<UdpSocket>) {
     let mut buffer = [0; REQUEST_MAX];
     loop {
-        let Some(strong) = corners.upgrade() else { return };
-        let Some(socket) = strong.extra.get(&corner) else { return };
-        // Waits at most a second, so that the sockets close soon after the endpoint.
-        let received =
-            tokio::time::timeout(core::time::Duration::from_secs(1), socket.recv_from(&mut buffer));
-        if let Ok(Ok((count, from))) = received.await {
-            strong.handle(corner, canonical(from), buffer.get(..count).unwrap_or_default());
+        if let Ok((count, from)) = socket.recv_from(&mut buffer).await {
+            corners.handle(corner, canonical(from), buffer.get(..count).unwrap_or_default());
         }
     }
 }

@@ -28,6 +28,7 @@ use super::config::BindError;
 use super::counters::Tally;
 use super::endpoint::entropy;
 use super::socket::DatagramSender;
+use super::tasks::Tasks;
 use crate::mapping::is_global;
 use crate::stun::Message;
 use crate::turn::server::{AllocationId, Output, ServerCounters};
@@ -60,6 +61,7 @@ pub(crate) struct RelayService {
     corners: Option<Arc<Corners>>,
     datagrams: DatagramSender,
     tally: Arc<Tally>,
+    tasks: Tasks,
     started: Instant,
     /// Wakes the timer if a deadline may be earlier, or the relay has ended.
     sooner: Arc<Notify>,
@@ -120,15 +122,22 @@ impl Bound {
     }
 }
 
+/// What a relay shares with its endpoint.
+#[derive(Clone)]
+pub(crate) struct Host {
+    pub(crate) datagrams: DatagramSender,
+    pub(crate) tally: Arc<Tally>,
+    pub(crate) tasks: Tasks,
+}
+
 impl RelayService {
-    /// Starts to serve. The tasks end when the last handle is dropped.
+    /// Starts to serve, until the tasks of the host are stopped.
     pub(crate) fn start(
         config: RelayConfig,
         bound: Bound,
         secret: &SecretKey,
         local: &[SocketAddr],
-        datagrams: DatagramSender,
-        tally: Arc<Tally>,
+        host: Host,
         requests_per_second: u32,
     ) -> Result<Arc<Self>, BindError> {
         let nodes = config.nodes.then(|| secret.clone());
@@ -136,8 +145,8 @@ impl RelayService {
         let server = Server::new(config.limits.clone(), accounts, entropy()?);
         let Bound { listeners, corners } = bound;
         let tcp = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
-        let corners =
-            corners.map(|bound| Corners::start(bound, datagrams.clone(), tally.clone(), requests_per_second));
+        let corners = corners.map(|bound| Corners::start(bound, host.clone(), requests_per_second));
+        let Host { datagrams, tally, tasks } = host;
         let outside = Outside { configured: config.external.clone(), learned: Vec::new() };
         let relay = Arc::new(Self {
             config,
@@ -152,16 +161,22 @@ impl RelayService {
             streams: Mutex::default(),
             datagrams,
             tally,
+            tasks,
             started: Instant::now(),
             sooner: Arc::default(),
         });
         relay.learn_own();
         relay.server().set_own_ports(relay.ports.iter().copied());
-        tokio::spawn(run_timer(Arc::downgrade(&relay)));
+        relay.tasks.spawn(run_timer(Arc::downgrade(&relay)));
         for listener in listeners {
-            tokio::spawn(streams::accept_all(Arc::downgrade(&relay), listener, requests_per_second));
+            relay.tasks.spawn(streams::accept_all(relay.clone(), listener, requests_per_second));
         }
         Ok(relay)
+    }
+
+    /// Closes the sockets of all allocations. The other sockets belong to tasks.
+    pub(crate) fn close(&self) {
+        self.sockets().clear();
     }
 
     pub(crate) fn tcp_addrs(&self) -> Vec<SocketAddr> {
@@ -239,7 +254,7 @@ impl RelayService {
             Output::Bind { allocation, client, family, even_port } => {
                 if self.is_asking.load(Ordering::Acquire) {
                     let relay = self.clone();
-                    tokio::spawn(async move {
+                    self.tasks.spawn(async move {
                         let _ = timeout(ASKING, relay.learned.notified()).await;
                         relay.bind(allocation, client, family, even_port);
                     });
@@ -258,8 +273,7 @@ impl RelayService {
                 socket.bypass_nat(told.ip(), own.ip(), &self.ports);
             }
             let socket = Arc::new(socket);
-            let reader = tokio::spawn(sockets::read(Arc::downgrade(self), allocation, socket.clone()));
-            let reader = reader.abort_handle();
+            let reader = self.tasks.spawn(sockets::read(Arc::downgrade(self), allocation, socket.clone()));
             self.sockets().insert(allocation, Open { socket, reader });
             told
         });
@@ -425,10 +439,12 @@ mod tests {
         let secret = SecretKey::from_bytes([1; 32]);
         let local = vec![SocketAddr::from(([127, 0, 0, 1], 0))];
         let (socket, _side) = SharedSocket::bind(&local, Arc::default()).expect("the loopback is there");
-        let datagrams = DatagramSender::start(socket.sender());
+        let tasks = Tasks::detached();
+        let host =
+            Host { datagrams: DatagramSender::start(socket.sender(), &tasks), tally: Arc::default(), tasks };
         let config = RelayConfig::default();
         let bound = Bound::new(&config, &local).expect("a port is free");
-        let relay = RelayService::start(config, bound, &secret, &local, datagrams, Arc::default(), 200);
+        let relay = RelayService::start(config, bound, &secret, &local, host, 200);
         let relay = relay.expect("it binds nothing");
         let [private, inside, outside, client] =
             [[10, 0, 0, 5], [10, 0, 0, 6], [62, 0, 0, 1], [62, 1, 0, 1]].map(|ip| SocketAddr::from((ip, 7)));

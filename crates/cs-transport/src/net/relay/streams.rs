@@ -4,7 +4,7 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -82,21 +82,15 @@ impl Drop for Place {
     }
 }
 
-pub(crate) async fn accept_all(relay: Weak<RelayService>, listener: TcpListener, requests_per_second: u32) {
+pub(crate) async fn accept_all(relay: Arc<RelayService>, listener: TcpListener, requests_per_second: u32) {
     let requests = RateLimiter::new(requests_per_second, requests_per_second.saturating_mul(2), SOURCES);
     let limits = Arc::new(Limits { sources: Mutex::default(), requests: Mutex::new(requests) });
     loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            // Checks every second whether the endpoint still exists.
-            () = sleep(Duration::from_secs(1)) => if relay.strong_count() == 0 { return } else { continue },
-        };
-        let Ok((stream, remote)) = accepted else {
+        let Ok((stream, remote)) = listener.accept().await else {
             // There are no descriptors left, so this waits until others are closed.
             sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let Some(relay) = relay.upgrade() else { return };
         let Some(place) = limits.take(remote) else {
             relay.tally.refused.add();
             continue;
@@ -104,7 +98,7 @@ pub(crate) async fn accept_all(relay: Weak<RelayService>, listener: TcpListener,
         let Ok(local) = stream.local_addr() else { continue };
         let (local, remote) = (canonical(local), canonical(remote));
         let client = FiveTuple { transport: Transport::Tcp, local, remote };
-        tokio::spawn(serve(relay, stream, client, place));
+        relay.tasks.spawn(serve(relay.clone(), stream, client, place));
     }
 }
 
@@ -113,28 +107,23 @@ async fn serve(relay: Arc<RelayService>, stream: TcpStream, client: FiveTuple, p
     let queue = relay.add_stream(client);
     let (reader, writer) = stream.into_split();
     // The stream ends when its reader or its writer ends.
-    let weak = Arc::downgrade(&relay);
-    drop(relay);
     tokio::select! {
-        () = read(&weak, reader, client, &place) => {}
+        () = read(&relay, reader, client, &place) => {}
         () = write(writer, queue) => {}
     }
-    if let Some(relay) = weak.upgrade() {
-        relay.remove_stream(client);
-    }
+    relay.remove_stream(client);
 }
 
-async fn read(relay: &Weak<RelayService>, mut reader: OwnedReadHalf, client: FiveTuple, place: &Place) {
+async fn read(relay: &Arc<RelayService>, mut reader: OwnedReadHalf, client: FiveTuple, place: &Place) {
     let (mut frames, mut buffer) = (Frames::new(), vec![0; READ]);
     loop {
         let count = match timeout(IDLE, reader.read(&mut buffer)).await {
             Ok(Ok(0) | Err(_)) => return,
             Ok(Ok(count)) => count,
-            Err(_) if relay.upgrade().is_some_and(|relay| relay.has_allocation(&client)) => continue,
+            Err(_) if relay.has_allocation(&client) => continue,
             Err(_) => return,
         };
         frames.push(buffer.get(..count).unwrap_or_default());
-        let Some(relay) = relay.upgrade() else { return };
         loop {
             let frame = match frames.take() {
                 Ok(Some(frame)) => frame,

@@ -15,7 +15,8 @@ use super::line::{Bottleneck, Line, address, sockets};
 use crate::LocalKey;
 use crate::net::lanes::{Lanes, Reader};
 use crate::net::pace::Pace;
-use crate::net::wakeups::Grid;
+use crate::net::tasks::Tasks;
+use crate::net::wakeups::GridRuntime;
 use crate::net::window::{GRANT_STREAM, Grants, Window};
 use crate::net::{EndpointConfig, settings};
 use crate::quic::{ClientCrypto, ServerCrypto};
@@ -65,7 +66,8 @@ impl Session {
         let endpoint = |side, server, socket| {
             let mut config = settings::quic(&secret(side));
             config.rng_seed(Some([seed; 32]));
-            noq::Endpoint::new_with_abstract_socket(config, server, socket, Arc::new(Grid::new())).unwrap()
+            let runtime = Arc::new(GridRuntime::new(Tasks::detached()));
+            noq::Endpoint::new_with_abstract_socket(config, server, socket, runtime).unwrap()
         };
         let [first, second] = sockets(&directions);
         let (dialler, acceptor) = (endpoint(0, None, first), endpoint(1, Some(server), second));
