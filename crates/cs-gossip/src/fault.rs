@@ -2,8 +2,9 @@
 
 use crate::wire::DecodeError;
 
-/// A peer broke the protocol (GOS-14). Only the clock changed. Report it with
-/// [`Input::Blame`](crate::Input::Blame), except for [`Self::TooMuch`].
+/// A peer broke the protocol (GOS-14). Only the clock changed. Report [`Self::Malformed`] with
+/// [`Input::Blame`](crate::Input::Blame). An honest peer can cause the others, by a delay or by
+/// another limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PeerFault {

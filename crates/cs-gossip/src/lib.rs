@@ -7,6 +7,8 @@ mod codec;
 pub mod reconcile;
 
 #[cfg(feature = "broadcast")]
+mod announce;
+#[cfg(feature = "broadcast")]
 mod cache;
 #[cfg(feature = "broadcast")]
 mod config;
@@ -30,6 +32,8 @@ mod pull;
 mod rtt;
 #[cfg(feature = "broadcast")]
 mod seen;
+#[cfg(feature = "broadcast")]
+mod serve;
 #[cfg(feature = "broadcast")]
 mod shared;
 #[cfg(feature = "broadcast")]

@@ -156,14 +156,6 @@ impl Membership {
         }
     }
 
-    /// Counts a message without payload for the peer's score (GOS-16).
-    pub(crate) fn count_message(&mut self, core: &mut Core, from: NodeId) {
-        let broadcasts = core.counters.delivered + core.counters.published;
-        if self.links.get_mut(&from).is_some_and(|link| link.standing.message(core.now, broadcasts)) {
-            self.shun(core, from);
-        }
-    }
-
     /// Adds misbehaviour to a peer's score (GOS-16).
     pub(crate) fn note(&mut self, core: &mut Core, peer: NodeId, misdeed: Misdeed) {
         let broadcasts = core.counters.delivered + core.counters.published;

@@ -9,6 +9,7 @@ use crate::config::{Config, ConfigError};
 use crate::fault::{PeerFault, Refused};
 use crate::membership::Membership;
 use crate::plumtree::Tree;
+use crate::serve::Part;
 use crate::shared::{Core, Misdeed};
 use crate::survey;
 use crate::timers::Timer;
@@ -17,7 +18,8 @@ use crate::wire::{Lane, Message, MessageId};
 /// An input for the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input<'a> {
-    /// A connection to a peer of this topic exists. Either side may have opened it.
+    /// A connection to a peer of this topic exists. Either side may have opened it. If it replaces
+    /// another one, report [`Input::PeerDown`] first, and no more messages of the old one.
     PeerUp {
         /// The peer at the other end, as the transport authenticated it.
         peer: NodeId,
@@ -46,7 +48,7 @@ pub enum Input<'a> {
         /// Bytes that are queued and not sent yet.
         bytes: usize,
     },
-    /// The program found that a peer sent something invalid: a [`PeerFault`] of this machine, or an
+    /// The program found that a peer sent something invalid: a [`PeerFault::Malformed`], or an
     /// invalid payload. A peer that is blamed four times in short succession is ignored for ten
     /// minutes (GOS-16).
     Blame {
@@ -180,8 +182,9 @@ pub struct Counters {
 /// `None`. Equal seeds and inputs give equal outputs. If the clock goes back, the node assumes that
 /// no time has passed.
 ///
-/// Memory: [`Config::cache_bytes`] for payloads, up to a megabyte of IDs after a hundred thousand
-/// broadcasts, and a few hundred bytes for each known peer.
+/// Memory: [`Config::cache_bytes`] for at most 16,384 payloads, and about 300 bytes for each of them.
+/// Up to a megabyte of IDs after a hundred thousand broadcasts, and a few hundred bytes for each
+/// known peer. Announcements that wait take up to 600 kB for each neighbour.
 ///
 /// ```
 /// use cs_gossip::{Config, Event, Gossip, Input, Lane, Output};
@@ -230,6 +233,9 @@ impl Gossip {
     /// Creates a node without neighbours. `seed` is the only source of randomness. It need not be
     /// secret, but must differ between nodes.
     ///
+    /// It should also differ between starts. Otherwise a payload can count as a duplicate of an equal
+    /// one from an earlier start. That needs the same time since the start, and no new ping of a peer.
+    ///
     /// # Errors
     /// [`ConfigError`] if a setting is out of its range.
     pub fn new(config: Config, me: NodeId, now: Duration, seed: [u8; 32]) -> Result<Self, ConfigError> {
@@ -237,6 +243,12 @@ impl Gossip {
         let mut core = Core::new(config, me, now, seed);
         let tree = Tree::new(core.random());
         Ok(Self { core, members: Membership::default(), tree })
+    }
+
+    /// Stops asking new neighbours for all payloads that they keep (GOS-20). This node then learns
+    /// only their newest 32. Call it if the program recovers missed payloads by reconciliation.
+    pub fn skip_catch_up(&mut self) {
+        self.tree.skips_catch_up = true;
     }
 
     /// Joins the topic through any of `seeds`. The node remembers them, and tries them again if it
@@ -320,13 +332,14 @@ impl Gossip {
                     return Err(PeerFault::NotConnected);
                 }
                 if !self.members.is_shunned(&from, self.core.now) {
-                    self.message(from, message)?;
+                    self.dispatch(from, message)?;
                     self.members.heard(&mut self.core, from);
                 }
             }
             Input::Backlog { peer, bytes } => {
                 if self.members.links.contains_key(&peer) {
                     self.core.backlog(peer, bytes);
+                    self.tree.resume(&mut self.core, &self.members, peer);
                 }
             }
             Input::Blame { peer } => self.core.blames.push((peer, Misdeed::Invalid)),
@@ -348,9 +361,8 @@ impl Gossip {
                 Timer::Probe(peer) => members.probe_due(core, peer),
                 Timer::Unanswered(peer) => members.unanswered(core, peer),
                 Timer::Survey => survey::due(core, members),
-                Timer::Flush => tree.flush(core),
+                Timer::Flush => tree.flush(core, members),
                 Timer::Missing(id) => tree.missing_due(core, members, id),
-                Timer::Promises => tree.promises_due(core),
                 Timer::Expire => tree.expire(core),
             }
             self.settle();
@@ -386,15 +398,6 @@ impl Gossip {
         self.core.counters
     }
 
-    fn message(&mut self, from: NodeId, message: Message) -> Result<(), PeerFault> {
-        let is_small = !matches!(message, Message::Broadcast(_) | Message::Chunk { .. });
-        self.dispatch(from, message)?;
-        if is_small {
-            self.members.count_message(&mut self.core, from);
-        }
-        Ok(())
-    }
-
     fn dispatch(&mut self, from: NodeId, message: Message) -> Result<(), PeerFault> {
         let (core, members, tree) = (&mut self.core, &mut self.members, &mut self.tree);
         match message {
@@ -404,19 +407,22 @@ impl Gossip {
             Message::Disconnect { leaving, peers } => members.disconnected(core, from, leaving, &peers),
             Message::Shuffle { peers } => members.shuffle(core, from, &peers)?,
             Message::ShuffleReply { peers } => members.shuffled(core, &peers),
-            Message::Ping { token } => core.send(from, Lane::Control, &Message::Pong { token }),
+            Message::Ping { token } => {
+                core.stir(token);
+                core.send(from, Lane::Control, &Message::Pong { token });
+            }
             Message::Pong { token } => members.pong(core, from, token),
             Message::PingFor { target } => members.ping_for(core, from, target),
             Message::Alive { target } => members.alive(core, target),
-            Message::Broadcast(broadcast) => tree.broadcast(core, members, from, broadcast)?,
+            Message::Broadcast(broadcast) => tree.broadcast(core, members, from, broadcast, false)?,
             Message::Announce { pull, ids } => tree.announced(core, members, from, pull, &ids),
             Message::Graft { push, id } => tree.graft(core, members, from, push, id),
             Message::Prune => {
                 core.routes.unbridge(&from);
             }
             Message::Survey(word) => survey::heard(core, members, from, word),
-            Message::Slow => tree.slow(core, members, from),
-            Message::Pull { id, offset } => tree.pull(core, from, id, offset),
+            Message::Slow => survey::slow(core, members, from),
+            Message::Pull { id, offset } => tree.request(core, members, from, id, Part::From(offset)),
             Message::TooLarge { id, limit } => tree.too_large(core, members, from, id, limit),
             Message::Chunk { id, total, offset, bytes } => {
                 tree.chunk(core, members, from, (id, total, offset), &bytes);
@@ -441,5 +447,6 @@ impl Gossip {
         while let Some(change) = self.core.changes.pop_front() {
             self.tree.change(&mut self.core, &self.members, change);
         }
+        self.tree.admit_deferred(&mut self.core, &self.members);
     }
 }

@@ -140,8 +140,11 @@ impl Membership {
     }
 
     pub(crate) fn peer_up(&mut self, core: &mut Core, peer: NodeId) {
-        if peer == core.me || self.links.contains_key(&peer) {
+        if peer == core.me {
             return;
+        }
+        if let Some(link) = self.links.get_mut(&peer) {
+            return link.standing.reconnected();
         }
         self.links.insert(peer, Link::new(core.now));
         if self.left {
@@ -184,10 +187,18 @@ impl Membership {
 
     /// Drops a neighbour that answers neither this node nor others.
     pub(crate) fn dead(&mut self, core: &mut Core, peer: NodeId) {
+        // The peer may only be slow, and the program may keep the connection. The peer would then
+        // count on this node for ever.
+        self.dismiss(core, peer);
         self.deactivate(core, peer);
         self.failed(core, peer);
         core.outbox.push_back(Output::Disconnect { peer });
         self.refill(core);
+    }
+
+    /// Tells a peer that it is not a neighbour.
+    pub(crate) fn dismiss(&self, core: &mut Core, peer: NodeId) {
+        core.send(peer, Lane::Control, &Message::Disconnect { leaving: self.left, peers: Vec::new() });
     }
 
     /// Grants or refuses a request to be a neighbour (GOS-2).
@@ -207,6 +218,9 @@ impl Membership {
         if !accepted {
             return Ok(());
         }
+        if self.is_active(&from) {
+            core.changes.push_back(Change::Again(from));
+        }
         self.activate(core, from);
         if ask == Ask::Join {
             let others: Vec<NodeId> = self.active().filter(|peer| *peer != from).collect();
@@ -225,11 +239,7 @@ impl Membership {
         if accepted {
             let room = self.active_count() < core.config.active_max;
             if self.left || (!asked && !room && !self.is_active(&from)) {
-                core.send(
-                    from,
-                    Lane::Control,
-                    &Message::Disconnect { leaving: self.left, peers: Vec::new() },
-                );
+                self.dismiss(core, from);
             } else {
                 self.activate(core, from);
             }

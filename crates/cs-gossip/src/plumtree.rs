@@ -7,33 +7,33 @@
 //! - Normal payloads are pushed along a tree, and announced to the other neighbours.
 //! - Bulk payloads, and all payloads above `push_bytes`, are announced to every neighbour. Nodes
 //!   that lack them request them.
+//! - A payload that arrived by a catch-up is only announced too, since most neighbours have it.
 //!
 //! [`spanning_tree`](crate::spanning_tree) has the tree, and [`pull`](crate::pull) requests what is
 //! missing.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::NodeId;
 
-use crate::cache::Cache;
+use crate::announce::Announcements;
+use crate::cache::{Cache, Listed};
 use crate::fault::{PeerFault, Refused};
 use crate::machine::{Event, Verdict};
 use crate::membership::Membership;
-use crate::pull::{BATCH, Came, Progress, Wanted};
+use crate::pull::{Announced, Came, Progress, Wanted};
 use crate::seen::Seen;
+use crate::serve::{Part, Requests};
 use crate::shared::{Change, Core, Misdeed};
 use crate::survey;
 use crate::timers::Timer;
-use crate::wire::{Broadcast, Lane, MAX_ANNOUNCED, MAX_CHUNK, Message, MessageId, Way};
+use crate::wire::{Broadcast, Lane, Message, MessageId, Way};
 
-/// Maximum number of announcements that wait for one peer. The oldest are dropped.
-const MAX_PENDING: usize = 512;
 /// Number of recent broadcasts that are announced to a new neighbour.
 const RECENT: usize = 32;
-/// Bounds of the time in which announcements are collected.
-const LEAST_FLUSH: Duration = Duration::from_millis(5);
-const MOST_FLUSH: Duration = Duration::from_millis(50);
+/// A Pull for this ID asks for a catch-up (GOS-20). No broadcast has it.
+const CATCH_UP: MessageId = MessageId::from_bytes([0; 16]);
 
 #[derive(Debug)]
 pub(crate) struct Tree {
@@ -41,7 +41,9 @@ pub(crate) struct Tree {
     cache: Cache,
     /// Neighbours to which this node sent `Slow`, because the queue to them is full.
     slow: BTreeSet<NodeId>,
-    pending: BTreeMap<NodeId, VecDeque<(MessageId, u8)>>,
+    announcements: Announcements,
+    requests: Requests,
+    pub(crate) skips_catch_up: bool,
     /// Neighbours that know this node's payload limit.
     informed: BTreeSet<NodeId>,
     /// The payload limits in bytes of neighbours that sent TooLarge.
@@ -55,7 +57,9 @@ impl Tree {
             seen: Seen::new(salt),
             cache: Cache::default(),
             slow: BTreeSet::new(),
-            pending: BTreeMap::new(),
+            announcements: Announcements::default(),
+            requests: Requests::default(),
+            skips_catch_up: false,
             informed: BTreeSet::new(),
             limits: BTreeMap::new(),
             wanted: Wanted::default(),
@@ -86,7 +90,7 @@ impl Tree {
             lifetime.map_or(0, |span| u32::try_from(span.as_millis()).unwrap_or(u32::MAX).max(1));
         let is_small = lane == Lane::Normal && payload.len() <= core.config.push_bytes;
         let tree = if is_small { survey::tree(core, members) } else { 0 };
-        let (way, nonce) = (Way::Pushed, core.random());
+        let (way, nonce) = (Way::Pushed, core.nonce());
         let broadcast = Broadcast { origin: core.me, nonce, lane, hops: 0, way, tree, lifetime_ms, payload };
         let id = broadcast.id();
         self.seen.insert(id);
@@ -99,19 +103,20 @@ impl Tree {
         Ok(id)
     }
 
-    /// Handles a payload. The first time, it is delivered and forwarded.
+    /// Handles a payload. The first time, it is delivered and forwarded. `is_transfer`: it arrived in
+    /// chunks.
     pub(crate) fn broadcast(
         &mut self,
         core: &mut Core,
         members: &Membership,
         from: NodeId,
         mut broadcast: Broadcast,
+        is_transfer: bool,
     ) -> Result<(), PeerFault> {
         if broadcast.payload.len() > core.config.payload_bytes {
             return Err(PeerFault::Payload);
         }
         let id = broadcast.id();
-        self.wanted.kept(core, from, &id);
         let small = broadcast.payload.len() <= core.config.push_bytes;
         let in_tree = broadcast.lane == Lane::Normal && small && members.is_active(&from);
         if !self.seen.insert(id) {
@@ -134,7 +139,8 @@ impl Tree {
         if let Came::Late(asked) = came {
             asked.into_iter().for_each(|holder| unbridge(core, holder));
         }
-        broadcast.way = Way::Pushed;
+        // From here on, this says how the payload is forwarded.
+        broadcast.way = if is_transfer { Way::Pulled } else { Way::Pushed };
         broadcast.hops = broadcast.hops.saturating_add(1);
         self.wanted.crossed(broadcast.hops);
         core.counters.delivered += 1;
@@ -203,15 +209,18 @@ impl Tree {
         let bytes = if pull { Vec::new() } else { Message::Broadcast(broadcast.clone()).to_bytes() };
         let to_all = matches!(lane, Lane::Control | Lane::Urgent);
         let expires_at = lifetime_end(core, broadcast);
+        let number = self.cache.number_of(&id);
         for peer in members.active().filter(|peer| Some(*peer) != from) {
             let limit = self.limit_of(&peer);
             if broadcast.payload.len() > limit {
                 if broadcast.origin == core.me {
                     core.event(Event::TooLarge { peer, id, limit });
                 }
-            } else if pull {
+            } else if pull && core.has_room(&peer, lane) {
                 core.counters.announced += 1;
                 core.send(peer, lane, &Message::Announce { pull: true, ids: vec![(id, broadcast.hops)] });
+            } else if pull || broadcast.way == Way::Pulled {
+                self.announcements.owe(core, members, peer, number..number + 1);
             } else if (to_all || core.routes.carries(broadcast.tree, &peer, core.now))
                 && self.may_push(core, members, peer, lane)
             {
@@ -219,7 +228,8 @@ impl Tree {
                 core.send_until(peer, lane, bytes.clone(), expires_at);
                 members.suspect(core, peer);
             } else {
-                self.announce_later(core, members, peer, (id, broadcast.hops));
+                let listed = Listed { number, id, hops: broadcast.hops, bytes: broadcast.payload.len() };
+                self.announcements.add(core, members, peer, listed);
             }
         }
     }
@@ -237,27 +247,9 @@ impl Tree {
         room
     }
 
-    fn announce_later(&mut self, core: &mut Core, members: &Membership, peer: NodeId, id: (MessageId, u8)) {
-        let pending = self.pending.entry(peer).or_default();
-        if pending.len() >= MAX_PENDING {
-            pending.pop_front();
-        }
-        pending.push_back(id);
-        if !core.timers.is_set(Timer::Flush) {
-            let nearest = members.links.values().filter(|link| link.active);
-            let nearest = nearest.filter_map(|link| link.rtt.smoothed()).min().unwrap_or(MOST_FLUSH);
-            core.set_after(Timer::Flush, (nearest / 2).clamp(LEAST_FLUSH, MOST_FLUSH));
-        }
-    }
-
-    pub(crate) fn flush(&mut self, core: &mut Core) {
-        for (peer, ids) in core::mem::take(&mut self.pending) {
-            let ids: Vec<(MessageId, u8)> = ids.into_iter().collect();
-            for chunk in ids.chunks(MAX_ANNOUNCED) {
-                core.counters.announced += chunk.len() as u64;
-                core.send(peer, Lane::Normal, &Message::Announce { pull: false, ids: chunk.to_vec() });
-            }
-        }
+    pub(crate) fn flush(&mut self, core: &mut Core, members: &Membership) {
+        let limit_of = |peer: &NodeId| self.limits.get(peer).copied().unwrap_or(usize::MAX);
+        self.announcements.flush(core, members, &self.cache, limit_of);
     }
 
     /// Handles announcements of broadcasts (GOS-10). The node requests a missing broadcast at once,
@@ -270,10 +262,21 @@ impl Tree {
         pull: bool,
         ids: &[(MessageId, u8)],
     ) {
-        for (id, hops) in ids {
-            if !self.seen.contains(id) && self.wanted.announced(core, members, from, pull, *id, *hops) {
-                self.missing_due(core, members, *id);
-            }
+        for &(id, hops) in ids {
+            self.want(core, members, from, Announced { id, hops, pull });
+        }
+    }
+
+    /// Handles the announcements that had to wait, as far as there is room for them now.
+    pub(crate) fn admit_deferred(&mut self, core: &mut Core, members: &Membership) {
+        while let Some((from, announced)) = self.wanted.next_deferred() {
+            self.want(core, members, from, announced);
+        }
+    }
+
+    fn want(&mut self, core: &mut Core, members: &Membership, from: NodeId, announced: Announced) {
+        if !self.seen.contains(&announced.id) && self.wanted.announced(core, members, from, announced) {
+            self.missing_due(core, members, announced.id);
         }
     }
 
@@ -283,36 +286,32 @@ impl Tree {
         }
     }
 
-    /// Handles a closed connection. The peer may have restarted and lost its cache, so it is not
-    /// blamed for broadcasts that it announced and did not send.
     pub(crate) fn peer_down(&mut self, peer: NodeId) {
-        self.wanted.excuse(peer);
+        self.requests.forget(&peer);
     }
 
-    pub(crate) fn promises_due(&mut self, core: &mut Core) {
-        self.wanted.promises_due(core);
+    /// Handles a request for a broadcast, or for a catch-up.
+    pub(crate) fn request(
+        &mut self,
+        core: &mut Core,
+        members: &Membership,
+        from: NodeId,
+        id: MessageId,
+        part: Part,
+    ) {
+        if id != CATCH_UP {
+            self.requests.handle(core, members, &mut self.cache, from, (id, part));
+        } else if members.is_active(&from) {
+            self.announcements.owe(core, members, from, self.cache.numbers());
+        } else {
+            // The peer takes this node for its neighbour, because two messages crossed.
+            members.dismiss(core, from);
+        }
     }
 
-    /// Sends up to `BATCH` bytes of a broadcast from `offset` on, or Slow if the queue to the peer
-    /// is full (GOS-17).
-    pub(crate) fn pull(&mut self, core: &mut Core, from: NodeId, id: MessageId, offset: u32) {
-        let Some((broadcast, _)) = self.cache.serve(&id, core.now, BATCH) else {
-            return;
-        };
-        let (lane, broadcast) = (broadcast.lane, Broadcast { way: Way::Pulled, ..broadcast.clone() });
-        if !core.has_room(&from, lane) {
-            core.send(from, Lane::Control, &Message::Slow);
-            return;
-        }
-        let bytes = Message::Broadcast(broadcast).to_bytes();
-        let total = bytes.len() as u32;
-        core.counters.pushed += u64::from(offset == 0);
-        let rest = bytes.get(offset as usize..).unwrap_or_default();
-        for (number, part) in rest.chunks(MAX_CHUNK).take(BATCH / MAX_CHUNK).enumerate() {
-            let offset = offset + (number * MAX_CHUNK) as u32;
-            // Transfers use the bulk lane, so they do not delay pushed payloads.
-            core.send(from, Lane::Bulk, &Message::Chunk { id, total, offset, bytes: part.to_vec() });
-        }
+    /// Answers the requests that waited for room in the queue to a peer.
+    pub(crate) fn resume(&mut self, core: &mut Core, members: &Membership, peer: NodeId) {
+        self.requests.resume(core, members, &mut self.cache, peer);
     }
 
     /// Handles a part of a transfer (GOS-17). The complete payload must match its ID. If it does
@@ -339,7 +338,7 @@ impl Tree {
                 // This fails only for a payload a few bytes above the limit. Longer transfers were
                 // refused at their first part.
                 let broadcast = Broadcast { way: Way::Pulled, ..broadcast };
-                let _ = self.broadcast(core, members, from, broadcast);
+                let _ = self.broadcast(core, members, from, broadcast, true);
             }
             _ => core.blames.extend(giver.map(|giver| (giver, Misdeed::Invalid))),
         }
@@ -376,46 +375,38 @@ impl Tree {
         if push && members.is_active(&from) {
             core.routes.bridge(core.now, from);
         }
-        if let Some((broadcast, expires_at)) = self.cache.serve(&id, core.now, usize::MAX) {
-            if !core.has_room(&from, broadcast.lane) {
-                core.send(from, Lane::Control, &Message::Slow);
-                return;
-            }
-            let lifetime_ms = left_ms(core, broadcast, expires_at);
-            let broadcast = Broadcast { way: Way::Pulled, lifetime_ms, ..broadcast.clone() };
-            core.counters.pushed += 1;
-            core.send(from, broadcast.lane, &Message::Broadcast(broadcast));
-        }
+        self.requests.handle(core, members, &mut self.cache, from, (id, Part::Whole));
     }
 
-    /// Handles Slow: the sender's queue to this node is full (GOS-15). Another neighbour must push
-    /// the payloads, and the sender is not blamed.
-    pub(crate) fn slow(&mut self, core: &mut Core, members: &Membership, from: NodeId) {
-        self.wanted.excuse(from);
-        if core.routes.parent() == Some(from) {
-            survey::attach(core, members, Some(from));
-        }
-    }
-
-    /// Announces recent broadcasts to a new neighbour (GOS-13). The neighbour may have missed some
-    /// while it connected.
+    /// Announces recent broadcasts to a new neighbour (GOS-13), and asks it for a catch-up
+    /// (GOS-20). Each side may have missed some.
     pub(crate) fn change(&mut self, core: &mut Core, members: &Membership, change: Change) {
         match change {
             Change::Up(peer) => {
                 survey::up(core, members, peer);
-                let ids = self.cache.newest(RECENT);
+                let recent = self.cache.list(self.cache.numbers(), core.now).rev().take(RECENT);
+                let ids: Vec<_> = recent.map(|listed| (listed.id, listed.hops)).collect();
                 if !ids.is_empty() {
                     core.counters.announced += ids.len() as u64;
                     core.send(peer, Lane::Normal, &Message::Announce { pull: false, ids });
                 }
+                self.catch_up(core, peer);
             }
+            Change::Again(peer) => self.catch_up(core, peer),
             Change::Down(peer) => {
                 survey::down(core, members, peer);
-                self.pending.remove(&peer);
+                self.announcements.forget(&peer);
+                self.wanted.drop_deferred(&peer);
                 self.slow.remove(&peer);
                 self.informed.remove(&peer);
                 self.limits.remove(&peer);
             }
+        }
+    }
+
+    fn catch_up(&self, core: &mut Core, peer: NodeId) {
+        if !self.skips_catch_up {
+            core.send(peer, Lane::Control, &Message::Pull { id: CATCH_UP, offset: 0 });
         }
     }
 
@@ -466,12 +457,4 @@ fn lifetime_end(core: &Core, broadcast: &Broadcast) -> Duration {
         ms => limit.min(Duration::from_millis(ms.into())),
     };
     core.now.saturating_add(span)
-}
-
-/// The rest of a lifetime in milliseconds, for the next nodes.
-fn left_ms(core: &Core, broadcast: &Broadcast, expires_at: Duration) -> u32 {
-    if broadcast.lifetime_ms == 0 {
-        return 0;
-    }
-    u32::try_from(expires_at.saturating_sub(core.now).as_millis()).unwrap_or(u32::MAX).max(1)
 }

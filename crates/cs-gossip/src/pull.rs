@@ -14,8 +14,12 @@
 //!
 //! **From which peer** (GOS-11): a *holder* is a peer that announced the broadcast. The holder with
 //! the fewest hops is asked first, and the round trip breaks ties. If the answer is late, the node
-//! asks the next holder. After the last holder, it asks all of them again and waits twice as long.
-//! After three such rounds, it stops asking.
+//! asks the next holder. After the last holder, it asks all of them again and waits twice as long,
+//! up to an eighth of `cache_limit`. It stops when the last announcement is `cache_limit` old, since
+//! the holders have dropped the broadcast by then.
+//!
+//! **How many**: only 512 broadcasts that one peer announced are awaited at a time. Further
+//! announcements of a neighbour are *deferred* until some of those have arrived.
 //!
 //! **Transfers** (GOS-17) arrive in parts. If the next part is late, another holder is asked for
 //! the rest.
@@ -25,31 +29,30 @@ use std::collections::{BTreeMap, VecDeque};
 
 use cs_identity::NodeId;
 
+use crate::cache::MAX_CACHED;
 use crate::link::Link;
 use crate::membership::Membership;
 use crate::rtt::Peak;
-use crate::shared::{Core, Misdeed};
+use crate::shared::Core;
 use crate::timers::Timer;
 use crate::wire::{Lane, MAX_ENCODED, Message, MessageId};
 
-/// Maximum number of announced broadcasts that are awaited. More announcements are ignored.
+/// Maximum number of announced broadcasts that are awaited. Peers that are not neighbours can
+/// use only the first half.
 const MAX_MISSING: usize = 4096;
 /// Maximum number of missing broadcasts per peer. A broadcast counts for the peer that announced it
 /// first.
 const MAX_MISSING_EACH: usize = 512;
 /// Maximum number of holders that are remembered for each missing broadcast.
 const MAX_HOLDERS: usize = 8;
-/// Maximum number of rounds in which all holders are asked. Each round doubles the time-out.
-const ROUNDS: u8 = 3;
+/// After this many rounds without progress, a transfer gives up its bytes if room is short.
+/// Otherwise a peer that sends only first parts could block all transfers for `cache_limit`.
+const STALLED: u8 = 3;
 /// Bounds of the wait between an announcement and the request.
 const LEAST_WAIT: Duration = Duration::from_millis(10);
 const MOST_WAIT: Duration = Duration::from_secs(5);
 /// Number of requests that are remembered, to find out which were unnecessary.
 const MAX_ASKED: usize = 64;
-/// A peer that announced a broadcast must send it within this time of the request. Otherwise the
-/// peer is blamed.
-const PROMISE: Duration = Duration::from_secs(10);
-const MAX_PROMISES: usize = 1024;
 /// Bytes requested at a time.
 pub(crate) const BATCH: usize = 64 * 1024;
 
@@ -58,14 +61,25 @@ pub(crate) struct Wanted {
     missing: BTreeMap<MessageId, Missing>,
     /// The longest recent delay between an announcement and the pushed copy.
     lateness: Peak,
-    /// Open requests, oldest first, each with its time, peer and broadcast.
-    promises: VecDeque<(Duration, NodeId, MessageId)>,
+    /// The number of missing broadcasts that each peer announced first.
+    firsts: BTreeMap<NodeId, usize>,
+    /// The deferred announcements of each neighbour, oldest first. No queue is empty.
+    deferred: BTreeMap<NodeId, VecDeque<Announced>>,
     /// Payloads that arrived on request lately, with the sender and the time of the announcement.
     answered: VecDeque<(MessageId, NodeId, Duration)>,
     /// The number of links that broadcasts crossed lately.
     depth: u8,
     /// Bytes of all transfers in progress.
     partial: usize,
+}
+
+/// One announcement.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Announced {
+    pub(crate) id: MessageId,
+    pub(crate) hops: u8,
+    /// Whether no copy will be pushed.
+    pub(crate) pull: bool,
 }
 
 /// A broadcast that this node lacks and others have.
@@ -76,6 +90,7 @@ struct Missing {
     /// asked in this round.
     holders: Vec<(u8, NodeId, bool)>,
     announced_at: Duration,
+    last_announced_at: Duration,
     round: u8,
     requested: bool,
     pull: bool,
@@ -119,26 +134,26 @@ impl Wanted {
         core: &mut Core,
         members: &Membership,
         from: NodeId,
-        pull: bool,
-        id: MessageId,
-        hops: u8,
+        announced: Announced,
     ) -> bool {
+        let Announced { id, hops, pull } = announced;
         if let Some(missing) = self.missing.get_mut(&id) {
-            let known = missing.holders.iter().any(|(_, peer, _)| *peer == from);
-            if missing.holders.len() < MAX_HOLDERS && !known {
-                missing.holders.push((hops, from, false));
+            return missing.add_holder(core.now, from, announced);
+        }
+        let is_neighbour = members.is_active(&from);
+        if !self.has_room(&from, if is_neighbour { MAX_MISSING } else { MAX_MISSING / 2 }) {
+            match is_neighbour.then(|| self.deferred.entry(from).or_default()) {
+                Some(deferred) if deferred.len() < MAX_CACHED => deferred.push_back(announced),
+                _ => core.counters.ignored += 1,
             }
             return false;
         }
-        let of_this_peer = self.missing.values().filter(|missing| missing.first == from).count();
-        if self.missing.len() >= MAX_MISSING || of_this_peer >= MAX_MISSING_EACH {
-            core.counters.ignored += 1;
-            return false;
-        }
+        *self.firsts.entry(from).or_default() += 1;
         let missing = Missing {
             first: from,
             holders: vec![(hops, from, false)],
             announced_at: core.now,
+            last_announced_at: core.now,
             round: 0,
             requested: false,
             pull,
@@ -153,6 +168,25 @@ impl Wanted {
             core.set_after(Timer::Missing(id), wait);
         }
         pull
+    }
+
+    fn has_room(&self, peer: &NodeId, in_all: usize) -> bool {
+        self.missing.len() < in_all && self.firsts.get(peer).is_none_or(|count| *count < MAX_MISSING_EACH)
+    }
+
+    /// Takes a deferred announcement for which there is room.
+    pub(crate) fn next_deferred(&mut self) -> Option<(NodeId, Announced)> {
+        let peer = *self.deferred.keys().find(|peer| self.has_room(peer, MAX_MISSING))?;
+        let deferred = self.deferred.get_mut(&peer)?;
+        let next = deferred.pop_front()?;
+        if deferred.is_empty() {
+            self.deferred.remove(&peer);
+        }
+        Some((peer, next))
+    }
+
+    pub(crate) fn drop_deferred(&mut self, peer: &NodeId) {
+        self.deferred.remove(peer);
     }
 
     /// How long to wait for a pushed copy after its announcement. The wait follows the measured
@@ -189,12 +223,16 @@ impl Wanted {
         let distance = |peer: &NodeId| members.links.get(peer).map(Link::limit);
         missing.holders.retain(|(_, peer, _)| distance(peer).is_some());
         if missing.holders.iter().all(|(_, _, asked)| *asked) {
-            missing.round += 1;
+            missing.round = missing.round.saturating_add(1);
             missing.holders.iter_mut().for_each(|holder| holder.2 = false);
         }
+        if missing.round >= STALLED && self.partial > core.config.cache_bytes / 2 {
+            self.partial -= core::mem::take(&mut missing.transfer).bytes.len();
+        }
+        let is_kept = core.now.saturating_sub(missing.last_announced_at) < core.config.cache_limit;
         let open = missing.holders.iter_mut().filter(|(_, _, asked)| !*asked);
         let nearest = open.min_by_key(|(hops, peer, _)| (*hops, distance(peer)));
-        let Some((_, holder, asked)) = nearest.filter(|_| missing.round < ROUNDS) else {
+        let Some((_, holder, asked)) = nearest.filter(|_| is_kept) else {
             core.counters.lost += 1;
             self.forget(core, &id);
             return None;
@@ -210,47 +248,10 @@ impl Wanted {
             Message::Graft { push, id }
         };
         core.send(holder, Lane::Control, &message);
-        let wait = distance(&holder).unwrap_or(MOST_WAIT) * (1 << missing.round);
+        let least = distance(&holder).unwrap_or(MOST_WAIT);
+        let wait = (least * (1 << missing.round.min(16))).min(core.config.cache_limit / 8).max(least);
         core.set_after(Timer::Missing(id), wait);
-        self.promised(core, holder, id);
         push.then_some(holder)
-    }
-
-    fn promised(&mut self, core: &mut Core, holder: NodeId, id: MessageId) {
-        if self.promises.len() < MAX_PROMISES {
-            self.promises.push_back((core.now, holder, id));
-            if !core.timers.is_set(Timer::Promises) {
-                core.set_after(Timer::Promises, PROMISE);
-            }
-        }
-    }
-
-    /// Notes that a peer has sent a part of a broadcast that it announced.
-    pub(crate) fn kept(&mut self, core: &mut Core, from: NodeId, id: &MessageId) {
-        let before = self.promises.len();
-        self.promises.retain(|(_, peer, promised)| *peer != from || promised != id);
-        if self.promises.len() < before {
-            core.blames.push((from, Misdeed::Kept));
-        }
-    }
-
-    /// Drops the open requests to a peer without blaming it. The peer reported that it cannot send,
-    /// or its connection was closed.
-    pub(crate) fn excuse(&mut self, from: NodeId) {
-        self.promises.retain(|(_, peer, _)| *peer != from);
-    }
-
-    /// Blames peers that announced something and did not send it in time.
-    pub(crate) fn promises_due(&mut self, core: &mut Core) {
-        while let Some((at, peer, _)) = self.promises.front().copied() {
-            let due_at = at.saturating_add(PROMISE);
-            if due_at > core.now {
-                core.timers.set(Timer::Promises, due_at);
-                return;
-            }
-            self.promises.pop_front();
-            core.blames.push((peer, Misdeed::Lie));
-        }
     }
 
     /// Adds the next part of a transfer from any sender (GOS-17).
@@ -261,7 +262,6 @@ impl Wanted {
         (id, total, offset): (MessageId, u32, u32),
         bytes: &[u8],
     ) -> Progress {
-        self.kept(core, from, &id);
         let Some(missing) = self.missing.get_mut(&id).filter(|missing| missing.pull && missing.requested)
         else {
             return Progress::Partial;
@@ -269,6 +269,7 @@ impl Wanted {
         let limit = core.config.payload_bytes + (MAX_ENCODED - crate::wire::MAX_PAYLOAD);
         let transfer = &mut missing.transfer;
         if total as usize > limit {
+            missing.holders.retain(|(_, holder, _)| *holder != from);
             return Progress::TooLarge;
         }
         if offset as usize != transfer.bytes.len() {
@@ -281,6 +282,7 @@ impl Wanted {
         let is_alone = offset == 0 || transfer.giver == Some(from);
         transfer.giver = is_alone.then_some(from);
         transfer.bytes.extend_from_slice(bytes);
+        missing.round = 0;
         self.partial += bytes.len();
         let have = transfer.bytes.len();
         if have == total as usize {
@@ -289,7 +291,6 @@ impl Wanted {
         }
         if have % BATCH == 0 {
             core.send(from, Lane::Control, &Message::Pull { id, offset: have as u32 });
-            self.promised(core, from, id);
         }
         let wait = Duration::from_millis(200).max(core.timers.left(Timer::Missing(id), core.now));
         core.set_after(Timer::Missing(id), wait);
@@ -319,7 +320,29 @@ impl Wanted {
     fn forget(&mut self, core: &mut Core, id: &MessageId) -> Option<Missing> {
         let missing = self.missing.remove(id)?;
         self.partial -= missing.transfer.bytes.len();
+        if let Some(count @ 2..) = self.firsts.remove(&missing.first) {
+            self.firsts.insert(missing.first, count - 1);
+        }
         core.timers.cancel(Timer::Missing(*id));
         Some(missing)
+    }
+}
+
+impl Missing {
+    /// Notes a further announcement. Returns whether to request the broadcast at once: no push is
+    /// to be expected, or all earlier holders have failed.
+    fn add_holder(&mut self, now: Duration, from: NodeId, announced: Announced) -> bool {
+        self.last_announced_at = now;
+        let is_new = self.holders.iter().all(|(_, peer, _)| *peer != from);
+        if is_new && self.holders.len() < MAX_HOLDERS {
+            self.holders.push((announced.hops, from, false));
+            if self.round > 0 {
+                self.holders.iter_mut().for_each(|(_, peer, asked)| *asked = *peer != from);
+                return true;
+            }
+        }
+        let is_due = announced.pull && !self.requested;
+        self.pull |= is_due;
+        is_due
     }
 }

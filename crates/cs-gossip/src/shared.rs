@@ -33,26 +33,26 @@ pub(crate) struct Core {
     /// Queues for peers whose transport reported how much it holds.
     pub(crate) egress: BTreeMap<NodeId, Egress>,
     rng: ChaCha8Rng,
+    started_at: Duration,
+    /// A digest of random numbers that peers sent.
+    stirred: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     Up(NodeId),
+    /// A neighbour asks to be one, so it had dropped this node.
+    Again(NodeId),
     Down(NodeId),
 }
 
-/// Behaviour that changes a peer's score (GOS-16). Honest peers can show some of it too, for
-/// example after a loss.
+/// Behaviour that changes a peer's score (GOS-16).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Misdeed {
     /// Bytes or payloads that are not valid.
     Invalid,
     /// It pushed a payload that this node had already.
     Duplicate,
-    /// An announced broadcast that it did not send.
-    Lie,
-    /// It sent a broadcast as announced. This is not a fault, and removes a penalty point.
-    Kept,
 }
 
 impl Core {
@@ -70,16 +70,23 @@ impl Core {
             blames: Vec::new(),
             egress: BTreeMap::new(),
             rng: ChaCha8Rng::from_seed(seed),
+            started_at: now,
+            stirred: 0,
         }
     }
 
     pub(crate) fn send(&mut self, to: NodeId, lane: Lane, message: &Message) {
-        self.send_bytes(to, lane, message.to_bytes());
+        self.send_until(to, lane, message.to_bytes(), self.after(self.config.cache_limit));
     }
 
-    pub(crate) fn send_bytes(&mut self, to: NodeId, lane: Lane, bytes: Vec<u8>) {
-        let expires_at = self.now.saturating_add(self.config.cache_limit);
-        self.send_until(to, lane, bytes, expires_at);
+    /// Sends a message even if its lane is full. The caller must bound how many it sends that way.
+    pub(crate) fn send_anyway(&mut self, to: NodeId, lane: Lane, message: &Message) {
+        let expires_at = self.after(self.config.cache_limit);
+        match self.egress.get_mut(&to) {
+            Some(egress) => egress.push(lane, message.to_bytes(), expires_at),
+            None => self.hand_out(to, lane, message.to_bytes()),
+        }
+        self.release(to);
     }
 
     /// Sends a message. Drops it if its lane is full, or if it still waits at `expires_at`. If the
@@ -151,6 +158,17 @@ impl Core {
 
     pub(crate) fn random(&mut self) -> u64 {
         self.rng.next_u64()
+    }
+
+    /// Lets a peer's random number change all later nonces.
+    pub(crate) fn stir(&mut self, token: u32) {
+        self.stirred = (self.stirred ^ u64::from(token)).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(32);
+    }
+
+    /// A nonce for a broadcast. After a restart with the same seed, it still differs from the earlier
+    /// ones, unless the timing and the peers' pings are the same too (GOS-7).
+    pub(crate) fn nonce(&mut self) -> u64 {
+        self.random() ^ self.stirred ^ self.now.saturating_sub(self.started_at).as_nanos() as u64
     }
 
     /// Picks one of `nodes` at random.

@@ -68,6 +68,14 @@ pub(crate) fn down(core: &mut Core, members: &Membership, peer: NodeId) {
     }
 }
 
+/// Handles Slow: the sender's queue to this node is full (GOS-15). Another neighbour must push the
+/// payloads.
+pub(crate) fn slow(core: &mut Core, members: &Membership, from: NodeId) {
+    if core.routes.parent() == Some(from) {
+        attach(core, members, Some(from));
+    }
+}
+
 /// Chooses another parent. If no neighbour qualifies, this node waits for the next new tree.
 pub(crate) fn attach(core: &mut Core, members: &Membership, not: Option<NodeId>) {
     let before = core.routes.parent();

@@ -26,8 +26,6 @@ pub(crate) enum Timer {
     Flush,
     /// An announced broadcast has not arrived.
     Missing(MessageId),
-    /// Check whether peers sent what they had announced.
-    Promises,
     /// Drop the oldest cached payload.
     Expire,
 }

@@ -22,8 +22,8 @@ pub enum Event {
         /// The mistake in the message.
         what: &'static str,
     },
-    /// Too much of a peer's gossip brought nothing new, so it is ignored for ten minutes. An honest
-    /// device that cannot keep up causes this too. Its changes still arrive by reconciliation.
+    /// A peer's gossip was invalid, or repeated the same changes, so it is ignored for ten minutes.
+    /// Its changes still arrive by reconciliation.
     GossipIgnored {
         /// The peer whose gossip is ignored.
         peer: NodeId,
@@ -159,7 +159,7 @@ impl fmt::Display for Event {
             Self::GossipIgnored { peer } => {
                 write!(
                     f,
-                    "{} sent too many known changes, so its announcements are ignored for ten minutes",
+                    "{} sent invalid or repeated changes, so its announcements are ignored for ten minutes",
                     peer.short()
                 )
             }

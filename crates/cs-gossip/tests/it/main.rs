@@ -2,6 +2,8 @@
 
 #[cfg(feature = "broadcast")]
 mod bench;
+#[cfg(feature = "broadcast")]
+mod honest;
 mod laws;
 #[cfg(feature = "broadcast")]
 mod network;

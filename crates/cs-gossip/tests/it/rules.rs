@@ -227,6 +227,19 @@ fn a_peer_that_reads_nothing_costs_no_more_than_its_queue() {
     assert_eq!(bench.said_to(1).len(), 201);
 }
 
+/// GOS-15
+#[test]
+fn a_request_that_finds_the_queue_full_is_answered_when_there_is_room() {
+    let mut bench = Bench::with_neighbours(Config::default(), 1);
+    let ids = [1, 2, 3].map(|byte| bench.gossip.publish(bench.now, Lane::Bulk, vec![byte; 60_000]).unwrap());
+    bench.backlog(1, 1 << 20);
+    ids.into_iter().for_each(|id| bench.hear(1, &Message::Pull { id, offset: 0 }).unwrap());
+    (0..20).for_each(|_| bench.backlog(1, 0));
+    let said = bench.said_to(1);
+    assert!(said.contains(&Message::Slow));
+    assert_eq!(said.iter().filter(|said| matches!(said, Message::Chunk { .. })).count(), 3 * 4);
+}
+
 /// GOS-15: a parent that sends Slow is replaced.
 #[test]
 fn a_parent_that_sends_slow_is_replaced() {
@@ -339,23 +352,62 @@ fn a_peer_that_sends_a_wrong_payload_is_blamed_until_it_is_shunned() {
     assert_eq!(bench.gossip.neighbours().count(), 1, "and does not come back");
 }
 
-/// GOS-16
+/// GOS-16: an honest peer may have restarted, or dropped the broadcasts from its cache.
 #[test]
-fn a_peer_that_restarts_is_not_blamed_for_its_announcements() {
-    for restarts in [true, false] {
-        let mut bench = Bench::with_neighbours(Config::default(), 2);
-        for nonce in 0..20 {
-            let message = Broadcast { nonce, ..broadcast(Lane::Bulk, &[9; 2000]) };
-            bench.hear(1, &Message::Announce { pull: true, ids: vec![(message.id(), 0)] }).unwrap();
-        }
-        bench.wait(Duration::from_secs(2));
-        if restarts {
-            bench.gossip.handle_input(bench.now, Input::PeerDown { peer: node_id(1) }).unwrap();
-            bench.up(1);
-        }
-        bench.wait(Duration::from_secs(20));
-        assert_eq!(bench.events.contains(&Event::Shunned { peer: node_id(1) }), !restarts);
+fn a_peer_is_not_blamed_for_announcements_that_it_does_not_serve() {
+    let mut bench = Bench::with_neighbours(Config::default(), 2);
+    for nonce in 0..200 {
+        let message = Broadcast { nonce, ..broadcast(Lane::Bulk, &[9; 2000]) };
+        bench.hear(1, &Message::Announce { pull: true, ids: vec![(message.id(), 0)] }).unwrap();
     }
+    bench.wait(Duration::from_secs(70));
+    let counters = bench.gossip.counters();
+    assert_eq!((counters.shunned, counters.lost), (0, 200));
+    assert!(counters.grafts <= 200 * 13, "{counters:?}");
+}
+
+/// GOS-11
+#[test]
+fn a_new_holder_is_asked_at_once_if_the_others_have_failed() {
+    let mut bench = Bench::with_neighbours(Config::default(), 2);
+    let id = broadcast(Lane::Bulk, b"x").id();
+    bench.hear(1, &Message::Announce { pull: true, ids: vec![(id, 0)] }).unwrap();
+    bench.wait(Duration::from_secs(3));
+    bench.hear(2, &Message::Announce { pull: true, ids: vec![(id, 9)] }).unwrap();
+    assert_eq!(bench.said_to(2), [Message::Pull { id, offset: 0 }]);
+}
+
+/// GOS-20
+#[test]
+fn a_catch_up_lists_the_cache_in_batches_and_only_to_a_neighbour() {
+    let catch_up = Message::Pull { id: MessageId::from_bytes([0; 16]), offset: 0 };
+    let mut bench = Bench::new(Config::default());
+    let ids: Vec<MessageId> =
+        (0..17_000).map(|_| bench.gossip.publish(bench.now, Lane::Normal, Vec::new()).unwrap()).collect();
+    bench.up(1);
+    bench.hear(1, &catch_up).unwrap();
+    assert!(matches!(bench.said_to(1)[..], [Message::Neighbour { .. }, Message::Disconnect { .. }]));
+    for _ in 0..2 {
+        bench.hear(1, &Message::Neighbour { version: VERSION, ask: Ask::Low }).unwrap();
+        assert!(bench.said_to(1).contains(&catch_up), "also if it was a neighbour already");
+    }
+    bench.hear(1, &catch_up).unwrap();
+    let mut listed_within = |ms| {
+        bench.wait(Duration::from_millis(ms));
+        let lists = bench.said_to(1).into_iter().flat_map(|said| match said {
+            Message::Announce { pull: true, ids } => ids,
+            _ => Vec::new(),
+        });
+        lists.map(|(id, _)| id).collect::<Vec<_>>()
+    };
+    let (first, rest) = ids[17_000 - 16_384..].split_at(512);
+    assert!(listed_within(25) == first && listed_within(2000) == rest);
+
+    let mut bench = Bench::new(Config::default());
+    bench.gossip.skip_catch_up();
+    bench.up(1);
+    bench.hear(1, &Message::Neighbour { version: VERSION, ask: Ask::Low }).unwrap();
+    assert!(!bench.said_to(1).contains(&catch_up));
 }
 
 /// GOS-18
@@ -448,7 +500,7 @@ fn a_payload_is_served_sixty_four_times_whole_or_in_parts() {
 #[test]
 fn announcements_of_one_peer_are_limited() {
     let mut bench = Bench::with_neighbours(Config::default(), 2);
-    for batch in 0..20u64 {
+    for batch in 0..300u64 {
         let ids = (0..64u64).map(|number| {
             let mut id = [0; 16];
             id[..8].copy_from_slice(&(batch * 64 + number).to_le_bytes());
@@ -456,10 +508,16 @@ fn announcements_of_one_peer_are_limited() {
         });
         bench.hear(1, &Message::Announce { pull: false, ids: ids.collect() }).unwrap();
     }
-    assert_eq!(bench.gossip.counters().ignored, 20 * 64 - 512);
+    assert_eq!(bench.gossip.counters().ignored, 300 * 64 - 512 - 16_384);
+    let id = broadcast(Lane::Bulk, b"x").id();
+    bench.hear(2, &Message::Announce { pull: true, ids: vec![(id, 0)] }).unwrap();
+    assert_eq!(bench.said_to(2), [Message::Pull { id, offset: 0 }], "another peer has its own share");
     bench.wait(Duration::from_secs(20));
-    assert!(bench.gossip.counters().grafts >= 512);
-    assert!(bench.events.contains(&Event::Shunned { peer: node_id(1) }));
+    let requested = bench.said_to(1).into_iter().filter_map(|said| match said {
+        Message::Graft { id, .. } => Some(id),
+        _ => None,
+    });
+    assert_eq!(requested.collect::<std::collections::BTreeSet<_>>().len(), 512);
 }
 
 /// GOS-12

@@ -200,7 +200,7 @@ fn a_leaving_node_sends_its_neighbours_other_peers_to_ask() {
 
 /// GOS-16
 #[test]
-fn peers_that_misbehave_are_shunned_within_thirty_seconds() {
+fn peers_that_repeat_or_garble_are_shunned_and_floods_and_lies_lose_no_payload() {
     let mut network = network(60, 20);
     publish_some(&mut network, 10, Lane::Normal, 100);
     let old = Message::Broadcast(Broadcast {
@@ -214,7 +214,8 @@ fn peers_that_misbehave_are_shunned_within_thirty_seconds() {
         payload: vec![1; 50],
     });
     network.hostile = (10..14).collect();
-    let before = [10, 11, 12, 13].map(|place| network.friends(place));
+    let before = [11, 13].map(|place| (place, network.friends(place)));
+    let mut ids = Vec::new();
     for turn in 0..600_u32 {
         let lie = std::iter::repeat_n(turn.to_le_bytes(), 4).flatten().collect::<Vec<u8>>();
         let lie = MessageId::from_bytes(lie.try_into().unwrap());
@@ -222,9 +223,12 @@ fn peers_that_misbehave_are_shunned_within_thirty_seconds() {
         (0..20).for_each(|_| network.say_all(11, &old.to_bytes()));
         network.say_all(12, &Message::Announce { pull: false, ids: vec![(lie, 0)] }.to_bytes());
         network.say_all(13, &[0xee; 20]);
+        if turn % 20 == 0 && turn < 500 {
+            ids.push(network.publish(20, if turn % 40 == 0 { Lane::Normal } else { Lane::Bulk }, b"news"));
+        }
         network.run(SECOND / 20);
     }
-    for (place, before) in (10..14).zip(before) {
+    for (place, before) in before {
         // A shunned (banned) peer finds new neighbours for a short time. Check only the old ones.
         assert!(!before.is_empty() && network.friends(place).is_disjoint(&before), "{place}");
     }
@@ -234,6 +238,9 @@ fn peers_that_misbehave_are_shunned_within_thirty_seconds() {
         .filter(|place| !network.hostile.contains(place) && !network.friends(*place).is_empty())
         .collect();
     assert_eq!(honest.len(), 56, "no honest peer is shunned");
+    for place in honest.into_iter().filter(|place| *place != 20) {
+        assert!(ids.iter().all(|id| network.nodes[place].delivered.contains_key(id)), "{place}");
+    }
 }
 
 #[test]

@@ -68,7 +68,9 @@ impl Broadcast {
         // what an idle device does, and are hardly more frequent than keep-alives this way.
         let probe_interval = Duration::from_secs(12);
         let config = cs_gossip::Config { validate, probe_interval, ..cs_gossip::Config::default() };
-        let gossip = Gossip::new(config, cx.me, cx.now, seed).expect("the default configuration is valid");
+        let mut gossip = Gossip::new(config, cx.me, cx.now, seed).expect("the configuration is valid");
+        // Each new link is reconciled anyway.
+        gossip.skip_catch_up();
         Self { space, gossip, paced_until: cx.now }
     }
 
