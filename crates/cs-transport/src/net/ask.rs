@@ -11,11 +11,12 @@ use thiserror::Error;
 use tokio::time::timeout;
 
 use super::addresses::canonical;
-use super::connection;
+use super::connection::{self, Link};
 use super::endpoint::Shared;
 use super::event::{Event, RpcToken};
 use super::parking::{self, OpenQuestion};
 use super::rpc::unix_ms;
+use super::stream::{self, STREAM};
 use super::tasks::Tasks;
 use crate::quic::{EarlyGate, HandshakeFacts, Peer};
 use crate::rpc::ReplayWindow;
@@ -170,8 +171,9 @@ pub(crate) async fn handshake(
     let facts = connection.handshake_data().and_then(|facts| facts.downcast::<HandshakeFacts>().ok());
     if facts.is_some_and(|facts| facts.early) {
         tokio::select! {
+            biased;
             _ = complete => {}
-            () = serve(shared.clone(), connection.clone(), true) => {}
+            () = serve(shared.clone(), connection.clone(), None) => {}
         }
     } else {
         let _ = complete.await;
@@ -179,9 +181,9 @@ pub(crate) async fn handshake(
     connection.close_reason().is_none().then_some(())
 }
 
-/// Delivers the peer's questions as requests until the connection ends. `is_early`: the handshake
-/// is not complete, so they may be replayed.
-pub(crate) async fn serve(shared: Arc<Shared>, connection: Connection, is_early: bool) {
+/// Delivers the peer's questions and byte streams until the connection ends. Without `link`, the
+/// handshake is not complete: questions may be replayed, and byte streams are refused.
+pub(crate) async fn serve(shared: Arc<Shared>, connection: Connection, link: Option<Arc<Link>>) {
     let identity = connection.peer_identity().and_then(|identity| identity.downcast::<Peer>().ok());
     let Some(peer) = identity else { return };
     while let Ok((sender, receiver)) = connection.accept_bi().await {
@@ -192,7 +194,7 @@ pub(crate) async fn serve(shared: Arc<Shared>, connection: Connection, is_early:
             peer.node,
             AnswerStream(Some(sender)),
             receiver,
-            is_early,
+            link.clone(),
         ));
     }
 }
@@ -201,18 +203,25 @@ async fn hand_on(
     shared: Arc<Shared>,
     connection: Connection,
     from: NodeId,
-    answer: AnswerStream,
+    mut answer: AnswerStream,
     mut question: RecvStream,
-    is_early: bool,
+    link: Option<Arc<Link>>,
 ) {
     let mut kind = [0];
-    let is_ask = question.read_exact(&mut kind).await.is_ok() && kind == [ASK];
+    if question.read_exact(&mut kind).await.is_err() {
+        return;
+    }
+    if let ([STREAM], Some(link)) = (kind, &link)
+        && let Some(sender) = answer.0.take()
+    {
+        return stream::deliver(&shared, link, sender, question).await;
+    }
     let bytes = match question.read_to_end(MAX_ASK).await {
-        Ok(bytes) if is_ask => Bytes::from(bytes),
+        Ok(bytes) if kind == [ASK] => Bytes::from(bytes),
         _ => return,
     };
     let addr = shared.remote_of(&connection);
-    let token = RpcToken::on_stream(answer, is_early);
+    let token = RpcToken::on_stream(answer, link.is_none());
     if shared.events.try_send(Event::Request { from, addr, bytes, token }) {
         shared.tally.asks.add();
     } else {

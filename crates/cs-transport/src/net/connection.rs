@@ -22,6 +22,7 @@ use super::monitor::{self, Ways};
 use super::parking;
 use super::peers::{Item, Outcome};
 use super::signal::{self, SignalLane};
+use super::stream;
 use super::tail::{self, TAIL_STREAM};
 use super::window::{GRANT_STREAM, Grants, Window};
 use crate::arbiter::Verdict;
@@ -65,7 +66,7 @@ pub(crate) struct Link {
     pub(crate) dialled: bool,
     pub(crate) connection: Connection,
     pub(crate) lanes: Lanes,
-    grants: Grants,
+    pub(crate) grants: Grants,
     pub(crate) signals: SignalLane,
     pub(crate) ways: Ways,
     /// Requests another path.
@@ -201,6 +202,7 @@ fn open(shared: &Shared, connection: Connection, dialled: bool) -> Option<Arc<Li
     });
     // Until now, the connection had the smaller window for unknown peers (TP-9).
     link.connection.set_receive_window(Window::default().bytes());
+    stream::allow(shared, &link);
     link.ways.begin(shared, &link);
     shared.peers().opened(&link);
     Some(link)
@@ -213,7 +215,7 @@ async fn serve(shared: Arc<Shared>, link: Arc<Link>, tasks: JoinSet<()>) {
         monitor::run(&shared, &link).boxed(),
         read_streams(&shared, &link, tasks).boxed(),
         read_datagrams(&shared, &link).boxed(),
-        ask::serve(shared.clone(), link.connection.clone(), false).boxed(),
+        ask::serve(shared.clone(), link.connection.clone(), Some(link.clone())).boxed(),
         parking::when_idle(&shared, &link).boxed(),
         meet::renew_on_demand(&shared, &link).boxed(),
         report_observed(&shared, &link).boxed(),

@@ -2,6 +2,7 @@
 //! share.
 
 use core::net::{IpAddr, SocketAddr};
+use core::sync::atomic::AtomicBool;
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -115,6 +116,7 @@ pub(crate) struct Shared {
     /// Limits the dials that follow a silence.
     pub(crate) redials: Arc<Semaphore>,
     pub(crate) policy: Policy,
+    pub(crate) accepts_streams: AtomicBool,
     /// Wakes the tasks that wait for a session to begin, to be resumed or to end.
     pub(crate) ups: watch::Sender<u64>,
     /// The limits of outgoing bulk messages.
@@ -255,6 +257,7 @@ impl Endpoint {
             servers: Servers::default(),
             redials: Arc::new(Semaphore::new(dial::REDIALS)),
             policy: Policy::new(&config),
+            accepts_streams: AtomicBool::new(false),
             ups: watch::Sender::new(0),
             sending: Arc::new(Pace::new()),
             receiving: Pace::new(),

@@ -13,6 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::ask::AnswerStream;
 use super::report::{NatReport, PathReport};
+use super::stream::Stream;
 use crate::rpc::AnswerSlot;
 use crate::wire::{Lane, MAX_ASK};
 
@@ -120,6 +121,16 @@ pub enum Event {
     AddressObserved {
         /// The reported address.
         addr: SocketAddr,
+    },
+    /// A peer opened a byte stream; see [`Endpoint::accept_streams`](super::Endpoint::accept_streams).
+    /// It can arrive after the `Down` of its session, with the data that was sent before.
+    Stream {
+        /// The ID from `Event::Up`.
+        session: SessionId,
+        /// The peer at its other end.
+        peer: NodeId,
+        /// This end of the stream.
+        stream: Stream,
     },
 }
 

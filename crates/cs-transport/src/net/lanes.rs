@@ -47,6 +47,8 @@ pub(crate) struct Lanes {
     /// The bytes in each queue.
     queued: [Arc<AtomicUsize>; EXPRESS + 1],
     open: Mutex<Open>,
+    /// Each byte stream holds clones until it has ended.
+    streams: Arc<()>,
 }
 
 #[derive(Debug, Default)]
@@ -64,7 +66,13 @@ impl Lanes {
     pub(crate) fn new(connection: Connection, peer: NodeId, pace: Arc<Pace>) -> Self {
         let closing = Arc::new(watch::Sender::new(false));
         let limit = Limit { connection: connection.clone(), peer, pace, closing, turn: Arc::default() };
-        Self { connection, limit, queued: Default::default(), open: Mutex::default() }
+        Self {
+            connection,
+            limit,
+            queued: Default::default(),
+            open: Mutex::default(),
+            streams: Arc::default(),
+        }
     }
 
     /// Returns the bytes that wait for QUIC, in the order of [`Lane`].
@@ -115,9 +123,33 @@ impl Lanes {
         *window = doubled;
     }
 
-    /// Returns whether nothing is queued, and the session is not ending.
+    /// Returns whether nothing is queued, no byte stream is open, and the session is not ending.
     pub(crate) fn is_idle(&self) -> bool {
-        self.queued() == [0; 4] && !self.lock().closed
+        self.queued() == [0; 4] && Arc::strong_count(&self.streams) == 1 && !self.lock().closed
+    }
+
+    /// Runs the task that ends a byte stream, so that [`Self::finish`] waits for it. Returns what the
+    /// stream must hold while it is open, or `None` if the session is ending.
+    pub(crate) fn adopt(&self, task: impl Future<Output = bool> + Send + 'static) -> Option<Arc<()>> {
+        let mut open = self.lock();
+        if open.closed {
+            return None;
+        }
+        // A finished task takes memory until it is joined.
+        while let Some(is_acknowledged) = open.writers.try_join_next() {
+            open.is_in_doubt |= !matches!(is_acknowledged, Ok(true));
+        }
+        let held = self.streams.clone();
+        open.writers.spawn(async move {
+            let _held = held;
+            task.await
+        });
+        Some(self.streams.clone())
+    }
+
+    /// Returns a value that becomes `true` when [`Self::finish`] is called.
+    pub(crate) fn closing(&self) -> watch::Receiver<bool> {
+        self.limit.closing.subscribe()
     }
 
     /// Sends Resume. [`Self::finish`] waits for it too, because the peer reads no lane before it.

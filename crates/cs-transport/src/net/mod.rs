@@ -49,6 +49,7 @@ mod signal;
 mod socket;
 #[cfg(test)]
 mod speed;
+mod stream;
 mod stun;
 mod system;
 mod tail;
@@ -78,6 +79,7 @@ pub use report::{
 };
 pub use rpc::RpcError;
 pub use servers::TurnServer;
+pub use stream::Stream;
 
 pub use crate::turn::server::ServerCounters as RelayCounters;
 pub use crate::wire::Lane;

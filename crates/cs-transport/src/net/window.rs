@@ -57,6 +57,12 @@ impl Window {
 pub(crate) struct Grants(Mutex<Usage>);
 
 impl Grants {
+    /// Gives the connection the largest window at once, so that unread byte streams seldom fill it.
+    pub(crate) fn open_wide(&self, connection: &Connection) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_wide = true;
+        connection.set_receive_window(Window::MAX.bytes());
+    }
+
     /// Counts a bulk message that was passed on to the application. `path` returns the path in use.
     pub(crate) async fn delivered(
         &self,
@@ -68,7 +74,7 @@ impl Grants {
         {
             let mut usage = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             let Some(window) = usage.add(Instant::now(), bytes, rtt) else { return };
-            connection.set_receive_window(window.bytes());
+            connection.set_receive_window(if usage.is_wide { Window::MAX } else { window }.bytes());
             connection.set_max_concurrent_uni_streams(window.streams());
         }
         // This fails if the connection has ended, or if the peer does not know grants.
@@ -79,6 +85,7 @@ impl Grants {
 #[derive(Debug, Default)]
 struct Usage {
     window: Window,
+    is_wide: bool,
     /// When the window was last used up, and the bytes since then.
     used_up_at: Option<Instant>,
     bytes: usize,

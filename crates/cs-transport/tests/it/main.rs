@@ -16,6 +16,7 @@ mod punch;
 mod quic;
 mod scenarios;
 mod signals;
+mod streams;
 #[cfg(feature = "tls")]
 mod tls;
 mod turn;

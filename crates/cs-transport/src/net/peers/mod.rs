@@ -104,6 +104,11 @@ impl Peers {
         Some(if is_flushed { Vec::new() } else { vec![(session, peer)] })
     }
 
+    pub(crate) fn peer_of(&self, session: SessionId) -> Option<NodeId> {
+        let live = self.session(session).map(|link| link.peer.node);
+        live.or_else(|| self.parking.session(session).map(|parked| parked.peer.node))
+    }
+
     /// Returns whether no other session has replaced that of `link`.
     fn is_current(&self, link: &Link) -> bool {
         self.session_with(&link.peer.node) == Some(link.session())
