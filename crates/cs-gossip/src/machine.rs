@@ -265,7 +265,7 @@ impl Gossip {
     /// # Errors
     /// [`Refused::TooLarge`], [`Refused::Left`] or [`Refused::Congested`]. Nothing was sent.
     pub fn publish(&mut self, now: Duration, lane: Lane, payload: Vec<u8>) -> Result<MessageId, Refused> {
-        self.broadcast(now, lane, payload, None)
+        self.broadcast(now, lane, payload, None, None)
     }
 
     /// Publishes a payload that expires after `lifetime`, at most [`Config::cache_limit`]. After
@@ -280,7 +280,27 @@ impl Gossip {
         payload: Vec<u8>,
         lifetime: Duration,
     ) -> Result<MessageId, Refused> {
-        self.broadcast(now, lane, payload, Some(lifetime))
+        self.broadcast(now, lane, payload, Some(lifetime), None)
+    }
+
+    /// Publishes a payload with a nonce of the caller's choice. The ID then depends only on this node,
+    /// the nonce, the lane and the payload, and a second call with the same values sends nothing.
+    ///
+    /// Use it for signed payloads. Receivers can compute the ID by [`wire::Broadcast::id`], and reject
+    /// a payload that another peer has published again under a new ID.
+    ///
+    /// [`wire::Broadcast::id`]: crate::wire::Broadcast::id
+    ///
+    /// # Errors
+    /// The same as [`publish`](Self::publish).
+    pub fn publish_with_nonce(
+        &mut self,
+        now: Duration,
+        lane: Lane,
+        payload: Vec<u8>,
+        nonce: u64,
+    ) -> Result<MessageId, Refused> {
+        self.broadcast(now, lane, payload, None, Some(nonce))
     }
 
     fn broadcast(
@@ -289,9 +309,10 @@ impl Gossip {
         lane: Lane,
         payload: Vec<u8>,
         lifetime: Option<Duration>,
+        nonce: Option<u64>,
     ) -> Result<MessageId, Refused> {
         self.advance(now);
-        let published = self.tree.publish(&mut self.core, &self.members, lane, payload, lifetime);
+        let published = self.tree.publish(&mut self.core, &self.members, lane, payload, lifetime, nonce);
         self.settle();
         published
     }

@@ -73,6 +73,7 @@ impl Tree {
         lane: Lane,
         payload: Vec<u8>,
         lifetime: Option<Duration>,
+        nonce: Option<u64>,
     ) -> Result<MessageId, Refused> {
         if payload.len() > core.config.payload_bytes {
             return Err(Refused::TooLarge);
@@ -90,10 +91,13 @@ impl Tree {
             lifetime.map_or(0, |span| u32::try_from(span.as_millis()).unwrap_or(u32::MAX).max(1));
         let is_small = lane == Lane::Normal && payload.len() <= core.config.push_bytes;
         let tree = if is_small { survey::tree(core, members) } else { 0 };
-        let (way, nonce) = (Way::Pushed, core.nonce());
+        let (is_chosen, way) = (nonce.is_some(), Way::Pushed);
+        let nonce = nonce.unwrap_or_else(|| core.nonce());
         let broadcast = Broadcast { origin: core.me, nonce, lane, hops: 0, way, tree, lifetime_ms, payload };
         let id = broadcast.id();
-        self.seen.insert(id);
+        if !self.seen.insert(id) && is_chosen {
+            return Ok(id);
+        }
         if is_small {
             core.routes.count(core.now);
         }

@@ -157,6 +157,17 @@ fn an_id_depends_only_on_publisher_nonce_lane_and_payload() {
     assert_eq!(Broadcast { hops: 9, way: Way::Pulled, ..one.clone() }.id(), one.id());
 }
 
+/// GOS-7
+#[test]
+fn a_payload_with_a_chosen_nonce_has_a_known_id_and_is_sent_once() {
+    let mut bench = Bench::with_neighbours(Config::default(), 1);
+    let id = Broadcast { origin: node_id(0), ..broadcast(Lane::Urgent, b"x") }.id();
+    for _ in 0..2 {
+        assert_eq!(bench.gossip.publish_with_nonce(bench.now, Lane::Urgent, b"x".to_vec(), 1), Ok(id));
+    }
+    assert_eq!(bench.gossip.counters().pushed, 1);
+}
+
 /// GOS-8: old broadcasts are still recognised.
 #[test]
 fn a_duplicate_is_never_delivered_again_however_old() {
