@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::connection::{self, Link};
-use super::endpoint::Shared;
+use super::endpoint::{Endpoint, Shared};
 use super::event::{DialFault, DialId, Event};
 use super::meet;
 use super::peers::Begun;
@@ -36,12 +36,26 @@ const DECISION: Duration = Duration::from_secs(5);
 
 /// Starts a dial. If one to this peer is under way, the addresses are added to that dial instead.
 pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, addrs: Vec<SocketAddr>, via: Vec<Via>) -> DialId {
+    begin(shared, Sought { peer, addrs, via, doubts_session: false })
+}
+
+impl Endpoint {
+    /// Dials like [`Self::dial`], but also if there is a session with `peer`. Use it if that session
+    /// does not answer, and the peer may have restarted at another address. If it has, a new session
+    /// replaces the old one. Otherwise the old one stays, and the dial fails.
+    pub fn redial(&self, peer: NodeId, addrs: Vec<SocketAddr>, via: Vec<Via>) -> DialId {
+        begin(self.shared(), Sought { peer, addrs, via, doubts_session: true })
+    }
+}
+
+fn begin(shared: &Arc<Shared>, sought: Sought) -> DialId {
+    let peer = sought.peer;
     let (dial, begun) = shared.peers().start_dial(peer);
     if let Some(begun) = begun {
-        shared.tasks.spawn(run(shared.clone(), dial, Sought { peer, addrs, via }, begun));
+        shared.tasks.spawn(run(shared.clone(), dial, sought, begun));
     } else if let Some(more) = shared.peers().dialling(&peer) {
         // An error means that the dial has just ended, and needs no more addresses.
-        addrs.into_iter().for_each(|addr| _ = more.send(addr));
+        sought.addrs.into_iter().for_each(|addr| _ = more.send(addr));
     }
     dial
 }
@@ -75,6 +89,8 @@ struct Sought {
     peer: NodeId,
     addrs: Vec<SocketAddr>,
     via: Vec<Via>,
+    /// Whether to dial although there is a session. The arbiter then keeps one of the two (TP-7).
+    doubts_session: bool,
 }
 
 /// Dials until there is a session, or until no address is left. A new session drops the other end
@@ -100,7 +116,7 @@ async fn attempt(
     if peer == shared.me {
         return DialFault::Myself;
     }
-    if let Some(session) = shared.peers().lasting_session_with(&peer) {
+    if let Some(session) = shared.peers().lasting_session_with(&peer).filter(|_| !sought.doubts_session) {
         return DialFault::AlreadyUp(session);
     }
     let connection = match race_in_time(shared, sought, more).await {
@@ -124,7 +140,7 @@ pub(crate) async fn connection_to(
     addrs: Vec<SocketAddr>,
 ) -> Result<Connection, DialFault> {
     let (_, more) = mpsc::unbounded_channel();
-    race_in_time(shared, Sought { peer, addrs, via: Vec::new() }, more).await
+    race_in_time(shared, Sought { peer, addrs, via: Vec::new(), doubts_session: false }, more).await
 }
 
 /// Runs [`race`] within the time limit of a dial, and notes the result.
@@ -149,7 +165,7 @@ async fn race(
     sought: Sought,
     mut more: mpsc::UnboundedReceiver<SocketAddr>,
 ) -> Result<Connection, DialFault> {
-    let Sought { peer, addrs, via } = sought;
+    let Sought { peer, addrs, via, .. } = sought;
     let mut seen = BTreeSet::new();
     let name = peer.to_string();
     let one = |address, after| attempt_one(shared, peer, &name, address, after);

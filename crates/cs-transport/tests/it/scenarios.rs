@@ -151,6 +151,19 @@ async fn nodes_that_dial_each_other_at_once_end_up_with_one_session() {
 }
 
 #[tokio::test]
+async fn a_redial_replaces_the_session_of_a_peer_that_runs_at_another_address_now() {
+    let (mut one, mut old) = (Node::new(1).await, Node::new(2).await);
+    let (session, _) = connected(&mut one, &mut old).await;
+    let new = Node::new(2).await;
+    one.endpoint.redial(new.id, vec![new.addr], vec![]);
+    let events = [one.next().await, one.next().await];
+    assert!(events.iter().any(|event| matches!(event, Event::Up { addr, .. } if *addr == new.addr)));
+    assert!(
+        events.iter().any(|event| matches!(event, Event::Down { session: ended, .. } if *ended == session))
+    );
+}
+
+#[tokio::test]
 async fn a_second_dial_returns_the_existing_session() {
     let (mut low, mut high) = pair().await;
     let (session, _) = connected(&mut low, &mut high).await;
