@@ -13,6 +13,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("cs-transport", &["cs-identity", "cs-crypto"]),
     ("cs-dht", &["cs-identity"]),
     ("cs-gossip", &["cs-identity"]),
+    ("cs-net", &["cs-identity", "cs-transport", "cs-dht", "cs-gossip"]),
     ("cs-crdt", &[]),
     ("cs-store", &["cs-identity"]),
     ("cs-erasure", &[]),

@@ -1,0 +1,23 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+#![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
+
+mod builder;
+mod connect;
+mod directory;
+mod driver;
+mod error;
+mod net;
+mod sessions;
+mod stream;
+mod ticket;
+mod topic;
+pub mod wire;
+
+pub use builder::{Builder, generate_key};
+pub use cs_identity::{NodeId, SecretKey};
+pub use error::Error;
+pub use net::Net;
+pub use stream::{Listener, Stream};
+pub use ticket::Ticket;
+pub use topic::{Message, Sender, Topic};

@@ -1,0 +1,116 @@
+//! The stream between two nodes of a topic. It carries gossip messages, each after its length.
+
+use core::time::Duration;
+use std::io;
+
+use cs_identity::NodeId;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, split};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::sleep;
+
+use crate::stream::Channel;
+use crate::wire::MAX_SIGNED;
+
+/// Most bytes of a gossip message: a payload and its header.
+const MAX_FRAME: usize = MAX_SIGNED + 128;
+/// Messages that are written at a time.
+const BATCH: usize = 64;
+/// How long the peer may take to read the rest, and to end its side.
+const FAREWELL: Duration = Duration::from_secs(5);
+
+/// The topic's end of a link. Dropping it ends the stream after the queued messages.
+#[derive(Debug)]
+pub(super) struct Link {
+    /// Distinguishes it from earlier links to the same peer.
+    pub(super) number: u64,
+    pub(super) is_opened_here: bool,
+    /// Bytes that the stream has not taken yet.
+    pub(super) queued: usize,
+    frames: mpsc::UnboundedSender<Vec<u8>>,
+    _open: oneshot::Sender<()>,
+}
+
+/// What a link reports, with its peer and number.
+pub(super) type Report = (NodeId, u64, News);
+
+#[derive(Debug)]
+pub(super) enum News {
+    Read(Vec<u8>),
+    /// The stream has taken this many bytes.
+    Written(usize),
+    /// Nothing more can be read.
+    Ended,
+}
+
+impl Link {
+    /// Returns a link, and the future that runs it. That returns whether the peer ended its side in order.
+    pub(super) fn new(
+        channel: Channel,
+        number: u64,
+        is_opened_here: bool,
+        reports: mpsc::Sender<Report>,
+    ) -> (Self, impl Future<Output = bool> + use<>) {
+        let ((frames, queue), (open, dropped)) = (mpsc::unbounded_channel(), oneshot::channel());
+        let run = async move {
+            let Channel { stream, peer, _lease } = channel;
+            let (mut reader, mut writer) = split(stream);
+            let reading = async {
+                let read = read(&mut reader, &reports, (peer, number)).await;
+                let _ = reports.send((peer, number, News::Ended)).await;
+                read.is_ok()
+            };
+            let writing = write(&mut writer, queue, &reports, (peer, number));
+            let is_in_order = tokio::select! {
+                (is_read, _) = async { tokio::join!(reading, writing) } => is_read,
+                () = async { _ = dropped.await; sleep(FAREWELL).await } => false,
+            };
+            // All has been acknowledged, or never will be. The node's close must not wait for it.
+            reader.unsplit(writer).abort();
+            is_in_order
+        };
+        (Self { number, is_opened_here, queued: 0, frames, _open: open }, run)
+    }
+
+    pub(super) fn send(&mut self, message: Vec<u8>) {
+        self.queued += message.len();
+        // An error means that the stream is broken, which its reader notices too.
+        let _ = self.frames.send(message);
+    }
+}
+
+async fn read(
+    stream: impl AsyncRead + Unpin,
+    reports: &mpsc::Sender<Report>,
+    (peer, number): (NodeId, u64),
+) -> io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    while !stream.fill_buf().await?.is_empty() {
+        let length = usize::from(stream.read_u16().await?);
+        if length > MAX_FRAME {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        let mut message = vec![0; length];
+        stream.read_exact(&mut message).await?;
+        let _ = reports.send((peer, number, News::Read(message))).await;
+    }
+    Ok(())
+}
+
+async fn write(
+    mut stream: impl AsyncWrite + Unpin,
+    mut queue: mpsc::UnboundedReceiver<Vec<u8>>,
+    reports: &mpsc::Sender<Report>,
+    (peer, number): (NodeId, u64),
+) -> io::Result<()> {
+    let mut messages = Vec::new();
+    while queue.recv_many(&mut messages, BATCH).await > 0 {
+        let (length, mut frames) = (messages.iter().map(Vec::len).sum(), Vec::new());
+        for message in messages.drain(..) {
+            frames.extend((message.len() as u16).to_be_bytes());
+            frames.extend(message);
+        }
+        stream.write_all(&frames).await?;
+        let _ = reports.send((peer, number, News::Written(length))).await;
+    }
+    stream.shutdown().await
+}

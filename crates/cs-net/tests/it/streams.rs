@@ -1,0 +1,159 @@
+//! Connecting, byte streams, and the end of a node.
+
+use std::io::ErrorKind;
+use std::net::UdpSocket;
+use std::time::Duration;
+
+use cs_net::{Error, Net};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+use crate::{builder, node, soon, tasks};
+
+/// Answers each stream with its own bytes, until the node is closed.
+pub(crate) fn echo(net: &Net) -> tokio::task::JoinHandle<()> {
+    let mut listener = net.listen("echo").unwrap();
+    tokio::spawn(async move {
+        while let Some(mut stream) = listener.accept().await {
+            let byte = stream.read_u8().await.unwrap();
+            stream.write_u8(byte).await.unwrap();
+        }
+    })
+}
+
+pub(crate) async fn ping(from: &Net, to: impl Into<cs_net::Ticket>) {
+    let mut stream = from.connect(to, "echo").await.unwrap();
+    stream.write_u8(7).await.unwrap();
+    let mut answer = Vec::new();
+    soon(stream.read_to_end(&mut answer)).await.unwrap();
+    assert_eq!(answer, [7]);
+}
+
+#[tokio::test]
+async fn a_writer_waits_for_its_reader_and_a_close_delivers_the_rest() {
+    let (alice, bob) = (node(1).await, node(2).await);
+    let (mut listener, _echo) = (bob.listen("data").unwrap(), echo(&bob));
+    let data: Vec<u8> = (0..3_000_000_u32).map(|place| (place % 251) as u8).collect();
+    let mut here = alice.connect(bob.ticket(), "data").await.unwrap();
+    let mut there = listener.accept().await.unwrap();
+    assert_eq!((here.peer(), there.peer()), (bob.id(), alice.id()));
+
+    let mut rest = &data[..];
+    assert!(timeout(Duration::from_millis(300), here.write_all_buf(&mut rest)).await.is_err());
+    ping(&alice, bob.id()).await;
+    let mut read = vec![0; 2_500_000];
+    soon(async { tokio::try_join!(here.write_all(rest), there.read_exact(&mut read)) }).await.unwrap();
+    alice.close().await.unwrap();
+    there.read_to_end(&mut read).await.unwrap();
+    assert!(read == data);
+}
+
+#[tokio::test]
+async fn wrong_calls_return_their_errors() {
+    let (alice, bob) = (node(1).await, node(2).await);
+    let (listener, _topic) = (bob.listen("a").unwrap(), bob.topic("b", []).unwrap());
+    assert!(matches!(bob.listen("a"), Err(Error::InUse)));
+    assert!(matches!(bob.topic("b", []), Err(Error::InUse)));
+    assert!(matches!(bob.listen(&"x".repeat(256)), Err(Error::TooLong)));
+    assert!(
+        matches!(alice.connect(bob.ticket(), "b").await, Err(Error::Refused)),
+        "a topic is not a protocol"
+    );
+    assert!(matches!(alice.connect(alice.ticket(), "a").await, Err(Error::Unreachable)));
+    drop(listener);
+    assert!(matches!(alice.connect(bob.ticket(), "a").await, Err(Error::Refused)));
+    bob.listen("a").unwrap();
+    let taken = Net::builder().address(bob.ticket().addrs()[0]).bind().await;
+    assert!(matches!(taken, Err(Error::Io(error)) if error.kind() == ErrorKind::AddrInUse));
+}
+
+#[tokio::test]
+async fn a_close_leaves_nothing_and_ends_every_handle() {
+    let (alice, bob) = (node(1).await, node(2).await);
+    let (mut listener, mut topic) = (alice.listen("a").unwrap(), alice.topic("t", []).unwrap());
+    let (mut stream, theirs) =
+        (bob.connect(alice.ticket(), "a").await.unwrap(), bob.topic("t", [alice.ticket()]).unwrap());
+    let _accepted = listener.accept().await.unwrap();
+    soon(theirs.joined()).await.unwrap();
+    let (waiting, closed) = tokio::join!(alice.connect(crate::key(9).node_id(), "a"), alice.close());
+    assert!(matches!((waiting, closed, alice.close().await), (Err(Error::Closed), Ok(()), Ok(()))));
+    UdpSocket::bind(alice.ticket().addrs()[0]).expect("the port is free");
+    assert!(listener.accept().await.is_none() && topic.recv().await.is_none());
+    assert!(matches!(
+        (topic.send("x").await, topic.joined().await),
+        (Err(Error::Closed), Err(Error::Closed))
+    ));
+    assert!(matches!((alice.listen("b"), alice.topic("b", [])), (Err(Error::Closed), Err(Error::Closed))));
+    assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
+    bob.close().await.unwrap();
+    assert_eq!(tasks(), 0);
+}
+
+#[tokio::test]
+async fn a_node_runs_until_its_last_handle_is_dropped() {
+    let (alice, bob) = (node(1).await, node(2).await);
+    let (ticket, mut listener) = (bob.ticket(), bob.listen("a").unwrap());
+    drop(bob);
+    let mut stream = alice.connect(ticket, "a").await.unwrap();
+    drop(alice);
+    stream.write_all(b"last words").await.unwrap();
+    drop(stream);
+    let mut text = String::new();
+    listener.accept().await.unwrap().read_to_string(&mut text).await.unwrap();
+    assert_eq!(text, "last words");
+    drop(listener);
+    soon(async {
+        while tasks() > 0 {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn nodes_with_different_bootstrap_nodes_connect_by_id_also_after_a_restart() {
+    let first = node(1).await;
+    let second = builder(2).bootstrap(first.ticket()).relay().bind().await.unwrap();
+    let _echo = echo(&first);
+    ping(&second, first.id()).await;
+    let alice = builder(3).bootstrap(first.ticket()).bind().await.unwrap();
+    let mut old_ticket = None;
+    for _ in 0..2 {
+        let bob = builder(4).bootstrap(second.ticket()).bind().await.unwrap();
+        let _echo = echo(&bob);
+        ping(&alice, old_ticket.replace(bob.ticket()).unwrap_or_else(|| bob.id().into())).await;
+        bob.close().await.unwrap();
+    }
+}
+
+/// Runs a node on a runtime of its own, which can be dropped as if the process were killed.
+pub(crate) fn mortal(seed: u8) -> (tokio::runtime::Runtime, Net) {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let net = runtime.block_on(async {
+        let net = node(seed).await;
+        echo(&net);
+        net
+    });
+    (runtime, net)
+}
+
+#[test]
+fn a_peer_that_was_killed_is_reached_at_its_new_address() {
+    let ((here, alice), (there, bob)) = (mortal(1), mortal(2));
+    here.block_on(ping(&alice, bob.ticket()));
+    drop(there);
+    let (_there, bob) = mortal(2);
+    here.block_on(ping(&alice, bob.ticket()));
+}
+
+#[test]
+fn a_close_fails_if_a_killed_peer_lacks_data() {
+    let ((here, alice), (there, bob)) = (mortal(1), mortal(2));
+    let _listener = bob.listen("a").unwrap();
+    let mut stream = here.block_on(alice.connect(bob.ticket(), "a")).unwrap();
+    drop(there);
+    here.block_on(async {
+        stream.write_all(b"lost").await.unwrap();
+        assert!(matches!(alice.close().await, Err(Error::Undelivered)));
+    });
+}
