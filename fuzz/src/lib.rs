@@ -23,6 +23,8 @@ pub mod keeper;
 pub mod laws;
 #[cfg(feature = "merge")]
 pub mod merge;
+#[cfg(feature = "net")]
+pub mod net;
 #[cfg(feature = "proto")]
 pub mod proto;
 #[cfg(feature = "shard")]
@@ -76,6 +78,8 @@ pub fn targets() -> impl Iterator<Item = &'static Target> {
         keeper::TARGETS,
         #[cfg(feature = "merge")]
         merge::TARGETS,
+        #[cfg(feature = "net")]
+        net::TARGETS,
         #[cfg(feature = "proto")]
         proto::TARGETS,
         #[cfg(feature = "shard")]
