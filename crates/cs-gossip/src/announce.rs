@@ -1,8 +1,8 @@
 //! Collects the announcements for each neighbour, and drops none of them (GOS-10, GOS-20).
 //!
-//! An announcement usually waits a few milliseconds for others. If the queue to the neighbour is full
-//! then, the node *owes* it: it notes only a range of numbers in the cache, and announces that range
-//! when there is room. A catch-up is the range of the whole cache.
+//! An announcement usually waits a few milliseconds for others. If the queue to the neighbour is
+//! full then, the node *owes* it: it notes only a range of numbers in the cache, and announces that
+//! range when there is room. A catch-up is the range of the whole cache.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -44,7 +44,8 @@ impl Announcements {
         set_timer(core, members);
     }
 
-    /// Announces these broadcasts of the cache as soon as there is room. The peer must request them.
+    /// Announces these broadcasts of the cache as soon as there is room. The peer must request
+    /// them.
     pub(crate) fn owe(&mut self, core: &mut Core, members: &Membership, peer: NodeId, numbers: Range<u64>) {
         let owed = self.owed.entry(peer).or_insert(numbers.clone());
         *owed = owed.start.min(numbers.start)..owed.end.max(numbers.end);

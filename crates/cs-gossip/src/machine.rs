@@ -182,9 +182,9 @@ pub struct Counters {
 /// `None`. Equal seeds and inputs give equal outputs. If the clock goes back, the node assumes that
 /// no time has passed.
 ///
-/// Memory: [`Config::cache_bytes`] for at most 16,384 payloads, and about 300 bytes for each of them.
-/// Up to a megabyte of IDs after a hundred thousand broadcasts, and a few hundred bytes for each
-/// known peer. Announcements that wait take up to 600 kB for each neighbour.
+/// Memory: [`Config::cache_bytes`] for at most 16,384 payloads, and about 300 bytes for each of
+/// them. Up to a megabyte of IDs after a hundred thousand broadcasts, and a few hundred bytes for
+/// each known peer. Announcements that wait take up to 600 kB for each neighbour.
 ///
 /// ```
 /// use cs_gossip::{Config, Event, Gossip, Input, Lane, Output};
@@ -233,8 +233,9 @@ impl Gossip {
     /// Creates a node without neighbours. `seed` is the only source of randomness. It need not be
     /// secret, but must differ between nodes.
     ///
-    /// It should also differ between starts. Otherwise a payload can count as a duplicate of an equal
-    /// one from an earlier start. That needs the same time since the start, and no new ping of a peer.
+    /// It should also differ between starts. Otherwise a payload can count as a duplicate of an
+    /// equal one from an earlier start. That needs the same time since the start, and no new ping
+    /// of a peer.
     ///
     /// # Errors
     /// [`ConfigError`] if a setting is out of its range.
@@ -283,11 +284,12 @@ impl Gossip {
         self.broadcast(now, lane, payload, Some(lifetime), None)
     }
 
-    /// Publishes a payload with a nonce of the caller's choice. The ID then depends only on this node,
-    /// the nonce, the lane and the payload, and a second call with the same values sends nothing.
+    /// Publishes a payload with a nonce of the caller's choice. The ID then depends only on this
+    /// node, the nonce, the lane and the payload, and a second call with the same values sends
+    /// nothing.
     ///
-    /// Use it for signed payloads. Receivers can compute the ID by [`wire::Broadcast::id`], and reject
-    /// a payload that another peer has published again under a new ID.
+    /// Use it for signed payloads. Receivers can compute the ID by [`wire::Broadcast::id`], and
+    /// reject a payload that another peer has published again under a new ID.
     ///
     /// [`wire::Broadcast::id`]: crate::wire::Broadcast::id
     ///

@@ -26,8 +26,8 @@ pub(crate) struct Standing {
 }
 
 impl Standing {
-    /// Adds misbehaviour. `broadcasts` is the number that this node has seen so far. Returns whether
-    /// the peer has reached the limit.
+    /// Adds misbehaviour. `broadcasts` is the number that this node has seen so far. Returns
+    /// whether the peer has reached the limit.
     pub(crate) fn note(&mut self, now: Duration, misdeed: Misdeed, broadcasts: u64) -> bool {
         match misdeed {
             Misdeed::Invalid => self.add(now, INVALID),

@@ -107,8 +107,8 @@ impl Tree {
         Ok(id)
     }
 
-    /// Handles a payload. The first time, it is delivered and forwarded. `is_transfer`: it arrived in
-    /// chunks.
+    /// Handles a payload. The first time, it is delivered and forwarded. `is_transfer`: it arrived
+    /// in chunks.
     pub(crate) fn broadcast(
         &mut self,
         core: &mut Core,

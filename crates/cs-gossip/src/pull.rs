@@ -15,8 +15,8 @@
 //! **From which peer** (GOS-11): a *holder* is a peer that announced the broadcast. The holder with
 //! the fewest hops is asked first, and the round trip breaks ties. If the answer is late, the node
 //! asks the next holder. After the last holder, it asks all of them again and waits twice as long,
-//! up to an eighth of `cache_limit`. It stops when the last announcement is `cache_limit` old, since
-//! the holders have dropped the broadcast by then.
+//! up to an eighth of `cache_limit`. It stops when the last announcement is `cache_limit` old,
+//! since the holders have dropped the broadcast by then.
 //!
 //! **How many**: only 512 broadcasts that one peer announced are awaited at a time. Further
 //! announcements of a neighbour are *deferred* until some of those have arrived.

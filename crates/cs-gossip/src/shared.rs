@@ -165,8 +165,8 @@ impl Core {
         self.stirred = (self.stirred ^ u64::from(token)).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(32);
     }
 
-    /// A nonce for a broadcast. After a restart with the same seed, it still differs from the earlier
-    /// ones, unless the timing and the peers' pings are the same too (GOS-7).
+    /// A nonce for a broadcast. After a restart with the same seed, it still differs from the
+    /// earlier ones, unless the timing and the peers' pings are the same too (GOS-7).
     pub(crate) fn nonce(&mut self) -> u64 {
         self.random() ^ self.stirred ^ self.now.saturating_sub(self.started_at).as_nanos() as u64
     }

@@ -45,9 +45,9 @@ impl Builder {
         self
     }
 
-    /// Adds a node that everybody can reach. This node joins the DHT through it, and keeps a session
-    /// with it, so that peers can connect through NATs. It also uses the node's [relay](Self::relay).
-    /// The first three appear in this node's ticket. Default: none.
+    /// Adds a node that everybody can reach. This node joins the DHT through it, and keeps a
+    /// session with it, so that peers can connect through NATs. It also uses the node's
+    /// [relay](Self::relay). The first three appear in this node's ticket. Default: none.
     pub fn bootstrap(mut self, node: Ticket) -> Self {
         self.bootstrap.push(node);
         self

@@ -1,7 +1,8 @@
 //! Reaches a peer, and opens a stream to it.
 //!
 //! A dial tries the addresses of the ticket, and asks other nodes to forward signals for hole
-//! punching. If that fails or takes long, the peer's current ticket is looked up in the DHT, and dialled too.
+//! punching. If that fails or takes long, the peer's current ticket is looked up in the DHT, and
+//! dialled too.
 
 use core::net::SocketAddr;
 use core::time::Duration;

@@ -17,7 +17,8 @@ use crate::{Builder, Error, Listener, Stream, Ticket, Topic, connect, topic};
 /// A node on the network. Clones are cheap, and are the same node.
 ///
 /// The node runs until [`close`](Self::close). It also closes, in the background, when all its
-/// handles are dropped: each `Net`, [`Listener`], [`Stream`], [`Topic`] and [`Sender`](crate::Sender).
+/// handles are dropped: each `Net`, [`Listener`], [`Stream`], [`Topic`] and
+/// [`Sender`](crate::Sender).
 #[derive(Clone)]
 pub struct Net {
     pub(crate) shared: Arc<Shared>,
@@ -51,19 +52,20 @@ impl Net {
         self.shared.endpoint.node_id()
     }
 
-    /// Returns what others need to reach this node. It names the addresses of all interfaces that the
-    /// node listens on. After a change of address, it works only if both sides share a DHT.
+    /// Returns what others need to reach this node. It names the addresses of all interfaces that
+    /// the node listens on. After a change of address, it works only if both sides share a DHT.
     #[must_use]
     pub fn ticket(&self) -> Ticket {
         self.shared.ticket()
     }
 
-    /// Opens a stream to a peer that [listens](Self::listen) for `protocol`. `peer` is a [`Ticket`],
-    /// or a [`NodeId`] that is looked up in the DHT. All streams to a peer share one session.
+    /// Opens a stream to a peer that [listens](Self::listen) for `protocol`. `peer` is a
+    /// [`Ticket`], or a [`NodeId`] that is looked up in the DHT. All streams to a peer share one
+    /// session.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] after trying for 20 s, also if the peer accepts no more streams for that
-    /// long. [`Error::Refused`], [`Error::TooLong`] and [`Error::Closed`].
+    /// [`Error::Unreachable`] after trying for 20 s, also if the peer accepts no more streams for
+    /// that long. [`Error::Refused`], [`Error::TooLong`] and [`Error::Closed`].
     pub async fn connect(&self, peer: impl Into<Ticket>, protocol: &str) -> Result<Stream, Error> {
         let (peer, opening) = (peer.into(), Opening::protocol(protocol).ok_or(Error::TooLong)?);
         let channel = tokio::select! {
@@ -89,21 +91,22 @@ impl Net {
     /// and name only peers that may learn it.
     ///
     /// # Errors
-    /// [`Error::InUse`], [`Error::TooLong`], [`Error::Closed`], and [`Error::Io`] without random bytes.
+    /// [`Error::InUse`], [`Error::TooLong`], [`Error::Closed`], and [`Error::Io`] without random
+    /// bytes.
     pub fn topic(&self, name: &str, peers: impl IntoIterator<Item = Ticket>) -> Result<Topic, Error> {
         topic::join(self, Opening::topic(name).ok_or(Error::TooLong)?, peers.into_iter().collect())
     }
 
-    /// Delivers what was sent, leaves all topics, ends all streams, and stops the node. Afterwards its
-    /// ports are free and its tasks have ended, even if handles remain.
+    /// Delivers what was sent, leaves all topics, ends all streams, and stops the node. Afterwards
+    /// its ports are free and its tasks have ended, even if handles remain.
     ///
-    /// It usually takes a few round trips, and at most about 20 s. If the call is cancelled, the node
-    /// closes in the background. Further calls return the same result.
+    /// It usually takes a few round trips, and at most about 20 s. If the call is cancelled, the
+    /// node closes in the background. Further calls return the same result.
     ///
     /// # Errors
     /// [`Error::Undelivered`] in three cases:
-    /// - A connected peer did not acknowledge the data of a stream. If a peer was lost earlier, only
-    ///   the stream's own `shutdown` reports that.
+    /// - A connected peer did not acknowledge the data of a stream. If a peer was lost earlier,
+    ///   only the stream's own `shutdown` reports that.
     /// - No neighbour has taken a message that this node sent to a topic in the last minute.
     /// - It sent such a message, and none of its last neighbours confirmed that it had read all.
     pub async fn close(&self) -> Result<(), Error> {

@@ -80,8 +80,8 @@ impl Sessions {
         all.into_iter().map(|(_, peer)| peer).take(count)
     }
 
-    /// Removes the sessions that this node dialled, and has not used since the last call. Those that
-    /// peers dialled stay, since this node may be their bootstrap node.
+    /// Removes the sessions that this node dialled, and has not used since the last call. Those
+    /// that peers dialled stay, since this node may be their bootstrap node.
     pub(crate) fn take_idle(&mut self) -> Vec<SessionId> {
         let mut idle = Vec::new();
         self.by_peer.retain(|_, session| {

@@ -25,8 +25,8 @@ const OPENING: Duration = crate::connect::LIMIT;
 /// An encrypted, reliable byte stream to a peer, in both directions.
 ///
 /// A write waits while the peer has 1 MiB unread. `shutdown` ends the sending direction, and waits
-/// until the peer has acknowledged all or has dropped its end. After a drop, the rest is still sent.
-/// A read fails if the connection is lost before the peer has ended the stream.
+/// until the peer has acknowledged all or has dropped its end. After a drop, the rest is still
+/// sent. A read fails if the connection is lost before the peer has ended the stream.
 #[derive(Debug)]
 pub struct Stream {
     channel: Channel,

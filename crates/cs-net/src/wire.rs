@@ -3,7 +3,8 @@
 use cs_identity::wire::take_array;
 use cs_identity::{Domain, NodeId, SecretKey, Signature};
 
-/// Most bytes of a message in a topic. Every neighbour gets a copy, so larger data belongs on a stream.
+/// Most bytes of a message in a topic. Every neighbour gets a copy, so larger data belongs on a
+/// stream.
 pub(crate) const MAX_MESSAGE: usize = 16 << 10;
 /// Most bytes of a signed message.
 pub(crate) const MAX_SIGNED: usize = Signature::LEN + SALT + MAX_MESSAGE;
@@ -38,7 +39,8 @@ impl Opening {
         u8::try_from(name.len()).is_ok().then(|| Self { kind, name: name.to_owned() })
     }
 
-    /// Decodes exactly one opening. Returns `None` if the bytes are not one, or have an unknown kind.
+    /// Decodes exactly one opening. Returns `None` if the bytes are not one, or have an unknown
+    /// kind.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let [kind @ (PROTOCOL | TOPIC), length, ref name @ ..] = *bytes else { return None };

@@ -43,7 +43,8 @@ pub(super) enum News {
 }
 
 impl Link {
-    /// Returns a link, and the future that runs it. That returns whether the peer ended its side in order.
+    /// Returns a link, and the future that runs it. That returns whether the peer ended its side in
+    /// order.
     pub(super) fn new(
         channel: Channel,
         number: u64,

@@ -149,7 +149,8 @@ impl Member {
             || (may_be_asked && !self.unheard.is_empty())
     }
 
-    /// Ends all links. Returns `false` if this node has published lately, and no neighbour confirms.
+    /// Ends all links. Returns `false` if this node has published lately, and no neighbour
+    /// confirms.
     async fn leave(mut self) -> bool {
         let neighbours = self.gossip.neighbours().filter_map(|peer| self.links.get(&peer));
         let (idle, behind): (Vec<&Link>, Vec<&Link>) = neighbours.partition(|link| link.queued == 0);
@@ -218,7 +219,8 @@ impl Member {
         }
     }
 
-    /// Takes a stream as the link to its peer. If both sides opened one, that of the lower ID stays.
+    /// Takes a stream as the link to its peer. If both sides opened one, that of the lower ID
+    /// stays.
     fn link(&mut self, channel: Channel, is_opened_here: bool) {
         let peer = channel.peer;
         if let Some(old) = self.links.get(&peer) {

@@ -26,7 +26,8 @@ const OVERHEAD: usize = 128;
 /// Messages that may wait to be published.
 const OUTBOX: usize = 16;
 
-/// This node's part in a topic: it sends to all other nodes there, and is a `Stream` of their messages.
+/// This node's part in a topic: it sends to all other nodes there, and is a `Stream` of their
+/// messages.
 ///
 /// Each message arrives once, but not always in the order of sending. A node that joins, or was cut
 /// off, also gets the messages of about the last minute. The node leaves the topic when this value
@@ -83,9 +84,10 @@ pub(crate) fn join(net: &Net, opening: Opening, peers: Vec<Ticket>) -> Result<To
 }
 
 impl Topic {
-    /// Signs a message of at most 16 KiB, and sends it to all other nodes of the topic. It waits while
-    /// all neighbours lag behind. Without a neighbour, the message is kept for a minute, and after
-    /// 1 MiB of those, it waits up to 20 s for one. If the call is cancelled, nothing is sent.
+    /// Signs a message of at most 16 KiB, and sends it to all other nodes of the topic. It waits
+    /// while all neighbours lag behind. Without a neighbour, the message is kept for a minute, and
+    /// after 1 MiB of those, it waits up to 20 s for one. If the call is cancelled, nothing is
+    /// sent.
     ///
     /// # Errors
     /// [`Error::TooLong`], [`Error::Closed`], and [`Error::Io`] without random bytes.

@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 use super::OVERHEAD;
 
-/// Beyond this many bytes, sending pauses. Otherwise a fast sender would overrun gossip's cache while
-/// a link is repaired.
+/// Beyond this many bytes, sending pauses. Otherwise a fast sender would overrun gossip's cache
+/// while a link is repaired.
 const PAUSE_BYTES: usize = 1 << 20;
 /// Time limit of that pause. A node can also be alone for good.
 const PAUSE: Duration = Duration::from_secs(20);

@@ -40,9 +40,9 @@ pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, addrs: Vec<SocketAddr>, 
 }
 
 impl Endpoint {
-    /// Dials like [`Self::dial`], but also if there is a session with `peer`. Use it if that session
-    /// does not answer, and the peer may have restarted at another address. If it has, a new session
-    /// replaces the old one. Otherwise the old one stays, and the dial fails.
+    /// Dials like [`Self::dial`], but also if there is a session with `peer`. Use it if that
+    /// session does not answer, and the peer may have restarted at another address. If it has, a
+    /// new session replaces the old one. Otherwise the old one stays, and the dial fails.
     pub fn redial(&self, peer: NodeId, addrs: Vec<SocketAddr>, via: Vec<Via>) -> DialId {
         begin(self.shared(), Sought { peer, addrs, via, doubts_session: true })
     }

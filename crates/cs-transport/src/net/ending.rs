@@ -1,4 +1,5 @@
-//! Ends sessions and the endpoint: delivers what is queued, informs the peers, and frees all (TP-66).
+//! Ends sessions and the endpoint: delivers what is queued, informs the peers, and frees all
+//! (TP-66).
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -50,16 +51,19 @@ impl Endpoint {
         flushed
     }
 
-    /// Does the same as [`Self::shutdown_within`] with a limit of 5 s, but does not report lost data.
+    /// Does the same as [`Self::shutdown_within`] with a limit of 5 s, but does not report lost
+    /// data.
     pub async fn shutdown(&self) {
         let _ = self.shutdown_within(FLUSH).await;
     }
 
-    /// Waits up to `limit` until peers have acknowledged all queued data, then closes every session.
-    /// The rest takes at most a second, also if nobody reads the [`Events`]. Those end afterwards.
+    /// Waits up to `limit` until peers have acknowledged all queued data, then closes every
+    /// session. The rest takes at most a second, also if nobody reads the [`Events`]. Those end
+    /// afterwards.
     ///
-    /// When this returns, the ports are free and the tasks have ended, even if clones of this handle
-    /// remain. Only a lookup of a host name continues on tokio's blocking pool until it returns.
+    /// When this returns, the ports are free and the tasks have ended, even if clones of this
+    /// handle remain. Only a lookup of a host name continues on tokio's blocking pool until it
+    /// returns.
     ///
     /// # Errors
     /// [`Undelivered`] as for [`Self::close_within`], for the sessions that were open at the call.

@@ -122,8 +122,9 @@ pub enum Event {
         /// The reported address.
         addr: SocketAddr,
     },
-    /// A peer opened a byte stream; see [`Endpoint::accept_streams`](super::Endpoint::accept_streams).
-    /// It can arrive after the `Down` of its session, with the data that was sent before.
+    /// A peer opened a byte stream; see
+    /// [`Endpoint::accept_streams`](super::Endpoint::accept_streams). It can arrive after the
+    /// `Down` of its session, with the data that was sent before.
     Stream {
         /// The ID from `Event::Up`.
         session: SessionId,

@@ -128,8 +128,8 @@ impl Lanes {
         self.queued() == [0; 4] && Arc::strong_count(&self.streams) == 1 && !self.lock().closed
     }
 
-    /// Runs the task that ends a byte stream, so that [`Self::finish`] waits for it. Returns what the
-    /// stream must hold while it is open, or `None` if the session is ending.
+    /// Runs the task that ends a byte stream, so that [`Self::finish`] waits for it. Returns what
+    /// the stream must hold while it is open, or `None` if the session is ending.
     pub(crate) fn adopt(&self, task: impl Future<Output = bool> + Send + 'static) -> Option<Arc<()>> {
         let mut open = self.lock();
         if open.closed {
@@ -163,7 +163,8 @@ impl Lanes {
     }
 
     /// Accepts no more messages, and waits until the peer has acknowledged all, or the connection
-    /// ends. Messages that wait because of a limit are dropped. Returns whether all was acknowledged.
+    /// ends. Messages that wait because of a limit are dropped. Returns whether all was
+    /// acknowledged.
     pub(crate) async fn finish(&self) -> bool {
         let (mut writers, mut is_in_doubt) = {
             let mut open = self.lock();

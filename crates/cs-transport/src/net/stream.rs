@@ -27,7 +27,8 @@ const ABORTED: VarInt = VarInt::from_u32(0);
 /// A reliable byte stream in both directions. A write waits while the peer has 1 MiB unread.
 ///
 /// `shutdown` ends the sending direction. It waits until the peer has acknowledged all, or has
-/// dropped its end. After a drop, the rest is still sent, and [`Endpoint::close_within`] waits for it.
+/// dropped its end. After a drop, the rest is still sent, and [`Endpoint::close_within`] waits for
+/// it.
 pub struct Stream {
     /// Shared with the task that ends it when the session is closed.
     sender: Arc<Mutex<SendStream>>,

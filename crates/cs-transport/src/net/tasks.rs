@@ -30,7 +30,8 @@ impl Tasks {
         tasks
     }
 
-    /// Starts a task. After [`Running::stop`], it is aborted at once. Must run inside a tokio runtime.
+    /// Starts a task. After [`Running::stop`], it is aborted at once. Must run inside a tokio
+    /// runtime.
     pub(crate) fn spawn(&self, future: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
         let task = tokio::spawn(future);
         let handle = task.abort_handle();

@@ -85,7 +85,8 @@ mod leftovers {
 
     /// Set in the process that runs the test alone, so that it can count threads and descriptors.
     const ALONE: &str = "CS_TRANSPORT_TEST_ALONE";
-    /// A network of its own, in which neither multicast nor a request to the router reaches anybody.
+    /// A network of its own, in which neither multicast nor a request to the router reaches
+    /// anybody.
     const NETWORK: &str = "ip link set lo up multicast on && ip route add default via 127.0.0.9 dev lo";
 
     #[derive(Debug, PartialEq, Eq)]
