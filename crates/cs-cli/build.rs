@@ -2,9 +2,9 @@
 //!
 //! | Sources | Name |
 //! |---|---|
-//! | as committed, or from a registry | `0.1.0 (6e7381dc80)` |
-//! | changed since that commit | `0.1.0 (6e7381dc80+1f0c9a42)`, with a hash of the sources |
-//! | without git | `0.1.0 (sources 1f0c9a42)` |
+//! | as committed, or from a registry | `0.1.1 (1a2b3c4d5e)` |
+//! | changed since that commit | `0.1.1 (1a2b3c4d5e+1f0c9a42)`, with a hash of the sources |
+//! | without git | `0.1.1 (sources 1f0c9a42)` |
 //!
 //! This script runs again when the sources of the program change, which rebuilds this crate anyway.
 //! So a commit rebuilds nothing. Only release builds also follow each commit.

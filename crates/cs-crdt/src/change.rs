@@ -51,8 +51,8 @@ pub enum Kind {
     ///
     /// Write a new record as a whole. An edit of a member of a missing record returns
     /// [`NotFound`](crate::EditError::NotFound). Without `delete_wins`, the members of a removed
-    /// record stay in snapshots until [`compact`](crate::Document::compact). Release 400f26a does
-    /// not know records (CRDT-28).
+    /// record stay in snapshots until [`compact`](crate::Document::compact). The first release
+    /// does not know records (CRDT-28).
     ///
     /// ```
     /// use cs_crdt::{Document, Path, Schema, Value};

@@ -51,7 +51,7 @@ pub struct Index {
     open: Option<Transaction>,
     chunks: ChunkTable,
     removals: u64,
-    /// Never locked. It keeps the auto traits of release 400f26a, in which this type was not
+    /// Never locked. It keeps the auto traits of the first release, in which this type was not
     /// `Freeze`.
     _not_freeze: Mutex<()>,
 }
@@ -159,7 +159,7 @@ impl Index {
         transaction.map_or(Ok(()), Transaction::commit_without_new_chunks).map_err(fault)
     }
 
-    /// Drops what was not committed, and leaves the file in a form that release 400f26a can read:
+    /// Drops what was not committed, and leaves the file in a form that the first release can read:
     /// it knows only one table of chunks.
     pub(crate) fn close(mut self) -> Result<(), IndexError> {
         self.open = None;

@@ -291,7 +291,7 @@ impl Slot {
         for kind in containers {
             let rivals = if kind == Kind::Text { self.rival_strings(actors) } else { Vec::new() };
             if !rivals.is_empty() {
-                // Equal strings are candidates too: replicas of commit 400f26a show all until one
+                // Equal strings are candidates too: the first release shows all until one
                 // is chosen.
                 candidates.extend(rivals.into_iter().map(|write| Candidate {
                     value: write.string.into(),

@@ -384,7 +384,7 @@ impl Document {
     /// An update has everything new, and lists which of the old values, elements and characters are
     /// left. This list takes a few bytes for each gap that a removal or an overwritten value ever
     /// left. If `version` has not reached this document's last compaction, the result is a whole
-    /// snapshot. The first release (commit 400f26a) can read such a snapshot, but not an update.
+    /// snapshot. The first release can read such a snapshot, but not an update.
     /// Takes time in proportion to the document, on both replicas.
     pub fn save_since(&self, version: &Version) -> Vec<u8> {
         self.typing.show();

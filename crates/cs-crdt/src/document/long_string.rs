@@ -1,6 +1,6 @@
 //! Strings that do not fit into one change (CRDT-27).
 //!
-//! No edit appends to a scalar, and the first release (commit 400f26a) refuses new kinds of edits.
+//! No edit appends to a scalar, and the first release refuses new kinds of edits.
 //! So a long string is written as a text, which that release can read and which can be cut into
 //! several changes.
 //!
@@ -9,7 +9,7 @@
 //! place behaves as a register: the latest write is shown, and the others are a conflict.
 //!
 //! The latest write is chosen as in CRDT-7. Equal strings are a conflict too, since replicas of
-//! commit 400f26a show all of them until one is chosen.
+//! the first release show all of them until one is chosen.
 
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 

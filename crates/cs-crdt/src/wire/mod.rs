@@ -27,7 +27,7 @@ pub const SNAPSHOT_VERSION_LATEST: u8 = 13;
 /// First byte of such a snapshot, of a document that was compacted.
 pub const SNAPSHOT_VERSION_LATEST_COMPACT: u8 = 14;
 /// First byte of an [update](crate::Document::save_since): what is new since an earlier version.
-/// The first release (commit 400f26a) cannot read updates.
+/// The first release cannot read updates.
 pub const UPDATE_VERSION: u8 = 15;
 /// First byte of a document that is saved with its history.
 pub const HISTORY_VERSION: u8 = 1;

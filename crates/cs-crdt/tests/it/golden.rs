@@ -42,8 +42,8 @@ fn a_document_of_format_1_still_opens() {
     assert_eq!(again.value(again.pointer("/days/1/to").unwrap()), Some("Bergen".into()));
 }
 
-/// CRDT-9: snapshots of commit 400f26a, in each of its formats, open and are saved in the same
-/// bytes.
+/// CRDT-9: snapshots of the first release, in each of its formats, open and are saved in the
+/// same bytes.
 #[test]
 fn snapshots_of_each_format_still_open() {
     let golden = include_str!("../data/snapshots.txt");

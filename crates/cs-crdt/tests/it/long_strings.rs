@@ -86,7 +86,7 @@ fn equal_strings_are_shown_once_and_can_be_resolved_for_the_first_release() {
     assert_eq!(one.to_json(), with(long("new")));
     let winner = one.conflicts().remove(0).candidates.remove(0);
     one.edit_in_parts(3, PART, |tx| tx.resolve("picture", &winner)).unwrap();
-    // Release 400f26a shows all characters of the text.
+    // The first release shows all characters of the text.
     assert_eq!(one.text("picture").map(Value::from), Some(long("new")));
 }
 

@@ -160,8 +160,8 @@ fn no_undo_removes_a_character_twice() {
     }
 }
 
-/// Commit 400f26a reads changes of formats 1 and 2 only. It ignores a removal of characters that
-/// are removed already.
+/// The first release reads changes of formats 1 and 2 only. It ignores a removal of characters
+/// that are removed already.
 #[test]
 fn older_versions_can_read_the_changes_of_an_undo() {
     let (mut a, _) = two("hello world");

@@ -21,7 +21,7 @@ pub(crate) enum Body {
     },
 }
 
-/// Whether a change of a document deletes the document. Nodes of release 400f26a show an
+/// Whether a change of a document deletes the document. Nodes of the first release show an
 /// empty document instead.
 pub(crate) fn deletes(change: &[u8]) -> bool {
     Change::from_bytes(change).is_ok_and(|change| change.removes_all())

@@ -63,7 +63,7 @@ pub struct Member {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Builds {
-    /// The name of each known build, such as `0.1.0 (6e7381dc80)`, by the ID of its device.
+    /// The name of each known build, such as `0.1.1 (1a2b3c4d5e)`, by the ID of its device.
     pub devices: std::collections::BTreeMap<String, String>,
 }
 

@@ -287,7 +287,7 @@ impl Transaction<'_> {
     }
 
     /// Adds the edit that names the characters for which the last copies stand (CRDT-23). It
-    /// removes characters that are removed already, so replicas of commit 400f26a ignore it.
+    /// removes characters that are removed already, so the first release ignores it.
     fn tell_what_returned(&mut self, hops: &[Hop], typist: &mut Typist) -> Result<(), EditError> {
         let Some((first, new, count)) = typist.returned.take() else { return Ok(()) };
         if self.removed.by(&self.draft.edits).has_any(first, count) {

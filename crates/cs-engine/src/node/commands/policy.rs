@@ -26,7 +26,7 @@ const FOR_EVER: &str = "forever";
 
 const SHORTENED: &str = "Versions of files that were replaced before that time are removed from the history. \
                          Files in an older copy of the folder then count as new ones. Devices that \
-                         run release 400f26a of cosync cannot join any more.";
+                         run the first release of cosync cannot join any more.";
 
 /// Returns all policies of a space, for `policy`.
 pub(crate) fn policies(cx: &Context, spaces: &mut Spaces, named: Option<&str>) -> Answer {
