@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this one replaces that of the README.
+#![doc = "[PROTOCOL.md]: protocol"]
 // An example in the README needs the feature, so its examples are tested only with it.
 #![cfg_attr(any(feature = "crdts", not(doctest)), doc = include_str!("../README.md"))]
 #![no_std]
@@ -57,3 +59,7 @@ pub use serde_types::{ValueError, from_value, to_value};
 pub use state::fold::Fold;
 pub use state::marks::{Expand, MarkSpan, RichRun};
 pub use value::{Float, Scalar, Value};
+
+#[cfg(doc)]
+#[doc = include_str!("../PROTOCOL.md")]
+pub mod protocol {}

@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this one replaces that of the README.
+#![doc = "[PROTOCOL.md]: protocol"]
 #![doc = include_str!("../README.md")]
 #![no_std]
 #![forbid(unsafe_code)]
@@ -37,3 +39,7 @@ pub use machine::Dht;
 pub use records::{IMMUTABLE_LIFETIME, LIFETIME_MAX};
 pub use trace::{Outcome, Step, Trace};
 pub use wire::{ImmutableValue, MutableValue, NetworkConfig, PeerRecord, ProviderRecord, Record, RecordKind};
+
+#[cfg(doc)]
+#[doc = include_str!("../PROTOCOL.md")]
+pub mod protocol {}

@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this one replaces that of the README.
+#![doc = "[PROTOCOL.md]: protocol"]
 #![doc = include_str!("../README.md")]
 #![cfg_attr(not(feature = "std"), no_std)]
 #![deny(unsafe_code)]
@@ -41,3 +43,7 @@ pub use stripe::{Stripe, StripeReader, StripeWriter};
 /// limit is half of them, because the code rounds the smaller of `k` and `m` up to a power of two,
 /// and also needs elements to rebuild shards.
 pub const MAX_SHARDS: usize = 32_768;
+
+#[cfg(doc)]
+#[doc = include_str!("../PROTOCOL.md")]
+pub mod protocol {}

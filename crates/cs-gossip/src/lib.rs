@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this one replaces that of the README.
+#![doc = "[PROTOCOL.md]: protocol"]
 #![cfg_attr(feature = "broadcast", doc = include_str!("../README.md"))]
 #![cfg_attr(not(feature = "broadcast"), doc = "Exact set reconciliation: see [`reconcile`].")]
 // Only reconcile/clmul.rs has unsafe code.
@@ -52,3 +54,7 @@ pub use crate::{
     machine::{Counters, Event, Gossip, Input, Output, Verdict},
     wire::{Lane, MessageId},
 };
+
+#[cfg(doc)]
+#[doc = include_str!("../PROTOCOL.md")]
+pub mod protocol {}

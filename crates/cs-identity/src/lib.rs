@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this one replaces that of the README.
+#![doc = "[PROTOCOL.md]: protocol"]
 #![doc = include_str!("../README.md")]
 #![no_std]
 #![forbid(unsafe_code)]
@@ -30,3 +32,7 @@ pub use path::{BlindPath, MAX_DEPTH, PathError, Tag};
 pub use secret_key::SecretKey;
 pub use signature::{BadSignature, Claim, Domain, Signature, verify_batch};
 pub use signed::{Signable, Signed, SignedFault, Unverified};
+
+#[cfg(doc)]
+#[doc = include_str!("../PROTOCOL.md")]
+pub mod protocol {}

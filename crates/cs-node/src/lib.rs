@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this one replaces that of the README.
+#![doc = "[PROTOCOL.md]: protocol"]
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
@@ -8,3 +10,7 @@ pub use cs_folder as folder;
 pub use cs_folder::system::is_hangup_ignored;
 pub use cs_folder::{Agent, text};
 pub use cs_proto::{api, ticket, wire};
+
+#[cfg(doc)]
+#[doc = include_str!("../PROTOCOL.md")]
+pub mod protocol {}

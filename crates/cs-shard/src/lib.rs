@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this one replaces that of the README.
+#![doc = "[PROTOCOL.md]: protocol"]
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
@@ -41,3 +43,7 @@ pub use tree::{
     Aggregate, Coverage, Digest, Frequent, Spread, Tree, TreeConfig, TreeConfigError, TreeCounters,
     TreeFault, TreeInput, TreeOutput,
 };
+
+#[cfg(doc)]
+#[doc = include_str!("../PROTOCOL.md")]
+pub mod protocol {}

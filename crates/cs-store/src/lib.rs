@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this one replaces that of the README.
+#![doc = "[PROTOCOL.md]: protocol"]
 #![doc = include_str!("../README.md")]
 
 mod catalog;
@@ -30,3 +32,7 @@ pub use mem_disk::{MemDisk, MemFile, MemLock, Traffic};
 pub use operation::{DocumentId, MAX_CONTROL_HEADS, MAX_DEPS, MAX_OPERATION, MAX_SEALED, Operation};
 pub use options::{IndexState, OnDamage, OpenOptions, Recovery};
 pub use store::{Ids, Location, MAX_LOCAL_KEY, MAX_LOCAL_VALUE, Records, Store};
+
+#[cfg(doc)]
+#[doc = include_str!("../PROTOCOL.md")]
+pub mod protocol {}

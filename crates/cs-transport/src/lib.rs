@@ -1,3 +1,5 @@
+// The first definition of a link counts, so this one replaces that of the README.
+#![doc = "[PROTOCOL.md]: protocol"]
 #![doc = include_str!("../README.md")]
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
@@ -20,3 +22,7 @@ pub mod wire;
 
 pub use arbiter::{Arbiter, Verdict};
 pub use local::LocalKey;
+
+#[cfg(doc)]
+#[doc = include_str!("../PROTOCOL.md")]
+pub mod protocol {}
