@@ -114,7 +114,10 @@ mod tests {
                     if *peer == id(number) && addrs.contains(&address(number)) && via.iter().any(|hub| hub.node == node(4)))
             })
         };
-        let is_probe = |output: &Output| matches!(output, Output::Rpc { to, bytes, .. } if *to == id(STRANGER) && Request::from_bytes(bytes).is_err());
+        let is_probe = |output: &Output| match output {
+            Output::Rpc { to, bytes, .. } => *to == id(STRANGER) && Request::from_bytes(bytes).is_err(),
+            _ => false,
+        };
         assert_eq!(
             [is_dialled(STRANGER), done.iter().any(is_probe), is_dialled(MEMBER)],
             [true; 3],
