@@ -381,7 +381,8 @@ fn a_revoked_writer_cannot_sign_with_the_numbers_of_removed_versions() {
 /// Two managers and two writers edit a few files for months. Some of them are cut off each month.
 #[test]
 fn nothing_is_lost_in_months_of_edits_with_devices_that_come_and_go() {
-    let seeds = std::env::var("COSYNC_SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
+    let seeds =
+        std::env::var("COSYNC_SEEDS").map_or(cs_tests::sample_or_full(1, 2), |seeds| seeds.parse().unwrap());
     for seed in 810..810 + seeds {
         let (mut world, _) = world_of(seed, &[Access::Manage, Access::Write, Access::Write]);
         let mut chance = Chance::new(seed, "months");

@@ -44,7 +44,7 @@ fn thirty_nodes_in_three_spaces_converge_after_partitions_crashes_and_churn() {
 
 #[test]
 fn machines_without_room_remove_only_replaced_versions_after_many_restores() {
-    for seed in 1..=sample_or_full(25, 100) {
+    for seed in 1..=sample_or_full(8, 100) {
         let nodes = 2 + seed as usize % 2;
         if let Err(violation) = run(&restores(seed, nodes, 150), LIMIT, false) {
             let options = format!("--seed {seed} --nodes {nodes} --steps 150 --restores --trace");
