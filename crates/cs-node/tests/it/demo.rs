@@ -1,10 +1,20 @@
-//! Tests `cosync demo` when a step fails or a signal ends it. A complete run checks itself.
+//! Tests `cosync demo`: a complete run, a step that fails, and a signal that ends it.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 use crate::harness::{Done, Lab, bare, signal};
+
+/// Each step checks its own result.
+#[test]
+fn all_steps_pass_and_nothing_is_left_behind() {
+    let lab = Lab::new();
+    let tmp = lab.folder("tmp", &[]);
+    let done = Done::of(bare(&["demo"]).env("TMPDIR", &tmp).output().unwrap());
+    assert_eq!(done.code, 0, "{}{}", done.out, done.err);
+    assert_eq!(fs::read_dir(&tmp).unwrap().count(), 0);
+}
 
 #[test]
 fn a_planted_fault_fails_its_step_and_nothing_is_left_behind() {
