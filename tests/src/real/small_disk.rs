@@ -22,7 +22,7 @@ impl SmallDisk {
         std::fs::create_dir_all(&path)?;
         let size = format!("size={mib}m");
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(&path).output();
-        Ok(mounted.is_ok_and(|output| output.status.success()).then_some(Self(path)))
+        Ok(mounted.is_ok_and(|output| output.status.success()).then(|| Self(path)))
     }
 
     /// Mounts a Btrfs of 200 MiB, whose image is next to the directory. `None` without root,
@@ -37,7 +37,7 @@ impl SmallDisk {
         let run = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());
         let is_mounted = run(Command::new("mkfs.btrfs").arg(&image))
             && run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&path));
-        Ok(is_mounted.then_some(Self(path)))
+        Ok(is_mounted.then(|| Self(path)))
     }
 
     /// Returns its mount point.
