@@ -1,6 +1,6 @@
 //! The state of a path at some time, whether it is a file or a document.
 
-use cs_crdt::{Document, Json};
+use cs_crdt::Json;
 use cs_folder::Content;
 use cs_identity::NodeId;
 
