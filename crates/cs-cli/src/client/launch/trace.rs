@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use cs_engine::{Event, Severity};
 use cs_proto::api::{Problem, ProblemCode, Status};
 use indicatif::ProgressBar;
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::prelude::*;
 
 use crate::text::live::Above;
@@ -23,7 +23,7 @@ const LOG_LIMIT: u64 = 8 << 20;
 /// standard error appends to `file`.
 pub(crate) fn begin(file: PathBuf, level: &str, bar: Option<ProgressBar>) -> Result<(), Problem> {
     let wanted = std::env::var(VARIABLE).ok().filter(|v| !v.is_empty());
-    let filter = wanted.as_deref().unwrap_or(level).parse::<Targets>().map_err(|error| {
+    let filter = filter_of(wanted.as_deref().unwrap_or(level)).map_err(|error| {
         Problem::new(
             ProblemCode::Usage,
             format!("{VARIABLE} is `{}`: {error}.", wanted.unwrap_or_default()),
@@ -41,6 +41,11 @@ pub(crate) fn begin(file: PathBuf, level: &str, bar: Option<ProgressBar>) -> Res
     // Fails only on a second call, which needs no second log.
     let _ = tracing_subscriber::registry().with(log).with(filter).try_init();
     Ok(())
+}
+
+/// Reads a list of levels. Spaces and empty items are skipped: an empty one would mean `error`.
+fn filter_of(list: &str) -> Result<Targets, ParseError> {
+    Vec::from_iter(list.split(',').map(str::trim).filter(|item| !item.is_empty())).join(",").parse()
 }
 
 /// Moves the content of a long log to `cosync.log.old`. The file itself stays, since it is open.
@@ -96,4 +101,16 @@ pub(crate) fn notice(event: &Event) -> Option<String> {
             .to_owned(),
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spaces_and_empty_items_do_not_change_the_level() {
+        for list in ["debug", "debug,", " debug ,, noq=warn", "noq=warn, cosync=debug"] {
+            assert!(filter_of(list).unwrap().would_enable(TARGET, &tracing::Level::DEBUG), "{list}");
+        }
+    }
 }
