@@ -262,6 +262,22 @@ fn a_deleted_file_outlives_the_keepers_that_got_it() {
 }
 
 #[test]
+fn a_handover_stops_waiting_for_a_silent_keeper_when_that_is_revoked() {
+    let mut world = world_with_files(11, 3, &["film"]);
+    world.kill(2);
+    let call = Call::HandOver(build!(HandOverQuery { node: world.id(3).to_string() }));
+    let is_over_after_seconds = |world: &mut World| {
+        (0..30).fold(false, |_, _| {
+            world.run_for(SECOND / 10).unwrap();
+            matches!(world.call_now(0, call.clone()), Some(Ok(Response::HandOver(it))) if it.over)
+        })
+    };
+    assert!(!is_over_after_seconds(&mut world), "it has asked the silent keeper");
+    world.ask(0, Request::Revoke { space: None, node: world.id(2).to_string() }).unwrap().unwrap();
+    assert!(is_over_after_seconds(&mut world));
+}
+
+#[test]
 fn revoke_names_the_pieces_for_which_no_other_keeper_has_room() {
     let mut world = world_with_files(12, 1, &["film"]);
     let small = add_machine(&mut world);

@@ -120,6 +120,11 @@ impl Audits {
         self.running.contains_key(&keeper)
     }
 
+    /// Whether a question belongs to an audit.
+    pub(crate) fn has_asked(&self, keeper: NodeId, number: u32) -> bool {
+        self.running.get(&keeper).is_some_and(|(asked, _)| *asked == number)
+    }
+
     /// Whether a keeper has failed audits, so that its shards do not count.
     pub(crate) fn distrusts(&self, keeper: &NodeId) -> bool {
         self.doubts.get(keeper).is_some_and(|doubt| doubt.probation.is_some())

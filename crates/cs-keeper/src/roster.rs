@@ -127,6 +127,16 @@ impl Roster {
         was_keeper
     }
 
+    /// Stops waiting for a connected peer that is no longer a keeper. Its open questions get empty
+    /// answers. An audit goes on: it delays nothing, and an empty answer would fail it.
+    pub fn peer_revoked(&mut self, cx: &mut Context, peer: NodeId) {
+        for number in self.questions.open_to(peer) {
+            if !self.audits.has_asked(peer, number) {
+                self.take(cx, Answer::empty(peer, number));
+            }
+        }
+    }
+
     /// Runs what is due. Audits choose among the segments that this member knows. Each of them has
     /// a record whose key is `list`, followed by the segment's name.
     pub fn handle_timeout(&mut self, cx: &mut Context, list: &[u8]) {

@@ -126,6 +126,11 @@ impl Keepers {
         }
     }
 
+    /// Stops waiting for a keeper that has lost its rights. It may be switched off at once.
+    pub(crate) fn peer_revoked(&mut self, cx: &mut Context, view: &View<'_>, peer: NodeId) {
+        self.client.run(cx, view, |cx, roster| roster.peer_revoked(cx, peer));
+    }
+
     /// Takes a chunk that the folder has read for this device.
     pub(crate) fn take_own_chunk(
         &mut self,

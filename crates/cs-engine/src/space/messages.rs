@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use cs_identity::{BlindPath, NodeId, OpId, Rights};
+use cs_keeper::is_keeper;
 use cs_proto::wire::{ABILITY_INTEREST, Message, Set};
 use minicbor::bytes::ByteVec;
 
@@ -114,6 +115,9 @@ impl Space {
             }
         }
         self.broadcast.review_link(cx, &mut self.links, &self.neighbours, peer);
+        if is_keeper(before) && !is_keeper(rights) {
+            self.with_keepers(cx, |keepers, cx, view, _| keepers.peer_revoked(cx, view, peer));
+        }
         if before != rights {
             self.changed(cx.now);
             self.fetch_again(cx);
