@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use notify::event::{CreateKind, ModifyKind, RenameMode};
 use notify::{Config, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
 
-use super::ignore::is_reserved;
+use super::ignore::{LOCAL_IGNORE_FILE, is_reserved};
 use super::system::{WATCHES_EACH_DIR, cause_event, is_echo};
 use super::{MARKER, RESERVED, RelPath, own};
 
@@ -19,7 +19,7 @@ use super::{MARKER, RESERVED, RelPath, own};
 pub enum Dirty {
     /// These paths and everything below them.
     Paths(BTreeSet<RelPath>),
-    /// Everything, since events were lost or there were too many.
+    /// Everything, since events were lost, there were too many, or `.cosync/ignore` has changed.
     Everything,
 }
 
@@ -238,9 +238,11 @@ fn add(dirty: &mut Dirty, root: &Path, event: notify::Result<Event>) {
             continue;
         }
         match RelPath::inside(root, &path) {
-            Some(inner) if is_reserved(&inner) || is_echo(event.kind, &path) => {}
-            Some(path) => drop(paths.insert(path)),
-            None => {
+            Some(_) if is_echo(event.kind, &path) => {}
+            Some(inner) if !is_reserved(&inner) => drop(paths.insert(inner)),
+            Some(inner) if inner.as_bytes() != LOCAL_IGNORE_FILE.as_bytes() => {}
+            // The ignore rules of this device, or an unknown path: any file may be concerned.
+            _ => {
                 *dirty = Dirty::Everything;
                 return;
             }
@@ -277,6 +279,17 @@ mod tests {
         add(&mut dirty, root, Ok(Event::new(EventKind::Other).set_flag(Flag::Rescan)));
         add(&mut dirty, root, created(root.join("later")));
         assert_eq!(dirty, Dirty::Everything);
+    }
+
+    #[test]
+    fn of_the_own_files_only_the_ignore_rules_lead_to_a_scan() {
+        let dirty_after = |name| {
+            let (root, mut dirty) = (Path::new("root"), Dirty::Paths(BTreeSet::new()));
+            let event = Event::new(EventKind::Create(CreateKind::File));
+            add(&mut dirty, root, Ok(event.add_path(root.join(RESERVED).join(name))));
+            dirty
+        };
+        assert_eq!(["folder", "ignore"].map(dirty_after), [Dirty::Paths(BTreeSet::new()), Dirty::Everything]);
     }
 
     /// Returns whether this process has a watch for a directory (proc_pid_fdinfo(5)).
