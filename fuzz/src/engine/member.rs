@@ -2,7 +2,7 @@
 //!
 //! A hostile member has the keys of the space, and the fuzzer has not. So an input is a list of
 //! steps, and this module signs and encrypts for it. For the same reason, an input names the space,
-//! a chunk or an operation by a [`placeholder`].
+//! a chunk or an operation by a `placeholder`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
