@@ -58,8 +58,8 @@ impl Endpoint {
     }
 
     /// Waits up to `limit` until peers have acknowledged all queued data, then closes every
-    /// session. The rest takes at most a second, also if nobody reads the [`Events`]. Those end
-    /// afterwards.
+    /// session. The rest takes at most a second, also if nobody reads the
+    /// [`Events`](super::Events). Those end afterwards.
     ///
     /// When this returns, the ports are free and the tasks have ended, even if clones of this
     /// handle remain. Only a lookup of a host name continues on tokio's blocking pool until it

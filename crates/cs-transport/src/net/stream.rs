@@ -1,6 +1,7 @@
 //! Byte streams of the application on a session (TP-67).
 
 use core::fmt;
+use core::panic::{RefUnwindSafe, UnwindSafe};
 use core::pin::Pin;
 use core::sync::atomic::Ordering;
 use core::task::{Context, Poll, ready};
@@ -39,6 +40,10 @@ pub struct Stream {
     /// Keeps the session from being parked.
     _open: Arc<()>,
 }
+
+// An `Event` has always had these traits. A panic of the caller leaves no stream half changed.
+impl UnwindSafe for Stream {}
+impl RefUnwindSafe for Stream {}
 
 type Stopped = Pin<Box<dyn Future<Output = Result<Option<VarInt>, StoppedError>> + Send + Sync>>;
 

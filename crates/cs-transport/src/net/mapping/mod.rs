@@ -4,6 +4,7 @@
 mod upnp;
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+use core::panic::AssertUnwindSafe;
 use core::time::Duration;
 use std::io;
 
@@ -60,7 +61,7 @@ impl MappingConfig {
 pub struct PortMapping {
     commands: mpsc::Sender<Command>,
     /// Dropped with `commands`. It starts the time limit, wherever the task waits.
-    open: oneshot::Sender<()>,
+    open: AssertUnwindSafe<oneshot::Sender<()>>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -88,7 +89,7 @@ impl PortMapping {
                 () = closed.then(|_| sleep(FAREWELL)) => {}
             }
         });
-        (Self { commands, open, task }, news)
+        (Self { commands, open: AssertUnwindSafe(open), task }, news)
     }
 
     /// Reports the address under which a server on the internet sees this host. This shows whether
