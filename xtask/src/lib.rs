@@ -123,14 +123,14 @@ const TASKS: &[Task] = &[
         name: "ci",
         arguments: "",
         about: "run the matrix without single crates and other systems",
-        takes: "a quarter of an hour",
+        takes: "twenty-five minutes",
         run: matrix::ci,
     },
     Task {
         name: "test-matrix",
         arguments: "[--full] [--only WORD] [--list]",
         about: "run the checks and tests, and compile crates alone and for other systems",
-        takes: "twenty minutes; --full: a few hours",
+        takes: "half an hour; --full: a few hours",
         run: matrix::run,
     },
 ];
