@@ -1,14 +1,15 @@
-//! Decoders of cs-net: tickets, the openings of streams, and signed messages.
+//! Decoders of cs-net: tickets, the openings of streams, and the messages of topics.
 
 use cs_identity::SecretKey;
 use cs_net::Ticket;
-use cs_net::wire::Opening;
+use cs_net::wire::{Opening, put_frame, take_frame};
 
 use crate::Target;
 use crate::identity::node;
 use crate::laws::one_encoding;
 
 pub(crate) const TARGETS: &[Target] = &[
+    Target::new("net_frames", frames, frames_seeds),
     Target::new("net_message", message, message_seeds),
     Target::new("net_opening", opening, opening_seeds),
     Target::new("net_ticket", ticket, ticket_seeds),
@@ -16,6 +17,16 @@ pub(crate) const TARGETS: &[Target] = &[
 
 /// The opening of the topic `room`.
 const ROOM: &[u8] = b"\x02\x04room";
+
+/// Cuts the stream of a topic into messages. They and the rest must be exactly the input.
+pub fn frames(bytes: &[u8]) -> bool {
+    let (mut rest, mut again) = (bytes, Vec::new());
+    while let Ok(Some(message)) = take_frame(&mut rest) {
+        put_frame(message, &mut again);
+    }
+    assert_eq!([&again, rest].concat(), bytes);
+    rest.is_empty()
+}
 
 /// Verifies a signed message. Only the one that the key has signed may pass.
 pub fn message(bytes: &[u8]) -> bool {
@@ -44,6 +55,11 @@ fn bytes_of_ticket(ticket: &Ticket) -> Vec<u8> {
 
 fn signer() -> SecretKey {
     SecretKey::from_bytes([1; 32])
+}
+
+/// Two messages.
+pub fn frames_seeds() -> Vec<Vec<u8>> {
+    vec![b"\0\x02hi\0\x05there".to_vec()]
 }
 
 /// One signed message.

@@ -1,5 +1,7 @@
 //! The formats of PROTOCOL.md, for fuzzers and other implementations. Applications need none of it.
 
+use std::io;
+
 use cs_identity::wire::take_array;
 use cs_identity::{Domain, NodeId, SecretKey, Signature};
 
@@ -8,6 +10,8 @@ use cs_identity::{Domain, NodeId, SecretKey, Signature};
 pub(crate) const MAX_MESSAGE: usize = 16 << 10;
 /// Most bytes of a signed message.
 pub(crate) const MAX_SIGNED: usize = Signature::LEN + SALT + MAX_MESSAGE;
+/// Most bytes of a gossip message: a payload and its header.
+const MAX_FRAME: usize = MAX_SIGNED + 128;
 /// The answers to an [`Opening`].
 pub(crate) const ACCEPTED: u8 = 1;
 pub(crate) const REFUSED: u8 = 0;
@@ -70,4 +74,26 @@ impl Opening {
         let message = signed.get(SALT..)?;
         from.verify(MESSAGE, &[&self.to_bytes(), signed].concat(), &signature).ok().map(|()| message)
     }
+}
+
+/// Appends a gossip message to the bytes of a topic's stream.
+pub fn put_frame(message: &[u8], out: &mut Vec<u8>) {
+    out.extend((message.len() as u16).to_be_bytes());
+    out.extend(message);
+}
+
+/// Takes the first gossip message from the bytes of a topic's stream. Returns `None`, and takes
+/// nothing, until it has arrived whole.
+///
+/// # Errors
+/// `InvalidData` if its length is above the limit.
+pub fn take_frame<'a>(bytes: &mut &'a [u8]) -> io::Result<Option<&'a [u8]>> {
+    let Some((length, rest)) = bytes.split_first_chunk() else { return Ok(None) };
+    let length = usize::from(u16::from_be_bytes(*length));
+    if length > MAX_FRAME {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    let Some((message, rest)) = rest.split_at_checked(length) else { return Ok(None) };
+    *bytes = rest;
+    Ok(Some(message))
 }

@@ -4,15 +4,15 @@ use core::time::Duration;
 use std::io;
 
 use cs_identity::NodeId;
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, split};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use crate::stream::Channel;
-use crate::wire::MAX_SIGNED;
+use crate::wire::{put_frame, take_frame};
 
-/// Most bytes of a gossip message: a payload and its header.
-const MAX_FRAME: usize = MAX_SIGNED + 128;
+/// Bytes that are read at a time.
+const READ_BYTES: usize = 8 << 10;
 /// Messages that are written at a time.
 const BATCH: usize = 64;
 /// How long the peer may take to read the rest, and to end its side.
@@ -80,21 +80,22 @@ impl Link {
 }
 
 async fn read(
-    stream: impl AsyncRead + Unpin,
+    mut stream: impl AsyncRead + Unpin,
     reports: &mpsc::Sender<Report>,
     (peer, number): (NodeId, u64),
 ) -> io::Result<()> {
-    let mut stream = BufReader::new(stream);
-    while !stream.fill_buf().await?.is_empty() {
-        let length = usize::from(stream.read_u16().await?);
-        if length > MAX_FRAME {
-            return Err(io::ErrorKind::InvalidData.into());
+    let mut bytes = Vec::new();
+    loop {
+        bytes.reserve(READ_BYTES);
+        if stream.read_buf(&mut bytes).await? == 0 {
+            return if bytes.is_empty() { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) };
         }
-        let mut message = vec![0; length];
-        stream.read_exact(&mut message).await?;
-        let _ = reports.send((peer, number, News::Read(message))).await;
+        let mut rest = &bytes[..];
+        while let Some(message) = take_frame(&mut rest)? {
+            let _ = reports.send((peer, number, News::Read(message.to_vec()))).await;
+        }
+        bytes.drain(..bytes.len() - rest.len());
     }
-    Ok(())
 }
 
 async fn write(
@@ -106,10 +107,7 @@ async fn write(
     let mut messages = Vec::new();
     while queue.recv_many(&mut messages, BATCH).await > 0 {
         let (length, mut frames) = (messages.iter().map(Vec::len).sum(), Vec::new());
-        for message in messages.drain(..) {
-            frames.extend((message.len() as u16).to_be_bytes());
-            frames.extend(message);
-        }
+        messages.drain(..).for_each(|message| put_frame(&message, &mut frames));
         stream.write_all(&frames).await?;
         let _ = reports.send((peer, number, News::Written(length))).await;
     }
