@@ -69,6 +69,12 @@ pub enum Kind {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     Record,
+    /// An array or object that is replaced as one value, such as a pair of coordinates or a variant
+    /// of an enum. Concurrent writes are a conflict, and never mix. Only a [`Rule`](crate::Rule) names
+    /// this kind: a document reports a [`Register`](Self::Register), and no path leads into it.
+    ///
+    /// Replicas of version 0.1.0 show it as a string (CRDT-30).
+    Whole,
 }
 
 /// A bundle of edits by one author, which takes effect as a whole. Its dots name their authors by

@@ -31,6 +31,7 @@ mod snapshot;
 mod state;
 pub mod three_way;
 mod value;
+mod whole;
 pub mod wire;
 
 pub use actor::{Actor, Dot};

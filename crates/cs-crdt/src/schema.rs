@@ -17,7 +17,7 @@ use crate::{
 pub const MAX_RULES: usize = 1024;
 
 /// The names of kinds in a schema's JSON.
-const KIND_NAMES: [(&str, Kind); 13] = [
+const KIND_NAMES: [(&str, Kind); 14] = [
     ("register", Kind::Register),
     ("map", Kind::Map),
     ("list", Kind::List),
@@ -31,6 +31,7 @@ const KIND_NAMES: [(&str, Kind); 13] = [
     ("sum", Kind::Sum),
     ("union", Kind::Union),
     ("record", Kind::Record),
+    ("whole", Kind::Whole),
 ];
 
 const TYPE_NAMES: [&str; 5] = ["null", "bool", "int", "float", "string"];
@@ -198,7 +199,12 @@ impl Rule {
 
     /// The kind that the place must hold, as a document reports it.
     pub(crate) fn wanted(&self) -> Option<Kind> {
-        if self.is_record() { Some(Kind::Map) } else { self.kind }
+        match self.kind {
+            Some(Kind::Record) => Some(Kind::Map),
+            // It is a register, or a text if it is long.
+            Some(Kind::Whole) => None,
+            kind => kind,
+        }
     }
 
     /// Whether a container stays removed once its own mark is gone.

@@ -168,7 +168,7 @@ impl Document {
 
     /// Returns the paths of maps and lists that were removed, and still exist only because of
     /// concurrent edits in them. They have lost everything that the removal had seen. A program
-    /// that wants such a record whole writes it again, from a version before the removal.
+    /// that wants such a record whole calls [`Transaction::complete`](crate::Transaction::complete).
     ///
     /// A path names list elements by their IDs, so it also fits other versions of the document.
     /// Outer places come first. Takes time in proportion to the document.
@@ -234,7 +234,7 @@ impl Slot {
     #[inline]
     pub(crate) fn to_json(&self, actors: &Actors) -> Value {
         if let Self::Plain(Entries::One(_, written)) = self {
-            return Value::Scalar(written.scalar.clone());
+            return written.scalar.clone().shown();
         }
         self.kind().map_or(Value::NULL, |kind| self.part_to_json(kind, actors))
     }
@@ -254,6 +254,9 @@ impl Slot {
                 list.live_elements().for_each(|(_, slot)| values.push(slot.to_json(actors)));
                 values
             })),
+            Kind::Text if self.long_strings() > 0 => {
+                self.shown_text(actors).map_or(Value::NULL, |it| Scalar::from(it).shown())
+            }
             Kind::Text => self.shown_text(actors).map_or(Value::NULL, Value::from),
             Kind::Set => Value::Array(parts.map_or_else(Vec::new, |parts| {
                 parts.set.members().map(|(member, _)| Value::Scalar(member.clone())).collect()
@@ -268,8 +271,8 @@ impl Slot {
             Kind::Max => self.folded(Fold::Max, actors),
             Kind::Sum => self.folded(Fold::Sum, actors),
             Kind::Union => self.folded(Fold::Union, actors),
-            Kind::Register => {
-                self.winner(actors).map_or(Value::NULL, |(_, w)| Value::Scalar(w.scalar.clone()))
+            Kind::Register | Kind::Whole => {
+                self.winner(actors).map_or(Value::NULL, |(_, w)| w.scalar.clone().shown())
             }
         }
     }
@@ -294,7 +297,7 @@ impl Slot {
                 // Equal strings are candidates too: the first release shows all until one
                 // is chosen.
                 candidates.extend(rivals.into_iter().map(|write| Candidate {
-                    value: write.string.into(),
+                    value: Scalar::from(write.string).shown(),
                     kind,
                     actor: Some(actors.id(write.dot.actor)),
                     unix_ms: Some(write.unix_ms),
@@ -309,7 +312,7 @@ impl Slot {
         for (dot, written) in self.written(actors) {
             if known.insert(&written.scalar) {
                 candidates.push(Candidate {
-                    value: Value::Scalar(written.scalar.clone()),
+                    value: written.scalar.clone().shown(),
                     kind: Kind::Register,
                     actor: Some(actors.id(dot.actor)),
                     unix_ms: Some(written.unix_ms),

@@ -126,6 +126,19 @@ impl Document {
         }
     }
 
+    /// Returns a path with the present indexes of the list elements that it names by their IDs, as
+    /// the place of a [`Cursor`] does. `None` if one of them is gone.
+    pub fn by_indexes(&self, path: &Path) -> Option<Path> {
+        let mut steps = path.0.clone();
+        for (length, step) in steps.iter_mut().enumerate() {
+            let parent = self.slot(&Path(path.0.get(..length)?.to_vec()))?;
+            if let (Step::Node(id), Some(Kind::List)) = (&*step, parent.kind()) {
+                *step = Step::Index(index_of(parent, id.dot(&self.state.actors)?)?);
+            }
+        }
+        Some(Path(steps))
+    }
+
     /// How many UTF-16 units come before the character `index` of the text at `path`: JavaScript,
     /// Java and many editors count in these units. Takes time in proportion to the text.
     ///

@@ -119,14 +119,13 @@ impl Transaction<'_> {
         for (kind, seen) in losers {
             self.emit(&hops, seen, Action::Drop(kind))?;
         }
-        match &winner.value {
-            // A new write of the same value replaces the concurrent ones.
-            Value::Scalar(value) if winner.kind == Kind::Register && register > 1 => {
-                let seen = self.slot(&hops).map(|slot| slot.seen_of(Kind::Register)).unwrap_or_default();
-                let value = value.clone();
-                self.emit(&hops, seen, Action::Put(value))
-            }
-            _ => Ok(()),
-        }
+        // A new write of the same value replaces the concurrent ones.
+        let Some(slot) = self.slot(&hops).filter(|_| winner.kind == Kind::Register && register > 1) else {
+            return Ok(());
+        };
+        let dot = winner.id.and_then(|id| id.dot(&self.document.state.actors));
+        let (_, written) =
+            slot.register().iter().find(|(own, _)| Some(*own) == dot).ok_or(EditError::NotFound)?;
+        self.emit(&hops, slot.seen_of(Kind::Register), Action::Put(written.scalar.clone()))
     }
 }

@@ -6,6 +6,7 @@
 use alloc::{collections::BTreeMap, vec::Vec};
 
 use crate::{
+    change::Kind,
     document::transaction::{Transaction, below},
     fault::EditError,
     json::{Form, Part},
@@ -53,6 +54,9 @@ impl Transaction<'_> {
 
     /// Replaces all that is there by `part`.
     pub(crate) fn replace_by(&mut self, hops: &[Hop], part: Part<'_>) -> Result<(), EditError> {
+        if is_large(part) && self.kind_to_write(hops, self.slot(hops)) == Some(Kind::Whole) {
+            return self.replace(hops, &part.to_value()?);
+        }
         self.replace(hops, &outline(part)?)?;
         self.fill_outline(hops, part)
     }
@@ -65,8 +69,9 @@ impl Transaction<'_> {
         parts: impl Iterator<Item = Part<'p>>,
     ) -> Result<(), EditError> {
         let (mut parts, mut values, mut bytes) = (parts.peekable(), Vec::new(), 0);
+        let are_whole = self.named_kind(hops, true) == Some(Kind::Whole);
         while let Some(part) = parts.next() {
-            values.push(outline(part)?);
+            values.push(if are_whole { part.to_value() } else { outline(part) }?);
             bytes += part.0.len();
             if bytes <= PIECE && parts.peek().is_some() {
                 continue;
@@ -74,7 +79,7 @@ impl Transaction<'_> {
             self.insert_at(hops, index, &values)?;
             (index, bytes) = (index + values.len(), 0);
             values.clear();
-            if is_large(part) {
+            if is_large(part) && !are_whole {
                 let last = self.slot(hops).and_then(Slot::list).and_then(|list| list.element_at(index - 1));
                 self.fill_outline(&[hops, &[Hop::Element(last.ok_or(EditError::NotFound)?)]].concat(), part)?;
             }

@@ -26,6 +26,11 @@ impl Transaction<'_> {
             return Ok(());
         }
         match (self.kind(hops), want.form()) {
+            (Some(Kind::Map | Kind::List), _) if self.named_kind(hops, false) == Some(Kind::Whole) => {
+                if !self.shows(hops, want) {
+                    self.write_again(hops, want)?;
+                }
+            }
             (Some(Kind::Map), Form::Object) => {
                 let keys: Vec<_> = want.members().map(|(key, _)| key).collect();
                 self.drop_members(hops, |key| keys.binary_search_by(|own| (**own).cmp(key)).is_err())?;

@@ -27,8 +27,17 @@ impl Transaction<'_> {
         let [have, want] = [Part(&shown), want].map(|list| list.entries().collect::<Vec<_>>());
         let key = Key::choose(&[&have, &want]);
         let origins = origins(&key, &have, &want, equal_ends(&have, &want), || diff(&have, &want));
-        let pair = |origin: &Origin| origin.index().filter(|_| !matches!(origin, Origin::Replaces(_)));
-        let pairs: Vec<Option<usize>> = origins.iter().map(pair).collect();
+        let mut pair = |(origin, want): (&Origin, &Part<'_>)| match *origin {
+            Origin::Replaces(old) => {
+                let (dot, have) = (*dots.get(old)?, *have.get(old)?);
+                hops.push(Hop::Element(dot));
+                let is_same = self.followed.is_some() && self.is_typed_on(hops, have, *want);
+                hops.pop();
+                is_same.then_some(old)
+            }
+            other => other.index(),
+        };
+        let pairs: Vec<Option<usize>> = origins.iter().zip(&want).map(&mut pair).collect();
         self.remove_unpaired(hops, &dots, &pairs)?;
         let stays = longest_ascent(&pairs);
         let dot_of = |at: usize| pairs.get(at).copied().flatten().and_then(|old| dots.get(old)).copied();

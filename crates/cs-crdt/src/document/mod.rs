@@ -7,6 +7,7 @@ pub(crate) mod conflict;
 pub(crate) mod cursor;
 pub(crate) mod explain;
 pub(crate) mod history;
+mod kinds;
 mod large_edits;
 mod long_string;
 pub(crate) mod merge_json;
@@ -17,6 +18,7 @@ pub(crate) mod pending;
 pub(crate) mod plain;
 pub(crate) mod plain_edit;
 mod record;
+mod remnant;
 pub(crate) mod transaction;
 pub(crate) mod transaction_mark;
 pub(crate) mod transaction_tree;
@@ -51,7 +53,7 @@ use crate::{
         apply::{apply_change, apply_hidden},
     },
     value::Value,
-    wire::MAX_CHANGE_BYTES,
+    wire::{MAX_CHANGE_BYTES, MAX_DEPTH},
 };
 
 /// A version vector: for each author, how many of its dots were applied. A [dot](crate::Dot) names
@@ -566,6 +568,7 @@ impl Document {
     ///
     /// # Errors
     /// [`EditError::NotFound`] if it is not a pointer, or if a step into a list is not an index.
+    /// [`EditError::TooDeep`] if it has more steps than a document has levels.
     pub fn pointer(&self, pointer: &str) -> Result<Path, EditError> {
         let mut path = Path::root();
         let steps = match pointer.strip_prefix('/') {
@@ -573,6 +576,9 @@ impl Document {
             None if pointer.is_empty() => return Ok(path),
             None => return Err(EditError::NotFound),
         };
+        if steps.split('/').nth(MAX_DEPTH).is_some() {
+            return Err(EditError::TooDeep);
+        }
         for step in steps.split('/') {
             path = match self.kind(&path) {
                 Some(Kind::List) if !step.contains('@') => {

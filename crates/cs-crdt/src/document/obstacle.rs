@@ -60,6 +60,7 @@ impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Register => "scalar",
+            Self::Whole => "whole value",
             Self::Map => "map",
             Self::List => "list",
             Self::Text => "text",

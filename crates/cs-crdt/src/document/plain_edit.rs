@@ -232,7 +232,7 @@ impl Document {
 
 /// Whether a change with this scalar is surely within the size limit.
 fn is_small(scalar: &Scalar) -> bool {
-    !matches!(scalar, Scalar::String(text) if text.len() > TEXT_MAX)
+    scalar.whole_json().is_none() && !matches!(scalar, Scalar::String(text) if text.len() > TEXT_MAX)
 }
 
 /// The fields of a change before its places.

@@ -18,24 +18,54 @@ use crate::{
     path::Hop,
     schema::{Rule, step_of},
     state::context::Seen,
-    state::map::STATUS,
+    state::map::{Map, STATUS},
     state::slot::Slot,
     value::Scalar,
+};
+
+/// The rule of a record that a transaction knows by [`Transaction::follow`].
+static RECORD: Rule = Rule {
+    path: Vec::new(),
+    kind: Some(Kind::Record),
+    types: Vec::new(),
+    min: None,
+    max: None,
+    max_len: None,
+    last_writer: false,
+    closed: false,
+    delete_wins: false,
 };
 
 impl Transaction<'_> {
     /// Returns the rule of the place at `hops`, if it says that a record is there.
     pub(crate) fn record_rule(&self, hops: &[Hop]) -> Option<&Rule> {
-        let schema = self.document.schema.as_ref()?;
-        let trail: Vec<Option<&str>> = hops.iter().map(step_of).collect();
-        schema.rule(&trail).filter(|rule| rule.is_record())
+        let trail = || hops.iter().map(step_of).collect::<Vec<_>>();
+        let own = self.document.schema.as_ref().and_then(|schema| schema.rule(&trail()));
+        own.filter(|rule| rule.is_record()).or_else(|| {
+            self.followed.as_ref()?;
+            let has_status = || self.slot(hops).and_then(Slot::map).is_some_and(Map::has_status);
+            (self.named_kind(hops, false) == Some(Kind::Record) || has_status()).then_some(&RECORD)
+        })
+    }
+
+    /// Whether a record may be on the way to `hops`. Faster than a look at the rule of each place.
+    fn may_pass_record(&self, hops: &[Hop]) -> bool {
+        let mut way = hops.iter().scan(Some(&self.document.state.root), |next, hop| {
+            let slot = (*next)?;
+            *next = slot.at(core::slice::from_ref(hop));
+            Some(slot)
+        });
+        self.document.schema.is_some()
+            || self.followed.as_ref().is_some_and(|schema| {
+                !schema.rules.is_empty() || way.any(|slot| slot.map().is_some_and(Map::has_status))
+            })
     }
 
     /// Sets the flag of each record on the way to `hops`, once in a transaction. Call it before an
     /// edit there. Recursion is bounded by the length of `hops`.
     pub(crate) fn keep_records(&mut self, hops: &[Hop]) -> Result<(), EditError> {
         // An undo reverses the earlier edit of the status instead.
-        if self.document.schema.is_none() || !self.wakes {
+        if !self.wakes || !self.may_pass_record(hops) {
             return Ok(());
         }
         for (length, hop) in hops.iter().enumerate() {

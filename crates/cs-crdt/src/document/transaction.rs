@@ -13,7 +13,7 @@ use crate::{
     fault::EditError,
     json::Json,
     path::{Hop, Path},
-    schema::step_of,
+    schema::{Schema, step_of},
     state::apply::apply_own,
     state::context::Seen,
     state::fold::Fold,
@@ -21,6 +21,7 @@ use crate::{
     state::rollback::Journal,
     state::slot::Slot,
     value::{Scalar, Value},
+    whole::stored,
     wire::{MAX_COUNTER, MAX_DEPTH, MAX_KEY_BYTES},
 };
 
@@ -60,6 +61,8 @@ pub struct Transaction<'a> {
     pub(crate) watched: usize,
     /// A longer string is written as a text (CRDT-27).
     pub(crate) scalar_bytes_max: usize,
+    /// The schema that names the kinds of new values (CRDT-31).
+    pub(crate) followed: Option<Schema>,
 }
 
 impl<'a> Transaction<'a> {
@@ -87,6 +90,7 @@ impl<'a> Transaction<'a> {
             replaced: None,
             watched,
             scalar_bytes_max: usize::MAX,
+            followed: None,
         }
     }
 
@@ -364,13 +368,21 @@ impl<'a> Transaction<'a> {
 
     /// Replaces all that is there by `value`.
     pub(crate) fn replace(&mut self, hops: &[Hop], value: &Value) -> Result<(), EditError> {
-        let seen = self.slot(hops).map(Slot::seen).unwrap_or_default();
-        let action = match self.item_of(value) {
+        let slot = self.slot(hops);
+        let (seen, kind) = (slot.map(Slot::seen).unwrap_or_default(), self.kind_to_write(hops, slot));
+        if let (Some(Kind::Counter), Some(total)) = (kind, value.as_i64()) {
+            if !seen.is_empty() {
+                self.emit(hops, seen, Action::Clear)?;
+            }
+            return self.emit(hops, Seen::default(), Action::Increment(total));
+        }
+        let action = match self.item_of(value, kind) {
             Item::Scalar(scalar) => Action::Put(scalar),
             Item::Made(made) => Action::Make(made),
         };
+        let is_empty = matches!(action, Action::Make(_));
         self.emit(hops, seen, action)?;
-        self.fill(hops, value)
+        if is_empty { self.fill(hops, value, kind) } else { Ok(()) }
     }
 
     /// Writes the own mark of a map in a list again, if this edit wrote its only member. So the map
@@ -390,8 +402,11 @@ impl<'a> Transaction<'a> {
     }
 
     /// Returns the scalar, or the empty container, that is written first for a value.
-    fn item_of(&self, value: &Value) -> Item {
-        match value {
+    fn item_of(&self, value: &Value, kind: Option<Kind>) -> Item {
+        if kind == Some(Kind::Text) && value.as_str().is_some() {
+            return Item::Made(Made::Text);
+        }
+        match &*stored(value, kind == Some(Kind::Whole)) {
             Value::Scalar(scalar) if self.long_string(scalar).is_some() => Item::Made(Made::Text),
             Value::Scalar(scalar) => Item::Scalar(scalar.clone()),
             Value::Array(_) => Item::Made(Made::List),
@@ -399,9 +414,12 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Puts the parts of an object, array or long string into the empty container at `hops`.
-    fn fill(&mut self, hops: &[Hop], value: &Value) -> Result<(), EditError> {
-        match value {
+    /// Puts the parts of an object, array or string into the empty container at `hops`.
+    fn fill(&mut self, hops: &[Hop], value: &Value, kind: Option<Kind>) -> Result<(), EditError> {
+        if let (Some(Kind::Text), Some(text)) = (kind, value.as_str()) {
+            return self.splice_at(hops, 0..0, text);
+        }
+        match &*stored(value, kind == Some(Kind::Whole)) {
             Value::Scalar(scalar) => {
                 self.long_string(scalar).map_or(Ok(()), |long| self.fill_string(hops, long))
             }
@@ -440,15 +458,17 @@ impl<'a> Transaction<'a> {
             _ => None,
         };
         let (left, right) = gap.ok_or(EditError::OutOfRange)?;
-        let items = values.iter().map(|value| self.item_of(value)).collect();
+        let kind = self.named_kind(hops, true);
+        let items: Vec<Item> = values.iter().map(|value| self.item_of(value, kind)).collect();
+        let empty: Vec<_> =
+            (0..).zip(values).zip(&items).filter(|it| matches!(it.1, Item::Made(_))).map(|it| it.0).collect();
         self.emit(hops, Seen::default(), Action::Insert { left, right, items })?;
         // Edits that keep nodes and records alive may have come before the insertion.
         let first = Dot::new(self.me, self.next - values.len() as u64);
         // A rollback takes the new elements out as a whole, so their content needs no journal.
         let journal = self.journal.take();
-        let filled = (0..).zip(values).try_for_each(|(at, value)| match value {
-            Value::Scalar(scalar) if self.long_string(scalar).is_none() => Ok(()),
-            _ => self.fill(&[hops, &[Hop::Element(first.plus(at))]].concat(), value),
+        let filled = empty.into_iter().try_for_each(|(at, value)| {
+            self.fill(&[hops, &[Hop::Element(first.plus(at))]].concat(), value, kind)
         });
         self.journal = journal;
         filled

@@ -200,6 +200,9 @@ impl<'a> View<'a> {
                 Some(Value::Array(values))
             }
             Kind::Tree => self.tree(slot, max),
+            Kind::Text if rule.is_none_or(|rule| rule.max_len.is_none()) => {
+                Some(slot.part_to_json(kind, self.actors))
+            }
             Kind::Text => {
                 let text = slot.shown_text(self.actors)?;
                 let Some((cut, _)) = text.char_indices().nth(max) else { return Some(text.into()) };
@@ -271,7 +274,7 @@ impl<'a> View<'a> {
                 unix_ms: Some(written.unix_ms),
             });
         }
-        shown.cloned().map(Value::Scalar)
+        shown.cloned().map(Scalar::shown)
     }
 
     /// The array that the tree shows, without the values that break a rule.

@@ -9,6 +9,7 @@ mod histories;
 mod hostile;
 mod identities;
 mod intentions;
+mod kinds;
 mod laws;
 mod long_strings;
 mod merging;

@@ -75,6 +75,11 @@ impl Map {
         !is_removed && (!self.presence.is_empty() || (live > 0 && !is_kept))
     }
 
+    /// Whether this is a record, removed or not.
+    pub(crate) fn has_status(&self) -> bool {
+        self.tally.is_kept || self.tally.is_removed
+    }
+
     /// Whether this is a removed record that still has its members. An edit can bring it back.
     pub(crate) fn is_shelved(&self) -> bool {
         self.tally.is_removed && !self.presence.is_empty()
