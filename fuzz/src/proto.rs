@@ -7,7 +7,7 @@ use cs_proto::api::Call;
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_proto::wire::{
     Bundle, Compressor, DeviceName, Fate, Frame, Freeing, HandOver, Hold, Keeping, Key32, Listed, Message,
-    PurgeNote, PurgeSays, PurgedSegments, Set, Storing, Succession,
+    Presence, PurgeNote, PurgeSays, PurgedSegments, Set, Storing, Succession,
 };
 use data_encoding::BASE32_NOPAD;
 
@@ -19,6 +19,7 @@ pub(crate) const TARGETS: &[Target] = &[
     Target::new("proto_bundle", bundle, bundle_seeds),
     Target::new("proto_call", call, call_seeds),
     Target::new("proto_message", message, message_seeds),
+    Target::new("proto_presence", presence, presence_seeds),
     Target::new("proto_purge_note", purge_note, purge_note_seeds),
     Target::new("proto_purged_segments", purged_segments, purged_segments_seeds),
     Target::new("proto_recovery_proof", recovery_proof, recovery_proof_seeds),
@@ -44,10 +45,27 @@ pub fn call(bytes: &[u8]) -> bool {
     true
 }
 
-/// A call with a value, a request without one, and a newer call.
+/// A call with a value, a request without one, and newer calls.
 pub fn call_seeds() -> Vec<Vec<u8>> {
     let put = r#"{"request": "put", "value": {"b": 1.5, "a": [2, "\u00e4"]}, "path": "p"}"#;
-    [put, r#"{"request": "status"}"#, r#"{"request": "builds", "space": "s"}"#].map(Vec::from).into()
+    let write =
+        r#"{"request": "write", "path": "p", "value": [1], "schema": {"rules": []}, "if_absent": true}"#;
+    let upload = r#"{"request": "upload", "upload": 1, "offset": 0, "bytes": "aGk="}"#;
+    [put, r#"{"request": "status"}"#, r#"{"request": "builds", "space": "s"}"#, write, upload]
+        .map(Vec::from)
+        .into()
+}
+
+/// Decodes what a device shows of itself in a document.
+pub fn presence(bytes: &[u8]) -> bool {
+    one_encoding(bytes, unverified::<Presence>, encoded)
+}
+
+/// A state with a cursor.
+pub fn presence_seeds() -> Vec<Vec<u8>> {
+    let json = br#"["Ben",[{"at":null,"place":["notes"]}]]"#.to_vec();
+    let state = Presence::new(SpaceId::from_bytes([1; 32]), node(1), 1 << 40, b"doc".to_vec(), json);
+    vec![Signed::sign(&key(1), state).bytes().to_vec()]
 }
 
 /// Decodes an order to purge a path, or its confirmation.

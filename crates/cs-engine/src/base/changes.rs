@@ -6,11 +6,12 @@
 //!
 //! Changes are recorded only while a client asks for them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use cs_crdt::Actor;
-use cs_proto::api::{Event, LogEntry, Reply};
+use cs_crdt::{Actor, Id};
+use cs_folder::RelPath;
+use cs_proto::api::{Event, LogEntry};
 
 use crate::base::context::Context;
 
@@ -45,6 +46,12 @@ impl Changes {
         self.last = last;
     }
 
+    /// Skips a number, so that the next request sees that it missed changes.
+    fn miss(&mut self) {
+        self.noted.clear();
+        self.last += 1;
+    }
+
     pub(crate) fn add(&mut self, event: Event, span: Option<Span>) {
         if let (Some((last, Some(before))), Some(span)) = (self.noted.back_mut(), &span)
             && (&last.space, &last.path) == (&event.space, &event.path)
@@ -52,6 +59,7 @@ impl Changes {
         {
             // An edit that is too large for one operation is one change.
             *before = span.clone();
+            last.version = event.version;
             return;
         }
         if self.noted.len() == KEPT {
@@ -71,14 +79,12 @@ impl Changes {
     }
 }
 
-/// Returns the changes after a number, for `Request::Changes`. If `after` is `None`, only
-/// returns the number of the last change.
-pub(crate) fn changes(cx: &mut Context, after: Option<u64>) -> Reply {
+/// Returns the number of the last change, and the changes after a number if one is given.
+pub(crate) fn after(cx: &mut Context, number: Option<u64>) -> (u64, Vec<Event>) {
     let (unix_ms, until) = (cx.unix_ms(), cx.now + NOTED_AFTER);
     let changes = &mut cx.changes;
     changes.until = Some(until);
-    let events = changes.after(after.unwrap_or(changes.last), unix_ms);
-    Reply::Changes { last: changes.last, events }
+    (changes.last, changes.after(number.unwrap_or(changes.last), unix_ms))
 }
 
 /// The position of a change among those of its author. An edit that is too large for one operation
@@ -96,31 +102,82 @@ impl Span {
         Self { author, unix_ms, steps }
     }
 
+    /// Whether the step with this name is in the change.
+    pub(crate) fn has(&self, id: Id) -> bool {
+        self.author == id.actor && (self.steps.0..=self.steps.1).contains(&id.counter)
+    }
+
     /// Whether this change continues the edit that `before` belongs to.
     pub(crate) fn continues(&self, before: &Self) -> bool {
         (self.author, self.unix_ms, self.steps.0) == (before.author, before.unix_ms, before.steps.1 + 1)
     }
 }
 
-/// Notes a change of the space with this name. `entry` returns the change as `log` shows it, or
-/// `None` if this device cannot read it.
-pub(crate) fn note_change(
+/// Returns the event for a change of the space with this name, if a client asks for events. `entry`
+/// returns the change as `log` shows it, or `None` if this device cannot read it.
+pub(crate) fn event_of(
     cx: &mut Context,
     space: &str,
     entry: impl FnOnce() -> Option<(LogEntry, Option<Span>)>,
-) {
+) -> Option<(Event, Option<Span>)> {
     if cx.changes.until.is_none_or(|until| until < cx.now) {
-        // Skips a number, so that the next request sees that it missed changes.
-        cx.changes.noted.clear();
-        cx.changes.last += 1;
-        return;
+        cx.changes.miss();
+        return None;
     }
-    let Some((entry, span)) = entry() else { return };
-    let by = entry.author.parse().map_or(entry.author, |author| cx.called(&author));
-    let text = format!("{by} {} {}", entry.what, entry.path);
-    let mut event = Event::new(cx.unix_ms(), "changed", false, text);
+    let (entry, span) = entry()?;
+    let by = entry.author.parse().map_or_else(|_| entry.author.clone(), |author| cx.called(&author));
+    let mut event = Event::new(cx.unix_ms(), "changed", false, format!("{by} {} {}", entry.what, entry.path));
     (event.space, event.path) = (Some(space.to_owned()), Some(entry.path));
-    cx.changes.add(event, span);
+    (event.version, event.author) = (Some(entry.id), Some(entry.author));
+    Some((event, span))
+}
+
+/// The events of files whose new version is not in the folder yet. A program that gets an event can
+/// so read the file.
+#[derive(Debug, Default)]
+pub(crate) struct Arrivals {
+    held: BTreeMap<RelPath, Event>,
+    /// The paths that may have arrived.
+    to_check: Vec<RelPath>,
+    /// Whether an event was dropped, since too many were held.
+    has_dropped: bool,
+}
+
+impl Arrivals {
+    /// The most events that are held. They take a few megabytes.
+    const MAX: usize = 8192;
+
+    /// Holds an event. It replaces that of an earlier version, which will not arrive any more.
+    pub(crate) fn hold(&mut self, path: RelPath, event: Event) {
+        if self.held.len() < Self::MAX || self.held.contains_key(&path) {
+            self.held.insert(path.clone(), event);
+            self.to_check.push(path);
+        } else {
+            self.has_dropped = true;
+        }
+    }
+
+    /// Notes that the folder has changed at a path.
+    pub(crate) fn note_applied(&mut self, path: &RelPath) {
+        self.to_check.extend(self.held.contains_key(path).then(|| path.clone()));
+    }
+
+    /// Passes on the events of the files that are here. `waiting` is the number of paths for which
+    /// `waits` is true.
+    pub(crate) fn release(&mut self, cx: &mut Context, waiting: usize, waits: impl Fn(&RelPath) -> bool) {
+        let checked = self.to_check.drain(..).filter(|path| !waits(path));
+        let mut events: Vec<Event> = checked.filter_map(|path| self.held.remove(&path)).collect();
+        if self.held.len() > waiting {
+            events.extend(self.held.extract_if(.., |path, _| !waits(path)).map(|(_, event)| event));
+        }
+        for mut event in events {
+            event.unix_ms = cx.unix_ms();
+            cx.changes.add(event, None);
+        }
+        if waiting == 0 && std::mem::take(&mut self.has_dropped) {
+            cx.changes.miss();
+        }
+    }
 }
 
 #[cfg(test)]

@@ -53,6 +53,8 @@ pub(crate) enum Limit {
     Depth,
     #[error("the key \"\\u0000record\" is reserved")]
     Reserved,
+    #[error("a device shows at most 4,096 bytes of state and cursors in a document, in at most 64 documents")]
+    Presence,
 }
 
 impl Limit {
@@ -63,6 +65,7 @@ impl Limit {
             Self::Key | Self::Keys => "Use short keys, and put long texts into values.",
             Self::Depth => "Use fewer levels, or keep it as a file in the folder.",
             Self::Reserved => "Choose another key.",
+            Self::Presence => "Show less, and put larger values into the document.",
         }
     }
 }

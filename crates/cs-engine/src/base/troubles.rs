@@ -238,3 +238,13 @@ pub(crate) enum Improved {
 
 /// The last improvement of each kind: its time, and the values before and after.
 pub(crate) type Improvements = BTreeMap<Improved, (Duration, [u64; 2])>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_list_has_each_trouble_once() {
+        assert!(LIST.windows(2).all(|two| two[0].trouble < two[1].trouble));
+    }
+}

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_crdt::{Document, EditError, Json, Path, Transaction};
+use cs_crdt::{Document, EditError, Json, Path, Schema, Transaction};
 use cs_folder::RelPath;
 use cs_identity::OpId;
 use cs_store::MAX_SEALED;
@@ -12,6 +12,7 @@ use crate::base::fault::Fault;
 use crate::documents::{Documents, whole};
 use crate::replica::Replica;
 use crate::replica::drafts::Edit;
+use crate::replica::typed::Typed;
 
 /// The most bytes of a change, so that an operation can hold it with the longest path. A larger
 /// edit becomes several changes.
@@ -35,6 +36,18 @@ pub(crate) enum Unsigned {
     Changes { changes: Vec<Vec<u8>>, deps: Vec<OpId> },
     /// This device may not sign yet.
     Draft { edit: Box<Edit>, deps: Vec<OpId> },
+}
+
+impl Unsigned {
+    /// Notes in a draft how an application has made the edit.
+    pub(crate) fn by(mut self, application: Option<&Typed>) -> Self {
+        if let Self::Draft { edit, .. } = &mut self
+            && let Edit::Document { typed, .. } = &mut **edit
+        {
+            *typed = application.cloned();
+        }
+        self
+    }
 }
 
 impl Documents {
@@ -68,7 +81,12 @@ impl Documents {
             _ if changes.is_empty() => Unsigned::Nothing,
             None => Unsigned::Changes { changes, deps },
             Some(base) => {
-                let edit = Edit::Document { path: path.clone(), base, value: document.json(Path::root()) };
+                let edit = Edit::Document {
+                    path: path.clone(),
+                    base,
+                    value: document.json(Path::root()),
+                    typed: None,
+                };
                 Unsigned::Draft { edit: Box::new(edit), deps }
             }
         })
@@ -86,20 +104,26 @@ impl Documents {
         may_sign: bool,
         path: &RelPath,
         since: &BTreeSet<OpId>,
-        (base, value): (&Json, &Json),
+        (schema, base, value): (&Schema, &Json, &Json),
     ) -> Result<Unsigned, Fault> {
         if base == value {
             return Ok(Unsigned::Nothing);
         }
         if !may_sign {
-            let edit = Edit::Document { path: path.clone(), base: base.clone(), value: Some(value.clone()) };
+            let edit = Edit::Document {
+                path: path.clone(),
+                base: base.clone(),
+                value: Some(value.clone()),
+                typed: None,
+            };
             return Ok(Unsigned::Draft { edit: Box::new(edit), deps: since.iter().copied().collect() });
         }
         // The open document will lack these changes, so it is read again from the store.
         self.close(path);
         let (mut document, deps) = self.document_since(cx, replica, path, since)?;
-        let merged = merged(base, &whole(&document), value)?;
-        let changes = write(&mut document, cx.edit_ms(), |tx| tx.merge_from(Path::root(), &merged))?;
+        let merged = merged(schema, base, &whole(&document), value)?;
+        let changes =
+            write(&mut document, cx.edit_ms(), |tx| tx.follow(schema).merge_from(Path::root(), &merged))?;
         Ok(if changes.is_empty() { Unsigned::Nothing } else { Unsigned::Changes { changes, deps } })
     }
 }
@@ -125,13 +149,14 @@ pub(crate) fn write(
 ) -> Result<Vec<Vec<u8>>, EditError> {
     let taken = std::mem::replace(document, Document::new(document.actor()));
     let changes;
-    (*document, changes) = taken.into_edited(unix_ms, MAX_CHANGE, edit)?;
+    (*document, changes) =
+        taken.into_edited(unix_ms, MAX_CHANGE, |tx| edit(tx.follow(&Schema::default())))?;
     Ok(changes)
 }
 
 /// Merges two values that were both made from `base`, as two replicas would. Where both changed the
 /// same place, `mine` wins.
-pub(crate) fn merged(base: &Json, theirs: &Json, mine: &Json) -> Result<Json, EditError> {
+pub(crate) fn merged(schema: &Schema, base: &Json, theirs: &Json, mine: &Json) -> Result<Json, EditError> {
     if base == theirs {
         return Ok(mine.clone());
     }
@@ -145,10 +170,10 @@ pub(crate) fn merged(base: &Json, theirs: &Json, mine: &Json) -> Result<Json, Ed
         apply(&mut document, changes);
         document
     };
-    let first = write(&mut Document::new([1; 32]), 0, |tx| tx.merge_from(Path::root(), base))?;
-    let mine = write(&mut replica(2, &first), 2, |tx| tx.merge_from(Path::root(), mine))?;
+    let first = write(&mut Document::new([1; 32]), 0, |tx| tx.follow(schema).merge_from(Path::root(), base))?;
+    let mine = write(&mut replica(2, &first), 2, |tx| tx.follow(schema).merge_from(Path::root(), mine))?;
     let mut document = replica(3, &first);
-    write(&mut document, 1, |tx| tx.merge_from(Path::root(), theirs))?;
+    write(&mut document, 1, |tx| tx.follow(schema).merge_from(Path::root(), theirs))?;
     apply(&mut document, &mine);
     Ok(whole(&document))
 }
@@ -180,8 +205,8 @@ mod tests {
     proptest! {
         #[test]
         fn a_change_by_only_one_side_merges_to_exactly_that_change(base in object(), changed in object()) {
-            prop_assert_eq!(merged(&base, &base, &changed), Ok(changed.clone()));
-            prop_assert_eq!(merged(&base, &changed, &base), Ok(changed));
+            prop_assert_eq!(merged(&Schema::default(), &base, &base, &changed), Ok(changed.clone()));
+            prop_assert_eq!(merged(&Schema::default(), &base, &changed, &base), Ok(changed));
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::files::tree::resolve;
 use crate::replica::body::KIND_JSON;
 use crate::replica::drafts::Edit;
 use crate::replica::keys::document_id;
+use crate::replica::typed::Typed;
 use crate::replica::{Body, Replica};
 
 /// The most old values of a document that are compared with a file.
@@ -115,10 +116,15 @@ impl Documents {
             // The draft is visible only on this device. The change for others is made when it is
             // signed.
             let shown = match &draft.edit {
-                Edit::Document { base, value: Some(value), .. } => {
-                    let merged = merged(base, &whole(&document), value);
-                    merged.and_then(|value| {
-                        write(&mut document, cx.unix_ms(), |tx| tx.merge_from(Path::root(), &value))
+                Edit::Document { typed: Some(typed), .. } if typed.if_absent && !document.is_empty() => {
+                    continue;
+                }
+                Edit::Document { base, value: Some(value), typed, .. } => {
+                    let schema = typed.as_ref().map(Typed::schema).unwrap_or_default();
+                    merged(&schema, base, &whole(&document), value).and_then(|value| {
+                        write(&mut document, cx.unix_ms(), |tx| {
+                            tx.follow(&schema).merge_from(Path::root(), &value)
+                        })
                     })
                 }
                 Edit::Document { value: None, .. } => {
@@ -204,7 +210,7 @@ impl Documents {
     }
 
     /// Returns a document as it was at a version, for reading.
-    pub(super) fn document_at(
+    pub(crate) fn document_at(
         &self,
         cx: &Context,
         replica: &Replica,

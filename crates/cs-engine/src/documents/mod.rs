@@ -20,6 +20,8 @@
 //! | `edits` | turns an edit into changes to sign |
 //! | `limits` | checks the keys of a value |
 //! | `survival` | keeps a whole record that one device edits while another removes it |
+//! | `lines` | merges edits of different lines of one string |
+//! | `presence` | knows who has a document open, and their cursors |
 //! | `removed_records` | finds edits in list items that another device removed |
 //! | `sides` | shows documents as versions, and chooses a side of a conflict |
 //! | `projection` | shows each document as a file in the folder, and reads edits of that file |
@@ -28,8 +30,10 @@ mod edits;
 mod first_changes;
 mod history;
 pub(crate) mod limits;
+mod lines;
 pub(crate) mod list;
 mod open;
+pub(crate) mod presence;
 pub(crate) mod projection;
 mod removed_records;
 pub(crate) mod sides;
@@ -45,7 +49,7 @@ pub(crate) use state::State;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_crdt::{Document, Json, Path};
+use cs_crdt::{Document, Id, Json, Path};
 use cs_folder::RelPath;
 use cs_identity::control::DocumentId;
 use cs_identity::{NodeId, OpId, Signed};
@@ -83,6 +87,8 @@ pub(crate) struct Documents {
     changed: BTreeSet<RelPath>,
     /// Documents with places for which two devices have chosen different values.
     pub(crate) in_conflict: BTreeSet<RelPath>,
+    /// For each of them, the strings whose lines do not merge, by the IDs of their writes.
+    unmergeable: BTreeMap<RelPath, BTreeSet<Vec<Id>>>,
     /// Documents with an edit that has arrived only in part, each with the last changes that have
     /// arrived.
     pub(crate) unfinished: BTreeMap<RelPath, BTreeSet<OpId>>,
@@ -204,6 +210,11 @@ impl Documents {
     /// Notes that a document may have changed.
     pub(crate) fn note_changed(&mut self, path: &RelPath) {
         self.changed.insert(path.clone());
+    }
+
+    /// Notes that the conflicts of all documents may end now.
+    pub(crate) fn review_conflicts(&mut self) {
+        self.changed.extend(self.in_conflict.iter().cloned());
     }
 
     /// Returns the documents that may have changed since the last call.

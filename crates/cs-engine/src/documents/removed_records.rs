@@ -37,20 +37,24 @@ pub(super) struct Record {
 
 /// Returns the edits in removed records. Takes time in proportion to the document.
 pub(crate) fn hidden_edits(document: &Document) -> Vec<HiddenEdit> {
-    let by_id = |mut path: Path, step: &Step| {
+    let removed = document.quarantine().into_iter().filter(|found| found.why == Mismatch::Removed);
+    let edits = removed.filter_map(|mut found| {
+        let path = by_ids(document, &found.path)?;
+        found.path.0.pop().filter(|last| matches!(last, Step::Node(_)))?;
+        Some(HiddenEdit { path, pointer: found.path.to_string(), authors: found.authors })
+    });
+    edits.collect()
+}
+
+/// Names the list elements of a path by their IDs, so that it fits every version of the document.
+pub(super) fn by_ids(document: &Document, path: &Path) -> Option<Path> {
+    path.0.iter().try_fold(Path::root(), |mut path, step| {
         path.0.push(match step {
             Step::Index(index) => Step::Node(document.id_at(&path, *index)?),
             step => step.clone(),
         });
         Some(path)
-    };
-    let removed = document.quarantine().into_iter().filter(|found| found.why == Mismatch::Removed);
-    let edits = removed.filter_map(|mut found| {
-        let path = found.path.0.iter().try_fold(Path::root(), by_id)?;
-        found.path.0.pop().filter(|last| matches!(last, Step::Node(_)))?;
-        Some(HiddenEdit { path, pointer: found.path.to_string(), authors: found.authors })
-    });
-    edits.collect()
+    })
 }
 
 /// The history of a document with hidden edits.

@@ -5,7 +5,7 @@
 //! have it: with its own value in each such place, and with the records that it edited while
 //! others removed them.
 
-use cs_crdt::{Actor, Candidate, Conflict, Document, EditError, Explanation, Json, Path, Transaction};
+use cs_crdt::{Actor, Candidate, Conflict, Document, EditError, Explanation, Json, Kind, Path, Transaction};
 use cs_folder::RelPath;
 use cs_identity::{NodeId, OpId, Signed};
 use cs_merge::json;
@@ -18,7 +18,8 @@ use crate::base::text::show;
 use crate::documents::history::past;
 use crate::documents::projection::text;
 use crate::documents::removed_records::{Record, Removals, hidden_edits};
-use crate::documents::{Documents, version, whole};
+use crate::documents::survival::Survivor;
+use crate::documents::{Documents, version, whole, write};
 use crate::files::merging::rules::Rule;
 use crate::files::tree::Tree;
 use crate::replica::Replica;
@@ -36,6 +37,8 @@ pub(crate) struct Side {
     hidden: Vec<Path>,
     /// The removed records that this side has.
     records: Vec<Record>,
+    /// The records that another side has replaced, and that their editor has not completed yet.
+    survivors: Vec<Survivor>,
 }
 
 impl Side {
@@ -43,6 +46,7 @@ impl Side {
     pub(crate) fn decide(&self, tx: &mut Transaction<'_>) -> Result<(), EditError> {
         self.hidden.iter().try_for_each(|edit| tx.remove(edit))?;
         self.chosen.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))?;
+        self.survivors.iter().try_for_each(|survivor| survivor.complete(tx))?;
         self.records.iter().try_for_each(|record| tx.insert(&record.list, record.index, record.value.clone()))
     }
 
@@ -65,6 +69,7 @@ impl Documents {
             self.in_conflict.insert(path.clone());
         } else {
             self.in_conflict.remove(path);
+            self.unmergeable.remove(path);
         }
     }
 
@@ -92,10 +97,20 @@ impl Documents {
                 authors.push(device);
             }
         }
+        let remnants = document.remnants();
+        let survivors = match remnants.is_empty() {
+            true => Vec::new(),
+            false => self.survivors(cx, replica, path, (&document, remnants)).unwrap_or_default(),
+        };
+        let mut completed = document.clone();
+        if write(&mut completed, 0, |tx| survivors.iter().try_for_each(|it| it.complete(tx))).is_err() {
+            completed = document.clone();
+        }
         let mut sides: Vec<Side> = Vec::new();
         for author in authors {
             let records = removals.records_of(author);
-            let mut side = side(cx, replica, &changes, &document, (&conflicts, records), author);
+            let mut side = side(cx, replica, &changes, &completed, (&conflicts, records), author);
+            side.survivors.clone_from(&survivors);
             side.hidden = edits.iter().map(|edit| edit.path.clone()).collect();
             side.version.what = side.value.to_string();
             if sides.iter().all(|known| known.value != side.value) {
@@ -219,7 +234,10 @@ fn side(
     for (values, place) in conflicts {
         let own = values.iter().find(|value| value.authors.contains(&author));
         let Some(side) = own.or_else(|| values.first()) else { continue };
-        if let Some(shown) = value.pointer_mut(&place.to_string()) {
+        // A map or list is what the document shows already.
+        let is_shown = matches!(side.candidate.kind, Kind::Map | Kind::List)
+            && document.kind(place) == Some(side.candidate.kind);
+        if let Some(shown) = value.pointer_mut(&place.to_string()).filter(|_| !is_shown) {
             *shown = json::from_document(&side.candidate.value);
         }
         unix_ms = unix_ms.max(own.and_then(|own| own.unix_ms).unwrap_or(0));
@@ -242,7 +260,7 @@ fn side(
         what: String::new(),
     };
     let id = newest.map_or(OpId::from_bytes(actor), |change| change.id());
-    Side { id, version, value, chosen, hidden: Vec::new(), records }
+    Side { id, version, value, chosen, hidden: Vec::new(), records, survivors: Vec::new() }
 }
 
 /// Returns the side that a word such as `mine`, or the beginning of an ID, names.

@@ -25,12 +25,16 @@ impl Version {
     /// none or several of `changes`.
     pub(crate) fn read(text: &str, changes: &[OpId]) -> Option<Self> {
         let change = |name: &str| {
+            if let Ok(id) = name.parse::<OpId>() {
+                return changes.contains(&id).then_some(id);
+            }
             let fits = |id: &&OpId| !name.is_empty() && id.to_string().starts_with(name);
             let mut found = changes.iter().filter(fits);
             found.next().filter(|_| found.next().is_none()).copied()
         };
         let mut version = Self::default();
-        for name in text.split(',').map(str::trim) {
+        // A document that is only a draft has a version without changes.
+        for name in text.split(',').map(str::trim).filter(|_| !text.is_empty()) {
             match name.strip_prefix('-') {
                 Some(hidden) => version.hidden.insert(change(hidden)?),
                 None => version.heads.insert(change(name)?),

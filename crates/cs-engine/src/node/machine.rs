@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cs_identity::{NodeId, SecretKey, SpaceId};
-use cs_proto::api::Call;
+use cs_proto::api::{Call, Problem};
 use cs_store::vault::{Vault, VaultError};
 use cs_store::{Disk, IndexState, Store, StoreError};
 use cs_transport::net::Rates;
@@ -48,6 +48,17 @@ impl<D: Disk> std::fmt::Debug for NodeCore<D> {
 impl<D: Disk> NodeCore<D> {
     /// Starts a node from the state in its store. All keys and nonces are made from `entropy`.
     pub fn new(config: Config, secret: SecretKey, store: Store<D>, now: Duration, entropy: Entropy) -> Self {
+        Self::with_store(config, secret, store, now, entropy)
+    }
+
+    /// The same as [`Self::new`], for a store on another kind of disk than that of the vaults.
+    pub fn with_store<S: Disk>(
+        config: Config,
+        secret: SecretKey,
+        store: Store<S>,
+        now: Duration,
+        entropy: Entropy,
+    ) -> Self {
         let node = Node::new(config, secret, Archive::new(store), now, entropy);
         Self { node, unknown: Unknown::default(), disk: PhantomData }
     }
@@ -255,6 +266,14 @@ impl<D: Disk> NodeCore<D> {
     /// Returns the space with this name, if its folder works.
     pub fn find_ready(&self, named: Option<&str>) -> Option<SpaceId> {
         self.node.spaces.find_ready(named).ok()
+    }
+
+    /// Returns the space with this name, if this device may add a file to its folder.
+    ///
+    /// # Errors
+    /// The problem for a client.
+    pub fn find_writable(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
+        self.node.spaces.find_writable(&self.node.cx, named)
     }
 
     /// Sets how many idle sessions the transport has parked to save memory, for `doctor`.

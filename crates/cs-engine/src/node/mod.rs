@@ -62,7 +62,7 @@ use crate::base::ports::{CommandId, Effect, Input, Moved, Output};
 use crate::base::troubles::{Of, Trouble};
 use crate::network::discovery::{Discovery, Found};
 use crate::network::{public_hubs, relays};
-use crate::node::commands::{Creating, Deferred};
+use crate::node::commands::{Creating, Deferred, Waits};
 use crate::node::copying::Copying;
 use crate::node::health::totals::HealthTotals;
 use crate::node::health::{Health, upkeep};
@@ -128,6 +128,7 @@ pub(crate) struct Node {
     /// Unanswered commands that change nothing. They can be answered while the disk is full.
     pub(crate) questions: BTreeSet<CommandId>,
     pub(crate) deferred: Vec<Deferred>,
+    pub(crate) waits: Waits,
     pub(crate) gatherings: Gatherings,
     pub(crate) copying: Copying,
     hosting: Hosting,
@@ -179,6 +180,7 @@ impl Node {
             is_disk_full: false,
             questions: BTreeSet::new(),
             deferred: Vec::new(),
+            waits: Waits::default(),
             gatherings: Gatherings::default(),
             copying: Copying::default(),
             hosting: Hosting::default(),
@@ -204,6 +206,7 @@ impl Node {
         }
         if let Some(space) = self.spaces.get_mut(space) {
             space.files.notice = notice;
+            self.waits.revision += 1;
         }
     }
 
@@ -219,6 +222,7 @@ impl Node {
 
     pub(crate) fn handle_input(&mut self, now: Duration, input: Input<'_>) -> Result<(), PeerFault> {
         self.cx.now = self.cx.now.max(now);
+        self.waits.revision += u64::from(!matches!(input, Input::Command { .. }));
         let done = self.dispatch(input);
         self.after();
         done
@@ -232,6 +236,7 @@ impl Node {
 
     pub(crate) fn handle_folder(&mut self, now: Duration, space: SpaceId, event: FolderEvent) {
         self.cx.now = self.cx.now.max(now);
+        self.waits.revision += 1;
         self.on_folder(space, event);
         self.after();
     }
@@ -239,6 +244,7 @@ impl Node {
     pub(crate) fn handle_worked(&mut self, now: Duration, worked: crate::base::work::Worked) {
         self.cx.now = self.cx.now.max(now);
         if let Some(space) = self.spaces.get_mut(&worked.ticket.space) {
+            self.waits.revision += 1;
             space.on_worked(&mut self.cx, worked);
         }
         self.after();
@@ -326,6 +332,10 @@ impl Node {
 
     pub(crate) fn give_up(&mut self, now: Duration, command: CommandId) {
         self.cx.now = self.cx.now.max(now);
+        if self.waits.cancel(command) {
+            self.questions.remove(&command);
+            return;
+        }
         for space in self.spaces.values_mut() {
             space.freeing.cancel(command);
             space.free_on(&mut self.cx);
@@ -377,6 +387,7 @@ impl Node {
     fn on_spaces_timeout(&mut self) {
         let now = self.cx.now;
         for space in self.spaces.values_mut().filter(|s| s.timeout().is_some_and(|at| at <= now)) {
+            self.waits.revision += 1;
             space.handle_timeout(&mut self.cx);
         }
     }
@@ -447,6 +458,7 @@ impl Node {
             .chain(self.pause_ends_at())
             .chain(self.deferred.iter().map(|one| one.until))
             .chain(self.gatherings.timeout())
+            .chain(self.waits.timeout())
             .min()
     }
 
@@ -473,6 +485,7 @@ impl Node {
         }
         for space in self.spaces.values_mut() {
             space.limit_memory();
+            space.announce_arrivals(&mut self.cx);
             space.keepers.set_network(self.cx.now, || self.discovery.public_network());
         }
         // Continues `leave --delete-files`, which may wait for keepers or for files of documents.
@@ -508,6 +521,7 @@ impl Node {
             self.mind_role();
         }
         self.discovery.drain(&mut self.cx).into_iter().for_each(|found| self.on_found(found));
+        self.waits.answer(&mut self.cx, &mut self.spaces);
     }
 
     fn on_found(&mut self, found: Found) {

@@ -12,7 +12,7 @@ use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::wire::{
     ABILITY_BUILD, ABILITY_BUNDLES, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH,
     ABILITY_HOLD, ABILITY_INTEREST, ABILITY_INTRODUCING, ABILITY_KEEPING, ABILITY_LOGS,
-    ABILITY_PACKED_CHUNKS, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY,
+    ABILITY_PACKED_CHUNKS, ABILITY_PRESENCE, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY,
     ABILITY_SEVERAL_OBJECTS, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE,
     ABILITY_SUCCESSION, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession, VERSION,
 };
@@ -164,6 +164,7 @@ impl Node {
         let abilities = Some(
             ABILITY_KEEPING
                 | ABILITY_BUILD
+                | ABILITY_PRESENCE
                 | ABILITY_BUNDLES
                 | ABILITY_FREEING
                 | ABILITY_SPARE_KEYS
@@ -381,6 +382,14 @@ impl Node {
                 space.with_keepers(&mut self.cx, |keepers, cx, view, _| {
                     keepers.on_purged_segments(cx, view, peer, &list)
                 })?;
+            }
+            Frame::Presence { signed, reached, .. } => {
+                space.presences.hear(
+                    &mut self.cx,
+                    (&space.replica, &space.links),
+                    peer,
+                    (&signed, reached),
+                )?;
             }
             Frame::HandOver { what, .. } => {
                 space.with_keepers(&mut self.cx, |keepers, cx, view, _| {

@@ -14,6 +14,7 @@ use minicbor::{Decode, Encode};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::replica::Replica;
+use crate::replica::typed::{Splices, Typed};
 
 /// The key prefix in the store, followed by the IDs of the space and of the draft.
 const DRAFT: &[u8] = b"draft/";
@@ -25,6 +26,8 @@ pub(crate) struct Draft {
     /// The versions that the edit had seen. Some may be drafts.
     pub(crate) deps: Vec<OpId>,
     pub(crate) edit: Edit,
+    /// If later edits have extended it: its ID from before them, and their number.
+    extended: Option<(OpId, u32)>,
 }
 
 /// The change that a draft makes.
@@ -35,20 +38,33 @@ pub(crate) enum Edit {
     /// A document's value, and the value before the edit. The change is computed when the draft is
     /// signed. If it were computed earlier, it would erase edits that the device has forgotten. A
     /// `value` of `None` deletes the document.
-    Document { path: RelPath, base: Json, value: Option<Json> },
+    Document { path: RelPath, base: Json, value: Option<Json>, typed: Option<Typed> },
+}
+
+impl Edit {
+    pub(crate) fn path(&self) -> &RelPath {
+        match self {
+            Self::File(file) => &file.path,
+            Self::Document { path, .. } => path,
+        }
+    }
 }
 
 impl Draft {
+    pub(crate) fn new(clock: u64, deps: Vec<OpId>, edit: Edit) -> Self {
+        Self { clock, deps, edit, extended: None }
+    }
+
     pub(crate) fn id(&self, space: &SpaceId) -> OpId {
+        if let Some((id, _)) = self.extended {
+            return id;
+        }
         let bytes = [space.as_bytes().as_slice(), &self.to_bytes()].concat();
         OpId::from_bytes(blake3::derive_key("cosync 2026 draft of an operation", &bytes))
     }
 
     pub(crate) fn path(&self) -> &RelPath {
-        match &self.edit {
-            Edit::File(file) => &file.path,
-            Edit::Document { path, .. } => path,
-        }
+        self.edit.path()
     }
 
     fn to_bytes(&self) -> Vec<u8> {
@@ -58,10 +74,10 @@ impl Draft {
                 version.encode(&mut bytes);
                 (Some(bytes.into()), None)
             }
-            Edit::Document { path, base, value } => {
+            Edit::Document { path, base, value, typed } => {
                 let path = path.as_bytes().to_vec().into();
                 let value = value.as_ref().map(text).unwrap_or_default();
-                (None, Some(Document { path, base: text(base), value }))
+                (None, Some(Document { path, base: text(base), value, typed: typed.clone() }))
             }
         };
         let deps = self.deps.iter().flat_map(|dep| *dep.as_bytes()).collect::<Vec<u8>>().into();
@@ -77,11 +93,12 @@ impl Draft {
                 path: RelPath::new(document.path.as_slice()).ok()?,
                 base: value(&document.base)?,
                 value: if document.value.is_empty() { None } else { Some(value(&document.value)?) },
+                typed: document.typed,
             },
             (None, None) => return None,
         };
         let deps = row.deps.as_chunks::<32>().0.iter().map(|id| OpId::from_bytes(*id)).collect();
-        Some(Self { clock: row.clock, deps, edit })
+        Some(Self::new(row.clock, deps, edit))
     }
 }
 
@@ -116,6 +133,8 @@ struct Document {
     /// JSON text. Empty if the draft deletes the document.
     #[n(2)]
     value: String,
+    #[n(3)]
+    typed: Option<Typed>,
 }
 
 /// The drafts of a space.
@@ -204,7 +223,7 @@ impl Replica {
         deps: Vec<OpId>,
         clock: u64,
     ) -> Result<Draft, Fault> {
-        let mut draft = Draft { clock, deps, edit };
+        let mut draft = Draft::new(clock, deps, edit);
         // The clock may have been set back. Drafts are signed in the order of their times, and an
         // edit must not lose to an older side of a conflict.
         let last = self.drafts.of(draft.path()).last().map(|(_, last)| last.clock);
@@ -214,6 +233,24 @@ impl Replica {
         let path = self.keys.blind(draft.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         self.members.graph.grant_for(&cx.me, &path, cx.unix_ms(), Rights::WRITE).ok_or(Fault::Forbidden)?;
         Ok(draft)
+    }
+
+    /// Adds an edit of an application to the last draft of its document, if it continues that one.
+    /// Returns the ID of the draft.
+    pub(crate) fn extend_draft(&mut self, cx: &mut Context, edit: &Edit, deps: &[OpId]) -> Option<OpId> {
+        let Edit::Document { path, base, value: Some(new), typed: Some(typed) } = edit else { return None };
+        let (_, id) = *self.drafts.by_path.get(path)?.last()?;
+        let last = self.drafts.waiting.get_mut(&id).filter(|last| last.deps == deps && !typed.if_absent)?;
+        let Edit::Document { value: Some(old), typed: Some(before), .. } = &mut last.edit else {
+            return None;
+        };
+        let number = last.extended.map_or(0, |(_, count)| count);
+        if before != typed || old != base || !Splices::of(&self.id, &id).add(cx, number, old, new) {
+            return None;
+        }
+        old.clone_from(new);
+        last.extended = Some((id, number + 1));
+        Some(id)
     }
 
     /// Writes a draft of the list to the store.
@@ -229,6 +266,7 @@ impl Replica {
 
     /// Removes a draft from the store.
     pub(crate) fn remove_draft(&self, cx: &mut Context, id: OpId) {
+        Splices::of(&self.id, &id).remove(cx);
         for (row, _) in cx.store.local_prefix(&key(&self.id, &id)) {
             cx.store.remove_local(&row);
         }
@@ -241,6 +279,12 @@ impl Replica {
         let parts = rows.chunk_by(|(a, _), (b, _)| a.get(..whole) == b.get(..whole));
         let bytes = parts.map(|parts| parts.iter().flat_map(|(_, part)| part).copied().collect::<Vec<u8>>());
         let mut drafts: Vec<Draft> = bytes.filter_map(|bytes| Draft::from_bytes(&bytes)).collect();
+        for draft in &mut drafts {
+            let id = draft.id(&self.id);
+            if let Edit::Document { value: Some(value), typed: Some(_), .. } = &mut draft.edit {
+                draft.extended = Splices::of(&self.id, &id).apply(cx, value).map(|count| (id, count));
+            }
+        }
         drafts.sort_by_key(|draft| draft.clock);
         drafts
     }

@@ -32,6 +32,7 @@ pub(crate) mod scope;
 mod signed_drafts;
 pub(crate) mod signer;
 pub(crate) mod statements;
+pub(crate) mod typed;
 mod versions;
 mod waiting;
 

@@ -15,23 +15,39 @@ use crate::documents::projection::text;
 use crate::documents::{Unsigned, hidden_edits, next_clock, sides};
 use crate::files::merging::beside::beside;
 use crate::files::merging::renamed::departed;
+use crate::files::merging::rules::Rule;
 use crate::files::tree::PathNode;
 use crate::history::absent::{Absent, arrival};
 use crate::history::restore::{Past, Restoration};
 use crate::replica::Body;
 use crate::replica::body::KIND_JSON;
 use crate::replica::keys::document_id;
+use crate::replica::typed::Typed;
 use crate::space::Space;
 
 impl Space {
     /// Changes the document at a path into `value` by the smallest edits. Returns `false` if it was
     /// equal.
     pub(crate) fn put(&mut self, cx: &mut Context, path: &RelPath, value: &Json) -> Result<bool, Fault> {
-        self.edit(cx, path, "", |tx, root| match value.is_null() && tx.value(&root).is_none() {
+        self.put_as(cx, path, None, value)
+    }
+
+    /// The same as [`Self::put`], for an application if `typed` is given.
+    pub(crate) fn put_as(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        typed: Option<&Typed>,
+        value: &Json,
+    ) -> Result<bool, Fault> {
+        let (may_sign, schema) = (self.may_sign(cx), typed.map(Typed::schema).unwrap_or_default());
+        let put = |tx: &mut Transaction<'_>, root| match value.is_null() && tx.value(&root).is_none() {
             // To `merge`, a document without a value is equal to `null`.
             true => tx.set(root, Value::NULL),
-            false => tx.merge_from(root, value),
-        })
+            false => tx.follow(&schema).merge_from(root, value),
+        };
+        let unsigned = self.documents.edit(cx, &self.replica, may_sign, path, "", put)?;
+        self.store_edit(cx, path, unsigned.by(typed)).inspect_err(|_| self.documents.close(path))
     }
 
     /// Applies an edit of an earlier version, given as the old value and the new one. Returns
@@ -41,11 +57,12 @@ impl Space {
         cx: &mut Context,
         path: &RelPath,
         since: &BTreeSet<OpId>,
-        values: (&Json, &Json),
+        (typed, base, value): (Option<&Typed>, &Json, &Json),
     ) -> Result<bool, Fault> {
-        let may_sign = self.may_sign(cx);
+        let (may_sign, schema) = (self.may_sign(cx), typed.map(Typed::schema).unwrap_or_default());
+        let values = (&schema, base, value);
         let unsigned = self.documents.edit_since(cx, &self.replica, may_sign, path, since, values)?;
-        self.store_edit(cx, path, unsigned)
+        self.store_edit(cx, path, unsigned.by(typed))
     }
 
     /// Deletes a document. A concurrent edit on another device keeps the document. Returns `false`
@@ -94,7 +111,7 @@ impl Space {
 
     /// Writes again what was removed from a document while this device edited it.
     pub(crate) fn outlive_removals(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
-        let places = self.documents.remnants(cx, &self.replica, path)?;
+        let places = self.documents.own_remnants(cx, &self.replica, path)?;
         if places.is_empty() {
             return Ok(());
         }
@@ -102,14 +119,34 @@ impl Space {
             self.documents.note_changed(path);
             return Ok(());
         }
-        let whole = self.documents.whole_values(cx, &self.replica, path, places)?;
-        self.edit(cx, path, "", |tx, _| {
-            whole.iter().try_for_each(|(place, value)| tx.merge_from(place, value))
-        })?;
+        let document = self.documents.document(cx, &self.replica, path)?.clone();
+        let mut survivors = self.documents.survivors(cx, &self.replica, path, (&document, places))?;
+        survivors.retain(|survivor| survivor.editor == cx.me);
+        self.edit(cx, path, "", |tx, _| survivors.iter().try_for_each(|survivor| survivor.complete(tx)))?;
         // The records of lists in these places are new elements now, and have the edits of the old.
         let mut saved = hidden_edits(self.documents.document(cx, &self.replica, path)?);
-        saved.retain(|edit| whole.iter().any(|(place, _)| edit.path.0.starts_with(&place.0)));
+        saved.retain(|edit| survivors.iter().any(|it| edit.path.0.starts_with(&it.place.0)));
         self.edit(cx, path, "", |tx, _| saved.iter().try_for_each(|edit| tx.remove(&edit.path)))?;
+        Ok(())
+    }
+
+    /// Merges the strings of a document in which devices have edited different lines.
+    pub(crate) fn merge_strings(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
+        let is_wanted = self.documents.in_conflict.contains(path) && self.merging.rule(path) != Rule::Ask;
+        // A device that may not sign yet looks at all conflicts again when it may.
+        if !is_wanted
+            || !self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE)
+            || !self.may_sign(cx)
+        {
+            return Ok(());
+        }
+        let strings = self.documents.merged_strings(cx, &self.replica, path)?;
+        if !strings.is_empty() {
+            self.edit(cx, path, "", |tx, _| {
+                strings.into_iter().try_for_each(|(place, it)| tx.set(place, it))
+            })?;
+            self.documents.note_conflict(cx, &self.replica, path);
+        }
         Ok(())
     }
 
@@ -178,6 +215,23 @@ impl Space {
         }
     }
 
+    /// Signs the draft of an application. `since` are the changes that it had seen.
+    pub(super) fn sign_typed(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        since: &[OpId],
+        (typed, base, value): (&Typed, &Json, &Json),
+    ) -> Result<bool, Fault> {
+        let Some(entry) = self.documents.entry(path) else {
+            return self.put_as(cx, path, Some(typed), value);
+        };
+        // An edit of a document that was only a draft applies to the one that exists now.
+        let since = if since.is_empty() && !base.is_null() { &entry.heads } else { since };
+        let since = since.iter().copied().collect();
+        if typed.if_absent { Ok(false) } else { self.put_since(cx, path, &since, (Some(typed), base, value)) }
+    }
+
     /// Signs the edit of a draft: the change from `base` to `value`, or a deletion. `since` are the
     /// changes that the edit had seen.
     pub(crate) fn edit_since(
@@ -195,7 +249,7 @@ impl Space {
             // the value in its folder. So it is not an edit.
             Some(value) if (is_new || !since.is_empty()) && has_had(value) => Ok(false),
             Some(value) if is_gone => self.put(cx, path, value),
-            Some(value) => self.put_since(cx, path, &since.iter().copied().collect(), (base, value)),
+            Some(value) => self.put_since(cx, path, &since.iter().copied().collect(), (None, base, value)),
             None if self.documents.value(cx, &self.replica, path)?.unwrap_or_default() == *base => {
                 self.delete_document(cx, path)
             }
@@ -291,7 +345,8 @@ impl Space {
         if let Some(access) = self.projection.chosen_readers(from) {
             self.state_readers(cx, to, access)?;
         }
-        self.put(cx, to, &value)?;
+        let kinds = self.documents.document(cx, &self.replica, from)?.kinds();
+        self.put_as(cx, to, (!kinds.rules.is_empty()).then(|| Typed::new(&kinds, false)).as_ref(), &value)?;
         self.delete_document(cx, from).map(drop)
     }
 }

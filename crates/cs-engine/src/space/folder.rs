@@ -147,6 +147,7 @@ impl Space {
 
     fn applied(&mut self, cx: &mut Context, path: &RelPath, versions: Vec<OpId>) {
         self.files.applied(cx.now, path);
+        self.arrivals.note_applied(path);
         for kept in pruning::kept_if_replaced(cx, &self.replica, &self.tree, path) {
             orphans::identify(cx, &mut self.tree, &self.replica, &kept);
         }
@@ -157,6 +158,13 @@ impl Space {
             self.summaries.progressed(cx.now);
         }
         self.note_freed(cx, path);
+    }
+
+    /// Passes on the events of the files that have arrived in the folder.
+    pub(crate) fn announce_arrivals(&mut self, cx: &mut Context) {
+        let (tree, has_folder) = (&self.tree, self.files.dir.is_some());
+        let waiting = if has_folder { tree.count_unsettled() } else { 0 };
+        self.arrivals.release(cx, waiting, |path| has_folder && tree.is_unsettled(path));
     }
 
     /// Counts the files that cannot be read from the folder any more, for the next summary.

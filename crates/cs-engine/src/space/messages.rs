@@ -206,6 +206,7 @@ impl Space {
                 // A summary shows that the peer knows this node's rights, so it now accepts this
                 // node's offer as a keeper.
                 self.offer_to(cx, peer);
+                self.presences.greet(cx, &self.links, peer);
             }
             if before.is_some_and(|before| summary.has_more_than(&before)) {
                 self.fetch_again(cx);
@@ -256,10 +257,14 @@ impl Space {
     /// Begins the work that has waited until this device had the history.
     pub(super) fn caught_up(&mut self, cx: &mut Context) {
         self.set_restored(cx, false);
+        if std::mem::take(&mut self.is_new) {
+            self.keep_settings(cx);
+        }
         if self.signer.note_caught_up() {
             self.signer.sign_soon(cx, &self.replica);
             self.merging.retry(cx.now, &mut self.tree);
             self.rotation.plan(cx, &self.replica, &self.links);
+            self.documents.review_conflicts();
             self.render_all();
             self.render_documents(cx);
             if self.files.joining.ours().is_some() {

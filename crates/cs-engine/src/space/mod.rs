@@ -44,9 +44,11 @@ use std::time::Duration;
 use cs_identity::SpaceId;
 
 use crate::backup::Keepers;
+use crate::base::changes::Arrivals;
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
 use crate::documents::Documents;
+use crate::documents::presence::Presences;
 use crate::documents::projection::Projection;
 use crate::files::Files;
 use crate::files::merging::{Merging, Questions};
@@ -105,6 +107,10 @@ pub(crate) struct Space {
     pub(crate) purging: Purging,
     pub(crate) pruning: Pruning,
     pub(crate) projection: Projection,
+    pub(crate) presences: Presences,
+    arrivals: Arrivals,
+    /// Whether this device has joined, and has not received the history yet.
+    pub(crate) is_new: bool,
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
@@ -152,6 +158,9 @@ impl Space {
             purging: Purging::default(),
             pruning: Pruning::default(),
             projection: Projection::default(),
+            presences: Presences::default(),
+            arrivals: Arrivals::default(),
+            is_new: false,
             seen: Seen::default(),
             neighbours: Neighbours::default(),
             guest_share: GuestShare::load(cx, &id),
@@ -202,6 +211,7 @@ impl Space {
         // its author, who is not known here.
         let _ = self.drain_gossip(cx);
         self.checks.handle_timeout(cx.now);
+        self.presences.handle_timeout(cx.now);
         self.keepers.retain_checks(|number| self.checks.is_running(number));
         self.on_keepers_timeout(cx);
         self.on_moved_timeout(cx);
@@ -236,6 +246,7 @@ impl Space {
             self.replica.removal_delay.timeout(),
             self.pruning.timeout(),
             self.projection.timeout(),
+            self.presences.timeout(),
         ]
         .into_iter()
         .flatten()

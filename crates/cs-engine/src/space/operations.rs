@@ -7,7 +7,7 @@ use cs_identity::control::{OpFacts, Verdict};
 use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
-use crate::base::changes::note_change;
+use crate::base::changes::event_of;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::documents::Documents;
@@ -125,7 +125,7 @@ impl Space {
         cx: &mut Context,
         operation: &Signed<Operation>,
         previous: Option<&OpFacts>,
-        body: Option<Body>,
+        mut body: Option<Body>,
     ) -> Result<(), Fault> {
         let facts = operation.facts(operation.id());
         let verdict = self.replica.judge_new(&facts)?;
@@ -147,8 +147,17 @@ impl Space {
         } else {
             verdict
         };
+
         if verdict == Verdict::Valid {
-            note_change(cx, &self.name, || entries::operation_entry(&self.replica, operation, body.as_ref()));
+            let event = event_of(cx, &self.name, || {
+                body = body.take().or_else(|| self.replica.open_body(operation));
+                entries::operation_entry(&self.replica, operation, body.as_ref())
+            });
+            match (event, &body) {
+                (Some((event, _)), Some(Body::File(file))) => self.arrivals.hold(file.path.clone(), event),
+                (Some((event, span)), _) => cx.changes.add(event, span),
+                (None, _) => {}
+            }
         } else if self.replica.is_frozen(operation, verdict) {
             self.signer.endorse_soon(cx, &self.replica);
         }

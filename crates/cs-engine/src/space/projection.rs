@@ -47,6 +47,8 @@ impl Space {
             // If that fails, the edits are still in the log.
             let _ = self.outlive_removals(cx, &path);
             self.documents.note_conflict(cx, &self.replica, &path);
+            // If that fails, the conflict stays for a person.
+            let _ = self.merge_strings(cx, &path);
             self.project(cx, |it, cx, view| it.note_changed(cx, view, path));
         }
         self.documents.trim_documents(cx, &self.replica);
@@ -158,7 +160,7 @@ impl Space {
         match update {
             Update::Put(value) => self.put(cx, path, &value).map(drop),
             Update::PutSince { since, base, value } => {
-                self.put_since(cx, path, &since, (&base, &value)).map(drop)
+                self.put_since(cx, path, &since, (None, &base, &value)).map(drop)
             }
             Update::DeleteIf(seen) => {
                 let now = self.documents.value(cx, &self.replica, path)?;

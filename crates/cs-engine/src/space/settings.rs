@@ -50,6 +50,9 @@ pub(crate) struct Settings {
     /// Paths that the user asked for and that have not arrived completely.
     #[n(7)]
     pub(crate) wanted: Option<Vec<ByteVec>>,
+    /// Whether this device has joined, and has not received the history yet. `None` means no.
+    #[n(8)]
+    pub(crate) is_new: Option<bool>,
 }
 
 impl Settings {
@@ -98,6 +101,7 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         let dir = settings.folder_path();
         let mut space = Space::new(cx, id, settings.name, dir, Keyring::default());
         space.paused = settings.paused;
+        space.is_new = settings.is_new.unwrap_or_default();
         space.paused_until = settings.paused_until;
         space.signer = Signer::new(settings.is_restored.unwrap_or_default());
         if let Some(terms) = settings.keeps {
@@ -151,6 +155,7 @@ impl Space {
             paused_until: self.paused_until,
             is_restored: self.signer.check_not_restored().is_err().then_some(true),
             wanted: self.moved.stored(),
+            is_new: self.is_new.then_some(true),
         }
     }
 

@@ -6,7 +6,7 @@ use cs_folder::{Content, FileVersion, LocalChange, RelPath};
 use cs_identity::OpId;
 use cs_proto::wire::Set;
 
-use crate::base::changes::note_change;
+use crate::base::changes::event_of;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::files::gate::Instruction;
@@ -94,13 +94,23 @@ impl Space {
         deps: Vec<OpId>,
         clock: u64,
     ) -> Result<OpId, Fault> {
-        let draft = self.replica.new_draft(cx, edit, deps, clock)?;
-        self.files.groups.notice_draft(cx.now, draft.path());
-        let id = self.show_draft(draft);
-        note_change(cx, &self.name, || {
-            Some((entries::draft_entry(&self.replica, &id, self.replica.drafts.get(&id)?), None))
-        });
-        self.replica.store_draft(cx, id);
+        let id = match self.replica.extend_draft(cx, &edit, &deps) {
+            Some(id) => {
+                self.documents.show_draft(edit.path(), cx.me, clock, false);
+                id
+            }
+            None => {
+                let draft = self.replica.new_draft(cx, edit, deps, clock)?;
+                self.files.groups.notice_draft(cx.now, draft.path());
+                let id = self.show_draft(draft);
+                self.replica.store_draft(cx, id);
+                id
+            }
+        };
+        let entry = || Some((entries::draft_entry(&self.replica, &id, self.replica.drafts.get(&id)?), None));
+        if let Some((event, _)) = event_of(cx, &self.name, entry) {
+            cx.changes.add(event, None);
+        }
         Ok(id)
     }
 
@@ -142,7 +152,7 @@ impl Space {
         paths.iter().for_each(|path| self.without_drafts(cx, path));
         let texts = self.find_texts(cx, &drafts);
         let mut drafts = drafts.into_iter();
-        let last_change = cx.changes.last();
+        let (last_change, arrivals) = (cx.changes.last(), std::mem::take(&mut self.arrivals));
         while let Some((id, draft)) = drafts.next() {
             let signed =
                 if texts.contains(draft.path()) { Ok(Vec::new()) } else { self.sign_draft(cx, &draft) };
@@ -169,6 +179,8 @@ impl Space {
         }
         // Each draft already caused an event when it was made.
         cx.changes.forget_after(last_change);
+        self.arrivals = arrivals;
+        self.documents.review_conflicts();
         self.confirm_signed(cx, paths);
         self.settle(cx);
     }
@@ -213,7 +225,10 @@ impl Space {
                 let clock = self.signer.clock_of_draft(cx, &self.replica, &file.path, &deps, draft.clock)?;
                 self.sign_at(cx, Body::File(file.clone()), deps, clock).map(|id| vec![id])
             }
-            Edit::Document { path, base, value } => {
+            Edit::Document { path, base, value: Some(value), typed: Some(typed) } => {
+                self.sign_typed(cx, path, &draft.deps, (typed, base, value)).map(|_| Vec::new())
+            }
+            Edit::Document { path, base, value, .. } => {
                 self.edit_since(cx, path, &draft.deps, (base, value.as_ref())).map(|_| Vec::new())
             }
         }

@@ -5,11 +5,13 @@ use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 
 use cs_folder::RelPath;
-use cs_identity::SpaceId;
+use cs_identity::{Rights, SpaceId};
 use cs_proto::api::{Candidate, Problem, ProblemCode, choose_space};
 use cs_proto::wire::MAX_SPACES;
 
 use crate::base::answer::rel_path;
+use crate::base::context::Context;
+use crate::base::fault::Fault;
 use crate::space::{Space, guests};
 
 /// The spaces of this device, by their IDs.
@@ -42,6 +44,16 @@ impl Spaces {
     pub(crate) fn find_ready(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
         let id = self.find(named)?;
         self[&id].files.check_ready().map(|()| id)
+    }
+
+    /// Returns the space with this name, if this device may add a file to its folder.
+    pub(crate) fn find_writable(&self, cx: &Context, named: Option<&str>) -> Result<SpaceId, Problem> {
+        let space = &self[&self.find(named)?];
+        if space.files.dir.is_none() || space.files.has_failed() {
+            space.files.check_ready()?;
+        }
+        let may_write = space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
+        if may_write { Ok(space.id) } else { Err(Fault::Forbidden.into()) }
     }
 
     pub(crate) fn named_or_all(&self, named: Option<&str>) -> Result<Vec<SpaceId>, Problem> {

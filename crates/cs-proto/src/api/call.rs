@@ -5,10 +5,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AccessQuery, AccessReport, AttachQuery, Attached, BrowsePage, BrowseQuery, Builds, CheckProgress,
-    CheckQuery, CheckTicket, CopiesQuery, Follow, HandOverProgress, HandOverQuery, InternetQuery,
+    CheckQuery, CheckTicket, CopiesQuery, Create, Follow, HandOverProgress, HandOverQuery, InternetQuery,
     InternetUse, KeepWith, LastCopies, LastCopiesQuery, MassOverwrites, OfferQuery, Offers, OverwritesQuery,
-    PastEntry, PastPage, PastQuery, Recipient, RecoverWith, Reply, Request, Rewind, Rewound, ServeQuery,
-    ServerLine, Succeed, Successor, Successors, Traffic, VersionQuery,
+    PastEntry, PastPage, PastQuery, Present, Recipient, RecoverWith, Reply, Request, Rewind, Rewound,
+    ServeQuery, ServerLine, Show, Succeed, Successor, Successors, Traffic, Upload, VersionQuery, Wait, Watch,
+    Write,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -80,6 +81,27 @@ pub enum Call {
         /// The name or ID of the server.
         server: String,
     },
+    /// Creates a space, and invites nobody. A [`Reply::Joined`] answers it.
+    Create(Create),
+    /// Writes a document. A [`Reply::Done`] answers it, or [`Response::Exists`].
+    Write(Box<Write>),
+    /// Adds a piece to a new file in the folder. A [`Reply::Done`] answers it.
+    Upload(Upload),
+    /// Waits for a state of a space. A [`Response::Reached`] answers it.
+    Wait(Wait),
+    /// Waits for changes at and below a path. A [`Reply::Changes`] answers it.
+    Watch(Watch),
+    /// Waits until anything in the node may have changed, but at most 20 seconds. A
+    /// [`Response::Revision`] answers it.
+    Revision {
+        /// The field `last` of the previous answer. With `None`, the answer comes at once.
+        after: Option<u64>,
+    },
+    /// Shows the connected devices that this one has a document open. Nothing of that is stored. A
+    /// [`Reply::Done`] answers it.
+    Show(Show),
+    /// Asks who has a document open. A [`Response::Present`] answers it.
+    Present(Watch),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -133,4 +155,23 @@ pub enum Response {
     ServerLine(ServerLine),
     /// The server that has accepted this device.
     Attached(Attached),
+    /// The path of a [`Write`] with `if_absent` has a value, so nothing was written.
+    Exists,
+    /// The space is in the state that a [`Wait`] names.
+    Reached {
+        /// The IDs of the devices that have everything, if the wait was for that.
+        devices: Vec<String>,
+    },
+    /// A number that grows whenever the state of the node may have changed.
+    Revision {
+        /// Its present value.
+        last: u64,
+    },
+    /// The other devices that have a document open.
+    Present {
+        /// The number for the next call.
+        last: u64,
+        /// Sorted by ID.
+        devices: Vec<Present>,
+    },
 }

@@ -16,6 +16,12 @@ pub struct Event {
     /// The path that it is about, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
+    /// For `changed`, the ID of the change, as `cosync log` shows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// For `changed`, the ID of the device that made the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
     /// A text for people.
     pub text: String,
     /// Whether a person has to act or decide.
@@ -25,7 +31,16 @@ pub struct Event {
 impl Event {
     /// Creates an event that is about no space and no path.
     pub fn new(unix_ms: u64, event: &str, needs_you: bool, text: impl Into<String>) -> Self {
-        Self { unix_ms, event: event.to_owned(), space: None, path: None, text: text.into(), needs_you }
+        Self {
+            unix_ms,
+            event: event.to_owned(),
+            space: None,
+            path: None,
+            version: None,
+            author: None,
+            text: text.into(),
+            needs_you,
+        }
     }
 
     /// Creates the event `missed`.

@@ -10,7 +10,9 @@ mod call;
 mod checks;
 mod choosing;
 mod content;
+mod creating;
 mod dht;
+mod documents;
 mod events;
 mod finding;
 mod health;
@@ -34,6 +36,7 @@ mod status;
 mod succession;
 mod text;
 mod versions;
+mod waiting;
 
 pub use absent::{Absent, AbsentEntry, Layout};
 pub use browsing::{BrowsePage, BrowseQuery, BrowseView, Traffic, VersionQuery};
@@ -41,7 +44,9 @@ pub use call::{Call, Response};
 pub use checks::{CheckProgress, CheckQuery, CheckTicket, Checked, HandOverProgress, HandOverQuery};
 pub use choosing::{Candidate, choose_space};
 pub use content::{Conflict, Entry, HeldDeletion, LogEntry, Version};
+pub use creating::{Create, Upload};
 pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
+pub use documents::{Cursor, Present, Show, ShowStep, Write};
 pub use events::Event;
 pub use finding::{Finding, Level};
 pub use health::{Health, HealthHour, Indicator, SpaceHealth};
@@ -72,6 +77,7 @@ pub use status::{DeviceHolding, Keeps, PathProblem, Peer, Space, SpaceState, Sta
 pub use succession::{Follow, Succeed, Successor, SuccessorMember, SuccessorState, Successors};
 pub use text::WithText;
 pub use versions::{COMMON_VERSION, Difference, DifferentPlace, FileContent};
+pub use waiting::{Until, Wait, Watch};
 
 /// Version of requests and replies. It is raised if a field changes its meaning or is removed.
 pub const API_VERSION: u32 = 1;

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 /// An error, with advice. On the socket its type is `application/problem+json`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{message}")]
 pub struct Problem {
     /// The kind of error, for programs.
     pub code: ProblemCode,

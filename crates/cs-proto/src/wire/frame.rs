@@ -4,7 +4,9 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Decoder, Encode};
 
 use super::compression::decompress;
-use super::{DecodeError, HandOver, Hold, Introducing, Key32, MAX_NAME, Message, Storing, Succession};
+use super::{
+    DecodeError, HandOver, Hold, Introducing, Key32, MAX_NAME, Message, Presence, Storing, Succession,
+};
 
 /// The lowest number of a message that is not in the frozen set.
 const FIRST_LATER: u32 = 64;
@@ -84,6 +86,20 @@ pub enum Frame {
         #[n(0)]
         name: String,
     },
+    /// Passes on who has a document open (NODE-113). Only for nodes with
+    /// [`ABILITY_PRESENCE`](super::ABILITY_PRESENCE).
+    #[n(121)]
+    Presence {
+        /// The space.
+        #[n(0)]
+        space: Key32,
+        /// A signed [`Presence`].
+        #[n(1)]
+        signed: ByteVec,
+        /// The first four bytes of the IDs of devices to which it was sent already.
+        #[n(2)]
+        reached: Vec<u32>,
+    },
 }
 
 impl Frame {
@@ -94,6 +110,7 @@ impl Frame {
             Self::Introducing(_) | Self::Build { .. } => None,
             Self::Succession { .. } | Self::Hold { .. } => None,
             Self::Storing { space, .. }
+            | Self::Presence { space, .. }
             | Self::PurgedSegments { space, .. }
             | Self::HandOver { space, .. } => Some(*space),
         }
@@ -124,6 +141,9 @@ impl Frame {
             Self::Storing { what, .. } if !what.is_within_limits() => Err(DecodeError::TooMany),
             Self::Introducing(what) if !what.is_within_limits() => Err(DecodeError::TooMany),
             Self::Build { name } if name.len() > MAX_NAME => Err(DecodeError::TooMany),
+            Self::Presence { reached, .. } if reached.len() > Presence::MAX_REACHED => {
+                Err(DecodeError::TooMany)
+            }
             _ => Ok(frame),
         }
     }

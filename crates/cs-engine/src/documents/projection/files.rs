@@ -168,7 +168,7 @@ fn merge(path: &str, texts: &[Vec<u8>], now: &Value, mine: &str) -> Result<Value
     let versions = [text::compact(&base)?, text::compact(now)?, text::compact_request(mine)?];
     versions.iter().try_for_each(|version| check_keys("", version))?;
     let [base, now, mine] = &versions;
-    Ok(text::tree(&merged(base, now, mine).map_err(Fault::from)?))
+    Ok(text::tree(&merged(&cs_crdt::Schema::default(), base, now, mine).map_err(Fault::from)?))
 }
 
 fn set(value: &Value, pointer: &str, new: &str) -> Result<Value, Problem> {

@@ -11,10 +11,13 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::ports::CommandId;
 use crate::base::text::{counted, show};
+use crate::documents::list::Entry;
 use crate::documents::projection::text;
+use crate::documents::version::Version;
 use crate::documents::whole;
 use crate::files::merging::questions::{Ask, Change};
 use crate::files::merging::{Question, View};
+use crate::space::Space;
 use crate::space::spaces::Spaces;
 
 /// A reply, which has the value of a document as text.
@@ -78,9 +81,7 @@ fn run(
     let (id, rel) = spaces.locate(named.as_deref(), path.clone())?;
     match ask {
         ask if is_file(spaces, id, &rel) => ask_json(cx, spaces, command, id, &rel, ask).map(|()| None),
-        Ask::Change(change) => {
-            Ok(Some(WithText::new(change_document(cx, spaces, id, &rel, &path, change)?, None)))
-        }
+        Ask::Change(change) => Ok(Some(WithText::new(change_document(cx, spaces, id, &rel, change)?, None))),
         ask => read(cx, spaces, id, &rel, path, matches!(ask, Ask::Read)).map(Some),
     }
 }
@@ -143,12 +144,12 @@ fn document_path(spaces: &Spaces, id: SpaceId, dir: &str, name: &str) -> Result<
 }
 
 /// Whether a path is a file and not a document.
-fn is_file(spaces: &Spaces, id: SpaceId, path: &RelPath) -> bool {
+pub(super) fn is_file(spaces: &Spaces, id: SpaceId, path: &RelPath) -> bool {
     let space = &spaces[&id];
     space.documents.entry(path).is_none() && space.tree.has(path)
 }
 
-fn ask_json(
+pub(super) fn ask_json(
     cx: &mut Context,
     spaces: &mut Spaces,
     command: CommandId,
@@ -189,9 +190,17 @@ fn read(
             "Try again when its device is connected. `cosync restore` undoes the edit.",
         ));
     }
-    let at = space.documents.version_now(&space.replica, rel).to_string();
-    let document = space.documents.document(cx, &space.replica, rel)?;
-    let (value, text) = (Value::Null, whole(document).into());
+    let mut version = space.documents.version_now(&space.replica, rel);
+    let edited;
+    let document = if space.documents.is_half_deleted(rel) && space.replica.drafts.of(rel).is_empty() {
+        // The deletion has left only the edited values. Their author will write the rest again.
+        version.heads = space.documents.entry(rel).into_iter().flat_map(Entry::edits).collect();
+        edited = space.documents.document_at(cx, &space.replica, rel, &version)?;
+        &edited
+    } else {
+        &*space.documents.document(cx, &space.replica, rel)?
+    };
+    let (at, value, text) = (version.to_string(), Value::Null, whole(document).into());
     let conflicts = document.conflicts().iter().map(|conflict| conflict.path.to_string()).collect();
     let reply = match with_version {
         true => Reply::Version { path, value, conflicts, at },
@@ -205,7 +214,6 @@ fn change_document(
     spaces: &mut Spaces,
     id: SpaceId,
     rel: &RelPath,
-    path: &str,
     change: Change,
 ) -> Answer {
     let space = spaces.get_mut(&id).expect("it was located");
@@ -222,17 +230,24 @@ fn change_document(
         // Nothing has changed since that version, so the old version need not be rebuilt.
         Some(base) if space.documents.is_at_version(&space.replica, rel, base) => space.put(cx, rel, &value),
         Some(base) => {
-            let base = space.documents.document_version(cx, &space.replica, rel, base).ok_or_else(|| {
-                not_found(
-                    format!("`{path}` has no version `{base}`."),
-                    "Give what `cosync get --json` calls `at`, or the beginning of an ID that `cosync log PATH` lists.",
-                )
-            })?;
+            let base = version_named(cx, space, rel, base)?;
             let then = space.documents.value_at(cx, &space.replica, rel, &base);
-            then.and_then(|then| space.put_since(cx, rel, &base.heads, (&then, &value)))
+            then.and_then(|then| space.put_since(cx, rel, &base.heads, (None, &then, &value)))
         }
     };
     drop(value);
+    finish_writing(cx, space, rel, is_new, changed)
+}
+
+/// Answers a request that has edited a document.
+pub(super) fn finish_writing(
+    cx: &mut Context,
+    space: &mut Space,
+    rel: &RelPath,
+    is_new: bool,
+    changed: Result<bool, Fault>,
+) -> Answer {
+    let path = &show(rel);
     // A revoked device lacks the newest key too, but waiting for it would not help.
     let may_write = space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
     let changed = changed
@@ -242,6 +257,20 @@ fn change_document(
         Some((hidden, why)) => done(format!("`{path}` is written. Note on `{}`: {why}.", show(&hidden))),
         None => written(path, changed),
     }
+}
+
+pub(super) fn version_named(
+    cx: &Context,
+    space: &Space,
+    path: &RelPath,
+    name: &str,
+) -> Result<Version, Problem> {
+    space.documents.document_version(cx, &space.replica, path, name).ok_or_else(|| {
+        not_found(
+            format!("`{}` has no version `{name}`.", show(path)),
+            "Give what `cosync get --json` calls `at`, or the beginning of an ID that `cosync log PATH` lists.",
+        )
+    })
 }
 
 fn problem_at(path: &RelPath, fault: Fault) -> Problem {

@@ -6,9 +6,12 @@
 //! [`Output::Answer`](crate::Output::Answer) with the number of the command.
 
 mod absent;
+mod applications;
+mod bounds;
 mod browsing;
 mod conflicts;
 mod copies;
+mod deferring;
 mod doctor;
 mod documents;
 pub(crate) mod overwrites;
@@ -20,10 +23,11 @@ mod purging;
 mod revoking;
 pub(crate) mod sharing;
 mod succession;
-mod widening;
+mod waiting;
 
+pub(crate) use deferring::Deferred;
 pub(crate) use sharing::{Creating, Terms};
-pub(crate) use widening::Deferred;
+pub(crate) use waiting::Waits;
 
 use std::path::PathBuf;
 
@@ -106,13 +110,34 @@ impl Node {
                 let Some(result) = introductions::call(self, id, call) else { return };
                 result
             }
-            _ => Err(Problem::new(
-                ProblemCode::Usage,
-                "This node does not know the request.",
-                "Update cosync.",
-            )),
+            other => {
+                let Some(result) = self.call_of_application(id, other).transpose() else { return };
+                result
+            }
         };
         self.cx.respond(id, result);
+    }
+
+    /// Answers the calls that the typed client makes. `None` means that the answer follows.
+    fn call_of_application(&mut self, id: CommandId, call: Call) -> Result<Option<Response>, Problem> {
+        let Self { cx, spaces, waits, .. } = self;
+        match call {
+            Call::Write(asked) => return applications::write(cx, spaces, id, *asked),
+            Call::Show(asked) => return applications::show(cx, spaces, asked).map(|it| Some(it.into())),
+            Call::Create(asked) => self.create_space(id, asked)?,
+            Call::Wait(asked) => waits.wait(cx, spaces, id, asked)?,
+            Call::Watch(asked) => waits.watch(cx, spaces, id, asked)?,
+            Call::Present(asked) => waits.present(cx, spaces, id, asked)?,
+            Call::Revision { after } => waits.revision_after(cx, id, after),
+            _ => {
+                return Err(Problem::new(
+                    ProblemCode::Usage,
+                    "This node does not know the request.",
+                    "Update cosync.",
+                ));
+            }
+        }
+        Ok(None)
     }
 
     fn command(&mut self, id: CommandId, request: Request) {
@@ -239,7 +264,10 @@ impl Node {
                     ),
                 })
             }
-            Request::Changes { after } => Ok(changes::changes(cx, after)),
+            Request::Changes { after } => {
+                let (last, events) = changes::after(cx, after);
+                Ok(Reply::Changes { last, events })
+            }
             Request::Restore { space, path, version } => {
                 conflicts::restore(cx, spaces, space.as_deref(), path, version.as_deref())
             }

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use cs_folder::Event;
 use cs_identity::control::Statement;
 use cs_identity::{Rights, Signed, SpaceId, TIME_END_MS};
-use cs_proto::api::{self, Access, InviteWith, Invited, Problem, ProblemCode, Reply};
+use cs_proto::api::{self, Access, Create, InviteWith, Invited, Problem, ProblemCode, Reply};
 
 use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
+use crate::files::selection::Selection;
 use crate::network::discovery::Discovery;
 use crate::node::Node;
 use crate::node::commands::{folder_problem, places};
@@ -26,7 +27,9 @@ pub(crate) struct Creating {
     keys: Keyring,
     name: String,
     dir: PathBuf,
-    terms: Terms,
+    /// The first invitation. `None` for none.
+    terms: Option<Terms>,
+    parts: Selection,
 }
 
 /// The rights that an invitation grants, and their time limits.
@@ -95,18 +98,38 @@ impl Node {
         name: Option<String>,
         terms: Terms,
     ) -> Option<Answer> {
-        let name = name.map(|name| places::own_name(&self.spaces, &name, None)).transpose();
-        let name = match self.spaces.check_room().and(name) {
-            Ok(name) => name.unwrap_or_else(|| self.spaces.free_name(&dir)),
-            Err(problem) => return Some(Err(problem)),
-        };
+        self.begin_creating(command, dir, name, Some(terms), Selection::default()).err().map(Err)
+    }
+
+    /// Makes a space without an invitation, and its folder if that is missing.
+    pub(super) fn create_space(&mut self, command: CommandId, asked: Create) -> Result<(), Problem> {
+        let dir = PathBuf::from(asked.folder);
+        if let Some(problem) = guests::overlap(&self.cx, &self.spaces, &dir) {
+            return Err(problem);
+        }
+        let only = asked.only.into_iter().map(rel_path).collect::<Result<Vec<_>, _>>()?;
+        let parts = if only.is_empty() { Selection::default() } else { Selection::only(&only) };
+        self.begin_creating(command, dir, Some(asked.name), None, parts)
+    }
+
+    fn begin_creating(
+        &mut self,
+        command: CommandId,
+        dir: PathBuf,
+        name: Option<String>,
+        terms: Option<Terms>,
+        parts: Selection,
+    ) -> Result<(), Problem> {
+        self.spaces.check_room()?;
+        let name = name.map(|name| places::own_name(&self.spaces, &name, None)).transpose()?;
+        let name = name.unwrap_or_else(|| self.spaces.free_name(&dir));
         let genesis = settings::genesis(&mut self.cx);
         let keys = Keyring::generate(&mut self.cx);
         let id = genesis.space();
         let chunk_key = keys.chunk_key().expect("generated just now");
-        self.creating.insert(id, Creating { command, genesis, keys, name, dir: dir.clone(), terms });
-        self.cx.outbox.open_folder(id, dir, chunk_key, false);
-        None
+        self.cx.outbox.open_folder(id, dir.clone(), chunk_key, terms.is_none());
+        self.creating.insert(id, Creating { command, genesis, keys, name, dir, terms, parts });
+        Ok(())
     }
 
     /// Takes the events of a folder that is being opened for a new space.
@@ -118,7 +141,10 @@ impl Node {
                 // The folder is open. From here on, the space handles its events, and begins the
                 // scan.
                 space.on_folder(&mut self.cx, Event::Opened)?;
-                self.invite_by_policy(id, creating.terms)
+                match creating.terms {
+                    Some(terms) => self.invite_by_policy(id, terms),
+                    None => Ok(Reply::Joined { space: id.to_string(), name: creating.name.clone() }),
+                }
             }),
             Event::Failed { why } => Err(folder_problem(why)),
             _ => {
@@ -131,7 +157,13 @@ impl Node {
 
     fn create(&mut self, id: SpaceId, creating: &Creating) -> Result<(), Problem> {
         let Creating { genesis, keys, name, dir, .. } = creating;
-        let space = settings::found(&mut self.cx, genesis.clone(), keys.clone(), name.clone(), dir.clone())?;
+        if creating.terms.is_none() {
+            // Another call may have taken the name while the folder was opened.
+            places::own_name(&self.spaces, name, None).inspect_err(|_| self.cx.outbox.close_folder(id))?;
+        }
+        let mut space =
+            settings::found(&mut self.cx, genesis.clone(), keys.clone(), name.clone(), dir.clone())?;
+        space.tree.select(creating.parts.clone());
         self.spaces.insert(id, space);
         settings::keep_settings(&mut self.cx, &self.spaces, id);
         // The files of a part come back with its outer space.

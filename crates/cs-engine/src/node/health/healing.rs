@@ -1,9 +1,6 @@
 //! Reports troubles: `doctor` shows what was healed in the last day, and `doctor healing` the whole
 //! list.
 
-#[cfg(test)]
-mod tests;
-
 use std::time::Duration;
 
 use cs_proto::api::{Finding, Level};

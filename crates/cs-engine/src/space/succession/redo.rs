@@ -39,11 +39,7 @@ impl Redo {
         for operation in lost.filter(|it| !replica.prune_list.is_replaced(&it.id())) {
             match replica.open_body(&operation) {
                 Some(Body::File(file)) => {
-                    let draft = Draft {
-                        clock: operation.clock,
-                        deps: operation.deps.clone(),
-                        edit: Edit::File(file),
-                    };
+                    let draft = Draft::new(operation.clock, operation.deps.clone(), Edit::File(file));
                     redo.add(cx, replica, dropped, operation.id(), draft);
                 }
                 Some(Body::Json { path, .. }) => {
@@ -59,7 +55,7 @@ impl Redo {
         waiting.sort_by_key(|(_, draft)| draft.clock);
         for (id, draft) in waiting {
             let deps = replica.drafts.resolve(&draft.deps);
-            redo.add(cx, replica, dropped, *id, Draft { deps, ..draft.clone() });
+            redo.add(cx, replica, dropped, *id, Draft::new(draft.clock, deps, draft.edit.clone()));
         }
         redo
     }
@@ -103,8 +99,9 @@ fn edits_of_document(
             && let Some(edited) = after(last)
         {
             let base = before.and_then(after).as_ref().map(whole).unwrap_or_default();
-            let edit = Edit::Document { path: path.clone(), base, value: edited.json(Path::root()) };
-            drafts.push(Draft { clock: last.clock, deps: dropped.behind(first.deps.clone()), edit });
+            let edit =
+                Edit::Document { path: path.clone(), base, value: edited.json(Path::root()), typed: None };
+            drafts.push(Draft::new(last.clock, dropped.behind(first.deps.clone()), edit));
         }
         before = Some(last);
     }

@@ -1,18 +1,14 @@
-//! Causes troubles, and expects `doctor` to report each and its end.
+//! Causes troubles on one node, and expects `doctor` to report each and its end.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cs_engine::{Config, Input, Network, NodeCore, Output};
 use cs_folder::FolderEvent;
 use cs_identity::SecretKey;
-use cs_proto::api::{Access, Reply, Request};
+use cs_proto::api::{Access, Level, Reply, Request};
 use cs_store::{MemDisk, OpenOptions, Store};
 use cs_transport::net::{NatReport, RelayReport, RelayState, RelayTransport};
-
-use super::*;
-use crate::base::config::Config;
-use crate::base::connectivity::Network;
-use crate::base::ports::{Input, Output};
-use crate::node::machine::NodeCore;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -146,7 +142,7 @@ fn a_relay_that_comes_and_goes_is_counted_and_forgotten_after_a_day() {
     lab.input(network(RelayState::Unreachable));
     assert!(lab.doctor(found).expect("it was found").1.ends_with("This happened 2 times since the start."));
     lab.input(network(RelayState::Allocated { relayed }));
-    lab.wait(SHOWN_AFTER);
+    lab.wait(24 * 60 * 60 * SECOND);
     assert_eq!(lab.doctor(found), None);
 }
 
@@ -172,8 +168,8 @@ fn the_list_names_each_trouble_once() {
     else {
         panic!("no findings")
     };
-    assert_eq!(findings.len(), LIST.len());
-    assert!(LIST.windows(2).all(|two| two[0].trouble < two[1].trouble));
+    let different: BTreeSet<&str> = findings.iter().map(|it| it.finding.as_str()).collect();
+    assert_eq!((findings.len(), different.len()), (13, 13));
 }
 
 #[test]

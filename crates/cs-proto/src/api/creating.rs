@@ -1,0 +1,42 @@
+//! Creating a space, and adding files to it, for programs that do not write to a folder themselves.
+
+use data_encoding::BASE64;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+/// The options of [`Call::Create`](super::Call::Create).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Create {
+    /// The name of the space. No other space on this device may have it.
+    pub name: String,
+    /// Absolute path of a directory, created if it is missing.
+    pub folder: String,
+    /// The only paths that are written to the folder. Empty for all.
+    #[serde(default)]
+    pub only: Vec<String>,
+}
+
+/// One piece of a new file, for [`Call::Upload`](super::Call::Upload).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Upload {
+    /// The space, by its name or ID.
+    pub space: Option<String>,
+    /// A random number that all pieces of the file have.
+    pub upload: u64,
+    /// The length of all earlier pieces.
+    pub offset: u64,
+    /// The piece. In JSON it is Base64 (RFC 4648, section 4).
+    #[serde(serialize_with = "write_base64", deserialize_with = "read_base64")]
+    pub bytes: Vec<u8>,
+    /// In the last piece, the path of the file. If a file is there already, it stays.
+    pub path: Option<String>,
+}
+
+fn write_base64<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(&BASE64.encode(bytes))
+}
+
+fn read_base64<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
+    BASE64.decode(String::deserialize(from)?.as_bytes()).map_err(de::Error::custom)
+}
