@@ -26,7 +26,7 @@ use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, mpsc};
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinSet};
 
 use crate::driver::Handle;
 use crate::events::stream::{MEDIA_TYPE, Stream};
@@ -44,7 +44,9 @@ pub const BODY_LIMIT: usize = 17 << 20;
 
 /// Does the work of [`serve`], whose signature names the listener of each system.
 pub(crate) async fn serve_on(mut listener: Listener, node: Handle) {
-    let events = Stream::start(node.clone());
+    // All tasks end with this future.
+    let mut tasks = JoinSet::new();
+    let events = Stream::start(node.clone(), &mut tasks);
     let router = Router::new()
         .route("/v1", post(answer))
         .route("/metrics", get(metrics))
@@ -53,6 +55,7 @@ pub(crate) async fn serve_on(mut listener: Listener, node: Handle) {
     let router = TowerToHyperService::new(router.with_state(()));
     let (mut open, large) = (Vec::new(), Arc::new(Semaphore::new(LARGE_AT_ONCE)));
     loop {
+        while tasks.try_join_next().is_some() {}
         make_room(&mut open);
         let Ok(stream) = system::accept(&mut listener).await else {
             // The process has no free file descriptor.
@@ -75,13 +78,13 @@ pub(crate) async fn serve_on(mut listener: Listener, node: Handle) {
         let connection =
             hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
         // The connection ends with its client, or when a new one needs its place.
-        let task = tokio::spawn(async move {
+        let task = tasks.spawn(async move {
             tokio::select! {
                 _ = connection => {}
                 () = hang_up.notified() => {}
             }
         });
-        open.push(Open { is_asked, task: task.abort_handle() });
+        open.push(Open { is_asked, task });
     }
 }
 
@@ -203,8 +206,9 @@ async fn metrics_of(node: &Handle) -> Response {
 /// dropped. A connection has one request, and a new one may replace the oldest.
 pub async fn serve_metrics(listener: TcpListener, node: Handle) {
     let router = Router::new().route("/metrics", get(move || async move { metrics_of(&node).await }));
-    let (service, mut open) = (TowerToHyperService::new(router), Vec::new());
+    let (service, mut open, mut tasks) = (TowerToHyperService::new(router), Vec::new(), JoinSet::new());
     loop {
+        while tasks.try_join_next().is_some() {}
         make_room(&mut open);
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_RETRY).await;
@@ -212,7 +216,7 @@ pub async fn serve_metrics(listener: TcpListener, node: Handle) {
         };
         let mut http = hyper::server::conn::http1::Builder::new();
         let connection = http.keep_alive(false).serve_connection(TokioIo::new(stream), service.clone());
-        open.push(Open { is_asked: Arc::default(), task: tokio::spawn(connection).abort_handle() });
+        open.push(Open { is_asked: Arc::default(), task: tasks.spawn(connection) });
     }
 }
 
@@ -324,7 +328,9 @@ pub async fn is_running(socket: &Path) -> bool {
 /// Sends a request body. Returns whether the answer is a reply (not a problem), and its body.
 async fn exchange(stream: system::Stream, body: Vec<u8>) -> Result<(bool, Bytes), hyper::Error> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let connection = tokio::spawn(connection);
+    // The connection ends with this future, so the node notices a client that gives up.
+    let mut tasks = JoinSet::new();
+    tasks.spawn(connection);
     let mut call = hyper::Request::new(Full::new(Bytes::from(body)));
     *call.method_mut() = hyper::Method::POST;
     *call.uri_mut() = hyper::Uri::from_static("/v1");
@@ -332,7 +338,6 @@ async fn exchange(stream: system::Stream, body: Vec<u8>) -> Result<(bool, Bytes)
     let response = sender.send_request(call).await?;
     let good = response.status().is_success();
     let body = response.into_body().collect().await?.to_bytes();
-    connection.abort();
     Ok((good, body))
 }
 

@@ -16,14 +16,16 @@ use crate::driver::Answer;
 use crate::driver::clock::unix_ms;
 use crate::driver::reports::{Received, Report, ReportSender, Reporter};
 use crate::driver::turns::{Turn, Turns};
+use crate::driver::uploads;
 use crate::home::Home;
 use cs_engine::overlaps;
 use cs_folder::ignore::outer_rules;
 use cs_folder::system::OpenFiles;
 use cs_folder::{
     ChangeDetector, ChunkKey, Command, DirVfs, Dirty, Due, Event, Folder, FolderError, Index, IndexError,
-    KeptLimit, Lodging, Options, RESERVED, Retention, SPACE_FILE, VfsError, Why, Worker, replace_index,
+    KeptLimit, Lodging, Options, RESERVED, Retention, SPACE_FILE, Vfs, VfsError, Why, Worker, replace_index,
 };
+use cs_proto::api::{Reply, Upload};
 
 /// A folder closes its files when it has had no work for this time.
 const LINGER: Duration = Duration::from_millis(100);
@@ -37,8 +39,23 @@ pub(crate) struct Opening {
     pub(crate) create: bool,
 }
 
+/// What the thread of a folder works with.
+pub(crate) struct Job {
+    pub(crate) opening: Opening,
+    pub(crate) tasks: Receiver<Task>,
+    pub(crate) news: ReportSender,
+    /// The sender of `tasks`.
+    own: Sender<Task>,
+    kept_limit: KeptLimit,
+    turns: Turns,
+}
+
+/// The most reports from folders that wait for the core. With more, the folder's thread waits.
+const NEWS: usize = 64;
+
 pub(crate) struct Folders {
-    home: Home,
+    /// Runs one folder until it is closed.
+    serve: Arc<dyn Fn(&Job) + Send + Sync>,
     news: ReportSender,
     open: BTreeMap<SpaceId, Open>,
     /// Threads that were asked to close their folder, and may still hold its index.
@@ -55,18 +72,27 @@ struct Open {
 }
 
 /// A message to the thread of a folder.
-enum Task {
+pub(crate) enum Task {
     Command(Command),
     /// Reports changes that the watcher saw.
     Seen(Dirty),
     /// Scans the whole folder for a client.
     Scan(Answer),
+    /// Adds a piece to a new file for a client.
+    Upload(Upload, Answer),
     Close,
 }
 
 impl Folders {
-    pub(crate) fn new(home: Home, news: ReportSender) -> Self {
-        Self { home, news, open: BTreeMap::new(), closing: BTreeMap::new(), kept_limit: KeptLimit::Share }
+    /// Returns folders on the disk, and the receiver of their reports.
+    pub(crate) fn new(home: Home) -> (Self, Received) {
+        Self::served_by(move |job| serve(&home, job))
+    }
+
+    pub(crate) fn served_by(serve: impl Fn(&Job) + Send + Sync + 'static) -> (Self, Received) {
+        let (news, received) = tokio::sync::mpsc::channel(NEWS);
+        let (serve, open, closing) = (Arc::new(serve), BTreeMap::new(), BTreeMap::new());
+        (Self { serve, news, open, closing, kept_limit: KeptLimit::Share }, received)
     }
 
     /// Sets the limit for old versions, for folders that are opened from now on.
@@ -79,12 +105,13 @@ impl Folders {
     pub(crate) fn open(&mut self, opening: Opening) -> std::io::Result<()> {
         let (sender, tasks) = channel();
         let former = self.end(&opening.space).or_else(|| self.closing.remove(&opening.space));
-        let (home, own, space) = (self.home.clone(), sender.clone(), opening.space);
+        let (serve, own, space) = (Arc::clone(&self.serve), sender.clone(), opening.space);
         let (news, kept_limit) = (self.news.clone(), self.kept_limit);
         let (dir, turn) = (opening.dir.clone(), Arc::<Turn>::default());
         let around = self.open.iter().filter(|(_, other)| overlaps(Some(&other.dir), &dir));
         let turns = around.map(|(space, other)| (*space, Arc::clone(&other.turn)));
         let turns = Turns::in_order(turns.chain([(space, Arc::clone(&turn))]).collect());
+        let job = Job { opening, tasks, news, own, kept_limit, turns };
         let thread = std::thread::Builder::new().name("cosync-folder".into()).spawn(move || {
             // The former thread holds the index file until it ends.
             if let Some(former) = former {
@@ -92,15 +119,12 @@ impl Folders {
             }
             // A panic of the thread is reported like any other failure. The core then opens the
             // folder again.
-            let served = catch_unwind(AssertUnwindSafe(|| {
-                serve(&home, &opening, kept_limit, (&tasks, own), &turns, &news)
-            }));
-            if served.is_err() {
+            if catch_unwind(AssertUnwindSafe(|| serve(&job))).is_err() {
                 let why = format!(
                     "{}: cosync had an internal error, and tries again. Please report what its log says.",
-                    opening.dir.display()
+                    job.opening.dir.display()
                 );
-                let _ = news.blocking_send((space, Report::Event(Event::Failed { why })));
+                let _ = job.news.blocking_send((space, Report::Event(Event::Failed { why })));
             }
         })?;
         self.open.insert(space, Open { sender, thread, dir, turn });
@@ -115,6 +139,11 @@ impl Folders {
     /// Scans a whole folder. [`Report::Scanned`] follows.
     pub(crate) fn scan(&self, space: &SpaceId, answer: Answer) {
         self.tell(space, Task::Scan(answer));
+    }
+
+    /// Adds a piece to a new file in a folder, and answers the client.
+    pub(crate) fn upload(&self, space: &SpaceId, piece: Upload, answer: Answer) {
+        self.tell(space, Task::Upload(piece, answer));
     }
 
     /// Sends a message to the thread of a folder, if the folder is open.
@@ -149,23 +178,17 @@ impl Folders {
     }
 }
 
-fn serve(
-    home: &Home,
-    opening: &Opening,
-    kept_limit: KeptLimit,
-    (tasks, own): (&Receiver<Task>, Sender<Task>),
-    turns: &Turns,
-    news: &ReportSender,
-) {
+fn serve(home: &Home, Job { opening, tasks, news, own, kept_limit, turns }: &Job) {
     let mut reporter = Reporter::new(opening.space, news);
     let mut folder = match open(home, opening).and_then(|mut folder| folder.keep_bases().map(|()| folder)) {
         Ok(folder) => folder,
         Err(error) => return reporter.send(Report::Event(opening_failed(&opening.dir, error))),
     };
-    folder.set_kept_limit(kept_limit);
+    folder.set_kept_limit(*kept_limit);
     let mut worker = Worker::new(folder, &mut |event| reporter.report(event));
     worker.pace_versions();
     reporter.flush(&worker);
+    let own = own.clone();
     let see = move |dirty| drop(own.send(Task::Seen(dirty)));
     let notices = Notices::default();
     let tell = || drop(news.blocking_send((opening.space, notices.news())));
@@ -263,6 +286,7 @@ fn take(
             reporter.report(Event::trouble(path, Why::InUse));
         }
         Task::Command(command) => worker.command(command),
+        Task::Upload(piece, client) => take_upload(worker, &piece, client),
         Task::Seen(Dirty::Paths(paths)) => {
             paths.into_iter().for_each(|path| worker.command(Command::Scan { scope: Some(path) }));
         }
@@ -273,6 +297,15 @@ fn take(
         }
         Task::Close => {}
     }
+}
+
+pub(crate) fn take_upload(worker: &mut Worker<impl Vfs>, piece: &Upload, client: Answer) {
+    let written = uploads::write(worker.folder().vfs(), piece).map(|path| {
+        path.into_iter().for_each(|path| worker.command(Command::Scan { scope: Some(path) }));
+        Reply::Done { message: "The piece is written.".into() }.into()
+    });
+    // The client may have gone.
+    let _ = client.send(written);
 }
 
 /// Opens the folder. If its index is damaged, replaces it by an empty one; the next attempt opens
@@ -338,11 +371,10 @@ mod tests {
         let temp = tempfile::tempdir().expect("a directory for the test");
         let home = Home::find(Some(temp.path().join("home"))).expect("a path was given");
         home.create().expect("the directory can be written");
-        let (sender, news) = tokio::sync::mpsc::channel(1);
+        let (mut folders, news) = Folders::new(home);
         let space = SpaceId::from_bytes([1; 32]);
         // The queue is full, so the thread waits as soon as it has opened the folder.
-        sender.try_send((space, Report::Event(Event::Scanned))).expect("room for one");
-        let mut folders = Folders::new(home, sender);
+        while folders.news.try_send((space, Report::Event(Event::Scanned))).is_ok() {}
         let dir = temp.path().join("folder");
         folders
             .open(Opening { device: device(), space, dir, chunk_key: [2; 32], create: true })
@@ -357,9 +389,9 @@ mod tests {
         let temp = tempfile::tempdir().expect("a directory for the test");
         let home = Home::find(Some(temp.path().join("home"))).expect("a path was given");
         home.create().expect("the directory can be written");
-        let (sender, mut news) = tokio::sync::mpsc::channel(1000);
+        let (mut folders, mut news) = Folders::new(home);
         let (space, dir) = (SpaceId::from_bytes([1; 32]), temp.path().join("folder"));
-        let mut folders = Folders::new(home, sender);
+
         for _ in 0..20 {
             let opening =
                 Opening { device: device(), space, dir: dir.clone(), chunk_key: [2; 32], create: true };

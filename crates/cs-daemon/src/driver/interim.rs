@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cs_proto::api::{Call, Request, Response};
-use tokio::runtime::{Handle, RuntimeFlavor};
+
+use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -78,6 +79,7 @@ impl InterimAnswers {
 pub(crate) fn may_be_large(call: &Call) -> bool {
     match call {
         Call::Text(asked) => asked.value.as_ref().is_some_and(|text| text.len() > LARGE_BYTES),
+        Call::Write(asked) => is_large(&asked.value, &mut { LARGE_BYTES }),
         Call::Request(request) => matches!(
             request,
             Request::Put { .. }
@@ -90,11 +92,14 @@ pub(crate) fn may_be_large(call: &Call) -> bool {
     }
 }
 
-/// Runs work that may take long. Another thread runs the other tasks of this one meanwhile.
-pub(crate) fn make_way<T>(work: impl FnOnce() -> T) -> T {
-    match Handle::current().runtime_flavor() {
-        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
-        _ => work(),
+/// Whether a value has more than about `room` bytes. Looks at no more than these.
+fn is_large(value: &Value, room: &mut usize) -> bool {
+    *room = room.saturating_sub(value.as_str().map_or(8, str::len));
+    match value {
+        _ if *room == 0 => true,
+        Value::Array(items) => items.iter().any(|item| is_large(item, room)),
+        Value::Object(members) => members.values().any(|member| is_large(member, room)),
+        _ => false,
     }
 }
 

@@ -57,6 +57,11 @@ impl Driver {
 }
 
 impl Internet {
+    /// Ends all steps.
+    pub(super) async fn close(&mut self) {
+        self.steps.shutdown().await;
+    }
+
     pub(super) fn carry_out(
         &mut self,
         step: InternetStep,

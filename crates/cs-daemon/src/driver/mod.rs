@@ -14,9 +14,12 @@
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router` | ask the local network and the router |
 //! | `internet`, `bittorrent` | ask STUN servers and the BitTorrent DHT |
-//! | `start`, `store` | start the node, and open its store |
+//! | `uploads` | writes a new file into a folder for a client |
+//! | `start`, `store`, `memory` | start the node, on a state directory or in memory |
+//! | `aside` | runs long work on a thread of its own |
 //! | `clock`, `options` | provide the time, and the options of a node |
 
+mod aside;
 mod bittorrent;
 mod clock;
 mod compression;
@@ -24,6 +27,7 @@ mod folders;
 mod interim;
 mod internet;
 mod lan;
+mod memory;
 mod options;
 mod reports;
 mod requests;
@@ -33,9 +37,11 @@ mod sockets;
 mod start;
 mod store;
 mod turns;
+mod uploads;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -44,6 +50,7 @@ use cs_store::{DirDisk, StoreError};
 use cs_transport::net::{self, DialFault, Endpoint, Events, Rates, RpcToken};
 use cs_transport::wire::Lane;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 pub use internet::InternetServers;
@@ -52,13 +59,14 @@ pub use start::{StartError, Starting};
 
 use crate::home::Home;
 use crate::names::{Followed, Named};
+use aside::{Dropped, aside};
 pub(crate) use clock::unix_ms;
 use clock::{Monotonic, utc_offset_s};
 use cs_engine::{CommandId, Effect, Event, Input, Network, NodeCore, Output, SessionId};
 use cs_folder::{Command, KeptLimit};
 use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response};
 use folders::{Folders, Opening};
-use interim::{Interim, InterimAnswers, make_way};
+use interim::{Interim, InterimAnswers};
 use reports::Report;
 use router::Router;
 use serving::Reads;
@@ -150,7 +158,13 @@ impl Handle {
 /// ```
 pub struct Driver {
     core: NodeCore<DirDisk>,
-    home: Home,
+    /// `None` for a node in memory.
+    home: Option<Home>,
+    /// The runtime of the sockets, and of all tasks.
+    runtime: tokio::runtime::Handle,
+    tasks: JoinSet<()>,
+    /// The threads that compute for the core.
+    workers: Vec<JoinHandle<()>>,
     clock: Monotonic,
     endpoint: Endpoint,
     events: Events,
@@ -250,13 +264,27 @@ impl Driver {
     }
 
     /// Runs the node until it is asked to stop. Then ends its sessions and folders in an orderly
-    /// way, within a few seconds.
+    /// way, within a few seconds. No port, task, thread or open file is left afterwards.
+    ///
+    /// The node computes and writes on a thread of its own, so other tasks do not wait for it. If the
+    /// future is dropped, the node ends at once, and loses no confirmed change.
     ///
     /// # Errors
     /// [`StoreError`] if the store could not be read any more, which ended the node.
-    pub async fn run(mut self) -> Result<(), StoreError> {
-        self.ask_if_metered();
-        self.turn(|it| std::mem::take(&mut it.early).into_iter().for_each(|asked| it.on_asked(asked)));
+    pub async fn run(self) -> Result<(), StoreError> {
+        aside("cosync-node", |dropped| {
+            // This runtime has only the timers of the loop, which must work without the caller's.
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            runtime.expect("the system has a few file descriptors").block_on(self.drive(dropped))
+        })
+        .await
+    }
+
+    async fn drive(mut self, mut dropped: Dropped) -> Result<(), StoreError> {
+        self.turn(|it| {
+            it.ask_if_metered();
+            std::mem::take(&mut it.early).into_iter().for_each(|asked| it.on_asked(asked));
+        });
         while !self.stopping {
             let due = self.core.poll_timeout().and_then(|at| self.clock.instant(at)).map(Instant::from_std);
             let mut wake = due.map_or(self.wall_clock_at, |due| due.min(self.wall_clock_at));
@@ -264,21 +292,28 @@ impl Driver {
                 wake = wake.min(Instant::now() + interval);
             }
             tokio::select! {
-                biased;
-                Some(asked) = self.asked.recv() => self.turn(|it| it.on_asked(asked)),
-                Some(event) = self.events.recv() => self.turn(|it| it.on_event(event)),
-                Some((space, news)) = self.news.recv() => self.turn(|it| it.on_report(space, news)),
-                Some(arrived) = self.inbox.recv() => self.turn(|it| it.on_arrived(arrived)),
-                () = self.router.changed() => self.turn(|it| it.on_router()),
-                moved = self.names.moved() => self.turn(|it| it.core.handle_moved(it.clock.now(), moved)),
-                () = sleep_until(wake) => self.turn(|_| {}),
+                           biased;
+            _ = &mut dropped => {
+            self.folders.close_all(self.news);
+            return Ok(());
             }
+            Some(asked) = self.asked.recv() => self.turn(|it| it.on_asked(asked)),
+                           Some(event) = self.events.recv() => self.turn(|it| it.on_event(event)),
+                           Some((space, news)) = self.news.recv() => self.turn(|it| it.on_report(space, news)),
+                           Some(arrived) = self.inbox.recv() => self.turn(|it| it.on_arrived(arrived)),
+                           () = self.router.changed() => self.turn(|it| it.on_router()),
+                           moved = self.names.moved() => self.turn(|it| it.core.handle_moved(it.clock.now(), moved)),
+                           () = sleep_until(wake) => self.turn(|_| {}),
+                       }
         }
         self.end().await
     }
 
     /// Takes a first input and all others that are ready, and carries out the outputs.
     fn turn(&mut self, first: impl FnOnce(&mut Self)) {
+        let runtime = self.runtime.clone();
+        let _entered = runtime.enter();
+        while self.tasks.try_join_next().is_some() {}
         self.run_core(self.core.may_take_long(), |it| {
             first(it);
             it.finish_turn();
@@ -292,7 +327,7 @@ impl Driver {
             return work(self);
         }
         self.interim.begin(|| self.core.interim_answers());
-        make_way(|| work(self));
+        work(self);
     }
 
     fn finish_turn(&mut self) {
@@ -316,6 +351,7 @@ impl Driver {
     async fn end(self) -> Result<(), StoreError> {
         let Self { mut core, home, endpoint, events, mut router, folders, news, asked, answers, lan, .. } =
             self;
+        let (mut tasks, mut internet, workers) = (self.tasks, self.internet, self.workers);
         // Drops the receivers. Otherwise the transport could wait for ever for room in its queue of
         // events.
         drop((asked, answers, events));
@@ -331,11 +367,13 @@ impl Driver {
                 lan.close().await;
             }
         };
-        let network = async { tokio::join!(router.close(), neighbours, farewell) };
-        let disk = tokio::task::spawn_blocking(move || {
-            core.keep_stamp(|| home.renew_stamp());
+        let network =
+            async { tokio::join!(router.close(), neighbours, farewell, tasks.shutdown(), internet.close()) };
+        let disk = aside("cosync-end", move |_| {
+            core.keep_stamp(|| home.map(|home| home.renew_stamp()).unwrap_or_default());
             core.close();
             folders.close_all(news);
+            workers.into_iter().for_each(|worker| drop(worker.join()));
         });
         // Does not wait longer for a slow disk or router: all confirmed changes are in the log.
         let _ = timeout(END_LIMIT, async { tokio::join!(network, disk) }).await;
@@ -482,14 +520,16 @@ impl Driver {
 
     fn carry_out(&mut self) {
         if self.core.is_stamp_due() {
-            self.core.keep_stamp(|| self.home.renew_stamp());
+            self.core.keep_stamp(|| self.home.as_ref().map(Home::renew_stamp).unwrap_or_default());
         }
         while let Some(effect) = self.core.poll_effect() {
             match effect {
                 Effect::Output(output) => self.carry_out_one(output),
                 Effect::Work(work) => {
                     let inbox = self.inbox_sender.clone();
-                    tokio::task::spawn_blocking(move || drop(inbox.send(Arrived::Worked(work.run()))));
+                    self.workers.retain(|worker| !worker.is_finished());
+                    self.workers
+                        .push(std::thread::spawn(move || drop(inbox.send(Arrived::Worked(work.run())))));
                 }
                 Effect::Folder { space, command } => self.tell_folder(space, command),
                 Effect::SendCompressible { session, bytes } => {
@@ -557,9 +597,9 @@ impl Driver {
         }
     }
 
-    fn send_rpc(&self, rpc: u64, to: NodeId, addr: SocketAddr, request: Bytes) {
+    fn send_rpc(&mut self, rpc: u64, to: NodeId, addr: SocketAddr, request: Bytes) {
         let (endpoint, inbox) = (self.endpoint.clone(), self.inbox_sender.clone());
-        tokio::spawn(async move {
+        self.tasks.spawn(async move {
             let answer_max = cs_engine::longest_answer(&request);
             let answer = endpoint.rpc_within(to, addr, request, answer_max, RPC_TIMEOUT).await.ok();
             let _ = inbox.send(Arrived::Rpc { rpc, from: to, answer });

@@ -5,7 +5,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use cs_identity::SpaceId;
 
 use crate::driver::Answer;
-use cs_folder::{DirVfs, Event, Worker};
+use cs_folder::{Event, Vfs, Worker};
 
 /// The channel on which the threads of folders send their reports.
 pub(crate) type ReportSender = tokio::sync::mpsc::Sender<(SpaceId, Report)>;
@@ -63,7 +63,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// Sends the events that wait, and answers the clients whose scan has ended.
-    pub(crate) fn flush(&mut self, worker: &Worker<DirVfs>) {
+    pub(crate) fn flush(&mut self, worker: &Worker<impl Vfs>) {
         self.send_held();
         while !worker.is_scanning()
             && let Some(client) = self.clients.pop()

@@ -15,6 +15,12 @@ impl Driver {
         {
             return self.folders.scan(&space, answer);
         }
+        if let Call::Upload(piece) = call {
+            return match self.core.find_writable(piece.space.as_deref()) {
+                Ok(space) => self.folders.upload(&space, piece, answer),
+                Err(problem) => drop(answer.send(Err(problem))),
+            };
+        }
         if matches!(call, Call::Request(Request::Net | Request::Health | Request::Doctor { .. })) {
             self.look_at_network();
         }

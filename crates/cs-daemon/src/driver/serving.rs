@@ -27,13 +27,13 @@ impl Driver {
     }
 
     /// Asks the system whether the network is metered. The answer arrives later.
-    pub(crate) fn ask_if_metered(&self) {
+    pub(crate) fn ask_if_metered(&mut self) {
         // A node on loopback uses no network.
         if self.endpoint.reachable_addrs().iter().all(|addr| addr.ip().is_loopback()) {
             return;
         }
         let inbox = self.inbox_sender.clone();
-        tokio::spawn(async move {
+        self.tasks.spawn(async move {
             let is_metered = crate::system::is_metered().await;
             // There is no receiver when the node ends.
             let _ = inbox.send(Arrived::Metered(is_metered));

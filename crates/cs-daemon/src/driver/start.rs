@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::time::Duration;
 
 use cs_dht::Contact;
@@ -11,9 +12,11 @@ use cs_transport::net::{BindError, Endpoint, Events, Rates};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout_at};
 
-use super::clock::Monotonic;
+use super::aside::aside;
+use super::clock::{Monotonic, utc_offset_s};
 use super::folders::Folders;
 use super::interim::Interim;
+use super::reports::Received;
 use super::router::Router;
 use super::store::{open_store, settle_in};
 use super::{Arrived, Asked, Driver, Handle, Options, lan, random, sockets, unix_ms};
@@ -21,12 +24,10 @@ use crate::home::Home;
 use crate::names::Followed;
 use cs_engine::{Event, NodeCore, Overview};
 use cs_proto::api::{API_VERSION, Call, MassOverwrites, OverwritesQuery, Reply, Request, Response, Status};
+use tokio::task::JoinSet;
 
 /// The most requests that wait for the core.
 const REQUESTS: usize = 64;
-
-/// The most reports from folders that wait for the core. With more, the folder's thread waits.
-const NEWS: usize = 64;
 
 /// If a start takes longer than this, `status` gets the figures from before the start.
 const PATIENCE: Duration = Duration::from_millis(300);
@@ -73,15 +74,11 @@ impl Driver {
 #[derive(Debug)]
 pub struct Starting {
     home: Home,
-    options: Options,
     began_at: Instant,
     store: Store<DirDisk>,
     recovery: Recovery,
     secret: SecretKey,
-    endpoint: Endpoint,
-    events: Events,
-    asked: mpsc::Receiver<Asked>,
-    interim: Interim,
+    parts: Parts,
 }
 
 impl Starting {
@@ -91,24 +88,15 @@ impl Starting {
     /// The same as [`Driver::open`].
     pub async fn new(home: &Home, options: Options) -> Result<(Self, Handle), StartError> {
         let began_at = Instant::now();
-        let unusable = |error| StartError::Home(home.path().display().to_string(), error);
-        home.create().map_err(unusable)?;
-        let (store, recovery) = open_store(home, options.salvage)?;
-        let secret = home.secret().map_err(unusable)?;
-        let (endpoint, events) = sockets::bind(&secret, &options).await.map_err(StartError::Bind)?;
-        let (sender, asked) = mpsc::channel(REQUESTS);
-        let interim = Interim::default();
-        let handle = Handle {
-            asked: sender,
-            interim: interim.answers(),
-            is_stop_asked: watch::Sender::new(false),
-            id: secret.node_id(),
+        let (own, is_salvaged) = (home.clone(), options.salvage);
+        let open = move |_| {
+            let unusable = |error| StartError::Home(own.path().display().to_string(), error);
+            own.create().map_err(unusable)?;
+            Ok((open_store(&own, is_salvaged)?, own.secret().map_err(unusable)?))
         };
-        let home = home.clone();
-        Ok((
-            Self { home, options, began_at, store, recovery, secret, endpoint, events, asked, interim },
-            handle,
-        ))
+        let ((store, recovery), secret) = aside("cosync-start", open).await?;
+        let (parts, handle) = Parts::bind(&secret, options).await?;
+        Ok((Self { home: home.clone(), began_at, store, recovery, secret, parts }, handle))
     }
 
     /// Reads the history. If that is slow, [`Request::Status`] gets the last stored figures, with the
@@ -118,38 +106,79 @@ impl Starting {
     /// # Errors
     /// [`StartError::Broken`].
     pub async fn finish(self, log: Box<dyn FnMut(&Event) + Send>) -> Result<(Driver, Recovery), StartError> {
-        let Self { home, options, began_at, store, recovery, secret, endpoint, events, mut asked, interim } =
-            self;
-        let (clock, addrs) = (Monotonic::start(), endpoint.reachable_addrs());
-        let bound = if options.no_port_mapping { Vec::new() } else { endpoint.local_addrs() };
-        let router = Router::of(&addrs, &bound);
-        let answers = last_answers(&store, secret.node_id(), &addrs);
-        let config = config_of(&options, addrs, router.is_between(), &recovery);
+        let Self { home, began_at, store, recovery, secret, mut parts } = self;
+        let (config, clock, router) = parts.prepare(&recovery);
+        let answers = last_answers(&store, secret.node_id(), &config.addrs);
         let now = clock.now();
         let load = move || NodeCore::new(config, secret, store, now, Box::new(random));
         let (mut core, early) = match answers {
-            Some(answers) => load_slowly(load, &answers, began_at, &mut asked).await,
-            None => (load(), Vec::new()),
+            Some(answers) => load_slowly(load, &answers, began_at, &mut parts.asked).await,
+            None => (aside("cosync-start", |_| load()).await, Vec::new()),
         };
         core.set_index_state(recovery.index);
+        settle_in(&mut core, &home)?;
+        let driver = parts.into_driver((core, clock, router), Some(home.clone()), Folders::new(home), log);
+        Ok((Driver { early, ..driver }, recovery))
+    }
+}
+
+/// The sockets of a node, and the queue of its requests.
+#[derive(Debug)]
+pub(super) struct Parts {
+    options: Options,
+    endpoint: Endpoint,
+    events: Events,
+    asked: mpsc::Receiver<Asked>,
+    interim: Interim,
+}
+
+impl Parts {
+    pub(super) async fn bind(secret: &SecretKey, options: Options) -> Result<(Self, Handle), StartError> {
+        let (endpoint, events) = sockets::bind(secret, &options).await.map_err(StartError::Bind)?;
+        let ((sender, asked), interim) = (mpsc::channel(REQUESTS), Interim::default());
+        let is_stop_asked = watch::Sender::new(false);
+        let handle =
+            Handle { asked: sender, interim: interim.answers(), is_stop_asked, id: secret.node_id() };
+        Ok((Self { options, endpoint, events, asked, interim }, handle))
+    }
+
+    /// Starts the clock, asks the router for a port, and returns the settings of the core.
+    pub(super) fn prepare(&self, recovery: &Recovery) -> (cs_engine::Config, Monotonic, Router) {
+        let (clock, addrs) = (Monotonic::start(), self.endpoint.reachable_addrs());
+        let bound = if self.options.no_port_mapping { Vec::new() } else { self.endpoint.local_addrs() };
+        let router = Router::of(&addrs, &bound);
+        (config_of(&self.options, addrs, router.is_between(), recovery), clock, router)
+    }
+
+    pub(super) fn into_driver(
+        self,
+        (mut core, clock, router): (NodeCore<DirDisk>, Monotonic, Router),
+        home: Option<Home>,
+        (folders, news): (Folders, Received),
+        log: Box<dyn FnMut(&Event) + Send>,
+    ) -> Driver {
+        let Self { options, endpoint, events, asked, interim } = self;
+        core.set_name(&crate::system::host_name());
+        core.set_utc_offset(utc_offset_s());
         core.set_on_lan(options.lan);
         core.set_internet(super::bittorrent::IS_BUILT);
-        settle_in(&mut core, &home)?;
-        let (news_sender, news) = mpsc::channel(NEWS);
         let (inbox_sender, inbox) = mpsc::unbounded_channel();
         let lan = options.lan.then(|| {
             let heard = inbox_sender.clone();
             let tell = move |peer| heard.send(Arrived::Lan(peer)).is_ok();
             lan::spawn(core.id(), lan::port(&endpoint), tell)
         });
-        let driver = Driver {
+        Driver {
             core,
-            folders: Folders::new(home.clone(), news_sender),
             home,
+            runtime: tokio::runtime::Handle::current(),
+            tasks: JoinSet::new(),
+            workers: Vec::new(),
+            folders,
             clock,
             endpoint,
             events,
-            early,
+            early: Vec::new(),
             asked,
             news,
             inbox,
@@ -171,8 +200,7 @@ impl Starting {
             next: 0,
             stopping: false,
             log,
-        };
-        Ok((driver, recovery))
+        }
     }
 }
 
@@ -219,7 +247,7 @@ async fn load_slowly<T: Send + 'static>(
     began_at: Instant,
     asked: &mut mpsc::Receiver<Asked>,
 ) -> (T, Vec<Asked>) {
-    let (mut loading, mut early) = (tokio::task::spawn_blocking(load), Vec::new());
+    let (mut loading, mut early) = (pin!(aside("cosync-start", |_| load())), Vec::new());
     let mut loaded = timeout_at(began_at + PATIENCE, &mut loading).await.ok();
     let known =
         |call: &Call| answers.iter().find(|(known, _)| matches!(call, Call::Request(it) if it == known));
@@ -236,10 +264,7 @@ async fn load_slowly<T: Send + 'static>(
             },
         }
     }
-    match loaded.expect("the loop has ended") {
-        Ok(core) => (core, early),
-        Err(failure) => std::panic::resume_unwind(failure.into_panic()),
-    }
+    (loaded.expect("the loop has ended"), early)
 }
 
 #[cfg(test)]

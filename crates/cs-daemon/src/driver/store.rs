@@ -5,7 +5,7 @@ use std::path::Path;
 use cs_store::vault::Vault;
 use cs_store::{DirDisk, OnDamage, OpenOptions, Recovery, Store};
 
-use super::{StartError, random, utc_offset_s};
+use super::{StartError, random};
 use crate::home::Home;
 use cs_engine::NodeCore;
 
@@ -37,10 +37,8 @@ pub(crate) fn open_store(home: &Home, is_salvaged: bool) -> Result<(Store<DirDis
     })
 }
 
-/// Tells a new core about its machine and its state directory.
+/// Tells a new core about its state directory.
 pub(crate) fn settle_in(core: &mut NodeCore<DirDisk>, home: &Home) -> Result<(), StartError> {
-    core.set_name(&crate::system::host_name());
-    core.set_utc_offset(utc_offset_s());
     let own = home.clone();
     core.set_vault_reader(|dir| Vault::open_read_only(dir));
     core.set_vaults(move |space, dir, room| {

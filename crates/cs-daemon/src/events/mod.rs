@@ -1,12 +1,12 @@
-//! Finds out what happened on this device, by comparing its present state with the state at the
-//! last poll.
+//! Finds out what happened on this device. The node reports each change of a file or document. All
+//! other events come from comparing its state with the last one.
 //!
 //! `cosync watch` prints these events, and `GET /events` on the socket of the node sends them to
 //! programs. The kinds are:
 //!
 //! | Kind | Meaning |
 //! |---|---|
-//! | `changed` | a file or document was written or deleted, here or on another device |
+//! | `changed` | a document or file was written or deleted, here or on another device; the file is in the folder |
 //! | `up-to-date` | this device has everything that it knows of and can hold |
 //! | `device-connected`, `device-gone` | another device is connected, or is not any more |
 //! | `device-away` | a device has not been seen for a week |
@@ -33,32 +33,39 @@ pub use reader::Reader;
 /// A device that was not seen for this long is reported once.
 const AWAY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
-/// Compares the state of a node with the state at the last poll.
+/// Compares the state of a node with the state at the last look.
 #[derive(Debug, Default)]
 pub(crate) struct Watcher {
-    /// `None` before the first poll, which reports only events on which the user has to act.
+    /// `None` before the first look, which reports only events on which the user has to act.
     spaces: Option<Vec<Space>>,
     /// The spaces that other devices offer.
     offers: Vec<Offer>,
     /// The number of the last change of a file or document.
     last_change: Option<u64>,
-    /// Unix time of the last poll in milliseconds; 0 before the first.
+    /// Unix time of the last look in milliseconds; 0 before the first.
     unix_ms: u64,
 }
 
 impl Watcher {
-    /// Polls the node, and returns the events since the last poll.
-    ///
-    /// # Errors
-    /// The [`Problem`] of the node. No event is lost: the next poll reports it.
-    pub(crate) async fn look(&mut self, node: &Handle) -> Result<Vec<Event>, Problem> {
-        let changes = node.ask(Request::Changes { after: self.last_change }).await?;
-        let status = node.ask(Request::Status).await?;
-        let offers = node.call(Call::Offers).await?;
-        let (Reply::Changes { last, mut events }, Reply::Status(status)) = (changes, status) else {
+    /// Returns the changes of files and documents since the last call.
+    pub(crate) async fn changes(&mut self, node: &Handle) -> Result<Vec<Event>, Problem> {
+        let Reply::Changes { last, events } = node.ask(Request::Changes { after: self.last_change }).await?
+        else {
             return Ok(Vec::new());
         };
         self.last_change = Some(last);
+        Ok(events)
+    }
+
+    /// Returns all events since the last look.
+    ///
+    /// # Errors
+    /// The [`Problem`] of the node, which has ended.
+    pub(crate) async fn look(&mut self, node: &Handle) -> Result<Vec<Event>, Problem> {
+        let Reply::Status(status) = node.ask(Request::Status).await? else { return Ok(Vec::new()) };
+        let offers = node.call(Call::Offers).await?;
+        // These come last, so that no change follows the `up-to-date` that covers it.
+        let mut events = self.changes(node).await?;
         events.extend(self.compare_all(status.spaces, unix_ms()));
         if let Response::Offers(offers) = offers {
             let is_new = |new: &&Offer| {
@@ -70,14 +77,14 @@ impl Watcher {
         Ok(events)
     }
 
-    /// Returns the events on which the user still has to act, as the first poll does.
+    /// Returns the events on which the user still has to act, as the first look does.
     fn standing(&self) -> Vec<Event> {
         let all = self.spaces.iter().flatten().flat_map(|space| compare(None, space, 0..self.unix_ms));
         let offers = self.offers.iter().map(|offer| offered(offer, self.unix_ms));
         all.filter(|event| event.needs_you).chain(offers).collect()
     }
 
-    /// Stores the present state of all spaces, and returns the events since the last poll.
+    /// Stores the present state of all spaces, and returns the events since the last look.
     fn compare_all(&mut self, spaces: Vec<Space>, unix_ms: u64) -> Vec<Event> {
         let before = |id: &str| self.spaces.iter().flatten().find(|before| before.id == id);
         let new = spaces.iter().flat_map(|space| compare(before(&space.id), space, self.unix_ms..unix_ms));
@@ -87,7 +94,7 @@ impl Watcher {
     }
 }
 
-/// Returns what is new in a space since the last poll, except changes of files.
+/// Returns what is new in a space since the last look, except changes of files.
 fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> {
     let grown = |read: fn(&Space) -> u64| read(now) > before.map_or(0, read);
     let mut events = Vec::new();

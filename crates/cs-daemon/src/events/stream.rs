@@ -14,17 +14,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::driver::{Handle, random, unix_ms};
 use crate::events::Watcher;
-use cs_proto::api::{Event, Problem, ProblemCode};
+use cs_proto::api::{Call, Event, Problem, ProblemCode, Response};
 
 /// The media type of a stream.
 pub(crate) const MEDIA_TYPE: &str = "text/event-stream";
 
-/// How often the node is asked for its state.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// The delay that a program should keep before it connects again.
+const RETRY: Duration = Duration::from_secs(1);
+/// The least time between two messages. A busy node so sends several events in one.
+const GAP: Duration = Duration::from_millis(15);
+/// After a look at the whole state, the next one waits this many times as long as it took. So the
+/// looks take a small share of the node's time, however large its spaces are.
+const LOOK_FACTOR: u32 = 20;
 
 /// The most events that are kept for programs that reconnect. With paths of up to 4 KiB, they take
 /// a few megabytes.
@@ -39,8 +45,8 @@ const ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The most programs that read at the same time. Each takes a connection of the local API.
 pub(crate) const READERS: usize = 16;
 
-/// The most messages that wait for a program. One poll of the node makes at most one message.
-const QUEUE: usize = 16;
+/// The most messages that wait for a program. That is several seconds of a busy node.
+const QUEUE: usize = 512;
 
 /// The connection to the task that sends events. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -63,10 +69,10 @@ struct Reader {
 }
 
 impl Stream {
-    /// Starts the task. It ends when all clones are dropped.
-    pub(crate) fn start(node: Handle) -> Self {
+    /// Starts the task.
+    pub(crate) fn start(node: Handle, tasks: &mut JoinSet<()>) -> Self {
         let (sender, arriving) = mpsc::channel(READERS);
-        tokio::spawn(serve(node, arriving));
+        tasks.spawn(serve(node, arriving));
         Self(sender)
     }
 
@@ -92,26 +98,64 @@ async fn serve(node: Handle, mut arriving: mpsc::Receiver<Arriving>) {
     // While nobody reads, the node is not asked.
     while let Some(first) = arriving.recv().await {
         let mut run = Run::new(random());
-        // The events of the first poll are not sent here. `greeting` sends them to each new reader.
+        // The events of the first look are not sent here. `greeting` sends them to each new reader.
         if run.watcher.look(&node).await.is_err() {
             continue;
         }
         run.admit(first);
-        let mut looks = interval(INTERVAL);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut pace = Pace { revision: None, look_at: Instant::now(), is_look_owed: false };
         while !run.is_over() {
             tokio::select! {
                 new = arriving.recv() => match new {
                     Some(new) => run.admit(new),
                     None => return,
                 },
-                _ = looks.tick() => match run.watcher.look(&node).await {
-                    Ok(events) => run.send(&events),
+                () = pace.wait(&node) => match pace.take_events(&node, &mut run.watcher).await {
+                    Ok(events) => {
+                        run.send(&events);
+                        sleep(GAP).await;
+                    }
                     // The node has ended, and with it the streams of all readers.
                     Err(_) => break,
                 },
             }
         }
+    }
+}
+
+/// Decides when the node is asked for events.
+struct Pace {
+    /// The revision of the node before the last events were taken.
+    revision: Option<u64>,
+    /// The earliest time for the next look at the whole state.
+    look_at: Instant,
+    /// Whether the state may have changed since the last look.
+    is_look_owed: bool,
+}
+
+impl Pace {
+    /// Waits until the node reports news, a look is due, or readers need a sign of life.
+    async fn wait(&mut self, node: &Handle) {
+        let due_at = if self.is_look_owed { self.look_at } else { Instant::now() + ALIVE_INTERVAL };
+        tokio::select! {
+            answer = node.call(Call::Revision { after: self.revision }) => {
+                if let Ok(Response::Revision { last }) = answer {
+                    self.is_look_owed |= self.revision.replace(last) != Some(last);
+                }
+            }
+            () = sleep_until(due_at) => {}
+        }
+    }
+
+    async fn take_events(&mut self, node: &Handle, watcher: &mut Watcher) -> Result<Vec<Event>, Problem> {
+        let began_at = Instant::now();
+        if !self.is_look_owed || began_at < self.look_at {
+            return watcher.changes(node).await;
+        }
+        let events = watcher.look(node).await;
+        self.is_look_owed = false;
+        self.look_at = Instant::now() + (began_at.elapsed() * LOOK_FACTOR).min(RETRY);
+        events
     }
 }
 
@@ -160,7 +204,7 @@ impl Run {
     /// Returns the events after `last`. If these are not known, returns the events on which the
     /// user still has to act.
     fn greeting(&self, last: Option<&str>) -> Bytes {
-        let retry = INTERVAL.as_millis();
+        let retry = RETRY.as_millis();
         if let Some(number) = last.and_then(|last| self.resumes_after(last)) {
             let missed = self.kept.iter().filter(|(at, _)| *at > number);
             // Sends no ID before these events. A program that loses the connection here would

@@ -1,0 +1,89 @@
+//! A node whose key, store and folders are in memory. It leaves nothing on a disk.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::RecvTimeoutError;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use cs_engine::{Event, NodeCore};
+use cs_folder::{ChunkKey, Command, Folder, Index, MemVfs, Retention, Worker};
+use cs_identity::{SecretKey, SpaceId};
+use cs_store::{MemDisk, OpenOptions, Store};
+
+use super::folders::{Folders, Job, Task, take_upload};
+use super::reports::{Report, Reporter};
+use super::start::Parts;
+use super::{Driver, Handle, Options, StartError, random, unix_ms};
+
+/// How often a folder without work removes its old versions.
+const EXPIRE_INTERVAL: Duration = Duration::from_secs(10 * 60);
+
+impl Driver {
+    /// Opens a node with a new key that keeps everything in memory, also the folders of its spaces.
+    /// `log` receives all events.
+    ///
+    /// # Errors
+    /// [`StartError::Bind`].
+    pub async fn in_memory(
+        options: Options,
+        log: Box<dyn FnMut(&Event) + Send>,
+    ) -> Result<(Self, Handle), StartError> {
+        let (store, recovery) =
+            Store::open(MemDisk::new(), OpenOptions::default()).map_err(StartError::Store)?;
+        let secret = SecretKey::from_bytes(random());
+        let (parts, handle) = Parts::bind(&secret, options).await?;
+        let (config, clock, router) = parts.prepare(&recovery);
+        let core = NodeCore::with_store(config, secret, store, clock.now(), Box::new(random));
+        let disks = Mutex::new(BTreeMap::<SpaceId, MemVfs>::new());
+        let folders = Folders::served_by(move |job| {
+            let vfs = disks
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .entry(job.opening.space)
+                .or_default()
+                .clone();
+            serve(&vfs, job);
+        });
+        Ok((parts.into_driver((core, clock, router), None, folders, log), handle))
+    }
+}
+
+/// Runs a folder that only this node writes to, and that so needs no watcher.
+fn serve(vfs: &MemVfs, job: &Job) {
+    let mut reporter = Reporter::new(job.opening.space, &job.news);
+    let chunk_key = ChunkKey::new(job.opening.chunk_key);
+    let options = cs_folder::Options { chunk_key, marker: [0; 16], retention: Retention::default() };
+    vfs.set_clock(unix_ms());
+    let opened =
+        Index::in_memory().map_err(Into::into).and_then(|index| Folder::adopt(vfs.clone(), index, options));
+    let mut worker = match opened.and_then(|mut folder| folder.keep_bases().map(|()| folder)) {
+        Ok(folder) => Worker::new(folder, &mut |event| reporter.report(event)),
+        Err(error) => {
+            return reporter.send(Report::Event(cs_folder::Event::Failed { why: error.to_string() }));
+        }
+    };
+    let mut wait = Duration::ZERO;
+    loop {
+        let task = job.tasks.recv_timeout(wait);
+        vfs.set_clock(unix_ms());
+        match task {
+            Ok(Task::Close) | Err(RecvTimeoutError::Disconnected) => return worker.close(),
+            Ok(Task::Command(command)) => worker.command(command),
+            Ok(Task::Upload(piece, client)) => take_upload(&mut worker, &piece, client),
+            Ok(Task::Scan(client)) => {
+                worker.command(Command::Scan { scope: None });
+                reporter.clients.push(client);
+            }
+            Ok(Task::Seen(_)) => {}
+            Err(RecvTimeoutError::Timeout) if wait.is_zero() => {}
+            Err(RecvTimeoutError::Timeout) => {
+                worker.look_again(unix_ms());
+                worker.expire(unix_ms());
+            }
+        }
+        let worked = worker.step(unix_ms(), &mut |event| reporter.report(event));
+        reporter.flush(&worker);
+        let rest = worker.rests_until().map(|at| Duration::from_millis(at.saturating_sub(unix_ms()).max(1)));
+        wait = if worked { Duration::ZERO } else { rest.unwrap_or(EXPIRE_INTERVAL) };
+    }
+}
