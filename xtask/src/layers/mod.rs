@@ -53,6 +53,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cs-engine",
         ],
     ),
+    ("cs-client", &["cs-identity", "cs-folder", "cs-proto", "cs-daemon"]),
     (
         "cs-cli",
         &[
@@ -65,14 +66,15 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cs-proto",
             "cs-engine",
             "cs-daemon",
+            "cs-client",
         ],
     ),
-    ("cs-node", &["cs-crypto", "cs-folder", "cs-proto", "cs-engine", "cs-daemon", "cs-cli"]),
+    ("cs-node", &["cs-crypto", "cs-folder", "cs-proto", "cs-engine", "cs-daemon", "cs-client", "cs-cli"]),
 ];
 
 /// The crates that cs-node is made of. They share its PROTOCOL.md, and its integration tests.
 pub(crate) const NODE_PARTS: &[&str] =
-    &["cs-merge", "cs-folder", "cs-proto", "cs-keeper", "cs-engine", "cs-daemon", "cs-cli"];
+    &["cs-merge", "cs-folder", "cs-proto", "cs-keeper", "cs-engine", "cs-daemon", "cs-client", "cs-cli"];
 
 /// Packages that only the command needs. A program that embeds a node must not compile them.
 const ONLY_FOR_CLI: &[&str] = &["clap", "maud", "fuser"];

@@ -6,16 +6,14 @@
 pub(crate) mod launch;
 pub(crate) mod locate;
 pub(crate) mod moved;
-mod queries;
+
 pub(crate) mod spaces;
 pub(crate) mod waiting;
 
-use std::path::PathBuf;
+use cs_client::{Node, Query, Space};
+use cs_daemon::{Home, http};
+use cs_proto::api::{Call, Problem, Reply, Request, Response, Status};
 
-use cs_daemon::{Handle, Home, http};
-use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response, Status};
-
-use crate::client::queries::Query;
 use crate::text::live;
 use crate::text::output::Output;
 
@@ -24,40 +22,6 @@ use crate::text::output::Output;
 pub(crate) struct Client {
     pub(crate) home: Home,
     pub(crate) out: Output,
-}
-
-/// Where requests go.
-#[derive(Clone, Debug)]
-pub(crate) enum Line {
-    /// The node in this process.
-    Own(Handle),
-    /// The node behind a socket.
-    Socket(PathBuf),
-}
-
-impl Line {
-    pub(crate) async fn ask(&self, request: Request) -> Result<Reply, Problem> {
-        match self {
-            Self::Own(handle) => handle.ask(request).await,
-            Self::Socket(path) => http::ask(path, &request).await,
-        }
-    }
-
-    pub(crate) async fn call(&self, call: Call) -> Result<Response, Problem> {
-        match self {
-            Self::Own(handle) => handle.call(call).await,
-            Self::Socket(path) => http::call(path, &call).await,
-        }
-    }
-
-    pub(crate) async fn query<Q: Query>(&self, query: Q) -> Result<Q::Answer, Problem> {
-        Q::answer(self.call(query.into_call()).await?).ok_or_else(other_version)
-    }
-
-    pub(crate) async fn status(&self) -> Result<Status, Problem> {
-        let Reply::Status(status) = self.ask(Request::Status).await? else { return Err(other_version()) };
-        Ok(status)
-    }
 }
 
 impl Client {
@@ -71,8 +35,13 @@ impl Client {
     }
 
     /// Returns the connection to the running node.
-    pub(crate) fn line(&self) -> Line {
-        Line::Socket(self.home.socket())
+    pub(crate) fn line(&self) -> Node {
+        Node::connect(&self.home)
+    }
+
+    /// Returns the space that a command names, or the only one.
+    pub(crate) fn space(&self, named: Option<String>) -> Space {
+        self.line().space_named(named)
     }
 
     /// Sends one request to the running node.
@@ -95,16 +64,8 @@ impl Client {
         self.patiently(self.line().status()).await
     }
 
-    async fn patiently<T>(&self, answer: impl Future<Output = T>) -> T {
+    /// Waits for an answer, and says so if that takes long.
+    pub(crate) async fn patiently<T>(&self, answer: impl Future<Output = T>) -> T {
         live::patiently(self.out, "waiting for cosync to answer", answer).await
     }
-}
-
-/// Returns the problem of a reply that this program does not understand.
-pub(crate) fn other_version() -> Problem {
-    Problem::new(
-        ProblemCode::Failed,
-        "The running cosync has another version than this command.",
-        "Restart it: `cosync down`, then `cosync up`.",
-    )
 }

@@ -2,20 +2,20 @@
 
 use std::pin::pin;
 
+use cs_client::{Node, other_version};
 use cs_proto::api::{Call, Problem, Reply, Request, SpaceState, Status};
 
-use crate::client::{Line, other_version};
 use crate::text::live::{Live, PATIENCE};
 
 /// Waits for the answer to a `join`, and shows what the node waits for.
-pub(crate) async fn join(live: &mut Live, line: &Line, call: impl Into<Call>) -> Result<Reply, Problem> {
+pub(crate) async fn join(live: &mut Live, line: &Node, call: impl Into<Call>) -> Result<Reply, Problem> {
     told(live, line, call, |status| status.joining.first().cloned()).await
 }
 
 /// Waits for an answer. Meanwhile shows the text that `text` makes of the node's status.
 pub(crate) async fn told(
     live: &mut Live,
-    line: &Line,
+    line: &Node,
     call: impl Into<Call>,
     mut text: impl FnMut(&Status) -> Option<String>,
 ) -> Result<Reply, Problem> {
@@ -38,7 +38,7 @@ pub(crate) async fn told(
 
 /// Shows progress until all known content of a space is here, as far as the disk can hold it.
 /// Returns whether a path has a problem.
-pub(crate) async fn first_sync(live: &mut Live, line: &Line, space: &str) -> Result<bool, Problem> {
+pub(crate) async fn first_sync(live: &mut Live, line: &Node, space: &str) -> Result<bool, Problem> {
     let has_gaps = loop {
         let Reply::Status(mut status) = line.ask(Request::Status).await? else { return Ok(false) };
         status.spaces.retain(|s| s.id == space);

@@ -5,9 +5,10 @@ use std::io::{BufRead, IsTerminal, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use cs_client::Node;
 use cs_proto::api::{Comparison, Ours, Problem, ProblemCode, Reply, Request};
 
-use crate::client::{Client, Line};
+use crate::client::Client;
 use crate::commands::args::Choice;
 use crate::system::Signals;
 use crate::text::live::Live;
@@ -45,7 +46,7 @@ pub(crate) fn outcome(ours: Ours) -> &'static str {
 pub(crate) async fn settle(
     client: &Client,
     live: &mut Live,
-    line: &Line,
+    line: &Node,
     space: &str,
     ours: Ours,
 ) -> Result<(), Problem> {
@@ -84,7 +85,7 @@ pub(crate) async fn settle(
 }
 
 /// Asks the user. Returns `None` if a signal ends the command first.
-async fn answer(line: &Line, comparison: Comparison) -> Option<Ours> {
+async fn answer(line: &Node, comparison: Comparison) -> Option<Ours> {
     let mut signals = Signals::catch().ok()?;
     // Reading from the terminal blocks its thread, which ends with the process.
     let asked = tokio::task::spawn_blocking(move || ask(&comparison));
@@ -92,7 +93,7 @@ async fn answer(line: &Line, comparison: Comparison) -> Option<Ours> {
         ours = asked => ours.ok(),
         _ = signals.next() => return None,
     };
-    if matches!(line, Line::Socket(_)) {
+    if !line.is_embedded() {
         // The handlers above have disabled the default action of the signals, so this task must end
         // the process. If the node runs in this process, it handles the signals itself.
         tokio::spawn(async move {

@@ -1,14 +1,16 @@
 //! Gives each command to the module that runs it.
 
-use cs_proto::api::{Indicator, Problem, ProblemCode, Reply};
+use cs_proto::api::{Indicator, Problem, ProblemCode, Reply, Write};
+use cs_proto::build;
 
 use crate::client::Client;
 use crate::commands::args::{Command, ConflictsCommand, DeviceCommand, InSpace, OverwritesCommand};
 use crate::commands::{
-    copies, demo, each, ignoring, internet, invited, keeping, lost, moving, overwrites, past, purging,
-    recovery, request, resolving, restore, selection, server, service, settings, start, status, succession,
-    versions, watch, who,
+    copies, demo, documents, each, ignoring, internet, invited, keeping, lost, moving, overwrites, past,
+    purging, recovery, request, resolving, restore, selection, server, service, settings, start, status,
+    succession, versions, watch, who,
 };
+use crate::text::input::json;
 use crate::text::words;
 
 /// Runs a command whose space and paths are known. The program itself runs `web`, `mount`, `man` and
@@ -68,6 +70,13 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
         Command::Put { space, path, value, each: true, .. } => {
             each::put(client, space.space, path, &value).await
         }
+        Command::Put { space, path, value, base, if_absent, schema, .. } if if_absent || schema.is_some() => {
+            let (value, schema) =
+                (json::of_argument(&value)?, schema.as_deref().map(json::of_argument).transpose()?);
+            documents::put(client, build!(Write { space: space.space, path, value, base, schema, if_absent }))
+                .await
+        }
+        Command::Get { space, path } => documents::get(client, space.space, path).await,
         Command::Cat { space, path, at: Some(at) } => past::cat(client, space.space, path, at).await,
         Command::Cat { space, path, at: None } => versions::cat(client, space.space, path).await,
         Command::Conflicts { space, command: Some(ConflictsCommand::Show { path }) } => {
@@ -89,26 +98,15 @@ async fn ask(client: &Client, command: Command) -> Result<(), Problem> {
     let named = request::named(&request).map(str::to_owned);
     let reply = client.ask(request).await?;
     request::refuse_nothing(&reply, named)?;
-    let Reply::Version { path, value, conflicts, at } = &reply else {
-        client.out.reply(&reply)?;
-        return match &reply {
-            Reply::Health(health) if is_test => targets_met(&health.indicators),
-            Reply::HealthOfAll { spaces } if is_test => {
-                spaces.iter().try_for_each(|space| targets_met(&space.indicators))
-            }
-            _ if is_asked => decisions_wait(&reply),
-            _ => Ok(()),
-        };
-    };
-    let object = serde_json::json!({ "path": path, "value": value, "conflicts": conflicts, "at": at });
-    client.out.own("document", object, &format!("{value:#}\n"))?;
-    if !conflicts.is_empty() {
-        let places = words::safe(&conflicts.join(", "));
-        client.out.note(&format!(
-            "note: concurrent edits could not be merged at {places}. One of the values is shown."
-        ));
+    client.out.reply(&reply)?;
+    match &reply {
+        Reply::Health(health) if is_test => targets_met(&health.indicators),
+        Reply::HealthOfAll { spaces } if is_test => {
+            spaces.iter().try_for_each(|space| targets_met(&space.indicators))
+        }
+        _ if is_asked => decisions_wait(&reply),
+        _ => Ok(()),
     }
-    Ok(())
 }
 
 fn targets_met(indicators: &[Indicator]) -> Result<(), Problem> {

@@ -1,10 +1,11 @@
 //! `cosync internet` and `--internet`: the devices of a space meet through the BitTorrent DHT.
 
+use cs_client::Node;
 use cs_proto::api::{InternetQuery, Invited, Problem, ProblemCode, Reply, Request};
 use cs_proto::build;
 use cs_proto::ticket::TicketWith;
 
-use crate::client::{Client, Line};
+use crate::client::Client;
 use crate::text::words::safe;
 
 /// Says what the choice means.
@@ -29,7 +30,7 @@ pub(crate) async fn run(client: &Client, space: Option<String>, is_on: Option<bo
 }
 
 /// Fails if the node cannot use the BitTorrent DHT.
-pub(crate) async fn check(line: &Line) -> Result<(), Problem> {
+pub(crate) async fn check(line: &Node) -> Result<(), Problem> {
     if line.query(InternetQuery::default()).await?.is_available {
         return Ok(());
     }
@@ -38,7 +39,7 @@ pub(crate) async fn check(line: &Line) -> Result<(), Problem> {
 }
 
 /// Turns the choice on for the space of a new invitation, and writes it into the invitation.
-pub(crate) async fn choose(line: &Line, invited: &mut Invited) -> Result<(), Problem> {
+pub(crate) async fn choose(line: &Node, invited: &mut Invited) -> Result<(), Problem> {
     line.query(build!(InternetQuery { space: Some(invited.space.clone()), is_on: Some(true) })).await?;
     if let Ok(mut ticket) = invited.invitation.parse::<TicketWith>() {
         ticket.internet = true;
@@ -48,7 +49,7 @@ pub(crate) async fn choose(line: &Line, invited: &mut Invited) -> Result<(), Pro
 }
 
 /// Whether a space uses the BitTorrent DHT. An older node does not know the request.
-pub(crate) async fn is_on(line: &Line, space: &str) -> bool {
+pub(crate) async fn is_on(line: &Node, space: &str) -> bool {
     let used = line.query(InternetQuery::default()).await.unwrap_or_default();
     used.is_available && used.spaces.iter().any(|id| id == space)
 }

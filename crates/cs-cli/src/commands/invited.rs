@@ -1,5 +1,6 @@
 //! `cosync invite`: prints an invitation as text and as a QR code.
 
+use cs_client::Node;
 use cs_proto::api::{InviteWith, Invited, Problem, ProblemCode, Reply, Request};
 use cs_proto::ticket::TicketWith;
 use jiff::Timestamp;
@@ -7,7 +8,7 @@ use jiff::tz::TimeZone;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
 
-use crate::client::{Client, Line};
+use crate::client::Client;
 use crate::commands::args::Invite;
 use crate::commands::{internet, offers};
 use crate::text::{live, show, words};
@@ -70,7 +71,7 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
 /// Prints an invitation below `head`. The short code is left out if no device can find it.
 pub(crate) async fn print(
     client: &Client,
-    line: &Line,
+    line: &Node,
     reply: &Reply,
     head: &str,
     qr: bool,
@@ -100,7 +101,7 @@ pub(crate) async fn print(
 
 /// Returns whether a new device can find this one by a short code. An older node does not report
 /// this; the result is then `true`.
-pub(crate) async fn is_found_by_code(line: &Line) -> bool {
+pub(crate) async fn is_found_by_code(line: &Node) -> bool {
     !matches!(line.ask(Request::ThisDevice).await, Ok(Reply::ThisDevice { is_found_by_code: false, .. }))
 }
 

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use cs_client::Node;
 use cs_proto::api::{Call, KeepWith, Problem, Reply, Request};
 use cs_proto::build;
 
 use crate::client::launch::serving;
-use crate::client::{Client, Line, waiting};
+use crate::client::{Client, waiting};
 use crate::commands::args::Keep;
 use crate::system::place;
 use crate::text::input;
@@ -26,7 +27,7 @@ pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
         client,
         &keep.search.node,
         keep.search.wait.no_wait,
-        async |line: &Line, live: &mut Live| {
+        async |line: &Node, live: &mut Live| {
             let reply = waiting::join(live, line, request).await?;
             let Reply::Joined { space, name } = &reply else { return client.out.reply(&reply) };
             let object = serde_json::json!({ "space": space, "name": name });

@@ -1,10 +1,11 @@
 //! `cosync revoke`, `device remove` and `device recover`: end the access of a device, and of those
 //! that it has admitted.
 
+use cs_client::other_version;
 use cs_proto::api::{AccessQuery, AccessReport, Admitted, AdmittedKind, Device, Problem, Reply, Request};
 use cs_proto::build;
 
-use crate::client::{Client, other_version};
+use crate::client::Client;
 use crate::commands::args::{EndAccess, Revoke};
 use crate::commands::copies::{Haste, check_copies};
 use crate::commands::succession;

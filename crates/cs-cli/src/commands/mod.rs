@@ -9,6 +9,7 @@ mod copies;
 mod demo;
 mod dht;
 pub(crate) mod dispatch;
+mod documents;
 mod each;
 mod ignoring;
 pub(crate) mod internet;

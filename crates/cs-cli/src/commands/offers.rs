@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use cs_client::{Node, other_version};
 use cs_proto::api::{
     Call, Invited, Offer, OfferQuery, Offers, Problem, ProblemCode, Recipient, Reply, Request, Response,
 };
 use cs_proto::build;
 use serde_json::json;
 
-use crate::client::{Client, Line, other_version};
+use crate::client::Client;
 use crate::text::live;
 use crate::text::words::{now_ms, safe, short, when};
 
@@ -16,7 +17,7 @@ use crate::text::words::{now_ms, safe, short, when};
 const TAKE_LIMIT: Duration = Duration::from_secs(20);
 
 /// Returns the member or server with this name.
-pub(crate) async fn find(line: &Line, device: &str) -> Result<Recipient, Problem> {
+pub(crate) async fn find(line: &Node, device: &str) -> Result<Recipient, Problem> {
     line.query(build!(OfferQuery { device: device.to_owned() })).await
 }
 
@@ -24,7 +25,7 @@ pub(crate) async fn find(line: &Line, device: &str) -> Result<Recipient, Problem
 /// sentence about the result.
 pub(crate) async fn offer(
     client: &Client,
-    line: &Line,
+    line: &Node,
     (space, name): (&str, &str),
     to: &Recipient,
     invite: Request,
@@ -42,7 +43,7 @@ pub(crate) async fn offer(
 /// Sends an invitation to a device. A server takes it at once, so this waits for its answer.
 pub(crate) async fn send(
     client: &Client,
-    line: &Line,
+    line: &Node,
     invited: &Invited,
     to: &Recipient,
     is_to_keep: bool,
@@ -167,7 +168,7 @@ pub(crate) async fn add_to_status(client: &Client, (text, object): (&mut String,
     object["servers"] = json!(offers.servers);
 }
 
-pub(crate) async fn list(line: &Line) -> Result<Offers, Problem> {
+pub(crate) async fn list(line: &Node) -> Result<Offers, Problem> {
     match line.call(Call::Offers).await? {
         Response::Offers(offers) => Ok(offers),
         _ => Err(other_version()),

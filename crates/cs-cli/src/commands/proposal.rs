@@ -3,9 +3,10 @@
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
+use cs_client::Node;
 use cs_proto::api::{Problem, Request};
 
-use crate::client::{Client, Line};
+use crate::client::Client;
 use crate::system::place;
 use crate::text::input::values::at_home;
 use crate::text::words::safe;
@@ -14,7 +15,7 @@ use crate::text::words::safe;
 /// or the user wants no folder.
 pub(crate) async fn folder(
     client: &Client,
-    line: &Line,
+    line: &Node,
     space: &str,
     name: &str,
 ) -> Result<Option<String>, Problem> {

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use cs_client::{Node, other_version};
 use cs_proto::api::{
     Call, Problem, ProblemCode, RecoverWith, Recoverable, Reply, Request, Space, SpaceState,
 };
@@ -12,7 +13,7 @@ use cs_proto::build;
 use cs_proto::ticket::{RecoveryKey, TicketError};
 
 use crate::client::launch::serving;
-use crate::client::{Client, Line, other_version, waiting};
+use crate::client::{Client, waiting};
 use crate::commands::args::Recover;
 use crate::commands::past::copy;
 use crate::system::place::{self, folder_name};
@@ -42,7 +43,7 @@ pub(crate) async fn recover(client: &Client, asked: Recover) -> Result<(), Probl
     let from: Vec<String> = asked.from.iter().map(|dir| place::to_read(dir)).collect::<Result<_, _>>()?;
     let limit_s = search.limit_s().or((!from.is_empty()).then_some(SEARCH_WITH_DISKS_S));
     let with = build!(RecoverWith { key: key.to_string(), only: asked.only.clone(), from, limit_s });
-    serving::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, live: &mut Live| {
+    serving::with_node(client, &search.node, search.wait.no_wait, async |line: &Node, live: &mut Live| {
         let request = match with.from.is_empty() {
             true => Request::Recoverable { key: with.key.clone(), limit_s }.into(),
             false => Call::RecoverWith(with.clone()),
@@ -76,7 +77,7 @@ pub(crate) async fn recover(client: &Client, asked: Recover) -> Result<(), Probl
             (None, true) => "`cosync status` shows the progress. The key remains valid.",
             (None, false) => "The key remains valid.",
         });
-        if asked.at.is_some() && matches!(line, Line::Own(_)) {
+        if asked.at.is_some() && line.is_embedded() {
             line.ask(Request::Stop).await?;
         }
         Ok(())
@@ -87,7 +88,7 @@ pub(crate) async fn recover(client: &Client, asked: Recover) -> Result<(), Probl
 /// A running `cosync recover`.
 struct Recovery<'a> {
     client: &'a Client,
-    line: &'a Line,
+    line: &'a Node,
     live: &'a mut Live,
     asked: &'a Recover,
     /// What the requests for all spaces have in common.

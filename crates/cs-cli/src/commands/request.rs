@@ -14,7 +14,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         Command::Ls { space, path, .. } => {
             Request::List { space: space.space, prefix: path.unwrap_or_default() }
         }
-        Command::Get { space, path } => Request::Read { space: space.space, path },
+
         Command::Put { space, path, value, base, .. } => put(space.space, path, &value, base)?,
         Command::Set { space, path, key, value } => {
             Request::Set { space: space.space, path, key, value: json::of_argument(&value)? }
@@ -73,6 +73,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         | Command::Mount(_)
         | Command::Purge { .. }
         | Command::Cat { .. }
+        | Command::Get { .. }
         | Command::Up(_)
         | Command::Down
         | Command::Id

@@ -3,6 +3,7 @@
 use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use cs_client::other_version;
 use cs_proto::api::{
     AttachQuery, Call, Problem, ProblemCode, Recipient, Reply, Request, ServeQuery, ServerLine,
 };
@@ -11,9 +12,9 @@ use cs_transport::mapping::is_global;
 use cs_transport::net::RelayConfig;
 use serde_json::json;
 
+use crate::client::Client;
 use crate::client::launch::options::Node;
 use crate::client::launch::serving;
-use crate::client::{Client, Line, other_version};
 use crate::commands::args::{Attach, Serve};
 use crate::commands::{keeping, offers};
 use crate::system::place;
@@ -48,17 +49,22 @@ pub(crate) async fn serve(client: &Client, mut serve: Serve) -> Result<(), Probl
         hold_s: serve.terms.hold,
         new_line: serve.new_line
     });
-    serving::with_node(client, &serve.node, serve.wait.no_wait, async |line: &Line, _: &mut Live| {
-        let mut served = line.query(query.clone()).await?;
-        for _ in 0..MAPPING_LOOKS.0 {
-            if has_public_ipv4(&served) || !asks_router {
-                break;
+    serving::with_node(
+        client,
+        &serve.node,
+        serve.wait.no_wait,
+        async |line: &cs_client::Node, _: &mut Live| {
+            let mut served = line.query(query.clone()).await?;
+            for _ in 0..MAPPING_LOOKS.0 {
+                if has_public_ipv4(&served) || !asks_router {
+                    break;
+                }
+                tokio::time::sleep(MAPPING_LOOKS.1).await;
+                served = line.query(build!(ServeQuery { room: query.room })).await?;
             }
-            tokio::time::sleep(MAPPING_LOOKS.1).await;
-            served = line.query(build!(ServeQuery { room: query.room })).await?;
-        }
-        client.out.own("server-line", json!(served), &instructions(&served, &query, line))
-    })
+            client.out.own("server-line", json!(served), &instructions(&served, &query, line))
+        },
+    )
     .await
 }
 
@@ -84,7 +90,7 @@ fn has_public_ipv4(served: &ServerLine) -> bool {
     addrs.any(|addr| addr.is_ipv4() && is_global(addr.ip()))
 }
 
-fn instructions(served: &ServerLine, query: &ServeQuery, line: &Line) -> String {
+fn instructions(served: &ServerLine, query: &ServeQuery, line: &cs_client::Node) -> String {
     let first = served.addresses.first().and_then(|addr| addr.parse::<SocketAddr>().ok());
     let relayed = RelayConfig::default().ports;
     let ports = table(&[
@@ -106,7 +112,7 @@ fn instructions(served: &ServerLine, query: &ServeQuery, line: &Line) -> String 
             format!("This machine has no public address, so the line works only in its own network. {remedy}")
         }
     };
-    let until = if matches!(line, Line::Own(_)) { "It runs until Ctrl-C. After that, " } else { "" };
+    let until = if line.is_embedded() { "It runs until Ctrl-C. After that, " } else { "" };
     format!(
         "This machine is a hub, a bootstrap node and a keeper, with {} for all spaces together.{}\n\
          {until}`cosync service install --system` starts it with the machine.\n\n\
@@ -126,22 +132,27 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
     let pasted = input::ticket::of_server(&attach.line);
     let query = build!(AttachQuery { line: pasted, limit_s: attach.search.limit_s() });
     let search = &attach.search;
-    serving::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, _: &mut Live| {
-        let attached = live::patiently(client.out, "connecting to the server", line.query(query)).await?;
-        let name = safe(&attached.server.name);
-        let mut text =
-            format!("{name} is a server of this device now, with {} of room.\n", size(attached.room));
-        if !attach.hub_only {
-            text += &send_all(client, line, &attached.server).await?;
-        }
-        text += &format!("`cosync share DIR --with {name}` has it keep another folder.\n");
-        client.out.own("attached", json!(attached), &text)
-    })
+    serving::with_node(
+        client,
+        &search.node,
+        search.wait.no_wait,
+        async |line: &cs_client::Node, _: &mut Live| {
+            let attached = live::patiently(client.out, "connecting to the server", line.query(query)).await?;
+            let name = safe(&attached.server.name);
+            let mut text =
+                format!("{name} is a server of this device now, with {} of room.\n", size(attached.room));
+            if !attach.hub_only {
+                text += &send_all(client, line, &attached.server).await?;
+            }
+            text += &format!("`cosync share DIR --with {name}` has it keep another folder.\n");
+            client.out.own("attached", json!(attached), &text)
+        },
+    )
     .await
 }
 
 /// Has a server keep all spaces that this device manages. Returns a line for each space.
-async fn send_all(client: &Client, line: &Line, server: &Recipient) -> Result<String, Problem> {
+async fn send_all(client: &Client, line: &cs_client::Node, server: &Recipient) -> Result<String, Problem> {
     let Reply::Status(status) = line.ask(Request::Status).await? else { return Ok(String::new()) };
     let mut text = String::new();
     for space in status.spaces.iter().filter(|space| space.keeps.is_none()) {

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::client::launch::foreground::{Running, Way};
 use crate::client::launch::options::Node;
 use crate::client::launch::{background, problems, serving};
-use crate::client::{Client, Line, moved, waiting};
+use crate::client::{Client, moved, waiting};
 use crate::commands::args::{Accept, Join, Share, Up};
 use crate::commands::{comparison, ignoring, internet, invited, offers, proposal};
 use crate::system::place;
@@ -35,48 +35,53 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
     let (access, expires_s) = (share.access.access(), share.access.expires.as_secs());
     let history = share.access.history;
     let request = Request::Share { folder: folder.clone(), name: share.name, access, expires_s, history };
-    serving::with_node(client, &share.node, share.wait.no_wait, async |line: &Line, _live: &mut Live| {
-        if moved::id_at(Path::new(&folder)).is_some()
-            && let Ok(Reply::Status(status)) = line.ask(Request::Status).await
-            && let Some(space) = moved::space_at(&status, Path::new(&folder))
-        {
-            // The folder was moved by hand. Only a manager also gets an invitation.
-            let request = Request::Move { space: Some(space.id.clone()), folder: folder.clone() };
-            let moved = line.ask(request).await?;
-            if space.access != "manage" {
-                return client.out.reply(&moved);
+    serving::with_node(
+        client,
+        &share.node,
+        share.wait.no_wait,
+        async |line: &cs_client::Node, _live: &mut Live| {
+            if moved::id_at(Path::new(&folder)).is_some()
+                && let Ok(Reply::Status(status)) = line.ask(Request::Status).await
+                && let Some(space) = moved::space_at(&status, Path::new(&folder))
+            {
+                // The folder was moved by hand. Only a manager also gets an invitation.
+                let request = Request::Move { space: Some(space.id.clone()), folder: folder.clone() };
+                let moved = line.ask(request).await?;
+                if space.access != "manage" {
+                    return client.out.reply(&moved);
+                }
             }
-        }
-        // Nothing is shared if an option cannot be followed.
-        let mut recipients = Vec::new();
-        for device in &share.with {
-            recipients.push(offers::find(line, device).await?);
-        }
-        if share.access.internet {
-            internet::check(line).await?;
-        }
-        let mut reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
-        let Reply::Invited(invited) = &mut reply else { return client.out.reply(&reply) };
-        if share.access.internet {
-            internet::choose(line, invited).await?;
-        }
-        let until = if matches!(line, Line::Own(_)) { format!("{UNTIL}\n") } else { String::new() };
-        let mut head =
-            format!("Sharing {} as `{}`.\n{until}\n", words::safe(&folder), words::safe(&invited.name));
-        if recipients.is_empty() {
-            return invited::print(client, line, &reply, &head, share.qr).await;
-        }
-        line.ask(Request::Withdraw { code: invited.invitation.clone() }).await?;
-        for to in &recipients {
-            let space = Some(invited.space.clone());
-            let invite = match to.is_keeper {
-                true => Request::InviteKeeper { space, expires_s },
-                false => Request::Invite { space, access, expires_s, history: None },
-            };
-            head += &offers::offer(client, line, (&invited.space, &invited.name), to, invite).await?;
-        }
-        offers::print(client, invited, &recipients, &head)
-    })
+            // Nothing is shared if an option cannot be followed.
+            let mut recipients = Vec::new();
+            for device in &share.with {
+                recipients.push(offers::find(line, device).await?);
+            }
+            if share.access.internet {
+                internet::check(line).await?;
+            }
+            let mut reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
+            let Reply::Invited(invited) = &mut reply else { return client.out.reply(&reply) };
+            if share.access.internet {
+                internet::choose(line, invited).await?;
+            }
+            let until = if line.is_embedded() { format!("{UNTIL}\n") } else { String::new() };
+            let mut head =
+                format!("Sharing {} as `{}`.\n{until}\n", words::safe(&folder), words::safe(&invited.name));
+            if recipients.is_empty() {
+                return invited::print(client, line, &reply, &head, share.qr).await;
+            }
+            line.ask(Request::Withdraw { code: invited.invitation.clone() }).await?;
+            for to in &recipients {
+                let space = Some(invited.space.clone());
+                let invite = match to.is_keeper {
+                    true => Request::InviteKeeper { space, expires_s },
+                    false => Request::Invite { space, access, expires_s, history: None },
+                };
+                head += &offers::offer(client, line, (&invited.space, &invited.name), to, invite).await?;
+            }
+            offers::print(client, invited, &recipients, &head)
+        },
+    )
     .await
 }
 
@@ -103,7 +108,7 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
         Some(folder) if !is_plain => Request::JoinWith { ticket, folder, limit_s, ours: first, only, listed },
         folder => Request::Join { ticket, folder, limit_s },
     };
-    serving::with_node(client, &join.search.node, !wait, async |line: &Line, live: &mut Live| {
+    serving::with_node(client, &join.search.node, !wait, async |line: &cs_client::Node, live: &mut Live| {
         if is_by_internet && internet::check(line).await.is_ok() {
             client.out.note(internet::MEANING);
         }
@@ -141,7 +146,7 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
 }
 
 /// Returns the folder that a space has on this device already.
-async fn folder_of(line: &Line, space: &str) -> Option<String> {
+async fn folder_of(line: &cs_client::Node, space: &str) -> Option<String> {
     let Ok(Reply::Status(status)) = line.ask(Request::Status).await else { return None };
     status.spaces.into_iter().find(|one| one.id == space)?.folder
 }
@@ -150,12 +155,12 @@ async fn folder_of(line: &Line, space: &str) -> Option<String> {
 async fn follow(
     client: &Client,
     live: &mut Live,
-    line: &Line,
+    line: &cs_client::Node,
     space: &str,
     folder: Option<&str>,
 ) -> Result<(), Problem> {
-    match (line, folder.map(words::safe)) {
-        (Line::Socket(_), Some(folder)) if client.out.is_live() => {
+    match (line.is_embedded(), folder.map(words::safe)) {
+        (false, Some(folder)) if client.out.is_live() => {
             client.out.note("Its content is on its way; Ctrl-C ends only this display.");
             let end = match waiting::first_sync(live, line, space).await? {
                 true => ", except what `cosync status` names.",
@@ -163,13 +168,11 @@ async fn follow(
             };
             client.out.note(&format!("Everything is in {folder}{end}"));
         }
-        (Line::Socket(_), _) => {
+        (false, _) => {
             client.out.note("Its content is on its way: `cosync status` shows how far it is.");
         }
-        (Line::Own(_), Some(folder)) => {
-            client.out.note(&format!("Its files are written to {folder}. {UNTIL}"))
-        }
-        (Line::Own(_), None) => client.out.note(UNTIL),
+        (true, Some(folder)) => client.out.note(&format!("Its files are written to {folder}. {UNTIL}")),
+        (true, None) => client.out.note(UNTIL),
     }
     Ok(())
 }
@@ -196,7 +199,7 @@ pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
     }
     let running = Running::start(client, &up.node, Way::Foreground).await?;
     let node = running.id();
-    let (listen, _) = state(&running.line()).await?;
+    let (listen, _) = state(&running.line(client)).await?;
     let object = json!({ "node": node, "listen": listen, "pid": std::process::id() });
     client.out.own("started", object, &about(client, &node, &listen))?;
     if client.out.is_live() {
@@ -206,7 +209,7 @@ pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
 }
 
 /// Returns the addresses that a node listens on, and why spaces have stopped.
-async fn state(line: &Line) -> Result<(Vec<String>, Vec<String>), Problem> {
+async fn state(line: &cs_client::Node) -> Result<(Vec<String>, Vec<String>), Problem> {
     let Reply::Status(status) = line.ask(Request::Status).await? else { return Ok(Default::default()) };
     let stopped = status.spaces.into_iter().filter(|space| space.state == SpaceState::Stopped);
     let stops =

@@ -1,9 +1,10 @@
 //! `cosync cat`, `diff` and `conflicts show`.
 
+use cs_client::other_version;
 use cs_proto::api::{Conflict, FileContent, Problem, ProblemCode, Reply, Request};
 use serde_json::json;
 
-use crate::client::{Client, other_version};
+use crate::client::Client;
 use crate::commands::request;
 use crate::text::show;
 use crate::text::words::{now_ms, safe};

@@ -6,9 +6,9 @@
 use std::sync::{Arc, Mutex};
 
 use cs_folder::ChunkRef;
-use cs_folder::wire::decode_list;
+
 use cs_proto::api::Layout;
-use data_encoding::BASE64;
+
 use fuser::Errno;
 use tokio::sync::OnceCell;
 
@@ -20,9 +20,6 @@ const AHEAD: std::ops::RangeInclusive<u64> = (256 << 10)..=(8 << 20);
 /// The kernel reads some pages ahead itself, and not in order. So a read this close to the end of
 /// the last one still counts as sequential.
 const NEAR: u64 = 512 << 10;
-
-/// The most chunks of an encoded chunk list that are fetched at once.
-const LIST_STEP: usize = 32;
 
 /// The chunks of a file, each with its offset.
 type Parts = Vec<(u64, ChunkRef)>;
@@ -101,30 +98,14 @@ impl Content {
 
     /// Fetches the first chunk into the cache. If that fails, a read reports the error.
     pub(crate) async fn fetch_first(&self) {
-        let first = self.listed().next();
-        if let Some(Ok(chunk)) = first {
-            let _ = self.space.part(&self.layout.version, chunk).await;
+        let parts = self.parts.get_or_try_init(|| self.find_parts()).await;
+        if let Some((_, first)) = parts.ok().and_then(|parts| parts.first()) {
+            let _ = self.space.part(&self.layout.version, *first).await;
         }
     }
 
-    /// Returns the chunks that the version names: those of the file, or those of its list.
-    fn listed(&self) -> impl Iterator<Item = Result<ChunkRef, Errno>> {
-        self.layout.chunks.iter().map(|chunk| {
-            let bytes = BASE64.decode(chunk.as_bytes()).map_err(|_| Errno::EIO)?;
-            ChunkRef::decode(&mut bytes.as_slice()).map_err(|_| Errno::EIO)
-        })
-    }
-
-    async fn find_parts(self: &Arc<Self>) -> Result<Parts, Errno> {
-        let mut chunks = self.listed().collect::<Result<Vec<ChunkRef>, Errno>>()?;
-        if self.layout.is_list {
-            let mut list = Vec::new();
-            for step in chunks.chunks(LIST_STEP) {
-                let parts = self.fetch(step.to_vec()).await?;
-                parts.iter().for_each(|part| list.extend_from_slice(part));
-            }
-            chunks = decode_list(&list, self.size()).map_err(|_| Errno::EIO)?;
-        }
+    async fn find_parts(&self) -> Result<Parts, Errno> {
+        let chunks = self.space.chunks(&self.layout).await?;
         let mut at = 0;
         let place = |chunk: ChunkRef| {
             at += u64::from(chunk.len);

@@ -122,7 +122,7 @@ fn serve(
     // Clears our umask, since the kernel has already applied the umask of the calling program.
     let umask = rustix::process::umask(Mode::empty()).as_raw_mode();
     let folder = top.folder.as_ref().map(|folder| Folder::open(Path::new(folder), umask)).transpose()?;
-    let space = Space::new(client.line(), top.space.clone(), Cache::new(client.home.path(), cache)?);
+    let space = Space::new(&client.line(), top.space.clone(), Cache::new(client.home.path(), cache)?);
     let mounted = Mounted::new(Arc::new(space), folder, umask);
     let kernel = Arc::clone(&mounted.kernel);
     let mut config = Config::default();

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use cs_folder::{ChunkId, ChunkRef};
 use cs_proto::api::{AbsentEntry, FileContent, Layout, Problem, ProblemCode, Reply, Request, SpaceState};
-use data_encoding::BASE64;
+
+use cs_client::{Error, Node};
 use fuser::Errno;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::Line;
 use crate::mount::cache::Cache;
 
 /// How long the list of a directory is cached.
@@ -44,8 +44,9 @@ type Lists = BTreeMap<PathBuf, (Instant, Arc<Vec<AbsentEntry>>)>;
 /// The space that is mounted.
 #[derive(Debug)]
 pub(crate) struct Space {
-    line: Line,
-    id: Option<String>,
+    /// The client of this space, and its ID.
+    client: cs_client::Space,
+    id: String,
     lists: Mutex<Lists>,
     /// When a program last changed something. Lists that were requested before are out of date.
     changed_at: Mutex<Instant>,
@@ -58,10 +59,10 @@ pub(crate) struct Space {
 }
 
 impl Space {
-    pub(crate) fn new(line: Line, id: String, cache: Cache) -> Self {
+    pub(crate) fn new(node: &Node, id: String, cache: Cache) -> Self {
         Self {
-            line,
-            id: Some(id),
+            client: node.space_named(Some(id.clone())),
+            id,
             lists: Mutex::default(),
             changed_at: Mutex::new(Instant::now()),
             cache: Mutex::new(cache),
@@ -82,7 +83,7 @@ impl Space {
         if let Some((_, list)) = known {
             return Ok(list);
         }
-        let Reply::Absent(absent) = self.ask(Request::Absent { space: self.id.clone(), path }).await? else {
+        let Reply::Absent(absent) = self.ask(|space| Request::Absent { space, path }).await? else {
             return Err(Errno::EIO);
         };
         let list = Arc::new(absent.entries);
@@ -99,15 +100,18 @@ impl Space {
 
     /// Returns the chunks of a file.
     pub(crate) async fn layout(&self, path: &Path) -> Result<Layout, Errno> {
-        match self.ask(Request::Layout { space: self.id.clone(), path: text(path)? }).await? {
-            Reply::Layout(layout) => Ok(layout),
-            _ => Err(Errno::EIO),
-        }
+        in_time(self.client.layout(&text(path)?)).await
+    }
+
+    /// Returns all chunks of a file.
+    pub(crate) async fn chunks(&self, layout: &Layout) -> Result<Vec<ChunkRef>, Errno> {
+        self.retrying(|| self.client.chunks(layout)).await
     }
 
     /// Returns the text of a document.
     pub(crate) async fn document(&self, path: &Path) -> Result<FileContent, Errno> {
-        match self.ask(Request::Content { space: self.id.clone(), path: text(path)?, version: None }).await? {
+        let path = text(path)?;
+        match self.ask(|space| Request::Content { space, path, version: None }).await? {
             Reply::Content(content) => Ok(content),
             _ => Err(Errno::EIO),
         }
@@ -115,8 +119,7 @@ impl Space {
 
     /// Deletes a path on all devices.
     pub(crate) async fn delete(&self, path: &Path) -> Result<(), Errno> {
-        let paths = vec![text(path)?];
-        self.ask(Request::Delete { space: self.id.clone(), paths }).await?;
+        in_time(self.client.delete(&text(path)?)).await?;
         self.changed();
         Ok(())
     }
@@ -124,19 +127,15 @@ impl Space {
     /// Renames what is not in the folder, on all devices.
     pub(crate) async fn relocate(&self, from: &Path, to: &Path) -> Result<(), Errno> {
         let (from, to) = (text(from)?, text(to)?);
-        self.ask(Request::Relocate { space: self.id.clone(), from, to }).await?;
+        self.ask(|space| Request::Relocate { space, from, to }).await?;
         self.changed();
         Ok(())
     }
 
     /// Returns whether the node is fetching something at or below a path, from a connected device.
     pub(crate) async fn is_coming(&self, path: &Path) -> Result<bool, Errno> {
-        match self.ask(Request::Arrival { space: self.id.clone(), path: text(path)? }).await? {
-            Reply::Arrival(it) => {
-                Ok(it.files_missing > 0 && it.files_unavailable == 0 && it.problem.is_none())
-            }
-            _ => Err(Errno::EIO),
-        }
+        let it = in_time(self.client.arrival(&text(path)?)).await?;
+        Ok(it.files_missing > 0 && it.files_unavailable == 0 && it.problem.is_none())
     }
 
     /// Fetches a path into the folder, and waits for it as long as content arrives. `is_here` looks
@@ -146,22 +145,17 @@ impl Space {
         path: &Path,
         is_here: impl Fn() -> Result<bool, Errno>,
     ) -> Result<(), Errno> {
-        let (space, path) = (self.id.clone(), text(path)?);
-        self.ask(Request::Want { space: space.clone(), paths: vec![path.clone()] }).await?;
+        let path = text(path)?;
+        self.ask(|space| Request::Want { space, paths: vec![path.clone()] }).await?;
         let (mut received, mut progress_at) = (0, Instant::now());
         loop {
-            let Reply::Arrival(arrival) =
-                self.ask(Request::Arrival { space: space.clone(), path: path.clone() }).await?
-            else {
-                return Err(Errno::EIO);
-            };
+            let arrival = in_time(self.client.arrival(&path)).await?;
             if arrival.files_missing + arrival.files_elsewhere == 0 && is_here()? {
                 self.changed();
                 return Ok(());
             }
-            let Reply::Status(status) = self.ask(Request::Status).await? else { return Err(Errno::EIO) };
-            if status.spaces.iter().any(|it| Some(&it.id) == space.as_ref() && it.state == SpaceState::Paused)
-            {
+            let status = in_time(self.client.node().status()).await?;
+            if status.spaces.iter().any(|it| it.id == self.id && it.state == SpaceState::Paused) {
                 return Err(Errno::EIO);
             }
             let now: u64 = status.spaces.iter().map(|space| space.bytes_received).sum();
@@ -200,37 +194,42 @@ impl Space {
     }
 
     async fn fetch_part(&self, version: &str, chunk: ChunkRef) -> Fetched {
-        let mut encoded = Vec::new();
-        chunk.encode(&mut encoded);
-        let (space, version, encoded) = (self.id.clone(), version.to_owned(), BASE64.encode(&encoded));
-        let request = Request::Chunk { space, version, chunk: encoded };
+        self.retrying(|| self.client.chunk(version, chunk)).await.map(Arc::new)
+    }
+
+    /// Repeats a read for a while, if no connected device has the content.
+    async fn retrying<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        read: impl Fn() -> F,
+    ) -> Result<T, Errno> {
         let begun = Instant::now();
         loop {
-            let problem = match timeout(ANSWER_LIMIT, self.line.ask(request.clone())).await {
-                Ok(Ok(Reply::Chunk { base64 })) => {
+            match timeout(ANSWER_LIMIT, read()).await {
+                Ok(Ok(read)) => {
                     *lock(&self.failed_at) = None;
-                    let bytes = BASE64.decode(base64.as_bytes()).ok();
-                    let bytes = bytes.filter(|bytes| bytes.len() == chunk.len as usize);
-                    return bytes.map(Arc::new).ok_or(Errno::EIO);
+                    return Ok(read);
                 }
-                Ok(Err(problem)) if problem.code == ProblemCode::Unreachable => problem,
+                Ok(Err(error)) if error.code() == ProblemCode::Unreachable => {}
                 _ => return Err(Errno::EIO),
-            };
+            }
             let failed_lately = lock(&self.failed_at).is_some_and(|at| at.elapsed() < REACH_LIMIT);
             if failed_lately {
-                return Err(errno(&problem));
+                return Err(Errno::EIO);
             } else if begun.elapsed() > REACH_LIMIT {
                 *lock(&self.failed_at) = Some(Instant::now());
-                return Err(errno(&problem));
+                return Err(Errno::EIO);
             }
             sleep(RETRY_INTERVAL).await;
         }
     }
 
-    async fn ask(&self, request: Request) -> Result<Reply, Errno> {
-        let answer = timeout(ANSWER_LIMIT, self.line.ask(request)).await;
-        answer.map_err(|_| Errno::ETIMEDOUT)?.map_err(|problem| errno(&problem))
+    async fn ask(&self, request: impl FnOnce(Option<String>) -> Request) -> Result<Reply, Errno> {
+        in_time(self.client.ask(request)).await
     }
+}
+
+async fn in_time<T>(answer: impl Future<Output = Result<T, impl Into<Problem>>>) -> Result<T, Errno> {
+    timeout(ANSWER_LIMIT, answer).await.map_err(|_| Errno::ETIMEDOUT)?.map_err(|error| errno(&error.into()))
 }
 
 fn errno(problem: &Problem) -> Errno {

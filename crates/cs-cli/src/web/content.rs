@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use cs_client::other_version;
 use cs_proto::api::{self, Call, PastEntry, PastQuery, Problem, ProblemCode, VersionQuery};
 use cs_proto::build;
 use hyper::body::Frame;
 use maud::{Markup, html};
 use tokio::sync::mpsc;
 
-use crate::client::other_version;
-use crate::commands::past::Source;
+use crate::commands::past;
 use crate::text::words::size;
 use crate::web::form::Form;
 use crate::web::route::encoded;
@@ -146,7 +146,7 @@ impl Content {
     /// Waits for the first bytes, so that the page can report content that no device has.
     async fn open(node: &Arc<Shared>, form: &Form) -> Result<Self, Problem> {
         let entry = find(node, form).await?;
-        let source = Source::new(node.line(), Some(form.text("space").to_owned()));
+        let space = node.line().space_named(Some(form.text("space").to_owned()));
         let (node, size, (sender, mut rest)) = (Arc::clone(node), entry.layout.size, mpsc::channel(1));
         tokio::spawn(async move {
             let pass_on = |bytes: &[u8]| {
@@ -155,7 +155,7 @@ impl Content {
                     tokio::task::block_in_place(|| sender.blocking_send(Ok(Bytes::copy_from_slice(bytes))));
                 sent.map_err(|_| Problem::new(ProblemCode::Failed, "The browser has stopped reading.", ""))
             };
-            if let Err(problem) = source.read(&entry, pass_on).await {
+            if let Err(problem) = past::read(&space, &entry, pass_on).await {
                 let _ = sender.send(Err(problem)).await;
             }
         });

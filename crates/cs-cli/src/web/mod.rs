@@ -34,8 +34,8 @@ use std::time::Instant;
 use cs_daemon::Home;
 use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response, Space, Status};
 
-use crate::client::Line;
 use crate::text::config::page::Address;
+use cs_client::Node;
 use sign_ins::SignIns;
 
 /// The state of the server.
@@ -62,8 +62,8 @@ impl Shared {
         }
     }
 
-    fn line(&self) -> Line {
-        Line::Socket(self.home.socket())
+    fn line(&self) -> Node {
+        Node::connect(&self.home)
     }
 
     async fn ask(&self, request: Request) -> Result<Reply, Problem> {

@@ -4,6 +4,7 @@ mod background;
 mod demo;
 mod dht;
 mod documents;
+mod embedded;
 mod events;
 mod guests;
 mod harness;

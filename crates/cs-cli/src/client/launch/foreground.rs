@@ -13,9 +13,9 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::client::Client;
 use crate::client::launch::options::{self, Node};
 use crate::client::launch::{problems, relays, trace};
-use crate::client::{Client, Line};
 use crate::system;
 use crate::system::{Signal, place};
 use crate::text::config::{Config, Listen, Role};
@@ -105,8 +105,8 @@ impl Running {
         self.handle.id().to_string()
     }
 
-    pub(crate) fn line(&self) -> Line {
-        Line::Own(self.handle.clone())
+    pub(crate) fn line(&self, client: &Client) -> cs_client::Node {
+        cs_client::Node::of_driver(&client.home, self.handle.clone())
     }
 
     /// Runs `work` until it is done or a signal comes.

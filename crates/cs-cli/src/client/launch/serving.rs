@@ -2,16 +2,16 @@
 
 use cs_proto::api::{Problem, Reply, Request};
 
+use crate::client::Client;
 use crate::client::launch::foreground::{Running, Way};
 use crate::client::launch::options::Node;
 use crate::client::launch::{background, page, restart};
-use crate::client::{Client, Line};
 use crate::text::live::Live;
 
 /// Runs `work` with the running node. If there is none, starts one, which continues afterwards.
 pub(crate) async fn with_node<F>(client: &Client, node: &Node, no_wait: bool, work: F) -> Result<(), Problem>
 where
-    F: AsyncFnOnce(&Line, &mut Live) -> Result<(), Problem>,
+    F: AsyncFnOnce(&cs_client::Node, &mut Live) -> Result<(), Problem>,
 {
     let running = client.is_running().await;
     if running && node.is_given() {
@@ -33,7 +33,7 @@ where
         return done;
     }
     let mut running = Running::start(client, node, Way::Foreground).await?;
-    let line = running.line();
+    let line = running.line(client);
     match running.interruptible(async |live: &mut Live| work(&line, live).await).await {
         Ok(()) => stay(client, running, Way::Foreground).await,
         Err(problem) => {
@@ -51,7 +51,7 @@ pub(crate) async fn stay(client: &Client, running: Running, way: Way) -> Result<
 }
 
 /// Returns how many spaces the node has. `None` if it does not answer.
-async fn count_spaces(line: &Line) -> Option<usize> {
+async fn count_spaces(line: &cs_client::Node) -> Option<usize> {
     match line.ask(Request::Status).await {
         Ok(Reply::Status(status)) => Some(status.spaces.len()),
         _ => None,

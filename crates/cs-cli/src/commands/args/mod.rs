@@ -167,6 +167,13 @@ pub(crate) enum Command {
         /// Write many documents: PATH is a directory, and JSON is an object with a value for each name
         #[arg(long, conflicts_with = "base")]
         each: bool,
+        /// Write only if there is nothing at PATH
+        #[arg(long, conflicts_with_all = ["base", "each"])]
+        if_absent: bool,
+        /// Say how new values merge, as in '{"rules": [{"path": "/notes", "kind": "text"}]}'. The kinds are
+        /// text, counter, whole and record
+        #[arg(long, value_name = "JSON", conflicts_with = "each")]
+        schema: Option<String>,
     },
     /// Change one value in a JSON document or file
     Set {

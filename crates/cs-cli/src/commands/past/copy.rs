@@ -6,12 +6,13 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use cs_client::{Space, other_version};
 use cs_folder::RelPath;
 use cs_proto::api::{Obstacle, PastEntry, PastSelection, Problem, ProblemCode};
 use serde_json::json;
 
-use crate::client::{Client, other_version};
-use crate::commands::past::content::{Source, decoded, in_order, obstacle_of};
+use crate::client::Client;
+use crate::commands::past::content::{decoded, in_order, obstacle_of, read};
 use crate::commands::past::{Pages, Skipped};
 use crate::system;
 use crate::text::input::moment::local;
@@ -112,14 +113,14 @@ fn create(dir: &Path, entry: &PastEntry) -> Result<Created, Problem> {
 }
 
 /// Writes the content of a new file. Removes the file if that fails.
-async fn fill(source: &Source, entry: &PastEntry, created: Created) -> Result<Option<Obstacle>, Problem> {
+async fn fill(source: &Space, entry: &PastEntry, created: Created) -> Result<Option<Obstacle>, Problem> {
     let (mut file, place) = match created {
         Created::Whole => return Ok(None),
         Created::Nothing(why) => return Ok(Some(why)),
         Created::Empty(file, place) => (file, place),
     };
     let failed = |error| unwritable(&place, &error);
-    let read = source.read(entry, |bytes| file.write_all(bytes).map_err(failed)).await;
+    let read = read(source, entry, |bytes| file.write_all(bytes).map_err(failed)).await;
     let modified = UNIX_EPOCH + Duration::from_nanos(entry.modified_unix_ns.try_into().unwrap_or(0));
     let ended = if read.is_ok() { file.set_modified(modified) } else { fs::remove_file(&place) };
     ended.map_err(failed)?;

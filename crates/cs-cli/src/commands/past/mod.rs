@@ -4,6 +4,7 @@ mod content;
 pub(crate) mod copy;
 mod rewind;
 
+use cs_client::Space;
 use cs_proto::api::{
     Entry, FileContent, Obstacle, PastEntry, PastQuery, PastSelection, Problem, ProblemCode, Reply,
 };
@@ -14,7 +15,7 @@ use crate::client::Client;
 use crate::commands::args::Restore;
 use crate::text::input::moment::local;
 use crate::text::words::{count, safe};
-pub(crate) use content::Source;
+pub(crate) use content::read;
 
 /// The largest file that `cat --json` holds in memory, in bytes.
 const MAX_JSON: u64 = 4 << 20;
@@ -87,13 +88,13 @@ pub(crate) async fn cat(
     }
     let source = pages.source(client);
     if !client.out.is_json() {
-        return source.read(&entry, |bytes| client.out.bytes(bytes)).await;
+        return read(&source, &entry, |bytes| client.out.bytes(bytes)).await;
     }
     if entry.layout.size > MAX_JSON {
         return refuse(ProblemCode::Usage, "it is larger than the 4 MiB that `--json` allows");
     }
     let mut bytes = Vec::new();
-    source.read(&entry, content::append_to(&mut bytes)).await?;
+    read(&source, &entry, content::append_to(&mut bytes)).await?;
     client.out.reply(&Reply::Content(FileContent::new(entry.path, entry.layout.version, &bytes)))
 }
 
@@ -125,8 +126,8 @@ impl Pages {
         Ok(Some(page.entries))
     }
 
-    fn source(&self, client: &Client) -> Source {
-        Source::new(client.line(), self.query.space.clone())
+    fn source(&self, client: &Client) -> Space {
+        client.space(self.query.space.clone())
     }
 
     fn nothing(&self) -> Problem {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cs_client::Space;
 use cs_proto::api::{
     Layout, PastEntry, PastQuery, Problem, ProblemCode, Request, Rewind, RewindStep, Rewound,
 };
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::commands::args::Restore;
-use crate::commands::past::content::{Source, in_order, obstacle_of};
+use crate::commands::past::content::{in_order, obstacle_of, read};
 use crate::commands::past::{Pages, Skipped};
 use crate::text::dialogue;
 use crate::text::input::confirm;
@@ -93,9 +94,9 @@ async fn read_changed(client: &Client, pages: &mut Pages) -> Result<Vec<PastEntr
     if pages.has_history { Ok(changed) } else { Err(pages.nothing()) }
 }
 
-async fn checked(source: Source, mut entry: PastEntry) -> Result<PastEntry, Problem> {
+async fn checked(source: Space, mut entry: PastEntry) -> Result<PastEntry, Problem> {
     if entry.obstacle.is_none() {
-        entry.obstacle = obstacle_of(source.read(&entry, |_| Ok(())).await)?;
+        entry.obstacle = obstacle_of(read(&source, &entry, |_| Ok(())).await)?;
     }
     Ok(entry)
 }

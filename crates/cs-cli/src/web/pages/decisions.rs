@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cs_client::other_version;
 use cs_proto::api::{Conflict, Difference, HeldDeletion, Problem, Reply, Request, Space, Version};
 use maud::{Markup, html};
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::client::other_version;
 use crate::commands::sides::author;
 use crate::text::words::{self, brief, count, now_ms, safe, size, when};
 use crate::web::pages::merging::{self, COMPARED, LINES};

@@ -1,9 +1,9 @@
 //! The page that shows a directory at any past moment, and rewinds to that moment.
 
+use cs_client::other_version;
 use cs_proto::api::{BrowseView, LogEntry, Problem, ProblemCode, Reply, Request};
 use maud::{Markup, html};
 
-use crate::client::other_version;
 use crate::text::input::moment::{exact, moment};
 use crate::text::words::{self, number};
 use crate::web::Shared;

@@ -1,9 +1,9 @@
 //! The page of a file, with its preview and its versions, and the page of what a version changed.
 
+use cs_client::other_version;
 use cs_proto::api::{BrowseView, LogEntry, Problem, Reply, Request};
 use maud::{Markup, html};
 
-use crate::client::other_version;
 use crate::text::input::moment::moment;
 use crate::text::words::{self, safe, size};
 use crate::web::Shared;

@@ -1,11 +1,13 @@
-//! Queries that know the type of their answer, so that no command matches on a response.
+//! Queries that know the type of their answer, so that no caller matches on a response.
 
-use cs_proto::api::{self, Call, Response};
+use cs_proto::api::{self, Call, Problem, ProblemCode, Response};
 
 /// A call with one kind of answer.
-pub(crate) trait Query {
+pub trait Query {
+    /// The answer.
     type Answer;
 
+    /// Returns the call.
     fn into_call(self) -> Call;
 
     /// Returns `None` for a response of another kind.
@@ -40,4 +42,13 @@ queries! {
     Rewind(api::Rewind) -> Rewound(api::Rewound),
     Serve(api::ServeQuery) -> ServerLine(api::ServerLine),
     Succeed(api::Succeed) -> Successor(Box<api::Successor>),
+}
+
+/// Returns the problem of a reply that this program does not understand.
+pub fn other_version() -> Problem {
+    Problem::new(
+        ProblemCode::Failed,
+        "The running cosync has another version than this command.",
+        "Restart it: `cosync down`, then `cosync up`.",
+    )
 }

@@ -1,0 +1,91 @@
+//! Blobs: bytes that are named by their hash. Each is an ordinary file of the space, so keepers back it
+//! up, and a device with a folder sees it in `blobs`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use cs_proto::api::{Call, ProblemCode, Until, Upload};
+use cs_proto::build;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+use crate::node::random;
+use crate::{Content, Error, Space};
+
+/// The directory of the blobs in a space.
+pub(crate) const BLOBS: &str = "blobs";
+/// The most bytes of one call.
+const PIECE: u64 = 1 << 20;
+
+/// The name of a blob: the BLAKE3 hash of its bytes. As text and in a document, it has 64 hexadecimal
+/// digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct BlobId(blake3::Hash);
+
+impl BlobId {
+    /// Returns the path of the blob in its space, for [`Space::delete`].
+    pub fn path(&self) -> String {
+        format!("{BLOBS}/{self}")
+    }
+}
+
+impl Space {
+    /// Stores the bytes of a reader, and syncs them to the other devices.
+    ///
+    /// # Errors
+    /// `Failed` for an error of the reader, `Forbidden` if this device may only read, `Disk`.
+    pub async fn add_blob(&self, reader: impl AsyncRead) -> Result<BlobId, Error> {
+        let unread = |error| Error::new(ProblemCode::Failed, format!("The blob cannot be read: {error}."));
+        let (mut reader, mut hasher, upload) = (std::pin::pin!(reader), blake3::Hasher::new(), random());
+        loop {
+            let (offset, mut bytes) = (hasher.count(), Vec::new());
+            let length = reader.as_mut().take(PIECE).read_to_end(&mut bytes).await.map_err(unread)?;
+            hasher.update(&bytes);
+            let id = ((length as u64) < PIECE).then(|| BlobId(hasher.finalize()));
+            let path = id.as_ref().map(BlobId::path);
+            self.node
+                .call(Call::Upload(build!(Upload { space: self.name.clone(), upload, offset, bytes, path })))
+                .await?;
+            if let Some(id) = id {
+                return self.wait(Until::Arrived(id.path()), None).await.map(|_| id);
+            }
+        }
+    }
+
+    /// Waits until a blob has arrived, and returns its bytes. They are checked against its name.
+    ///
+    /// # Errors
+    /// See [`Space`].
+    pub async fn blob(&self, id: BlobId) -> Result<Content, Error> {
+        self.wait(Until::Arrived(id.path()), None).await?;
+        Ok(self.content(&self.layout(&id.path()).await?).await?.verified(id.0))
+    }
+}
+
+impl fmt::Display for BlobId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl FromStr for BlobId {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let wrong =
+            |_| Error::new(ProblemCode::Usage, "The name of a blob has 64 hexadecimal digits.".into());
+        text.parse().map(Self).map_err(wrong)
+    }
+}
+
+impl Serialize for BlobId {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for BlobId {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        String::deserialize(from)?.parse().map_err(de::Error::custom)
+    }
+}

@@ -1,0 +1,204 @@
+//! One document, as a value of the application's type.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+
+use cs_proto::api::{Call, ProblemCode, Reply, Request, Response, Write};
+use cs_proto::build;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::sync::Mutex;
+
+use crate::{Changes, Error, Presence, Space, other_version, schema_of};
+
+/// A JSON document with the type `T`. Cheap to clone.
+///
+/// An edit is saved on this device when its method returns, and reaches the others when they are
+/// connected. Concurrent edits merge by the type, so that the result is always a `T`:
+///
+/// | Type | Concurrent edits |
+/// |---|---|
+/// | struct | merge field by field |
+/// | map | merge key by key; a struct or map in it that one device edits and another removes stays whole |
+/// | `Vec`, set | all insertions and removals count; give items an `id` field that never changes |
+/// | [`Text`](crate::Text) | merge by character |
+/// | [`Counter`](crate::Counter) | add up |
+/// | `String` | merge if they are in different lines, and are otherwise as below |
+/// | enum, `Option`, tuple, array, number, [`Whole`](crate::Whole) | the latest value is shown, and the place is in [`Snapshot::conflicts`] until somebody changes it |
+///
+/// Members that `T` does not know stay, so an older version of an application loses nothing of a
+/// newer one. Give each new field `#[serde(default)]`.
+pub struct Doc<T> {
+    space: Space,
+    path: String,
+    /// Lets the edits of all clones happen one after the other.
+    turn: Arc<Mutex<()>>,
+    kind: PhantomData<fn() -> T>,
+}
+
+/// The value of a document at one time. Change it, and pass it to [`Doc::save`].
+#[derive(Clone, Debug)]
+pub struct Snapshot<T> {
+    value: T,
+    /// The members of the stored value that `T` has.
+    base: Value,
+    version: String,
+    conflicts: Vec<String>,
+}
+
+impl<T: Serialize + DeserializeOwned> Doc<T> {
+    pub(crate) fn new(space: Space, path: &str) -> Self {
+        Self { space, path: path.to_owned(), turn: Arc::default(), kind: PhantomData }
+    }
+
+    /// Returns the present value. Right after a join, it waits for the document.
+    ///
+    /// # Errors
+    /// `NotFound`. `Unreachable` if it is not known yet whether the document exists. `Usage` if another
+    /// program has written a value that is not a `T`.
+    pub async fn read(&self) -> Result<Snapshot<T>, Error> {
+        let (mut base, version, conflicts) = read_json(&self.space, &self.path).await?;
+        let value = T::deserialize(&base).map_err(|error| unfit(&self.path, &error))?;
+        keep_known(&mut base, &serde_json::to_value(&value).map_err(|error| unfit(&self.path, &error))?);
+        Ok(Snapshot { value, base, version, conflicts })
+    }
+
+    /// Reads the value, lets `edit` change it, and saves that. Returns what `edit` returns.
+    ///
+    /// # Errors
+    /// As for [`Self::read`] and [`Self::save`].
+    pub async fn edit<R>(&self, edit: impl FnOnce(&mut T) -> R) -> Result<R, Error> {
+        let _turn = self.turn.lock().await;
+        let mut snapshot = self.read().await?;
+        let result = edit(&mut snapshot);
+        self.save(snapshot).await.map(|()| result)
+    }
+
+    /// Saves what you changed in a snapshot. Edits that were made since it was read stay. So an editor
+    /// can apply a keystroke to the text that it shows.
+    ///
+    /// # Errors
+    /// As for [`Self::put`].
+    pub async fn save(&self, snapshot: Snapshot<T>) -> Result<(), Error> {
+        let write = self.write_of(&snapshot.value)?;
+        self.send(build!(Write { base: Some(snapshot.version), base_value: Some(snapshot.base), ..write }))
+            .await
+            .map(drop)
+    }
+
+    /// Makes the document equal to `value` by the smallest edits, or creates it.
+    ///
+    /// # Errors
+    /// `Forbidden` if this device may only read. `Usage` if the value is past a limit, such as 16 MiB or
+    /// integers of 64 bits with a sign. `Disk`.
+    pub async fn put(&self, value: &T) -> Result<(), Error> {
+        self.send(self.write_of(value)?).await.map(drop)
+    }
+
+    /// Creates the document, unless it exists. Returns whether it did.
+    ///
+    /// # Errors
+    /// As for [`Self::put`]. `Unreachable` if it is not known yet whether the document exists.
+    pub async fn put_if_absent(&self, value: &T) -> Result<bool, Error> {
+        self.send(build!(Write { if_absent: true, ..self.write_of(value)? })).await
+    }
+
+    /// Returns the changes from now on, by this device and by others.
+    ///
+    /// # Errors
+    /// `Usage` if the path is not valid.
+    pub async fn changes(&self) -> Result<Changes, Error> {
+        self.space.changes(&self.path).await
+    }
+
+    /// Returns who has this document open, each with a state of the type `S`. Needs a tokio runtime.
+    pub fn presence<S: Serialize + DeserializeOwned>(&self) -> Presence<S> {
+        Presence::new(self.space.clone(), self.path.clone())
+    }
+
+    fn write_of(&self, value: &T) -> Result<Write, Error> {
+        let value = serde_json::to_value(value).map_err(|error| unfit(&self.path, &error))?;
+        let schema = Some(schema_of::<T>(&value).map_err(|error| unfit(&self.path, &error))?);
+        Ok(build!(Write { space: self.space.name.clone(), path: self.path.clone(), value, schema }))
+    }
+
+    /// Returns `false` if the document had to be absent, and is not.
+    async fn send(&self, write: Write) -> Result<bool, Error> {
+        Ok(self.space.node.call(Call::Write(Box::new(write))).await? != Response::Exists)
+    }
+}
+
+async fn read_json(space: &Space, path: &str) -> Result<(Value, String, Vec<String>), Error> {
+    match space.ask(|space| Request::Read { space, path: path.to_owned() }).await? {
+        Reply::Version { value, at, conflicts, .. } => Ok((value, at, conflicts)),
+        _ => Err(other_version().into()),
+    }
+}
+
+/// Removes the members that `known` lacks. An edit then does not look like their removal.
+fn keep_known(stored: &mut Value, known: &Value) {
+    match (stored, known) {
+        (Value::Object(stored), Value::Object(known)) => {
+            stored.retain(|key, member| known.get(key).inspect(|known| keep_known(member, known)).is_some());
+        }
+        (Value::Array(stored), Value::Array(known)) if stored.len() == known.len() => {
+            stored.iter_mut().zip(known).for_each(|(item, known)| keep_known(item, known));
+        }
+        _ => {}
+    }
+}
+
+fn unfit(path: &str, error: &serde_json::Error) -> Error {
+    Error::new(ProblemCode::Usage, format!("The value of `{path}` does not fit its type: {error}."))
+}
+
+impl<T> Snapshot<T> {
+    /// Returns the name of this version. It has the IDs of the newest changes.
+    pub fn version(&self) -> &str {
+        &self.version
+    }
+
+    /// Returns the places at which devices wrote different values at the same time, as JSON pointers.
+    pub fn conflicts(&self) -> &[String] {
+        &self.conflicts
+    }
+
+    /// Returns the value.
+    pub fn into_inner(self) -> T {
+        self.value
+    }
+}
+
+impl<T> Deref for Snapshot<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.value
+    }
+}
+
+impl<T> DerefMut for Snapshot<T> {
+    fn deref_mut(&mut self) -> &mut T {
+        &mut self.value
+    }
+}
+
+impl<T> Clone for Doc<T> {
+    fn clone(&self) -> Self {
+        Self {
+            space: self.space.clone(),
+            path: self.path.clone(),
+            turn: Arc::clone(&self.turn),
+            kind: PhantomData,
+        }
+    }
+}
+
+impl<T> fmt::Debug for Doc<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Doc").field("space", &self.space.name).field("path", &self.path).finish()
+    }
+}

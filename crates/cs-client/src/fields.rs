@@ -1,0 +1,116 @@
+//! Types for fields that merge in their own way. In JSON, each is the value that it wraps.
+
+use std::fmt;
+use std::ops::{AddAssign, Deref, DerefMut, Range, SubAssign};
+
+use serde::{Deserialize, Serialize};
+
+/// The names by which `schema` knows these types.
+pub(crate) const TEXT: &str = "cosync::Text";
+pub(crate) const COUNTER: &str = "cosync::Counter";
+pub(crate) const WHOLE: &str = "cosync::Whole";
+
+/// A string that merges by character. Edit it as any `String`: only the difference is stored and sent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename = "cosync::Text")]
+#[non_exhaustive]
+pub struct Text(String);
+
+impl Text {
+    /// Replaces a range of characters (Unicode scalar values). A range that goes past the end stops
+    /// there.
+    pub fn splice(&mut self, range: Range<usize>, text: &str) {
+        let byte = |index| self.0.char_indices().nth(index).map_or(self.0.len(), |(at, _)| at);
+        self.0.replace_range(byte(range.start)..byte(range.end.max(range.start)), text);
+    }
+}
+
+impl<S: Into<String>> From<S> for Text {
+    fn from(text: S) -> Self {
+        Self(text.into())
+    }
+}
+
+impl Deref for Text {
+    type Target = String;
+
+    fn deref(&self) -> &String {
+        &self.0
+    }
+}
+
+impl DerefMut for Text {
+    fn deref_mut(&mut self) -> &mut String {
+        &mut self.0
+    }
+}
+
+impl fmt::Display for Text {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// A number whose concurrent changes add up. As an item of a list, it needs a struct around it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename = "cosync::Counter")]
+#[non_exhaustive]
+pub struct Counter(i64);
+
+impl Counter {
+    /// Returns the total.
+    pub fn value(self) -> i64 {
+        self.0
+    }
+}
+
+impl From<i64> for Counter {
+    fn from(total: i64) -> Self {
+        Self(total)
+    }
+}
+
+impl AddAssign<i64> for Counter {
+    fn add_assign(&mut self, by: i64) {
+        self.0 = self.0.saturating_add(by);
+    }
+}
+
+impl SubAssign<i64> for Counter {
+    fn sub_assign(&mut self, by: i64) {
+        self.0 = self.0.saturating_sub(by);
+    }
+}
+
+impl fmt::Display for Counter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// A struct or collection that is one value: concurrent edits never mix. Use it if the parts depend on
+/// each other, as the beginning and the end of a meeting do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename = "cosync::Whole")]
+#[non_exhaustive]
+pub struct Whole<T>(T);
+
+impl<T> From<T> for Whole<T> {
+    fn from(value: T) -> Self {
+        Self(value)
+    }
+}
+
+impl<T> Deref for Whole<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0
+    }
+}
+
+impl<T> DerefMut for Whole<T> {
+    fn deref_mut(&mut self) -> &mut T {
+        &mut self.0
+    }
+}
