@@ -78,6 +78,11 @@ const BENCHES: &[Bench] = &[
         about: "sessions and sealed requests, compared with quinn and rustls; idle peers and floods of packets",
     },
     Bench {
+        name: "net",
+        home: Home::Peers,
+        about: "connecting, a stream and a broadcast on real sockets, compared with iroh and iroh-gossip",
+    },
+    Bench {
         name: "erasure",
         home: Home::Peers,
         about: "encoding and repair, compared with reed-solomon-simd, reed-solomon-erasure and ISA-L",

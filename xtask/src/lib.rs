@@ -95,7 +95,7 @@ const TASKS: &[Task] = &[
         name: "fuzz",
         arguments: "[TARGET|CRATE]... [--seconds N] [--replay]",
         about: "fuzz the decoders, or replay the known inputs",
-        takes: "half a minute a target, after a build of its own; --replay: seconds",
+        takes: "a minute a target, after a build of its own; --replay: seconds",
         run: fuzz::run,
     },
     Task {
