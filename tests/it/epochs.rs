@@ -57,6 +57,7 @@ fn a_new_member_without_history_reads_only_later_content() {
     let (folder, access) = ("/d".into(), Access::Manage);
     let share = Request::Share { folder, name: None, access, expires_s: 3_600, history: Some(false) };
     let space = invited(&mut world, 0, share).space;
+    world.run_for(SECOND).unwrap();
     assert!(world.put_key(0, &space, "doc", "key"));
     let_in(&mut world, 0, 1, Access::Manage, Some(true));
     comes(&mut world, 1, "old", b"before anybody came");

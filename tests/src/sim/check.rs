@@ -5,6 +5,8 @@ use crate::sim::world::World;
 use cs_folder::Command;
 use cs_identity::SpaceId;
 use cs_proto::api::{self, Reply, Request, SpaceState};
+use cs_proto::api::{Call, Response, Write};
+use cs_proto::build;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -261,15 +263,31 @@ impl World {
     /// if that was confirmed. Then the key must never be lost.
     pub fn put_key(&mut self, node: usize, space: &str, path: &str, key: &str) -> bool {
         let (named, path) = (Some(space.to_owned()), path.to_owned());
-        let get = Request::Get { space: named.clone(), path: path.clone() };
-        let mut value = match self.ask_now(node, get) {
-            Some(Ok(Reply::Document { value: serde_json::Value::Object(map), .. })) => map,
-            Some(Err(problem)) if problem.code == api::ProblemCode::NotFound => serde_json::Map::new(),
+        let read = Request::Read { space: named.clone(), path: path.clone() };
+        let (mut value, base) = match self.ask_now(node, read) {
+            Some(Ok(Reply::Version { value: serde_json::Value::Object(map), at, .. })) => (map, Some(at)),
+            Some(Err(problem)) if problem.code == api::ProblemCode::NotFound => {
+                (serde_json::Map::new(), None)
+            }
             _ => return false,
         };
+        let base_value = Some(value.clone().into());
         value.insert(key.to_owned(), node.into());
-        let put = Request::Put { space: named, path: path.clone(), value: value.into() };
-        let done = matches!(self.ask_now(node, put), Some(Ok(Reply::Done { .. })));
+        // Every other key is written as an application writes it.
+        let put = match key.ends_with(['0', '2', '4', '6', '8']) {
+            true => Call::Write(Box::new(build!(Write {
+                space: named,
+                path: path.clone(),
+                value: value.into(),
+                base,
+                base_value
+            }))),
+            false => Request::Put { space: named, path: path.clone(), value: value.into() }.into(),
+        };
+        let done = matches!(
+            self.call_now(node, put).map(|it| it.map(Response::into_reply)),
+            Some(Ok(Some(Reply::Done { .. })))
+        );
         if done {
             self.ledger.puts.push(Put { node, space: space.to_owned(), path, key: key.to_owned() });
         }

@@ -118,7 +118,8 @@ pub(crate) struct Due {
     pub(crate) at: Duration,
     number: u64,
     pub(crate) node: usize,
-    pub(crate) what: Happening,
+    /// In a box, since the heap moves each event many times.
+    pub(crate) what: Box<Happening>,
 }
 
 impl PartialEq for Due {
@@ -152,7 +153,7 @@ pub(crate) struct Agenda {
 impl Agenda {
     pub(crate) fn plan(&mut self, at: Duration, node: usize, what: Happening) {
         self.planned += 1;
-        self.heap.push(Due { at, number: self.planned, node, what });
+        self.heap.push(Due { at, number: self.planned, node, what: Box::new(what) });
     }
 
     pub(crate) fn next_at(&self) -> Option<Duration> {

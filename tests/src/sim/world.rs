@@ -247,14 +247,14 @@ impl World {
         {
             // Postpones the event by a second at a time, until the machine is awake.
             let at = due.at.max(since) + Duration::from_secs(1);
-            self.plan(at, due.node, due.what);
+            self.plan(at, due.node, *due.what);
             return Ok(());
         }
         self.happened += 1;
         let head =
             [&due.at.as_nanos().to_le_bytes()[..8], &(due.node as u32).to_le_bytes(), &[due.what.kind()]];
         self.trace.update(&head.concat()).update(due.what.payload());
-        self.happen(due.node, due.what);
+        self.happen(due.node, *due.what);
         self.violation.take().map_or(Ok(()), Err)
     }
 
