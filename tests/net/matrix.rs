@@ -188,14 +188,14 @@ impl<'a> Matrix<'a> {
 
     fn run(&self, a: End, b: End) -> Result<Outcome, String> {
         let name = format!("{}-{}", a.name(), b.name());
-        connect(self.lab, &name, [&self.firsts[&a].node, &self.seconds[&b].node], can_be_direct(a, b))
+        connect(self.lab, &name, [&self.firsts[&a].node, &self.seconds[&b].node], [a, b])
     }
 }
 
 /// Connects two nodes by an invitation. Waits until the path is direct, or until it is clear that
 /// it stays relayed.
-fn connect(lab: &Lab, name: &str, nodes: [&Node; 2], is_direct: bool) -> Result<Outcome, String> {
-    let [first, second] = nodes;
+fn connect(lab: &Lab, name: &str, nodes: [&Node; 2], [a, b]: [End; 2]) -> Result<Outcome, String> {
+    let ([first, second], is_direct) = (nodes, can_be_direct(a, b));
     let from = lab.folder(&format!("from-{name}"), &[("hello.txt", "hello")]);
     let to = lab.folder(&format!("to-{name}"), &[]);
     let invited = first.share(&from, Access::Write).map_err(|problem| format!("share: {problem:?}"))?;
@@ -204,6 +204,10 @@ fn connect(lab: &Lab, name: &str, nodes: [&Node; 2], is_direct: bool) -> Result<
     let peer = first.status().map_err(|problem| format!("{problem:?}"))?.node;
     arrives(&to.join("hello.txt"), "hello");
     let synced_after = begun.elapsed();
+    if is_direct && a.hardness() + b.hardness() == 3 {
+        // The birthday method waits for data (TP-36).
+        std::fs::write(from.join("film"), cs_tests::sim::Chance::new(1, "film").noise(1_200_000)).unwrap();
+    }
     let mut last = None;
     let fits = until_every(Duration::from_millis(100), LIMIT, || {
         let path = path_to(second, &peer)?;
@@ -308,7 +312,8 @@ fn prediction_and_chance_open_direct_paths_too() {
                         let start =
                             |at: usize| node(&lab, &format!("{turn}-{at}"), &homes[at].hosts()[0], &contacts);
                         let nodes = [start(0), start(1)];
-                        let outcome = connect(&lab, &turn.to_string(), [&nodes[0], &nodes[1]], true);
+                        let outcome =
+                            connect(&lab, &turn.to_string(), [&nodes[0], &nodes[1]], kinds.map(End::Behind));
                         done.lock().unwrap().push(outcome.unwrap_or_else(|why| panic!("{kinds:?}: {why}")));
                     }
                 });

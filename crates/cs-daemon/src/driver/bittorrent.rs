@@ -21,6 +21,12 @@ pub(super) const IS_BUILT: bool = cfg!(feature = "internet");
 /// The longest reply that is read. BEP 32 allows 1,024 bytes, and some nodes send more.
 const REPLY_MAX: usize = 2048;
 
+/// The most addresses of a bootstrap node that are asked, in each family. Some may be dead.
+const ADDRS_MAX: usize = 4;
+
+/// How many nodes are stored for the next use of the DHT.
+const KEPT: usize = 100;
+
 /// Carries out the reads and writes in `steps`. `listen` are the addresses of the node's own sockets.
 pub(super) async fn run(
     mut steps: UnboundedReceiver<InternetStep>,
@@ -39,7 +45,7 @@ pub(super) async fn run(
                 let Some(step) = step else { return };
                 if !std::mem::replace(&mut is_joined, true) {
                     sockets = Sockets::bind(&listen).await;
-                    let mut nodes = addresses(bootstrap.clone()).await;
+                    let mut nodes = addresses(bootstrap.clone(), ADDRS_MAX).await;
                     nodes.retain(|node| sockets.to(*node).is_some());
                     client.set_bootstrap(nodes);
                 }
@@ -55,7 +61,11 @@ pub(super) async fn run(
             match output {
                 Output::Send { to, bytes } => sockets.send(to, &bytes).await,
                 Output::Found { tag, seq, value } => report(tag, InternetNews::Read { seq, value }),
-                Output::Written { tag } => report(tag, InternetNews::Stored),
+                Output::Written { tag } => {
+                    report(tag, InternetNews::Known(client.known().take(KEPT).collect()));
+                    report(tag, InternetNews::Stored);
+                }
+                Output::Outdated { tag, seq } => report(tag, InternetNews::Outdated { seq }),
                 Output::NotWritten { tag } => {
                     is_joined = false;
                     report(tag, InternetNews::NotStored);
@@ -72,6 +82,7 @@ fn begin(client: &mut Client, now: Duration, step: InternetStep, report: impl Fn
             Ok(item) => client.write(now, meeting, item),
             Err(_) => report(meeting, InternetNews::NotStored),
         },
+        InternetStep::Know { nodes } => client.add_known(&nodes),
         InternetStep::Get { meeting, key, after } => client.read(now, meeting, &key, after),
         _ => {}
     }

@@ -19,7 +19,7 @@ const NAMES_LIMIT: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InternetServers {
-    /// The first nodes of the BitTorrent DHT. By default those of BitTorrent, Transmission,
+    /// The first nodes of the BitTorrent DHT. By default those of Ouinet, Transmission,
     /// libtorrent and pkarr.
     pub bootstrap: Vec<String>,
     /// STUN servers, of which the first three with an address are asked. By default those of
@@ -30,7 +30,7 @@ pub struct InternetServers {
 impl Default for InternetServers {
     fn default() -> Self {
         let bootstrap = [
-            "router.bittorrent.com:6881",
+            "router.bt.ouinet.work:6881",
             "dht.transmissionbt.com:6881",
             "dht.libtorrent.org:25401",
             "relay.pkarr.org:6881",
@@ -75,10 +75,10 @@ impl Internet {
         let report = move |meeting, news| drop(inbox.send(Arrived::Internet(meeting, news)));
         match step {
             InternetStep::Gather { meeting } => drop(self.steps.spawn(async move {
-                let gathered = endpoint.candidates(&addresses(stun).await).await;
+                let gathered = endpoint.candidates(&addresses(stun, 1).await).await;
                 report(meeting, gathered.map_or(InternetNews::NotStored, InternetNews::Gathered));
             })),
-            InternetStep::Put { .. } | InternetStep::Get { .. } => {
+            InternetStep::Know { .. } | InternetStep::Put { .. } | InternetStep::Get { .. } => {
                 let dht = self.dht.get_or_insert_with(|| {
                     let (dht, steps) = unbounded_channel();
                     self.steps.spawn(bittorrent::run(steps, endpoint.local_addrs(), bootstrap, report));
@@ -94,14 +94,14 @@ impl Internet {
     }
 }
 
-/// Returns one address of each family for each server, in their order.
-pub(super) async fn addresses(servers: Vec<String>) -> Vec<SocketAddr> {
+/// Returns up to `most` addresses of each family for each server, in their order.
+pub(super) async fn addresses(servers: Vec<String>, most: usize) -> Vec<SocketAddr> {
     let look_up = |server: String| tokio::spawn(timeout(NAMES_LIMIT, tokio::net::lookup_host(server)));
     let mut found = Vec::new();
     for lookup in servers.into_iter().map(look_up).collect::<Vec<_>>() {
         if let Ok(Ok(Ok(addrs))) = lookup.await {
             let (v4, v6): (Vec<_>, Vec<_>) = addrs.partition(SocketAddr::is_ipv4);
-            found.extend(v4.first().into_iter().chain(v6.first()));
+            found.extend(v4.iter().take(most).chain(v6.iter().take(most)));
         }
     }
     found

@@ -279,6 +279,11 @@ pub enum InternetStep {
         /// The number of the meeting.
         meeting: u64,
     },
+    /// Begin the next lookups at these nodes of the DHT.
+    Know {
+        /// Their IDs and addresses, as `Known` has reported them.
+        nodes: Vec<([u8; 20], SocketAddr)>,
+    },
     /// Store a mutable item (BEP 44). `Stored` or `NotStored` must follow.
     Put {
         /// The number of the meeting.

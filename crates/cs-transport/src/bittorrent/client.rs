@@ -45,13 +45,19 @@ pub enum Output {
         /// Its value.
         value: Vec<u8>,
     },
-    /// A first node has answered a write, which continues at others. The node may have kept a newer
-    /// item instead.
+    /// A first node has stored an item. The write continues at others.
     Written {
         /// The write.
         tag: u64,
     },
-    /// No node has answered a write.
+    /// A node has a newer item than the one that is written, and keeps it. The write continues.
+    Outdated {
+        /// The write.
+        tag: u64,
+        /// The sequence number of that item, whose signature is valid.
+        seq: i64,
+    },
+    /// No node has stored an item.
     NotWritten {
         /// The write.
         tag: u64,
@@ -96,6 +102,16 @@ impl Client {
     /// DHT of that family is not used.
     pub fn set_bootstrap(&mut self, nodes: Vec<SocketAddr>) {
         self.cx.bootstrap = nodes;
+    }
+
+    /// Returns the IDs and addresses of nodes that have answered, the latest first.
+    pub fn known(&self) -> impl Iterator<Item = ([u8; 20], SocketAddr)> {
+        self.cx.known.iter().rev().map(|contact| (contact.id, contact.addr))
+    }
+
+    /// Adds nodes that [`Self::known`] has returned earlier. With them, no bootstrap node is needed.
+    pub fn add_known(&mut self, nodes: &[([u8; 20], SocketAddr)]) {
+        nodes.iter().rev().for_each(|(id, addr)| self.cx.remember(Contact::new(*id, *addr)));
     }
 
     /// Looks for the item of a secret key, if its sequence number is above `after`.

@@ -27,6 +27,10 @@ const PARALLEL: usize = 6;
 /// The most nodes of one family that are asked. Hostile nodes could name new ones without end.
 const ASKED_MAX: usize = 160;
 
+/// A node lies if its ID has this many first bits of the target. Among 10 million honest nodes, that
+/// happens for one target in 400.
+const TOO_CLOSE: usize = 32;
+
 const SLOW_AFTER: Duration = Duration::from_millis(750);
 const SILENT_AFTER: Duration = Duration::from_secs(3);
 
@@ -111,21 +115,30 @@ impl Lookup {
     pub(super) fn on_reply(&mut self, cx: &mut Context, from: SocketAddr, reply: &Reply<'_>) {
         let Some(at) = self.nodes.iter().position(|node| node.contact.addr == from) else { return };
         let Node { contact, state: State::Asked { what, .. } } = self.nodes.remove(at) else { return };
-        let contact = reply.id().map_or(contact, |id| Contact::new(id, from));
+        let answered = reply.id().map(|id| Contact::new(id, from));
+        // Only the ID of a bootstrap node is not known before.
+        let is_honest = |it: &Contact| !self.is_too_close(it) && (what == Asked::Nodes || *it == contact);
+        let Some(contact) = answered.filter(is_honest) else {
+            if answered.is_some() {
+                cx.forget(from);
+            }
+            return self.add(contact, State::Failed);
+        };
         let state = match (what, reply.token()) {
-            (Asked::Nodes, _) if reply.id().is_some() => State::Fresh,
+            (Asked::Nodes, _) => State::Fresh,
             (Asked::Item, Some(token)) => {
                 cx.remember(contact);
                 State::Answered(token.to_vec())
             }
+            (Asked::Item, None) => State::Failed,
             (Asked::ToStore, _) => State::Written,
-            _ => State::Failed,
         };
         self.add(contact, state);
         // A public node must not make this client send into its own network.
         let is_allowed =
             |named: &Contact| named.addr.port() != 0 && (is_global(named.addr.ip()) || !is_global(from.ip()));
-        reply.contacts(from.is_ipv4()).filter(is_allowed).take(K).for_each(|it| self.add(it, State::Fresh));
+        let named = reply.contacts(from.is_ipv4()).filter(|it| is_allowed(it) && !self.is_too_close(it));
+        named.take(K).collect::<Vec<_>>().into_iter().for_each(|it| self.add(it, State::Fresh));
         match &mut self.goal {
             Goal::Read { key, after } => {
                 if let Some((seq, value)) = reply.item(key, *after) {
@@ -133,7 +146,10 @@ impl Lookup {
                     cx.outbox.push_back(Output::Found { tag: self.tag, seq, value: value.to_vec() });
                 }
             }
-            Goal::Write { is_reported, .. } => {
+            Goal::Write { item, is_reported } => {
+                if let Some((seq, _)) = reply.item(&item.key, Some(item.seq)) {
+                    cx.outbox.push_back(Output::Outdated { tag: self.tag, seq });
+                }
                 if what == Asked::ToStore && !core::mem::replace(is_reported, true) {
                     cx.outbox.push_back(Output::Written { tag: self.tag });
                 }
@@ -210,6 +226,10 @@ impl Lookup {
                 }
             }
         }
+    }
+
+    fn is_too_close(&self, contact: &Contact) -> bool {
+        contact.distance(&self.target)[..TOO_CLOSE / 8] == [0; TOO_CLOSE / 8]
     }
 
     fn may_search(&self, now: Duration, is_ipv4: bool) -> bool {

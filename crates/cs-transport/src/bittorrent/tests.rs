@@ -20,7 +20,11 @@ fn hex<const N: usize>(text: &str) -> [u8; N] {
 }
 
 fn item(seq: i64) -> Item {
-    Item::sign(&SECRET, seq, format!("value {seq}").into_bytes()).unwrap()
+    item_of(&SECRET, seq)
+}
+
+fn item_of(secret: &[u8; 32], seq: i64) -> Item {
+    Item::sign(secret, seq, format!("value {seq}").into_bytes()).unwrap()
 }
 
 fn reply(transaction: &[u8], answer: Vec<(&str, Vec<u8>)>) -> Vec<u8> {
@@ -78,12 +82,15 @@ fn the_largest_write_fits_into_the_datagram_of_bep_32() {
     assert_eq!(Reply::from_bytes(&reply(b"abcd", vec![("token", string(&[0; 65]))])).unwrap().token(), None);
 }
 
-/// A DHT in which a third of the nodes are gone, and round trips take 50 to 450 ms.
+/// A DHT in which round trips take 50 to 450 ms.
 struct Model {
     nodes: BTreeMap<Id, SocketAddr>,
     ids: BTreeMap<SocketAddr, Id>,
     /// Nodes that have chosen an ID next to the item. They name only each other, and store nothing.
     hostile: Vec<(Id, SocketAddr)>,
+    /// How many of 100 nodes are gone, and how many claim to be next to any target.
+    shares: (u16, u16),
+    secret: [u8; 32],
     stored: BTreeMap<SocketAddr, Item>,
     rng: ChaCha8Rng,
     now: Duration,
@@ -111,24 +118,43 @@ impl Model {
         let mut nodes: BTreeMap<Id, SocketAddr> = (0..20_000).map(|_| node()).collect();
         let next_to_item = |last| {
             let mut id = target_of(&item(0).key);
-            id[19] = last;
+            (id[3], id[19]) = (id[3] ^ 1, last);
             (id, node().1)
         };
         let hostile: Vec<_> = (0..hostile).map(next_to_item).collect();
         nodes.extend(hostile.iter().copied());
         let ids = nodes.iter().map(|(id, addr)| (*addr, *id)).collect();
-        Self { nodes, ids, hostile, stored: BTreeMap::new(), rng, now: Duration::ZERO }
+        Self {
+            nodes,
+            ids,
+            hostile,
+            shares: (33, 0),
+            secret: SECRET,
+            stored: BTreeMap::new(),
+            rng,
+            now: Duration::ZERO,
+        }
     }
 
-    fn is_gone(addr: &SocketAddr) -> bool {
-        addr.port().is_multiple_of(3)
+    fn is_gone(&self, addr: &SocketAddr) -> bool {
+        addr.port() % 100 < self.shares.0
+    }
+
+    fn is_liar(&self, addr: &SocketAddr) -> bool {
+        addr.port() % 100 >= 100 - self.shares.1
     }
 
     /// Returns a new client with a bootstrap node of its own.
     fn client(&mut self) -> Client {
         let (mut client, from) = (Client::new(self.rng.random()), self.rng.random_range(0..1000));
         client.set_bootstrap(
-            self.ids.keys().skip(from).filter(|it| !Self::is_gone(it)).take(1).copied().collect(),
+            self.ids
+                .keys()
+                .skip(from)
+                .filter(|it| !self.is_gone(it) && !self.is_liar(it))
+                .take(1)
+                .copied()
+                .collect(),
         );
         client
     }
@@ -158,12 +184,33 @@ impl Model {
         if self.hostile.contains(&(id, node)) {
             return answer(query, id, &self.hostile, Some(&Item { seq: i64::MAX, ..item(0) }));
         }
+        let target: Id = arguments.array("target").unwrap();
+        if self.is_liar(&node) {
+            let next_to = |addr: &SocketAddr| {
+                core::array::from_fn(|at| target[at] ^ if at < 19 { 0 } else { addr.port() as u8 })
+            };
+            let liars = self.ids.keys().filter(|it| self.is_liar(it)).take(8);
+            return answer(
+                query,
+                next_to(&node),
+                &liars.map(|it| (next_to(it), *it)).collect::<Vec<_>>(),
+                None,
+            );
+        }
         if let Some(token) = arguments.string("token") {
             assert_eq!(token, &id[..4]);
-            self.stored.insert(node, item(arguments.integer("seq").unwrap()));
+            let new = item_of(&self.secret, arguments.integer("seq").unwrap());
+            if self.stored.get(&node).is_some_and(|old| old.key == new.key && old.seq > new.seq) {
+                let transaction = string(message.string("t").unwrap());
+                return dictionary(vec![
+                    ("e", b"li302e3:olde".to_vec()),
+                    ("t", transaction),
+                    ("y", string(b"e")),
+                ]);
+            }
+            self.stored.insert(node, new);
             return answer(query, id, &[], None);
         }
-        let target = arguments.array("target").unwrap();
         answer(query, id, &self.table(&id, &target), self.stored.get(&node))
     }
 
@@ -179,7 +226,7 @@ impl Model {
                     continue;
                 };
                 run.queries += 1;
-                if !Self::is_gone(&to) {
+                if !self.is_gone(&to) {
                     let at = self.now + Duration::from_millis(self.rng.random_range(50..450));
                     replies.insert((at, to), self.serve(to, &bytes));
                 }
@@ -215,6 +262,36 @@ fn items_are_found_in_both_families_although_nodes_are_gone_or_hostile() {
     }
 }
 
+#[test]
+fn nearly_all_items_are_found_although_most_nodes_are_gone_and_some_lie() {
+    let mut model = Model { shares: (60, 2), ..Model::new(true, 0) };
+    let is_found = |trial: &u8| {
+        let secret = [*trial; 32];
+        model.secret = secret;
+        let (mut writer, mut reader) = (model.client(), model.client());
+        let mut write =
+            || model.run(&mut writer, |client, now| client.write(now, 0, item_of(&secret, 1))).results;
+        (0..3).any(|_| write() == [Output::Written { tag: 0 }])
+            && (0..3).any(|_| {
+                !model.run(&mut reader, |client, now| client.read(now, 0, &secret, None)).results.is_empty()
+            })
+    };
+    let found = (0..100).filter(is_found).count();
+    assert!(found >= 95, "{found} of 100");
+}
+
+#[test]
+fn a_write_below_the_stored_number_is_not_counted_and_reports_that_number() {
+    let mut model = Model::new(true, 0);
+    let mut client = model.client();
+    model.run(&mut client, |client, now| client.write(now, 1, item(9)));
+    let mut restarted = Client::new([3; 32]);
+    restarted.add_known(&client.known().collect::<Vec<_>>());
+    let mut results = model.run(&mut restarted, |client, now| client.write(now, 2, item(4))).results;
+    results.dedup();
+    assert_eq!(results, [Output::Outdated { tag: 2, seq: 9 }, Output::NotWritten { tag: 2 }]);
+}
+
 /// Answers each query at once, and names the nodes that `name` returns. Returns the destinations.
 fn lead_astray(mut name: impl FnMut() -> (Id, SocketAddr)) -> Vec<SocketAddr> {
     let (mut client, first) = (Client::new([1; 32]), SocketAddr::from(([62, 0, 0, 1], 1)));
@@ -242,7 +319,7 @@ fn a_node_cannot_lead_a_lookup_into_the_local_network_or_on_without_end() {
     let asked = lead_astray(|| {
         distance -= 1;
         let (mut id, [high, low]) = (target, distance.to_be_bytes());
-        (id[10], id[11]) = (id[10] ^ high, id[11] ^ low);
+        (id[3], id[10], id[11]) = (id[3] ^ 1, id[10] ^ high, id[11] ^ low);
         (id, ([62, 1, high, low], 1).into())
     });
     assert!((160..175).contains(&asked.len()), "{}", asked.len());

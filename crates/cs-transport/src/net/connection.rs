@@ -83,6 +83,12 @@ impl Link {
         self.resumed.get().copied().unwrap_or(SessionId(self.id))
     }
 
+    /// Returns the bytes of all packets in both directions.
+    pub(crate) fn carried(&self) -> u64 {
+        let stats = self.connection.stats();
+        stats.udp_tx.bytes + stats.udp_rx.bytes
+    }
+
     /// Returns whether this connection is the session.
     pub(crate) fn is_up(&self) -> bool {
         self.up.initialized()

@@ -51,6 +51,8 @@ const RENEW_FIRST: Duration = Duration::from_secs(10);
 const RENEW_MOST: Duration = Duration::from_secs(300);
 /// Interval at which a session checks whether it has become relayed.
 const RENEW_LOOK: Duration = Duration::from_secs(30);
+/// Interval at which a relayed session looks at the bytes that it has carried.
+const WORTH_LOOK: Duration = Duration::from_secs(2);
 
 /// Asks `peer` through any of `via` to punch holes. Returns whether both sides do so now, or
 /// `false` if no node could forward the signal.
@@ -111,12 +113,13 @@ pub(crate) async fn answer(
 /// Looks for a direct path again when needed, over the session itself or through nodes that
 /// forwarded signals before.
 pub(crate) async fn renew_on_demand(shared: &Arc<Shared>, link: &Arc<Link>) {
-    let mut wait = RENEW_FIRST;
+    let (mut wait, mut was_worth) = (RENEW_FIRST, false);
     loop {
-        let is_dialler = link.dialled;
+        let (is_dialler, is_relayed) = (link.dialled, link.ways.is_relayed());
         tokio::select! {
             () = link.renew.notified() => wait = RENEW_FIRST,
-            () = sleep(drawn(wait)), if is_dialler && link.ways.is_relayed() => wait = (wait * 2).min(RENEW_MOST),
+            () = sleep(drawn(wait)), if is_dialler && is_relayed => wait = (wait * 2).min(RENEW_MOST),
+            () = until_worth(link), if !was_worth && is_relayed => (wait, was_worth) = (RENEW_FIRST, true),
             _ = link.connection.closed() => return,
             // The kind of path may have changed.
             () = sleep(RENEW_LOOK) => continue,
@@ -126,6 +129,14 @@ pub(crate) async fn renew_on_demand(shared: &Arc<Shared>, link: &Arc<Link>) {
             () = Box::pin(renew(shared, link)) => {}
             _ = link.connection.closed() => return,
         }
+    }
+}
+
+/// Waits until a session has carried enough for the birthday method. The acceptor waits for more, since
+/// the dialler asks first, unless it runs an earlier version.
+async fn until_worth(link: &Link) {
+    while link.carried() < punching::WORTH_BYTES * if link.dialled { 1 } else { 8 } {
+        sleep(WORTH_LOOK).await;
     }
 }
 

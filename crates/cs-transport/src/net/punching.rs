@@ -28,6 +28,10 @@ const INBOX: usize = 256;
 /// A socket of the birthday method without data for this long is closed.
 const UNUSED: Duration = Duration::from_secs(90);
 
+/// The birthday method leaves about 2,000 entries in routers. A session that works through a relay
+/// is worth that once it has carried this many bytes (TP-36).
+pub(crate) const WORTH_BYTES: u64 = 1 << 20;
+
 type Arrival = (Base, SocketAddr, Bytes);
 
 /// The attempts under way, by the ID in their checks.
@@ -118,6 +122,11 @@ impl Attempt {
         loop {
             if self.carry_out().await {
                 return;
+            }
+            let link = self.shared.peers().link_with(&self.peer).cloned();
+            // The side that has asked may count a little more.
+            if link.is_some_and(|link| link.is_up() && link.carried() < WORTH_BYTES / 2) {
+                self.machine.forgo_birthday();
             }
             let due = self.machine.poll_timeout().map(|at| self.started + at);
             tokio::select! {

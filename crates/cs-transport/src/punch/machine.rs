@@ -322,6 +322,11 @@ impl Punch {
         self.outbox.pop_front()
     }
 
+    /// Ends the birthday method, or keeps it from beginning.
+    pub(crate) fn forgo_birthday(&mut self) {
+        self.birthday = Birthday::Off;
+    }
+
     /// Returns the result of every checked address. A port of the birthday method is included only
     /// if it answered.
     #[must_use]

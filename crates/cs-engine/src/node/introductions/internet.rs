@@ -17,6 +17,9 @@ use crate::space::spaces::Spaces;
 /// The key prefix of the choice, followed by the ID of the space.
 const CHOSEN: &[u8] = b"internet/";
 
+/// The key of the nodes of the DHT that have answered last.
+const NODES: &[u8] = b"internet-nodes";
+
 /// The shortest time between two lookups. A write sends a node up to three packets, and libtorrent bans an
 /// address that sends it more than five a second.
 const PACE: Duration = Duration::from_secs(1);
@@ -46,6 +49,8 @@ pub(crate) struct Internet {
     begun: u64,
     /// The earliest time of the next lookup.
     free_at: Duration,
+    /// Whether the driver has got the stored nodes of the DHT since it last rested.
+    is_joined: bool,
 }
 
 impl Internet {
@@ -104,6 +109,7 @@ impl Internet {
             sought.take(if self.is_available { MEETINGS_MAX } else { 0 }).collect();
         if sought.is_empty() && !self.meetings.is_empty() {
             step(cx, InternetStep::Rest);
+            self.is_joined = false;
         }
         self.meetings.retain(|known, _| sought.contains(known));
         for one in sought {
@@ -131,6 +137,11 @@ impl Internet {
         let due = self.meetings.values_mut().filter(|it| it.lookup_at().is_some_and(|at| at <= cx.now));
         if let Some(meeting) = due.min_by_key(|it| it.lookup_at()).filter(|_| self.free_at <= cx.now) {
             self.free_at = cx.now + PACE;
+            if !std::mem::replace(&mut self.is_joined, true)
+                && let Some(nodes) = cx.store.local(NODES).and_then(|bytes| minicbor::decode(&bytes).ok())
+            {
+                step(cx, InternetStep::Know { nodes });
+            }
             meeting.look_up(cx, thrift);
         }
     }
@@ -142,6 +153,9 @@ impl Internet {
         number: u64,
         news: InternetNews,
     ) -> Option<(NodeId, Vec<SocketAddr>)> {
+        if let InternetNews::Known(nodes) = &news {
+            cx.store.put_local(NODES, &minicbor::to_vec(nodes).expect("writing to a vector cannot fail"));
+        }
         self.meetings.values_mut().find(|meeting| meeting.number == number)?.on_news(cx, news)
     }
 

@@ -48,10 +48,17 @@ const SKEW_MS: u64 = 2 * 60 * 60 * 1000;
 pub enum InternetNews {
     /// The addresses of this node.
     Gathered(Connect),
-    /// Nodes of the DHT have answered the write.
+    /// A node of the DHT has stored the item.
     Stored,
-    /// No node of the DHT has answered.
+    /// No node of the DHT has stored it.
     NotStored,
+    /// A node has an item of this device with a higher sequence number.
+    Outdated {
+        /// That number.
+        seq: i64,
+    },
+    /// The IDs and addresses of nodes of the DHT that have answered.
+    Known(Vec<([u8; 20], SocketAddr)>),
     /// An item was found.
     Read {
         /// Its sequence number.
@@ -207,6 +214,11 @@ impl Meeting {
                 (*is_running, *due_at, self.read_at) = (false, Some(cx.now + *retry_after), None);
                 *retry_after = RETRY.1.min(*retry_after * 2);
             }
+            // The clock was set back.
+            InternetNews::Outdated { seq } if seq > self.writing.seq => {
+                (self.writing.seq, self.writing.due_at) = (seq, Some(cx.now));
+            }
+            InternetNews::Outdated { .. } | InternetNews::Known(_) => {}
             InternetNews::Read { seq, value } => return self.read(cx, seq, &value),
         }
         None
@@ -218,7 +230,7 @@ impl Meeting {
         Card::new(*cx.me.as_bytes(), read, mine.clone()).encode(&mut card);
         self.mine = Some(mine);
         // The time makes the number rise across restarts too.
-        self.writing.seq = (self.writing.seq + 1).max(cx.unix_ms().cast_signed());
+        self.writing.seq = self.writing.seq.saturating_add(1).max(cx.unix_ms().cast_signed());
         let (seq, (key, seal)) = (self.writing.seq, self.keys(self.is_first, self.day(cx.unix_ms())));
         let value = seal_derived(&seal, &seq.to_be_bytes(), &card);
         step(cx, InternetStep::Put { meeting: self.number, key, seq, value });

@@ -77,7 +77,7 @@ impl Device {
                     self.punches.push((now, [mine.nonce, theirs.nonce].into()));
                     continue;
                 }
-                InternetStep::Rest => continue,
+                InternetStep::Rest | InternetStep::Know { .. } => continue,
             };
             self.internet.on_news(&mut self.cx, meeting, news);
         }
