@@ -190,8 +190,19 @@ impl Document {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn remnants(&self) -> Vec<Path> {
+        let is_remnant = |slot: &Slot, kind| matches!(kind, Kind::Map | Kind::List) && slot.was_removed(kind);
+        self.find_places(|slot, kind| is_remnant(slot, kind).then_some(()))
+            .into_iter()
+            .map(|(path, ())| path)
+            .collect()
+    }
+
+    /// Returns the shown places below the root for which `look` finds something. Outer ones come first.
+    pub(crate) fn find_places<T>(&self, look: impl Fn(&Slot, Kind) -> Option<T>) -> Vec<(Path, T)> {
         let mut found = Vec::new();
-        self.state.root.remnants(&mut Path::root(), &self.state.actors, &mut found);
+        self.state.root.visit(&mut Path::root(), &self.state.actors, &mut |path, slot, kind| {
+            found.extend(look(slot, kind).filter(|_| !path.0.is_empty()).map(|it| (path.clone(), it)));
+        });
         found
     }
 }
@@ -355,18 +366,16 @@ impl Slot {
 
 impl Slot {
     /// Recursion is bounded by `MAX_DEPTH`.
-    fn remnants(&self, path: &mut Path, actors: &Actors, found: &mut Vec<Path>) {
-        let Some(kind @ (Kind::Map | Kind::List)) = self.kind() else { return };
-        if self.was_removed(kind) && !path.0.is_empty() {
-            found.push(path.clone());
-        }
+    fn visit(&self, path: &mut Path, actors: &Actors, visit: &mut dyn FnMut(&Path, &Self, Kind)) {
+        let Some(kind) = self.kind() else { return };
+        visit(path, self, kind);
         let members = self.map().into_iter().flat_map(Map::live_children);
         let members = members.map(|(key, slot)| (Step::Key(key.into()), slot));
         let elements = self.list().into_iter().flat_map(List::live_elements);
         let elements = elements.map(|(dot, slot)| (Step::Node(Id::new(dot, actors)), slot));
         for (step, slot) in members.chain(elements) {
             path.0.push(step);
-            slot.remnants(path, actors, found);
+            slot.visit(path, actors, visit);
             path.0.pop();
         }
     }

@@ -374,7 +374,13 @@ impl<'a> Transaction<'a> {
             if !seen.is_empty() {
                 self.emit(hops, seen, Action::Clear)?;
             }
-            return self.emit(hops, Seen::default(), Action::Increment(total));
+            // The increment by zero shows that the counter was not removed (CRDT-31).
+            self.emit(hops, Seen::default(), Action::Increment(0))?;
+            return if total == 0 {
+                Ok(())
+            } else {
+                self.emit(hops, Seen::default(), Action::Increment(total))
+            };
         }
         let action = match self.item_of(value, kind) {
             Item::Scalar(scalar) => Action::Put(scalar),
