@@ -7,7 +7,7 @@ use cs_proto::api::Call;
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_proto::wire::{
     Bundle, Compressor, DeviceName, Fate, Frame, Freeing, HandOver, Hold, Keeping, Key32, Listed, Message,
-    Presence, PurgeNote, PurgeSays, PurgedSegments, Set, Storing, Succession,
+    Presence, PurgeNote, PurgeSays, PurgedSegments, Set, Storing, Succession, Swarm,
 };
 use data_encoding::BASE32_NOPAD;
 
@@ -221,6 +221,10 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
         Frame::HandOver { space, what: HandOver::Ask { number: 17, others: 2 } },
         Frame::Succession { space, what: Succession::Announce(space) },
         Frame::Hold { space, hold: Hold::default() },
+        Frame::Swarm { space, what: Swarm::Here(vec![18; 64].into()) },
+        Frame::Swarm { space, what: Swarm::Seek { number: 19, seeker: space, pairs: vec![20; 64].into() } },
+        Frame::Swarm { space, what: Swarm::Found { number: 19, holder: space } },
+        Frame::Time { unix_ms: Some(21) },
     ];
     let chunk = Message::Chunk { space, id: space, data: Some(b"text ".repeat(40)), is_busy: None };
     let compressed = Compressor::default().compress(chunk.to_bytes());

@@ -25,3 +25,22 @@ fn members_that_stay_away_are_rarely_searched_for_and_sync_at_once_when_they_are
     world.run_for(MINUTE / 6).unwrap();
     assert!(file(&world, 3, "note").is_some());
 }
+
+/// NODE-116.
+#[test]
+fn many_absent_members_cost_one_dial_a_minute_and_a_long_partition_still_heals() {
+    let (mut world, _) = world_of(2, &[Access::Write; 8]);
+    world.partition(|node| node < 2);
+    world.run_for(60 * MINUTE).unwrap();
+    let before = world.dials(1);
+    world.run_for(10 * MINUTE).unwrap();
+    assert!((9..=11).contains(&(world.dials(1) - before)), "{}", world.dials(1) - before);
+
+    put(&mut world, 1, "note", b"written meanwhile");
+    world.heal();
+    world.run_for(MINUTE + MINUTE / 2).unwrap();
+    assert!(
+        (0..world.len())
+            .all(|node| file(&world, node, "note").is_some() && world.spaces(node)[0].connected == 8)
+    );
+}

@@ -199,3 +199,19 @@ fn changes_of_a_document_stay_when_one_from_the_future_is_among_them() {
         assert_eq!(keys(&mut world, node), ["before", "first", "future", "second", "third"], "n{node}");
     }
 }
+
+#[test]
+fn a_slow_hello_is_no_difference_of_clocks() {
+    let (mut world, _) = world_of(71, &[Access::Write]);
+    let difference = |world: &mut World| {
+        world.drop_session(0, 1);
+        world.run_for(3 * LOOK).unwrap();
+        let Some(Ok(Reply::Health(health))) = world.ask_now(0, Request::Health) else { panic!("no answer") };
+        health.indicators.into_iter().find(|it| it.name == "clock-difference-s").unwrap().value.unwrap()
+    };
+    world.slow_down(1, (4 * SECOND).div_duration_f64(world.round_trip(0, 1)) as u32);
+    assert_eq!(difference(&mut world), 0);
+    world.skew_clock(1, -30_000);
+    world.run_for(LOOK).unwrap();
+    assert!((20..=30).contains(&difference(&mut world)));
+}

@@ -10,7 +10,7 @@ use crate::stories::{file, join_all, put};
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns the bytes of file contents that a device has sent.
-fn sent(world: &mut World, node: usize) -> u64 {
+pub(crate) fn sent(world: &mut World, node: usize) -> u64 {
     match world.ask_now(node, Request::Status) {
         Some(Ok(Reply::Status(status))) => status.spaces[0].bytes_sent,
         answer => panic!("{answer:?}"),

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Access, Ours, ProblemCode, Request, SpaceState};
+use cs_proto::api::{Access, Call, Ours, ProblemCode, Request, SpaceState, Until, Wait};
+use cs_proto::build;
 use cs_tests::sim::World;
 use serde_json::{Value, json};
 
@@ -166,4 +167,10 @@ fn a_file_with_the_name_of_an_unknown_document_merges_with_it() {
     assert_at_rest(&mut world);
     let value: Value = serde_json::from_slice(&file(&world, 0, &path).unwrap()).unwrap();
     assert_eq!(value, json!({ "a": 1, "b": 2 }));
+}
+
+#[test]
+fn changes_count_as_delivered_to_a_device_that_wants_only_a_part() {
+    let mut world = world_with_phone(40);
+    world.call(0, Call::Wait(build!(Wait { until: Until::Delivered }))).unwrap().unwrap();
 }

@@ -1,9 +1,11 @@
-//! Devices that join with an old copy of the folder (NODE-17).
+//! Devices that join with an old copy of the folder (NODE-17), and teams that join with one invitation
+//! (NODE-6).
 
 use std::time::Duration;
 
 use cs_folder::Vfs;
-use cs_proto::api::{Access, Ours, Request};
+use cs_proto::api::{Access, Call, Ours, Request, Response, UsesQuery};
+use cs_proto::build;
 use cs_proto::wire::{Message, Set};
 use cs_tests::sim::{Weather, World};
 
@@ -90,4 +92,29 @@ fn no_merge_is_placed_before_the_answer() {
     world.heal();
     let merged = b"ONE\n\ntwo\n\nTHREE\n".to_vec();
     assert_eq!(before_and_after_the_answer(&mut world, "text"), [None, Some(merged)]);
+}
+
+#[test]
+fn one_invitation_admits_as_many_devices_as_it_says_and_no_revoked_one() {
+    let mut world = World::new(3, 5, Weather::default());
+    world.run_for(WHILE).unwrap();
+    put(&mut world, 0, "f", b"hello");
+    share(&mut world, 0);
+    let invited = invite(&mut world, 0, Access::Write);
+    let uses = |world: &mut World, query| match world.call(0, Call::Uses(query)).unwrap() {
+        Ok(Response::Uses(uses)) => uses.invitations.into_values().collect::<Vec<_>>(),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(uses(&mut world, build!(UsesQuery { invitation: Some(invited.code), most: 3 })), [(0, 3)]);
+    let joins = |world: &mut World, node| world.ask(node, join(invited.invitation.clone())).unwrap().is_ok();
+    assert!(joins(&mut world, 1) && joins(&mut world, 2));
+    world.kill(0);
+    world.start_after(0, Duration::ZERO);
+    world.run_for(WHILE).unwrap();
+    assert_eq!(uses(&mut world, UsesQuery::default()), [(2, 3)]);
+
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    assert_eq!([1, 3, 4].map(|node| joins(&mut world, node)), [false, true, false]);
+    assert_eq!(uses(&mut world, UsesQuery::default()), []);
 }

@@ -65,6 +65,7 @@ mod set_back;
 mod shard_machines;
 mod shortening;
 mod snapshots;
+mod spreading;
 mod stories;
 mod succession;
 mod swarms;

@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request};
-use cs_tests::sim::{Weather, World};
+use cs_tests::sim::{Chance, Weather, World};
 
 use crate::healing::finding;
+use crate::holders::sent;
 use crate::stories::{file, invite, join, put, share};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Returns a space of 24 devices, or of `COSYNC_MEMBERS`. Device 0 manages it.
-fn large(seed: u64) -> World {
+pub(crate) fn large(seed: u64) -> World {
     let devices = std::env::var("COSYNC_MEMBERS").map_or(24, |number| number.parse().unwrap());
     let mut world = World::new(seed, devices, Weather::default());
     world.run_for(3 * SECOND).unwrap();
@@ -129,6 +130,32 @@ fn content_that_no_neighbour_keeps_is_fetched_from_a_distant_device() {
         world.run_for(10 * SECOND).unwrap();
     }
     assert_eq!(file(&world, 1, "films/new"), None);
+}
+
+/// NODE-115.
+#[test]
+fn a_laptop_that_is_closed_during_an_upload_adds_no_sessions_and_the_file_arrives_when_it_is_back() {
+    let mut world = large(7);
+    world.limit_uplink(5, 500_000);
+    put(&mut world, 5, "film", &Chance::new(7, "film").noise(8 << 20));
+    while sent(&mut world, 5) == 0 {
+        world.run_for(SECOND / 10).unwrap();
+    }
+    world.sleep(5);
+    world.run_for(3 * MINUTE).unwrap();
+    assert!(file(&world, 1, "film").is_none());
+    let most = (1..world.len()).filter(|node| *node != 5).map(|node| peers(&mut world, node).len()).max();
+    assert!(most <= Some(10), "{most:?}");
+    world.wake(5);
+    world.run_for(MINUTE).unwrap();
+    assert!((0..world.len()).all(|node| file(&world, node, "film").is_some()));
+}
+
+#[test]
+fn small_edits_do_not_wait_for_neighbours_that_have_just_gone() {
+    let mut world = large(8);
+    (20..24).for_each(|node| world.cut_power(node));
+    (1..4).for_each(|author| spread(&mut world, author, &format!("by {author}"), 6 * SECOND));
 }
 
 #[test]

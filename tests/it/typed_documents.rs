@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_client::{Counter, Text, schema_of};
+use cs_folder::{Rename, Vfs};
 use cs_proto::api::{Access, Call, Create, Reply, Request, Response, Write};
 use cs_proto::build;
 use cs_tests::sim::{Chance, Weather, World};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::stories::{conflicts, invite, join, world_of};
+use crate::stories::{conflicts, invite, join, path, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(300);
@@ -49,6 +50,8 @@ struct Board {
     list: Vec<Card>,
     pairs: Vec<(usize, usize)>,
     map: BTreeMap<String, BTreeMap<String, Card>>,
+    texts: BTreeMap<String, Text>,
+    votes: BTreeMap<String, Counter>,
 }
 
 pub(crate) fn read(world: &mut World, node: usize) -> (Value, String) {
@@ -267,4 +270,37 @@ fn a_document_that_is_deleted_while_it_is_edited_keeps_its_type_and_kinds() {
     world.converge(LIMIT).unwrap();
     let board = board(&mut world, 0);
     assert_eq!((board.notes.as_str(), board.likes.value()), ("abc", 3));
+}
+
+#[test]
+fn a_text_or_counter_that_is_removed_while_it_is_edited_stays_whole() {
+    let (texts, votes) = ([("k".into(), "hello".into())].into(), [("k".into(), 10.into())].into());
+    let mut world = world_with(11, 1, &Board { texts, votes, ..Board::default() });
+    for (text, votes) in [("hello!", 11), ("hello!!", 12)] {
+        world.partition(|node| node == 0);
+        edit(&mut world, 0, |it| (it.texts, it.votes) = Default::default());
+        edit(&mut world, 1, |it| {
+            it.texts.values_mut().for_each(|text| text.push('!'));
+            it.votes.values_mut().for_each(|votes| *votes += 1);
+        });
+        world.heal();
+        world.converge(LIMIT).unwrap();
+        let board = board(&mut world, 0);
+        assert_eq!((board.texts["k"].as_str(), board.votes["k"].value()), (text, votes));
+    }
+}
+
+#[test]
+fn a_document_keeps_its_kinds_when_its_file_is_renamed() {
+    let mut world = world_with(12, 1, &Board { likes: 1.into(), ..Board::default() });
+    for (from, to) in [("doc", "other"), ("other", "doc")] {
+        world
+            .edit(0, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
+        world.run_for(60 * SECOND).unwrap();
+    }
+    world.partition(|node| node == 0);
+    (0..2).for_each(|node| edit(&mut world, node, |it| it.likes += 1));
+    world.heal();
+    world.converge(LIMIT).unwrap();
+    assert_eq!(board(&mut world, 0).likes.value(), 3);
 }

@@ -53,6 +53,28 @@ fn without_the_history_nothing_is_called_missing_even_after_a_restart() {
 }
 
 #[test]
+fn a_file_can_be_read_while_its_folder_is_being_opened() {
+    let (mut world, _) = world_of(4, &[]);
+    put(&mut world, 0, "f", b"hello");
+    world.run_for(Duration::from_secs(5)).unwrap();
+    world.kill(0);
+    world.start_after(0, Duration::ZERO);
+    while !world.is_up(0) {
+        world.run_for(Duration::from_micros(10)).unwrap();
+    }
+    world.ask(0, Request::Content { space: None, path: "f".into(), version: None }).unwrap().unwrap();
+}
+
+#[test]
+fn a_directory_that_was_made_for_a_document_can_be_shared() {
+    let (mut world, _) = world_of(5, &[]);
+    world.ask(0, Request::Put { space: None, path: "d/doc".into(), value: json!(1) }).unwrap().unwrap();
+    world.run_for(Duration::from_secs(5)).unwrap();
+    let part = InviteWith { path: Some("d".into()), expires_s: 60, ..InviteWith::default() };
+    world.ask(0, Request::InviteWith(part)).unwrap().unwrap();
+}
+
+#[test]
 fn a_directory_can_be_shared_before_the_first_scan_has_ended() {
     let mut world = World::new(3, 1, Weather::default());
     world.run_for(Duration::from_secs(3)).unwrap();

@@ -41,14 +41,18 @@ fn vouch(world: &mut World, node: usize, other: usize, trust: Trust, name: Optio
 }
 
 #[test]
-fn a_code_verifies_both_devices_and_others_get_a_notice_until_somebody_vouches() {
+fn a_code_verifies_both_devices_and_others_get_a_notice_unless_they_trust_who_admitted_or_vouches() {
     let mut world = world_with_newcomer();
     assert_eq!([0, 2, 3].map(|node| trusted(&mut world, node)), [vec![0, 1, 2], vec![0, 2], vec![1, 3]]);
-    assert_eq!([0, 1, 2, 3].map(|node| noticed(&mut world, node)), [vec![3], vec![2], vec![3], vec![]]);
+    assert_eq!([0, 1, 2, 3].map(|node| noticed(&mut world, node)), [vec![], vec![], vec![3], vec![]]);
     vouch(&mut world, 1, 3, Trust::Full, None);
     assert_eq!([0, 2].map(|node| noticed(&mut world, node)), [vec![], vec![3]], "n2 does not trust n1");
     vouch(&mut world, 0, 1, Trust::Withdrawn, None);
     assert_eq!((trusted(&mut world, 0), noticed(&mut world, 0)), (vec![0, 2], vec![3]));
+    vouch(&mut world, 0, 3, Trust::Full, None);
+    assert_eq!(noticed(&mut world, 2), [0; 0]);
+    vouch(&mut world, 0, 3, Trust::Withdrawn, None);
+    assert_eq!(noticed(&mut world, 0), [3]);
     world.advance_clocks(Duration::from_secs(31 * 24 * 60 * 60));
     assert_eq!(noticed(&mut world, 0), [0; 0]);
 }

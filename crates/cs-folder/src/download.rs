@@ -75,6 +75,14 @@ impl Downloads {
         self.have.get(id).cloned()
     }
 
+    /// Returns a part of the chunk list of a file that is being fetched.
+    pub(crate) fn list_part(&self, id: &ChunkId) -> Option<&[u8]> {
+        self.by_path.values().find_map(|download| match &download.stage {
+            Stage::List { have, .. } => have.get(id).map(Vec::as_slice),
+            Stage::Data { full, .. } => full.part(id),
+        })
+    }
+
     /// Returns whether a file is being fetched for this path.
     pub(crate) fn has(&self, path: &RelPath) -> bool {
         self.by_path.contains_key(path)

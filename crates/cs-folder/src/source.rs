@@ -1,5 +1,5 @@
 //! Finds chunks in files of the folder, in old versions and in partial downloads. The chunks of
-//! chunk lists are in the index.
+//! chunk lists are in the index, or in memory while their file is fetched.
 
 use super::content::{ChunkId, ChunkList, ChunkRef, Content};
 use super::ignore::is_reserved;
@@ -13,6 +13,13 @@ use super::{Folder, FolderError, KEPT, RelPath, own};
 pub(crate) struct FullList {
     pub(crate) list: Vec<ChunkRef>,
     pub(crate) blobs: Vec<(ChunkRef, Vec<u8>)>,
+}
+
+impl FullList {
+    /// Returns a chunk of the encoded list.
+    pub(crate) fn part(&self, id: &ChunkId) -> Option<&[u8]> {
+        self.blobs.iter().find(|(chunk, _)| chunk.id == *id).map(|(_, bytes)| &bytes[..])
+    }
 }
 
 impl<F: Vfs> Folder<F> {
@@ -45,8 +52,11 @@ impl<F: Vfs> Folder<F> {
         if let Some(bytes) = self.packing().read(id)? {
             return Ok(Some(bytes));
         }
-        let Some((tmp, offset, len)) = self.downloads.locate(id) else { return Ok(None) };
-        Ok(self.read_verified(&tmp, offset, len, id))
+        if let Some((tmp, offset, len)) = self.downloads.locate(id) {
+            return Ok(self.read_verified(&tmp, offset, len, id));
+        }
+        let of_staged = || self.staged.values().find_map(|staged| staged.full.part(id));
+        Ok(self.downloads.list_part(id).or_else(of_staged).map(<[u8]>::to_vec))
     }
 
     /// Reads `len` bytes of a file, and returns them if they are the chunk `id`.

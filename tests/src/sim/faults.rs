@@ -205,6 +205,11 @@ impl World {
         self.network.set_slow(node, times);
     }
 
+    /// Limits the bytes of content that a machine sends to all others in a second.
+    pub fn limit_uplink(&mut self, node: usize, rate: u64) {
+        self.network.set_uplink(node, rate);
+    }
+
     /// Lets a process take no more messages, as when its disk hangs. Its sessions stay open.
     pub fn hang(&mut self, node: usize) {
         self.machines[node].is_hung = true;

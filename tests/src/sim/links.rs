@@ -29,6 +29,7 @@ impl World {
         let dial = self.number();
         let Some(process) = &mut self.machines[node].process else { return };
         process.dials.insert(peer, dial);
+        self.machines[node].dials += 1;
         let life = self.machines[node].life;
         let target = addrs.iter().find_map(|addr| self.addresses.get(addr).copied());
         let after =
@@ -183,6 +184,12 @@ impl World {
     #[must_use]
     pub fn received(&self, node: usize) -> u64 {
         self.machines[node].received
+    }
+
+    /// Returns how often a machine has dialled another.
+    #[must_use]
+    pub fn dials(&self, node: usize) -> u64 {
+        self.machines[node].dials
     }
 
     /// Returns how many requests a machine has sent outside of sessions.

@@ -88,6 +88,8 @@ pub(crate) struct Network {
     cuts: BTreeSet<(usize, usize)>,
     /// How many times slower than others these nodes send.
     slow: BTreeMap<usize, u32>,
+    /// The bytes a second that the sessions of these nodes send together.
+    uplinks: BTreeMap<usize, u64>,
     chance: Chance,
 }
 
@@ -101,6 +103,7 @@ impl Network {
             next_session: 0,
             cuts: BTreeSet::new(),
             slow: BTreeMap::new(),
+            uplinks: BTreeMap::new(),
             chance,
         }
     }
@@ -132,6 +135,10 @@ impl Network {
 
     pub(crate) fn set_slow(&mut self, node: usize, times: u32) {
         self.slow.insert(node, times);
+    }
+
+    pub(crate) fn set_uplink(&mut self, node: usize, rate: u64) {
+        self.uplinks.insert(node, rate);
     }
 
     pub(crate) fn heal(&mut self) {
@@ -180,11 +187,17 @@ impl Network {
         let repeated = if self.loses_one() { self.delay(from, to) * 2 } else { Duration::ZERO };
         let delay = (self.delay(from, to) + repeated) * times;
         let span = Duration::from_nanos(len as u64 * 1_000_000_000 / self.weather.bandwidth) * times;
+        // The sessions that are sending share the line equally.
+        let shared = self.uplinks.get(&from).map_or(Duration::ZERO, |rate| {
+            let sends = |it: &Session| it.ends.contains(&from) && it.free_at[1 - it.end_of(from)] > now;
+            let others = self.sessions.iter().filter(|(other, it)| **other != id && sends(it)).count();
+            Duration::from_nanos((len * (others + 1)) as u64 * 1_000_000_000 / rate)
+        });
         let session = self.sessions.get_mut(&id)?;
         session.queued[end] += len;
         // Messages in other lanes can overtake bulk messages.
         let at = if lane == Lane::Bulk {
-            session.free_at[end] = session.free_at[end].max(now) + span;
+            session.free_at[end] = session.free_at[end].max(now) + span.max(shared);
             session.free_at[end] + delay
         } else {
             let last = &mut session.last_at[end][lane_number(lane)];

@@ -63,6 +63,7 @@ pub(crate) struct Machine {
     pub(crate) received: u64,
     /// How many requests it has sent outside of sessions, mostly to the DHT.
     pub(crate) requests: u64,
+    pub(crate) dials: u64,
     /// The bytes of the sealed datagrams with its requests and answers.
     pub(crate) sealed: u64,
 }
@@ -120,6 +121,7 @@ impl Machine {
             tamper: None,
             received: 0,
             requests: 0,
+            dials: 0,
             sealed: 0,
         }
     }

@@ -24,8 +24,8 @@ pub(crate) fn write(vfs: &impl Vfs, piece: &Upload) -> Result<Option<RelPath>, P
     } else if !vfs.stat(&partial).is_ok_and(|stat| stat.size == piece.offset) {
         return Err(usage(format!("The earlier pieces do not have {} bytes.", piece.offset)));
     }
-    let written =
-        append(vfs, &partial, piece).and_then(|()| path.iter().try_for_each(|it| place(vfs, &partial, it)));
+    let written = append(vfs, &partial, piece)
+        .and_then(|()| path.iter().try_for_each(|it| place(vfs, &partial, it, piece.replaces)));
     written.map(|()| path).map_err(|error| {
         let _ = vfs.remove_file(&partial);
         let code = if error == VfsError::Full { ProblemCode::Disk } else { ProblemCode::Folder };
@@ -44,13 +44,19 @@ fn append(vfs: &impl Vfs, partial: &RelPath, piece: &Upload) -> Result<(), VfsEr
     file.write_at(piece.offset, &piece.bytes)
 }
 
-/// Gives the file its name once it is durable. A file that has this name already stays.
-fn place(vfs: &impl Vfs, partial: &RelPath, path: &RelPath) -> Result<(), VfsError> {
+/// Gives the file its name once it is durable.
+fn place(vfs: &impl Vfs, partial: &RelPath, path: &RelPath, replaces: bool) -> Result<(), VfsError> {
     make_parents(vfs, path)?;
     vfs.must_last(partial);
     vfs.sync()?;
     match vfs.rename(partial, path, Rename::NoReplace) {
-        Err(VfsError::Exists) => vfs.remove_file(partial),
+        Err(VfsError::Exists) => {
+            if replaces && vfs.stat(path)?.kind == vfs.stat(partial)?.kind {
+                vfs.rename(partial, path, Rename::Exchange)
+                    .or_else(|error| (error == VfsError::Unsupported).then_some(()).ok_or(error))?;
+            }
+            vfs.remove_file(partial)
+        }
         renamed => renamed,
     }
 }
@@ -83,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_gets_its_name_only_whole_and_replaces_none() {
+    fn a_file_gets_its_name_only_whole_and_replaces_another_only_on_request() {
         let (vfs, path) = (MemVfs::new(), RelPath::new("a/b").unwrap());
         let size = || vfs.stat(&path).ok().map(|stat| stat.size);
         assert_eq!((write(&vfs, &piece(1, 0, "one", None)), size()), (Ok(None), None));
@@ -95,6 +101,8 @@ mod tests {
         assert_eq!((write(&vfs, &piece(1, 3, "!", Some("a/b"))), size()), (Ok(Some(path.clone())), Some(4)));
         write(&vfs, &piece(3, 0, "another", Some("a/b"))).unwrap();
         assert_eq!(size(), Some(4));
+        write(&vfs, &build!(Upload { replaces: true, ..piece(4, 0, "another", Some("a/b")) })).unwrap();
+        assert_eq!(size(), Some(7));
     }
 
     #[test]

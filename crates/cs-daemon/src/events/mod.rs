@@ -11,7 +11,7 @@
 //! | `device-connected`, `device-gone` | another device is connected, or is not any more |
 //! | `device-away` | a device has not been seen for a week |
 //! | `device-trouble` | another device stopped syncing: its disk is full, or its folder is gone |
-//! | `new-member` | a device has joined, and nobody whom the user trusts vouches for it |
+//! | `new-member` | a device has joined, and nobody whom the user trusts has admitted it or vouches for it |
 //! | `conflict`, `held-deletions` | more conflicts or deletions wait for a decision |
 //! | `mass-overwrite` | a device has overwritten many files; the text has the command that undoes it |
 //! | `space-offered` | another device offers a space, which `cosync accept` takes |

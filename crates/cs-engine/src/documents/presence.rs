@@ -35,6 +35,8 @@ type States = BTreeMap<Vec<u8>, (Signed<Presence>, Duration)>;
 pub(crate) struct Presences {
     states: BTreeMap<NodeId, States>,
     expire_at: Option<Duration>,
+    /// For each state of this device, the caller that has set it.
+    callers: BTreeMap<Vec<u8>, u64>,
     /// Grows with each state that changes.
     pub(crate) revision: u64,
 }
@@ -49,14 +51,18 @@ impl Presences {
         if json.len() > Presence::MAX_JSON { Err(Fault::Limit(Limit::Presence)) } else { Ok(json) }
     }
 
-    /// Shows this device's state. With `None`, it renews the last one.
+    /// Shows this device's state. `None` renews the last one, and an empty one ends it. Only the caller
+    /// that has set it can do these two.
     pub(crate) fn show(
         &mut self,
         cx: &mut Context,
         (replica, links): (&Replica, &Links),
         path: &RelPath,
-        json: Option<Vec<u8>>,
+        (caller, json): (u64, Option<Vec<u8>>),
     ) -> Result<(), Fault> {
+        if json.as_ref().is_none_or(Vec::is_empty) && self.callers.get(path.as_bytes()) != Some(&caller) {
+            return Ok(());
+        }
         let last = || Some(self.states.get(&cx.me)?.get(path.as_bytes())?.0.json.clone());
         let Some(json) = json.or_else(last) else { return Ok(()) };
         let state = Presence::new(replica.id, cx.me, cx.tick(), path.as_bytes().to_vec(), json);
@@ -64,6 +70,8 @@ impl Presences {
         if !self.keep(cx.now, &signed) {
             return Err(Fault::Limit(Limit::Presence));
         }
+        self.callers.insert(path.as_bytes().to_vec(), caller);
+        self.callers.retain(|path, _| self.states[&cx.me].contains_key(path));
         pass_on(cx, links, &signed, vec![short(&cx.me)]);
         Ok(())
     }

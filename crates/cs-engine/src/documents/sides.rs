@@ -97,10 +97,10 @@ impl Documents {
                 authors.push(device);
             }
         }
-        let remnants = document.remnants();
+        let remnants = document.fragments();
         let survivors = match remnants.is_empty() {
             true => Vec::new(),
-            false => self.survivors(cx, replica, path, (&document, remnants)).unwrap_or_default(),
+            false => self.survivors(cx, replica, path, remnants).unwrap_or_default(),
         };
         let mut completed = document.clone();
         if write(&mut completed, 0, |tx| survivors.iter().try_for_each(|it| it.complete(tx))).is_err() {

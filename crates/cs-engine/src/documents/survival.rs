@@ -1,4 +1,4 @@
-//! Keeps a whole record when one device edits it while another removes or replaces it (NODE-27).
+//! Keeps a whole record, text or counter when one device edits it while another removes or replaces it (NODE-27).
 //!
 //! A CRDT keeps only the edited values of such a record. Half a record would surprise people and
 //! break programs. So the author of the newest edit writes the rest again. The same holds for a whole
@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_crdt::{Actor, Document, EditError, Json, Path, Schema, Transaction, Value};
+use cs_crdt::{Actor, Document, EditError, Json, Path, Schema, Transaction};
 use cs_folder::RelPath;
 use cs_identity::{NodeId, OpId};
 
@@ -15,6 +15,10 @@ use crate::base::fault::Fault;
 use crate::documents::Documents;
 use crate::documents::version::Version;
 use crate::replica::Replica;
+use crate::replica::typed::Typed;
+
+/// A place of which only edits are left, with their authors.
+type Fragment = (Path, Vec<Actor>);
 
 /// A place of which only edits are left, as its editors had it.
 #[derive(Clone, Debug)]
@@ -44,18 +48,27 @@ impl Documents {
         cx: &Context,
         replica: &Replica,
         path: &RelPath,
-    ) -> Result<Vec<Path>, Fault> {
+    ) -> Result<Vec<Fragment>, Fault> {
         let Some(entry) = self.entry(path).filter(|entry| entry.was_forked) else { return Ok(Vec::new()) };
         if self.is_half_deleted(path) {
-            return Ok(vec![Path::root()]);
+            return Ok(vec![(Path::root(), Vec::new())]);
         }
         if entry.heads.len() == 1 && entry.author.is_some_and(|author| replica.members.is_own(&author)) {
             return Ok(Vec::new());
         }
-        let document = self.document(cx, replica, path)?;
-        let mut places = document.remnants();
-        places.retain(|place| has_edited(document, place, cx.me));
+        let mut places = self.document(cx, replica, path)?.fragments();
+        places.retain(|(_, editors)| is_among(editors, cx.me));
         Ok(places)
+    }
+
+    /// Returns the kinds that the values of a deleted document had. `None` if all were plain.
+    pub(crate) fn former_kinds(&self, cx: &Context, replica: &Replica, path: &RelPath) -> Option<Typed> {
+        let deletions = &self.entry_ever(path).filter(|entry| entry.is_gone())?.deletions;
+        let changes = self.document_changes(cx, replica, path).ok()?;
+        let last = changes.iter().rev().map(|change| change.id()).find(|id| !deletions.contains(id))?;
+        let version = Version { heads: [last].into(), hidden: BTreeSet::new() };
+        let kinds = self.document_at(cx, replica, path, &version).ok()?.kinds();
+        (!kinds.rules.is_empty()).then(|| Typed::new(&kinds, false))
     }
 
     /// Whether one device has deleted a document that another has edited, and has not written again.
@@ -63,29 +76,27 @@ impl Documents {
         self.entry(path).is_some_and(|entry| !entry.deletions.is_empty() && entry.edits().next().is_some())
     }
 
-    /// Returns the whole values of remnants of `document`. Each is the merge of the last versions of
+    /// Returns the whole values of fragments. Each is the merge of the last versions of
     /// its editors. Outer places come first, and stand for those inside them.
     pub(crate) fn survivors(
         &self,
         cx: &Context,
         replica: &Replica,
         path: &RelPath,
-        (document, places): (&Document, Vec<Path>),
+        places: Vec<Fragment>,
     ) -> Result<Vec<Survivor>, Fault> {
         let changes = self.document_changes(cx, replica, path)?;
         let device = |author| replica.members.device_of(author);
         let last: BTreeMap<NodeId, OpId> = changes.iter().map(|it| (device(&it.author), it.id())).collect();
         let mut versions: BTreeMap<BTreeSet<OpId>, (Document, Vec<Path>)> = BTreeMap::new();
         let mut survivors: Vec<Survivor> = Vec::new();
-        for place in places {
+        for (place, editors) in places {
             if survivors.last().is_some_and(|outer| place.0.starts_with(&outer.place.0)) {
                 continue;
             }
             let edits: BTreeSet<OpId> = match self.entry(path).filter(|_| place == Path::root()) {
                 Some(entry) => entry.edits().collect(),
-                None => {
-                    last.iter().filter(|it| has_edited(document, &place, *it.0)).map(|it| *it.1).collect()
-                }
+                None => last.iter().filter(|it| is_among(&editors, *it.0)).map(|it| *it.1).collect(),
             };
             let Some(newest) = changes.iter().rev().find(|change| edits.contains(&change.id())) else {
                 continue;
@@ -93,7 +104,7 @@ impl Documents {
             if !versions.contains_key(&edits) {
                 let version = Version { heads: edits.clone(), hidden: BTreeSet::new() };
                 let then = self.document_at(cx, replica, path, &version)?;
-                let remnants = then.remnants();
+                let remnants = then.fragments().into_iter().map(|(place, _)| place).collect();
                 versions.insert(edits.clone(), (then, remnants));
             }
             // An editor that has seen the removal has written the place again. Older nodes leave it
@@ -112,12 +123,6 @@ impl Documents {
     }
 }
 
-/// Whether an edit of a device is in the map or list at a place. A value that competes with it is not.
-fn has_edited(document: &Document, place: &Path, device: NodeId) -> bool {
-    let parts: Vec<Path> = match document.value(place) {
-        Some(Value::Object(members)) => members.keys().map(|key| place.clone().key(key)).collect(),
-        _ => (0..document.len(place)).map(|at| place.clone().index(at)).collect(),
-    };
-    let mut authors = parts.iter().flat_map(|part| document.authors(part).into_keys());
-    authors.any(|author| author.is_of(Actor(*device.as_bytes())))
+fn is_among(editors: &[Actor], device: NodeId) -> bool {
+    editors.iter().any(|editor| editor.is_of(Actor(*device.as_bytes())))
 }

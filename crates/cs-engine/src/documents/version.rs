@@ -68,7 +68,7 @@ mod tests {
             Version::read(short, &changes),
             Some(Version { heads: [new].into(), ..Version::default() })
         );
-        assert_eq!(Version::read("", &changes), None);
+        assert_eq!(["", ","].map(|text| Version::read(text, &changes)), [Some(Version::default()), None]);
         assert_eq!(Version::read(&text, &changes[..2]), None, "a change is missing");
     }
 }

@@ -10,11 +10,13 @@
 //! fewer files, or has scanned its folder. Not every such change shows. So each peer is also asked
 //! once more after 2 s, and then at growing intervals.
 //!
-//! [`Fetch`] is plain data and sends nothing. Each step costs O(log n) for n wanted chunks.
-//!
-//! When the queue is empty, each idle peer is asked for up to 1 MiB of the chunks that others have
-//! owed for 1 s (NODE-35).
+//! [`Fetch`] is plain data and sends nothing. Each step costs O(log n) for n wanted chunks. `choosing`
+//! decides who is asked, `swarm` follows the peers that fetch the same chunks, and `owing` measures
+//! each peer.
 
+mod choosing;
+mod owing;
+mod swarm;
 mod window;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -26,6 +28,8 @@ use cs_proto::wire::MAX_IDS;
 
 use crate::base::context::at_the_latest;
 use crate::base::holders::{Holders, Need};
+use owing::Owing;
+use swarm::Others;
 use window::Window;
 
 pub(crate) use window::allowed as allowed_window;
@@ -41,18 +45,11 @@ const MAX_OWED: usize = 2 * MAX_IDS;
 /// what it owes.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// When nothing else is left to ask for, idle peers are asked for chunks that another peer has owed
-/// for this time.
+/// A chunk that a peer has owed for this time is late. Other peers may then be asked for it too.
 const LATE: Duration = Duration::from_secs(1);
-
-/// The most bytes of late chunks that an idle peer is asked for at once.
-const TAKEN_OVER: u64 = 1 << 20;
 
 /// An edit that needs no more bytes than this is small. It does not wait for large files.
 const SMALL: u64 = ChunkRef::MAX_LEN as u64;
-
-/// How many times all peers are asked for a chunk before it is parked.
-const ROUNDS: u32 = 3;
 
 /// How long a chunk is parked at first. The time then grows fourfold, up to [`LONGEST_REST`].
 const FIRST_REST: Duration = Duration::from_secs(2);
@@ -76,6 +73,9 @@ struct Wanted {
     /// Whether a peer was too busy to send the chunk. The next peer must not refuse it for that
     /// reason.
     is_urgent: bool,
+    /// Whether it belongs to a small edit.
+    is_small: bool,
+    swarm: Others,
     rounds: u32,
     /// How long the chunk was last parked. Zero if there was a reason to ask again since then.
     rest: Duration,
@@ -88,6 +88,10 @@ enum State {
         of: NodeId,
         at: Duration,
     },
+    /// It waits until a peer offers it, or until one that has offered it has room.
+    Awaited {
+        since: Duration,
+    },
     /// All peers refused it. It waits for [`Fetch::retry`], or until this time.
     Parked {
         until: Duration,
@@ -98,9 +102,6 @@ enum State {
 /// may have them too. One request has at most [`MAX_IDS`].
 pub(crate) type Asks = Vec<(NodeId, Vec<(OpId, [u8; 32])>, bool)>;
 
-/// Requested chunks, grouped by peer, and by whether other peers may have them too.
-type Grouped = BTreeMap<(NodeId, bool), Vec<(OpId, [u8; 32])>>;
-
 /// The chunks that a space still needs.
 #[derive(Debug, Default)]
 pub(crate) struct Fetch {
@@ -108,7 +109,15 @@ pub(crate) struct Fetch {
     queue: VecDeque<[u8; 32]>,
     /// Queued chunks of small edits. They go before all others.
     small: VecDeque<[u8; 32]>,
+    /// The chunks that peers owe. Some may have returned to the queue since.
+    asked: BTreeSet<[u8; 32]>,
+    /// Chunks of small edits whose peer has stopped sending.
+    late: Vec<[u8; 32]>,
     peers: BTreeMap<NodeId, Owing>,
+    /// The peers in the local network.
+    pub(crate) near: BTreeSet<NodeId>,
+    /// The bytes that have arrived in all, and when the last ones did.
+    received: (u64, Duration),
     pub(crate) holders: Holders,
     bytes: u64,
     /// Bytes that have arrived and are not on disk yet.
@@ -130,6 +139,11 @@ impl Wanted {
         }
     }
 
+    /// Whether a peer that is asked may not leave the chunk to others.
+    fn must_come_from(&self, peer: &NodeId) -> bool {
+        self.is_small || self.swarm.passed_by.contains(peer) || self.swarm.offered_by.contains(peer)
+    }
+
     fn is_parked(&self) -> bool {
         matches!(self.state, State::Parked { .. })
     }
@@ -141,47 +155,18 @@ impl Wanted {
         now + self.rest
     }
 
-    /// Notes that a peer may have the chunk now. Returns whether it was parked, and so must be put
-    /// back into the queue.
+    /// Notes that a peer may have the chunk now. Returns whether it was parked or awaited, and so must
+    /// be put back into the queue.
     fn unpark(&mut self) -> bool {
-        let was_parked = self.is_parked();
+        let was_parked = matches!(self.state, State::Parked { .. } | State::Awaited { .. });
         if !std::mem::take(&mut self.rest).is_zero() {
-            self.rounds = 0;
+            (self.rounds, self.is_urgent) = (0, false);
             self.refused.clear();
         }
         if was_parked {
             self.state = State::Queued;
         }
         was_parked
-    }
-}
-
-/// The chunks that a peer owes.
-#[derive(Debug, Default)]
-struct Owing {
-    bytes: u64,
-    chunks: usize,
-    window: Window,
-    /// When the last chunk came from it.
-    heard_at: Duration,
-    /// The time of the latest request that it has answered.
-    answered: Duration,
-    /// Whether a request to the peer was overdue. Other peers are asked first until it sends a
-    /// chunk.
-    is_silent: bool,
-}
-
-impl Owing {
-    fn add(&mut self, len: u32) {
-        self.bytes += u64::from(len);
-        self.chunks += 1;
-    }
-
-    /// Returns when the request from `asked_at` is overdue. A slow peer gets more time with each
-    /// chunk that it sends. But one that answers much later requests has lost this one.
-    fn overdue_at(&self, asked_at: Duration) -> Duration {
-        let is_lost = asked_at + PATIENCE <= self.answered;
-        PATIENCE + if is_lost { asked_at } else { asked_at.max(self.heard_at) }
     }
 }
 
@@ -196,6 +181,7 @@ impl Fetch {
                     wanted.others.push(version);
                 }
                 let was_parked = wanted.unpark();
+                wanted.is_small |= bytes <= SMALL;
                 if bytes <= SMALL && wanted.state == State::Queued {
                     // The chunk may be in both queues now. The second entry is skipped, since the
                     // chunk is requested by then.
@@ -214,6 +200,8 @@ impl Fetch {
                 second: None,
                 refused,
                 is_urgent: false,
+                is_small: bytes <= SMALL,
+                swarm: Others::default(),
                 rounds: 0,
                 rest: Duration::ZERO,
             };
@@ -228,15 +216,21 @@ impl Fetch {
     /// written to disk.
     pub(crate) fn arrived(&mut self, now: Duration, from: NodeId, id: &[u8; 32]) -> bool {
         let peer = self.peers.entry(from).or_default();
-        (peer.heard_at, peer.is_silent) = (now, false);
+        let before = std::mem::replace(&mut peer.heard_at, now);
+        peer.is_silent = false;
         let Some(wanted) = self.wanted.remove(id) else { return false };
-        if let State::Asked { at, .. } = wanted.state {
+        if let State::Asked { of, at } = wanted.state {
             peer.answered = peer.answered.max(at);
             peer.window.arrived(now, at, wanted.len);
+            if of == from {
+                peer.measure(wanted.len, now.saturating_sub(at.max(before)));
+            }
         }
         if self.wanted.is_empty() {
-            self.peers.values_mut().for_each(|peer| peer.window.rest());
+            self.peers.values_mut().for_each(Owing::rest);
         }
+        self.asked.remove(id);
+        self.received = (self.received.0 + u64::from(wanted.len), now);
         self.bytes -= u64::from(wanted.len);
         self.unwritten += u64::from(wanted.len);
         self.release_all(&wanted);
@@ -280,6 +274,8 @@ impl Fetch {
     pub(crate) fn refused(&mut self, now: Duration, by: NodeId, id: &[u8; 32]) {
         let Some(wanted) = self.wanted.get_mut(id) else { return };
         wanted.refused.insert(by);
+        wanted.swarm.forget(&by);
+        self.peers.entry(by).and_modify(|owing| owing.is_silent = false);
         self.not_sent(now, by, id);
     }
 
@@ -302,7 +298,7 @@ impl Fetch {
             Some(of) => wanted.state = State::Asked { of, at },
             None => {
                 wanted.state = State::Queued;
-                self.queue.push_back(*id);
+                if wanted.is_small { &mut self.small } else { &mut self.queue }.push_back(*id);
             }
         }
         self.release(by, len);
@@ -319,6 +315,7 @@ impl Fetch {
             self.wanted.iter().filter(|(_, wanted)| owed(wanted)).map(|(id, _)| *id).collect();
         owed.iter().for_each(|id| self.not_sent(now, peer, id));
         self.peers.remove(&peer);
+        self.requeue_awaited();
     }
 
     /// Notes that a second peer is asked for a chunk, since the first one is unusually late.
@@ -329,7 +326,7 @@ impl Fetch {
         };
         wanted.second = Some(peer);
         self.peers.entry(peer).or_default().add(wanted.len);
-        vec![(peer, vec![(wanted.version, id)], true)]
+        vec![(peer, vec![(wanted.version, id)], !wanted.must_come_from(&peer))]
     }
 
     /// Returns when to call [`Fetch::expire`] and [`Holders::late`].
@@ -337,31 +334,46 @@ impl Fetch {
         self.expire_at.into_iter().chain(self.holders.timeout()).min()
     }
 
-    /// Requeues the chunks that are overdue, or were parked for long enough.
+    /// Requeues the chunks that are overdue, or have waited for long enough.
     pub(crate) fn expire(&mut self, now: Duration) {
         if self.expire_at.take_if(|at| *at <= now).is_none() {
             return;
         }
-        let mut released = Vec::new();
+        let (mut released, mut is_under_way) = (Vec::new(), false);
+        self.late.clear();
         for (id, wanted) in &mut self.wanted {
             let due_at = match wanted.state {
                 State::Queued => continue,
                 State::Asked { of, at } => self.peers.entry(of).or_default().overdue_at(at),
+                State::Awaited { since } => since.max(self.received.1) + PATIENCE,
                 State::Parked { until } => until,
             };
             if due_at > now {
                 at_the_latest(&mut self.expire_at, due_at.max(now + SEARCH_INTERVAL));
+                is_under_way |= !wanted.is_parked();
+                if let (State::Asked { of, at }, true) = (wanted.state, wanted.is_small) {
+                    at_the_latest(&mut self.expire_at, now + SEARCH_INTERVAL);
+                    self.late.extend((at.max(self.peers[&of].heard_at) + LATE <= now).then_some(*id));
+                }
                 continue;
             }
             self.queue.push_back(*id);
-            if let State::Asked { of, .. } = std::mem::replace(&mut wanted.state, State::Queued) {
-                self.peers.entry(of).or_default().is_silent = true;
-                self.holders.drop(&Need::Chunk(*id));
-                let asked = [Some(of), wanted.second.take()].into_iter().flatten();
-                released.extend(asked.map(|of| (of, wanted.len)));
+            match std::mem::replace(&mut wanted.state, State::Queued) {
+                State::Asked { of, .. } => {
+                    self.peers.entry(of).or_default().is_silent = true;
+                    self.holders.drop(&Need::Chunk(*id));
+                    let asked = [Some(of), wanted.second.take()].into_iter().flatten();
+                    released.extend(asked.map(|of| (of, wanted.len)));
+                }
+                // The peers that have promised it may all wait for each other.
+                State::Awaited { .. } => (wanted.swarm.is_promised, wanted.is_urgent) = (false, true),
+                State::Queued | State::Parked { .. } => {}
             }
         }
         released.into_iter().for_each(|(of, len)| self.release(of, len));
+        if is_under_way {
+            self.review_spared(now);
+        }
     }
 
     /// Notes that no peer owes a chunk any more.
@@ -433,7 +445,7 @@ impl Fetch {
         released.into_iter().for_each(|(of, len)| self.release(of, len));
     }
 
-    /// Puts all parked chunks back into the queue, after a new peer or a new edit.
+    /// Puts all parked and awaited chunks back into the queue, after a new peer or a new edit.
     pub(crate) fn retry(&mut self) {
         for (id, wanted) in &mut self.wanted {
             if wanted.unpark() {
@@ -442,110 +454,14 @@ impl Fetch {
         }
     }
 
-    #[cfg(test)]
-    fn assign(&mut self, now: Duration, peers: &[NodeId]) -> Asks {
-        self.assign_within(now, peers, |_| WINDOW)
+    /// Returns one parked chunk of each version that has some.
+    pub(crate) fn lost(&self) -> BTreeMap<OpId, [u8; 32]> {
+        self.wanted.iter().filter(|(_, it)| it.is_parked()).map(|(id, it)| (it.version, *id)).collect()
     }
 
-    /// Fills the windows of `peers` from the queue. Silent peers come last. `window` returns a
-    /// peer's window in bytes, which must be above 0.
-    pub(crate) fn assign_within(
-        &mut self,
-        now: Duration,
-        peers: &[NodeId],
-        window: impl Fn(&NodeId) -> u64,
-    ) -> Asks {
-        let mut asks: Grouped = BTreeMap::new();
-        self.is_alone = peers.is_empty();
-        let mut looked_at = self.small.len() + self.queue.len();
-        while looked_at > 0 && !peers.is_empty() {
-            looked_at -= 1;
-            let is_small = !self.small.is_empty();
-            let Some(id) = self.small.pop_front().or_else(|| self.queue.pop_front()) else { break };
-            let Some(wanted) = self.wanted.get_mut(&id) else { continue };
-            if wanted.state != State::Queued {
-                continue;
-            }
-            if peers.iter().all(|p| wanted.refused.contains(p)) {
-                wanted.refused.clear();
-                wanted.name_next_version();
-                wanted.rounds += 1;
-                if wanted.rounds >= ROUNDS {
-                    at_the_latest(&mut self.expire_at, wanted.park(now));
-                    self.parked.insert(wanted.version);
-                    self.parked.extend(&wanted.others);
-                    continue;
-                }
-            }
-            let able: Vec<NodeId> = peers.iter().filter(|p| !wanted.refused.contains(p)).copied().collect();
-            let len = u64::from(wanted.len);
-            let is_silent = |p: &NodeId| self.peers.get(p).is_some_and(|owing| owing.is_silent);
-            let all_silent = able.iter().all(is_silent);
-            let has_room = |p: &NodeId| {
-                let (bytes, chunks) = self.peers.get(p).map_or((0, 0), |owing| (owing.bytes, owing.chunks));
-                let held = bytes + self.unwritten;
-                held == 0 || held + len <= window(p) && chunks < MAX_OWED
-            };
-            let ready: Vec<NodeId> =
-                able.iter().filter(|p| has_room(p) && is_silent(p) == all_silent).copied().collect();
-            if able.is_empty() {
-                self.queue.push_back(id);
-                continue;
-            }
-            let Some(of) = self.holders.choose(now, Need::Chunk(id), &ready, &able) else {
-                let queue = if is_small { &mut self.small } else { &mut self.queue };
-                queue.push_front(id);
-                break;
-            };
-            self.peers.entry(of).or_default().add(wanted.len);
-            wanted.state = State::Asked { of, at: now };
-            at_the_latest(&mut self.expire_at, now + PATIENCE);
-            let has_others = able.len() > 1 && !wanted.is_urgent;
-            asks.entry((of, has_others)).or_default().push((wanted.version, id));
-        }
-        if self.small.is_empty() && self.queue.is_empty() {
-            self.take_over(now, peers, window, &mut asks);
-        }
-        // Splits the requests, so that none has more than `MAX_IDS` chunks.
-        let requests = asks.into_iter().flat_map(|((of, has_others), all)| {
-            all.chunks(MAX_IDS).map(|some| (of, some.to_vec(), has_others)).collect::<Vec<_>>()
-        });
-        requests.collect()
-    }
-
-    /// Asks idle peers for some chunks that slower peers owe. Otherwise the last chunks of a
-    /// transfer would come from the slowest peer.
-    fn take_over(
-        &mut self,
-        now: Duration,
-        peers: &[NodeId],
-        window: impl Fn(&NodeId) -> u64,
-        asks: &mut Grouped,
-    ) {
-        if self.peers.values().all(|owing| owing.chunks == 0) {
-            // The search would go through all parked chunks for nothing.
-            return;
-        }
-        for peer in peers {
-            let owing = self.peers.entry(*peer).or_default();
-            if owing.bytes > 0 || owing.is_silent {
-                continue;
-            }
-            let most = window(peer).min(TAKEN_OVER);
-            for (id, wanted) in &mut self.wanted {
-                let is_late =
-                    matches!(wanted.state, State::Asked { of, at } if of != *peer && at + LATE <= now);
-                if !is_late || wanted.second.is_some() || wanted.refused.contains(peer) {
-                    continue;
-                }
-                wanted.second = Some(*peer);
-                owing.add(wanted.len);
-                asks.entry((*peer, true)).or_default().push((wanted.version, *id));
-                if owing.bytes >= most || owing.chunks >= MAX_OWED {
-                    break;
-                }
-            }
-        }
+    /// Whether a peer owes chunks, or has sent some since this time.
+    pub(crate) fn is_source(&self, peer: &NodeId, since: Duration) -> bool {
+        self.peers.get(peer).is_some_and(|owing| owing.chunks > 0 || owing.heard_at > since)
     }
 
     /// Whether a chunk is wanted and not parked.

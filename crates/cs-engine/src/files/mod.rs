@@ -7,7 +7,8 @@
 //!   permit, and `gate` sends no change to the folder without one. `parking` sets a path aside
 //!   until its reason to wait changes.
 //! - **Versions of others**: `updates` plans the paths that are not parked. The folder names the
-//!   chunks that it lacks, and `transfers` and `fetch` ask peers for them.
+//!   chunks that it lacks, and `transfers` and `fetch` ask peers for them. `search` finds a distant
+//!   device that has them.
 //! - **Concurrent versions**: `merging` merges them, and lets them follow renames.
 //! - **Files that belong together**: `groups` changes the files of a database or repository at once.
 //! - **Local edits**: `edits` finds whether a change needs an operation, and `rollbacks` whether it
@@ -36,6 +37,7 @@ pub(crate) mod plan;
 pub(crate) mod reader;
 pub(crate) mod reasons;
 mod rollbacks;
+pub(crate) mod search;
 pub(crate) mod selection;
 pub(crate) mod serving;
 mod transfers;

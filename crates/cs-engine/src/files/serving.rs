@@ -1,17 +1,27 @@
-//! Sends chunks of files to peers that ask for them (NODE-5).
+//! Sends chunks of files to peers that ask for them (NODE-5), or tells them who else will (NODE-114).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
+use cs_folder::ChunkId;
 use cs_identity::{BlindPath, NodeId, OpId, Rights, SpaceId};
-use cs_proto::wire::{ABILITY_COMPRESSION, MAX_IDS, Message, split_pairs};
+use cs_proto::wire::{ABILITY_COMPRESSION, ABILITY_SWARM, Frame, MAX_IDS, Message, Swarm, split_pairs};
 use cs_shard::ReadQueue;
 use cs_transport::wire::Lane;
+use minicbor::bytes::ByteVec;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::files::fetch::Fetch;
 use crate::files::gate::Instruction;
 use crate::replica::Replica;
-use crate::replica::replication::Links;
+use crate::replica::replication::{Link, Links};
+
+/// For this long, and for so many chunks, a device remembers to whom it has given them.
+const GIVEN: (Duration, usize) = (Duration::from_secs(60), 1 << 14);
+
+/// The most chunks that one peer is told of when they arrive.
+const MAX_LACKS: usize = 1 << 18;
 
 /// Serves the chunks of a folder. Each link lists the reads for its peer.
 #[derive(Debug, Default)]
@@ -19,6 +29,11 @@ pub(crate) struct Uploads {
     queue: ReadQueue,
     bytes_sent: u64,
     actions: Vec<Action>,
+    /// Who has got a chunk that it could have asked other devices for, and when.
+    given: BTreeMap<ChunkId, NodeId>,
+    given_at: VecDeque<(Duration, ChunkId)>,
+    /// Chunks that have arrived, by the peers that lack them and do not know that yet.
+    offers: BTreeMap<NodeId, Vec<ChunkId>>,
 }
 
 #[derive(Debug)]
@@ -35,6 +50,7 @@ pub(crate) enum Action {
 /// What decides whether a chunk can be served.
 pub(crate) struct View<'a> {
     pub(crate) replica: &'a Replica,
+    pub(crate) fetch: &'a Fetch,
     pub(crate) is_folder_open: bool,
 }
 
@@ -43,7 +59,7 @@ impl Uploads {
     /// soon as it is read.
     pub(crate) fn on_want_chunks(
         &mut self,
-        cx: &Context,
+        cx: &mut Context,
         view: &View<'_>,
         links: &mut Links,
         from: NodeId,
@@ -51,30 +67,63 @@ impl Uploads {
         has_others: bool,
     ) -> Result<(), Fault> {
         let mut permitted: BTreeMap<OpId, bool> = BTreeMap::new();
+        let (mut later, mut passed_on) = (Vec::new(), Vec::new());
+        self.forget_given(cx.now);
         for (version, id) in split_pairs(pairs) {
             let version = OpId::from_bytes(version);
             let allowed =
                 *permitted.entry(version).or_insert_with(|| may_read(cx, view.replica, &from, &version));
+            let is_given = self.given.get(&id).is_some_and(|to| *to != from && links.contains_key(to));
             let Some(link) = links.get_mut(&from) else { return Ok(()) };
-            if !allowed || !view.is_folder_open {
-                self.refuse(from, id, false);
-                continue;
-            }
-            if link.serving.len() >= 4 * MAX_IDS {
-                return Err(Fault::Flood);
-            }
+            let shares = has_others && swarms(link);
             // A peer repeats a request after a long wait. It gets only one answer.
             if link.serving.contains_key(&id) {
                 continue;
-            }
-            if !self.queue.admit(cx.now, has_others) {
+            } else if !allowed || !view.is_folder_open {
+                note_lack(link, id);
+                self.refuse(from, id, false);
+            } else if view.fetch.is_coming(&id) && note_lack(link, id) {
+                if shares { later.push(id) } else { self.refuse(from, id, false) }
+            } else if shares && is_given {
+                passed_on.push(id);
+            } else if link.serving.len() >= 4 * MAX_IDS {
+                return Err(Fault::Flood);
+            } else if self.queue.admit(cx.now, has_others) {
+                if shares && self.given.insert(id, from).is_none() {
+                    self.given_at.push_back((cx.now, id));
+                }
+                link.serving.insert(id, version);
+                self.actions.push(Action::Read(Instruction::serve(from, id, version)));
+            } else {
                 self.refuse(from, id, true);
-                continue;
             }
-            link.serving.insert(id, version);
-            self.actions.push(Action::Read(Instruction::serve(from, id, version)));
         }
+        tell(cx, view.replica.id, links.get(&from), Swarm::Later, &later);
+        tell(cx, view.replica.id, links.get(&from), Swarm::PassedOn, &passed_on);
         Ok(())
+    }
+
+    fn forget_given(&mut self, now: Duration) {
+        let too_many = self.given_at.len().saturating_sub(GIVEN.1);
+        let too_old = self.given_at.partition_point(|(at, _)| *at + GIVEN.0 <= now);
+        self.given_at.drain(..too_many.max(too_old)).for_each(|(_, id)| _ = self.given.remove(&id));
+    }
+
+    /// Notes a chunk that has arrived here. Returns whether a peer lacks it.
+    pub(crate) fn arrived(&mut self, links: &mut Links, id: ChunkId) -> bool {
+        for (peer, link) in links.iter_mut() {
+            if link.lacks.remove(&id) {
+                self.offers.entry(*peer).or_default().push(id);
+            }
+        }
+        !self.offers.is_empty()
+    }
+
+    /// Tells the peers which of the chunks that they lack have arrived.
+    pub(crate) fn send_offers(&mut self, cx: &mut Context, space: SpaceId, links: &Links) {
+        for (peer, ids) in std::mem::take(&mut self.offers) {
+            tell(cx, space, links.get(&peer), Swarm::Here, &ids);
+        }
     }
 
     /// Refuses the chunks that the folder was asked to read, after it failed or was opened again.
@@ -100,7 +149,11 @@ impl Uploads {
         if link.serving.remove(&id).is_some() {
             self.queue.finish(cx.now, 1);
         }
-        let Some(data) = data else { return self.refuse(to, id, false) };
+        let Some(data) = data else {
+            self.given.remove(&id);
+            note_lack(link, id);
+            return self.refuse(to, id, false);
+        };
         self.bytes_sent += data.len() as u64;
         let message = Message::Chunk { space: space.into(), id: id.into(), data: Some(data), is_busy: None };
         if cx.compresses && link.can(ABILITY_COMPRESSION) {
@@ -125,6 +178,27 @@ impl Uploads {
 
     pub(crate) fn bytes_sent(&self) -> u64 {
         self.bytes_sent
+    }
+}
+
+/// Whether a peer takes part in swarms and searches.
+pub(super) fn swarms(link: &Link) -> bool {
+    link.can(ABILITY_SWARM) && link.rights.contains(Rights::READ)
+}
+
+/// Notes that a peer lacks a chunk. Returns whether it will be told when the chunk arrives.
+fn note_lack(link: &mut Link, id: ChunkId) -> bool {
+    let is_told = swarms(link) && link.lacks.len() < MAX_LACKS;
+    link.lacks.extend(is_told.then_some(id));
+    is_told
+}
+
+/// Sends a list of chunks. It takes the lane of refusals, so that an offer cannot overtake one.
+fn tell(cx: &mut Context, space: SpaceId, to: Option<&Link>, what: fn(ByteVec) -> Swarm, ids: &[ChunkId]) {
+    let Some(link) = to else { return };
+    for some in ids.chunks(MAX_IDS) {
+        let frame = Frame::Swarm { space: space.into(), what: what(some.concat().into()) };
+        cx.outbox.send(link.session, Lane::Control, frame.to_bytes());
     }
 }
 

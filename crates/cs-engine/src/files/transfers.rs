@@ -44,6 +44,7 @@ impl Transfers {
         let peers: Vec<NodeId> =
             links.iter().filter(may_serve).map(|(peer, _)| *peer).chain(keepers).collect();
         self.fetch.holders.seed_with(|| cx.random());
+        self.fetch.near = links.iter().filter(|(_, link)| link.is_near).map(|(peer, _)| *peer).collect();
         // Keepers answer in bursts, which say little about the paths to them.
         let needed = |peer: &NodeId| if Some(*peer) == keepers { WINDOW } else { self.fetch.window_of(peer) };
         let windows: BTreeMap<NodeId, u64> = peers
@@ -62,6 +63,11 @@ impl Transfers {
     /// Plans more requests if a window has room.
     pub(crate) fn ask_soon(&mut self) {
         self.is_ask_due |= self.fetch.is_worth_asking();
+    }
+
+    /// Plans more requests and offers.
+    pub(crate) fn offer_soon(&mut self) {
+        self.is_ask_due = true;
     }
 
     /// Notes a chunk that arrived. Returns `false` if nobody asked for it.

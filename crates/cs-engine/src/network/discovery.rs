@@ -2,19 +2,20 @@
 //!
 //! Addresses come from the DHT, the local network, hellos of peers, invitations, and earlier runs.
 //! All members of this device's spaces are wanted, and so are its hubs. A wanted peer is dialled
-//! until it is connected. The wait between attempts grows from 1 s to 60 s, and ends early when a
-//! new address is found. The DHT is searched at the same time, since a known address may be out of
-//! date. It is searched less often for a peer that stays away: that peer dials when it is back.
+//! until it is connected. `redialling` decides when, and a new address ends the wait.
+//! The DHT is searched at the same time, since a known address may be out of date. It is searched less
+//! often for a peer that stays away: that peer dials when it is back.
 //!
 //! This node also publishes its own addresses and hubs in the DHT, and the rendezvous keys of its
 //! open codes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use cs_dht::{Contact, Dht, LookupId, Mode};
 use cs_identity::{NodeId, Signed};
+use cs_transport::mapping::is_global;
 
 use crate::base::config::Config;
 use crate::base::connectivity::Network;
@@ -26,14 +27,12 @@ use crate::network::contacts;
 use crate::network::dht::Asked;
 use crate::network::hubs::{self, Hubs};
 use crate::network::public_hubs::PublicHubs;
+use crate::network::redialling::Attempts;
 
 const NETWORK: &[u8] = b"dht/network";
 
-/// The wait after the first dial that failed. It doubles with each failure.
-const FIRST_WAIT: Duration = Duration::from_secs(1);
-
-/// The longest wait between two dials of one peer.
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+/// The first and the longest wait between two searches in the DHT for a peer that is being dialled.
+const LOOK_WAIT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// A new member of a space is sought only after this time. It dials all members itself.
 const NEWCOMER_WAIT: Duration = Duration::from_secs(5);
@@ -68,8 +67,7 @@ struct Known {
     /// The hubs that its record names.
     hubs: Vec<Contact>,
     dialling: bool,
-    wait: Duration,
-    next_at: Duration,
+    attempts: Attempts,
     lookup: bool,
     /// When the DHT is searched again while the peer is being dialled. The search is repeated
     /// because the last answer may be from before the peer moved.
@@ -132,6 +130,8 @@ pub(crate) struct Discovery {
     /// When the record of each offered code is signed again.
     pub(super) renewals: BTreeMap<[u8; 32], Duration>,
     save_at: Duration,
+    /// The earliest time at which an absent peer is dialled.
+    budget_at: Duration,
 }
 
 impl Discovery {
@@ -190,6 +190,7 @@ impl Discovery {
             codes_at: None,
             renewals: BTreeMap::new(),
             save_at: cx.now + SAVE_INTERVAL,
+            budget_at: cx.now,
         };
         if !discovery.hubs.relays(cx.me).is_empty() {
             discovery.tell_relays(cx);
@@ -236,9 +237,32 @@ impl Discovery {
     pub(crate) fn network_changed(&mut self, cx: &mut Context, addrs: Vec<SocketAddr>) {
         self.addrs = self.mapped.into_iter().chain(addrs).collect();
         self.dht.rejoin(cx.now);
-        self.known.values_mut().for_each(|known| known.absence = None);
+        self.redial_all();
         self.announce_soon(cx.now);
         self.seek_hubs(cx);
+    }
+
+    /// Dials all peers again, after a sign that this node was the one that was away.
+    fn redial_all(&mut self) {
+        self.known.values_mut().for_each(|known| known.absence = None);
+        let absent = self.known.values_mut().filter(|known| known.attempts.is_absent());
+        absent.for_each(|known| known.attempts = Attempts::default());
+    }
+
+    /// Whether an address is in a local network, as far as it shows that.
+    pub(crate) fn is_near(&self, addr: SocketAddr) -> bool {
+        let is_in_network = |own: &SocketAddr| match (own.ip(), addr.ip()) {
+            (IpAddr::V6(own), IpAddr::V6(other)) => own.segments()[..4] == other.segments()[..4],
+            _ => false,
+        };
+        !is_global(addr.ip()) || self.addrs.iter().any(is_in_network)
+    }
+
+    /// Notes that a peer has announced itself in the local network.
+    pub(crate) fn heard_of(&mut self, peer: &NodeId) {
+        if let Some(known) = self.known.get_mut(peer).filter(|known| known.attempts.is_absent()) {
+            known.attempts = Attempts::default();
+        }
     }
 
     /// Adds hubs that an invitation or the network's configuration names.
@@ -305,9 +329,10 @@ impl Discovery {
             if has_same_spaces
                 && self.circles.iter().any(|it| it.contains(peer) && !it.is_disjoint(&self.wanted))
             {
-                self.known
-                    .entry(*peer)
-                    .or_insert_with(|| Known { next_at: cx.now + NEWCOMER_WAIT, ..Known::default() });
+                self.known.entry(*peer).or_insert_with(|| Known {
+                    attempts: Attempts::after(cx.now, NEWCOMER_WAIT),
+                    ..Known::default()
+                });
             }
             // The addresses may be from before the peer was wanted, as with a device that has just
             // joined. They are stored now, to survive a restart.
@@ -327,8 +352,7 @@ impl Discovery {
         }
         known.addrs.splice(0..0, fresh.iter().copied());
         known.addrs.truncate(MAX_ADDRS);
-        known.wait = Duration::ZERO;
-        known.next_at = cx.now;
+        known.attempts = Attempts::default();
         let joins_a_dial = known.dialling;
         if self.wanted.contains(&peer) {
             contacts::keep_addrs(cx, &peer, &known.addrs);
@@ -360,10 +384,15 @@ impl Discovery {
     pub(crate) fn connected(&mut self, cx: &mut Context, peer: NodeId, addr: SocketAddr) {
         self.connected.insert(peer);
         let known = self.known.entry(peer).or_default();
-        (known.dialling, known.wait, known.look_wait) = (false, Duration::ZERO, Duration::ZERO);
+        // An absent peer that has not dialled first was cut off from this node, and others may have been too.
+        let was_cut_off = known.dialling && known.attempts.is_absent();
+        (known.dialling, known.attempts, known.look_wait) = Default::default();
         if let Some((since, _)) = known.lost.take().filter(|(_, lost)| !lost.contains(&addr)) {
             cx.troubles.begin(since, Trouble::Address, Of::Peer(peer));
             cx.healed(Trouble::Address, Of::Peer(peer));
+        }
+        if was_cut_off {
+            self.redial_all();
         }
         self.dht.introduce(cx.now, &Contact { id: peer, addrs: vec![addr] });
         self.home_changed(cx, &peer);
@@ -380,7 +409,8 @@ impl Discovery {
     pub(crate) fn disconnected(&mut self, cx: &mut Context, peer: NodeId) {
         self.connected.remove(&peer);
         let known = self.known.entry(peer).or_default();
-        (known.next_at, known.absence) = (cx.now + FIRST_WAIT, None);
+        known.absence = None;
+        known.attempts.failed(cx.now);
         self.home_changed(cx, &peer);
         self.served_by(cx, peer, Vec::new());
     }
@@ -389,8 +419,7 @@ impl Discovery {
     pub(crate) fn dial_failed(&mut self, cx: &mut Context, peer: NodeId) {
         let known = self.known.entry(peer).or_default();
         known.dialling = false;
-        known.wait = (known.wait * 2).clamp(FIRST_WAIT, LONGEST_WAIT);
-        known.next_at = cx.now + known.wait;
+        known.attempts.failed(cx.now);
         if !known.addrs.is_empty() {
             known.lost.get_or_insert_with(|| (cx.now, known.addrs.clone()));
         }
@@ -442,7 +471,7 @@ impl Discovery {
         if known.lookup || !self.dht.has_contacts() {
             return;
         }
-        known.look_wait = (known.look_wait * 2).clamp(FIRST_WAIT, LONGEST_WAIT);
+        known.look_wait = (known.look_wait * 2).clamp(LOOK_WAIT.0, LOOK_WAIT.1);
         known.look_at = cx.now + known.look_wait;
         if let Ok(lookup) = self.dht.find_peer(cx.now, peer) {
             known.lookup = true;
@@ -457,7 +486,8 @@ impl Discovery {
             Some(known) if known.lookup => Duration::MAX,
             Some(known) if known.dialling && has_dht => known.look_at,
             Some(known) if known.dialling => Duration::MAX,
-            Some(known) => known.next_at,
+            Some(known) if self.is_rationed(&peer) => known.attempts.due_at().max(self.budget_at),
+            Some(known) => known.attempts.due_at(),
             None => Duration::ZERO,
         });
         let own = [
@@ -507,18 +537,31 @@ impl Discovery {
         self.announce_at = self.announce_at.min(now);
     }
 
+    /// Whether a peer is absent, and is not one of this node's hubs.
+    fn is_rationed(&self, peer: &NodeId) -> bool {
+        self.known.get(peer).is_some_and(|known| known.attempts.is_absent())
+            && !self.hubs.homes().any(|hub| hub.id == *peer)
+    }
+
     fn dial_wanted(&mut self, cx: &mut Context) {
         let may_have_moved = |known: &Known| known.dialling && !known.lookup && known.look_at <= cx.now;
         let moved: Vec<NodeId> =
             self.sought().filter(|peer| self.known.get(peer).is_some_and(may_have_moved)).collect();
         moved.into_iter().for_each(|peer| self.look_again(cx, peer));
-        let is_due = |known: &Known| !known.dialling && !known.lookup && known.next_at <= cx.now;
-        let due: Vec<NodeId> = self.sought().filter(|peer| self.known.get(peer).is_none_or(is_due)).collect();
-        for peer in due {
+        let is_due = |known: &Known| !known.dialling && !known.lookup && known.attempts.due_at() <= cx.now;
+        let due = self.sought().filter(|peer| self.known.get(peer).is_none_or(is_due));
+        let (absent, due): (Vec<NodeId>, Vec<NodeId>) = due.partition(|peer| self.is_rationed(peer));
+        let next = absent
+            .into_iter()
+            .filter(|_| self.budget_at <= cx.now)
+            .min_by_key(|peer| self.known[peer].attempts.turn());
+        if let Some(peer) = next {
+            self.budget_at = cx.now + self.known[&peer].attempts.cost();
+        }
+        for peer in due.into_iter().chain(next) {
             let of_hub = self.hubs.known().iter().find(|hub| hub.id == peer).map(|hub| hub.addrs.clone());
             let known = self.known.entry(peer).or_default();
-            known.wait = (known.wait * 2).clamp(FIRST_WAIT, LONGEST_WAIT);
-            known.next_at = cx.now + known.wait;
+            known.attempts.begin(cx.now);
             let mut addrs = known.addrs.clone();
             addrs.extend(of_hub.into_iter().flatten().filter(|addr| !known.addrs.contains(addr)));
             if !addrs.is_empty() {
@@ -553,8 +596,7 @@ impl Discovery {
             cs_dht::Event::Isolated => cx.trouble(Trouble::Table, Of::Me),
             cs_dht::Event::Bootstrapped { .. } => {
                 cx.healed(Trouble::Table, Of::Me);
-                // This node may have been the one that was away.
-                self.known.values_mut().for_each(|known| known.absence = None);
+                self.redial_all();
                 self.save(cx);
                 if self.codes_at.is_some() {
                     self.codes_at = Some(cx.now);

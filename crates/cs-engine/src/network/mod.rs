@@ -1,6 +1,7 @@
 //! Layer 6: finds peers, and keeps this node reachable. It knows no space.
 //!
 //! - `discovery` finds the addresses of peers, and decides when to dial them.
+//! - `redialling` limits the dials of peers that do not answer.
 //! - `announcing` publishes where this node is.
 //! - `dht` runs the lookups of `cosync dht`.
 //! - `hubs` chooses the hubs of this node. Hubs forward connection requests (*signals*) to it, and
@@ -16,5 +17,6 @@ pub(crate) mod dht;
 pub(crate) mod discovery;
 pub(crate) mod hubs;
 pub(crate) mod public_hubs;
+mod redialling;
 pub(crate) mod relays;
 pub(crate) mod reporting;

@@ -16,10 +16,12 @@ use std::time::Duration;
 
 use cs_identity::NodeId;
 use cs_proto::api::{Finding, Level, PathProblem};
+use cs_proto::wire::{ABILITY_TIME, Frame};
+use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
 use crate::base::troubles::{Of, Trouble};
-use crate::node::peers::Peers;
+use crate::node::peers::{Peer, Peers};
 use crate::replica::signer::WAITS_FOR_CLOCK;
 use crate::space::Space;
 use crate::space::spaces::Spaces;
@@ -31,6 +33,9 @@ const AHEAD_MS: i64 = 12 * 60 * 60 * 1000;
 /// The smallest difference that `doctor` reports. From here on, people notice wrong file times, and
 /// a wrong order of concurrent edits.
 const TOLD_MS: i64 = 2 * 60 * 1000;
+
+/// A clock that seems to be behind by this much is asked again. The message may only have been slow.
+const DOUBTED_MS: i64 = 1000;
 
 /// Connected members get the new time after the clock jumped by more than this.
 pub(crate) const JUMP_MS: u64 = 60 * 1000;
@@ -58,6 +63,29 @@ impl TheirClock {
 
 fn millis(span: Duration) -> i64 {
     i64::try_from(span.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// Asks a member for its time, if its clock seems to be behind.
+pub(crate) fn ask_if_behind(cx: &mut Context, peer: &mut Peer) {
+    let is_behind = peer.clock.is_some_and(|clock| clock.difference_ms(cx) >= DOUBTED_MS);
+    if is_behind && peer.abilities & ABILITY_TIME != 0 && peer.time_asked_at.is_none() {
+        peer.time_asked_at = Some(cx.now);
+        cx.outbox.send(peer.session, Lane::Control, Frame::Time { unix_ms: None }.to_bytes());
+    }
+}
+
+/// Answers a member's question for the time, or takes its answer. That was given at some moment since
+/// the question. The moment counts at which the two clocks agree best.
+pub(crate) fn on_time(cx: &mut Context, peer: &mut Peer, unix_ms: Option<u64>) {
+    let Some(clock) = &mut peer.clock else { return };
+    let Some(unix_ms) = unix_ms else {
+        let answer = Frame::Time { unix_ms: Some(cx.unix_ms()) };
+        return cx.outbox.send(peer.session, Lane::Control, answer.to_bytes());
+    };
+    if let Some(asked_at) = peer.time_asked_at.take() {
+        let least = TheirClock::new(cx, unix_ms);
+        *clock = TheirClock(least.0 + least.difference_ms(cx).clamp(0, millis(cx.now - asked_at)));
+    }
 }
 
 /// Checks whether this device's clock is ahead. When it is right again, waiting drafts are

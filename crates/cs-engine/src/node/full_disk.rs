@@ -17,6 +17,9 @@ pub(crate) fn is_question(call: &Call) -> bool {
     if let Call::Offers = call {
         return true;
     }
+    if let Call::Uses(query) = call {
+        return query.invitation.is_none();
+    }
     if let Call::Overwrites(query) = call {
         return !query.accept;
     }

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::wire::{
@@ -14,7 +15,8 @@ use cs_proto::wire::{
     ABILITY_HOLD, ABILITY_INTEREST, ABILITY_INTRODUCING, ABILITY_KEEPING, ABILITY_LOGS,
     ABILITY_PACKED_CHUNKS, ABILITY_PRESENCE, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY,
     ABILITY_SEVERAL_OBJECTS, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE,
-    ABILITY_SUCCESSION, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession, VERSION,
+    ABILITY_SUCCESSION, ABILITY_SWARM, ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose,
+    Refusal, Succession, VERSION,
 };
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -32,7 +34,7 @@ use crate::node::serving::places;
 use crate::node::sparing::Need;
 use crate::node::{Node, introductions, logs};
 use crate::replica::Replica;
-use crate::replica::replication::credentials;
+use crate::replica::replication::{Link, credentials};
 use crate::space::Space;
 use crate::space::guests::bridge;
 
@@ -49,6 +51,8 @@ pub(crate) struct Peer {
     pub(crate) abilities: u64,
     /// The clock of a member. `None` for peers that share no space with this device.
     pub(crate) clock: Option<TheirClock>,
+    /// When it was asked for its time, if the answer is still to come.
+    pub(crate) time_asked_at: Option<Duration>,
     /// The bytes that it has sent since they were last counted for `health`.
     pub(crate) received: u64,
     pub(crate) need: Need,
@@ -89,6 +93,7 @@ impl Node {
                 tags: Vec::new(),
                 abilities: 0,
                 clock: None,
+                time_asked_at: None,
                 received: 0,
                 need: Need::default(),
             },
@@ -133,6 +138,7 @@ impl Node {
 
     pub(crate) fn lan_peer(&mut self, peer: NodeId, addrs: Vec<SocketAddr>, codes: &[[u8; 8]]) {
         self.discovery.learn(&mut self.cx, peer, &addrs);
+        self.discovery.heard_of(&peer);
         let offers = |sought: &[u8; 32]| codes.iter().any(|code| sought.starts_with(code));
         self.candidate(peer, addrs, |sought| sought.as_ref().is_none_or(offers));
     }
@@ -165,6 +171,8 @@ impl Node {
             ABILITY_KEEPING
                 | ABILITY_BUILD
                 | ABILITY_PRESENCE
+                | ABILITY_SWARM
+                | ABILITY_TIME
                 | ABILITY_BUNDLES
                 | ABILITY_FREEING
                 | ABILITY_SPARE_KEYS
@@ -232,7 +240,9 @@ impl Node {
                 self.exchange.announce(&mut self.cx, space, peer, known);
                 continue;
             }
-            space.link_up(&mut self.cx, peer, *session, *abilities);
+            let mut link = Link::new(*session, *abilities, self.cx.me < peer, self.cx.now);
+            link.is_near = self.discovery.is_near(known.addr);
+            space.link_up(&mut self.cx, peer, link);
             builds::announce(&mut self.cx, known);
             if space.replica.members.rights_of(&self.cx, &peer).is_empty() {
                 credentials::tell_revoked(&mut self.cx, &space.replica, &space.links, peer);
@@ -266,6 +276,11 @@ impl Node {
             }
             Frame::Build { name } => {
                 builds::note(&mut self.cx, &self.spaces, &peer, &name);
+                Ok(())
+            }
+            Frame::Time { unix_ms } => {
+                self.peers.entry(peer).and_modify(|known| clocks::on_time(&mut self.cx, known, unix_ms));
+                clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
                 Ok(())
             }
             later => self.take_space_frame(peer, later),
@@ -308,6 +323,7 @@ impl Node {
                 if let Some(known) = self.peers.get_mut(&peer) {
                     // The clock of a revoked device counts no more.
                     known.clock = unix_ms.filter(|_| is_member).map(|it| TheirClock::new(&self.cx, it));
+                    clocks::ask_if_behind(&mut self.cx, known);
                 }
                 clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
                 if is_member {
@@ -391,6 +407,7 @@ impl Node {
                     (&signed, reached),
                 )?;
             }
+            Frame::Swarm { what, .. } => space.on_swarm(&mut self.cx, peer, what)?,
             Frame::HandOver { what, .. } => {
                 space.with_keepers(&mut self.cx, |keepers, cx, view, _| {
                     keepers.on_handover(cx, view, peer, what)

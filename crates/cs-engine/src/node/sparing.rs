@@ -51,9 +51,7 @@ impl Node {
             space.neighbours.judge_trial(&mut self.cx, is_transferring, |id| {
                 self.network.round_trip(self.peers.get(id)?.session)
             });
-            let (is_awaited, has_sources) =
-                (space.questions.lack_content(), !space.files.paths.has_stranded());
-            space.neighbours.choose(&self.cx, &space.replica, &space.links, is_awaited, has_sources);
+            space.choose_neighbours(&mut self.cx);
             if anchor != space.neighbours.anchor {
                 self.health_totals.place_soon(now);
             }
@@ -87,7 +85,9 @@ impl Node {
         let is_needed = !self.discovery.distant.contains(&id)
             || !self.joins.is_empty()
             || self.discovery.hubs.homes().any(|hub| hub.id == id);
-        let is_receiving = self.spaces.values().any(|space| space.files.transfers.fetch.bytes() > 0);
+        let since = now.saturating_sub(INTERVAL);
+        let is_receiving =
+            self.spaces.values().any(|space| space.files.transfers.fetch.is_source(&id, since));
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let need = &mut peer.need;
         need.unused_since = (!is_needed).then(|| need.unused_since.unwrap_or(now));

@@ -40,6 +40,8 @@ impl Space {
         typed: Option<&Typed>,
         value: &Json,
     ) -> Result<bool, Fault> {
+        let former = typed.is_none().then(|| self.documents.former_kinds(cx, &self.replica, path)).flatten();
+        let typed = typed.or(former.as_ref());
         let (may_sign, schema) = (self.may_sign(cx), typed.map(Typed::schema).unwrap_or_default());
         let put = |tx: &mut Transaction<'_>, root| match value.is_null() && tx.value(&root).is_none() {
             // To `merge`, a document without a value is equal to `null`.
@@ -119,8 +121,8 @@ impl Space {
             self.documents.note_changed(path);
             return Ok(());
         }
-        let document = self.documents.document(cx, &self.replica, path)?.clone();
-        let mut survivors = self.documents.survivors(cx, &self.replica, path, (&document, places))?;
+
+        let mut survivors = self.documents.survivors(cx, &self.replica, path, places)?;
         survivors.retain(|survivor| survivor.editor == cx.me);
         self.edit(cx, path, "", |tx, _| survivors.iter().try_for_each(|survivor| survivor.complete(tx)))?;
         // The records of lists in these places are new elements now, and have the edits of the old.

@@ -59,6 +59,7 @@ impl Space {
                 }
                 self.files.uploads.refuse_unread(&mut self.links);
                 self.serve(cx);
+                self.resume_questions(cx);
             }
             Event::Dirty { scope } => self.tell_folder(cx, Instruction::scan(scope)),
             Event::PutOff { paths } => self.files.put_off = paths,
@@ -117,6 +118,7 @@ impl Space {
         self.serve(cx);
         self.replica.forget_signed_drafts(cx);
         self.files.opened(cx, &mut self.tree);
+        self.resume_questions(cx);
         if !self.waits_to_look(cx) {
             self.begin_first_scan(cx);
         }
@@ -128,9 +130,11 @@ impl Space {
             let to = Channels { replica: &self.replica, links: &self.links, files: &self.files };
             self.checks.take_own_chunk(cx, &to, &id, data.as_deref());
             self.take_own_chunk(cx, id, data);
-        } else {
+        } else if self.links.contains_key(&peer) {
             self.files.uploads.send_chunk(cx, &mut self.links, self.id, peer, id, data);
             self.serve(cx);
+        } else if data.is_some() {
+            self.search.found_here(cx, (self.id, &self.links), peer, &id);
         }
     }
 
@@ -269,6 +273,7 @@ impl Space {
 
     /// Asks peers for the chunks that are wanted. All connected keepers together count as one peer.
     pub(crate) fn ask_for_chunks(&mut self, cx: &mut Context) {
+        self.files.uploads.send_offers(cx, self.id, &self.links);
         let keepers = self.keepers.as_peer(&self.replica, &self.links);
         let Some(asks) = self.files.transfers.assign(cx, &self.links, keepers) else { return };
         self.send_asks(cx, asks);
@@ -332,6 +337,9 @@ impl Space {
                         self.files.transfers.fetch.written(data.len() as u64);
                     }
                     self.tell_folder(cx, Instruction::write_chunks(vec![(from, id, data)]));
+                    if self.files.is_open() && self.files.uploads.arrived(&mut self.links, id) {
+                        self.files.transfers.offer_soon();
+                    }
                 }
             }
         }
@@ -346,7 +354,8 @@ impl Space {
         pairs: &[u8],
         has_others: bool,
     ) -> Result<(), Fault> {
-        let view = serving::View { replica: &self.replica, is_folder_open: self.files.is_open() };
+        let (fetch, is_folder_open) = (&self.files.transfers.fetch, self.files.is_open());
+        let view = serving::View { replica: &self.replica, fetch, is_folder_open };
         let taken = self.files.uploads.on_want_chunks(cx, &view, &mut self.links, from, pairs, has_others);
         self.serve(cx);
         taken

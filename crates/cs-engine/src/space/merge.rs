@@ -125,13 +125,23 @@ impl Space {
     /// Reads the contents that a question needs, and then answers its command.
     pub(crate) fn ask_question(&mut self, cx: &mut Context, question: Question) {
         let ids = self.questions.push(question);
-        if ids.is_empty() {
-            self.answer_questions(cx);
-        } else if self.files.is_open() {
-            self.read_own_chunks(cx, ids);
-        } else {
+        self.read_for_questions(cx, ids);
+    }
+
+    /// Reads the chunks again that questions wait for, after the folder has opened or failed.
+    pub(super) fn resume_questions(&mut self, cx: &mut Context) {
+        self.read_for_questions(cx, self.questions.sought().collect());
+    }
+
+    fn read_for_questions(&mut self, cx: &mut Context, ids: Vec<ChunkId>) {
+        match self.files.state {
+            _ if ids.is_empty() => self.answer_questions(cx),
+            FolderState::Opening => {}
+            FolderState::Scanning | FolderState::Ready => self.read_own_chunks(cx, ids),
             // A device without a folder asks the others for all chunks.
-            ids.iter().for_each(|id| self.take_read_chunk(cx, id, None));
+            FolderState::None | FolderState::Failed(_) => {
+                ids.iter().for_each(|id| self.take_read_chunk(cx, id, None))
+            }
         }
     }
 

@@ -90,9 +90,9 @@ impl Space {
         Ok(())
     }
 
-    /// Creates the link to a peer with which the space was just opened.
-    pub(crate) fn link_up(&mut self, cx: &mut Context, peer: NodeId, session: u64, abilities: u64) {
-        self.links.insert(peer, Link::new(session, abilities, cx.me < peer, cx.now));
+    /// Adds the link to a peer with which the space was just opened.
+    pub(crate) fn link_up(&mut self, cx: &mut Context, peer: NodeId, link: Link) {
+        self.links.insert(peer, link);
         credentials::show(cx, &self.replica, &self.links, peer);
         // The peer may lack much. Until it has caught up, no delay of an edit can be measured.
         self.delays.forget();
@@ -202,6 +202,9 @@ impl Space {
                 self.seen.note(cx, peer, summary, link.abilities);
             }
             let before = link.theirs.replace(summary);
+            if summary.pending == 0 && before.is_some_and(|before| before.pending > 0) {
+                link.lacks.clear();
+            }
             if before.is_none() {
                 // A summary shows that the peer knows this node's rights, so it now accepts this
                 // node's offer as a keeper.

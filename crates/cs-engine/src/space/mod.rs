@@ -36,6 +36,7 @@ mod signing;
 pub(crate) mod spaces;
 mod statements;
 pub(crate) mod succession;
+mod swarm;
 mod views;
 
 use std::path::PathBuf;
@@ -52,6 +53,7 @@ use crate::documents::presence::Presences;
 use crate::documents::projection::Projection;
 use crate::files::Files;
 use crate::files::merging::{Merging, Questions};
+use crate::files::search::Search;
 use crate::files::tree::Tree;
 use crate::history::copies::{Checks, RiskCache};
 use crate::history::pruning::Pruning;
@@ -114,6 +116,7 @@ pub(crate) struct Space {
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
+    search: Search,
     pub(crate) guest_share: GuestShare,
     /// When all operations are judged again.
     rebuild_at: Option<Duration>,
@@ -163,6 +166,7 @@ impl Space {
             is_new: false,
             seen: Seen::default(),
             neighbours: Neighbours::default(),
+            search: Search::default(),
             guest_share: GuestShare::load(cx, &id),
             rebuild_at: None,
         }

@@ -158,7 +158,10 @@ impl Space {
 
     fn update_document(&mut self, cx: &mut Context, path: &RelPath, update: Update) -> Result<(), Fault> {
         match update {
-            Update::Put(value) => self.put(cx, path, &value).map(drop),
+            Update::Put(value) => {
+                let kinds = self.projection.kinds_for(cx.now, &value);
+                self.put_as(cx, path, kinds.as_ref(), &value).map(drop)
+            }
             Update::PutSince { since, base, value } => {
                 self.put_since(cx, path, &since, (None, &base, &value)).map(drop)
             }

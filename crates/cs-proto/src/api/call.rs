@@ -8,8 +8,8 @@ use super::{
     CheckQuery, CheckTicket, CopiesQuery, Create, Follow, HandOverProgress, HandOverQuery, InternetQuery,
     InternetUse, KeepWith, LastCopies, LastCopiesQuery, MassOverwrites, OfferQuery, Offers, OverwritesQuery,
     PastEntry, PastPage, PastQuery, Present, Recipient, RecoverWith, Reply, Request, Rewind, Rewound,
-    ServeQuery, ServerLine, Show, Succeed, Successor, Successors, Traffic, Upload, VersionQuery, Wait, Watch,
-    Write,
+    ServeQuery, ServerLine, Show, Succeed, Successor, Successors, Traffic, Upload, Uses, UsesQuery,
+    VersionQuery, Wait, Watch, Write,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -102,6 +102,9 @@ pub enum Call {
     Show(Show),
     /// Asks who has a document open. A [`Response::Present`] answers it.
     Present(Watch),
+    /// Lets an invitation admit several devices, or asks how many each has admitted. A
+    /// [`Response::Uses`] answers it.
+    Uses(UsesQuery),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -155,6 +158,8 @@ pub enum Response {
     ServerLine(ServerLine),
     /// The server that has accepted this device.
     Attached(Attached),
+    /// The invitations that admit several devices.
+    Uses(Uses),
     /// The path of a [`Write`] with `if_absent` has a value, so nothing was written.
     Exists,
     /// The space is in the state that a [`Wait`] names.

@@ -31,6 +31,10 @@ pub struct Upload {
     pub bytes: Vec<u8>,
     /// In the last piece, the path of the file. If a file is there already, it stays.
     pub path: Option<String>,
+    /// Whether the new file replaces that one instead, if the disk can exchange files. Use it if the
+    /// path follows from the content. A deletion that is still on its way to the folder then ends.
+    #[serde(default)]
+    pub replaces: bool,
 }
 
 fn write_base64<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {

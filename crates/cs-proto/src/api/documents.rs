@@ -61,6 +61,9 @@ pub struct Show {
     /// Whether the call sets these, renews them or ends them.
     #[serde(default)]
     pub step: ShowStep,
+    /// Any number that names the caller. Only the one that has set the state renews or ends it.
+    #[serde(default)]
+    pub caller: u64,
 }
 
 /// What a [`Show`] does.

@@ -66,7 +66,7 @@ pub use past::{Obstacle, PastEntry, PastPage, PastQuery, PastSelection, Rewind, 
 pub use pausing::Pause;
 pub use people::{
     Access, Builds, Device, Invitation, InviteWith, Invited, Member, PathPolicy, RECOVERY_KEY, Recoverable,
-    Trust,
+    Trust, Uses, UsesQuery,
 };
 pub use problem::{Problem, ProblemCode};
 pub use purging::{Purge, PurgeMember};

@@ -94,6 +94,31 @@ pub struct Invitation {
     pub expires_unix_ms: u64,
 }
 
+/// The options of [`Call::Uses`](super::Call::Uses).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UsesQuery {
+    /// The code or the full text of an open invitation. `None` changes nothing.
+    #[serde(default)]
+    pub invitation: Option<String>,
+    /// How many devices it admits in all, from 1 to [`Self::MOST`].
+    #[serde(default)]
+    pub most: u32,
+}
+
+impl UsesQuery {
+    /// The most devices that one invitation admits.
+    pub const MOST: u32 = 1000;
+}
+
+/// The open invitations that admit several devices.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Uses {
+    /// By its code, how many devices each has admitted, and how many it admits in all.
+    pub invitations: std::collections::BTreeMap<String, (u32, u32)>,
+}
+
 /// The choices of an invitation, for [`Request::InviteWith`](super::Request::InviteWith).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InviteWith {

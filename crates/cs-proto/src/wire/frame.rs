@@ -5,7 +5,7 @@ use minicbor::{Decode, Decoder, Encode};
 
 use super::compression::decompress;
 use super::{
-    DecodeError, HandOver, Hold, Introducing, Key32, MAX_NAME, Message, Presence, Storing, Succession,
+    DecodeError, HandOver, Hold, Introducing, Key32, MAX_NAME, Message, Presence, Storing, Succession, Swarm,
 };
 
 /// The lowest number of a message that is not in the frozen set.
@@ -100,6 +100,25 @@ pub enum Frame {
         #[n(2)]
         reached: Vec<u32>,
     },
+    /// Shares the work of a transfer, or finds content (NODE-114, NODE-115). Only for nodes with
+    /// [`ABILITY_SWARM`](super::ABILITY_SWARM).
+    #[n(122)]
+    Swarm {
+        /// The space.
+        #[n(0)]
+        space: Key32,
+        /// The message.
+        #[n(1)]
+        what: Swarm,
+    },
+    /// Asks a member for its time, or answers that (NODE-18). Only for nodes with
+    /// [`ABILITY_TIME`](super::ABILITY_TIME).
+    #[n(123)]
+    Time {
+        /// In the answer, the sender's Unix time in milliseconds.
+        #[n(0)]
+        unix_ms: Option<u64>,
+    },
 }
 
 impl Frame {
@@ -107,10 +126,11 @@ impl Frame {
     pub fn space(&self) -> Option<Key32> {
         match self {
             Self::Message(message) => message.space(),
-            Self::Introducing(_) | Self::Build { .. } => None,
+            Self::Introducing(_) | Self::Build { .. } | Self::Time { .. } => None,
             Self::Succession { .. } | Self::Hold { .. } => None,
             Self::Storing { space, .. }
             | Self::Presence { space, .. }
+            | Self::Swarm { space, .. }
             | Self::PurgedSegments { space, .. }
             | Self::HandOver { space, .. } => Some(*space),
         }
@@ -140,6 +160,7 @@ impl Frame {
             _ if decoder.position() != bytes.len() => Err(DecodeError::Leftover),
             Self::Storing { what, .. } if !what.is_within_limits() => Err(DecodeError::TooMany),
             Self::Introducing(what) if !what.is_within_limits() => Err(DecodeError::TooMany),
+            Self::Swarm { what, .. } if !what.is_within_limits() => Err(DecodeError::TooMany),
             Self::Build { name } if name.len() > MAX_NAME => Err(DecodeError::TooMany),
             Self::Presence { reached, .. } if reached.len() > Presence::MAX_REACHED => {
                 Err(DecodeError::TooMany)

@@ -17,6 +17,7 @@ mod retiring;
 mod shortening;
 mod storing;
 mod succession;
+mod swarm;
 #[cfg(test)]
 mod tests;
 
@@ -39,6 +40,7 @@ pub use retiring::{HandOver, PurgedSegments};
 pub use shortening::{Fate, Listed, MAX_LISTED, SHORTENING};
 pub use storing::Storing;
 pub use succession::{ABILITY_HOLD, ABILITY_SUCCESSION, Hold, Succession};
+pub use swarm::{ABILITY_SWARM, Swarm};
 
 /// Version of the messages. A node ends its session with a peer whose `Hello` names a lower one.
 pub const VERSION: u16 = 1;
@@ -101,6 +103,9 @@ pub const ABILITY_SEVERAL_OBJECTS: u64 = 16_384;
 
 /// Ability of the sender of a `Hello`: it understands [`Frame::Build`].
 pub const ABILITY_BUILD: u64 = 1 << 24;
+
+/// Ability of the sender of a `Hello`: it understands [`Frame::Time`].
+pub const ABILITY_TIME: u64 = 1 << 27;
 
 /// Most lines in one `Logs`.
 pub const MAX_LINES: usize = 500;

@@ -17,9 +17,10 @@ use crate::base::context::Context;
 use crate::base::fault::{Fault, Limit};
 use crate::documents::projection::actions::Then;
 use crate::documents::projection::shown::{Shown, shown_before_crash, shown_value};
-use crate::documents::projection::{Action, Job, Left, Projection, Update, View, text};
+use crate::documents::projection::{Action, Job, KindsLeft, Left, Projection, Update, View, text};
 use crate::files::merging::Reading;
 use crate::files::reasons::Intent;
+use crate::replica::typed::Typed;
 
 /// A rename appears as a deleted file and a new one, and a scan may find only one of them. This is
 /// how long this device waits for the second half after the scan.
@@ -130,6 +131,13 @@ impl Projection {
         Some(self.left.remove(at).value)
     }
 
+    /// Returns the kinds for a new document, if one with its value has just lost its file.
+    pub(crate) fn kinds_for(&self, now: Duration, value: &Json) -> Option<Typed> {
+        let mut recent = self.kinds_left.iter().rev().filter(|left| left.until > now).peekable();
+        let value = recent.peek().map(|_| hash(value))?;
+        recent.find(|left| left.value == value).map(|left| left.kinds.clone())
+    }
+
     /// Handles the end of a scan. The next scan may find the other half of a rename.
     pub(super) fn await_moves(&mut self, cx: &Context) {
         let at = cx.now + MOVE_AFTER;
@@ -235,6 +243,13 @@ impl Projection {
         let (Some(shown), Some(seen)) = (shown, seen) else {
             return self.end_deletion(cx, view, change, Ok(()));
         };
+        self.kinds_left.retain(|left| left.until > cx.now);
+        let kinds = view.documents.document(cx, view.replica, &change.path).map(|it| it.kinds());
+        if let Some(kinds) = kinds.ok().filter(|it| !it.rules.is_empty() && self.kinds_left.len() < MAX_LEFT)
+        {
+            let (value, kinds) = (hash(&seen), Typed::new(&kinds, false));
+            self.kinds_left.push(KindsLeft { value, kinds, until: cx.now + MOVE_LIMIT });
+        }
         if let Some(new) = self.moved.iter().find(|moved| moved.content.same_bytes(&shown.content)).cloned() {
             let seen = Arc::new(seen);
             return self.update(Update::Put(Arc::clone(&seen)), new, Then::DeleteOld(change, seen));
@@ -296,6 +311,10 @@ impl Projection {
             (_, Err(fault)) => self.act(Action::Withdraw(change, fault)),
         }
     }
+}
+
+fn hash(value: &Json) -> blake3::Hash {
+    blake3::hash(value.as_str().as_bytes())
 }
 
 /// Leaves an edit that no document can hold.

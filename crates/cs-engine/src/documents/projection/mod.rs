@@ -70,6 +70,7 @@ use crate::files::reasons::Intent;
 use crate::files::tree::Tree;
 use crate::replica::Replica;
 use crate::replica::drafts::Edit;
+use crate::replica::typed::Typed;
 
 /// The most files that are read and written for documents at once. It bounds the memory for many
 /// documents.
@@ -113,6 +114,8 @@ pub(crate) struct Projection {
     /// Files of documents that were deleted recently, with their values. If one appears under
     /// another name, the document was renamed.
     left: Vec<Left>,
+    /// The kinds of recently deleted documents, which may have been renamed.
+    kinds_left: Vec<KindsLeft>,
     readers: readers::Readers,
     actions: Vec<Action>,
 }
@@ -180,6 +183,14 @@ impl Round {
 struct Left {
     content: Content,
     value: Json,
+    until: Duration,
+}
+
+/// The kinds of the values in a deleted document, with the hash of its last value.
+#[derive(Debug)]
+struct KindsLeft {
+    value: blake3::Hash,
+    kinds: Typed,
     until: Duration,
 }
 

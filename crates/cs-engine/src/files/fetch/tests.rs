@@ -2,9 +2,19 @@
 
 use cs_identity::SecretKey;
 
+use super::choosing::ROUNDS;
 use super::*;
 
 const NOW: Duration = Duration::from_secs(1);
+
+/// With a chunk of this length, an edit is not small.
+const LARGE: u32 = SMALL as u32 + 1;
+
+impl Fetch {
+    fn assign(&mut self, now: Duration, peers: &[NodeId]) -> Asks {
+        self.assign_within(now, peers, |_| WINDOW)
+    }
+}
 
 fn peer(n: u8) -> NodeId {
     SecretKey::from_bytes([n; 32]).node_id()
@@ -110,7 +120,7 @@ fn nothing_is_asked_for_twice_and_nothing_unasked_is_taken() {
 #[test]
 fn another_peer_is_asked_if_one_refuses_is_silent_or_disconnects() {
     let mut fetch = Fetch::default();
-    fetch.want(version(), &[chunk(1, 10)]);
+    fetch.want(version(), &[chunk(1, LARGE)]);
     let both = [peer(1), peer(2)];
     let (first, ..) = fetch.assign(NOW, &both)[0];
     fetch.refused(NOW, first, &[1; 32]);
@@ -126,7 +136,7 @@ fn another_peer_is_asked_if_one_refuses_is_silent_or_disconnects() {
 #[test]
 fn a_slow_peer_keeps_its_requests_and_a_silent_one_is_asked_last() {
     let mut fetch = Fetch::default();
-    fetch.want(version(), &[chunk(1, 10), chunk(2, 10), chunk(3, 10)]);
+    fetch.want(version(), &[chunk(1, LARGE), chunk(2, LARGE), chunk(3, LARGE)]);
     fetch.assign(NOW, &[peer(1)]);
     let later = NOW + PATIENCE - Duration::from_secs(1);
     assert!(fetch.arrived(later, peer(1), &[1; 32]));
@@ -322,13 +332,55 @@ fn most_requests_leave_a_peer_that_becomes_slow_and_the_end_does_not_wait_for_it
 #[test]
 fn a_busy_peer_may_refuse_a_chunk_only_once() {
     let mut fetch = Fetch::default();
-    fetch.want(version(), &[chunk(1, 10)]);
+    fetch.want(version(), &[chunk(1, LARGE)]);
     let both = [peer(1), peer(2)];
     let (first, _, has_others) = fetch.assign(NOW, &both).remove(0);
     assert!(has_others);
     fetch.busy(NOW, first, &[1; 32]);
     let (_, _, has_others) = fetch.assign(NOW, &both).remove(0);
     assert!(!has_others, "somebody must send it now");
-    fetch.want(version(), &[chunk(2, 10)]);
+    fetch.want(version(), &[chunk(2, LARGE)]);
     assert!(!fetch.assign(NOW, &[peer(1)])[0].2, "there is nobody else");
+}
+
+#[test]
+fn a_small_edit_goes_around_each_dead_peer_within_a_second() {
+    let (mut fetch, all) = (Fetch::default(), [1, 2, 3].map(peer));
+    fetch.want(version(), &[chunk(1, 10)]);
+    let ask = |seconds| {
+        fetch.expire(NOW + LATE * seconds);
+        fetch.assign(NOW + LATE * seconds, &all)
+    };
+    let asked: Vec<NodeId> = (0..3).flat_map(ask).map(|(of, ..)| of).collect();
+    assert_eq!(asked.into_iter().collect::<BTreeSet<_>>(), all.into());
+}
+
+/// NODE-114.
+#[test]
+fn the_local_network_is_asked_first_and_the_internet_for_what_it_lacks() {
+    let (mut fetch, all) = (Fetch::default(), [1, 2, 3].map(peer));
+    fetch.near.insert(peer(2));
+    fetch.want(version(), &(0..8).map(|n| chunk(n, LARGE)).collect::<Vec<_>>());
+    assert_eq!(asked(&fetch.assign(NOW, &all), peer(2)), 8);
+    fetch.refused(NOW, peer(2), &[3; 32]);
+    let asks = fetch.assign(NOW, &all);
+    assert_eq!(asked(&asks, peer(1)) + asked(&asks, peer(3)), 1);
+}
+
+/// NODE-114.
+#[test]
+fn a_promised_chunk_waits_for_its_offer_but_not_for_ever() {
+    let (mut fetch, one) = (Fetch::default(), [peer(1)]);
+    fetch.want(version(), &[chunk(1, LARGE), chunk(2, LARGE)]);
+    fetch.assign(NOW, &one);
+    [1, 2].into_iter().for_each(|n| fetch.promised(NOW, peer(1), &[n; 32]));
+    assert!(fetch.assign(NOW, &one).is_empty() && fetch.parked() == 0);
+    fetch.offered(peer(1), &[2; 32]);
+    assert_eq!(fetch.assign(NOW, &one), [(peer(1), vec![(version(), [2; 32])], false)]);
+    assert!(fetch.arrived(NOW, peer(1), &[2; 32]));
+    fetch.expire(NOW + PATIENCE);
+    while !fetch.assign(NOW + PATIENCE, &one).is_empty() {
+        fetch.promised(NOW + PATIENCE, peer(1), &[1; 32]);
+    }
+    assert_eq!(fetch.lost(), [(version(), [1; 32])].into());
 }

@@ -32,8 +32,8 @@ const MAX_BYTES: u64 = three_way::MAX_SIZE as u64;
 /// content themselves.
 const NEWS: Duration = Duration::from_secs(5);
 
-/// How long a question waits in a large space, in which all devices must be dialled first.
-const DIAL_ALL: Duration = Duration::from_secs(15);
+/// How long a question waits in a large space, in which a device that has the content must be found first.
+const SEARCH: Duration = Duration::from_secs(15);
 
 /// The questions that wait for contents.
 #[derive(Debug, Default)]
@@ -77,6 +77,11 @@ impl Questions {
         ids
     }
 
+    /// Returns the chunks about which the folder has not answered.
+    pub(crate) fn sought(&self) -> impl Iterator<Item = ChunkId> {
+        self.0.iter().flat_map(|question| question.reading.ids())
+    }
+
     pub(crate) fn timeout(&self) -> Option<Duration> {
         self.0.iter().map(Question::until).min()
     }
@@ -85,9 +90,10 @@ impl Questions {
         self.0.iter().any(|question| question.reading.waits_for(id))
     }
 
-    /// Whether a question waits for content that no connected device has.
-    pub(crate) fn lack_content(&self) -> bool {
-        self.0.iter().any(|question| question.lost_at.is_some())
+    /// Returns the chunks that questions wait for and that no connected device has, with their versions.
+    pub(crate) fn lost(&self) -> impl Iterator<Item = (OpId, ChunkId)> {
+        let lost = self.0.iter().filter(|question| question.lost_at.is_some());
+        lost.flat_map(|question| question.reading.asked()).map(|(version, chunk)| (version, chunk.id))
     }
 
     /// Takes a chunk. `None` means that it was not found. Returns the chunks to fetch from other
@@ -126,7 +132,7 @@ fn patience(links: &Links, neighbours: &Neighbours) -> Duration {
     // Another device may be receiving the content just now.
     let receives = |link: &Link| link.theirs.is_some_and(|theirs| theirs.pending > 0);
     if neighbours.is_large() {
-        DIAL_ALL
+        SEARCH
     } else if links.values().any(receives) {
         NEWS
     } else {

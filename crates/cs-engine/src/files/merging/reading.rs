@@ -42,7 +42,7 @@ impl Reading {
 
     /// Returns the chunks that the folder must be asked for.
     pub(crate) fn ids(&self) -> impl Iterator<Item = ChunkId> {
-        self.chunks.keys().copied()
+        self.chunks.iter().filter(|(_, chunk)| **chunk == Chunk::Sought).map(|(id, _)| *id)
     }
 
     /// Returns the chunks that other devices were asked for and have not sent, with a version that

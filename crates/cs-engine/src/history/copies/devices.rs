@@ -61,7 +61,7 @@ impl View<'_> {
             trouble: self
                 .neighbours
                 .is_out_of_sight(self.links, node)
-                .then_some("syncs through other devices")
+                .then_some("state not known here")
                 .or_else(|| trouble(holding?.trouble))
                 .or(lacks_keys.then_some("cannot read older content"))
                 .or((disproved > 0).then_some("failed `cosync safe --verify`"))

@@ -103,6 +103,6 @@ pub(super) fn show(cx: &mut Context, spaces: &mut Spaces, asked: Show) -> Result
             )?)
         }
     };
-    space.presences.show(cx, (&space.replica, &space.links), &path, json)?;
+    space.presences.show(cx, (&space.replica, &space.links), &path, (asked.caller, json))?;
     done("The connected devices are informed.".to_owned())
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cs_folder::RelPath;
 use cs_identity::BlindPath;
-use cs_proto::api::{Call, InviteWith, Problem, ProblemCode, Request, WithText};
+use cs_proto::api::{Call, InviteWith, Problem, ProblemCode, Request, Until, Wait, WithText};
 
 use crate::base::answer::rel_path;
 use crate::base::ports::CommandId;
@@ -35,6 +35,9 @@ fn needs(call: &Call) -> Option<(Option<&str>, &[String])> {
         Call::Past(query) => return Some((query.space.as_deref(), query.path.as_slice())),
         Call::Version(query) => return Some((query.space.as_deref(), from_ref(&query.path))),
         Call::Write(asked) => return Some((asked.space.as_deref(), from_ref(&asked.path))),
+        Call::Wait(Wait { space, until: Until::Arrived(path), .. }) => {
+            return Some((space.as_deref(), from_ref(path)));
+        }
         _ => return None,
     };
     let (space, paths) = match request {

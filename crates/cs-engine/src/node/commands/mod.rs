@@ -101,6 +101,7 @@ impl Node {
                 Ok(()) => return,
                 Err(problem) => Err(problem),
             },
+            Call::Uses(query) => self.uses(&query).map(Response::Uses),
             Call::Internet(_)
             | Call::Offer(_)
             | Call::Offers

@@ -5,7 +5,10 @@ use std::path::PathBuf;
 use cs_folder::Event;
 use cs_identity::control::Statement;
 use cs_identity::{Rights, Signed, SpaceId, TIME_END_MS};
-use cs_proto::api::{self, Access, Create, InviteWith, Invited, Problem, ProblemCode, Reply};
+use cs_proto::api::{
+    self, Access, Create, InviteWith, Invited, Problem, ProblemCode, Reply, Uses, UsesQuery,
+};
+use cs_proto::build;
 
 use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::context::Context;
@@ -245,6 +248,21 @@ impl Node {
         Ok(Reply::Invitations { invitations: open.filter_map(shown).collect() })
     }
 
+    /// Sets or shows how many devices invitations admit, for `invite --uses` and `invitations`.
+    pub(super) fn uses(&mut self, query: &UsesQuery) -> Result<Uses, Problem> {
+        if let Some(text) = &query.invitation {
+            if !(1..=UsesQuery::MOST).contains(&query.most) {
+                let what = format!("An invitation admits 1 to {} devices.", UsesQuery::MOST);
+                return Err(Problem::new(ProblemCode::Usage, what, "Make several invitations for more."));
+            } else if !self.invitations.set_uses(&mut self.cx, text.trim(), query.most) {
+                return Err(no_invitation(text));
+            }
+            self.announce_codes();
+        }
+        let several = self.invitations.open(self.cx.unix_ms()).into_iter().filter(|one| one.uses().1 > 1);
+        Ok(build!(Uses { invitations: several.map(|one| (one.code.clone(), one.uses())).collect() }))
+    }
+
     /// Withdraws an invitation, for `invitations --withdraw`.
     pub(crate) fn withdraw_invitation(&mut self, code: &str) -> Answer {
         if self.introductions.offers.decline(code) {
@@ -252,12 +270,16 @@ impl Node {
             return done("The offer is declined.".to_owned());
         }
         if !self.invitations.withdraw(&mut self.cx, code.trim()) {
-            let what = format!("No invitation that can still be used has the code `{code}`.");
-            return Err(not_found(what, "`cosync invitations` lists those that can."));
+            return Err(no_invitation(code));
         }
         self.announce_codes();
         done(format!("Nobody can use {code} any more."))
     }
+}
+
+fn no_invitation(code: &str) -> Problem {
+    let what = format!("No invitation that can still be used has the code `{code}`.");
+    not_found(what, "`cosync invitations` lists those that can.")
 }
 
 pub(crate) fn this_device(cx: &Context, discovery: &Discovery) -> Reply {

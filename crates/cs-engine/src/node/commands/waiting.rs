@@ -14,6 +14,7 @@ use crate::base::changes;
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
 use crate::base::text::{show, span};
+use crate::replica::replication::summaries;
 use crate::space::Space;
 use crate::space::spaces::Spaces;
 
@@ -216,7 +217,9 @@ impl Goal {
                 let (mine, copies) = (space.summary(), space.copies());
                 let readers = || space.links.iter().filter(|(_, link)| link.rights.contains(Rights::READ));
                 to.extend(
-                    readers().filter(|(_, link)| copies.is_in_sync(link, &mine)).map(|(peer, _)| *peer),
+                    readers()
+                        .filter(|(_, link)| copies.is_in_sync(link, &summaries::for_link(mine, link)))
+                        .map(|(peer, _)| *peer),
                 );
                 if to.len() >= *least && readers().all(|(peer, _)| to.contains(peer)) {
                     return Ok(Some(to.iter().map(ToString::to_string).collect()));
@@ -243,7 +246,7 @@ impl State {
         };
         let why = match space.links.connected_devices() {
             _ if space.paused => "the space is paused".to_owned(),
-            0 => "no other device is connected".to_owned(),
+            0 => "no device that reads the space is connected".to_owned(),
             _ => format!("nothing was sent for {}", span(self.patience)),
         };
         Problem::new(

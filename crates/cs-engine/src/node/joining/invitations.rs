@@ -1,7 +1,7 @@
 //! Makes invitations, and checks the ones that other devices redeem (NODE-6, NODE-7).
 //!
-//! Each invitation has a long secret and a short code. Together they admit only one device. After
-//! one wrong guess the code is void, and the secret still works.
+//! Each invitation has a long secret and a short code. Together they admit one device, or as many
+//! as the user has chosen. After one wrong guess the code is void, and the secret still works.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,7 @@ use cs_identity::{NodeId, SpaceId};
 use cs_proto::api::Access;
 use cs_proto::ticket;
 use cs_proto::wire::Refusal;
+use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 use subtle::ConstantTimeEq;
 
@@ -45,6 +46,7 @@ pub(crate) struct Invitation {
     access: u8,
     #[n(4)]
     pub(crate) expires_unix_ms: u64,
+    /// The device that has used it up.
     #[n(5)]
     #[cbor(with = "minicbor::bytes")]
     used_by: Option<[u8; 32]>,
@@ -65,6 +67,12 @@ pub(crate) struct Invitation {
     /// Whether that device has declined it.
     #[n(10)]
     is_declined: Option<bool>,
+    /// How many devices it admits, if that is more than one.
+    #[n(11)]
+    most: Option<u32>,
+    /// The devices that it has admitted before the last one.
+    #[n(12)]
+    earlier: Option<Vec<ByteArray<32>>>,
 }
 
 impl Invitation {
@@ -103,15 +111,20 @@ impl Invitation {
     fn check(&self, peer: &NodeId, unix_ms: u64) -> Result<(), Refusal> {
         match self.used_by {
             _ if self.recipient.is_some_and(|only| only != *peer.as_bytes()) => Err(Refusal::Unknown),
-            Some(by) if by == *peer.as_bytes() => Ok(()),
+            _ if self.is_used_by(peer) => Ok(()),
             Some(_) => Err(Refusal::Used),
             None if unix_ms >= self.expires_unix_ms => Err(Refusal::Expired),
             None => Ok(()),
         }
     }
 
-    pub(crate) fn is_used(&self) -> bool {
-        self.used_by.is_some()
+    pub(crate) fn is_used_by(&self, peer: &NodeId) -> bool {
+        self.earlier.iter().flatten().map(|it| &**it).chain(&self.used_by).any(|by| by == peer.as_bytes())
+    }
+
+    /// Returns how many devices an open invitation has admitted, and how many it admits in all.
+    pub(crate) fn uses(&self) -> (u32, u32) {
+        (self.earlier.iter().flatten().count() as u32, self.most.unwrap_or(1))
     }
 
     fn is_open(&self, unix_ms: u64) -> bool {
@@ -162,6 +175,8 @@ impl Invitations {
             until_unix_ms: terms.until,
             recipient: None,
             is_declined: None,
+            most: None,
+            earlier: None,
         };
         self.keep(cx, invitation);
         (secret, code)
@@ -259,15 +274,27 @@ impl Invitations {
         open
     }
 
-    /// Withdraws an invitation by its code or its full text. Returns `false` if none can be used.
-    pub(crate) fn withdraw(&mut self, cx: &mut Context, text: &str) -> bool {
+    /// Returns the open invitation with this code or full text.
+    fn find(&self, cx: &Context, text: &str) -> Option<Invitation> {
         let written = |text: &str| text.parse::<Code>().ok().map(|code| code.to_string());
         let (code, id) = (written(text), text.parse::<ticket::Ticket>().ok().map(|ticket| ticket.id()));
         let is_meant =
             |one: &&Invitation| id == Some(one.id()) || code.is_some() && written(&one.code) == code;
-        let open = self.open(cx.unix_ms()).into_iter().find(is_meant).cloned();
-        let Some(invitation) = open else { return false };
+        self.open(cx.unix_ms()).into_iter().find(is_meant).cloned()
+    }
+
+    /// Withdraws an invitation by its code or its full text. Returns `false` if none can be used.
+    pub(crate) fn withdraw(&mut self, cx: &mut Context, text: &str) -> bool {
+        let Some(invitation) = self.find(cx, text) else { return false };
         self.keep(cx, Invitation { expires_unix_ms: 0, ..invitation });
+        true
+    }
+
+    /// Lets an invitation admit this many devices in all. Returns `false` if none can be used.
+    pub(crate) fn set_uses(&mut self, cx: &mut Context, text: &str, most: u32) -> bool {
+        let Some(invitation) = self.find(cx, text) else { return false };
+        let expires_unix_ms = if invitation.uses().0 < most { invitation.expires_unix_ms } else { 0 };
+        self.keep(cx, Invitation { most: Some(most), expires_unix_ms, ..invitation });
         true
     }
 
@@ -298,7 +325,14 @@ impl Invitations {
 
     /// Notes which device used an invitation. This is on disk before the answer leaves.
     pub(crate) fn use_up(&mut self, cx: &mut Context, mut invitation: Invitation, peer: NodeId) {
-        invitation.used_by = Some(*peer.as_bytes());
+        let (used, most) = invitation.uses();
+        if invitation.is_used_by(&peer) {
+            return;
+        } else if used + 1 < most {
+            invitation.earlier.get_or_insert_default().push((*peer.as_bytes()).into());
+        } else {
+            invitation.used_by = Some(*peer.as_bytes());
+        }
         self.keep(cx, invitation);
     }
 

@@ -82,7 +82,7 @@ impl Applicant<'_> {
         };
         if !fits {
             Err(Denial::OtherPurpose)
-        } else if invitation.is_used() && space.is_none_or(is_gone) {
+        } else if invitation.is_used_by(who) && space.is_none_or(is_gone) {
             Err(Denial::Invalid(Refusal::Used))
         } else {
             Ok(())

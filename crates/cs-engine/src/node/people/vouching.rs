@@ -116,7 +116,7 @@ pub(crate) fn keep_suggested_names(cx: &mut Context, spaces: &Spaces) {
     names.iter().for_each(|(key, name)| cx.store.put_local(key, name));
 }
 
-/// Returns a notice for each new member of a space for whom nobody trusted vouches.
+/// Returns a notice for each new member of a space whom nobody trusted has admitted or vouches for.
 fn notices(cx: &Context, spaces: &Spaces, space: &Space) -> BTreeMap<NodeId, String> {
     let members = &space.replica.members;
     let is_new = |who: &NodeId| {
@@ -136,7 +136,9 @@ fn notices(cx: &Context, spaces: &Spaces, space: &Space) -> BTreeMap<NodeId, Str
         );
         (who, text)
     };
-    members.readers().into_iter().filter(is_new).filter(|who| !is_trusted(who)).map(notice).collect()
+    let is_unvouched =
+        |who: &NodeId| !is_trusted(who) && !members.granters_of(who).iter().any(&mut is_trusted);
+    members.readers().into_iter().filter(is_new).filter(is_unvouched).map(notice).collect()
 }
 
 /// Adds the notices of new members to the devices that `status` lists.

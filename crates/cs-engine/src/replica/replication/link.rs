@@ -107,6 +107,10 @@ pub(crate) struct Link {
     pub(super) serves_until: Duration,
     /// The chunks that are being read for the peer, with the version that it asked for.
     pub(crate) serving: BTreeMap<[u8; 32], OpId>,
+    /// Chunks that the peer has asked for in vain. It is told when they arrive here.
+    pub(crate) lacks: BTreeSet<[u8; 32]>,
+    /// Whether the peer is in the local network.
+    pub(crate) is_near: bool,
 }
 
 /// This node's side of a running reconciliation.
@@ -151,6 +155,8 @@ impl Link {
             progress_at: now,
             serves_until: now,
             serving: BTreeMap::new(),
+            lacks: BTreeSet::new(),
+            is_near: false,
         }
     }
 

@@ -14,8 +14,8 @@
 //!
 //! Devices that were skipped because they did not answer are still dialled, so that parts of the
 //! space that were cut off join again. Keepers and the other devices of the same person are dialled
-//! too. All other devices are *distant*: they are not dialled. No device is distant while content
-//! is missing that no neighbour has.
+//! too. All other devices are *distant*: they are not dialled. A distant device that has
+//! content which no neighbour has is found by `files::search`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,10 +31,6 @@ use crate::replica::replication::Links;
 const SMALL: usize = 16;
 
 const RINGS: u8 = 3;
-
-/// How long this device waits for its neighbours to get missing content, before it asks all
-/// devices.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The time until the first trial, and between two trials.
 const FIRST_TRIAL_AFTER: Duration = Duration::from_secs(15 * 60);
@@ -54,8 +50,10 @@ pub(crate) struct Neighbours {
     searches: Vec<Search>,
     pub(crate) distant: BTreeSet<NodeId>,
     pub(crate) anchor: Option<NodeId>,
-    /// Since when content is missing that no connected device has.
-    lacks_since: Option<Duration>,
+    /// Devices that are dialled for their content.
+    holders: Vec<NodeId>,
+    /// Whether all devices are dialled until the next choice.
+    dials_all: bool,
     /// When the present or the next trial begins.
     trial_at: Option<Duration>,
     /// The device that a trial found to be the nearer one.
@@ -123,29 +121,14 @@ impl Neighbours {
     }
 
     /// Continues the searches. Devices had a few seconds to answer since the last call.
-    /// `is_awaited`: a user waits for content that no connected device has. `has_sources`: connected
-    /// devices have all content that the folder needs.
-    pub(crate) fn choose(
-        &mut self,
-        cx: &Context,
-        replica: &Replica,
-        links: &Links,
-        is_awaited: bool,
-        has_sources: bool,
-    ) {
+    /// `holders` are dialled too.
+    pub(crate) fn choose(&mut self, cx: &Context, replica: &Replica, links: &Links, holders: Vec<NodeId>) {
         let is_connected = |id: &NodeId| {
             links.get(id).is_some_and(|link| link.theirs.is_some() && replica.scope.is_within(link))
         };
         let found: Vec<_> = self.searches.iter_mut().map(|search| search.step(is_connected)).collect();
         self.anchor = found.first().map(|anchor| anchor.unwrap_or(cx.me));
-        if std::mem::take(&mut self.needs_all) || is_awaited {
-            // A user is waiting, so all devices are dialled at once.
-            self.lacks_since = Some(Duration::ZERO);
-        } else if has_sources {
-            self.lacks_since = None;
-        } else {
-            self.lacks_since.get_or_insert(cx.now);
-        }
+        (self.holders, self.dials_all) = (holders, std::mem::take(&mut self.needs_all));
         self.find_distant(cx.now);
     }
 
@@ -176,11 +159,11 @@ impl Neighbours {
     fn find_distant(&mut self, now: Duration) {
         let is_trial = self.trial_at.is_some_and(|at| at <= now);
         let rivals = self.rivals().filter(|_| is_trial).copied();
-        let Self { searches, distant, lacks_since, .. } = self;
-        let needs_all = lacks_since.is_some_and(|since| since + PATIENCE <= now);
-        let all = searches.last().filter(|_| !needs_all).into_iter().flat_map(|ring| &ring.order);
+        let Self { searches, distant, holders, dials_all, .. } = self;
+        let all = searches.last().filter(|_| !*dials_all).into_iter().flat_map(|ring| &ring.order);
         *distant = all.copied().collect();
-        let dialled = searches.iter().flat_map(Search::dialled).chain(rivals.iter().flatten());
+        let dialled =
+            searches.iter().flat_map(Search::dialled).chain(rivals.iter().flatten()).chain(&*holders);
         dialled.for_each(|id| _ = distant.remove(id));
     }
 

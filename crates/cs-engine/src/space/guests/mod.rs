@@ -61,6 +61,9 @@ pub(crate) fn invited_part(
     }
     match space.tree.node(path).and_then(|node| node.winner()).map(|winner| &winner.content) {
         Some(Content::Dir) => {}
+        // A directory that was made for a document has no version.
+        None | Some(Content::Deleted)
+            if space.documents.within(path).any(|(it, entry)| it != path && !entry.is_gone()) => {}
         None | Some(Content::Deleted) => {
             let what = format!("There is no directory `{name}` in `{}`.", space.name);
             return Err(not_found(what, "`cosync ls` lists what there is."));
