@@ -44,7 +44,14 @@ impl Space {
             let id = ((length as u64) < PIECE).then(|| BlobId(hasher.finalize()));
             let path = id.as_ref().map(BlobId::path);
             self.node
-                .call(Call::Upload(build!(Upload { space: self.name.clone(), upload, offset, bytes, path })))
+                .call(Call::Upload(build!(Upload {
+                    space: self.name.clone(),
+                    upload,
+                    offset,
+                    bytes,
+                    path,
+                    replaces: true
+                })))
                 .await?;
             if let Some(id) = id {
                 return self.wait(Until::Arrived(id.path()), None).await.map(|_| id);

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::Mutex;
 
+use crate::versions::{leave_unknown, united};
 use crate::{Changes, Error, Presence, Space, other_version, schema_of};
 
 /// A JSON document with the type `T`. Cheap to clone.
@@ -22,14 +23,15 @@ use crate::{Changes, Error, Presence, Space, other_version, schema_of};
 /// | Type | Concurrent edits |
 /// |---|---|
 /// | struct | merge field by field |
-/// | map | merge key by key; a struct or map in it that one device edits and another removes stays whole |
+/// | map | merge key by key; a value in it that one device edits and another removes stays whole |
 /// | `Vec`, set | all insertions and removals count; give items an `id` field that never changes |
 /// | [`Text`](crate::Text) | merge by character |
 /// | [`Counter`](crate::Counter) | add up |
 /// | `String` | merge if they are in different lines, and are otherwise as below |
 /// | enum, `Option`, tuple, array, number, [`Whole`](crate::Whole) | the latest value is shown, and the place is in [`Snapshot::conflicts`] until somebody changes it |
+/// | struct with a flattened enum; struct or collection inside a flattened field | the same |
 ///
-/// Members that `T` does not know stay, so an older version of an application loses nothing of a
+/// In an edit, members that `T` does not know stay, so an older version of an application loses nothing of a
 /// newer one. Give each new field `#[serde(default)]`.
 pub struct Doc<T> {
     space: Space,
@@ -43,8 +45,9 @@ pub struct Doc<T> {
 #[derive(Clone, Debug)]
 pub struct Snapshot<T> {
     value: T,
-    /// The members of the stored value that `T` has.
-    base: Value,
+    stored: Value,
+    /// The JSON of `value` as it was read, if that differs from `stored`.
+    known: Option<Value>,
     version: String,
     conflicts: Vec<String>,
 }
@@ -60,10 +63,10 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
     /// `NotFound`. `Unreachable` if it is not known yet whether the document exists. `Usage` if another
     /// program has written a value that is not a `T`.
     pub async fn read(&self) -> Result<Snapshot<T>, Error> {
-        let (mut base, version, conflicts) = read_json(&self.space, &self.path).await?;
-        let value = T::deserialize(&base).map_err(|error| unfit(&self.path, &error))?;
-        keep_known(&mut base, &serde_json::to_value(&value).map_err(|error| unfit(&self.path, &error))?);
-        Ok(Snapshot { value, base, version, conflicts })
+        let (stored, version, conflicts) = read_json(&self.space, &self.path).await?;
+        let value = T::deserialize(&stored).map_err(|error| unfit(&self.path, &error))?;
+        let known = Some(self.json_of(&value)?).filter(|known| *known != stored);
+        Ok(Snapshot { value, stored, known, version, conflicts })
     }
 
     /// Reads the value, lets `edit` change it, and saves that. Returns what `edit` returns.
@@ -83,13 +86,17 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
     /// # Errors
     /// As for [`Self::put`].
     pub async fn save(&self, snapshot: Snapshot<T>) -> Result<(), Error> {
-        let write = self.write_of(&snapshot.value)?;
-        self.send(build!(Write { base: Some(snapshot.version), base_value: Some(snapshot.base), ..write }))
-            .await
-            .map(drop)
+        let Snapshot { value, mut stored, known, version, .. } = snapshot;
+        let mut write = self.write_of(&value)?;
+        // A field that is stored under its former name must not get the new one as well.
+        if let Some(known) = known.filter(|known| T::deserialize(&united(&stored, known)).is_ok()) {
+            leave_unknown(&mut stored, &known, &mut write.value);
+        }
+        self.send(build!(Write { base: Some(version), base_value: Some(stored), ..write })).await.map(drop)
     }
 
-    /// Makes the document equal to `value` by the smallest edits, or creates it.
+    /// Makes the document equal to `value` by the smallest edits, or creates it. Members that `T` does not
+    /// know are removed.
     ///
     /// # Errors
     /// `Forbidden` if this device may only read. `Usage` if the value is past a limit, such as 16 MiB or
@@ -98,7 +105,9 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
         self.send(self.write_of(value)?).await.map(drop)
     }
 
-    /// Creates the document, unless it exists. Returns whether it did.
+    /// Creates the document, unless it exists. Returns whether it did. If two connected devices do that at
+    /// the same moment, or two that have lost each other, both values count: texts and lists are joined,
+    /// and counters add up. So begin with empty ones.
     ///
     /// # Errors
     /// As for [`Self::put`]. `Unreachable` if it is not known yet whether the document exists.
@@ -119,8 +128,12 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
         Presence::new(self.space.clone(), self.path.clone())
     }
 
+    fn json_of(&self, value: &T) -> Result<Value, Error> {
+        serde_json::to_value(value).map_err(|error| unfit(&self.path, &error))
+    }
+
     fn write_of(&self, value: &T) -> Result<Write, Error> {
-        let value = serde_json::to_value(value).map_err(|error| unfit(&self.path, &error))?;
+        let value = self.json_of(value)?;
         let schema = Some(schema_of::<T>(&value).map_err(|error| unfit(&self.path, &error))?);
         Ok(build!(Write { space: self.space.name.clone(), path: self.path.clone(), value, schema }))
     }
@@ -135,19 +148,6 @@ async fn read_json(space: &Space, path: &str) -> Result<(Value, String, Vec<Stri
     match space.ask(|space| Request::Read { space, path: path.to_owned() }).await? {
         Reply::Version { value, at, conflicts, .. } => Ok((value, at, conflicts)),
         _ => Err(other_version().into()),
-    }
-}
-
-/// Removes the members that `known` lacks. An edit then does not look like their removal.
-fn keep_known(stored: &mut Value, known: &Value) {
-    match (stored, known) {
-        (Value::Object(stored), Value::Object(known)) => {
-            stored.retain(|key, member| known.get(key).inspect(|known| keep_known(member, known)).is_some());
-        }
-        (Value::Array(stored), Value::Array(known)) if stored.len() == known.len() => {
-            stored.iter_mut().zip(known).for_each(|(item, known)| keep_known(item, known));
-        }
-        _ => {}
     }
 }
 

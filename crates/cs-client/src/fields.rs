@@ -3,18 +3,27 @@
 use std::fmt;
 use std::ops::{AddAssign, Deref, DerefMut, Range, SubAssign};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 /// The names by which `schema` knows these types.
 pub(crate) const TEXT: &str = "cosync::Text";
 pub(crate) const COUNTER: &str = "cosync::Counter";
 pub(crate) const WHOLE: &str = "cosync::Whole";
 
+/// Its error names the type, which `schema` sees in no other way inside a flattened field.
+fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    String::deserialize(from).map_err(|error| de::Error::custom(format_args!("{error} for {TEXT}")))
+}
+
+fn counter<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
+    i64::deserialize(from).map_err(|error| de::Error::custom(format_args!("{error} for {COUNTER}")))
+}
+
 /// A string that merges by character. Edit it as any `String`: only the difference is stored and sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename = "cosync::Text")]
 #[non_exhaustive]
-pub struct Text(String);
+pub struct Text(#[serde(deserialize_with = "text")] String);
 
 impl Text {
     /// Replaces a range of characters (Unicode scalar values). A range that goes past the end stops
@@ -55,7 +64,7 @@ impl fmt::Display for Text {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename = "cosync::Counter")]
 #[non_exhaustive]
-pub struct Counter(i64);
+pub struct Counter(#[serde(deserialize_with = "counter")] i64);
 
 impl Counter {
     /// Returns the total.

@@ -13,6 +13,7 @@ mod presence;
 mod queries;
 mod schema;
 mod space;
+mod versions;
 
 pub use blobs::BlobId;
 pub use changes::{Change, Changes};

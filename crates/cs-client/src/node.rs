@@ -166,7 +166,11 @@ impl Node {
     pub async fn call(&self, call: Call) -> Result<Response, Problem> {
         match &self.line {
             Line::Own(handle) => handle.call(call).await,
-            Line::Socket(path) => http::call(path, &call).await,
+            Line::Socket(path) => http::call(path, &call).await.map_err(|problem| {
+                let is_unknown =
+                    problem.code == ProblemCode::Usage && problem.message.contains("unknown variant");
+                if is_unknown { other_version() } else { problem }
+            }),
         }
     }
 

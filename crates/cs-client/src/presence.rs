@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use crate::node::random;
 use crate::{Error, Space, other_version};
 
 /// The others forget a state after 30 seconds, so that a program that crashes disappears.
@@ -24,13 +25,14 @@ const RENEW_INTERVAL: Duration = Duration::from_secs(10);
 /// comes at once. Nothing of this is stored, and it reaches only devices that are connected.
 ///
 /// This device is listed by the others from [`Presence::show`] until this is dropped. It has one state
-/// in each document.
+/// in each document: the one that was shown last.
 pub struct Presence<S> {
     space: Space,
     path: String,
     others: BoxStream<'static, Result<Vec<Present>, Error>>,
     /// Ends the task that renews this device's state.
     shown: Option<oneshot::Sender<()>>,
+    caller: u64,
     state: PhantomData<fn() -> S>,
 }
 
@@ -63,7 +65,7 @@ impl<S: Serialize + DeserializeOwned> Presence<S> {
                     }
                 }
             });
-        Self { space, path, others: others.boxed(), shown: None, state: PhantomData }
+        Self { space, path, others: others.boxed(), shown: None, caller: random(), state: PhantomData }
     }
 
     /// Shows a state to the others, with positions in texts or lists. Each position stays at its
@@ -75,7 +77,8 @@ impl<S: Serialize + DeserializeOwned> Presence<S> {
     pub async fn show(&mut self, state: &S, cursors: &[Cursor]) -> Result<(), Error> {
         let not_json = |error| Error::new(ProblemCode::Usage, format!("The state is not JSON: {error}."));
         let (state, cursors) = (serde_json::to_value(state).map_err(not_json)?, cursors.to_vec());
-        let empty = build!(Show { space: self.space.name.clone(), path: self.path.clone() });
+        let empty =
+            build!(Show { space: self.space.name.clone(), path: self.path.clone(), caller: self.caller });
         self.space.node.call(Call::Show(build!(Show { state, cursors, ..empty.clone() }))).await?;
         if self.shown.is_none() {
             let (shown, dropped) = oneshot::channel();

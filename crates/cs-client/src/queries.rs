@@ -42,6 +42,7 @@ queries! {
     Rewind(api::Rewind) -> Rewound(api::Rewound),
     Serve(api::ServeQuery) -> ServerLine(api::ServerLine),
     Succeed(api::Succeed) -> Successor(Box<api::Successor>),
+    Uses(api::UsesQuery) -> Uses(api::Uses),
 }
 
 /// Returns the problem of a reply that this program does not understand.

@@ -17,8 +17,17 @@ use serde_json::{Error, Value, json, map};
 
 use crate::fields::{COUNTER, TEXT, WHOLE};
 
-/// The kind of each place, by its pattern: a JSON pointer in which `*` is any step.
-type Rules = RefCell<BTreeMap<String, &'static str>>;
+/// Types of the standard library whose fields make one value.
+const WHOLE_STRUCTS: [&str; 4] = ["Duration", "SystemTime", "Range", "RangeInclusive"];
+
+/// What a trace finds. A pattern is a JSON pointer in which `*` is any step.
+#[derive(Default)]
+struct Found<'a> {
+    /// The kind of each place, by its pattern.
+    rules: BTreeMap<String, &'static str>,
+    /// One member of a flattened field for each pattern. serde reads them without their types.
+    flattened: BTreeMap<String, &'a Value>,
+}
 
 /// Returns the schema that names the texts, counters, records and whole values in the JSON of a `T`.
 /// A program in another language passes such a schema when it writes the document.
@@ -26,18 +35,44 @@ type Rules = RefCell<BTreeMap<String, &'static str>>;
 /// # Errors
 /// If the value is not a `T`.
 pub fn schema_of<T: DeserializeOwned>(value: &Value) -> Result<Value, Error> {
-    let rules = Rules::default();
-    T::deserialize(Tracer { value, pattern: String::new(), parent: Parent::Other, rules: &rules })?;
-    let rules = rules.into_inner().into_iter().map(|(path, kind)| json!({ "path": path, "kind": kind }));
+    let found = RefCell::default();
+    T::deserialize(Tracer { value, pattern: String::new(), parent: Parent::Other, found: &found })?;
+    let Found { mut rules, flattened } = found.take();
+    for (pattern, member) in flattened {
+        // The error about a missing or wrong member shows its type.
+        let complaint = |with| T::deserialize(&replaced(value, member, with)).err().map(|it| it.to_string());
+        let complaints: String = [None, Some(&Value::Bool(true))].into_iter().filter_map(complaint).collect();
+        let outer = pattern.rsplit_once('/').map_or("", |(outer, _)| outer).to_owned();
+        match ["variant", TEXT, COUNTER].map(|word| complaints.contains(word)) {
+            [true, ..] => rules.insert(outer, "whole"),
+            [_, true, _] => rules.insert(pattern, "text"),
+            [.., true] => rules.insert(pattern, "counter"),
+            _ => None,
+        };
+    }
+    let rules = rules.into_iter().map(|(path, kind)| json!({ "path": path, "kind": kind }));
     Ok(json!({ "rules": Vec::from_iter(rules) }))
 }
 
+/// Returns a copy of `value` in which one member has another value, or is missing.
+fn replaced(value: &Value, member: &Value, with: Option<&Value>) -> Value {
+    let part =
+        |it: &Value| if std::ptr::eq(it, member) { with.cloned() } else { Some(replaced(it, member, with)) };
+    match value {
+        Value::Object(members) => {
+            members.iter().filter_map(|(key, it)| Some((key.clone(), part(it)?))).collect()
+        }
+        Value::Array(items) => items.iter().filter_map(part).collect(),
+        other => other.clone(),
+    }
+}
+
 /// Deserializes one place of a value.
-struct Tracer<'a> {
+struct Tracer<'a, 'f> {
     value: &'a Value,
     pattern: String,
     parent: Parent,
-    rules: &'a Rules,
+    found: &'f RefCell<Found<'a>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,9 +84,9 @@ enum Parent {
     Other,
 }
 
-impl<'a> Tracer<'a> {
+impl<'a> Tracer<'a, '_> {
     fn note(&self, kind: &'static str) {
-        self.rules.borrow_mut().entry(self.pattern.clone()).or_insert(kind);
+        self.found.borrow_mut().rules.entry(self.pattern.clone()).or_insert(kind);
     }
 
     /// Notes that nothing inside the value merges, and returns the value.
@@ -79,12 +114,15 @@ macro_rules! whole {
     )*};
 }
 
-impl<'a> Deserializer<'a> for Tracer<'a> {
+impl<'a> Deserializer<'a> for Tracer<'a, '_> {
     type Error = Error;
 
     /// Enums without a tag, or with one among their fields, come here. Plain JSON merges as it is.
     fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
         let is_plain = [type_name::<Value>(), type_name::<IgnoredAny>()].contains(&type_name::<V::Value>());
+        if self.parent == Parent::Struct("") && type_name::<V::Value>().contains("::Content") {
+            self.found.borrow_mut().flattened.entry(self.pattern.clone()).or_insert(self.value);
+        }
         if is_plain { self.value } else { self.whole() }.deserialize_any(visitor)
     }
 
@@ -112,7 +150,7 @@ impl<'a> Deserializer<'a> for Tracer<'a> {
         if let Some((outer, _)) =
             self.pattern.rsplit_once('/').filter(|_| self.parent == Parent::Struct(name))
         {
-            self.rules.borrow_mut().insert(outer.to_owned(), "whole");
+            self.found.borrow_mut().rules.insert(outer.to_owned(), "whole");
         }
         self.whole().deserialize_enum(name, variants, visitor)
     }
@@ -136,6 +174,9 @@ impl<'a> Deserializer<'a> for Tracer<'a> {
         _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        if WHOLE_STRUCTS.contains(&name) {
+            return self.whole().deserialize_any(visitor);
+        }
         self.members(Parent::Struct(name), visitor)
     }
 
@@ -153,7 +194,7 @@ impl<'a> Deserializer<'a> for Tracer<'a> {
     }
 }
 
-impl<'a> IntoDeserializer<'a, Error> for Tracer<'a> {
+impl<'a> IntoDeserializer<'a, Error> for Tracer<'a, '_> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -162,14 +203,14 @@ impl<'a> IntoDeserializer<'a, Error> for Tracer<'a> {
 }
 
 /// The members of an object that are left.
-struct Members<'a> {
-    of: Tracer<'a>,
+struct Members<'a, 'f> {
+    of: Tracer<'a, 'f>,
     own: Parent,
     rest: map::Iter<'a>,
     next: Option<(&'a String, &'a Value)>,
 }
 
-impl<'a> MapAccess<'a> for Members<'a> {
+impl<'a> MapAccess<'a> for Members<'a, '_> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'a>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
@@ -288,5 +329,37 @@ mod tests {
             "/whole whole",
         ];
         assert_eq!(rules, expected);
+    }
+
+    #[derive(Deserialize, Serialize)]
+    struct Around<T> {
+        #[serde(flatten)]
+        inner: T,
+    }
+
+    #[derive(Deserialize, Serialize)]
+    struct Fields {
+        title: Text,
+        likes: Counter,
+        took: u8,
+    }
+
+    #[test]
+    fn a_flattened_enum_makes_its_struct_whole_and_flattened_fields_keep_their_kinds() {
+        let schemas = [
+            schema_of::<Around<Outside>>(&json!({ "Done": { "by": "" } })),
+            schema_of::<Around<Inside>>(&json!({ "is": "Done", "by": "" })),
+            schema_of::<Around<Beside>>(&json!({ "is": "Done", "with": "" })),
+            schema_of::<Around<Nowhere>>(&json!({ "by": "" })),
+            schema_of::<std::time::Duration>(&json!({ "secs": 1, "nanos": 0 })),
+        ];
+        for schema in schemas {
+            assert_eq!(schema.unwrap()["rules"][0], json!({ "path": "", "kind": "whole" }));
+        }
+        let schema = schema_of::<Around<Fields>>(&json!({ "title": "", "likes": 1, "took": 1 })).unwrap();
+        assert_eq!(
+            schema["rules"],
+            json!([{ "path": "/likes", "kind": "counter" }, { "path": "/title", "kind": "text" }])
+        );
     }
 }

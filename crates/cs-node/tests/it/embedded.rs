@@ -48,6 +48,10 @@ async fn share_a_list(first: &Node) -> Result<(), Error> {
     assert!(bytes(&theirs, copy.read().await?.picture.expect("it was not replaced")).await? == picture);
     let empty = theirs.add_blob(&b""[..]).await?;
     assert_eq!(bytes(&ours, empty).await?, b"");
+    for _ in 0..5 {
+        theirs.delete(&empty.path()).await?;
+        theirs.add_blob(&b""[..]).await?;
+    }
 
     let (mut changes, mut stale) = (list.changes().await?, list.read().await?);
     copy.edit(|it| it.notes.splice(0..0, "oat ")).await?;
@@ -65,8 +69,15 @@ async fn share_a_list(first: &Node) -> Result<(), Error> {
     shown.show(&"Ben".to_owned(), &[Cursor::new("/notes", 4)]).await?;
     let ben = seen.recv().await?.remove(0);
     assert_eq!((&*ben.state, ben.device, ben.cursors[0].index), ("Ben", change.author, 4));
+    let mut again = copy.presence::<String>();
+    again.show(&"Benjamin".to_owned(), &[]).await?;
     drop(shown);
-    assert_eq!(seen.recv().await?, []);
+    // The end of the first handle reaches the node before this edit does.
+    copy.edit(|it| it.likes += 0).await?;
+    theirs.delivered().await?;
+    assert_eq!(list.presence::<String>().recv().await?.pop().map(|it| it.state).as_deref(), Some("Benjamin"));
+    drop(again);
+    while !seen.recv().await?.is_empty() {}
 
     copy.edit(|it| it.likes += 1).await?;
     second.close().await?;
