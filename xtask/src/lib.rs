@@ -123,14 +123,14 @@ const TASKS: &[Task] = &[
         name: "ci",
         arguments: "",
         about: "run the matrix without single crates and other systems",
-        takes: "twenty-five minutes",
+        takes: "half an hour",
         run: matrix::ci,
     },
     Task {
         name: "test-matrix",
         arguments: "[--full] [--only WORD] [--list]",
         about: "run the checks and tests, and compile crates alone and for other systems",
-        takes: "half an hour; --full: a few hours",
+        takes: "forty minutes; --full: a few hours",
         run: matrix::run,
     },
 ];

@@ -59,6 +59,7 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
         Command::Config { command } => settings::run(client, command).await,
         Command::Demo(demo) => demo::run(client.out, demo).await,
         Command::Invite(invite) => invited::invite(client, invite).await,
+        Command::Invitations { space, withdraw: None } => invited::list(client, space.space).await,
         Command::Overwrites { space, command } => {
             overwrites::run(client, space.space, command == Some(OverwritesCommand::Accept)).await
         }

@@ -1,7 +1,8 @@
-//! `cosync invite`: prints an invitation as text and as a QR code.
+//! `cosync invite` and `cosync invitations`: prints an invitation as text and as a QR code, and lists them.
 
 use cs_client::Node;
-use cs_proto::api::{InviteWith, Invited, Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{InviteWith, Invited, Problem, ProblemCode, Reply, Request, UsesQuery};
+use cs_proto::build;
 use cs_proto::ticket::TicketWith;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -46,6 +47,9 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
     if let (true, Reply::Invited(invited)) = (invite.access.internet, &mut reply) {
         internet::choose(&line, invited).await?;
     }
+    if let (Some(most), Reply::Invited(invited)) = (invite.uses, &reply) {
+        line.query(build!(UsesQuery { invitation: Some(invited.code.clone()), most })).await?;
+    }
     let mut head = String::new();
     if let (Some(path), Reply::Invited(invited)) = (path.filter(|path| !path.is_empty()), &reply) {
         let (path, name) = (words::safe(&path), words::safe(&invited.name));
@@ -64,26 +68,26 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
             offers::print(client, invited, &[to], &head)
         }
         _ if is_to_keep => print_for_keeper(client, &reply).await,
-        _ => print(client, &line, &reply, &head, invite.qr).await,
+        _ => print(client, &line, &reply, &head, (invite.uses.unwrap_or(1), invite.qr)).await,
     }
 }
 
-/// Prints an invitation below `head`. The short code is left out if no device can find it.
+/// Prints an invitation for `uses` devices below `head`. The short code is left out if no device can find it.
 pub(crate) async fn print(
     client: &Client,
     line: &Node,
     reply: &Reply,
     head: &str,
-    qr: bool,
+    (uses, qr): (u32, bool),
 ) -> Result<(), Problem> {
     let Reply::Invited(invited) = reply else { return client.out.reply(reply) };
     if client.out.is_json() {
         return client.out.reply(reply);
     }
     let (whole, code) = if is_found_by_code(line).await {
-        (show::whole_invitation(invited), show::code(invited, words::now_ms()))
+        (show::whole_invitation(invited), show::code(invited, uses, words::now_ms()))
     } else {
-        (show::only_invitation(invited, words::now_ms()), String::new())
+        (show::only_invitation(invited, uses, words::now_ms()), String::new())
     };
     let reach = match invited.invitation.parse::<TicketWith>() {
         Ok(ticket) if ticket.internet => format!("{}\n\n", internet::MEANING),
@@ -97,6 +101,17 @@ pub(crate) async fn print(
         text.push_str(&format!("{picture}\n\n"));
     }
     client.out.text(&format!("{text}{code}"))
+}
+
+/// Lists the open invitations, and how many devices each has admitted.
+pub(crate) async fn list(client: &Client, space: Option<String>) -> Result<(), Problem> {
+    let reply = client.ask(Request::Invitations { space }).await?;
+    let (Reply::Invitations { invitations }, false) = (&reply, client.out.is_json()) else {
+        return client.out.reply(&reply);
+    };
+    // An older node has only invitations for one device.
+    let uses = client.line().query(UsesQuery::default()).await.unwrap_or_default();
+    client.out.text(&show::invitations(invitations, &uses, words::now_ms()))
 }
 
 /// Returns whether a new device can find this one by a short code. An older node does not report

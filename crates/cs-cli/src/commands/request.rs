@@ -27,7 +27,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         Command::Diff { space, path, from, to } => Request::Difference { space: space.space, path, from, to },
         Command::Deletions { space, command } => deletions(space.space, command),
         Command::Invitations { withdraw: Some(code), .. } => Request::Withdraw { code: tidy(&code) },
-        Command::Invitations { space, .. } => Request::Invitations { space: space.space },
+
         Command::Want { space, paths, .. } => Request::Want { space: space.space, paths },
         Command::Skip { space, paths, .. } => Request::Skip { space: space.space, paths },
         Command::Rm { space, paths } => Request::Delete { space: space.space, paths },
@@ -67,6 +67,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         | Command::Service { .. }
         | Command::Recover(_)
         | Command::Invite(_)
+        | Command::Invitations { .. }
         | Command::Restore(_)
         | Command::Fetch { .. }
         | Command::Free { .. }

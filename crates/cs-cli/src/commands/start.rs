@@ -68,7 +68,7 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
             let mut head =
                 format!("Sharing {} as `{}`.\n{until}\n", words::safe(&folder), words::safe(&invited.name));
             if recipients.is_empty() {
-                return invited::print(client, line, &reply, &head, share.qr).await;
+                return invited::print(client, line, &reply, &head, (1, share.qr)).await;
             }
             line.ask(Request::Withdraw { code: invited.invitation.clone() }).await?;
             for to in &recipients {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args as ClapArgs, Subcommand};
-use cs_proto::api::Access;
+use cs_proto::api::{Access, UsesQuery};
 
 use super::InSpace;
 use crate::commands::args::complete;
@@ -50,6 +50,10 @@ pub(crate) struct Invite {
     /// Offer the space to a device or server that this one knows already, without a code
     #[arg(long, value_name = "DEVICE", add = complete::devices())]
     pub(crate) with: Option<String>,
+    /// Let this many devices join with the invitation
+    #[arg(long, value_name = "N", conflicts_with_all = ["keeper", "with"])]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(UsesQuery::MOST)))]
+    pub(crate) uses: Option<u32>,
     /// Print the QR code even if standard output is not a terminal
     #[arg(long)]
     pub(crate) qr: bool,

@@ -14,7 +14,7 @@ use std::time::Duration;
 use cs_proto::api::{
     Builds, Conflict, Device, DeviceHolding, Entry, Event, Finding, Freed, Health, HeldDeletion, Indicator,
     Invitation, Invited, Level, LogEntry, Logs, Member, PathPolicy, RECOVERY_KEY, Reply, Space, SpaceHealth,
-    SpaceState, Status,
+    SpaceState, Status, Uses,
 };
 
 use crate::text::input::ticket;
@@ -45,7 +45,7 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Consent { consent } => format!("{consent}\n"),
         Reply::Recovery { message, recovery } => recovered(message, recovery.as_deref()),
         Reply::Findings { findings } => self::findings(findings),
-        Reply::Invitations { invitations } => self::invitations(invitations, now_ms),
+        Reply::Invitations { invitations } => self::invitations(invitations, &Uses::default(), now_ms),
         Reply::Policies { policies } => self::policies(policies),
         Reply::RecoveryKey { spaces, key } => format!(
             "Write this key down, and do not store it on your devices. It is shown once.\n\
@@ -169,13 +169,11 @@ pub(crate) fn holding(device: &DeviceHolding, now_ms: u64) -> String {
             )
         }
         (_, Some(_), Some(_)) => "lacks the newest changes".to_owned(),
-        _ => match &device.trouble {
-            Some(why) => return safe(why),
-            None => "has not reported what it has".to_owned(),
-        },
+        _ if device.trouble.is_some() => String::new(),
+        _ => "has not reported what it has".to_owned(),
     };
     if let Some(trouble) = &device.trouble {
-        text.push_str(&format!(", {}", safe(trouble)));
+        text.push_str(&format!("{}{}", if text.is_empty() { "" } else { ", " }, safe(trouble)));
     }
     match device.seen_unix_ms {
         _ if device.connected => {}
@@ -260,7 +258,7 @@ fn problems(space: &Space) -> String {
 
 /// Returns the text of a new invitation without its QR code. The code to type comes last.
 pub(crate) fn invitation(invited: &Invited, now_ms: u64) -> String {
-    format!("{}\n{}", whole_invitation(invited), code(invited, now_ms))
+    format!("{}\n{}", whole_invitation(invited), code(invited, 1, now_ms))
 }
 
 /// Returns the command for a device in another network.
@@ -272,8 +270,8 @@ pub(crate) fn whole_invitation(invited: &Invited) -> String {
     format!("{from}:\n\n  cosync join {}\n", invited.invitation)
 }
 
-pub(crate) fn code(invited: &Invited, now_ms: u64) -> String {
-    let terms = terms(invited, now_ms);
+pub(crate) fn code(invited: &Invited, uses: u32, now_ms: u64) -> String {
+    let terms = terms(invited, uses, now_ms);
     format!(
         "On the other device, in the same network, type this ({terms}):\n\n  cosync join {}\n",
         invited.code
@@ -281,14 +279,15 @@ pub(crate) fn code(invited: &Invited, now_ms: u64) -> String {
 }
 
 /// Returns the command with the full invitation, for when no device can find the short code.
-pub(crate) fn only_invitation(invited: &Invited, now_ms: u64) -> String {
-    let terms = terms(invited, now_ms);
+pub(crate) fn only_invitation(invited: &Invited, uses: u32, now_ms: u64) -> String {
+    let terms = terms(invited, uses, now_ms);
     format!("On the other device, run this ({terms}):\n\n  cosync join {}\n", invited.invitation)
 }
 
-fn terms(invited: &Invited, now_ms: u64) -> String {
+fn terms(invited: &Invited, uses: u32, now_ms: u64) -> String {
     let left = (invited.expires_unix_ms + ROUNDING_MS).saturating_sub(now_ms);
-    format!("valid for {}, works once", exact_span(Duration::from_millis(left)))
+    let works = if uses == 1 { "once".to_owned() } else { format!("for {uses} devices") };
+    format!("valid for {}, works {works}", exact_span(Duration::from_millis(left)))
 }
 
 fn entries(entries: &[Entry], now_ms: u64) -> String {
@@ -520,14 +519,21 @@ fn indicators(indicators: &[Indicator]) -> String {
     table(&rows)
 }
 
-fn invitations(invitations: &[Invitation], now_ms: u64) -> String {
+pub(crate) fn invitations(invitations: &[Invitation], uses: &Uses, now_ms: u64) -> String {
     if invitations.is_empty() {
         return "No invitation is open: `cosync invite` makes one.\n".to_owned();
     }
-    let mut rows = vec![["CODE", "SPACE", "ACCESS", "ENDS"].map(str::to_owned).to_vec()];
+    let mut rows = vec![["CODE", "SPACE", "ACCESS", "USED", "ENDS"].map(str::to_owned).to_vec()];
     rows.extend(invitations.iter().map(|one| {
         let access = if one.access == "relay" { "keeper".to_owned() } else { one.access.clone() };
-        vec![one.code.clone(), safe(&one.space), access, when(one.expires_unix_ms, now_ms)]
+        let (used, most) = uses.invitations.get(&one.code).unwrap_or(&(0, 1));
+        vec![
+            one.code.clone(),
+            safe(&one.space),
+            access,
+            format!("{used} of {most}"),
+            when(one.expires_unix_ms, now_ms),
+        ]
     }));
     table(&rows)
 }
