@@ -80,7 +80,9 @@ impl Transaction<'_> {
 
     fn shows(&self, hops: &[Hop], want: Part<'_>) -> bool {
         let mut shown = String::new();
-        self.slot(hops).is_some_and(|slot| self.append_shown(slot, hops, &mut shown)) && Part(&shown) == want
+        let is_shown = self.slot(hops).is_some_and(|slot| self.append_shown(slot, hops, &mut shown));
+        // A document that shows nothing reads as `null`.
+        if is_shown { Part(&shown) == want } else { hops.is_empty() && want.0 == "null" }
     }
 
     /// The value that a place shows.
