@@ -29,7 +29,7 @@ use crate::{Changes, Error, Presence, Space, other_version, schema_of};
 /// | [`Counter`](crate::Counter) | add up |
 /// | `String` | merge if they are in different lines, and are otherwise as below |
 /// | enum, `Option`, tuple, array, number, [`Whole`](crate::Whole) | the latest value is shown, and the place is in [`Snapshot::conflicts`] until somebody changes it |
-/// | struct with a flattened enum; struct or collection inside a flattened field | the same |
+/// | struct with an enum in a flattened field; struct or collection in such a field | the same |
 ///
 /// In an edit, members that `T` does not know stay, so an older version of an application loses nothing of a
 /// newer one. Give each new field `#[serde(default)]`.

@@ -41,7 +41,8 @@ pub fn schema_of<T: DeserializeOwned>(value: &Value) -> Result<Value, Error> {
     for (pattern, member) in flattened {
         // The error about a missing or wrong member shows its type.
         let complaint = |with| T::deserialize(&replaced(value, member, with)).err().map(|it| it.to_string());
-        let complaints: String = [None, Some(&Value::Bool(true))].into_iter().filter_map(complaint).collect();
+        let complaints: String =
+            [None, Some(&json!(true)), Some(&json!("?"))].into_iter().filter_map(complaint).collect();
         let outer = pattern.rsplit_once('/').map_or("", |(outer, _)| outer).to_owned();
         match ["variant", TEXT, COUNTER].map(|word| complaints.contains(word)) {
             [true, ..] => rules.insert(outer, "whole"),

@@ -52,11 +52,14 @@ impl<F: Vfs> Folder<F> {
         if let Some(bytes) = self.packing().read(id)? {
             return Ok(Some(bytes));
         }
-        if let Some((tmp, offset, len)) = self.downloads.locate(id) {
-            return Ok(self.read_verified(&tmp, offset, len, id));
-        }
+        let Some((tmp, offset, len)) = self.downloads.locate(id) else { return Ok(None) };
+        Ok(self.read_verified(&tmp, offset, len, id))
+    }
+
+    /// Returns a part of the chunk list of a file that is not placed yet. Goes through all such files.
+    pub(crate) fn unplaced_list_part(&self, id: &ChunkId) -> Option<Vec<u8>> {
         let of_staged = || self.staged.values().find_map(|staged| staged.full.part(id));
-        Ok(self.downloads.list_part(id).or_else(of_staged).map(<[u8]>::to_vec))
+        self.downloads.list_part(id).or_else(of_staged).map(<[u8]>::to_vec)
     }
 
     /// Reads `len` bytes of a file, and returns them if they are the chunk `id`.

@@ -418,7 +418,7 @@ impl<F: Vfs> Worker<F> {
                 tell(Event::Wrote { bytes });
             }
             Command::ReadChunk { peer, id, .. } => {
-                let data = self.folder.read_chunk(&id)?;
+                let data = self.folder.read_chunk(&id)?.or_else(|| self.folder.unplaced_list_part(&id));
                 tell(Event::ChunkRead { peer, id, data });
             }
         }

@@ -187,7 +187,7 @@ impl Network {
         let repeated = if self.loses_one() { self.delay(from, to) * 2 } else { Duration::ZERO };
         let delay = (self.delay(from, to) + repeated) * times;
         let span = Duration::from_nanos(len as u64 * 1_000_000_000 / self.weather.bandwidth) * times;
-        // The sessions that are sending share the line equally.
+        // The sessions that are sending share the line equally. Those that begin first get a little more.
         let shared = self.uplinks.get(&from).map_or(Duration::ZERO, |rate| {
             let sends = |it: &Session| it.ends.contains(&from) && it.free_at[1 - it.end_of(from)] > now;
             let others = self.sessions.iter().filter(|(other, it)| **other != id && sends(it)).count();

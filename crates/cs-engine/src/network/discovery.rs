@@ -481,12 +481,12 @@ impl Discovery {
 
     /// Returns the next time at which something is due.
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        let has_dht = self.dht.has_contacts();
+        let (has_dht, is_rationed) = (self.dht.has_contacts(), self.rationed());
         let dials = self.sought().map(|peer| match self.known.get(&peer) {
             Some(known) if known.lookup => Duration::MAX,
             Some(known) if known.dialling && has_dht => known.look_at,
             Some(known) if known.dialling => Duration::MAX,
-            Some(known) if self.is_rationed(&peer) => known.attempts.due_at().max(self.budget_at),
+            Some(known) if is_rationed(&peer) => known.attempts.due_at().max(self.budget_at),
             Some(known) => known.attempts.due_at(),
             None => Duration::ZERO,
         });
@@ -537,10 +537,12 @@ impl Discovery {
         self.announce_at = self.announce_at.min(now);
     }
 
-    /// Whether a peer is absent, and is not one of this node's hubs.
-    fn is_rationed(&self, peer: &NodeId) -> bool {
-        self.known.get(peer).is_some_and(|known| known.attempts.is_absent())
-            && !self.hubs.homes().any(|hub| hub.id == *peer)
+    /// Returns a test for whether a peer is absent, and is not one of this node's hubs.
+    fn rationed(&self) -> impl Fn(&NodeId) -> bool {
+        let homes: Vec<NodeId> = self.hubs.homes().map(|hub| hub.id).collect();
+        move |peer| {
+            self.known.get(peer).is_some_and(|known| known.attempts.is_absent()) && !homes.contains(peer)
+        }
     }
 
     fn dial_wanted(&mut self, cx: &mut Context) {
@@ -550,7 +552,7 @@ impl Discovery {
         moved.into_iter().for_each(|peer| self.look_again(cx, peer));
         let is_due = |known: &Known| !known.dialling && !known.lookup && known.attempts.due_at() <= cx.now;
         let due = self.sought().filter(|peer| self.known.get(peer).is_none_or(is_due));
-        let (absent, due): (Vec<NodeId>, Vec<NodeId>) = due.partition(|peer| self.is_rationed(peer));
+        let (absent, due): (Vec<NodeId>, Vec<NodeId>) = due.partition(self.rationed());
         let next = absent
             .into_iter()
             .filter(|_| self.budget_at <= cx.now)

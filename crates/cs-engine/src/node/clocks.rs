@@ -77,7 +77,7 @@ pub(crate) fn ask_if_behind(cx: &mut Context, peer: &mut Peer) {
 /// Answers a member's question for the time, or takes its answer. That was given at some moment since
 /// the question. The moment counts at which the two clocks agree best.
 pub(crate) fn on_time(cx: &mut Context, peer: &mut Peer, unix_ms: Option<u64>) {
-    let Some(clock) = &mut peer.clock else { return };
+    let Some(clock) = peer.clock.as_mut().filter(|_| peer.abilities & ABILITY_TIME != 0) else { return };
     let Some(unix_ms) = unix_ms else {
         let answer = Frame::Time { unix_ms: Some(cx.unix_ms()) };
         return cx.outbox.send(peer.session, Lane::Control, answer.to_bytes());
