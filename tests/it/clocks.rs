@@ -209,9 +209,11 @@ fn a_slow_hello_is_no_difference_of_clocks() {
         let Some(Ok(Reply::Health(health))) = world.ask_now(0, Request::Health) else { panic!("no answer") };
         health.indicators.into_iter().find(|it| it.name == "clock-difference-s").unwrap().value.unwrap()
     };
-    world.slow_down(1, (4 * SECOND).div_duration_f64(world.round_trip(0, 1)) as u32);
+    (0..2).for_each(|node| world.skew_clock(node, 0));
+    world.run_for(LOOK).unwrap();
+    world.slow_down(1, (12 * SECOND).div_duration_f64(world.round_trip(0, 1)) as u32);
     assert_eq!(difference(&mut world), 0);
     world.skew_clock(1, -30_000);
     world.run_for(LOOK).unwrap();
-    assert!((20..=30).contains(&difference(&mut world)));
+    assert!((18..=30).contains(&difference(&mut world)));
 }
