@@ -138,7 +138,7 @@ fn a_laptop_that_is_closed_during_an_upload_adds_no_sessions_and_the_file_arrive
     let mut world = large(7);
     world.limit_uplink(5, 500_000);
     put(&mut world, 5, "film", &Chance::new(7, "film").noise(8 << 20));
-    while sent(&mut world, 5) == 0 {
+    while sent(&mut world, 5) < 1 << 20 {
         world.run_for(SECOND / 10).unwrap();
     }
     world.sleep(5);
