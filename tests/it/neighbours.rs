@@ -136,13 +136,17 @@ fn content_that_no_neighbour_keeps_is_fetched_from_a_distant_device() {
 #[test]
 fn a_laptop_that_is_closed_during_an_upload_adds_no_sessions_and_the_file_arrives_when_it_is_back() {
     let mut world = large(7);
-    world.limit_uplink(5, 500_000);
-    put(&mut world, 5, "film", &Chance::new(7, "film").noise(8 << 20));
+    world.limit_uplink(5, 200_000);
+    put(&mut world, 5, "film", &Chance::new(7, "film").noise(2 << 20));
     while sent(&mut world, 5) < 1 << 20 {
         world.run_for(SECOND / 10).unwrap();
     }
     world.sleep(5);
     world.run_for(3 * MINUTE).unwrap();
+    let [before, _] = world.traffic();
+    world.run_for(MINUTE).unwrap();
+    let each = (world.traffic()[0] - before) / world.len() as u64;
+    assert!(each < 80_000, "the search does not calm down: {each} bytes a minute");
     assert!(file(&world, 1, "film").is_none());
     let most = (1..world.len()).filter(|node| *node != 5).map(|node| peers(&mut world, node).len()).max();
     assert!(most <= Some(10), "{most:?}");

@@ -61,7 +61,8 @@ impl Search {
         let now = cx.now;
         self.forget_old(now);
         lost.retain(|version, _| !awaited.contains_key(version));
-        self.lost.retain(|version, _| lost.contains_key(version));
+        // Each new link makes a device ask again. A version that is lost again after that keeps its wait.
+        self.lost.retain(|version, (at, _)| lost.contains_key(version) || now < *at + WAIT.1);
         let mut first = None;
         for version in lost.keys() {
             self.lost.entry(*version).or_insert_with(|| *first.get_or_insert_with(|| turn(cx, WAIT.0)));
