@@ -28,13 +28,13 @@ use crate::{Changes, Error, Presence, Space, other_version, schema_of};
 /// | [`Text`](crate::Text) | merge by character |
 /// | [`Counter`](crate::Counter) | add up |
 /// | `String` | merge if they are in different lines, and are otherwise as below |
-/// | enum, `Option`, tuple, array, number, [`Whole`](crate::Whole) | the latest value is shown, and the place is in [`Snapshot::conflicts`] until somebody changes it |
+/// | enum, `Option`, tuple, array, number, [`Whole`](crate::Whole) | the latest is shown; see [`Snapshot::conflicts`] |
 ///
 /// A struct with an enum in a flattened field is one value too. So is each struct or collection in such
 /// a field.
 ///
-/// In an edit, members that `T` does not know stay, so an older version of an application loses nothing of a
-/// newer one. Give each new field `#[serde(default)]`.
+/// In an edit, members that `T` does not know stay. So an older version of an application loses nothing
+/// of a newer one. Give each new field `#[serde(default)]`.
 pub struct Doc<T> {
     space: Space,
     path: String,
