@@ -125,7 +125,7 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
         self.space.changes(&self.path).await
     }
 
-    /// Returns who has this document open, each with a state of the type `S`. Needs a tokio runtime.
+    /// Returns the devices that have this document open, each with a state of the type `S`. Needs a tokio runtime.
     pub fn presence<S: Serialize + DeserializeOwned>(&self) -> Presence<S> {
         Presence::new(self.space.clone(), self.path.clone())
     }

@@ -1,4 +1,4 @@
-//! Who has a document open, and where their cursors are.
+//! The devices that have a document open, and where their cursors are.
 
 use std::fmt;
 use std::marker::PhantomData;

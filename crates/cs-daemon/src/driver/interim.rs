@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cs_proto::api::{Call, Request, Response};
-
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};

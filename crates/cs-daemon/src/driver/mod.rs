@@ -292,19 +292,19 @@ impl Driver {
                 wake = wake.min(Instant::now() + interval);
             }
             tokio::select! {
-                           biased;
-            _ = &mut dropped => {
-            self.folders.close_all(self.news);
-            return Ok(());
+                biased;
+                _ = &mut dropped => {
+                    self.folders.close_all(self.news);
+                    return Ok(());
+                }
+                Some(asked) = self.asked.recv() => self.turn(|it| it.on_asked(asked)),
+                Some(event) = self.events.recv() => self.turn(|it| it.on_event(event)),
+                Some((space, news)) = self.news.recv() => self.turn(|it| it.on_report(space, news)),
+                Some(arrived) = self.inbox.recv() => self.turn(|it| it.on_arrived(arrived)),
+                () = self.router.changed() => self.turn(|it| it.on_router()),
+                moved = self.names.moved() => self.turn(|it| it.core.handle_moved(it.clock.now(), moved)),
+                () = sleep_until(wake) => self.turn(|_| {}),
             }
-            Some(asked) = self.asked.recv() => self.turn(|it| it.on_asked(asked)),
-                           Some(event) = self.events.recv() => self.turn(|it| it.on_event(event)),
-                           Some((space, news)) = self.news.recv() => self.turn(|it| it.on_report(space, news)),
-                           Some(arrived) = self.inbox.recv() => self.turn(|it| it.on_arrived(arrived)),
-                           () = self.router.changed() => self.turn(|it| it.on_router()),
-                           moved = self.names.moved() => self.turn(|it| it.core.handle_moved(it.clock.now(), moved)),
-                           () = sleep_until(wake) => self.turn(|_| {}),
-                       }
         }
         self.end().await
     }

@@ -21,7 +21,7 @@
 //! | `limits` | checks the keys of a value |
 //! | `survival` | keeps a whole record that one device edits while another removes it |
 //! | `lines` | merges edits of different lines of one string |
-//! | `presence` | knows who has a document open, and their cursors |
+//! | `presence` | knows which devices have a document open, and their cursors |
 //! | `removed_records` | finds edits in list items that another device removed |
 //! | `sides` | shows documents as versions, and chooses a side of a conflict |
 //! | `projection` | shows each document as a file in the folder, and reads edits of that file |

@@ -1,4 +1,4 @@
-//! Who has a document open, with a state and cursors (NODE-113). Nothing here is stored.
+//! The presence in open documents: a state and cursors (NODE-113). Nothing here is stored.
 //!
 //! A device sends its signed state to the readers that it is linked with. Each passes it on once, to
 //! those that the frame does not name as reached. So it also arrives in a large space, in which a

@@ -11,7 +11,7 @@
 //! once more after 2 s, and then at growing intervals.
 //!
 //! [`Fetch`] is plain data and sends nothing. Each step costs O(log n) for n wanted chunks. `choosing`
-//! decides who is asked, `swarm` follows the peers that fetch the same chunks, and `owing` measures
+//! chooses the peer to ask, `swarm` follows the peers that fetch the same chunks, and `owing` measures
 //! each peer.
 
 mod choosing;

@@ -1,8 +1,9 @@
 //! Finds a distant device that has content which no connected device has (NODE-115).
 //!
-//! A device asks all others by a message that each passes on once. Who has the content answers in the
-//! same way, and the seeker dials it. A device that hears another one seek a version waits with its
-//! own search. So a version costs the space few searches, however many devices lack it.
+//! A device asks all others by a message that each passes on once. A device that has the content
+//! answers in the same way, and the seeker dials it.
+//! A device that hears another one seek a version delays its own search.
+//! So a version costs the space few searches, however many devices lack it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -17,7 +17,7 @@ use crate::files::gate::Instruction;
 use crate::replica::Replica;
 use crate::replica::replication::{Link, Links};
 
-/// For this long, and for so many chunks, a device remembers to whom it has given them.
+/// How long a device remembers which peer got a chunk, and for how many chunks.
 const GIVEN: (Duration, usize) = (Duration::from_secs(60), 1 << 14);
 
 /// The most chunks that one peer is told of when they arrive.
@@ -29,7 +29,7 @@ pub(crate) struct Uploads {
     queue: ReadQueue,
     bytes_sent: u64,
     actions: Vec<Action>,
-    /// Who has got a chunk that it could have asked other devices for, and when.
+    /// For each chunk that other devices could have supplied too: the peer that got it, and when.
     given: BTreeMap<ChunkId, NodeId>,
     given_at: VecDeque<(Duration, ChunkId)>,
     /// Chunks that have arrived, by the peers that lack them and do not know that yet.

@@ -100,7 +100,7 @@ pub enum Call {
     /// Shows the connected devices that this one has a document open. Nothing of that is stored. A
     /// [`Reply::Done`] answers it.
     Show(Show),
-    /// Asks who has a document open. A [`Response::Present`] answers it.
+    /// Asks which devices have a document open. A [`Response::Present`] answers it.
     Present(Watch),
     /// Lets an invitation admit several devices, or asks how many each has admitted. A
     /// [`Response::Uses`] answers it.

@@ -86,7 +86,7 @@ pub enum Frame {
         #[n(0)]
         name: String,
     },
-    /// Passes on who has a document open (NODE-113). Only for nodes with
+    /// Passes on which devices have a document open (NODE-113). Only for nodes with
     /// [`ABILITY_PRESENCE`](super::ABILITY_PRESENCE).
     #[n(121)]
     Presence {
