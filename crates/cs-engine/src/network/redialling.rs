@@ -12,9 +12,10 @@ const WAIT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(
 /// The shortest time between two dials of an absent peer.
 const ABSENT: Duration = Duration::from_secs(60);
 
-/// After a dial of a peer whose wait is shorter than the first time, the next absent peer is dialled
-/// after the second.
-const RECENT: (Duration, Duration) = (Duration::from_secs(3600), Duration::from_secs(20));
+/// A peer has left recently while its wait is shorter than this.
+const RECENT_WAIT: Duration = Duration::from_secs(3600);
+/// How long other absent peers wait after the dial of a peer that has left recently.
+const RECENT_COST: Duration = Duration::from_secs(20);
 
 /// The attempts to reach one peer.
 #[derive(Debug, Default)]
@@ -54,6 +55,6 @@ impl Attempts {
 
     /// Returns how long other absent peers wait after this one was dialled.
     pub(super) fn cost(&self) -> Duration {
-        if self.wait < RECENT.0 { RECENT.1 } else { ABSENT }
+        if self.wait < RECENT_WAIT { RECENT_COST } else { ABSENT }
     }
 }
