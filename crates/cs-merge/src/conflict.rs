@@ -9,7 +9,8 @@ use crate::Format;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Conflict {
-    /// Both sides changed a line, value or comment, or a list item whose identity is in doubt.
+    /// Both sides changed a line, value or comment, or a list item whose identity is in doubt. Or
+    /// one side edited a block of lines that the other side moved or removed.
     #[error("both sides changed the same place: choose what stays there")]
     SamePlace,
     /// The result would not parse, or would have a flaw that neither side has.

@@ -43,3 +43,12 @@ impl Kind {
         found.map_or(Self::Code, |(kind, _)| *kind)
     }
 }
+
+/// Returns the character that begins a heading in a note with this name.
+pub(crate) fn heading_mark(path: &str) -> char {
+    match path.rsplit('.').next().unwrap_or(path).to_ascii_lowercase().as_str() {
+        "org" | "norg" => '*',
+        "adoc" | "asciidoc" | "wiki" => '=',
+        _ => '#',
+    }
+}

@@ -1,10 +1,10 @@
 //! Chooses the algorithm for a file, and checks its result.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, iter};
 
-use cs_crdt::three_way::{self, MAX_SIZE, MergeError, Merged};
+use cs_crdt::three_way::{self, Keep, MAX_SIZE, MergeError, Merged};
 
-use crate::{Conflict, commented, kind::Kind, syntax};
+use crate::{Conflict, blocks, commented, kind::Kind, syntax};
 
 /// Merges two versions that both come from `base`. `name` is the name of the file, or its path with
 /// `/` between the parts.
@@ -16,13 +16,14 @@ pub fn merge(name: &str, base: &[u8], ours: &[u8], theirs: &[u8]) -> Result<Vec<
 }
 
 /// Prepares a conflict for a person: merges what it can, and leaves the other places open. If the
-/// edits together would be invalid, all that differs is open. `ours` is the left side.
+/// edits together would be invalid, all that differs is open. More is also open if a line would leave its
+/// block. `ours` is the left side.
 ///
 /// # Errors
 /// [`Conflict::NotText`], [`Conflict::TooLarge`].
 pub fn propose(name: &str, base: &[u8], ours: &[u8], theirs: &[u8]) -> Result<Merged, Conflict> {
     let kind = Kind::of(name);
-    let merged = three_way::json(base, ours, theirs).or_else(|_| by_lines(kind, base, ours, theirs))?;
+    let merged = three_way::json(base, ours, theirs).or_else(|_| propose_lines(name, base, ours, theirs))?;
     match merged.bytes().is_some_and(|bytes| syntax::check(kind, [ours, theirs], &bytes).is_err()) {
         true => by_lines(Kind::Code, &[], ours, theirs),
         false => Ok(merged),
@@ -59,7 +60,7 @@ impl Method {
         let may_be_json = self != Self::Text && kind != Kind::JsonLines;
         let merged = match may_be_json.then(|| by_values(base, left, right)).flatten() {
             Some(merged) => merged?,
-            None => by_lines(kind, base, left, right)?.bytes().ok_or(Conflict::SamePlace)?,
+            None => by_blocks(name, base, left, right)?,
         };
         syntax::check(kind, [left, right], &merged).map(|()| merged)
     }
@@ -75,6 +76,30 @@ fn by_values(base: &[u8], left: &[u8], right: &[u8]) -> Option<Result<Vec<u8>, C
         Err(_) => commented::merge(base, left, right)?,
     };
     Some(merged.ok_or(Conflict::SamePlace))
+}
+
+/// Merges by lines, and refuses a result that has a line in another block than its author chose.
+fn by_blocks(name: &str, base: &[u8], left: &[u8], right: &[u8]) -> Result<Vec<u8>, Conflict> {
+    let merged = by_lines(Kind::of(name), base, left, right)?.bytes().ok_or(Conflict::SamePlace)?;
+    let reordered = iter::once_with(|| blocks::merge_deepest_first(name, [base, left, right])).flatten();
+    let keeps_blocks = |merged: &Vec<u8>| blocks::are_kept(name, base, [left, right], [merged; 2]);
+    iter::once(merged).chain(reordered).find(keeps_blocks).ok_or(Conflict::SamePlace)
+}
+
+/// Leaves more and more places open, until choosing one side keeps each of its lines in its block.
+fn propose_lines(name: &str, base: &[u8], ours: &[u8], theirs: &[u8]) -> Result<Merged, Conflict> {
+    if let Ok(merged) = by_blocks(name, base, ours, theirs) {
+        return by_lines(Kind::Code, &merged, &merged, &merged);
+    }
+    for kind in [Kind::of(name), Kind::Code] {
+        let merged = by_lines(kind, base, ours, theirs)?;
+        if let [Ok(left), Ok(right)] = [Keep::Left, Keep::Right].map(|keep| merged.settle(|_| keep))
+            && blocks::are_kept(name, base, [ours, theirs], [&left, &right])
+        {
+            return Ok(merged);
+        }
+    }
+    by_lines(Kind::Code, &[], ours, theirs)
 }
 
 fn by_lines(kind: Kind, base: &[u8], left: &[u8], right: &[u8]) -> Result<Merged, Conflict> {

@@ -1,5 +1,7 @@
 //! Integration tests of the crate.
 
+mod blocks;
+mod identities;
 mod kinds;
 mod validity;
 
