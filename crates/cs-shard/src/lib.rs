@@ -5,6 +5,7 @@
 
 mod apportion;
 mod config;
+mod division;
 mod failure_domains;
 mod map;
 mod member;
@@ -23,6 +24,7 @@ mod tree;
 pub mod wire;
 
 pub use config::{Config, ConfigError};
+pub use division::divide;
 pub use map::{Load, PartitionMap};
 pub use member::{InvalidWeight, Member, MemberId, Subnet, Weight, Zone};
 pub use placement::{Placement, Site, Transfer};

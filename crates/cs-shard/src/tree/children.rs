@@ -65,6 +65,11 @@ impl Children {
         self.all.keys().copied()
     }
 
+    /// The children whose report counts.
+    pub(crate) fn reporting(&self) -> impl Iterator<Item = NodeId> {
+        self.all.iter().filter(|(_, child)| child.told.is_some()).map(|(id, _)| *id)
+    }
+
     pub(crate) fn summaries(&self) -> impl Iterator<Item = &Summary> {
         self.all.values().filter_map(|child| child.told.as_ref()).map(|told| &told.summary)
     }

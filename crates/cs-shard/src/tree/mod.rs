@@ -68,8 +68,8 @@ pub struct TreeCounters {
 /// with an unchanged summary sends only its version and age. If the parent does not have that
 /// version, it asks for the report. After 35 s of silence, a child no longer counts.
 ///
-/// The root makes a [`Digest`] of its summary every 10 s and sends it to its children, which pass
-/// it on. A node that gets no digest for 35 s makes a digest of its own summary. So a part of the
+/// The root makes a [`Digest`] of its summary every 10 s and sends it to the children that
+/// report, which pass it on. A node that gets no digest for 35 s makes a digest of its own summary. So a part of the
 /// network that is cut off continues alone.
 ///
 /// [`set_place`](Self::set_place) and [`admit`](Self::admit) name the parent and the children. The
@@ -324,7 +324,7 @@ impl Tree {
         {
             return;
         }
-        for child in self.children.ids().collect::<Vec<_>>() {
+        for child in self.children.reporting().collect::<Vec<_>>() {
             self.send(child, &TreeMessage::Digest(digest.clone()));
         }
         self.digest = Some((self.now, digest));
@@ -369,7 +369,7 @@ impl Tree {
         self.digest = None;
         self.digest_version += 1;
         let digest = self.own_digest(self.now);
-        for child in self.children.ids().collect::<Vec<_>>() {
+        for child in self.children.reporting().collect::<Vec<_>>() {
             self.send(child, &TreeMessage::Digest(digest.clone()));
         }
         self.outbox.push_back(TreeOutput::View);
