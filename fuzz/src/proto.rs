@@ -4,10 +4,12 @@ use std::net::SocketAddr;
 
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_proto::api::Call;
+use cs_proto::build;
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_proto::wire::{
-    Bundle, Compressor, DeviceName, Fate, Frame, Freeing, HandOver, Hold, Keeping, Key32, Listed, Message,
-    Presence, PurgeNote, PurgeSays, PurgedSegments, Set, Storing, Succession, Swarm,
+    Bundle, Census, Compressor, DeviceName, DeviceState, Fate, Frame, Freeing, HandOver, Hold, Inquiry,
+    Keeping, Key32, Listed, Message, Presence, PurgeNote, PurgeSays, PurgedSegments, Roll, Set, Storing,
+    Succession, Swarm,
 };
 use data_encoding::BASE32_NOPAD;
 
@@ -224,6 +226,23 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
         Frame::Swarm { space, what: Swarm::Here(vec![18; 64].into()) },
         Frame::Swarm { space, what: Swarm::Seek { number: 19, seeker: space, pairs: vec![20; 64].into() } },
         Frame::Swarm { space, what: Swarm::Found { number: 19, holder: space } },
+        Frame::Census { space, what: Census::Root(Some(space)) },
+        Frame::Census {
+            space,
+            what: Census::All(build!(Roll {
+                hubs: vec![900].into(),
+                running: vec![(DeviceState::default(), vec![1, 2, 9].into())],
+                away: vec![(3, DeviceState::default(), 60)],
+            })),
+        },
+        Frame::Inquiry {
+            space,
+            what: Inquiry::Ask { number: 22, asker: space, only: None, since_ms: 1, severity: 0 },
+        },
+        Frame::Inquiry {
+            space,
+            what: Inquiry::Answer { number: 22, device: space, sealed: vec![23; 48].into() },
+        },
         Frame::Time { unix_ms: Some(21) },
     ];
     let chunk = Message::Chunk { space, id: space, data: Some(b"text ".repeat(40)), is_busy: None };

@@ -22,6 +22,7 @@ mod groups;
 mod guests;
 mod healing;
 mod health;
+mod hierarchy;
 mod hold;
 mod holders;
 mod holdings;

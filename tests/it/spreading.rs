@@ -72,3 +72,29 @@ fn devices_that_cannot_reach_each_other_get_all_from_the_author() {
     let took = spread(&mut world, 0..4);
     assert!(took < 30 * SECOND, "{took:?}");
 }
+
+#[test]
+fn an_office_downloads_a_file_about_once() {
+    for mut world in [team(4, 12), large(9)] {
+        let devices = world.len();
+        world.share_office(&Vec::from_iter((2..devices).step_by(2)));
+        world.run_for(60 * SECOND).unwrap();
+        world.limit_uplink(1, 2_500_000);
+        let uploads = spread(&mut world, 0..devices).as_secs_f64() * 2.5e6 / FILM as f64;
+        let copies = world.into_office as f64 / FILM as f64;
+        println!(
+            "{devices} devices: the office took {copies:.2} copies, in the time of {uploads:.2} uploads"
+        );
+        assert!(copies < 1.5 && uploads < 2.0);
+    }
+}
+
+#[test]
+fn a_slow_device_does_not_hold_up_its_office() {
+    let mut world = team(5, 5);
+    let slow = (2..5).min_by_key(|node| world.id(*node)).unwrap();
+    world.share_office(&[2, 3, 4]);
+    world.limit_uplink(slow, 50_000);
+    let took = spread(&mut world, 0..5);
+    assert!(took < 20 * SECOND, "{took:?}");
+}

@@ -56,6 +56,15 @@ fn the_commands_of_the_readme_work() {
 }
 
 #[test]
+fn team() {
+    at_home(["lead", "laptop"], |shells @ [lead, laptop]| {
+        lead.run(NOTES);
+        follow(&guide("team"), &shells, |_| {});
+        laptop.until("cat notes/ideas.md", "a boat");
+    });
+}
+
+#[test]
 fn first_sync() {
     at_home(["laptop", "desktop"], |shells| drop(follow(&guide("first-sync"), &shells, |_| {})));
 }

@@ -177,7 +177,16 @@ impl World {
             self.blame(Violation::NotUnderstood { node });
         }
         self.machines[node].received += bytes.len() as u64;
+        if self.machines[node].is_in_office && !self.machines[from].is_in_office {
+            self.into_office += bytes.len() as u64;
+        }
         self.input(node, Input::Message { session: id, peer, bytes: &bytes });
+    }
+
+    /// Returns how many sessions a machine has.
+    #[must_use]
+    pub fn sessions(&self, node: usize) -> usize {
+        self.network.of_node(node).len()
     }
 
     /// Returns the bytes of all messages that a machine has received in sessions.

@@ -55,6 +55,10 @@ pub(crate) struct Machine {
     pub(crate) is_hub: bool,
     /// Whether it assumes that strangers cannot reach it.
     pub(crate) is_hidden: bool,
+    /// Whether it may become a hub for the members of its spaces.
+    pub(crate) serves_members: bool,
+    /// Whether it is in the one local network of the world.
+    pub(crate) is_in_office: bool,
     /// Whether its core takes no messages, while its sessions stay open.
     pub(crate) is_hung: bool,
     /// Changes the messages that it sends. See [`World::tamper`](crate::sim::World::tamper).
@@ -117,6 +121,8 @@ impl Machine {
             is_first_version: false,
             is_hub: false,
             is_hidden: false,
+            serves_members: false,
+            is_in_office: false,
             is_hung: false,
             tamper: None,
             received: 0,
@@ -163,6 +169,7 @@ impl Machine {
         let entropy = Box::new(move || chance.bytes());
         let mut core = NodeCore::new(config, self.secret.clone(), store, now - booted_at, entropy);
         core.set_index_state(recovery.index);
+        core.serve_members(self.serves_members);
         core.set_name(&format!("machine-{}", self.addr.ip()));
         let vaults = Arc::clone(&self.vaults);
         core.set_vaults(move |space, _, room| {

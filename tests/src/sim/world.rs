@@ -45,6 +45,8 @@ pub struct World {
     next_number: u64,
     compressor: Compressor,
     pub(crate) ledger: Ledger,
+    /// The bytes of the messages that have entered the office from outside.
+    pub into_office: u64,
     /// Whether folders are driven by the first interface (see `compat`).
     pub(crate) has_first_driver: bool,
     violation: Option<Violation>,
@@ -85,6 +87,7 @@ impl World {
             next_number: 0,
             compressor: Compressor::default(),
             ledger: Ledger::default(),
+            into_office: 0,
             has_first_driver: false,
             violation: None,
             events: Vec::new(),
@@ -122,6 +125,27 @@ impl World {
     /// Makes a machine assume that strangers cannot reach it, from its next start on.
     pub fn hide(&mut self, node: usize) {
         self.machines[node].is_hidden = true;
+    }
+
+    /// Lets a machine become a hub for members, from its next start on.
+    pub fn let_serve_members(&mut self, node: usize) {
+        self.machines[node].serves_members = true;
+    }
+
+    /// Takes a running machine off the mains, or plugs it in again.
+    pub fn set_on_battery(&mut self, node: usize, is_on_battery: bool) {
+        self.machines[node].process.iter_mut().for_each(|process| process.core.set_on_battery(is_on_battery));
+    }
+
+    /// Puts running machines into one local network, in which they announce themselves.
+    pub fn share_office(&mut self, nodes: &[usize]) {
+        for &node in nodes {
+            self.machines[node].is_in_office = true;
+            for &other in nodes.iter().filter(|other| **other != node) {
+                let (peer, addrs) = (self.machines[other].id, vec![self.machines[other].addr]);
+                self.input(node, Input::LanPeer { peer, addrs, codes: Vec::new() });
+            }
+        }
     }
 
     /// Returns the virtual time since the start.

@@ -66,6 +66,9 @@ pub(crate) async fn fetch(client: &Client, space: Option<String>, paths: Vec<Str
     client.out.text(&format!("Here: {}, {}.\n", count(all.files, "file", "files"), size(all.bytes)))
 }
 
+/// The most devices that a problem names. Those that have everything come last in a status, and are kept.
+const NAMED_MAX: usize = 8;
+
 /// Returns the problem that explains which content is missing, which devices have it, and when they
 /// were last seen.
 fn missing(path: &str, arrival: &Arrival, devices: &[DeviceHolding], now_ms: u64) -> Problem {
@@ -81,7 +84,10 @@ fn missing(path: &str, arrival: &Arrival, devices: &[DeviceHolding], now_ms: u64
         let what = format!("{what}: it is still on its way.");
         return Problem::new(ProblemCode::Unreachable, what, "`cosync status` shows how far it is.");
     }
-    let away = devices.iter().filter(|device| !device.connected).map(|device| {
+    let mut away: Vec<_> =
+        devices.iter().filter(|device| !device.connected && !device.through_others).collect();
+    away.drain(..away.len().saturating_sub(NAMED_MAX));
+    let away = away.into_iter().map(|device| {
         let has = if device.complete { "has it" } else { "may have it" };
         let since = match device.seen_unix_ms {
             Some(seen) => format!("was last seen {}", when(seen, now_ms)),

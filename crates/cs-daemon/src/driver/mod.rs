@@ -205,8 +205,11 @@ enum Arrived {
         answer: Option<Bytes>,
     },
     Lan(lan::Heard),
-    /// Whether the network is metered.
-    Metered(bool),
+    /// What the system says about its network and its power.
+    Conditions {
+        is_metered: bool,
+        is_on_battery: bool,
+    },
     Worked(cs_engine::Worked),
     Internet(u64, cs_engine::InternetNews),
 }
@@ -282,7 +285,7 @@ impl Driver {
 
     async fn drive(mut self, mut dropped: Dropped) -> Result<(), StoreError> {
         self.turn(|it| {
-            it.ask_if_metered();
+            it.ask_for_conditions();
             std::mem::take(&mut it.early).into_iter().for_each(|asked| it.on_asked(asked));
         });
         while !self.stopping {
@@ -336,7 +339,7 @@ impl Driver {
         if self.wall_clock_at <= Instant::now() {
             self.wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;
             self.core.set_utc_offset(utc_offset_s());
-            self.ask_if_metered();
+            self.ask_for_conditions();
             self.look_at_network();
             self.input(Input::WallClock { unix_ms: unix_ms() });
         }
@@ -439,7 +442,10 @@ impl Driver {
             }
             Arrived::Worked(worked) => self.core.handle_worked(self.clock.now(), worked),
             Arrived::Internet(meeting, news) => self.core.handle_internet(self.clock.now(), meeting, news),
-            Arrived::Metered(is_metered) => self.core.set_metered(is_metered),
+            Arrived::Conditions { is_metered, is_on_battery } => {
+                self.core.set_metered(is_metered);
+                self.core.set_on_battery(is_on_battery);
+            }
         }
     }
 
@@ -488,7 +494,7 @@ impl Driver {
             net::Event::NetworkChanged => {
                 self.names.look_again();
                 self.router.network_changed();
-                self.ask_if_metered();
+                self.ask_for_conditions();
                 let addrs = self.endpoint.reachable_addrs();
                 self.input(Input::NetworkChanged { addrs });
                 self.announce_external();

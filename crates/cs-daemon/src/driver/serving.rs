@@ -6,6 +6,7 @@ use std::time::Duration;
 use cs_identity::{NodeId, OpId, SpaceId};
 
 use super::{Arrived, Driver};
+use crate::system;
 use cs_folder::{ChunkRef, Command};
 
 /// If more bytes than this wait to be sent to a peer, no more chunks are read for it.
@@ -26,17 +27,17 @@ impl Driver {
         }
     }
 
-    /// Asks the system whether the network is metered. The answer arrives later.
-    pub(crate) fn ask_if_metered(&mut self) {
+    /// Asks the system whether the network is metered, and whether it runs on a battery. The answer arrives later.
+    pub(crate) fn ask_for_conditions(&mut self) {
         // A node on loopback uses no network.
         if self.endpoint.reachable_addrs().iter().all(|addr| addr.ip().is_loopback()) {
             return;
         }
         let inbox = self.inbox_sender.clone();
         self.tasks.spawn(async move {
-            let is_metered = crate::system::is_metered().await;
+            let (is_metered, is_on_battery) = (system::is_metered().await, system::is_on_battery().await);
             // There is no receiver when the node ends.
-            let _ = inbox.send(Arrived::Metered(is_metered));
+            let _ = inbox.send(Arrived::Conditions { is_metered, is_on_battery });
         });
     }
 

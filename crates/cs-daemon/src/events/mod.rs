@@ -22,6 +22,7 @@
 mod reader;
 pub(crate) mod stream;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::driver::{Handle, unix_ms};
@@ -120,9 +121,10 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
             path => report("problem", true, format!("{path}: {}", problem.why)),
         }
     }
+    let earlier: BTreeMap<_, _> = before.iter().flat_map(|it| &it.devices).map(|it| (&it.node, it)).collect();
     for device in &now.devices {
         let name = device.name.as_deref().unwrap_or_else(|| short(&device.node));
-        let was = before.and_then(|before| before.devices.iter().find(|one| one.node == device.node));
+        let was = earlier.get(&device.node);
         match (was.is_some_and(|was| was.connected), device.connected) {
             (false, true) => report("device-connected", false, format!("{name} is connected.")),
             (true, false) => report("device-gone", false, format!("{name} is not connected any more.")),

@@ -13,6 +13,7 @@ pub(crate) use tokio::net::UnixStream as Stream;
 
 pub(crate) use cs_folder::system::create_private as create_home;
 
+pub(crate) use super::battery::is_on_battery;
 use super::metered;
 use crate::Handle;
 

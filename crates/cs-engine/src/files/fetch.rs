@@ -29,7 +29,7 @@ use cs_proto::wire::MAX_IDS;
 use crate::base::context::at_the_latest;
 use crate::base::holders::{Holders, Need};
 use owing::Owing;
-use swarm::Others;
+use swarm::{Lead, Others};
 use window::Window;
 
 pub(crate) use window::allowed as allowed_window;
@@ -116,6 +116,8 @@ pub(crate) struct Fetch {
     peers: BTreeMap<NodeId, Owing>,
     /// The peers in the local network.
     pub(crate) near: BTreeSet<NodeId>,
+    /// Those of them that take part in swarms, and have a lower ID than this device.
+    pub(crate) elders: BTreeSet<NodeId>,
     /// The bytes that have arrived in all, and when the last ones did.
     received: (u64, Duration),
     pub(crate) holders: Holders,
@@ -275,6 +277,9 @@ impl Fetch {
         let Some(wanted) = self.wanted.get_mut(id) else { return };
         wanted.refused.insert(by);
         wanted.swarm.forget(&by);
+        if wanted.swarm.lead == Lead::Unknown && !wanted.is_small && self.elders.contains(&by) {
+            wanted.swarm.lead = Lead::Doubtful(now + LATE);
+        }
         self.peers.entry(by).and_modify(|owing| owing.is_silent = false);
         self.not_sent(now, by, id);
     }
@@ -315,6 +320,9 @@ impl Fetch {
             self.wanted.iter().filter(|(_, wanted)| owed(wanted)).map(|(id, _)| *id).collect();
         owed.iter().for_each(|id| self.not_sent(now, peer, id));
         self.peers.remove(&peer);
+        if self.elders.remove(&peer) {
+            self.wanted.values_mut().for_each(|wanted| wanted.swarm.lead = Lead::No);
+        }
         self.requeue_awaited();
     }
 
@@ -345,7 +353,10 @@ impl Fetch {
             let due_at = match wanted.state {
                 State::Queued => continue,
                 State::Asked { of, at } => self.peers.entry(of).or_default().overdue_at(at),
-                State::Awaited { since } => since.max(self.received.1) + PATIENCE,
+                State::Awaited { since } => match wanted.swarm.lead {
+                    Lead::Doubtful(until) => until,
+                    _ => since.max(self.received.1) + PATIENCE,
+                },
                 State::Parked { until } => until,
             };
             if due_at > now {
@@ -365,8 +376,14 @@ impl Fetch {
                     let asked = [Some(of), wanted.second.take()].into_iter().flatten();
                     released.extend(asked.map(|of| (of, wanted.len)));
                 }
-                // The peers that have promised it may all wait for each other.
-                State::Awaited { .. } => (wanted.swarm.is_promised, wanted.is_urgent) = (false, true),
+                State::Awaited { .. } => {
+                    if let Lead::Doubtful(_) = std::mem::replace(&mut wanted.swarm.lead, Lead::No) {
+                        wanted.refused.retain(|peer| !self.elders.contains(peer));
+                    } else {
+                        // The peers that have promised it may all wait for each other.
+                        (wanted.swarm.is_promised, wanted.is_urgent) = (false, true);
+                    }
+                }
                 State::Queued | State::Parked { .. } => {}
             }
         }

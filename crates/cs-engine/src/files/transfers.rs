@@ -11,6 +11,7 @@ use crate::base::context::Context;
 use crate::base::event::Event;
 use crate::files::fetch::{Asks, Fetch, WINDOW, allowed_window};
 use crate::files::paths::{Flag, Paths};
+use crate::files::serving::swarms;
 use crate::files::tree::Tree;
 use crate::replica::replication::Links;
 use crate::replica::replication::link::Link;
@@ -45,6 +46,8 @@ impl Transfers {
             links.iter().filter(may_serve).map(|(peer, _)| *peer).chain(keepers).collect();
         self.fetch.holders.seed_with(|| cx.random());
         self.fetch.near = links.iter().filter(|(_, link)| link.is_near).map(|(peer, _)| *peer).collect();
+        let elders = self.fetch.near.range(..cx.me).filter(|peer| swarms(&links[*peer]));
+        self.fetch.elders = elders.copied().collect();
         // Keepers answer in bursts, which say little about the paths to them.
         let needed = |peer: &NodeId| if Some(*peer) == keepers { WINDOW } else { self.fetch.window_of(peer) };
         let windows: BTreeMap<NodeId, u64> = peers

@@ -24,7 +24,7 @@ const TRACES_MAX: usize = 8;
 /// DHT pads its own requests for their answers (DHT-2), so the transport need not.
 #[must_use]
 pub fn longest_answer(request: &[u8]) -> usize {
-    if public_hubs::is_for_hubs(request) { cs_transport::wire::MAX_RPC } else { request.len() }
+    if public_hubs::is_for_hubs(request) { public_hubs::longest_answer(request) } else { request.len() }
 }
 
 /// The `cosync dht` commands that wait for an answer, and the traces of the last lookups.

@@ -56,6 +56,9 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// The most addresses that are kept for a peer. The newest stay.
 const MAX_ADDRS: usize = 8;
 
+/// The most devices of the local network that are remembered.
+const MAX_LAN: usize = 4096;
+
 /// The roles in a peer record, one bit each.
 const ROLE_BOOTSTRAP: u8 = 1;
 /// The node relays for others, and reports to them the addresses that it sees them at.
@@ -107,7 +110,11 @@ pub(crate) struct Discovery {
     pub(crate) connected: BTreeSet<NodeId>,
     wanted: BTreeSet<NodeId>,
     /// The members of large spaces that are not dialled (NODE-39).
-    pub(crate) distant: BTreeSet<NodeId>,
+    distant: BTreeSet<NodeId>,
+    /// The wanted peers that are not distant.
+    dialled: BTreeSet<NodeId>,
+    /// The peers that have announced themselves in the present local network.
+    pub(crate) lan: BTreeSet<NodeId>,
     /// The members of each space. Only members of a common space may learn of each other.
     circles: Vec<BTreeSet<NodeId>>,
     pub(crate) hubs: Hubs,
@@ -175,6 +182,8 @@ impl Discovery {
             connected: BTreeSet::new(),
             wanted: BTreeSet::new(),
             distant: BTreeSet::new(),
+            dialled: BTreeSet::new(),
+            lan: BTreeSet::new(),
             circles: Vec::new(),
             hubs,
             public,
@@ -235,6 +244,9 @@ impl Discovery {
     /// Handles a change of the network, or the end of the machine's sleep. Joins the DHT again and
     /// publishes the new addresses, since others only know the old ones.
     pub(crate) fn network_changed(&mut self, cx: &mut Context, addrs: Vec<SocketAddr>) {
+        if !addrs.iter().any(|addr| self.addrs.contains(addr)) {
+            self.lan.clear();
+        }
         self.addrs = self.mapped.into_iter().chain(addrs).collect();
         self.dht.rejoin(cx.now);
         self.redial_all();
@@ -260,6 +272,7 @@ impl Discovery {
 
     /// Notes that a peer has announced itself in the local network.
     pub(crate) fn heard_of(&mut self, peer: &NodeId) {
+        self.lan.extend(Some(*peer).filter(|_| self.lan.len() < MAX_LAN));
         if let Some(known) = self.known.get_mut(peer).filter(|known| known.attempts.is_absent()) {
             known.attempts = Attempts::default();
         }
@@ -340,7 +353,27 @@ impl Discovery {
                 contacts::keep_addrs(cx, peer, &known.addrs);
             }
         }
+        self.dialled = &wanted - &self.distant;
         self.wanted = wanted;
+    }
+
+    /// Returns the wanted peers that are not dialled.
+    pub(crate) fn distant(&self) -> &BTreeSet<NodeId> {
+        &self.distant
+    }
+
+    pub(crate) fn set_distant(&mut self, distant: BTreeSet<NodeId>) {
+        self.dialled = &self.wanted - &distant;
+        self.distant = distant;
+    }
+
+    /// Takes the hubs that a large space gives this device. `None` if it has no such space.
+    pub(crate) fn set_share(&mut self, cx: &mut Context, share: Option<Vec<NodeId>>) {
+        if self.hubs.share != share {
+            self.hubs.share = share;
+            self.tell_relays(cx);
+            self.announce_soon(cx.now);
+        }
     }
 
     /// Adds addresses of a peer. They are tried at once if the peer is wanted or is being dialled.
@@ -437,10 +470,8 @@ impl Discovery {
     }
 
     fn sought(&self) -> impl Iterator<Item = NodeId> {
-        let is_near = |id: &NodeId| self.wanted.contains(id) && !self.distant.contains(id);
-        let homes = self.hubs.homes().map(|hub| hub.id).filter(move |hub| !is_near(hub));
-        let near = self.wanted.difference(&self.distant).copied();
-        near.chain(homes).filter(|id| !self.connected.contains(id))
+        let homes = self.hubs.homes().map(|hub| hub.id).filter(|hub| !self.dialled.contains(hub));
+        self.dialled.iter().copied().chain(homes).filter(|id| !self.connected.contains(id))
     }
 
     /// Returns the peers that are being dialled, or should be.

@@ -8,6 +8,8 @@
 //! Connected members that serve as hubs come first, but take at most two of the three places. The
 //! others are public hubs. A public hub is either *named* by the user, an invitation or the
 //! network's configuration, or *found* by `public_hubs`. With three hubs, any two may fail.
+//! A large space divides its devices among the hubs instead, and gives each device two (NODE-117). A public
+//! hub comes on top of two members, since these pass on no signal of a stranger with an invitation.
 //!
 //! A global IPv6 address alone does not make a node reachable, since a firewall may be in front of
 //! it.
@@ -24,6 +26,8 @@ use cs_identity::NodeId;
 use cs_shard::Subnet;
 use cs_transport::net::{Relay, RelayCredentials, RelayTransport, Via};
 use minicbor::bytes::ByteArray;
+
+use crate::replica::replication::hierarchy::HUBS as SHARED;
 
 /// The number of the extension that names the publisher's hubs in its records.
 pub(crate) const EXTENSION: u8 = 1;
@@ -67,12 +71,14 @@ pub(crate) struct Hubs {
     relays: Vec<Relay>,
     /// Whether strangers cannot reach this node, as far as it knows.
     pub(crate) hidden: bool,
+    /// The hubs that a large space gives this node. `None` if it has no such space.
+    pub(super) share: Option<Vec<NodeId>>,
 }
 
 impl Hubs {
     /// Takes what the user configured. Relays with a node ID are hubs as well.
     pub(crate) fn new(bootstrap: &[Contact], relays: Vec<Relay>, hidden: bool) -> Self {
-        let mut hubs = Self { known: Vec::new(), members: Vec::new(), answering: Vec::new(), relays, hidden };
+        let mut hubs = Self { relays, hidden, ..Self::default() };
         let nodes = hubs.relays.iter().filter_map(|relay| match relay.credentials {
             RelayCredentials::Node(id) => Some(Contact { id, addrs: vec![relay.addr] }),
             RelayCredentials::Password { .. } => None,
@@ -164,18 +170,30 @@ impl Hubs {
 
     /// Returns the hubs to use, the best first: connected members, then public hubs that answer,
     /// then the others that were named.
-    fn best(&self) -> impl Iterator<Item = &Contact> {
-        let is_known = |hub: &&Contact| self.known.iter().any(|known| known.id == hub.id);
-        let (known, found): (Vec<&Contact>, Vec<&Contact>) = self.answering.iter().partition(is_known);
-        let members = self.members.iter().take(MEMBERS_MAX);
+    fn best(&self) -> Vec<&Contact> {
+        let is_own = |hub: &&Contact| self.share.as_ref().is_none_or(|share| share.contains(&hub.id));
+        let (known, found): (Vec<&Contact>, Vec<&Contact>) = self.answering.iter().partition(|hub| self.is_named(&hub.id));
+let members: Vec<&Contact> = self.members.iter().filter(is_own).take(MEMBERS_MAX).collect();
+        let count = if self.share.is_some() { SHARED.max(members.len() + 1) } else { HOMES_MAX };
         // Strangers must not take the last place from a hub that was named.
-        let taken = if known.is_empty() && !self.known.is_empty() { members.len() } else { 0 };
-        let all = members
-            .chain(known)
-            .chain(found.into_iter().take(FOUND_MAX.saturating_sub(taken)))
-            .chain(&self.known);
+        let is_reserved = known.is_empty() && !self.known.is_empty();
+        let strangers = if is_reserved { count - members.len() - 1 } else { FOUND_MAX };
+        let mut public: Vec<&Contact> = known.into_iter().chain(found.into_iter().take(strangers)).collect();
+        if let Some(share) = &self.share {
+            public.sort_by_key(|hub| share.iter().position(|id| *id == hub.id).unwrap_or(usize::MAX));
+        }
+        let all = members.into_iter().chain(public).chain(&self.known);
         let mut seen = BTreeSet::new();
-        all.filter(move |hub| seen.insert(hub.id))
+        all.filter(|hub| seen.insert(hub.id)).take(count).collect()
+    }
+
+    fn is_named(&self, id: &NodeId) -> bool {
+        self.known.iter().any(|known| known.id == *id)
+    }
+
+    /// Returns the public hubs that answer.
+    pub(crate) fn public(&self) -> BTreeSet<NodeId> {
+        self.answering.iter().map(|hub| hub.id).collect()
     }
 
     /// Returns the connected members that serve as hubs.
@@ -208,13 +226,13 @@ impl Hubs {
     /// Returns the hubs with which this node keeps sessions: its *homes*. There are none while
     /// strangers can reach this node.
     pub(crate) fn homes(&self) -> impl Iterator<Item = &Contact> {
-        self.best().take(if self.hidden { HOMES_MAX } else { 0 })
+        if self.hidden { self.best() } else { Vec::new() }.into_iter()
     }
 
     /// Returns the relays to use, the best first: those of the user, then hubs over UDP, then hubs
     /// over TCP.
     pub(crate) fn relays(&self, me: NodeId) -> Vec<Relay> {
-        let hubs: Vec<&Contact> = self.best().filter(|hub| hub.id != me).take(HOMES_MAX).collect();
+        let hubs: Vec<&Contact> = self.best().into_iter().filter(|hub| hub.id != me).collect();
         let relay = |hub: &Contact, addr: SocketAddr, transport| Relay {
             addr,
             transport,

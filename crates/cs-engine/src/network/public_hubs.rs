@@ -25,6 +25,7 @@ use cs_dht::Contact;
 use cs_identity::NodeId;
 use cs_proto::api::NetCount;
 use cs_proto::build;
+use cs_shard::wire::{Attach, RolesMessage};
 use cs_shard::{
     Limits, Metric, Quantiles, Role, Roles, RolesConfig, RolesEvent, RolesInput, RolesOutput, Subnet,
     Summary, Tree, TreeInput, TreeOutput, Zone,
@@ -191,6 +192,18 @@ pub(crate) fn is_ours(rpc: u64) -> bool {
 /// Whether a request is for this module.
 pub(crate) fn is_for_hubs(request: &[u8]) -> bool {
     matches!(request.first(), Some(&(ROLES | TREE)))
+}
+
+/// Returns the most bytes that a hub answers to a request. The regular probes ask for no names of hubs.
+pub(super) fn longest_answer(request: &[u8]) -> usize {
+    /// A reply without names, and the two bytes before it.
+    const REPLY: usize = 96;
+    match RolesMessage::from_bytes(messages(request).1) {
+        Ok(RolesMessage::Probe(probe)) if !probe.wants_hubs && probe.level == 0 => {
+            REPLY + if probe.attach == Attach::Home { usize::from(u8::MAX) } else { 0 }
+        }
+        _ => cs_transport::wire::MAX_RPC,
+    }
 }
 
 /// Returns the messages of [`Tree`] and of [`Roles`] in a datagram. Either may be empty.

@@ -298,6 +298,11 @@ impl<D: Disk> NodeCore<D> {
         self.node.set_metered(is_metered);
     }
 
+    /// Sets whether the machine runs on a battery. It is then no hub for members. The default is `false`.
+    pub fn set_on_battery(&mut self, is_on_battery: bool) {
+        self.node.set_on_battery(is_on_battery);
+    }
+
     /// Returns the rate limits for sending content and for receiving it, if they changed since the
     /// last call.
     pub fn take_rates(&mut self) -> Option<(Rates, Rates)> {

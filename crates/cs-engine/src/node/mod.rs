@@ -435,6 +435,7 @@ impl Node {
         overview::keep_overview(&mut self.cx, &self.spaces, &self.discovery, &self.limits);
         for space in self.spaces.values_mut() {
             space.seen.keep(Duration::MAX, &space.id, &mut self.cx);
+            space.census.roster.keep(Duration::MAX, &space.id, &mut self.cx);
         }
         // If this fails, the next start rebuilds the index from the log.
         let _ = self.cx.store.commit().and_then(|()| self.cx.store.checkpoint());

@@ -159,6 +159,24 @@ impl Node {
         Finding { level, subject: "net".to_owned(), finding, advice }
     }
 
+    /// Returns the place of this device in a large space.
+    pub(crate) fn place_finding(&self, space: &Space) -> Option<Finding> {
+        let hierarchy = &Some(&space.neighbours).filter(|it| it.is_large())?.hierarchy;
+        let hubs = counted(space.census.roster.hubs(self.cx.now).count() as u64, "hub", "hubs");
+        let own: Vec<String> = hierarchy.hubs().map(|hub| self.cx.called(&hub)).collect();
+        let own = if own.is_empty() { String::new() } else { format!(" uses {}, and", own.join(" and ")) };
+        let parent = hierarchy.parent.map(|parent| format!("reports to {}", self.cx.called(&parent)));
+        let children = space.census.tree().filter(|peer| Some(*peer) != hierarchy.parent).count();
+        let finding = format!(
+            "`{}` has {} devices, with {hubs} among them. This one{own} {}. {} to it.",
+            space.name,
+            space.neighbours.devices.len(),
+            parent.unwrap_or_else(|| "is the root of their tree".to_owned()),
+            counted(children as u64, "device reports", "devices report"),
+        );
+        Some(Finding { level: Level::Fine, subject: "net".to_owned(), finding, advice: None })
+    }
+
     pub(crate) fn parked_finding(&self) -> Option<Finding> {
         let sessions = counted(self.parked as u64, "idle session is", "idle sessions are");
         let finding =

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::wire::{
-    ABILITY_BUILD, ABILITY_BUNDLES, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH,
-    ABILITY_HOLD, ABILITY_INTEREST, ABILITY_INTRODUCING, ABILITY_KEEPING, ABILITY_LOGS,
+    ABILITY_BUILD, ABILITY_BUNDLES, ABILITY_CENSUS, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER,
+    ABILITY_HEALTH, ABILITY_HOLD, ABILITY_INTEREST, ABILITY_INTRODUCING, ABILITY_KEEPING, ABILITY_LOGS,
     ABILITY_PACKED_CHUNKS, ABILITY_PRESENCE, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY,
     ABILITY_SEVERAL_OBJECTS, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE,
     ABILITY_SUCCESSION, ABILITY_SWARM, ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose,
@@ -34,6 +34,7 @@ use crate::node::serving::places;
 use crate::node::sparing::Need;
 use crate::node::{Node, introductions, logs};
 use crate::replica::Replica;
+use crate::replica::replication::census::is_counted;
 use crate::replica::replication::{Link, credentials};
 use crate::space::Space;
 use crate::space::guests::bridge;
@@ -139,6 +140,10 @@ impl Node {
     pub(crate) fn lan_peer(&mut self, peer: NodeId, addrs: Vec<SocketAddr>, codes: &[[u8; 8]]) {
         self.discovery.learn(&mut self.cx, peer, &addrs);
         self.discovery.heard_of(&peer);
+        self.spaces
+            .values_mut()
+            .filter_map(|space| space.links.get_mut(&peer))
+            .for_each(|it| it.is_near = true);
         let offers = |sought: &[u8; 32]| codes.iter().any(|code| sought.starts_with(code));
         self.candidate(peer, addrs, |sought| sought.as_ref().is_none_or(offers));
     }
@@ -173,6 +178,7 @@ impl Node {
                 | ABILITY_PRESENCE
                 | ABILITY_SWARM
                 | ABILITY_TIME
+                | ABILITY_CENSUS
                 | ABILITY_BUNDLES
                 | ABILITY_FREEING
                 | ABILITY_SPARE_KEYS
@@ -241,7 +247,8 @@ impl Node {
                 continue;
             }
             let mut link = Link::new(*session, *abilities, self.cx.me < peer, self.cx.now);
-            link.is_near = self.discovery.is_near(known.addr);
+            link.is_near = self.discovery.is_near(known.addr) || self.discovery.lan.contains(&peer);
+            link.is_parked_if_idle = self.discovery.serves;
             space.link_up(&mut self.cx, peer, link);
             builds::announce(&mut self.cx, known);
             if space.replica.members.rights_of(&self.cx, &peer).is_empty() {
@@ -281,6 +288,10 @@ impl Node {
             Frame::Time { unix_ms } => {
                 self.peers.entry(peer).and_modify(|known| clocks::on_time(&mut self.cx, known, unix_ms));
                 clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
+                Ok(())
+            }
+            Frame::Inquiry { space, what } => {
+                self.gatherings.on_inquiry(&mut self.cx, &self.spaces, peer, space_of(space), what);
                 Ok(())
             }
             later => self.take_space_frame(peer, later),
@@ -339,7 +350,7 @@ impl Node {
                 }
             }
             Message::AskLogs { space, since_ms, severity } => {
-                logs::on_ask_logs(&mut self.cx, &self.spaces, peer, space_of(space), since_ms, severity);
+                logs::on_ask_logs(&mut self.cx, &self.spaces, peer, space_of(space), (since_ms, severity));
             }
             Message::Logs { space, lines } => {
                 self.gatherings.on_logs(&mut self.cx, &self.spaces, peer, space_of(space), &lines)
@@ -407,6 +418,10 @@ impl Node {
                     (&signed, reached),
                 )?;
             }
+            Frame::Census { what, .. } if is_counted(&space.links[&peer]) => {
+                space.census.hear(&self.cx, peer, what)
+            }
+            Frame::Census { .. } => {}
             Frame::Swarm { what, .. } => space.on_swarm(&mut self.cx, peer, what)?,
             Frame::HandOver { what, .. } => {
                 space.with_keepers(&mut self.cx, |keepers, cx, view, _| {

@@ -1,18 +1,29 @@
 //! Decides whether this node is a hub for the members of its spaces (NODE-23).
 //!
 //! A node is such a hub while its user allows that and devices in every network can reach it. Its
-//! network must not be metered. It needs a global address: either without NAT, or by a port that
-//! its router maps. It then passes on signals and relays for the members, and its hello announces
-//! that. A hub for strangers is a different role, which only the user can choose.
+//! network must not be metered, and it must not run on a battery. It needs a global address: either
+//! without NAT, or by a port that its router maps. It then passes on signals and relays for the members,
+//! and its hello announces that. A hub for strangers is a different role, which only the user can choose.
+//!
+//! A large space moves many devices when a hub comes or goes, and gives it more to carry. So there a node
+//! must also be stable and strong: it waits a minute, and twice as long after each time that it stopped,
+//! and its user lets it send at least 1 MB a second.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use cs_identity::NodeId;
 use cs_transport::mapping::is_global;
 
 use crate::network::discovery::Discovery;
 use crate::node::Node;
+
+/// In a large space: how long the conditions must hold at first, and at most.
+const STEADY: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(4 * 3600));
+
+/// In a large space: the lowest limit for sending with which a node serves, in bytes per second.
+const STRONG: u64 = 1_000_000;
 
 /// The state of this node as a hub for members.
 #[derive(Debug, Default)]
@@ -23,6 +34,11 @@ pub(crate) struct Serving {
     members: BTreeSet<NodeId>,
     /// Whether `members` has changed since the transport last got it.
     is_new: bool,
+    is_on_battery: bool,
+    /// Since when the conditions hold.
+    fit_since: Option<Duration>,
+    /// How long they must hold in a large space.
+    wait: Duration,
 }
 
 impl Node {
@@ -39,8 +55,12 @@ impl Node {
     /// every member for whom this changes.
     pub(crate) fn mind_role(&mut self) {
         let is_reached = self.network.is_reached().unwrap_or(!self.discovery.hubs.hidden);
-        let has_room = self.serving.is_willing && !self.limits.is_metered;
-        let serves = has_room && is_reached && !places(&self.discovery.addrs).is_empty();
+        let is_large = self.has_large_space();
+        let is_weak = is_large && self.cx.sending.all.is_some_and(|rate| rate < STRONG);
+        let has_room = self.serving.is_willing && !self.limits.is_metered && !self.serving.is_on_battery;
+        let is_fit = has_room && !is_weak && is_reached && !places(&self.discovery.addrs).is_empty();
+        self.serving.note_fitness(self.cx.now, is_fit);
+        let serves = is_fit && (!is_large || self.serving.is_steady(self.cx.now));
         let members = if serves { self.discovery.wanted().clone() } else { BTreeSet::new() };
         if members == self.serving.members {
             return;
@@ -60,6 +80,11 @@ impl Node {
         }
     }
 
+    pub(crate) fn set_on_battery(&mut self, is_on_battery: bool) {
+        self.serving.is_on_battery = is_on_battery;
+        self.mind_role();
+    }
+
     pub(crate) fn set_metered(&mut self, is_metered: bool) {
         self.limits.is_metered = is_metered;
         self.mind_role();
@@ -68,6 +93,30 @@ impl Node {
 }
 
 impl Serving {
+    fn note_fitness(&mut self, now: Duration, is_fit: bool) {
+        if is_fit {
+            self.fit_since.get_or_insert(now);
+        } else if let Some(since) = self.fit_since.take().filter(|_| !self.members.is_empty()) {
+            let was_stable = since + STEADY.1 + self.wait <= now;
+            self.wait = if was_stable { STEADY.0 } else { (2 * self.wait.max(STEADY.0)).min(STEADY.1) };
+        }
+    }
+
+    fn is_steady(&self, now: Duration) -> bool {
+        self.fit_since.is_some_and(|since| since + self.wait.max(STEADY.0) <= now)
+    }
+
+    /// Whether this node has waited for long enough, and does not serve yet.
+    pub(crate) fn is_due(&self, now: Duration) -> bool {
+        self.members.is_empty() && self.is_steady(now)
+    }
+
+    /// Returns the connected members that serve as hubs, and this device if they count it as one.
+    pub(crate) fn hubs(&self, me: NodeId, discovery: &Discovery) -> BTreeSet<NodeId> {
+        let serves = (discovery.serves || !self.members.is_empty()) && !places(&discovery.addrs).is_empty();
+        discovery.hubs.members().chain(serves.then_some(me)).collect()
+    }
+
     /// Whether a peer may use this node as its hub.
     pub(crate) fn serves(&self, discovery: &Discovery, peer: &NodeId) -> bool {
         discovery.serves || self.members.contains(peer)

@@ -10,6 +10,7 @@ use std::time::Duration;
 use cs_identity::NodeId;
 
 use crate::node::Node;
+use crate::replica::replication::hierarchy::Surroundings;
 
 /// How often neighbours are chosen in large spaces.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -28,9 +29,10 @@ pub(crate) struct Need {
 impl Node {
     /// Orders the devices of all spaces again, after their members changed.
     pub(crate) fn order_neighbours(&mut self) {
-        self.spaces
-            .values_mut()
-            .for_each(|space| space.neighbours.order(&self.cx, &space.replica, space.paused));
+        for space in self.spaces.values_mut() {
+            space.neighbours.order(&self.cx, &space.replica, space.paused);
+            space.census.set_devices(self.cx.now, &space.neighbours.devices);
+        }
         self.find_distant();
         // A planned round is not cancelled when a space becomes small. That round marks the
         // sessions as needed again.
@@ -45,23 +47,35 @@ impl Node {
             return;
         }
         self.neighbours_at = self.has_large_space().then_some(now + INTERVAL);
+        if self.serving.is_due(now) {
+            self.mind_role();
+        }
+        let (serving, public) =
+            (self.serving.hubs(self.cx.me, &self.discovery), self.discovery.hubs.public());
+        let around = Surroundings { serving: &serving, public: &public, lan: &self.discovery.lan };
         for space in self.spaces.values_mut() {
-            let anchor = space.neighbours.anchor;
+            let parent = space.neighbours.hierarchy.parent;
             let is_transferring = space.files.paths.under_way() > 0;
             space.neighbours.judge_trial(&mut self.cx, is_transferring, |id| {
                 self.network.round_trip(self.peers.get(id)?.session)
             });
-            space.choose_neighbours(&mut self.cx);
-            if anchor != space.neighbours.anchor {
+            space.choose_neighbours(&mut self.cx, &around);
+            if parent != space.neighbours.hierarchy.parent {
                 self.health_totals.place_soon(now);
             }
         }
-        self.find_distant();
+        let largest = self.spaces.values().map(|space| &space.neighbours).max_by_key(|it| it.devices.len());
+        let share = largest.filter(|it| it.is_large()).map(|it| it.hierarchy.hubs().collect());
+        self.discovery.set_share(&mut self.cx, share);
+        let changed = self.spaces.values_mut().map(|space| std::mem::take(&mut space.neighbours.is_changed));
+        if changed.fold(std::mem::take(&mut self.health_totals.has_new_devices), |any, it| any | it) {
+            self.find_distant();
+        }
         let peers: Vec<NodeId> = self.peers.keys().copied().collect();
         peers.into_iter().for_each(|peer| self.review_session(peer));
     }
 
-    fn has_large_space(&self) -> bool {
+    pub(super) fn has_large_space(&self) -> bool {
         self.spaces.values().any(|space| space.neighbours.is_large())
     }
 
@@ -77,13 +91,19 @@ impl Node {
                     space.neighbours.distant.contains(id) || !space.replica.members.is_member(id)
                 })
         });
-        self.discovery.distant = distant;
+        self.discovery.set_distant(distant);
     }
 
     fn review_session(&mut self, id: NodeId) {
         let now = self.cx.now;
-        let is_needed = !self.discovery.distant.contains(&id)
+        // A hub for strangers has no say: it never needs a session.
+        let is_public_hub = self.neighbours_at.is_some()
+            && !self.discovery.wanted().contains(&id)
+            && self.discovery.hubs.is_serving(&id)
+            && self.spaces.values().all(|space| !space.links.contains_key(&id));
+        let is_needed = !(is_public_hub || self.discovery.distant().contains(&id))
             || !self.joins.is_empty()
+            || !self.recoveries.is_empty()
             || self.discovery.hubs.homes().any(|hub| hub.id == id);
         let since = now.saturating_sub(INTERVAL);
         let is_receiving =
@@ -93,7 +113,7 @@ impl Node {
         need.unused_since = (!is_needed).then(|| need.unused_since.unwrap_or(now));
         let is_spare = need.unused_since.is_some_and(|since| since + UNUSED <= now)
             && (need.is_spare_here || !is_receiving);
-        if is_spare && need.is_spare_there {
+        if is_spare && (need.is_spare_there || is_public_hub) {
             self.cx.outbox.close(peer.session);
         } else if std::mem::replace(&mut need.is_spare_here, is_spare) != is_spare {
             self.say_hello(id);

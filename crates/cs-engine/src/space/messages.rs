@@ -106,6 +106,10 @@ impl Space {
             self.replica.members.rights_of(cx, &peer) | self.replica.removal_delay.rights_of(cx, &peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         let before = std::mem::replace(&mut link.rights, rights);
+        if let Some(theirs) = link.theirs.filter(|_| before.is_empty() && !rights.is_empty()) {
+            // The summary has come before the grant, and is not sent again for minutes.
+            self.seen.note(cx, peer, theirs, link);
+        }
         if rights.contains(Rights::RELAY) {
             if !link.can(ABILITY_INTEREST) {
                 // This older peer compares whole sets, so it would reconcile without end.
@@ -128,6 +132,7 @@ impl Space {
     pub(crate) fn link_down(&mut self, cx: &mut Context, peer: NodeId) {
         let Some(link) = self.links.remove(&peer) else { return };
         self.seen.gone(cx, &peer);
+        self.census.peer_gone(cx.now, peer);
         self.files.transfers.peer_gone(cx.now, peer);
         self.files.uploads.forget(link.serving.len());
         self.keeper_gone(cx, peer);
@@ -199,7 +204,8 @@ impl Space {
     fn on_summary(&mut self, cx: &mut Context, peer: NodeId, summary: Summary) {
         if let Some(link) = self.links.get_mut(&peer) {
             if !link.rights.is_empty() {
-                self.seen.note(cx, peer, summary, link.abilities);
+                self.seen.note(cx, peer, summary, link);
+                self.census.heard_from(cx, peer);
             }
             let before = link.theirs.replace(summary);
             if summary.pending == 0 && before.is_some_and(|before| before.pending > 0) {

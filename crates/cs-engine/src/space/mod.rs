@@ -63,6 +63,7 @@ use crate::replica::Replica;
 use crate::replica::keys::Keyring;
 use crate::replica::members::epochs::Rotation;
 use crate::replica::replication::Links;
+use crate::replica::replication::census::Census;
 use crate::replica::replication::delays::Delays;
 use crate::replica::replication::live::Broadcast;
 use crate::replica::replication::neighbours::Neighbours;
@@ -116,6 +117,7 @@ pub(crate) struct Space {
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
+    pub(crate) census: Census,
     search: Search,
     pub(crate) guest_share: GuestShare,
     /// When all operations are judged again.
@@ -166,6 +168,7 @@ impl Space {
             is_new: false,
             seen: Seen::default(),
             neighbours: Neighbours::default(),
+            census: Census::default(),
             search: Search::default(),
             guest_share: GuestShare::load(cx, &id),
             rebuild_at: None,
@@ -224,6 +227,7 @@ impl Space {
         self.on_clearing_timeout(cx);
         self.on_freeing_timeout(cx);
         self.seen.keep(cx.now, &self.id, cx);
+        self.census.handle_timeout(cx, (self.id, &self.links));
     }
 
     /// Returns the next time at which something in this space is due.
@@ -237,6 +241,7 @@ impl Space {
             self.files.timeout(),
             self.broadcast.timeout(),
             self.seen.keep_at(),
+            self.census.timeout(),
             self.ends_at,
             self.rebuild_at,
             self.keepers.timeout(),

@@ -121,6 +121,7 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         space.checks.load(cx, &space.id);
         space.purging.load(cx, &space.id);
         space.seen.load(&id, cx);
+        space.census.roster.load(&id, cx);
         space.files.open(cx, &space.replica, false);
         spaces.insert(id, space);
     }

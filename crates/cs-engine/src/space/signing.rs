@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use cs_folder::{Content, FileVersion, LocalChange, RelPath};
 use cs_identity::OpId;
-use cs_proto::wire::Set;
 
 use crate::base::changes::event_of;
 use crate::base::context::Context;
@@ -16,6 +15,7 @@ use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::{Draft, Edit};
 use crate::replica::keys::document_id;
+use crate::replica::replication::live::News;
 use crate::space::Space;
 
 impl Space {
@@ -81,7 +81,7 @@ impl Space {
         if self.links.connected_devices() > 0 {
             self.delays.begin(cx.now, self.summary().operations);
         }
-        self.broadcast.publish(cx, &mut self.links, &self.neighbours, Set::Operations, signed.bytes());
+        self.broadcast.publish(cx, &mut self.links, &self.neighbours, News::Operation(signed.bytes()));
         self.changed(cx.now);
         Ok(signed.id())
     }

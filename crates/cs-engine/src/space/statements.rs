@@ -5,7 +5,7 @@ use std::time::Duration;
 use cs_identity::control::{Action, Draft, Statement};
 use cs_identity::{Area, NodeId, OpId, Rights, Signed};
 use cs_proto::api::Access;
-use cs_proto::wire::Set;
+
 use minicbor::bytes::ByteVec;
 
 use crate::base::context::Context;
@@ -14,6 +14,7 @@ use crate::base::key::Key;
 use crate::files::gate::Instruction;
 use crate::replica::members::{RECOVERY_KEY, admission, epochs};
 use crate::replica::replication::credentials;
+use crate::replica::replication::live::News;
 use crate::replica::signer::spare_keys::{self, naming};
 use crate::replica::statements::Effect;
 use crate::space::Space;
@@ -65,13 +66,7 @@ impl Space {
         let new = Vec::from_iter(self.replica.members.graph.statements().skip(before));
         if self.neighbours.is_large() || !credentials::show_to_all(cx, &self.replica, &self.links, &new) {
             for statement in new {
-                self.broadcast.publish(
-                    cx,
-                    &mut self.links,
-                    &self.neighbours,
-                    Set::Control,
-                    statement.bytes(),
-                );
+                self.broadcast.publish(cx, &mut self.links, &self.neighbours, News::Statement(statement));
             }
         }
         signed
@@ -80,7 +75,7 @@ impl Space {
     fn sign_statement(&mut self, cx: &mut Context, key: &Key, draft: Draft) -> Result<(), Fault> {
         let signed = key.sign_statement(draft)?;
         self.add_statement(cx, signed.clone())?;
-        self.broadcast.publish(cx, &mut self.links, &self.neighbours, Set::Control, signed.bytes());
+        self.broadcast.publish(cx, &mut self.links, &self.neighbours, News::Statement(&signed));
         self.changed(cx.now);
         Ok(())
     }

@@ -8,6 +8,7 @@ use cs_proto::wire::{ABILITY_SWARM, Key32, Swarm, split_ids};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::files::search::chance;
+use crate::replica::replication::hierarchy::Surroundings;
 use crate::space::Space;
 
 /// How many devices that cannot answer a search are dialled with each one, besides the authors.
@@ -20,7 +21,7 @@ impl Space {
         match what {
             Swarm::Later(ids) => split_ids(&ids).for_each(|id| fetch.promised(cx.now, from, &id)),
             Swarm::PassedOn(ids) => split_ids(&ids).for_each(|id| fetch.passed_on(cx.now, from, &id)),
-            Swarm::Here(ids) => split_ids(&ids).for_each(|id| fetch.offered(from, &id)),
+            Swarm::Here(ids) => split_ids(&ids).for_each(|id| fetch.offered(cx.now, from, &id)),
             Swarm::Seek { number, seeker, pairs } => {
                 let search = (number, device(seeker)?);
                 let reads = self.search.on_seek(cx, (&self.replica, &self.links), from, search, &pairs);
@@ -37,18 +38,22 @@ impl Space {
         Ok(())
     }
 
-    /// Seeks the content that no connected device has, and chooses the neighbours in a large space.
-    pub(crate) fn choose_neighbours(&mut self, cx: &mut Context) {
+    /// In a large space: seeks the content that no connected device has, and chooses the peers.
+    pub(crate) fn choose_neighbours(&mut self, cx: &mut Context, around: &Surroundings<'_>) {
         if self.neighbours.is_large() {
             self.seek_content(cx);
+            self.neighbours.rank(cx, &self.census.roster, &self.seen, around);
+            self.neighbours.choose(cx, (&self.replica, &self.links), around, self.search.holders().collect());
+            self.census.set_own(cx, &self.links, self.summary(), around.serving.contains(&cx.me));
         }
-        self.neighbours.choose(cx, &self.replica, &self.links, self.search.holders().collect());
+        self.census.set_parent(cx, (self.id, &self.links), self.neighbours.hierarchy.parent);
     }
 
     fn seek_content(&mut self, cx: &mut Context) {
         let lost =
             if self.files.paths.has_stranded() { self.files.transfers.fetch.lost() } else { BTreeMap::new() };
-        let sought = self.search.seek(cx, (self.id, &self.links), lost, self.questions.lost().collect());
+        let awaited = self.questions.lost().chain(self.freeing.take_scarce()).collect();
+        let sought = self.search.seek(cx, (self.id, &self.links), lost, awaited);
         if sought.is_empty() {
             return;
         }

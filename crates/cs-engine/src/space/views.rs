@@ -36,6 +36,7 @@ impl Space {
             seen,
             neighbours,
             keepers,
+            roster: &self.census.roster,
             checks: &self.checks,
             check: None,
             summary: self.summary(),

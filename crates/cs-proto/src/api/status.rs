@@ -116,6 +116,9 @@ pub struct DeviceHolding {
     pub name: Option<String>,
     /// Whether the device is connected.
     pub connected: bool,
+    /// In a large space: whether it runs, and reaches this device only through others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub through_others: bool,
     /// Whether, when it was last seen, it had everything that this device knows now.
     pub complete: bool,
     /// Files whose content it has; `None` if it did not report that.
@@ -130,7 +133,8 @@ pub struct DeviceHolding {
     /// Whether a person must fix that trouble, as with a full disk.
     #[serde(default)]
     pub needs_help: bool,
-    /// Unix time in milliseconds at which it was last connected; `None` if it never was.
+    /// Unix time in milliseconds at which it was last connected, directly or through others; `None` if
+    /// it never was.
     #[serde(default)]
     pub seen_unix_ms: Option<u64>,
     /// In a status: a notice if it is a new member, and nobody whom the user trusts vouches for it.

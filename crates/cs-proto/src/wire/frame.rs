@@ -5,7 +5,8 @@ use minicbor::{Decode, Decoder, Encode};
 
 use super::compression::decompress;
 use super::{
-    DecodeError, HandOver, Hold, Introducing, Key32, MAX_NAME, Message, Presence, Storing, Succession, Swarm,
+    Census, DecodeError, HandOver, Hold, Inquiry, Introducing, Key32, MAX_NAME, Message, Presence, Storing,
+    Succession, Swarm,
 };
 
 /// The lowest number of a message that is not in the frozen set.
@@ -119,6 +120,28 @@ pub enum Frame {
         #[n(0)]
         unix_ms: Option<u64>,
     },
+    /// Passes on the states of a large space's devices (NODE-118). Only for nodes with
+    /// [`ABILITY_CENSUS`](super::ABILITY_CENSUS).
+    #[n(124)]
+    Census {
+        /// The space.
+        #[n(0)]
+        space: Key32,
+        /// The message.
+        #[n(1)]
+        what: Census,
+    },
+    /// Asks the devices of a large space for their logs, or answers that (NODE-29). Only for nodes
+    /// with [`ABILITY_CENSUS`](super::ABILITY_CENSUS).
+    #[n(125)]
+    Inquiry {
+        /// The space.
+        #[n(0)]
+        space: Key32,
+        /// The message.
+        #[n(1)]
+        what: Inquiry,
+    },
 }
 
 impl Frame {
@@ -131,6 +154,8 @@ impl Frame {
             Self::Storing { space, .. }
             | Self::Presence { space, .. }
             | Self::Swarm { space, .. }
+            | Self::Census { space, .. }
+            | Self::Inquiry { space, .. }
             | Self::PurgedSegments { space, .. }
             | Self::HandOver { space, .. } => Some(*space),
         }

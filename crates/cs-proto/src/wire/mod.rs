@@ -5,6 +5,7 @@
 //! decoding, since CBOR arrays grow item by item, whatever length they announce.
 
 mod bundle;
+mod census;
 mod compression;
 mod frame;
 mod freeing;
@@ -28,6 +29,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 pub use bundle::{ABILITY_BUNDLES, BUNDLE, Bundle};
+pub use census::{ABILITY_CENSUS, Census, DeviceState, Inquiry, Places, Roll};
 pub use compression::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, unpack};
 pub use frame::Frame;
 pub use freeing::{Freeing, Promise};

@@ -145,8 +145,17 @@ pub(crate) fn state(space: &Space) -> String {
     }
 }
 
-/// Returns how many other devices are connected, and how many of them have everything.
+/// Returns how many other devices are connected, and how many of them have everything. In a large space,
+/// where few are connected directly, it counts all.
 pub(crate) fn devices(space: &Space) -> String {
+    if space.devices.iter().any(|device| device.through_others) {
+        let count = |has: fn(&&DeviceHolding) -> bool| space.devices.iter().filter(has).count();
+        let (all, complete) = (space.devices.len(), count(|it| it.complete));
+        let away = count(|it| !it.connected && !it.through_others);
+        let some = if complete == all { String::new() } else { format!("{complete} of ") };
+        let away = if away == 0 { String::new() } else { format!(", {away} away") };
+        return format!("{some}{all} other devices have everything{away}");
+    }
     match (space.connected, space.in_sync_with) {
         (0, _) => "no other device connected".to_owned(),
         (1, 1) => "1 other device has everything".to_owned(),
@@ -177,6 +186,7 @@ pub(crate) fn holding(device: &DeviceHolding, now_ms: u64) -> String {
     }
     match device.seen_unix_ms {
         _ if device.connected => {}
+        _ if device.through_others => text.push_str(", seen now through other devices"),
         Some(seen) => text.push_str(&format!(", seen {}", when(seen, now_ms))),
         None => text.push_str(", never connected to this device"),
     }
@@ -195,9 +205,15 @@ fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
     let mut text = String::new();
     // A revoked device gets no news, so it cannot know what the others have.
     let is_revoked = space.access == "none";
-    for device in space.devices.iter().filter(|device| !device.complete && !is_revoked) {
+    let mut behind: Vec<_> = space.devices.iter().filter(|device| !device.complete && !is_revoked).collect();
+    behind.sort_by_key(|device| !device.needs_help);
+    for device in behind.iter().take(DEVICES_MAX) {
         let who = called(device.name.as_deref(), &device.node);
         text.push_str(&format!("{name}: {who} {}.\n", holding(device, now_ms)));
+    }
+    if let more @ 1.. = behind.len().saturating_sub(DEVICES_MAX) {
+        let more = count(more as u64, "more device lacks", "more devices lack");
+        text.push_str(&format!("{name}: {more} something: `cosync who{named}` lists all.\n"));
     }
     let mut unvouched = space.devices.iter().filter_map(|device| device.unvouched.as_deref());
     unvouched
@@ -228,6 +244,9 @@ const PROBLEMS_MAX: usize = 100;
 
 /// If more paths than this have the same problem, they share one line.
 const LINES_MAX: usize = 3;
+
+/// The most devices that `status` names as lacking something.
+const DEVICES_MAX: usize = 8;
 
 /// Lists what is wrong with single paths. Many paths with the same problem share a line.
 fn problems(space: &Space) -> String {

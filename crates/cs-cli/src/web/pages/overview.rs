@@ -269,7 +269,7 @@ async fn devices(node: &Shared, folders: &[Folder<'_>]) -> Vec<(String, Device)>
             let (files, known) = (it.files.unwrap_or(0), it.known.unwrap_or(0).max(space.files));
             let trouble = it.trouble.clone().filter(|_| it.needs_help);
             let row = Device { lacks_something: !it.complete, trouble, files, known, ..Device::default() };
-            (&it.node, &it.name, it.connected, it.seen_unix_ms, row)
+            (&it.node, &it.name, it.connected || it.through_others, it.seen_unix_ms, row)
         });
         for (id, name, is_connected, seen_unix_ms, row) in devices.chain(keepers) {
             let sum = all.entry(id.clone()).or_default();

@@ -14,6 +14,7 @@ use windows_sys::Win32::Networking::WinSock::{
     NL_NETWORK_CONNECTIVITY_HINT, NetworkConnectivityCostHintFixed, NetworkConnectivityCostHintVariable,
 };
 use windows_sys::Win32::System::LibraryLoader::{GetModuleHandleW, GetProcAddress};
+use windows_sys::Win32::System::Power::{GetSystemPowerStatus, SYSTEM_POWER_STATUS};
 use windows_sys::w;
 
 pub use pipe::{Listener, listen, serve};
@@ -61,6 +62,16 @@ pub(crate) async fn is_metered() -> bool {
     let hint = tokio::task::spawn_blocking(connectivity).await.ok().flatten();
     let metered = [NetworkConnectivityCostHintFixed, NetworkConnectivityCostHintVariable];
     hint.is_some_and(|hint| metered.contains(&hint.ConnectivityCost))
+}
+
+#[allow(unsafe_code, reason = "the libraries for batteries are larger than this call")]
+pub(crate) async fn is_on_battery() -> bool {
+    /// The value of `ACLineStatus` without mains power. 255 is "unknown".
+    const OFFLINE: u8 = 0;
+    let mut status = SYSTEM_POWER_STATUS::default();
+    // SAFETY: the function only writes `status`.
+    let is_known = unsafe { GetSystemPowerStatus(&raw mut status) } != 0;
+    is_known && status.ACLineStatus == OFFLINE
 }
 
 /// Calls `GetNetworkConnectivityHint`. It is looked up by name, since Windows has it only from

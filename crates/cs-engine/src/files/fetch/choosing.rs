@@ -10,6 +10,7 @@ use cs_folder::ChunkId;
 use cs_identity::{NodeId, OpId};
 use cs_proto::wire::MAX_IDS;
 
+use super::swarm::Lead;
 use super::{Asks, Fetch, LATE, MAX_OWED, PATIENCE, State, Wanted};
 use crate::base::context::at_the_latest;
 use crate::base::holders::Need;
@@ -138,13 +139,14 @@ impl Fetch {
         }
         offering.into_iter().for_each(|peer| _ = self.peers.entry(peer).or_default().offers.insert(id));
         wanted.state = State::Awaited { since: now };
-        at_the_latest(&mut self.expire_at, now + PATIENCE);
+        let until = if let Lead::Doubtful(until) = wanted.swarm.lead { until } else { now + PATIENCE };
+        at_the_latest(&mut self.expire_at, until.max(now + LATE));
         true
     }
 
     /// Leaves out the peers whose line should not carry a chunk, unless they have credit: those that
     /// have passed it on, those outside the local network, and those that have not offered it. The last
-    /// two are left out only for a peer that is better in that respect.
+    /// two are left out only for a peer that is better in that respect, or for an elder.
     fn spare(&mut self, now: Duration, id: &ChunkId, able: &mut Vec<NodeId>) {
         let swarm = &self.wanted[id].swarm;
         let rank = |peer: &NodeId| (self.near.contains(peer), swarm.offered_by.contains(peer));
@@ -152,7 +154,10 @@ impl Fetch {
         let best = able.iter().filter(is_free).map(rank).max();
         able.retain(|peer| {
             let owing = self.peers.entry(*peer).or_default();
-            let is_spared = owing.credit == 0 && (swarm.passed_by.contains(peer) || Some(rank(peer)) < best);
+            let is_far = !self.near.contains(peer);
+            let is_led = is_far && matches!(swarm.lead, Lead::Promised(_));
+            let is_spared = is_far && swarm.lead.holds(now)
+                || owing.credit == 0 && (is_led || swarm.passed_by.contains(peer) || Some(rank(peer)) < best);
             if is_spared {
                 owing.is_spared = true;
                 at_the_latest(&mut self.expire_at, now + LATE);

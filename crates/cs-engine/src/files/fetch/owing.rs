@@ -14,6 +14,9 @@ const SAMPLE: u64 = ChunkRef::MAX_LEN as u64;
 /// A spared peer that is faster than all others is asked for what it sends in this time.
 const CREDIT_FOR: Duration = Duration::from_secs(10);
 
+/// While an elder sends this many bytes a second, peers outside the local network are not tried for this time.
+const BRISK: (u64, Duration) = (500_000, Duration::from_secs(30));
+
 /// The chunks that a peer owes.
 #[derive(Debug, Default)]
 pub(super) struct Owing {
@@ -65,7 +68,8 @@ impl Owing {
 
     /// Gives an idle, spared peer credit if it would have sent more than all others have, or if its
     /// speed is not known. `received` counts the bytes of all. Returns whether it got credit.
-    pub(super) fn review(&mut self, now: Duration, received: u64) -> bool {
+    /// `has_elder` means that the local network would get its chunks twice.
+    pub(super) fn review(&mut self, now: Duration, received: u64, has_elder: bool) -> bool {
         if !self.is_spared || self.chunks > 0 {
             return false;
         }
@@ -74,6 +78,7 @@ impl Owing {
         let sent_in = |span: Duration| (bytes as f64 * span.div_duration_f64(took)) as u64;
         self.credit = match now.saturating_sub(since) {
             span if span < LATE => 0,
+span if has_elder && span < BRISK.1 && received - before >= BRISK.0 * span.as_secs() => 0,
             _ if bytes < SAMPLE => SAMPLE,
             span if sent_in(span) > received - before + SAMPLE => sent_in(CREDIT_FOR).max(SAMPLE),
             _ => 0,

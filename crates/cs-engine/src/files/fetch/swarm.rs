@@ -3,6 +3,9 @@
 //! A source gives each chunk to one device, and sends the others to it. Those have *promised* each
 //! other the chunks that they lack, and *offer* each one when it arrives. So the source uploads a
 //! file once. It is *spared* only while the others are at least as fast as it was.
+//!
+//! In a local network, a device leaves a chunk to an *elder*, a device with a lower ID that fetches it too.
+//! So only the first device takes it from outside. An elder has a head start, and is then compared as above.
 
 use std::time::Duration;
 
@@ -12,6 +15,9 @@ use cs_identity::NodeId;
 use super::{Fetch, SEARCH_INTERVAL, State};
 use crate::base::context::at_the_latest;
 
+/// How long an elder may take for a chunk that it has promised, or that a peer outside has got.
+const HEAD_START: Duration = Duration::from_secs(3);
+
 /// What peers have said about one chunk.
 #[derive(Debug, Default)]
 pub(super) struct Others {
@@ -20,6 +26,26 @@ pub(super) struct Others {
     /// The peers that have given it to another device instead.
     pub(super) passed_by: Vec<NodeId>,
     pub(super) offered_by: Vec<NodeId>,
+    pub(super) lead: Lead,
+}
+
+/// Whether an elder fetches a chunk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Lead {
+    #[default]
+    Unknown,
+    /// It has refused, and may not know the file yet. It is asked once more at this time.
+    Doubtful(Duration),
+    /// It has promised the chunk. Until this time, no peer outside is asked for it.
+    Promised(Duration),
+    No,
+}
+
+impl Lead {
+    /// Whether peers outside the local network are left out, even those with credit.
+    pub(super) fn holds(self, now: Duration) -> bool {
+        matches!(self, Self::Doubtful(until) | Self::Promised(until) if now < until)
+    }
 }
 
 impl Others {
@@ -32,7 +58,12 @@ impl Others {
 impl Fetch {
     /// Notes that a peer lacks a chunk, and will offer it.
     pub(crate) fn promised(&mut self, now: Duration, by: NodeId, id: &ChunkId) {
-        self.wanted.entry(*id).and_modify(|wanted| wanted.swarm.is_promised = !wanted.is_urgent);
+        if let Some(wanted) = self.wanted.get_mut(id) {
+            wanted.swarm.is_promised = !wanted.is_urgent;
+            if self.elders.contains(&by) && !wanted.is_urgent && !wanted.is_small {
+                wanted.swarm.lead = Lead::Promised(now + HEAD_START);
+            }
+        }
         self.refused(now, by, id);
     }
 
@@ -49,8 +80,11 @@ impl Fetch {
     }
 
     /// Notes that a peer has got a chunk that it lacked.
-    pub(crate) fn offered(&mut self, by: NodeId, id: &ChunkId) {
+    pub(crate) fn offered(&mut self, now: Duration, by: NodeId, id: &ChunkId) {
         let Some(wanted) = self.wanted.get_mut(id) else { return };
+        if matches!(wanted.swarm.lead, Lead::Promised(_)) && wanted.swarm.offered_by.is_empty() {
+            wanted.swarm.lead = Lead::Promised(now + HEAD_START);
+        }
         wanted.refused.remove(&by);
         wanted.swarm.forget(&by);
         wanted.swarm.offered_by.push(by);
@@ -63,7 +97,8 @@ impl Fetch {
 
     /// Lets the spared peers help again that are faster than the others.
     pub(super) fn review_spared(&mut self, now: Duration) {
-        let with_credit = self.peers.values_mut().map(|owing| owing.review(now, self.received.0));
+        let has_elder = |peer| !self.elders.is_empty() && !self.near.contains(peer);
+        let with_credit = self.peers.iter_mut().map(|(peer, it)| it.review(now, self.received.0, has_elder(peer)));
         if with_credit.filter(|has| *has).count() > 0 {
             self.requeue_awaited();
         }

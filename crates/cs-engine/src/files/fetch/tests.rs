@@ -375,7 +375,7 @@ fn a_promised_chunk_waits_for_its_offer_but_not_for_ever() {
     fetch.assign(NOW, &one);
     [1, 2].into_iter().for_each(|n| fetch.promised(NOW, peer(1), &[n; 32]));
     assert!(fetch.assign(NOW, &one).is_empty() && fetch.parked() == 0);
-    fetch.offered(peer(1), &[2; 32]);
+    fetch.offered(NOW, peer(1), &[2; 32]);
     assert_eq!(fetch.assign(NOW, &one), [(peer(1), vec![(version(), [2; 32])], false)]);
     assert!(fetch.arrived(NOW, peer(1), &[2; 32]));
     fetch.expire(NOW + PATIENCE);

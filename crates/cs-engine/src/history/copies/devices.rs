@@ -1,5 +1,5 @@
 //! Reports what the other devices have. That comes from their last summaries, so it is also known
-//! for devices that are away.
+//! for devices that are away. In a large space, the census tells of those that are not connected.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ impl View<'_> {
     /// Returns what each other device has, according to its last summary. Devices that lack
     /// something come first.
     pub(crate) fn devices(&self, cx: &Context) -> Vec<api::DeviceHolding> {
-        let readers = self.neighbours.devices_in_sight(self.replica, self.links);
+        let readers = self.replica.members.other_devices();
         let mut devices: Vec<api::DeviceHolding> = readers.map(|node| self.device(cx, &node)).collect();
         devices.sort_by_key(|device| device.complete);
         devices
@@ -33,9 +33,10 @@ impl View<'_> {
     pub(crate) fn device(&self, cx: &Context, node: &NodeId) -> api::DeviceHolding {
         let mine = self.summary;
         let link = self.links.get(node);
-        let seen = self.seen.of(node);
-        let theirs =
-            seen.filter(|_| !self.neighbours.is_out_of_sight(self.links, node)).map(|seen| seen.summary());
+        let seen = self.seen.of(node).map(|seen| (seen.summary(), seen.unix_ms));
+        let told = self.roster.state_of(cx, node).filter(|_| link.is_none());
+        let last = seen.into_iter().chain(told).max_by_key(|(_, unix_ms)| *unix_ms);
+        let theirs = last.map(|(summary, _)| summary);
         let said = theirs.and_then(|theirs| theirs.holding);
         // Older nodes only report how many files they wait for. That number fits our total only if
         // both know the same files.
@@ -55,31 +56,30 @@ impl View<'_> {
             node: node.to_string(),
             name: None,
             connected: link.is_some(),
-            complete: theirs.is_some() && !lacks_keys && self.reports_everything(node),
+            through_others: link.is_none() && self.roster.is_running(node),
+            complete: !lacks_keys && theirs.is_some_and(|theirs| self.reports_everything(node, theirs)),
             files: holding.map(|holding| holding.files),
             known: holding.map(|holding| holding.known),
-            trouble: self
-                .neighbours
-                .is_out_of_sight(self.links, node)
-                .then_some("state not known here")
-                .or_else(|| trouble(holding?.trouble))
+            trouble: holding
+                .and_then(|holding| trouble(holding.trouble))
                 .or(lacks_keys.then_some("cannot read older content"))
                 .or((disproved > 0).then_some("failed `cosync safe --verify`"))
                 .map(str::to_owned),
             needs_help: holding.is_some_and(|holding| matches!(holding.trouble, FULL_DISK | FOLDER_FAILED)),
-            seen_unix_ms: if link.is_some() { Some(cx.unix_ms()) } else { seen.map(|seen| seen.unix_ms) },
+            seen_unix_ms: if link.is_some() { Some(cx.unix_ms()) } else { last.map(|(_, unix_ms)| unix_ms) },
         })
     }
 
     /// Whether a device had everything when it was last connected.
     pub(crate) fn has_everything(&self, cx: &Context, device: &NodeId) -> bool {
-        self.reports_everything(device) && !self.lacks_keys(cx, device)
+        self.seen.of(device).is_some_and(|seen| self.reports_everything(device, seen.summary()))
+            && !self.lacks_keys(cx, device)
     }
 
-    fn reports_everything(&self, device: &NodeId) -> bool {
+    fn reports_everything(&self, device: &NodeId, theirs: Summary) -> bool {
         self.has_shared_all()
             && self.checks.disproved_of(self.tree, *device).next().is_none()
-            && self.seen.of(device).is_some_and(|seen| seen.summary().is_complete(&self.summary))
+            && theirs.is_complete(&self.summary)
     }
 
     /// Whether a reader cannot open the newest version of some file or document.

@@ -41,6 +41,7 @@ use crate::files::Files;
 use crate::files::tree::Tree;
 use crate::replica::Replica;
 use crate::replica::replication::neighbours::Neighbours;
+use crate::replica::replication::roster::Roster;
 use crate::replica::replication::seen::Seen;
 use crate::replica::replication::{Links, Summary};
 use crate::replica::signer::Signer;
@@ -60,6 +61,7 @@ pub(crate) struct View<'a> {
     pub(crate) signer: &'a Signer,
     pub(crate) seen: &'a Seen,
     pub(crate) neighbours: &'a Neighbours,
+    pub(crate) roster: &'a Roster,
     pub(crate) keepers: &'a Keepers,
     pub(crate) checks: &'a Checks,
     /// The check that has just ended, if the report is for it.

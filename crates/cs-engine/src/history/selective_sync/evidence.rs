@@ -111,7 +111,7 @@ impl View<'_> {
             doubts.insert(0, format!("only {who} may have it, and {copies} copies are wanted"));
         }
         if devices < self.copies.replica.members.other_devices().count() {
-            doubts.push("cosync is still connecting to other devices, so try again in 10 s".to_owned());
+            doubts.push("cosync now asks the other devices for it, so try again in 10 s".to_owned());
         }
 
         if doubts.is_empty() {

@@ -27,6 +27,7 @@ use cs_crypto::holding::Holding;
 use cs_folder::{ChunkId, Content, RelPath};
 use cs_identity::{NodeId, OpId};
 use cs_proto::api::Freed;
+use cs_proto::wire::Swarm;
 use cs_proto::wire::{Freeing as Say, Promise};
 
 use crate::backup::KEEPERS;
@@ -70,6 +71,8 @@ pub(crate) struct Freeing {
     /// The number of the last request for a proof or lease.
     number: u32,
     pub(super) actions: VecDeque<Action>,
+    /// A chunk of some files that too few connected devices have. In a large space, others are sought.
+    scarce: Vec<(OpId, ChunkId)>,
 }
 
 /// The work that freeing leaves to the space.
@@ -86,8 +89,7 @@ pub(crate) enum Action {
     RemoveDocuments,
     /// Keep these parts from now on, also after a restart.
     KeepParts(Selection),
-    /// Connect to all devices of a large space, since the neighbours lack a file.
-    DialAll,
+
     /// Leave the space.
     Leave,
     Answer(CommandId, Freed),
@@ -415,8 +417,14 @@ impl Freeing {
     /// Gives up freeing a file that too few other devices keep.
     fn lacks_copies(&mut self, cx: &Context, view: &View<'_>, version: OpId) {
         let Some(file) = self.finish(version) else { return };
-        self.actions.push_back(Action::DialAll);
+        let chunk = file.content.refs().first().filter(|_| self.scarce.len() < Swarm::MAX_SOUGHT);
+        self.scarce.extend(chunk.map(|chunk| (version, chunk.id)));
         self.jobs.note_stays(&file.path, view.who_lacks(cx, &file.path, file.copies, &file.holders), false);
+    }
+
+    /// Returns chunks for which more devices should be sought.
+    pub(crate) fn take_scarce(&mut self) -> Vec<(OpId, ChunkId)> {
+        std::mem::take(&mut self.scarce)
     }
 
     fn finish(&mut self, version: OpId) -> Option<File> {

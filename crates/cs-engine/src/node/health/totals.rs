@@ -5,7 +5,8 @@
 //! the totals back. So a device sends one small message a minute, however many devices there are.
 //! The devices of one person form another tree, with the numbers of all their spaces.
 //!
-//! [`Place`] decides the parent of each device. Hubs come first, since the others reach them.
+//! [`Place`] decides the parent of each device. Hubs come first, since the others reach them. A large
+//! space has a deeper tree (`replica::replication::hierarchy`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -51,6 +52,8 @@ pub(crate) struct HealthTotals {
     person: Option<(SpaceId, u64)>,
     /// The devices of that person.
     pub(crate) own_devices: BTreeSet<NodeId>,
+    /// Whether they have changed since the node last took them.
+    pub(crate) has_new_devices: bool,
     /// When the trees are next adapted to the connected devices.
     place_at: Option<Duration>,
 }
@@ -93,6 +96,12 @@ impl Place {
             children: below.map(|peer| (*peer, level(peer))).collect(),
         }
     }
+
+    /// Returns a place in a tree of any depth. The choice of `parent` prevents cycles, so levels need not.
+    fn below(parent: Option<NodeId>, peers: &BTreeSet<NodeId>) -> Self {
+        let others = peers.iter().filter(|peer| Some(**peer) != parent);
+        Self { level: Self::ROOT, parent, children: others.map(|peer| (*peer, Self::ROOT - 1)).collect() }
+    }
 }
 
 impl HealthTotals {
@@ -132,7 +141,13 @@ impl HealthTotals {
         bytes: &[u8],
     ) -> Result<(), Fault> {
         let Some(tree) = self.trees.get_mut(&id) else { return Ok(()) };
+        let covered = |tree: &Tree| tree.aggregate(cx.now).coverage.nodes;
+        let before = covered(tree);
         let taken = tree.handle_input(cx.now, TreeInput::Message { from: peer, bytes });
+        if covered(tree) != before {
+            // Taking its place again makes a device report, so that a deep tree is soon complete.
+            self.place_at.get_or_insert(cx.now + SETTLE);
+        }
         self.send_reports(cx, peers, id);
         match taken {
             // The sender may have another place in the tree by now, or not know ours yet.
@@ -161,19 +176,17 @@ impl HealthTotals {
         let (person, mut own) = devices::own_devices(cx, spaces);
         let person = SpaceId::from_bytes(*person.as_bytes());
         self.person = (own.len() > 1).then_some((person, own.len() as u64));
+        self.has_new_devices |= self.own_devices != own;
         self.own_devices.clone_from(&own);
         own.retain(|device| groups.values().any(|reporting| reporting.contains(device)));
         groups.insert(person, own);
         groups.retain(|_, peers| !peers.is_empty());
         self.trees.retain(|id, _| groups.contains_key(id));
         for (id, devices) in groups {
-            // In a large space, only the anchor (see `space::neighbours`) is connected to all
-            // devices.
-            let anchor = spaces
-                .get(&id)
-                .and_then(|space| space.neighbours.anchor)
-                .map(|anchor| BTreeSet::from([anchor]));
-            let place = Place::of(me, &devices, anchor.as_ref().unwrap_or(&hubs));
+            let place = match spaces.get(&id).filter(|space| space.neighbours.is_large()) {
+                Some(space) => Place::below(space.neighbours.hierarchy.parent, &devices),
+                None => Place::of(me, &devices, &hubs),
+            };
             let new = || new_tree(cx.unix_ms(), me, now, cx.random());
             let tree = self.trees.entry(id).or_insert_with(new);
             let gone: Vec<NodeId> =
@@ -217,7 +230,7 @@ impl HealthTotals {
             let tree = self.trees.get_mut(&id).unwrap_or(&mut alone);
             tree.set_local(now, local);
             let digest = tree.view(now);
-            let (covered, age_s) = (digest.nodes, digest.age_ms / 1000);
+            let (covered, age_s) = (digest.nodes.min(devices), digest.age_ms / 1000);
             build!(SpaceHealth {
                 space: id.to_string(),
                 name,

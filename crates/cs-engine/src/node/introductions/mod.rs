@@ -156,7 +156,7 @@ fn sought(node: &Node) -> Vec<Sought> {
         let chosen = spaces.values().filter(|space| internet.is_chosen(&space.id) && !space.paused);
         let members = chosen.flat_map(|space| space.replica.members.members_without_spare_keys());
         let is_missed = |id: &NodeId| {
-            discovery.wanted().contains(id) && !discovery.distant.contains(id) && !peers.contains_key(id)
+            discovery.wanted().contains(id) && !discovery.distant().contains(id) && !peers.contains_key(id)
         };
         let missed: BTreeSet<NodeId> = members.map(|(id, _)| id).filter(is_missed).collect();
         sought.extend(missed.into_iter().map(Sought::Member));

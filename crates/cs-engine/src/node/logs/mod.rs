@@ -6,7 +6,10 @@
 //! an address, a code or a key.
 //!
 //! A command that wants the logs of others becomes a [`Gathering`]. It ends when all devices have
-//! answered, or after [`PATIENCE`].
+//! answered, or when none has for [`PATIENCE`]. In a large space, `inquiries` reaches the devices that are
+//! not connected.
+
+mod inquiries;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +17,7 @@ use std::time::Duration;
 use cs_identity::{NodeId, Rights, SpaceId};
 use cs_proto::api::{LogLine, Logs, Problem, ProblemCode, Reply};
 use cs_proto::build;
-use cs_proto::wire::{ABILITY_LOGS, MAX_LINES, Message, Noted};
+use cs_proto::wire::{ABILITY_LOGS, Inquiry, MAX_LINES, Message, Noted};
 use cs_transport::wire::Lane;
 
 use crate::base::answer::Answer;
@@ -22,8 +25,10 @@ use crate::base::context::Context;
 use crate::base::event::Severity;
 use crate::base::journal::Line;
 use crate::base::ports::CommandId;
+use crate::node::logs::inquiries::Inquiries;
 use crate::node::peers::Peers;
 use crate::node::people::trust;
+use crate::space::Space;
 use crate::space::spaces::Spaces;
 
 /// The time that other devices have to answer.
@@ -67,6 +72,7 @@ impl Gathering {
 #[derive(Default)]
 pub(crate) struct Gatherings {
     open: Vec<Gathering>,
+    inquiries: Inquiries,
 }
 
 impl Gatherings {
@@ -99,17 +105,17 @@ impl Gatherings {
         let logs = build!(Logs { lines: own.collect() });
         let until = cx.now + PATIENCE;
         let mut gathering = Gathering { command, only: device, logs, waiting: BTreeSet::new(), until };
-        if all || gathering.only.is_some() {
-            gathering.waiting = ask_for_logs(cx, spaces, since_ms, severity);
-            gathering.logs.asked = gathering.silent_devices();
-        }
         let named = gathering
             .only
             .as_ref()
             .and_then(|only| trust::find_device(cx, spaces, None, only, &cx.petnames()).ok());
+        if all || gathering.only.is_some() {
+            gathering.waiting = self.ask(cx, spaces, named, (since_ms, severity));
+            gathering.logs.asked = gathering.silent_devices();
+        }
         let is_asked = |device: &NodeId| gathering.waiting.iter().any(|(peer, _)| peer == device);
         if let Some(device) = named.filter(|device| *device != cx.me && !is_asked(device)) {
-            let (code, why) = match peers.contains_key(&device) {
+            let (code, why) = match is_running(spaces, peers, &device) {
                 true => (ProblemCode::Forbidden, "does not show its log to this device"),
                 false => (ProblemCode::Unreachable, "is not connected"),
             };
@@ -122,6 +128,51 @@ impl Gatherings {
         self.open.push(gathering);
         self.handle_timeout(cx, spaces);
         None
+    }
+
+    /// Asks this person's devices, and all devices in the spaces that this device manages. Of those that are
+    /// not connected, it asks `only` one if that is given.
+    fn ask(
+        &mut self,
+        cx: &mut Context,
+        spaces: &Spaces,
+        only: Option<NodeId>,
+        (since_ms, severity): (u64, Severity),
+    ) -> BTreeSet<(NodeId, SpaceId)> {
+        let (mut asked, is_own) = (BTreeSet::new(), is_of_same_person(cx, spaces));
+        for space in spaces.values() {
+            let manages = space.replica.members.rights_of(cx, &cx.me).contains(Rights::MANAGE);
+            let may_ask = |peer: &&NodeId| manages || is_own(peer);
+            let linked = space.links.iter().filter(|(_, link)| link.can(ABILITY_LOGS)).map(|(peer, _)| peer);
+            for peer in linked.filter(may_ask) {
+                let ask = Message::AskLogs { space: space.id.into(), since_ms, severity: severity as u8 };
+                space.links.send(cx, *peer, Lane::Normal, &ask);
+                asked.insert((*peer, space.id));
+            }
+            let is_far = |it: &&NodeId| space.census.roster.is_running(it) && !space.links.contains_key(it);
+            let is_meant = |it: &&NodeId| **it != cx.me && only.is_none_or(|only| only == **it);
+            let far: Vec<_> =
+                space.neighbours.devices.iter().filter(is_far).filter(is_meant).filter(may_ask).collect();
+            if !far.is_empty() {
+                self.inquiries.ask(cx, space, only, (since_ms, severity));
+                asked.extend(far.into_iter().map(|device| (*device, space.id)));
+            }
+        }
+        asked
+    }
+
+    /// Takes a request or an answer that a peer has passed on.
+    pub(crate) fn on_inquiry(
+        &mut self,
+        cx: &mut Context,
+        spaces: &Spaces,
+        peer: NodeId,
+        space: SpaceId,
+        what: Inquiry,
+    ) {
+        if let Some((device, lines)) = self.inquiries.hear(cx, spaces, (peer, space), what) {
+            self.on_logs(cx, spaces, device, space, &lines);
+        }
     }
 
     /// Takes the lines of a member. Lines that this device did not ask for are ignored.
@@ -145,6 +196,7 @@ impl Gatherings {
                     )
                 };
                 gathering.logs.lines.extend(lines.iter().map(line));
+                gathering.until = cx.now + PATIENCE;
             }
         }
         self.handle_timeout(cx, spaces);
@@ -187,10 +239,11 @@ fn count_missing(cx: &Context, spaces: &Spaces, peers: &Peers, only: Option<Node
             .extend(members.members_without_spare_keys().map(|(id, _)| id).filter(|id| !keys.contains(id)));
     }
     let asked: BTreeSet<NodeId> = into.waiting.iter().map(|(peer, _)| *peer).collect();
+    let is_own = is_of_same_person(cx, spaces);
     for device in devices.iter().filter(|id| **id != cx.me && only.is_none_or(|only| only == **id)) {
         if asked.contains(device) {
-            into.logs.partial += u64::from(!is_same_person(cx, spaces, device));
-        } else if peers.contains_key(device) {
+            into.logs.partial += u64::from(!is_own(device));
+        } else if is_running(spaces, peers, device) {
             into.logs.withheld += 1;
         } else {
             into.logs.away += 1;
@@ -198,53 +251,45 @@ fn count_missing(cx: &Context, spaces: &Spaces, peers: &Peers, only: Option<Node
     }
 }
 
-/// Asks this person's devices, and all devices in the spaces that this device manages.
-fn ask_for_logs(
-    cx: &mut Context,
-    spaces: &Spaces,
-    since_ms: u64,
-    severity: Severity,
-) -> BTreeSet<(NodeId, SpaceId)> {
-    let mut asked = BTreeSet::new();
-    for space in spaces.values() {
-        let manages = space.replica.members.rights_of(cx, &cx.me).contains(Rights::MANAGE);
-        let may_ask = |peer: &NodeId| manages || is_same_person(cx, spaces, peer);
-        let links = space.links.iter().filter(|(_, link)| link.can(ABILITY_LOGS));
-        asked.extend(links.map(|(peer, _)| *peer).filter(may_ask).map(|peer| (peer, space.id)));
-    }
-    for (peer, space) in &asked {
-        let ask = Message::AskLogs { space: (*space).into(), since_ms, severity: severity as u8 };
-        spaces[space].links.send(cx, *peer, Lane::Normal, &ask);
-    }
-    asked
+/// Whether a device is connected, directly or through others.
+fn is_running(spaces: &Spaces, peers: &Peers, device: &NodeId) -> bool {
+    peers.contains_key(device) || spaces.values().any(|space| space.census.roster.is_running(device))
 }
 
-fn is_same_person(cx: &Context, spaces: &Spaces, peer: &NodeId) -> bool {
-    let people = trust::web_of_trust(cx, spaces);
-    let person = |node: &NodeId| people.people().speaks_for(node, cx.unix_ms());
-    person(peer).is_some_and(|person_of_peer| person(&cx.me) == Some(person_of_peer))
+/// Returns a test for whether a device belongs to the person of this one.
+fn is_of_same_person(cx: &Context, spaces: &Spaces) -> impl Fn(&NodeId) -> bool + use<> {
+    let (web, me, unix_ms) = (trust::web_of_trust(cx, spaces), cx.me, cx.unix_ms());
+    move |device| {
+        let person = |node: &NodeId| web.people().speaks_for(node, unix_ms);
+        person(device).is_some_and(|of_device| person(&me) == Some(of_device))
+    }
 }
 
-/// Sends a member the lines of this device that it may read.
-pub(crate) fn on_ask_logs(
-    cx: &mut Context,
-    spaces: &Spaces,
-    peer: NodeId,
-    id: SpaceId,
-    since_ms: u64,
-    severity: u8,
-) {
-    let is_own = is_same_person(cx, spaces, &peer);
+/// Sends a connected member the lines of this device that it may read.
+pub(crate) fn on_ask_logs(cx: &mut Context, spaces: &Spaces, peer: NodeId, id: SpaceId, lines: (u64, u8)) {
     let Some(space) = spaces.get(&id) else { return };
-    let manages = space.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::MANAGE));
-    let is_for_them = |line: &&Line| is_own || manages && line.space == Some(id);
-    let severity = Severity::numbered(severity);
-    let lines = cx.journal.since(since_ms, severity).filter(is_for_them);
+    let lines = lines_for(cx, spaces, (peer, space), lines, MAX_LINES).unwrap_or_default();
+    space.links.send(cx, peer, Lane::Normal, &Message::Logs { space: id.into(), lines });
+}
+
+/// Returns the newest lines that a member may read. `None` if it may read none.
+fn lines_for(
+    cx: &Context,
+    spaces: &Spaces,
+    (asker, space): (NodeId, &Space),
+    (since_ms, severity): (u64, u8),
+    most: usize,
+) -> Option<Vec<Noted>> {
+    let is_own = is_of_same_person(cx, spaces)(&asker);
+    if !is_own && !space.replica.members.rights_of(cx, &asker).contains(Rights::MANAGE) {
+        return None;
+    }
+    let lines = cx.journal.since(since_ms, Severity::numbered(severity));
     let noted =
         |line: &Line| Noted { unix_ms: line.unix_ms, severity: line.severity as u8, text: line.text.clone() };
-    let mut lines: Vec<Noted> = lines.map(noted).collect();
-    let lines = lines.split_off(lines.len().saturating_sub(MAX_LINES));
-    space.links.send(cx, peer, Lane::Normal, &Message::Logs { space: id.into(), lines });
+    let mut lines: Vec<Noted> =
+        lines.filter(|line| is_own || line.space == Some(space.id)).map(noted).collect();
+    Some(lines.split_off(lines.len().saturating_sub(most)))
 }
 
 /// Returns the names of all members, by the short form of their IDs that log lines use. The

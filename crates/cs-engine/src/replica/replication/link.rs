@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, Rights, Signed};
-use cs_proto::wire::{Frame, Holding, Message, Set};
+use cs_proto::build;
+use cs_proto::wire::{DeviceState, Frame, Holding, Message, Set};
 use cs_store::Operation;
 use cs_transport::wire::Lane;
 
@@ -53,6 +54,18 @@ impl Summary {
     /// Whether the peer has content that it lacked in its earlier summary `before`.
     pub(crate) fn has_more_than(&self, before: &Self) -> bool {
         self.pending < before.pending || (before.scanning && !self.scanning)
+    }
+}
+
+impl From<DeviceState> for Summary {
+    fn from(DeviceState { control, operations, pending, scanning, holding, .. }: DeviceState) -> Self {
+        Self { control, operations, pending, scanning, holding }
+    }
+}
+
+impl From<Summary> for DeviceState {
+    fn from(Summary { control, operations, pending, scanning, holding }: Summary) -> Self {
+        build!(Self { control, operations, pending, scanning, holding })
     }
 }
 
@@ -111,6 +124,8 @@ pub(crate) struct Link {
     pub(crate) lacks: BTreeSet<[u8; 32]>,
     /// Whether the peer is in the local network.
     pub(crate) is_near: bool,
+    /// Whether the transport parks the session if it is idle, as that of a hub for strangers does.
+    pub(crate) is_parked_if_idle: bool,
 }
 
 /// This node's side of a running reconciliation.
@@ -157,6 +172,7 @@ impl Link {
             serving: BTreeMap::new(),
             lacks: BTreeSet::new(),
             is_near: false,
+            is_parked_if_idle: false,
         }
     }
 

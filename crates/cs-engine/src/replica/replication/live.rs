@@ -2,7 +2,7 @@
 //!
 //! Each space has a gossip machine (cs-gossip), which uses the links to members with the right to
 //! relay. Every payload is checked before it is passed on. Gossip may lose changes, and does not
-//! carry large ones: `sync` finds what is missing.
+//! carry floods of them: `sync` finds what is missing.
 
 use std::time::Duration;
 
@@ -10,8 +10,9 @@ use cs_gossip::{
     Event as GossipEvent, Gossip, Input as GossipInput, Lane as GossipLane, MessageId,
     Output as GossipOutput, Verdict,
 };
-use cs_identity::{NodeId, Rights, SpaceId};
-use cs_proto::wire::{Message, Set};
+use cs_identity::control::{Action, Statement};
+use cs_identity::{NodeId, Rights, Signed, SpaceId};
+use cs_proto::wire::Message;
 use cs_transport::net::Rates;
 use cs_transport::wire::Lane;
 use minicbor::{Decode, Encode};
@@ -22,8 +23,7 @@ use crate::base::fault::Fault;
 use crate::replica::replication::neighbours::Neighbours;
 use crate::replica::replication::{Link, Links};
 
-/// The longest operation in bytes that is gossiped. A summary follows each change at once, so
-/// larger ones arrive by reconciliation.
+/// The longest operation in bytes that is pushed. A longer one is announced, and goes on the bulk lane.
 pub(super) const MAX_LIVE: usize = 8 << 10;
 
 /// After a burst of [`MAX_BURST`], at most one change per this time is gossiped. Faster changes are
@@ -49,6 +49,34 @@ pub(crate) enum Live {
     ),
 }
 
+/// Something that this device has signed.
+#[derive(Clone, Copy)]
+pub(crate) enum News<'a> {
+    Statement(&'a Signed<Statement>),
+    Operation(&'a [u8]),
+}
+
+impl News<'_> {
+    /// Revocations and the keys that follow them go first, then other statements, and large operations last.
+    fn lane(self) -> GossipLane {
+        match self {
+            Self::Statement(it) if matches!(it.action, Action::Cut { .. } | Action::Epoch { .. }) => {
+                GossipLane::Control
+            }
+            Self::Statement(_) => GossipLane::Urgent,
+            Self::Operation(bytes) if bytes.len() > MAX_LIVE => GossipLane::Bulk,
+            Self::Operation(_) => GossipLane::Normal,
+        }
+    }
+
+    fn into_live(self) -> Live {
+        match self {
+            Self::Statement(statement) => Live::Statement(statement.bytes().to_vec()),
+            Self::Operation(bytes) => Live::Operation(bytes.to_vec()),
+        }
+    }
+}
+
 /// The gossip of one space.
 pub(crate) struct Broadcast {
     space: SpaceId,
@@ -64,10 +92,10 @@ impl Broadcast {
         // Each item is checked before it is passed on. Otherwise honest peers would be blamed for
         // forwarding the invalid items of others.
         let validate = true;
-        // A neighbour that misses an edit is probed after a second anyway. Idle probes are most of
-        // what an idle device does, and are hardly more frequent than keep-alives this way.
-        let probe_interval = Duration::from_secs(12);
-        let config = cs_gossip::Config { validate, probe_interval, ..cs_gossip::Config::default() };
+        // A neighbour that misses an edit is probed after a second, and the transport notices a dead one.
+        // The node chooses its sessions itself, so gossip has little use for the names of other peers.
+        let (probe_interval, shuffle_interval) = (Duration::from_secs(10 * 60), Duration::from_secs(10 * 60));
+        let config = cs_gossip::Config { validate, probe_interval, shuffle_interval, ..Default::default() };
         let mut gossip = Gossip::new(config, cx.me, cx.now, seed).expect("the configuration is valid");
         // Each new link is reconciled anyway.
         gossip.skip_catch_up();
@@ -89,21 +117,17 @@ impl Broadcast {
         cx: &mut Context,
         links: &mut Links,
         neighbours: &Neighbours,
-        set: Set,
-        bytes: &[u8],
+        news: News<'_>,
     ) {
         if links.is_empty() {
             return;
         }
-        let (lane, wrap): (_, fn(_) -> _) = match set {
-            Set::Control => (GossipLane::Control, Live::Statement),
-            Set::Operations => (GossipLane::Normal, Live::Operation),
-        };
-        let payload = || minicbor::to_vec(wrap(bytes.to_vec())).expect("writing to a vector cannot fail");
+        let lane = news.lane();
+        let payload = || minicbor::to_vec(news.into_live()).expect("writing to a vector cannot fail");
         // The upper bound ends a flood once the writer has paused for `MAX_BURST * PACE`.
         self.paced_until = (self.paced_until + PACE).clamp(cx.now + PACE, cx.now + 2 * MAX_BURST * PACE);
-        let is_bulk = bytes.len() > MAX_LIVE || self.is_flooding(cx.now);
-        if is_bulk || self.gossip.publish(cx.now, lane, payload()).is_err() {
+        let is_put_off = lane != GossipLane::Control && self.is_flooding(cx.now);
+        if is_put_off || self.gossip.publish(cx.now, lane, payload()).is_err() {
             // A reconciliation transfers the change after the next summary.
             links.values_mut().for_each(Link::hurry);
         }

@@ -1,7 +1,9 @@
 //! Agreement with peers on the statements and operations of a space.
 //!
 //! - `link` has the state of one connected peer, and `seen` the last state of each member.
-//! - `credentials` proves rights when a link begins. `neighbours` chooses peers in a large space.
+//! - `credentials` proves rights when a link begins.
+//! - In a large space, `neighbours` and `hierarchy` choose the peers. `census` collects the state of all
+//!   devices, and `roster` has the result.
 //! - `live` spreads new changes by gossip.
 //! - `summaries` shows that two devices differ, `sync` finds what either side lacks, and `pulling`
 //!   transfers it.
@@ -10,13 +12,16 @@
 //! These modules only read the replica. Two devices are *in sync* if they have the same statements
 //! and operations.
 
+pub(crate) mod census;
 pub(crate) mod credentials;
 pub(crate) mod delays;
+pub(crate) mod hierarchy;
 pub(crate) mod link;
 pub(crate) mod live;
 pub(crate) mod names;
 pub(crate) mod neighbours;
 pub(crate) mod pulling;
+pub(crate) mod roster;
 pub(crate) mod seen;
 pub(crate) mod summaries;
 pub(crate) mod sync;

@@ -1,16 +1,13 @@
 //! Chooses the devices of a large space with which this device keeps a session (NODE-39).
 //!
 //! In a small space, every device is connected to every other. In a large one, that would cost
-//! traffic that grows with the square of the number of devices. There a device has *neighbours*:
-//!
-//! - The next device that answers, on each of three rings. A ring orders all devices by a hash. One
-//!   ring is enough to connect all running devices. Three rings keep the number of hops low.
-//! - The *anchor*: the first device that answers, with managers first. All devices choose the same
-//!   one. So one manager sees every member, and adds up their health.
+//! traffic that grows with the square of the number of devices. There a device has *neighbours*: the next
+//! device that answers, on each of three rings. A ring orders all devices by a hash. One ring is enough to
+//! connect all running devices. Three rings keep the number of hops low. `hierarchy` adds hubs and a parent.
 //!
 //! On the last ring, the nearer of the next two devices is the neighbour. A *trial* connects both
 //! once a day, while no file is being transferred, and compares their round trips. So at most two
-//! devices choose the same neighbour on that ring. Only the anchor has more than eight neighbours.
+//! devices choose the same neighbour on that ring.
 //!
 //! Devices that were skipped because they did not answer are still dialled, so that parts of the
 //! space that were cut off join again. Keepers and the other devices of the same person are dialled
@@ -20,12 +17,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_identity::{NodeId, Rights};
+use cs_identity::NodeId;
+use cs_proto::wire::ABILITY_CENSUS;
 
 use crate::base::context::Context;
 use crate::base::troubles::Improved;
 use crate::replica::Replica;
 use crate::replica::replication::Links;
+use crate::replica::replication::census::is_counted;
+use crate::replica::replication::hierarchy::{Hierarchy, Known, Surroundings};
+use crate::replica::replication::roster::Roster;
+use crate::replica::replication::seen::Seen;
 
 /// A space with more devices than this is large.
 const SMALL: usize = 16;
@@ -46,26 +48,27 @@ const LEAST_GAIN: Duration = Duration::from_millis(5);
 /// The choice of neighbours. Empty in a small space.
 #[derive(Debug, Default)]
 pub(crate) struct Neighbours {
-    /// The search for the anchor, followed by one search for each ring.
+    /// All devices, this one too, in ascending order.
+    pub(crate) devices: Vec<NodeId>,
+    /// One search for each ring.
     searches: Vec<Search>,
+    pub(crate) hierarchy: Hierarchy,
+    dialled: BTreeSet<NodeId>,
     pub(crate) distant: BTreeSet<NodeId>,
-    pub(crate) anchor: Option<NodeId>,
+    /// Whether `distant` has changed since the node last took it.
+    pub(crate) is_changed: bool,
     /// Devices that are dialled for their content.
     holders: Vec<NodeId>,
-    /// Whether all devices are dialled until the next choice.
-    dials_all: bool,
     /// When the present or the next trial begins.
     trial_at: Option<Duration>,
     /// The device that a trial found to be the nearer one.
     nearer: Option<NodeId>,
-    /// Whether a command has failed for which distant devices could have helped.
-    pub(crate) needs_all: bool,
 }
 
 /// A search along a list of devices for the first one that answers.
 #[derive(Debug, Default)]
-struct Search {
-    order: Vec<NodeId>,
+pub(super) struct Search {
+    pub(super) order: Vec<NodeId>,
     /// How many devices at the start of `order` are dialled.
     reach: usize,
 }
@@ -79,7 +82,16 @@ impl Search {
         found.map(|at| self.order[at])
     }
 
-    fn dialled(&self) -> impl Iterator<Item = &NodeId> {
+    /// Rests if there is a device `at_hand`, and takes a step otherwise. Returns either device.
+    pub(super) fn unless(
+        &mut self,
+        at_hand: Option<NodeId>,
+        is_connected: impl Fn(&NodeId) -> bool,
+    ) -> Option<NodeId> {
+        at_hand.inspect(|_| self.reach = 0).or_else(|| self.step(is_connected))
+    }
+
+    pub(super) fn dialled(&self) -> impl Iterator<Item = &NodeId> {
         self.order.iter().take(self.reach)
     }
 }
@@ -108,28 +120,52 @@ impl Neighbours {
             *self = Self::default();
             return;
         }
-        let rank = |id: &NodeId| (!replica.members.rights_of(cx, id).contains(Rights::MANAGE), *id);
-        let own = rank(&cx.me);
-        let mut anchors: Vec<NodeId> = others.iter().copied().filter(|id| rank(id) < own).collect();
-        anchors.sort_by_cached_key(rank);
-        let orders = std::iter::once(anchors).chain((0..RINGS).map(|number| ring(number, &cx.me, &others)));
+        let mut devices = [&others[..], &[cx.me]].concat();
+        devices.sort_unstable();
+        if devices == self.devices {
+            return;
+        }
+        self.devices = devices;
+        self.hierarchy.devices_changed();
+        let orders = (0..RINGS).map(|number| ring(number, &cx.me, &others));
         let mut reaches = std::mem::take(&mut self.searches).into_iter().map(|search| search.reach);
         self.searches = orders.map(|order| Search { order, reach: reaches.next().unwrap_or(1) }).collect();
         self.prefer_nearer();
         self.trial_at.get_or_insert(cx.now + FIRST_TRIAL_AFTER);
-        self.find_distant(cx.now);
+        self.dialled.clear();
+        self.find_distant(cx);
+    }
+
+    /// Ranks the devices by what is known of them now.
+    pub(crate) fn rank(&mut self, cx: &Context, roster: &Roster, seen: &Seen, around: &Surroundings<'_>) {
+        let is_hub = around.serving.contains(&cx.me);
+        let known = Known {
+            hubs: roster.hubs(cx.now).filter(|hub| *hub != cx.me).chain(is_hub.then_some(cx.me)).collect(),
+            public: around.public.clone(),
+            lan: around.lan.clone(),
+            older: seen.without(ABILITY_CENSUS).collect(),
+        };
+        self.hierarchy.rank(cx.me, &self.devices, known);
     }
 
     /// Continues the searches. Devices had a few seconds to answer since the last call.
     /// `holders` are dialled too.
-    pub(crate) fn choose(&mut self, cx: &Context, replica: &Replica, links: &Links, holders: Vec<NodeId>) {
+    pub(crate) fn choose(
+        &mut self,
+        cx: &Context,
+        (replica, links): (&Replica, &Links),
+        around: &Surroundings<'_>,
+        holders: Vec<NodeId>,
+    ) {
         let is_connected = |id: &NodeId| {
             links.get(id).is_some_and(|link| link.theirs.is_some() && replica.scope.is_within(link))
         };
-        let found: Vec<_> = self.searches.iter_mut().map(|search| search.step(is_connected)).collect();
-        self.anchor = found.first().map(|anchor| anchor.unwrap_or(cx.me));
-        (self.holders, self.dials_all) = (holders, std::mem::take(&mut self.needs_all));
-        self.find_distant(cx.now);
+        let found: Vec<_> = self.searches.iter_mut().filter_map(|search| search.step(is_connected)).collect();
+        let can_lead =
+            |id: &NodeId| links.get(id).is_some_and(|link| link.theirs.is_some() && is_counted(link));
+        self.hierarchy.choose(cx.me, &found, around, can_lead);
+        self.holders = holders;
+        self.find_distant(cx);
     }
 
     /// Ends a trial that has lasted long enough. The other device replaces the neighbour only if it
@@ -156,15 +192,17 @@ impl Neighbours {
         }
     }
 
-    fn find_distant(&mut self, now: Duration) {
-        let is_trial = self.trial_at.is_some_and(|at| at <= now);
+    fn find_distant(&mut self, cx: &Context) {
+        let is_trial = self.trial_at.is_some_and(|at| at <= cx.now);
         let rivals = self.rivals().filter(|_| is_trial).copied();
-        let Self { searches, distant, holders, dials_all, .. } = self;
-        let all = searches.last().filter(|_| !*dials_all).into_iter().flat_map(|ring| &ring.order);
-        *distant = all.copied().collect();
-        let dialled =
-            searches.iter().flat_map(Search::dialled).chain(rivals.iter().flatten()).chain(&*holders);
-        dialled.for_each(|id| _ = distant.remove(id));
+        let on_rings = self.searches.iter().flat_map(Search::dialled).chain(rivals.iter().flatten());
+        let dialled: BTreeSet<NodeId> =
+            on_rings.chain(self.hierarchy.dialled()).chain(&self.holders).copied().collect();
+        if dialled != self.dialled {
+            let is_distant = |id: &NodeId| *id != cx.me && !dialled.contains(id);
+            self.distant = self.devices.iter().copied().filter(is_distant).collect();
+            (self.dialled, self.is_changed) = (dialled, true);
+        }
     }
 
     /// Returns the other devices that are connected, or that this device dials.
@@ -172,8 +210,7 @@ impl Neighbours {
         replica.members.other_devices().filter(|id| !self.is_out_of_sight(links, id))
     }
 
-    /// Whether a device is distant and not connected. This device then knows nothing recent about
-    /// it.
+    /// Whether a device is distant and not connected. Only the census then tells about it.
     pub(crate) fn is_out_of_sight(&self, links: &Links, device: &NodeId) -> bool {
         self.distant.contains(device) && !links.contains_key(device)
     }
@@ -181,10 +218,13 @@ impl Neighbours {
 
 /// Returns the other devices in the order in which they follow `me` on a ring.
 fn ring(number: u8, me: &NodeId, others: &[NodeId]) -> Vec<NodeId> {
-    let place = |id: &NodeId| {
-        blake3::derive_key("cosync 2026 ring of devices", &[&[number][..], id.as_bytes()].concat())
-    };
+    let hasher = blake3::Hasher::new_derive_key("cosync 2026 ring of devices");
+    let place =
+        |id: &NodeId| <[u8; 32]>::from(hasher.clone().update(&[number]).update(id.as_bytes()).finalize());
     let (mut order, own) = (others.to_vec(), place(me));
-    order.sort_by_cached_key(|id| (place(id) < own, place(id)));
+    order.sort_by_cached_key(|id| {
+        let place = place(id);
+        (place < own, place)
+    });
     order
 }

@@ -243,5 +243,6 @@ fn send_batch(
     done: bool,
 ) {
     let message = Message::Answer { space: replica.id.into(), set, items: batch, done };
-    links.send(cx, peer, Lane::Normal, &message);
+    // A revocation must not wait behind the operations that a peer catches up on.
+    links.send(cx, peer, if set == Set::Control { Lane::Control } else { Lane::Normal }, &message);
 }

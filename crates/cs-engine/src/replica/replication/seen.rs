@@ -13,7 +13,8 @@ use cs_proto::wire::{ABILITY_SHORTENING, Holding};
 use minicbor::{Decode, Encode};
 
 use crate::base::context::Context;
-use crate::replica::replication::link::Summary;
+use crate::replica::replication::link::{Link, Summary};
+use crate::replica::replication::summaries::IDLE_INTERVAL;
 
 /// The key prefix in the store, followed by the IDs of the space and of the member.
 const SEEN: &[u8] = b"seen/";
@@ -58,7 +59,7 @@ struct Released {
     can_shorten: Option<bool>,
 }
 
-/// A member that sends a summary again within this time was not away.
+/// A member that is connected again within this time was not away.
 const ABSENCE_MS: u64 = 2 * 60 * 1000;
 
 impl Sighting {
@@ -103,12 +104,19 @@ impl Seen {
         self.members.get(member)
     }
 
-    /// Notes the summary of a connected member.
-    pub(crate) fn note(&mut self, cx: &Context, member: NodeId, summary: Summary, abilities: u64) {
+    /// Returns the members that have named their abilities, and not this one.
+    pub(crate) fn without(&self, ability: u64) -> impl Iterator<Item = NodeId> {
+        self.members.iter().filter(move |(_, it)| !it.can(ability)).map(|(member, _)| *member)
+    }
+
+    /// Notes the summary of a connected member. `link` has its summary before this one.
+    pub(crate) fn note(&mut self, cx: &Context, member: NodeId, summary: Summary, link: &Link) {
         let Summary { control, operations, pending, scanning, holding } = summary;
         let unix_ms = cx.unix_ms();
         let before = self.members.get(&member);
-        let away = before.map_or(0, |before| unix_ms.saturating_sub(before.unix_ms));
+        let away = before
+            .filter(|_| link.theirs.is_none())
+            .map_or(0, |before| unix_ms.saturating_sub(before.unix_ms));
         let usual = before.and_then(|before| before.usual_absence_ms);
         // The estimate follows the longest absence. Each shorter absence lowers it by a quarter at
         // most.
@@ -127,7 +135,7 @@ impl Seen {
             holding,
             usual_absence_ms,
             has_until,
-            abilities: Some(abilities),
+            abilities: Some(link.abilities),
         };
         self.members.insert(member, sighting);
         self.unwritten.insert(member);
@@ -172,7 +180,10 @@ impl Seen {
     /// Notes that a member has disconnected.
     pub(crate) fn gone(&mut self, cx: &Context, member: &NodeId) {
         if let Some(sighting) = self.members.get_mut(member) {
-            sighting.unix_ms = cx.unix_ms();
+            // After a longer silence, this device has slept, and the member may have left at any time.
+            if cx.unix_ms() < sighting.unix_ms + 2 * IDLE_INTERVAL.as_millis() as u64 {
+                sighting.unix_ms = cx.unix_ms();
+            }
             self.unwritten.insert(*member);
             self.keep_at = Some(cx.now);
         }

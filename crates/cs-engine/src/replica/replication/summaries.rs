@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cs_gossip::reconcile;
 use cs_identity::NodeId;
-use cs_proto::wire::Message;
+use cs_proto::wire::{ABILITY_CENSUS, Message};
 use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
@@ -23,11 +23,14 @@ const FLOOD_SUMMARY_AFTER: Duration = Duration::from_millis(250);
 /// The time between summaries while content arrives.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A peer gets the same summary again only after this time. Each new link makes a summary due.
+/// No peer gets the same summary again before this time. Each new link makes a summary due.
 const REPEAT_AFTER: Duration = Duration::from_secs(2);
 
-/// The longest time between summaries. It bounds how long a peer can have outdated information.
+/// The longest time until a changed summary is sent. Older peers get an unchanged one this often too.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The time after which an unchanged summary is sent again. Keep-alives show that the sender runs.
+pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// When the next summaries are sent.
 pub(crate) struct Summaries {
@@ -71,7 +74,9 @@ pub(crate) fn send(cx: &mut Context, replica: &Replica, links: &mut Links, peer:
         // The peer does not want any of the paths that have changed.
         return;
     }
-    let is_repeated = link.told.is_some_and(|(told, at)| told == summary && cx.now < at + REPEAT_AFTER);
+    let pause =
+        if link.can(ABILITY_CENSUS) && !link.is_parked_if_idle { IDLE_INTERVAL } else { REPEAT_AFTER };
+    let is_repeated = link.told.is_some_and(|(told, at)| told == summary && cx.now < at + pause);
     let names = untold_names(cx, &replica.members, links, &peer);
     if is_repeated && names.as_ref().is_none_or(Vec::is_empty) {
         return;
