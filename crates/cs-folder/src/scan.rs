@@ -279,36 +279,38 @@ impl<F: Vfs> Folder<F> {
             Err(VfsError::NotFound | VfsError::NotDirectory) => {
                 scan.missing.extend(self.index.subtree(&path)?);
             }
-            Err(error) => {
-                scan.note(path, Why::Disk(error));
-            }
+            Err(error) => self.note_unknown(scan, path, error),
         }
         Ok(())
     }
 
+    /// Notes a path whose stat cannot be read. It is no problem if the rules ignore it anyway.
+    fn note_unknown(&self, scan: &mut Scan<F>, path: RelPath, error: VfsError) {
+        if !is_reserved(&path) && !self.rules.ignores_at_any_depth(&path, true) {
+            scan.note(path, why_unread(error));
+        }
+    }
+
     /// Lists a directory. Returns `None` if it cannot be read.
     fn list(&mut self, scan: &mut Scan<F>, dir: Option<&RelPath>) -> Result<Option<Listing>, FolderError> {
-        let listed = match self.vfs.list(dir) {
-            Ok(listed) => listed,
-            Err(error) => {
-                let why =
-                    if error == VfsError::OtherFileSystem { Why::OtherFileSystem } else { Why::Disk(error) };
-                match dir {
-                    Some(dir) => scan.note(dir.clone(), why),
-                    None => return Err(FolderError::Disk(error)),
-                }
-                return Ok(None);
-            }
-        };
+        let mut listed = Vec::new();
+        if let Err(error) = self.vfs.visit_each(dir, &mut |name, stat| listed.push((name.to_vec(), stat))) {
+            scan.note(dir.cloned().ok_or(FolderError::Disk(error))?, why_unread(error));
+            return Ok(None);
+        }
         let has_rules = listed.iter().any(|(name, _)| name == IGNORE_FILE.as_bytes());
         self.rules.enter(&self.vfs, &mut self.index, dir, has_rules);
-        let known = self.index.children(dir)?.into_iter().collect();
+        let mut known: BTreeMap<RelPath, Entry> = self.index.children(dir)?.into_iter().collect();
         let mut found = BTreeMap::new();
         for (name, stat) in listed {
-            match RelPath::under(dir, &name) {
-                Ok(path) => drop(found.insert(path, stat)),
+            match (RelPath::under(dir, &name), stat) {
+                (Ok(path), Ok(stat)) => drop(found.insert(path, stat)),
+                (Ok(path), Err(error)) => {
+                    known.remove(&path);
+                    self.note_unknown(scan, path, error);
+                }
                 // Windows and macOS allow 255 characters, which can be more than 255 bytes.
-                Err(_) => {
+                (Err(_), _) => {
                     let start = RelPath::under(dir, &name[..name.len().min(RelPath::MAX_COMPONENT)]);
                     if let Some(path) = start.ok().or_else(|| dir.cloned()) {
                         scan.note(path, Why::TooLarge);
@@ -608,6 +610,10 @@ impl<F: Vfs> Folder<F> {
         }
         self.scan_problems.append(&mut scan.problems);
     }
+}
+
+fn why_unread(error: VfsError) -> Why {
+    if error == VfsError::OtherFileSystem { Why::OtherFileSystem } else { Why::Disk(error) }
 }
 
 fn note_unreadable<F: Vfs>(scan: &mut Scan<F>, path: RelPath, error: VfsError) {

@@ -179,6 +179,16 @@ pub trait Vfs {
         Ok(())
     }
 
+    /// Calls `visit` with each name in a directory, also with those whose stat cannot be read, such
+    /// as a dead mount. [`Vfs::list`] may fail for such a directory.
+    fn visit_each(
+        &self,
+        dir: Option<&RelPath>,
+        visit: &mut dyn FnMut(&[u8], Result<Stat, VfsError>),
+    ) -> Result<(), VfsError> {
+        self.visit(dir, &mut |name, stat| visit(name, Ok(stat)))
+    }
+
     /// Returns whether the directory lists exactly this name. A file system that ignores case or
     /// Unicode form also finds a path by other spellings.
     fn is_listed(&self, path: &RelPath) -> bool {

@@ -192,7 +192,7 @@ impl IgnoreRules {
             Ok(stat) if stat.kind != Kind::File => Err(Fault::NotFile),
             Ok(_) => read(vfs, &path).map_err(Fault::from).and_then(|bytes| text_of(&bytes)),
             // Nothing else in the directory can be read either.
-            Err(VfsError::Denied | VfsError::OtherFileSystem) => return false,
+            Err(VfsError::Denied | VfsError::OtherFileSystem) if !vfs.is_listed(&path) => return false,
             Err(VfsError::NotFound | VfsError::NotDirectory | VfsError::NameTooLong) => match known {
                 None => return false,
                 Some(file) if stays() => Ok(file.text.to_string()),

@@ -98,7 +98,11 @@ impl<F: Vfs> Handover<'_, F> {
     ///
     /// Includes the inner directories, since their own turn may come after an ignore file is gone.
     fn move_ignored(&mut self, from: &RelPath, to: &RelPath) -> Result<(), FolderError> {
-        for (name, stat) in self.vfs.list(Some(from)).unwrap_or_default() {
+        let mut entries = Vec::new();
+        let _ = self
+            .vfs
+            .visit_each(Some(from), &mut |name, stat| entries.extend(stat.map(|it| (name.to_vec(), it))));
+        for (name, stat) in entries {
             let [Ok(old), Ok(new)] = [from, to].map(|dir| RelPath::under(Some(dir), &name)) else { continue };
             let is_dir = stat.kind == Kind::Dir;
             if self.rules.ignores_at_any_depth(&new, is_dir) || self.rules.is_listed(self.vfs, &new, is_dir) {

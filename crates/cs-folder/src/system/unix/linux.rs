@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use rustix::fd::{AsRawFd, BorrowedFd, OwnedFd};
+use rustix::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use rustix::fs::{self, AtFlags, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
 use rustix::io::Result;
 
@@ -15,13 +15,13 @@ pub(crate) fn traits(_: &OwnedFd) -> Traits {
 }
 
 /// Opens a path in one call, without following links or leaving the disk.
-pub(crate) fn open_below(root: &OwnedFd, path: &[u8], flags: OFlags, mode: Mode) -> Result<OwnedFd> {
+pub(crate) fn open_below(root: impl AsFd, path: &[u8], flags: OFlags, mode: Mode) -> Result<OwnedFd> {
     let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
     fs::openat2(root, path, flags, mode, resolve)
 }
 
 /// Returns the status of a path, under the rules of [`open_below`]. A link at the end is allowed.
-pub(crate) fn stat_below(root: &OwnedFd, path: &[u8]) -> Result<fs::Stat> {
+pub(crate) fn stat_below(root: impl AsFd, path: &[u8]) -> Result<fs::Stat> {
     fs::fstat(open_below(root, path, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?)
 }
 

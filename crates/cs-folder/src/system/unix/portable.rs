@@ -5,7 +5,7 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use rustix::fd::{BorrowedFd, OwnedFd};
+use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{self, Mode, OFlags};
 use rustix::io::{Errno, Result};
 
@@ -17,7 +17,7 @@ pub(crate) fn open_below(_: &OwnedFd, _: &[u8], _: OFlags, _: Mode) -> Result<Ow
 }
 
 /// Fails, so that the caller opens the directory of the path.
-pub(crate) fn stat_below(_: &OwnedFd, _: &[u8]) -> Result<fs::Stat> {
+pub(crate) fn stat_below(_: impl AsFd, _: &[u8]) -> Result<fs::Stat> {
     Err(Errno::NOSYS)
 }
 

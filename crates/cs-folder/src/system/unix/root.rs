@@ -68,7 +68,7 @@ impl Root {
             // Opening the parent first shows whether the parent or the file is the cause.
             Err(_) => {
                 let (dir, name) = self.parent(path)?;
-                self.find_in(dir.as_fd(), name).map_err(fault_of_name)
+                self.find_in(dir.as_fd(), name)
             }
         }
     }
@@ -76,20 +76,17 @@ impl Root {
     pub(crate) fn visit(
         &self,
         dir: Option<&RelPath>,
-        mut visit: impl FnMut(&[u8], Found),
+        mut visit: impl FnMut(&[u8], Result<Found, VfsError>),
     ) -> Result<(), VfsError> {
         self.visit_names(dir, |dir, name| match self.find_in(dir, OsStr::from_bytes(name)) {
-            Err(Errno::NOENT) => Ok(()),
-            found => found.map(|found| visit(name, found)),
+            Err(VfsError::NotFound) => {}
+            found => visit(name, found),
         })
     }
 
     pub(crate) fn is_listed(&self, path: &RelPath) -> bool {
         let mut is_found = false;
-        let read = self.visit_names(path.parent().as_ref(), |_, name| {
-            is_found |= name == path.name();
-            Ok(())
-        });
+        let read = self.visit_names(path.parent().as_ref(), |_, name| is_found |= name == path.name());
         read.is_ok() && is_found
     }
 
@@ -259,8 +256,16 @@ impl Root {
         Ok(stat_of(&fs::fstat(fd).map_err(fault)?, self.disk))
     }
 
-    fn find_in(&self, dir: BorrowedFd<'_>, name: &OsStr) -> Result<Found, Errno> {
-        Ok(self.found(&fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW)?, || own::is_mounted(dir, name)))
+    fn find_in(&self, dir: BorrowedFd<'_>, name: &OsStr) -> Result<Found, VfsError> {
+        match fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
+            Ok(raw) => Ok(self.found(&raw, || own::is_mounted(dir, name))),
+            Err(Errno::NOENT) => Err(VfsError::NotFound),
+            // A FUSE mount refuses other users, and everybody after its program has ended (fuse(4)).
+            Err(_) if matches!(own::stat_below(dir, name.as_bytes()), Err(Errno::XDEV)) => {
+                Err(VfsError::OtherFileSystem)
+            }
+            Err(errno) => Err(fault_of_name(errno)),
+        }
     }
 
     fn found(&self, raw: &fs::Stat, is_mounted: impl Fn() -> bool) -> Found {
@@ -272,7 +277,7 @@ impl Root {
     fn visit_names(
         &self,
         dir: Option<&RelPath>,
-        mut visit: impl FnMut(BorrowedFd<'_>, &[u8]) -> Result<(), Errno>,
+        mut visit: impl FnMut(BorrowedFd<'_>, &[u8]),
     ) -> Result<(), VfsError> {
         let dir = self.handle(dir)?;
         let mut reader = fs::Dir::read_from(&dir).map_err(fault)?;
@@ -280,7 +285,7 @@ impl Root {
             let entry = entry.map_err(fault)?;
             let name = entry.file_name().to_bytes();
             if !matches!(name, b"." | b"..") {
-                visit(dir.as_fd(), name).map_err(fault)?;
+                visit(dir.as_fd(), name);
             }
         }
         Ok(())

@@ -75,7 +75,7 @@ impl Root {
     pub(crate) fn visit(
         &self,
         dir: Option<&RelPath>,
-        mut visit: impl FnMut(&[u8], Found),
+        mut visit: impl FnMut(&[u8], Result<Found, VfsError>),
     ) -> Result<(), VfsError> {
         let dir = self.dir(dir)?;
         let dot = u16::from(b'.');
@@ -94,7 +94,7 @@ impl Root {
                     Found { stat, is_linked: false }
                 }
             };
-            visit(OsString::from_wide(name).as_encoded_bytes(), found);
+            visit(OsString::from_wide(name).as_encoded_bytes(), Ok(found));
         });
         listed.map_err(fault)
     }

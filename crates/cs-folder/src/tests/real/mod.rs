@@ -1,5 +1,7 @@
 //! Folders on a real file system.
 
+#[cfg(target_os = "linux")]
+mod mounts;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]
@@ -39,6 +41,21 @@ impl Real {
         changes
     }
 
+    /// Runs shell commands in the folder, and returns their output.
+    #[cfg(unix)]
+    fn sh(&self, script: &str) -> String {
+        let mut shell = std::process::Command::new("sh");
+        shell.env_clear().envs(std::env::var_os("PATH").map(|it| ("PATH", it))).env("HOME", self.dir.path());
+        let ran = shell.args(["-ec", script]).current_dir(self.root()).output().expect("a shell");
+        assert!(ran.status.success(), "{script}: {}", String::from_utf8_lossy(&ran.stderr));
+        String::from_utf8_lossy(&ran.stdout).trim_end().to_owned()
+    }
+
+    #[cfg(unix)]
+    fn problems(&self) -> Vec<(RelPath, Why)> {
+        self.folder.problems().map(|(path, why)| (path.clone(), why)).collect()
+    }
+
     /// Applies the changes that another folder found.
     fn take(&mut self, changes: &[LocalChange], from: &mut Self) {
         for change in changes {
@@ -65,6 +82,24 @@ impl Real {
 fn open(dir: &Path) -> Result<Folder<DirVfs>, FolderError> {
     let index = Index::open(&dir.join("index"))?;
     Folder::open(DirVfs::open(dir.join("shared")).map_err(FolderError::Disk)?, index, options())
+}
+
+/// Returns whether a shell command fails that a test needs. The test is then skipped.
+#[cfg(unix)]
+fn lacks(command: &str) -> bool {
+    use std::io::Write;
+    let ran = std::process::Command::new("sh").args(["-c", command]).output();
+    let is_lacking = !ran.is_ok_and(|ran| ran.status.success());
+    if is_lacking {
+        // Bypasses the output capture of the tests, so that a skip does not look like a success.
+        let _ = writeln!(std::io::stdout(), "\nskipped: `{command}` fails");
+    }
+    is_lacking
+}
+
+#[cfg(unix)]
+fn names(changes: &[LocalChange]) -> Vec<String> {
+    BTreeSet::from_iter(changes.iter().map(|change| change.path.to_string())).into_iter().collect()
 }
 
 /// Tests may read the clock, like drivers.
