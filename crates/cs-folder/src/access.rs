@@ -7,7 +7,7 @@
 
 use super::content::{FileVersion, LocalChange};
 use super::record::Entry;
-use super::vfs::{Kind, Stat, Vfs, VfsFile};
+use super::vfs::{Kind, Stat, Vfs};
 use super::{Folder, FolderError, RelPath, TMP, own};
 
 /// The users who may read a file or enter a directory.
@@ -108,10 +108,14 @@ impl<F: Vfs> Folder<F> {
         Ok(stat.map(|stat| Access::of(&stat)))
     }
 
-    /// Returns the permission bits of a new file.
-    pub(crate) fn default_mode(&self) -> u32 {
+    /// Returns the permission bits that a new file at this path would get.
+    pub(crate) fn default_mode(&self, path: &RelPath) -> u32 {
         let new = own(&[TMP, b"mode"]);
-        let stat = self.vfs.open_or_create(&new).and_then(|file| file.stat());
+        let stat = self.vfs.open_or_create(&new).and_then(|_| {
+            // If the directory is still missing, the file gets its defaults when it is placed.
+            let _ = self.vfs.take_defaults(&new, path.parent().as_ref());
+            self.vfs.stat(&new)
+        });
         let _ = self.vfs.remove_file(&new);
         stat.map_or(0, |stat| stat.mode)
     }
@@ -120,7 +124,7 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn set_dir_access(&self, path: &RelPath) {
         if let (Some(access), Ok(stat)) = (self.expected.get(path), self.vfs.stat(path)) {
             let enter = |mode: u32| mode | (mode & 0o444) >> 2;
-            let mode = access.apply(stat.mode, || enter(self.default_mode()));
+            let mode = access.apply(stat.mode, || enter(self.default_mode(path)));
             if stat.mode != 0 && mode != stat.mode {
                 // Fails on a disk without permissions, or if the directory has another owner. Then
                 // it stays as it is.

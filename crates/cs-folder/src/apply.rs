@@ -478,13 +478,20 @@ impl<F: Vfs> Folder<F> {
         unix_ms: u64,
     ) -> Result<Placed, FolderError> {
         let entry = self.index.entry(path)?;
-        match self.look(path, entry.as_ref(), false, unix_ms)? {
-            Found::AsKnown(_) => {}
+        let old = match self.look(path, entry.as_ref(), false, unix_ms)? {
+            Found::AsKnown(old) => old,
             Found::Edited => return Ok(Placed::Edited),
             Found::Refused(why) => return Ok(Placed::Refused(why)),
-        }
+        };
         if let Err(why) = self.make_parents(path)? {
             return Ok(Placed::Refused(why));
+        }
+        let replaces = old.is_some_and(|old| old.kind == Kind::File) && !self.handovers.is_leaving(path);
+        if !replaces
+            && !self.handovers.is_coming(path)
+            && let Err(error) = self.complete_new(path, staged)
+        {
+            return Ok(Placed::Refused(why(error)));
         }
         if entry.is_some()
             && let Ok(file) = self.vfs.open(&staged.tmp)

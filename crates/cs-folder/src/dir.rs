@@ -234,6 +234,10 @@ impl Vfs for DirVfs {
         self.root().and_then(|root| root.inherit_dir(new, old)).unwrap_or(false)
     }
 
+    fn take_defaults(&self, file: &RelPath, dir: Option<&RelPath>) -> Result<bool, VfsError> {
+        self.root()?.take_defaults(&self.real(file), dir.map(|dir| self.real(dir)).as_deref())
+    }
+
     fn created_ns(&self, path: &RelPath) -> Option<i64> {
         let path = &*self.real(path);
         self.root().ok()?.created_ns(path)

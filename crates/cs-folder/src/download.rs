@@ -523,6 +523,16 @@ impl<F: Vfs> Folder<F> {
         self.set_mode_and_time(path, new, like, content)
     }
 
+    /// Gives a complete file that replaces no other file what its directory passes on.
+    pub(crate) fn complete_new(&self, path: &RelPath, staged: &Staged) -> Result<(), VfsError> {
+        let is_file = matches!(staged.content, Content::File { .. });
+        if !is_file || !self.vfs.take_defaults(&staged.tmp, path.parent().as_ref())? {
+            return Ok(());
+        }
+        let file = self.vfs.open(&staged.tmp)?;
+        self.set_mode_and_time(path, &file, file.stat()?, &staged.content)
+    }
+
     /// Gives the file at `path` the executable bit and time of `content`.
     pub(crate) fn set_meta(&self, path: &RelPath, content: &Content) -> Result<(), VfsError> {
         let file = self.vfs.open(path)?;
@@ -540,7 +550,7 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<(), VfsError> {
         let Content::File { exec, mtime_ns, .. } = content else { return Ok(()) };
         if let Some(access) = self.expected.get(path) {
-            like.mode = access.apply(like.mode, || self.default_mode());
+            like.mode = access.apply(like.mode, || self.default_mode(path));
         }
         file.set_meta(like.mode_with(*exec), *mtime_ns)
     }

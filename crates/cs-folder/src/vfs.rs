@@ -227,6 +227,13 @@ pub trait Vfs {
         true
     }
 
+    /// Gives a file the group, access list and permission bits that it would have if it had been
+    /// created in `dir` (`None` is the root). Returns whether it may have changed. It may then have
+    /// a new time, and must be opened again. Does nothing by default.
+    fn take_defaults(&self, _file: &RelPath, _dir: Option<&RelPath>) -> Result<bool, VfsError> {
+        Ok(false)
+    }
+
     /// Returns when the inode of a path was created, in nanoseconds since 1970. `None`, the
     /// default, if the file system does not report it.
     fn created_ns(&self, _path: &RelPath) -> Option<i64> {

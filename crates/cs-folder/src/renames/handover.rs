@@ -27,6 +27,11 @@ impl Handovers {
     pub(crate) fn is_leaving(&self, path: &RelPath) -> bool {
         self.leaving.contains(path)
     }
+
+    /// Returns whether a path is the new name of a file, which brings its own properties.
+    pub(crate) fn is_coming(&self, path: &RelPath) -> bool {
+        self.waiting.contains_key(path)
+    }
 }
 
 /// The parts of a folder that a handover uses.

@@ -7,7 +7,9 @@ use rustix::fd::{BorrowedFd, OwnedFd};
 use rustix::fs::{self, AtFlags, CloneFlags, Mode};
 use rustix::io::Result;
 
-pub(super) use super::portable::{copy_some, create_whole, is_mounted, open_below, stat_below, sync_disk};
+pub(super) use super::portable::{
+    copy_some, create_whole, default_list, is_mounted, open_below, set_list_of_new, stat_below, sync_disk,
+};
 use crate::Traits;
 
 /// Returns the traits of a disk. Only APFS is known to exchange names (rename(2), `RENAME_SWAP`).

@@ -38,7 +38,7 @@ pub(super) fn move_across(from: Name<'_>, to: Name<'_>) -> Result<()> {
 fn clone(from: Name<'_>, to: Name<'_>, like: &fs::Stat) -> Result<()> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let old = fs::openat(from.0, from.1, flags, Mode::empty())?;
-    own::create_whole(to.0, to.1, |new| {
+    own::create_whole((to.0, Mode::RUSR | Mode::WUSR), to, |new| {
         while own::copy_some(&old, new)? > 0 {}
         if fs::fstat(new)?.st_size != like.st_size {
             return Err(Errno::NOENT);

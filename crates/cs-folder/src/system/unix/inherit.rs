@@ -16,6 +16,11 @@ pub(super) fn inherit(new: &OwnedFd, old: &OwnedFd) -> bool {
         // Only an administrator may change the owner. For others, the file stays their own.
         let _ = fs::fchown(new, Some(owner), None);
     }
+    #[cfg(target_os = "linux")]
+    if fs::FileType::from_raw_mode(is.st_mode) == fs::FileType::RegularFile {
+        // The directory in which it was created may have passed on a list that `old` lacks.
+        let _ = super::own::remove_list(new);
+    }
     #[cfg(any(target_os = "linux", target_vendor = "apple"))]
     copy_attributes(new, old);
     has_group

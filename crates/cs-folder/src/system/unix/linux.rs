@@ -5,9 +5,15 @@ use std::path::Path;
 
 use rustix::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use rustix::fs::{self, AtFlags, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
-use rustix::io::Result;
+use rustix::io::{Errno, Result};
 
+use super::is_unsupported;
 use crate::Traits;
+
+/// The extended attributes with the access list of a file, and with the one for the new files of a
+/// directory. Both have the same format.
+const ACCESS_LIST: &str = "system.posix_acl_access";
+const DEFAULT_LIST: &str = "system.posix_acl_default";
 
 /// Returns the traits of most disks. The others are recognised by their errors.
 pub(crate) fn traits(_: &OwnedFd) -> Traits {
@@ -36,17 +42,57 @@ pub(crate) fn share_blocks(from: &OwnedFd, dir: BorrowedFd<'_>, name: &OsStr) ->
     fs::ioctl_ficlone(fs::openat(dir, name, flags, Mode::from_raw_mode(0o666))?, from)
 }
 
-/// Creates a file that gets its name only after `fill` has completed it. The name must be free.
+/// Creates a file with this mode in the directory `like`. It gets its name, which may be in another
+/// directory, only after `fill` has completed it. The name must be free.
 pub(crate) fn create_whole(
-    dir: BorrowedFd<'_>,
-    name: &OsStr,
+    (like, mode): (BorrowedFd<'_>, Mode),
+    (dir, name): (BorrowedFd<'_>, &OsStr),
     fill: impl FnOnce(&OwnedFd) -> Result<()>,
 ) -> Result<()> {
-    let file =
-        fs::openat(dir, c".", OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR)?;
+    let file = fs::openat(like, c".", OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC, mode)?;
     fill(&file)?;
     // Linking the descriptor itself needs a privilege (open(2), O_TMPFILE).
     fs::linkat(fs::CWD, format!("/proc/self/fd/{}", file.as_raw_fd()), dir, name, AtFlags::SYMLINK_FOLLOW)
+}
+
+/// Returns the access list that a directory passes on to new files (acl(5)).
+pub(crate) fn default_list(dir: BorrowedFd<'_>) -> Result<Option<Vec<u8>>> {
+    let read = |len: usize| {
+        let mut list = vec![0; len];
+        fs::fgetxattr(dir, DEFAULT_LIST, list.as_mut_slice()).map(|len| list.truncate(len))?;
+        Ok(Some(list))
+    };
+    match fs::fgetxattr_query(dir, DEFAULT_LIST).and_then(read) {
+        // Reading a list needs no permission, so a refusal comes from a sandbox or a disk without lists.
+        Err(Errno::NODATA | Errno::ACCESS | Errno::PERM | Errno::INVAL) => Ok(None),
+        Err(errno) if is_unsupported(errno) => Ok(None),
+        list => list,
+    }
+}
+
+/// Gives a file the access list and the mode of a new file in a directory with this default list.
+/// The umask counts only without a list (acl(5), "Object creation and default ACLs").
+pub(crate) fn set_list_of_new(file: &OwnedFd, list: Option<&[u8]>) -> Result<()> {
+    let allowed = match list {
+        Some(list) => {
+            fs::fsetxattr(file, ACCESS_LIST, list, fs::XattrFlags::empty())?;
+            fs::fstat(file)?.st_mode
+        }
+        None => {
+            remove_list(file)?;
+            // `umask` cannot be read without changing it for all threads.
+            !own_status("Umask:", 8).unwrap_or(0o077) as u32
+        }
+    };
+    fs::fchmod(file, Mode::from_raw_mode(allowed & 0o666))
+}
+
+/// Removes the access list of a file, if it has one.
+pub(crate) fn remove_list(file: &OwnedFd) -> Result<()> {
+    match fs::fremovexattr(file, ACCESS_LIST) {
+        Err(errno) if errno == Errno::NODATA || is_unsupported(errno) => Ok(()),
+        done => done,
+    }
 }
 
 /// Makes everything on the disk of `root` durable.
@@ -113,8 +159,11 @@ pub(crate) fn is_mounted(dir: BorrowedFd<'_>, name: &OsStr) -> bool {
 /// (proc_pid_status(5)).
 #[must_use]
 pub fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    ignored.is_some_and(|mask| mask & 1 == 1)
+    own_status("SigIgn:", 16).is_some_and(|mask| mask & 1 == 1)
+}
+
+/// Returns a number in the status of this process (proc_pid_status(5)).
+fn own_status(label: &str, radix: u32) -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    u64::from_str_radix(status.lines().find_map(|line| line.strip_prefix(label))?.trim(), radix).ok()
 }

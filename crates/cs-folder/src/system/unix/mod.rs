@@ -3,6 +3,7 @@
 #[cfg(target_vendor = "apple")]
 mod apple;
 mod crossing;
+mod defaults;
 mod file;
 mod inherit;
 #[cfg(target_os = "linux")]

@@ -31,13 +31,23 @@ pub(crate) fn share_blocks(_: &OwnedFd, _: BorrowedFd<'_>, _: &OsStr) -> Result<
     Err(Errno::NOSYS)
 }
 
-/// Fails. Only subvolumes need this, and they count as other disks here.
+/// Fails, since these systems have no files without a name.
 pub(crate) fn create_whole(
-    _: BorrowedFd<'_>,
-    _: &OsStr,
+    _: (BorrowedFd<'_>, Mode),
+    _: (BorrowedFd<'_>, &OsStr),
     _: impl FnOnce(&OwnedFd) -> Result<()>,
 ) -> Result<()> {
     Err(Errno::XDEV)
+}
+
+/// Returns `None`. On these systems, reading an access list would need unsafe code.
+pub(crate) fn default_list(_: BorrowedFd<'_>) -> Result<Option<Vec<u8>>> {
+    Ok(None)
+}
+
+/// Does nothing, since [`default_list`] finds no list.
+pub(crate) fn set_list_of_new(_: &OwnedFd, _: Option<&[u8]>) -> Result<()> {
+    Ok(())
 }
 
 /// Returns `None`, since POSIX allows `sync` to return before all data is written.

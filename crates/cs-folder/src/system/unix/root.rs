@@ -16,6 +16,7 @@ use rustix::io::Errno;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use super::crossing::move_across;
+use super::defaults::take_defaults;
 use super::file::{Disk, File, stat_of};
 use super::inherit::inherit;
 use super::{fault, fault_of_name, is_unsupported, own};
@@ -188,6 +189,11 @@ impl Root {
 
     pub(crate) fn inherit_dir(&self, new: &RelPath, old: &RelPath) -> Result<bool, VfsError> {
         Ok(inherit(&self.dir(new)?, &self.dir(old)?))
+    }
+
+    pub(crate) fn take_defaults(&self, file: &RelPath, dir: Option<&RelPath>) -> Result<bool, VfsError> {
+        let (home, name) = self.parent(file)?;
+        take_defaults(home.as_fd(), name, self.handle(dir)?.as_fd()).map_err(fault)
     }
 
     pub(crate) fn created_ns(&self, path: &RelPath) -> Option<i64> {

@@ -181,6 +181,10 @@ impl Root {
         Ok(true)
     }
 
+    pub(crate) fn take_defaults(&self, _: &RelPath, _: Option<&RelPath>) -> Result<bool, VfsError> {
+        Ok(false)
+    }
+
     /// Returns the time of creation. Programs can set it, but a file ID of NTFS includes a counter,
     /// so a new file does not get the ID of an old one.
     pub(crate) fn created_ns(&self, path: &RelPath) -> Option<i64> {

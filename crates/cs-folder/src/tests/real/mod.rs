@@ -1,6 +1,8 @@
 //! Folders on a real file system.
 
 #[cfg(target_os = "linux")]
+mod defaults;
+#[cfg(target_os = "linux")]
 mod mounts;
 #[cfg(unix)]
 mod unix;
