@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use super::unsynced::Unsynced;
 use super::vfs::{Kind, OpenNames, Rename, Stat, Vfs, VfsError, VfsFile};
 use super::{Lodging, RelPath, Traits};
-use crate::system::{self, Found, Open, Root};
+use crate::system::{self, Found, Open, Root, Search};
 
 /// Maximum number of files and directories that are synced one by one, if the system can also sync
 /// a whole disk.
@@ -24,6 +24,8 @@ pub struct DirVfs {
     traits: Traits,
     /// Inodes of files that had more than one name.
     linked: Box<Mutex<BTreeSet<u64>>>,
+    /// Begins again with each [`Vfs::reopen`], so that each flush sees the programs of its moment.
+    search: Box<Mutex<Search>>,
     unsynced: Arc<Unsynced>,
 }
 
@@ -41,6 +43,7 @@ impl DirVfs {
             root,
             traits,
             linked: Box::default(),
+            search: Box::default(),
             unsynced: Arc::default(),
         })
     }
@@ -120,6 +123,7 @@ impl Vfs for DirVfs {
     fn reopen(&mut self) -> Result<(), VfsError> {
         let root = Root::open(&self.path)?;
         (self.traits, *self.root) = (root.traits(), root.into());
+        *self.search = Mutex::default();
         Ok(())
     }
 
@@ -128,9 +132,8 @@ impl Vfs for DirVfs {
     }
 
     fn is_in_use(&self, path: &RelPath) -> bool {
-        // A lock also shows the programs of other users. It is checked again after the slow search.
-        let is_locked = || self.root().is_ok_and(|root| root.is_locked(path));
-        is_locked() || system::OpenFiles::below(&self.path).contains(path) || is_locked()
+        let mut search = self.search.lock().unwrap_or_else(PoisonError::into_inner);
+        self.root().is_ok_and(|root| search.finds(root, &self.real(path)))
     }
 
     fn has_other_names(&self, stat: &Stat) -> bool {
@@ -244,7 +247,7 @@ impl Vfs for DirVfs {
     }
 
     fn open_names(&self, dir: &RelPath) -> OpenNames {
-        system::open_names(&self.path, dir)
+        system::open_names(&self.path, &self.real(dir))
     }
 
     fn is_moved_file(&self, path: &RelPath, before: &Stat, after: &Stat) -> bool {

@@ -8,6 +8,7 @@ use rustix::fs::{self, AtFlags, Mode, OFlags, ResolveFlags, StatxAttributes, Sta
 use rustix::io::{Errno, Result};
 
 use super::is_unsupported;
+use super::open_files::FileId;
 use crate::Traits;
 
 /// The extended attributes with the access list of a file, and with the one for the new files of a
@@ -142,6 +143,18 @@ pub(crate) fn created_ns(dir: BorrowedFd<'_>, name: &OsStr) -> Option<i64> {
         found.stx_btime.tv_sec.checked_mul(1_000_000_000)?.checked_add(found.stx_btime.tv_nsec.into())?;
     // Some file systems claim to have this time, and report 0.
     (found.stx_mask & StatxFlags::BTIME.bits() != 0 && created > 0).then_some(created)
+}
+
+/// Returns the numbers of the file to which a link in `/proc` leads. Does not ask the server of a
+/// network disk, which may never answer (statx(2), `AT_STATX_DONT_SYNC`).
+pub(super) fn cached_id(link: &Path) -> Option<FileId> {
+    match fs::statx(fs::CWD, link, AtFlags::STATX_DONT_SYNC, StatxFlags::INO) {
+        Ok(found) => {
+            Some(FileId { device: (found.stx_dev_major, found.stx_dev_minor), inode: found.stx_ino })
+        }
+        Err(Errno::NOSYS) => fs::stat(link).ok().as_ref().map(FileId::of),
+        Err(_) => None,
+    }
 }
 
 /// Returns whether a path is a mount point. Call this if its device number differs from the root's.

@@ -31,7 +31,7 @@ use linux as own;
 #[cfg(target_os = "linux")]
 pub use linux::is_hangup_ignored;
 pub use open_files::OpenFiles;
-pub(crate) use open_files::open_names;
+pub(crate) use open_files::{Search, open_names};
 pub(crate) use own::is_remote;
 #[cfg(not(any(target_os = "linux", target_vendor = "apple")))]
 use portable as own;

@@ -9,6 +9,7 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{self, Mode, OFlags};
 use rustix::io::{Errno, Result};
 
+use super::open_files::FileId;
 use crate::Traits;
 
 /// Fails, so that the caller opens one directory after the other.
@@ -73,6 +74,11 @@ pub(crate) fn keeps_inodes(_: &OwnedFd) -> bool {
 /// Assumes a local disk.
 pub(crate) fn is_remote(_: &Path) -> bool {
     false
+}
+
+/// Returns `None`, since these systems have no links to open files.
+pub(super) fn cached_id(_: &Path) -> Option<FileId> {
+    None
 }
 
 /// Counts each other device number as another disk.

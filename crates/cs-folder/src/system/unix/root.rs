@@ -19,6 +19,7 @@ use super::crossing::move_across;
 use super::defaults::take_defaults;
 use super::file::{Disk, File, stat_of};
 use super::inherit::inherit;
+use super::open_files::FileId;
 use super::{fault, fault_of_name, is_unsupported, own};
 use crate::system::{Found, Open};
 use crate::{Kind, RelPath, Rename, Stat, Traits, VfsError};
@@ -79,7 +80,7 @@ impl Root {
         dir: Option<&RelPath>,
         mut visit: impl FnMut(&[u8], Result<Found, VfsError>),
     ) -> Result<(), VfsError> {
-        self.visit_names(dir, |dir, name| match self.find_in(dir, OsStr::from_bytes(name)) {
+        self.visit_names(dir, |dir, name, _| match self.find_in(dir, OsStr::from_bytes(name)) {
             Err(VfsError::NotFound) => {}
             found => visit(name, found),
         })
@@ -87,7 +88,7 @@ impl Root {
 
     pub(crate) fn is_listed(&self, path: &RelPath) -> bool {
         let mut is_found = false;
-        let read = self.visit_names(path.parent().as_ref(), |_, name| is_found |= name == path.name());
+        let read = self.visit_names(path.parent().as_ref(), |_, name, _| is_found |= name == path.name());
         read.is_ok() && is_found
     }
 
@@ -201,6 +202,25 @@ impl Root {
         own::created_ns(dir.as_fd(), name)
     }
 
+    pub(super) fn file_id(&self, path: &RelPath) -> Option<FileId> {
+        let (dir, name) = self.parent(path).ok()?;
+        fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW).ok().as_ref().map(FileId::of)
+    }
+
+    /// Returns the names in a directory that may have one of these inodes, without a stat for each.
+    pub(super) fn names_by_inode(
+        &self,
+        dir: &RelPath,
+        is_asked: impl Fn(u64) -> bool,
+    ) -> Result<Vec<Vec<u8>>, VfsError> {
+        let mut names = Vec::new();
+        self.visit_names(Some(dir), |_, name, inode| {
+            // FUSE may list other numbers than a stat has.
+            names.extend((!self.disk.keeps_inodes || is_asked(inode)).then(|| name.to_vec()));
+        })?;
+        Ok(names)
+    }
+
     /// Returns whether another process has locked any bytes of a file (fcntl(2), `F_GETLK`).
     pub(crate) fn is_locked(&self, path: &RelPath) -> bool {
         let lock = |file: File| fcntl_getlk(file.fd, &Flock::from(FlockType::WriteLock));
@@ -279,11 +299,11 @@ impl Root {
         Found { stat: Stat { foreign: stat.foreign && is_mounted(), ..stat }, is_linked: raw.st_nlink > 1 }
     }
 
-    /// Opens a directory, and calls `visit` with it and each name in it.
+    /// Opens a directory, and calls `visit` with it and with the name and inode of each entry.
     fn visit_names(
         &self,
         dir: Option<&RelPath>,
-        mut visit: impl FnMut(BorrowedFd<'_>, &[u8]),
+        mut visit: impl FnMut(BorrowedFd<'_>, &[u8], u64),
     ) -> Result<(), VfsError> {
         let dir = self.handle(dir)?;
         let mut reader = fs::Dir::read_from(&dir).map_err(fault)?;
@@ -291,7 +311,7 @@ impl Root {
             let entry = entry.map_err(fault)?;
             let name = entry.file_name().to_bytes();
             if !matches!(name, b"." | b"..") {
-                visit(dir.as_fd(), name);
+                visit(dir.as_fd(), name, entry.ino());
             }
         }
         Ok(())

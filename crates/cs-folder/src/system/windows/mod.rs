@@ -88,6 +88,17 @@ impl<'a> OpenFiles<'a> {
     }
 }
 
+/// The search for programs that use a file.
+#[derive(Debug, Default)]
+pub(crate) struct Search(());
+
+impl Search {
+    /// Returns whether a program has a file open.
+    pub(crate) fn finds(&mut self, root: &Root, path: &RelPath) -> bool {
+        root.is_locked(path)
+    }
+}
+
 /// Returns that the open files of a directory are not known. Windows answers only for single files.
 pub(crate) fn open_names(_: &Path, _: &RelPath) -> OpenNames {
     OpenNames::default()

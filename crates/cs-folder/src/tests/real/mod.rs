@@ -4,6 +4,8 @@
 mod defaults;
 #[cfg(target_os = "linux")]
 mod mounts;
+#[cfg(target_os = "linux")]
+mod open_files;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]
@@ -78,6 +80,35 @@ impl Real {
         while self.folder.needs_flush() {
             self.folder.flush(unix_ms()).expect("a disk");
         }
+    }
+}
+
+/// A program that reads lines, in the directory of a folder. It is killed when it is dropped.
+#[cfg(target_os = "linux")]
+struct Program(std::process::Child);
+
+#[cfg(target_os = "linux")]
+impl Program {
+    fn start(real: &Real, script: &str) -> Self {
+        use std::process::{Command, Stdio};
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", script]).current_dir(real.root()).stdin(Stdio::piped()).stdout(Stdio::piped());
+        Self(shell.spawn().expect("a shell"))
+    }
+
+    /// Sends a line, and waits until the program prints `done`.
+    fn run(&mut self, line: &str) {
+        use std::io::{BufRead, BufReader, Write};
+        writeln!(self.0.stdin.as_mut().expect("a pipe"), "{line}").expect("it runs");
+        let mut lines = BufReader::new(self.0.stdout.as_mut().expect("a pipe")).lines();
+        assert!(lines.any(|line| line.is_ok_and(|line| line == "done")), "it ended at: {line}");
+    }
+}
+
+#[cfg(target_os = "linux")]
+impl Drop for Program {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
     }
 }
 
