@@ -57,6 +57,9 @@ impl Why {
         let text = match self {
             Self::Changing => "it changes while it is read; cosync tries again after a pause",
             Self::InUse => "a program has it open; close it there, and try again",
+            Self::InTransaction => {
+                "a program has locked this database for writing; it is sent when that lock ends"
+            }
             Self::Special => "it is a device, socket or pipe, which cannot be synced",
             Self::NoLinks => "it is a link, and this disk does not sync links; other devices keep theirs",
             Self::OtherFileSystem => "another disk is mounted there; share it separately",

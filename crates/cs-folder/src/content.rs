@@ -229,4 +229,6 @@ pub enum Why {
     UnusableRules,
     /// It is a symbolic link or a junction, and links are not synced on this disk.
     NoLinks,
+    /// It is a database that a program has locked for writing. It is read when the lock ends.
+    InTransaction,
 }

@@ -311,6 +311,10 @@ impl VfsFile for DirFile {
         self.file.stat()
     }
 
+    fn has_write_lock(&self, offset: u64, len: u64) -> bool {
+        self.file.has_write_lock(offset, len)
+    }
+
     fn inherit(&self, from: &Self) -> bool {
         self.changed().inherit(&from.file)
     }

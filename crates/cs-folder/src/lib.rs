@@ -9,6 +9,7 @@ mod chunk_table;
 mod chunker;
 mod compat;
 mod content;
+mod database;
 mod detector;
 mod dir;
 mod download;

@@ -9,7 +9,7 @@ use super::recover::forget_base;
 use super::scan::is_racy;
 use super::source::{FullList, kept_path};
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
-use super::{Folder, FolderError, Placed, RelPath};
+use super::{Folder, FolderError, Placed, RelPath, database};
 
 /// A file or link that is complete in `.cosync/tmp/` and waits to be synced and renamed.
 #[derive(Clone, Debug)]
@@ -209,6 +209,8 @@ impl<F: Vfs> Folder<F> {
                     Err(error) => return Ok(Err(Placed::Refused(why(error)))),
                 }
                 self.unsynced = true;
+            } else if self.is_open_database(path, entry) {
+                return Ok(Err(Placed::Refused(database::OPEN)));
             } else {
                 match self.vfs.rename(tmp, path, Rename::Exchange) {
                     Ok(()) => return self.put_away(tmp, path, entry, unix_ms),
@@ -304,6 +306,9 @@ impl<F: Vfs> Folder<F> {
             return Ok(self.vfs.remove_file(from).map_err(|error| Placed::Refused(why(error))));
         };
         let Some(known) = entry.stat else { return Ok(Err(Placed::Edited)) };
+        if from == path && self.is_open_database(path, entry) {
+            return Ok(Err(Placed::Refused(database::OPEN)));
+        }
         let mut kept = Kept {
             path: path.clone(),
             content: entry.content.clone(),

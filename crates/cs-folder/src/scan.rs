@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::bases::shows_document;
 use super::chunker::Chunker;
 use super::content::{ChunkRef, Content, LocalChange, Why};
+use super::database::is_in_transaction;
 use super::ignore::{IGNORE_FILE, is_reserved};
 use super::record::{Entry, Place};
 use super::renames::stat_to_store;
@@ -445,6 +446,9 @@ impl<F: Vfs> Folder<F> {
                     return Ok(());
                 }
                 match self.vfs.open(&path).and_then(|file| Ok((file.stat()?, file))) {
+                    Ok((before, file)) if is_in_transaction(&self.vfs, &path, &file, &before) => {
+                        self.read_later(scan, path, scan.unix_ms, Why::InTransaction);
+                    }
                     Ok((before, file)) => {
                         let chunker = Chunker::new(before.size);
                         scan.reading = Some(Reading { path, file, before, chunker, began: scan.unix_ms });
@@ -492,23 +496,31 @@ impl<F: Vfs> Folder<F> {
             Ok(false) => scan.reading = Some(reading),
             Err(error) => note_unreadable(scan, reading.path, error),
             Ok(true) => {
+                // Coarse times may hide a transaction that began during the read.
+                let is_locked = is_in_transaction(&self.vfs, &reading.path, &reading.file, &reading.before);
                 let after = reading.file.stat();
                 reading.chunker.binary_start().inspect(|chunk| self.bases.note_binary(&chunk.id));
                 let (size, list) = reading.chunker.finish();
-                let is_stable = after == Ok(reading.before) && size == reading.before.size;
-                self.busy.was_read(&reading.path, reading.began, scan.unix_ms, is_stable);
-                if !is_stable {
-                    scan.summary.unstable += 1;
-                    self.dirty.insert(reading.path.clone());
-                    scan.note(reading.path, Why::Changing);
+                if is_locked || after != Ok(reading.before) || size != reading.before.size {
+                    let why = if is_locked { Why::InTransaction } else { Why::Changing };
+                    self.read_later(scan, reading.path, reading.began, why);
                     return Ok(());
                 }
+                self.busy.was_read(&reading.path, reading.began, scan.unix_ms, true);
                 let (content, full) = self.file_content(&reading.before, list);
                 self.remember(&reading.path, &reading.file, &content, scan.unix_ms);
                 self.found(scan, &reading.path, reading.before, content, full, sink)?;
             }
         }
         Ok(())
+    }
+
+    /// Leaves a file that a program is changing for a scan after a pause.
+    fn read_later(&mut self, scan: &mut Scan<F>, path: RelPath, began: u64, why: Why) {
+        self.busy.was_read(&path, began, scan.unix_ms, false);
+        scan.summary.unstable += 1;
+        self.dirty.insert(path.clone());
+        scan.note(path, why);
     }
 
     pub(crate) fn file_content(&self, stat: &Stat, list: Vec<ChunkRef>) -> (Content, FullList) {

@@ -119,7 +119,7 @@ pub enum VfsError {
     #[error("name not allowed on this disk")]
     NameRefused,
     /// Another program has the file open, and does not allow this meanwhile. Only Windows reports
-    /// that.
+    /// that. A folder also uses it for an open database, on all systems.
     #[error("in use by another program")]
     InUse,
 }
@@ -282,6 +282,12 @@ pub trait VfsFile {
     fn set_meta(&self, mode: u32, mtime_ns: i64) -> Result<(), VfsError>;
     /// Returns the stat of the open file.
     fn stat(&self) -> Result<Stat, VfsError>;
+
+    /// Returns whether another program has locked these bytes for writing. A lock from the first
+    /// byte on, as office programs take it, need not count. `false` by default.
+    fn has_write_lock(&self, _offset: u64, _len: u64) -> bool {
+        false
+    }
 
     /// Copies owner, group, extended attributes and access list from the file that this new one
     /// replaces, as far as the system allows. Returns false if the group could not be copied. The

@@ -9,15 +9,10 @@ pub use git_refs::packed_refs;
 
 use super::download::Fetch;
 use super::place::{Found, Staged};
-use super::{Applied, Content, Event, Folder, FolderError, Placed, RelPath, Update, Vfs, VfsFile, Why};
+use super::{Applied, Content, Event, Folder, FolderError, Placed, RelPath, Update, Vfs, Why, database};
 
 /// The most files of one group that are fetched at once. It bounds the memory for their chunk lists.
 const FETCHING_MAX: usize = 256;
-
-/// The first bytes of a database, and a number that divides its size ("Database File Format" of
-/// SQLite, section 1.3).
-const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
-const SQLITE_PAGE_MIN: u64 = 512;
 
 /// The conditions of a [`Command::Place`](crate::Command::Place).
 #[derive(Clone, Debug, Default)]
@@ -207,7 +202,11 @@ impl Together {
                 continue;
             }
             let entry = folder.index.entry(path)?;
+            let replaced = entry.as_ref().filter(|it| !it.content.same_bytes(&update.content));
             match folder.look(path, entry.as_ref(), update.content == Content::Dir, unix_ms)? {
+                Found::AsKnown(_) if replaced.is_some_and(|it| folder.is_open_database(path, it)) => {
+                    tell(Event::trouble(path.clone(), database::OPEN));
+                }
                 Found::AsKnown(_) => continue,
                 Found::Edited => {
                     folder.dirty.insert(path.clone());
@@ -300,13 +299,4 @@ fn place_now<F: Vfs>(folder: &mut Folder<F>, path: &RelPath, unix_ms: u64) -> Re
     }
     folder.note(path, placed);
     Ok(placed)
-}
-
-/// Whether a file with this content is a SQLite database.
-pub(crate) fn is_database(vfs: &impl Vfs, path: &RelPath, content: &Content) -> bool {
-    let mut header = [0; SQLITE_HEADER.len()];
-    content.size() > 0
-        && content.size().is_multiple_of(SQLITE_PAGE_MIN)
-        && vfs.open(path).and_then(|file| file.read_at(0, &mut header)).is_ok()
-        && header == *SQLITE_HEADER
 }

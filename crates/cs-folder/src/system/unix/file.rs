@@ -3,6 +3,7 @@
 use rustix::fd::OwnedFd;
 use rustix::fs::{self, FileType, Mode, Timespec, Timestamps};
 use rustix::io::Errno;
+use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use super::inherit::inherit;
 use super::{fault, own};
@@ -87,6 +88,12 @@ impl VfsFile for File {
     fn stat(&self) -> Result<Stat, VfsError> {
         let stat = fs::fstat(&self.fd).map_err(fault)?;
         Ok(Stat { foreign: self.is_away, ..stat_of(&stat, self.disk) })
+    }
+
+    /// Only asks for the lock, so that no program has to wait for this one (fcntl(2), `F_GETLK`).
+    fn has_write_lock(&self, offset: u64, len: u64) -> bool {
+        let reading = Flock { start: offset, length: len, ..Flock::from(FlockType::ReadLock) };
+        fcntl_getlk(&self.fd, &reading).is_ok_and(|lock| lock.is_some_and(|lock| lock.start > 0))
     }
 
     fn inherit(&self, from: &Self) -> bool {

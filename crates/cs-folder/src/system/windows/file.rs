@@ -82,6 +82,11 @@ impl VfsFile for File {
         Ok(examine(&self.handle, self.keeps_ids)?.0.stat)
     }
 
+    /// Windows refuses to read bytes that another program has locked for itself (`LockFileEx`).
+    fn has_write_lock(&self, offset: u64, len: u64) -> bool {
+        usize::try_from(len).is_ok_and(|len| self.read_at(offset, &mut vec![0; len]) == Err(VfsError::InUse))
+    }
+
     fn inherit(&self, from: &Self) -> bool {
         let _ = inherit(&self.handle, &from.handle);
         true

@@ -1,6 +1,8 @@
 //! Folders on a real file system.
 
 #[cfg(target_os = "linux")]
+mod databases;
+#[cfg(target_os = "linux")]
 mod defaults;
 #[cfg(target_os = "linux")]
 mod mounts;
