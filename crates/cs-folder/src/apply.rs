@@ -111,6 +111,7 @@ impl<F: Vfs> Folder<F> {
         if matches!(content, Content::File { size, .. } if *size > Content::MAX_FILE_BYTES) {
             return Ok(Applied::Refused(Why::TooLarge));
         }
+        self.rules.expect(path, content);
         let entry = self.make_way(path)?;
         let is_unknown = entry.as_ref().is_none_or(|entry| !entry.is_present() && !entry.pending);
         let stat = match self.look(path, entry.as_ref(), *content == Content::Dir, unix_ms)? {

@@ -142,6 +142,7 @@ impl<F: Vfs> Folder<F> {
             scan.summary.paths += 1;
             let entry = self.index.entry(&path)?.filter(|entry| entry.is_present() || entry.pending);
             let Some(entry) = entry else { continue };
+            self.rules.find_git_dir(&self.vfs, &mut self.index, &path);
             match self.absence(&path, &entry) {
                 Absence::Deleted => self.found_missing(scan, &path, entry, sink)?,
                 Absence::Lost => self.found_lost(&path, &entry)?,

@@ -64,6 +64,7 @@ impl<F: Vfs> Folder<F> {
         if is_reserved(path) {
             return Ok(Found::Refused(Why::Reserved));
         }
+        self.rules.find_git_dir(&self.vfs, &mut self.index, path);
         if self.rules.ignores_at_any_depth(path, is_dir) {
             return Ok(Found::Refused(Why::Ignored));
         }

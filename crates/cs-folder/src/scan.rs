@@ -339,6 +339,9 @@ impl<F: Vfs> Folder<F> {
         let (Listing { found, mut known }, mut work) = (listing, Vec::new());
         for (path, stat) in found {
             let entry = known.remove(&path);
+            if stat.kind == Kind::Dir {
+                self.rules.check_dir(&self.vfs, &mut self.index, &path);
+            }
             if is_reserved(&path) || self.rules.ignores(&path, stat.kind == Kind::Dir) {
                 continue;
             }

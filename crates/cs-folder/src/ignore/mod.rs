@@ -8,6 +8,9 @@
 //! - `.cosync/ignore`, which only this device has. `syncthing` writes the rules of an `.stignore`
 //!   there.
 //!
+//! No rule applies inside a git directory. That is ignored as a whole if the rules name it or its
+//! `HEAD`, as `.git/*` does.
+//!
 //! The list in `defaults` is weaker: it only keeps new paths out of the space. A path that the
 //! space has is synced like any other. So older nodes, which lack the list, still agree with this
 //! one about the content of the space.
@@ -16,6 +19,7 @@
 
 mod defaults;
 mod file;
+mod git_dirs;
 mod patterns;
 mod syncthing;
 
@@ -28,8 +32,9 @@ pub use patterns::Patterns;
 pub use syncthing::{StignoreError, take_over_stignore};
 
 use crate::traits::is_skipped;
-use crate::{DirVfs, Index, IndexError, Kind, RelPath, Vfs, VfsError};
+use crate::{Content, DirVfs, Index, IndexError, Kind, RelPath, Vfs, VfsError};
 use file::{Fault, File, read, text_of};
+use git_dirs::{GitDirs, HEAD, above};
 use patterns::{has_alternatives, steps};
 
 /// The name of the ignore files. They are synced like any other file, so all members ignore the
@@ -44,6 +49,8 @@ pub const RESERVED: &str = ".cosync";
 const RULES: &str = "ignore rules";
 /// The key in the index for [`IgnoreRules::braced`].
 const BRACED: &str = "ignore lines with braces";
+/// The key in the index that is set once a scan has taken git directories whole.
+const WHOLE: &str = "git directories are whole";
 
 /// Returns whether a path is an ignore file, in any directory.
 pub fn is_ignore_file(path: &RelPath) -> bool {
@@ -68,11 +75,11 @@ pub fn is_reserved(path: &RelPath) -> bool {
 pub fn ignores_any(dir: &Path, paths: &[(RelPath, bool)]) -> bool {
     let (Ok(vfs), mut rules) = (DirVfs::open(dir), IgnoreRules::default()) else { return true };
     rules.set_outer(outer_rules(dir));
-    let above =
-        paths.iter().flat_map(|(path, _)| steps(path.as_bytes(), false).filter(|(_, is_above)| *is_above));
-    let dirs: BTreeSet<&[u8]> = above.map(|(dir, _)| dir).chain([&[][..], RESERVED.as_bytes()]).collect();
+    let dirs = paths.iter().flat_map(|(path, _)| above(path.as_bytes()));
+    let dirs: BTreeSet<&[u8]> = dirs.chain([&[][..], RESERVED.as_bytes()]).collect();
     for dir in dirs {
         rules.load(&vfs, dir, || false);
+        rules.git_dirs.check(&vfs, None, dir);
     }
     paths.iter().any(|(path, is_dir)| rules.is_stopped(path) || rules.ignores_at_any_depth(path, *is_dir))
 }
@@ -90,6 +97,9 @@ pub(crate) struct IgnoreRules {
     /// The lines with `{a,b}` that the folder had before an upgrade. Older versions read them as
     /// alternatives. They keep that meaning here, or the upgrade would send private files.
     braced: BTreeSet<String>,
+    git_dirs: GitDirs,
+    /// Whether the last scan was one of an older version, whose rules applied inside git directories.
+    has_cut_git_dirs: bool,
 }
 
 /// All ignore files of a folder.
@@ -120,6 +130,8 @@ impl IgnoreRules {
         let former = Files::decode(stored.as_deref().unwrap_or_default(), &braced);
         let mut rules = Self { now: former.clone(), former, braced, ..Self::default() };
         rules.refresh_known(vfs, index, true);
+        rules.has_cut_git_dirs = index.meta(WHOLE)?.is_none();
+        rules.is_changed |= rules.has_cut_git_dirs;
         if stored.is_none() {
             rules.is_changed = true;
             rules.save(index)?;
@@ -143,7 +155,8 @@ impl IgnoreRules {
     pub(crate) fn save(&mut self, index: &mut Index) -> Result<bool, IndexError> {
         if self.is_changed {
             index.put_meta(RULES, &self.now.encode())?;
-            self.former = self.now.clone();
+            index.put_meta(WHOLE, &[])?;
+            (self.former, self.has_cut_git_dirs) = (self.now.clone(), false);
         }
         Ok(std::mem::take(&mut self.is_changed))
     }
@@ -159,11 +172,29 @@ impl IgnoreRules {
     /// Reads the ignore files that apply to a path.
     pub(crate) fn refresh_above(&mut self, vfs: &impl Vfs, index: &mut Index, path: &RelPath) {
         self.is_scan_due |= self.refresh(vfs, index, b"");
-        for (dir, _) in steps(path.as_bytes(), false).filter(|(_, is_above)| *is_above) {
+        self.is_scan_due |= self.git_dirs.find_up_to(vfs, Some(index), path.as_bytes());
+        for dir in above(path.as_bytes()) {
             if self.now.ignores(dir, true) {
                 break;
             }
             self.is_scan_due |= self.refresh(vfs, index, dir);
+        }
+    }
+
+    /// Checks whether a listed directory is a git directory, before the rules decide about it.
+    pub(crate) fn check_dir(&mut self, vfs: &impl Vfs, index: &mut Index, dir: &RelPath) {
+        self.git_dirs.check(vfs, Some(index), dir.as_bytes());
+    }
+
+    /// Finds the git directory around a path that no scan may have visited.
+    pub(crate) fn find_git_dir(&mut self, vfs: &impl Vfs, index: &mut Index, path: &RelPath) {
+        self.git_dirs.find_up_to(vfs, Some(index), path.as_bytes());
+    }
+
+    /// Notes content that is about to be written. It may make a git directory of the one around it.
+    pub(crate) fn expect(&mut self, path: &RelPath, content: &Content) {
+        if matches!(content, Content::File { .. }) {
+            self.git_dirs.expect(path);
         }
     }
 
@@ -229,17 +260,32 @@ impl IgnoreRules {
 
     /// Returns whether an ignore file names a path. Does not check the directories above it.
     pub(crate) fn ignores(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.now.ignores(path.as_bytes(), is_dir)
+        self.git_dirs.around(path.as_bytes()).is_none() && self.names(&self.now, path.as_bytes(), is_dir)
     }
 
     /// Returns whether an ignore file names a path, or a directory above it.
     pub(crate) fn ignores_at_any_depth(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.now.ignores_at_any_depth(path, is_dir)
+        self.covers(&self.now, path, is_dir)
     }
 
     /// The same as [`Self::ignores_at_any_depth`], by the rules of the last scan.
     pub(crate) fn ignored_before(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.former.ignores_at_any_depth(path, is_dir)
+        let was_cut =
+            || steps(path.as_bytes(), is_dir).any(|(path, is_dir)| self.former.ignores(path, is_dir));
+        self.covers(&self.former, path, is_dir) || self.has_cut_git_dirs && was_cut()
+    }
+
+    /// Returns whether some files name a path or a directory above it, down to its git directory.
+    fn covers(&self, files: &Files, path: &RelPath, is_dir: bool) -> bool {
+        let (path, is_dir) =
+            self.git_dirs.around(path.as_bytes()).map_or((path.as_bytes(), is_dir), |dir| (dir, true));
+        steps(path, is_dir).any(|(path, is_dir)| self.names(files, path, is_dir))
+    }
+
+    /// Returns whether some files name a path, or the `HEAD` of a git directory at that path.
+    fn names(&self, files: &Files, path: &[u8], is_dir: bool) -> bool {
+        files.ignores(path, is_dir)
+            || is_dir && self.git_dirs.has(path) && files.ignores(&[path, b"/", HEAD].concat(), false)
     }
 
     /// Returns whether the default list names a path or a directory above it, and no `!pattern`
@@ -284,10 +330,6 @@ impl IgnoreRules {
 }
 
 impl Files {
-    fn ignores_at_any_depth(&self, path: &RelPath, is_dir: bool) -> bool {
-        steps(path.as_bytes(), is_dir).any(|(path, is_dir)| self.ignores(path, is_dir))
-    }
-
     fn ignores(&self, path: &[u8], is_dir: bool) -> bool {
         let outer = |(place, file): &(RelPath, File)| {
             file.patterns.verdict(&[place.as_bytes(), b"/", path].concat(), is_dir)

@@ -173,6 +173,7 @@ impl Together {
         let Some(group) = self.groups.remove(root) else {
             return Ok(Event::Placed { ticket, is_complete: false });
         };
+        group.updates.iter().for_each(|it| folder.rules.expect(&it.path, &it.content));
         let is_in_use = changes_data(folder, &group.updates)?
             && (terms.unless_present.iter().any(|path| folder.vfs.stat(path).is_ok())
                 || terms.unless_open.iter().any(|path| folder.vfs.is_in_use(path)));

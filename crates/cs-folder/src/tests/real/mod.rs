@@ -9,6 +9,8 @@ mod mounts;
 #[cfg(target_os = "linux")]
 mod open_files;
 #[cfg(unix)]
+mod repositories;
+#[cfg(unix)]
 mod unix;
 #[cfg(windows)]
 mod windows;
