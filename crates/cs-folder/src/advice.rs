@@ -60,6 +60,10 @@ impl Why {
             Self::InTransaction => {
                 "a program has locked this database for writing; it is sent when that lock ends"
             }
+            Self::TemporaryName => {
+                "it is not synced, since temporary files have such names; rename it, or add `!NAME` to \
+                 .cosyncignore to sync it, or `NAME` to leave it out"
+            }
             Self::Special => "it is a device, socket or pipe, which cannot be synced",
             Self::NoLinks => "it is a link, and this disk does not sync links; other devices keep theirs",
             Self::OtherFileSystem => "another disk is mounted there; share it separately",

@@ -269,7 +269,7 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<Placed, FolderError> {
         match entry.content {
             Content::Deleted => {}
-            Content::Dir => match self.vfs.remove_dir(path) {
+            Content::Dir => match self.remove_dir(path)? {
                 Ok(()) | Err(VfsError::NotFound) => {}
                 Err(VfsError::NotEmpty) if self.is_hollow(path) => {}
                 Err(VfsError::NotEmpty) => return self.leave_parent(path, entry, versions),

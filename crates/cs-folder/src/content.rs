@@ -231,4 +231,6 @@ pub enum Why {
     NoLinks,
     /// It is a database that a program has locked for writing. It is read when the lock ends.
     InTransaction,
+    /// The default list keeps it out as a temporary file, but it has stayed unchanged.
+    TemporaryName,
 }

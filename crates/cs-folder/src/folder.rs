@@ -20,6 +20,7 @@ use crate::recent::Recent;
 use crate::record::Entry;
 use crate::renames::Renames;
 use crate::renames::handover::Handovers;
+use crate::unshared::Unshared;
 use crate::{
     Access, ChunkKey, Content, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath, Version, Vfs,
     VfsError, Why, former, marker, recover,
@@ -98,6 +99,7 @@ pub struct Folder<F: Vfs> {
     /// When the marker was last renewed, in Unix milliseconds.
     pub(crate) marked_ms: u64,
     pub(crate) rules: IgnoreRules,
+    pub(crate) unshared: Unshared,
     /// Whether the directory is a copy of the one that the index knows. Then missing files do not
     /// count as deleted.
     pub(crate) is_replaced: bool,
@@ -196,6 +198,7 @@ impl<F: Vfs> Folder<F> {
             marker,
             marked_ms: 0,
             rules,
+            unshared: Unshared::default(),
             is_replaced,
             ran_until,
             lost: BTreeSet::new(),

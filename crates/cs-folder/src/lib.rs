@@ -46,6 +46,7 @@ mod tests;
 pub mod text;
 mod together;
 mod traits;
+mod unshared;
 mod unsynced;
 mod vfs;
 mod watch;

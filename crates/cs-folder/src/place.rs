@@ -205,7 +205,7 @@ impl<F: Vfs> Folder<F> {
         let before = before.filter(|entry| entry.is_present());
         if let Some(entry) = before {
             if entry.content == Content::Dir {
-                match self.vfs.remove_dir(path) {
+                match self.remove_dir(path)? {
                     Ok(()) | Err(VfsError::NotFound) => {}
                     Err(error) => return Ok(Err(Placed::Refused(why(error)))),
                 }

@@ -76,7 +76,7 @@ pub struct Scan<F: Vfs> {
     pub(crate) missing_sorted: bool,
     problems: BTreeMap<RelPath, Why>,
     /// The paths that were known to differ from the index when the scan began.
-    dirty: BTreeSet<RelPath>,
+    pub(crate) dirty: BTreeSet<RelPath>,
     pub(crate) summary: Summary,
     pub(crate) unix_ms: u64,
     /// How often `widen_scan` has added paths to this scan.
@@ -86,8 +86,23 @@ pub struct Scan<F: Vfs> {
 }
 
 impl<F: Vfs> Scan<F> {
-    fn note(&mut self, path: RelPath, why: Why) {
+    pub(crate) fn note(&mut self, path: RelPath, why: Why) {
         self.problems.insert(path, why);
+    }
+
+    /// Checks a path again that the default list has kept out.
+    fn revisit(&mut self, path: RelPath) {
+        self.problems.remove(&path);
+        if let Scope::Paths(scope) = &mut self.scope {
+            scope.insert(path.clone());
+        }
+        self.work.push(Work::Probe(path));
+    }
+
+    /// Reads a path although the default list names it.
+    pub(crate) fn admit(&mut self, path: RelPath) {
+        self.dirty.insert(path.clone());
+        self.revisit(path);
     }
 }
 
@@ -141,6 +156,7 @@ impl<F: Vfs> Folder<F> {
                 (Scope::Paths(tops), work)
             }
         };
+        self.unshared.forget(&scope);
         Ok(Scan {
             scope,
             work,
@@ -463,27 +479,6 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Returns whether a path that no ignore file names must stay here all the same.
-    fn holds_back(&mut self, scan: &mut Scan<F>, path: &RelPath, stat: &Stat) -> Result<bool, FolderError> {
-        let is_listed = self.rules.is_listed(&self.vfs, path, stat.kind == Kind::Dir);
-        if !is_listed && !self.rules.is_stopped(path) {
-            return Ok(false);
-        }
-        let entry = self.index.entry(path)?.filter(Entry::is_present);
-        // A path that the index lacks is dirty only if a version from the space belongs there.
-        let is_awaited =
-            |dirty: &BTreeSet<RelPath>| dirty.range(path..).next().is_some_and(|it| path.holds(it));
-        if is_listed && entry.is_none() && !is_awaited(&scan.dirty) && !is_awaited(&self.dirty) {
-            return Ok(true);
-        }
-        let is_stopped =
-            self.rules.is_stopped(path) && entry.is_none_or(|it| it.pending || !it.still_has(stat));
-        if is_stopped {
-            scan.note(path.clone(), Why::UnusableRules);
-        }
-        Ok(is_stopped)
-    }
-
     fn read_on(
         &mut self,
         scan: &mut Scan<F>,
@@ -567,6 +562,9 @@ impl<F: Vfs> Folder<F> {
             self.forget_source(&entry)?;
             self.renames.note(path, &entry, Some(&stat), scan.unix_ms);
             self.look_at_other_names(scan, path, &stat);
+            for top in self.rules.trees_changed_by(path) {
+                self.unshared.take_below(top.as_ref()).into_iter().for_each(|path| scan.revisit(path));
+            }
             let is_file = matches!(content, Content::File { .. });
             // If the folder was restored from a backup, the base version of a changed file is
             // unknown. If the index was restored, that holds for files that the node may have

@@ -549,15 +549,19 @@ impl<F: Vfs> Worker<F> {
     }
 
     /// Returns when work that was put off is due, in Unix milliseconds: a file that changes all the
-    /// time may be read again, or an old version may be packed.
+    /// time may be read again, an old version may be packed, or a temporary file has stayed for long.
     pub fn rests_until(&self) -> Option<u64> {
-        let Folder { pacing, bases, .. } = &self.folder;
-        [self.folder.rests_until(), pacing.due_ms(), bases.queue.due_ms()].into_iter().flatten().min()
+        let Folder { pacing, bases, unshared, .. } = &self.folder;
+        [self.folder.rests_until(), pacing.due_ms(), bases.queue.due_ms(), unshared.due_ms()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Scans the files that change all the time, if they may be read again.
     pub fn look_again(&mut self, unix_ms: u64) {
         self.folder.bases.queue.woken_ms = unix_ms;
+        self.folder.unshared.take_due(unix_ms).into_iter().for_each(|path| self.want_scan(Some(path)));
         if self.folder.end_rests(unix_ms) | self.folder.pacing.take_due(unix_ms) {
             self.scope.get_or_insert(Scope::Paths(BTreeSet::new()));
         }

@@ -13,29 +13,34 @@
 //!
 //! The list in `defaults` is weaker: it only keeps new paths out of the space. A path that the
 //! space has is synced like any other. So older nodes, which lack the list, still agree with this
-//! one about the content of the space.
+//! one about the content of the space. It does not keep out what git tracks.
 //!
 //! If an ignore file cannot be used, no change in its directory is sent.
 
 mod defaults;
 mod file;
 mod git_dirs;
+mod git_index;
 mod patterns;
 mod syncthing;
+mod tracked;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 pub use defaults::DEFAULT_LIST;
+pub(crate) use defaults::Listed;
 pub use file::outer_rules;
+pub use git_index::git_index_paths;
 pub use patterns::Patterns;
 pub use syncthing::{StignoreError, take_over_stignore};
 
 use crate::traits::is_skipped;
 use crate::{Content, DirVfs, Index, IndexError, Kind, RelPath, Vfs, VfsError};
 use file::{Fault, File, read, text_of};
-use git_dirs::{GitDirs, HEAD, above};
+use git_dirs::{DOT_GIT, GitDirs, HEAD, above, name_of};
 use patterns::{has_alternatives, steps};
+use tracked::Tracked;
 
 /// The name of the ignore files. They are synced like any other file, so all members ignore the
 /// same paths.
@@ -98,6 +103,7 @@ pub(crate) struct IgnoreRules {
     /// alternatives. They keep that meaning here, or the upgrade would send private files.
     braced: BTreeSet<String>,
     git_dirs: GitDirs,
+    tracked: Tracked,
     /// Whether the last scan was one of an older version, whose rules applied inside git directories.
     has_cut_git_dirs: bool,
 }
@@ -288,17 +294,34 @@ impl IgnoreRules {
             || is_dir && self.git_dirs.has(path) && files.ignores(&[path, b"/", HEAD].concat(), false)
     }
 
-    /// Returns whether the default list names a path or a directory above it, and no `!pattern`
-    /// overrides that.
-    pub(crate) fn is_listed(&self, vfs: &impl Vfs, path: &RelPath, is_dir: bool) -> bool {
-        steps(path.as_bytes(), is_dir).any(|(path, is_dir)| {
-            defaults::names(vfs, path, is_dir) && self.now.verdict(path, is_dir).is_none()
+    /// Returns why the default list names a path or a directory above it. `None` also if a
+    /// `!pattern` overrides that, or if git tracks the path.
+    pub(crate) fn listed(&mut self, vfs: &impl Vfs, path: &RelPath, is_dir: bool) -> Option<Listed> {
+        let (path, git_dir) = (path.as_bytes(), self.git_dirs.around(path.as_bytes()));
+        let is_inside = |step: &[u8]| git_dir.is_some_and(|dir| step.len() > dir.len());
+        // A `.git` goes with its working tree, which may be a submodule in a listed directory.
+        let own = git_dir.unwrap_or(path);
+        let owner = if name_of(own) == DOT_GIT { above(own).last().unwrap_or(own) } else { path };
+        steps(path, is_dir).find_map(|(step, is_dir)| {
+            let listed = match is_inside(step) {
+                true => defaults::names_in_git_dir(step, is_dir),
+                false => defaults::names(vfs, step, is_dir),
+            };
+            listed
+                .filter(|_| self.now.verdict(step, is_dir).is_none())
+                .filter(|_| is_inside(step) || !self.tracked.has(vfs, owner))
         })
     }
 
     /// Returns whether something that the default list names is at a path.
-    pub(crate) fn has_listed(&self, vfs: &impl Vfs, path: &RelPath) -> bool {
-        vfs.stat(path).is_ok_and(|stat| self.is_listed(vfs, path, stat.kind == Kind::Dir))
+    pub(crate) fn has_listed(&mut self, vfs: &impl Vfs, path: &RelPath) -> bool {
+        vfs.stat(path).is_ok_and(|stat| self.listed(vfs, path, stat.kind == Kind::Dir).is_some())
+    }
+
+    /// Returns the working trees in which git may track other paths after a change of this file.
+    /// `None` is the whole folder.
+    pub(crate) fn trees_changed_by(&self, file: &RelPath) -> Vec<Option<RelPath>> {
+        self.tracked.changed_by(file)
     }
 
     /// Returns whether a change at a path must stay here, because an ignore file cannot be used.

@@ -38,7 +38,7 @@ impl Handovers {
 pub(crate) struct Handover<'a, F> {
     pub(crate) vfs: &'a F,
     pub(crate) index: &'a mut Index,
-    pub(crate) rules: &'a IgnoreRules,
+    pub(crate) rules: &'a mut IgnoreRules,
     pub(crate) handovers: &'a mut Handovers,
     /// Set if a file was moved.
     pub(crate) unsynced: &'a mut bool,
@@ -110,7 +110,9 @@ impl<F: Vfs> Handover<'_, F> {
         for (name, stat) in entries {
             let [Ok(old), Ok(new)] = [from, to].map(|dir| RelPath::under(Some(dir), &name)) else { continue };
             let is_dir = stat.kind == Kind::Dir;
-            if self.rules.ignores_at_any_depth(&new, is_dir) || self.rules.is_listed(self.vfs, &new, is_dir) {
+            if self.rules.ignores_at_any_depth(&new, is_dir)
+                || self.rules.listed(self.vfs, &new, is_dir).is_some()
+            {
                 let is_synced = self.index.entry(&old)?.is_some_and(|entry| entry.is_present())
                     && !self.rules.ignores_at_any_depth(&old, is_dir);
                 if !is_synced {

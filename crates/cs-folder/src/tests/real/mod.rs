@@ -12,6 +12,8 @@ mod open_files;
 mod repositories;
 #[cfg(unix)]
 mod unix;
+#[cfg(unix)]
+mod unshared;
 #[cfg(windows)]
 mod windows;
 

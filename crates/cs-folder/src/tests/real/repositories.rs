@@ -71,6 +71,7 @@ fn a_bare_repository_is_sent_written_and_deleted_whole() {
           mkdir -p site.git/logs; echo 1 >site.git/logs/private");
     let b = joined(&mut a);
     assert_eq!(files(&b, "*.git"), files(&a, "b.git").replace("b.git/a.env\n", ""));
+    assert_eq!(a.scan(), []);
     drop(a.folder);
     a.folder = open(a.dir.path()).expect("the same folder");
     a.sh("rm -r b.git");
@@ -105,4 +106,78 @@ fn a_part_of_a_repository_that_an_older_version_ignored_is_not_deleted_by_the_up
     fs::remove_file(a.dir.path().join("shared/.git/objects/a.pack")).expect("a disk");
     a.folder = open(a.dir.path()).expect("the same folder");
     assert_eq!((a.scan(), a.folder.take_lost().collect()), (vec![], vec![path(".git/objects/a.pack")]));
+}
+
+/// Returns the paths that a scan of one path reports.
+fn scan_of(real: &mut Real, at: &str) -> Vec<String> {
+    let (scope, mut changes) = (Scope::Paths([path(at)].into()), Vec::new());
+    real.folder.scan(scope, unix_ms(), &mut |it| changes.push(it)).expect("a disk");
+    names(&changes)
+}
+
+#[test]
+fn tracked_files_beat_the_default_list_in_each_format_of_the_index() {
+    if lacks("git --version") {
+        return;
+    }
+    let formats = [
+        ("", "true"),
+        ("", "git update-index --skip-worktree f"),
+        ("", "git update-index --index-version 4"),
+        ("--object-format=sha256", "git update-index --index-version 4"),
+        (
+            "--object-format=sha256",
+            "git config splitIndex.maxPercentChange 100; git update-index --split-index",
+        ),
+    ];
+    for (options, format) in formats {
+        let mut a = with_repository("", options);
+        // Removing a long path from the one before it takes a number of two bytes.
+        let long = "d".repeat(200);
+        a.sh(&format!(
+            "cd p; mkdir -p .sync/deep {long}; touch .sync/deep/jobs.yml {long}/a~ header.part f-shm; git add .; {format}
+             echo 1 >f-shm; touch late.part; git add .; git commit -qm two; touch .sync/state other~"
+        ));
+        let b = joined(&mut a);
+        assert_eq!(b.sh("git -C p status -s"), "", "{options} {format}");
+    }
+}
+
+#[test]
+fn tracked_files_of_submodules_and_worktrees_beat_the_default_list() {
+    if lacks("git --version") {
+        return;
+    }
+    let mut a = with_repository("", "");
+    a.sh("cd p; touch a.part; git add .; git commit -qm two; git clone -q . ../../lib; git worktree add -q ../w
+          git submodule -q add $HOME/lib .sync; git commit -qm three");
+    let b = joined(&mut a);
+    assert_eq!((files(&b, "p w"), b.sh("git -C p status -s")), (files(&a, "p w"), String::new()));
+}
+
+#[test]
+fn a_listed_file_is_sent_as_soon_as_git_tracks_it() {
+    if lacks("git --version") {
+        return;
+    }
+    let mut a = with_repository("", "");
+    a.sh("git -C p worktree add -q ../w; mkdir q; touch -d 2020-01-01 p/a.part w/a.part q/a.part");
+    joined(&mut a);
+    for (top, changed) in [("p", "p/.git/index"), ("w", "p/.git/worktrees/w/index"), ("q", "q/.git")] {
+        a.sh(&format!("cd {top}; test -e .git || git init -q; git add a.part"));
+        assert!(scan_of(&mut a, changed).contains(&format!("{top}/a.part")), "{top}");
+    }
+    assert_eq!(a.problems(), []);
+}
+
+#[test]
+fn a_branch_may_have_a_name_of_the_default_list() {
+    if lacks("git --version") {
+        return;
+    }
+    let mut a = with_repository("", "");
+    a.sh("cd p; for name in a.part main-shm Thumbs.db '#recycle/a'; do git branch $name; done");
+    let whole = files(&a, "p");
+    a.sh("cd p/.git; mkdir refs/@eaDir; touch refs/@eaDir/a refs/.DS_Store index.lock config~");
+    assert_eq!(files(&joined(&mut a), "p"), whole);
 }

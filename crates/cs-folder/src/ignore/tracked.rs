@@ -1,0 +1,135 @@
+//! Finds the paths of the default list that git tracks. They are synced, since a repository without
+//! them shows them as deleted.
+//!
+//! Only the index files are read. git itself is never run: its hooks and settings may be a peer's.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use data_encoding::HEXLOWER;
+
+use super::defaults::may_name;
+use super::git_dirs::{DOT_GIT, above};
+use super::git_index::git_index_paths;
+use crate::{Kind, RelPath, Stat, Vfs, VfsFile};
+
+/// The largest index that is read. It has room for about two million paths.
+const INDEX_MAX: u64 = 256 << 20;
+
+/// The largest `.git` file that is read. It has one path.
+const LINK_MAX: u64 = 4096;
+
+/// The most bytes of paths that are remembered for one working tree. It bounds the memory that an
+/// index of a peer can take.
+const PATHS_MAX: usize = 16 << 20;
+
+/// The working trees in which the default list has named a path, by their top. `None` is the folder.
+#[derive(Debug, Default)]
+pub(super) struct Tracked(BTreeMap<Option<RelPath>, WorkingTree>);
+
+#[derive(Debug)]
+struct WorkingTree {
+    index: RelPath,
+    /// `None` if the index is missing, or must be read again.
+    read_from: Option<Stat>,
+    /// The tracked paths that the list may keep out, and the listed directories above them.
+    paths: BTreeSet<Vec<u8>>,
+}
+
+impl Tracked {
+    /// Returns whether a repository around a path tracks it, or something below it.
+    pub(super) fn has(&mut self, vfs: &impl Vfs, path: &[u8]) -> bool {
+        let tops = above(path).filter_map(|dir| RelPath::new(dir).ok()).map(Some);
+        tops.chain([None]).any(|top| self.at(vfs, top).is_some_and(|tree| tree.paths.contains(path)))
+    }
+
+    /// Returns the tops of the working trees in which a change of this file may track other paths.
+    pub(super) fn changed_by(&self, file: &RelPath) -> Vec<Option<RelPath>> {
+        let dot_git = match file.name() {
+            DOT_GIT => return vec![file.parent()],
+            b"index" => file.parent().filter(|dir| dir.name() == DOT_GIT),
+            _ => return Vec::new(),
+        };
+        let known = self.0.iter().filter(|(_, tree)| tree.index == *file).map(|(top, _)| top.clone());
+        BTreeSet::from_iter(known.chain(dot_git.map(|dir| dir.parent()))).into_iter().collect()
+    }
+
+    /// Returns the working tree with this top, if there is one. Reads its index if that has changed.
+    fn at(&mut self, vfs: &impl Vfs, top: Option<RelPath>) -> Option<&WorkingTree> {
+        let Some(index) = index_of(vfs, top.as_ref()) else {
+            self.0.remove(&top);
+            return None;
+        };
+        let stat = vfs.stat(&index).ok();
+        if self.0.get(&top).is_none_or(|tree| tree.index != index || tree.read_from != stat) {
+            let paths = listed_paths(vfs, top.as_ref(), &index);
+            let read_from = stat.filter(|_| paths.is_some());
+            self.0.insert(top.clone(), WorkingTree { index, read_from, paths: paths.unwrap_or_default() });
+        }
+        self.0.get(&top)
+    }
+}
+
+/// Returns the path of the index of a working tree. Submodules and linked worktrees have a file
+/// `.git` that names their git directory (gitrepository-layout(5)).
+fn index_of(vfs: &impl Vfs, top: Option<&RelPath>) -> Option<RelPath> {
+    let dot_git = RelPath::under(top, DOT_GIT).ok()?;
+    if vfs.stat(&dot_git).ok()?.kind == Kind::Dir {
+        return RelPath::under(Some(&dot_git), b"index").ok();
+    }
+    let text = read(vfs, &dot_git, LINK_MAX)?;
+    let target = text.strip_prefix(b"gitdir: ")?.trim_ascii_end();
+    let is_absolute = matches!(target, [b'/', ..] | [_, b':', b'/', ..]);
+    let mut names: Vec<&[u8]> =
+        top.filter(|_| !is_absolute).into_iter().flat_map(RelPath::components).collect();
+    for name in target.split(|byte| *byte == b'/').chain([&b"index"[..]]) {
+        match name {
+            b"" | b"." => {}
+            b".." => _ = names.pop()?,
+            _ => names.push(name),
+        }
+    }
+    // The folder has another place on each device. So only the end of an absolute path counts.
+    let mut ends = (0..names.len()).filter_map(|at| RelPath::new(names.get(at..)?.join(&b'/')).ok());
+    if is_absolute { ends.find(|end| end.parent().is_some() && vfs.stat(end).is_ok()) } else { ends.next() }
+}
+
+/// Returns [`WorkingTree::paths`]. `None` if the index cannot be read from the disk.
+///
+/// All paths of a shared index count, also those that the split index has removed since.
+fn listed_paths(vfs: &impl Vfs, top: Option<&RelPath>, index: &RelPath) -> Option<BTreeSet<Vec<u8>>> {
+    let (mut paths, mut room) = (BTreeSet::new(), PATHS_MAX);
+    // The paths are sorted, so most have the directory of the one before.
+    let (mut last_dir, mut listed_dirs) = (Vec::new(), Vec::new());
+    let mut add = |inner: &[u8]| {
+        let Ok(path) = RelPath::under(top, inner) else { return };
+        let path = path.as_bytes();
+        let dir = above(path).last().unwrap_or_default();
+        if dir != last_dir {
+            last_dir = dir.to_vec();
+            listed_dirs = above(path).skip_while(|dir| !may_name(dir, true)).map(<[u8]>::len).collect();
+        }
+        // A submodule is an entry too, and a directory on the disk.
+        if !listed_dirs.is_empty() || may_name(path, false) || may_name(path, true) {
+            for kept in listed_dirs.iter().filter_map(|len| path.get(..*len)).chain([path]) {
+                if kept.len() <= room && paths.insert(kept.to_vec()) {
+                    room -= kept.len();
+                }
+            }
+        }
+    };
+    let bytes = read(vfs, index, INDEX_MAX)?;
+    if let Some(hash) = git_index_paths(&bytes, &mut add).filter(|hash| hash.iter().any(|byte| *byte != 0)) {
+        let name = format!("sharedindex.{}", HEXLOWER.encode(hash));
+        let shared = RelPath::under(index.parent().as_ref(), name.as_bytes()).ok()?;
+        git_index_paths(&read(vfs, &shared, INDEX_MAX)?, &mut add);
+    }
+    Some(paths)
+}
+
+fn read(vfs: &impl Vfs, path: &RelPath, most: u64) -> Option<Vec<u8>> {
+    let file = vfs.open(path).ok()?;
+    let mut bytes = vec![0; usize::try_from(file.stat().ok().filter(|it| it.size <= most)?.size).ok()?];
+    let len = file.read_at(0, &mut bytes).ok()?;
+    bytes.truncate(len);
+    Some(bytes)
+}
