@@ -154,14 +154,14 @@ impl Vfs for DirVfs {
 
     fn visit(&self, dir: Option<&RelPath>, visit: &mut dyn FnMut(&[u8], Stat)) -> Result<(), VfsError> {
         let mut all = Ok(());
-        self.visit_each(dir, &mut |name, stat| all = all.and(stat.map(|stat| visit(name, stat))))?;
+        self.visit_each(dir, |name, stat| all = all.and(stat.map(|stat| visit(name, stat))))?;
         all
     }
 
     fn visit_each(
         &self,
         dir: Option<&RelPath>,
-        visit: &mut dyn FnMut(&[u8], Result<Stat, VfsError>),
+        mut visit: impl FnMut(&[u8], Result<Stat, VfsError>),
     ) -> Result<(), VfsError> {
         self.root()?.visit(dir.map(|dir| self.real(dir)).as_deref(), |name, found| {
             visit(name, found.map(|found| self.note_links(found)))

@@ -311,7 +311,7 @@ impl<F: Vfs> Folder<F> {
     /// Lists a directory. Returns `None` if it cannot be read.
     fn list(&mut self, scan: &mut Scan<F>, dir: Option<&RelPath>) -> Result<Option<Listing>, FolderError> {
         let mut listed = Vec::new();
-        if let Err(error) = self.vfs.visit_each(dir, &mut |name, stat| listed.push((name.to_vec(), stat))) {
+        if let Err(error) = self.vfs.visit_each(dir, |name, stat| listed.push((name.to_vec(), stat))) {
             scan.note(dir.cloned().ok_or(FolderError::Disk(error))?, why_unread(error));
             return Ok(None);
         }

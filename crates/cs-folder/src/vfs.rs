@@ -184,8 +184,11 @@ pub trait Vfs {
     fn visit_each(
         &self,
         dir: Option<&RelPath>,
-        visit: &mut dyn FnMut(&[u8], Result<Stat, VfsError>),
-    ) -> Result<(), VfsError> {
+        mut visit: impl FnMut(&[u8], Result<Stat, VfsError>),
+    ) -> Result<(), VfsError>
+    where
+        Self: Sized,
+    {
         self.visit(dir, &mut |name, stat| visit(name, Ok(stat)))
     }
 

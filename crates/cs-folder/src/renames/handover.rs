@@ -104,9 +104,8 @@ impl<F: Vfs> Handover<'_, F> {
     /// Includes the inner directories, since their own turn may come after an ignore file is gone.
     fn move_ignored(&mut self, from: &RelPath, to: &RelPath) -> Result<(), FolderError> {
         let mut entries = Vec::new();
-        let _ = self
-            .vfs
-            .visit_each(Some(from), &mut |name, stat| entries.extend(stat.map(|it| (name.to_vec(), it))));
+        let _ =
+            self.vfs.visit_each(Some(from), |name, stat| entries.extend(stat.map(|it| (name.to_vec(), it))));
         for (name, stat) in entries {
             let [Ok(old), Ok(new)] = [from, to].map(|dir| RelPath::under(Some(dir), &name)) else { continue };
             let is_dir = stat.kind == Kind::Dir;
