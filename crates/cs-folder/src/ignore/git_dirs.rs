@@ -12,7 +12,7 @@ pub(super) const HEAD: &[u8] = b"HEAD";
 
 /// The entries of a bare repository (gitrepository-layout(5)). The rules apply to all others. So a
 /// peer that adds a `HEAD` to a directory cannot make this device send its other ignored files.
-const LAYOUT: [&str; 15] = [
+const LAYOUT: [&str; 16] = [
     "HEAD",
     "branches",
     "config",
@@ -28,6 +28,7 @@ const LAYOUT: [&str; 15] = [
     "refs",
     "reftable",
     "shallow",
+    "worktrees",
 ];
 
 /// The bare repositories that the folder has met since it was opened.
