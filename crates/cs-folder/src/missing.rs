@@ -144,15 +144,12 @@ impl<F: Vfs> Folder<F> {
             let Some(entry) = entry else { continue };
             self.rules.find_git_dir(&self.vfs, &mut self.index, &path);
             match self.absence(&path, &entry) {
-                Absence::Deleted => {
-                    // Without its new name, a renamed file would be on no other device.
-                    if let Some(new) = self.unshared.take_new_name(&self.vfs, &entry) {
-                        scan.admit(new);
-                        scan.missing.push(path);
-                        break;
-                    }
-                    self.found_missing(scan, &path, entry, sink)?;
+                Absence::Deleted if self.follow_missing(scan, &path, &entry)? => {
+                    // The new path is reported first, as for any rename.
+                    scan.missing.push(path);
+                    break;
                 }
+                Absence::Deleted => self.found_missing(scan, &path, entry, sink)?,
                 Absence::Lost => self.found_lost(&path, &entry)?,
                 Absence::Present | Absence::Unseen(_) => {}
             }

@@ -91,18 +91,12 @@ impl<F: Vfs> Scan<F> {
     }
 
     /// Checks a path again that the default list has kept out.
-    fn revisit(&mut self, path: RelPath) {
+    pub(crate) fn revisit(&mut self, path: RelPath) {
         self.problems.remove(&path);
         if let Scope::Paths(scope) = &mut self.scope {
             scope.insert(path.clone());
         }
         self.work.push(Work::Probe(path));
-    }
-
-    /// Reads a path although the default list names it.
-    pub(crate) fn admit(&mut self, path: RelPath) {
-        self.dirty.insert(path.clone());
-        self.revisit(path);
     }
 }
 

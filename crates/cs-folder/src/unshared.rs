@@ -3,6 +3,7 @@
 //! - git may begin to track one.
 //! - A file with the name of a temporary one may be a user's. If it stays unchanged, it is reported
 //!   as a problem. If a user gave that name to a synced file, it is synced.
+//! - A listed file that the space has stays synced when it moves.
 //! - The files that only describe a directory are removed with it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +22,8 @@ const APPLE_DOUBLE: [u8; 4] = [0, 5, 0x16, 7];
 /// The paths that scans have left out because of the default list.
 #[derive(Debug, Default)]
 pub(crate) struct Unshared {
-    paths: BTreeSet<RelPath>,
+    /// Each path with its inode.
+    paths: BTreeMap<RelPath, u64>,
     /// Those of them that have the name of a temporary file.
     temporary: BTreeMap<RelPath, Temporary>,
 }
@@ -36,7 +38,7 @@ struct Temporary {
 impl Unshared {
     /// Notes a path that a scan leaves out. Returns whether the user must be told.
     fn add(&mut self, path: &RelPath, listed: Listed, stat: &Stat, unix_ms: u64) -> bool {
-        self.paths.insert(path.clone());
+        self.paths.insert(path.clone(), stat.inode);
         if listed != Listed::Temporary || stat.kind != Kind::File {
             return false;
         }
@@ -57,8 +59,14 @@ impl Unshared {
     /// Forgets and returns the paths at and below a path. `None` is the whole folder.
     pub(crate) fn take_below(&mut self, top: Option<&RelPath>) -> Vec<RelPath> {
         let taken: Vec<RelPath> = match top {
-            Some(top) => self.paths.range(top..).take_while(|path| top.holds(path)).cloned().collect(),
-            None => self.paths.iter().cloned().collect(),
+            Some(top) => self
+                .paths
+                .range(top..)
+                .map(|(path, _)| path)
+                .take_while(|path| top.holds(path))
+                .cloned()
+                .collect(),
+            None => self.paths.keys().cloned().collect(),
         };
         for path in &taken {
             self.paths.remove(path);
@@ -67,14 +75,18 @@ impl Unshared {
         taken
     }
 
-    /// Forgets and returns the temporary name that a missing file has now.
-    pub(crate) fn take_new_name(&mut self, vfs: &impl Vfs, missing: &Entry) -> Option<RelPath> {
-        let was = missing.stat.filter(|was| was.kind == Kind::File)?;
-        // File systems use the number of a removed inode again.
-        let is_older = |path| was.inode != 0 && vfs.created_ns(path).is_some_and(|at| at <= was.ctime_ns);
-        let mut same_number = self.temporary.iter().filter(|(_, it)| it.stat.inode == was.inode);
-        let path = same_number.find(|(path, it)| was.may_be_copy(&it.stat) || is_older(path))?.0.clone();
-        self.take_below(Some(&path)).pop()
+    /// Returns the temporary name that a missing file has now.
+    fn temporary_name(&self, vfs: &impl Vfs, was: &Stat) -> Option<RelPath> {
+        let is_it = |(path, it): &(&RelPath, &Temporary)| is_same_file(vfs, was, path, &it.stat);
+        self.temporary.iter().find(is_it).map(|(path, _)| path.clone())
+    }
+
+    /// Returns the paths that have the name of `old`, and this inode.
+    fn places_of<'a>(&'a self, old: &'a RelPath, inode: u64) -> impl Iterator<Item = &'a RelPath> {
+        self.paths
+            .iter()
+            .filter(move |(path, it)| **it == inode && path.name() == old.name())
+            .map(|(path, _)| path)
     }
 
     /// Returns when the next temporary file must be checked again.
@@ -125,6 +137,51 @@ impl<F: Vfs> Folder<F> {
         Ok(is_stopped)
     }
 
+    /// Adds a missing file to the scan if it has a new path that the list keeps out. Otherwise its
+    /// deletion would leave it on no other device. Returns whether the scan has more work.
+    pub(crate) fn follow_missing(
+        &mut self,
+        scan: &mut Scan<F>,
+        path: &RelPath,
+        entry: &Entry,
+    ) -> Result<bool, FolderError> {
+        let Some(was) = entry.stat.filter(|was| was.kind == Kind::File) else { return Ok(false) };
+        let new = match self.unshared.temporary_name(&self.vfs, &was) {
+            Some(new) => Some((new.clone(), new)),
+            None => self.new_place(path, &was)?,
+        };
+        let Some((top, file)) = new else { return Ok(false) };
+        if !scan.dirty.insert(file) {
+            return Ok(false);
+        }
+        self.unshared.take_below(Some(&top));
+        scan.revisit(top);
+        Ok(true)
+    }
+
+    /// Finds a listed file that has moved. Returns the path that a scan has left out, and that of
+    /// the file at or below it.
+    fn new_place(&mut self, path: &RelPath, was: &Stat) -> Result<Option<(RelPath, RelPath)>, FolderError> {
+        if self.unshared.paths.is_empty() || self.rules.listed(&self.vfs, path, false).is_none() {
+            return Ok(None);
+        }
+        for old in path.ancestors().chain([path.clone()]) {
+            let Some(Stat { inode, .. }) = self.index.entry(&old)?.and_then(|entry| entry.stat) else {
+                continue;
+            };
+            let mut places = self
+                .unshared
+                .places_of(&old, inode)
+                .filter_map(|top| Some((top.clone(), path.moved(&old, top)?)));
+            let has_it =
+                |file: &RelPath| self.vfs.stat(file).is_ok_and(|is| is_same_file(&self.vfs, was, file, &is));
+            if let Some(found) = places.find(|(_, file)| has_it(file)) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
     /// Removes a directory that is empty, or has only files that describe it, such as `.DS_Store`.
     pub(crate) fn remove_dir(&mut self, dir: &RelPath) -> Result<Result<(), VfsError>, FolderError> {
         let removed = self.vfs.remove_dir(dir);
@@ -162,4 +219,11 @@ impl<F: Vfs> Folder<F> {
         let mut start = [0; APPLE_DOUBLE.len()];
         self.vfs.open(path).and_then(|file| file.read_at(0, &mut start)).is_ok() && start == APPLE_DOUBLE
     }
+}
+
+/// Returns whether the file at `path` is the one that had the stat `was`. File systems use the number
+/// of a removed inode again, so that alone does not show it.
+fn is_same_file(vfs: &impl Vfs, was: &Stat, path: &RelPath, is: &Stat) -> bool {
+    let is_older = || was.inode != 0 && vfs.created_ns(path).is_some_and(|at| at <= was.ctime_ns);
+    was.inode == is.inode && (was.may_be_copy(is) || is_older())
 }

@@ -73,3 +73,13 @@ fn a_file_that_is_renamed_to_a_temporary_name_stays_on_the_other_device() {
     b.take(&a.scan(), &mut a);
     assert_eq!(b.sh("cat e/bracket.part"), "solid");
 }
+
+#[test]
+fn listed_files_that_an_older_version_synced_follow_a_rename_of_their_directory() {
+    let (mut a, mut b) = (Real::new(), Real::new());
+    a.sh("printf '/.cosyncignore\\n!._*\\n!@eaDir' >.cosyncignore; mkdir -p d/@eaDir/x; touch d/._a d/@eaDir/y d/@eaDir/x/z");
+    b.take(&a.scan(), &mut a);
+    a.sh("rm .cosyncignore; touch d/._new d/@eaDir/new; mv d e");
+    b.take(&a.scan(), &mut a);
+    assert_eq!(b.sh("find [de] -type f | LC_ALL=C sort | xargs"), "e/._a e/@eaDir/x/z e/@eaDir/y");
+}
