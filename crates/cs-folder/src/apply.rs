@@ -111,6 +111,7 @@ impl<F: Vfs> Folder<F> {
         if matches!(content, Content::File { size, .. } if *size > Content::MAX_FILE_BYTES) {
             return Ok(Applied::Refused(Why::TooLarge));
         }
+        self.rules.expect(path, content);
         let entry = self.make_way(path)?;
         let is_unknown = entry.as_ref().is_none_or(|entry| !entry.is_present() && !entry.pending);
         let stat = match self.look(path, entry.as_ref(), *content == Content::Dir, unix_ms)? {
@@ -268,7 +269,7 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<Placed, FolderError> {
         match entry.content {
             Content::Deleted => {}
-            Content::Dir => match self.vfs.remove_dir(path) {
+            Content::Dir => match self.remove_dir(path)? {
                 Ok(()) | Err(VfsError::NotFound) => {}
                 Err(VfsError::NotEmpty) if self.is_hollow(path) => {}
                 Err(VfsError::NotEmpty) => return self.leave_parent(path, entry, versions),
@@ -478,13 +479,20 @@ impl<F: Vfs> Folder<F> {
         unix_ms: u64,
     ) -> Result<Placed, FolderError> {
         let entry = self.index.entry(path)?;
-        match self.look(path, entry.as_ref(), false, unix_ms)? {
-            Found::AsKnown(_) => {}
+        let old = match self.look(path, entry.as_ref(), false, unix_ms)? {
+            Found::AsKnown(old) => old,
             Found::Edited => return Ok(Placed::Edited),
             Found::Refused(why) => return Ok(Placed::Refused(why)),
-        }
+        };
         if let Err(why) = self.make_parents(path)? {
             return Ok(Placed::Refused(why));
+        }
+        let replaces = old.is_some_and(|old| old.kind == Kind::File) && !self.handovers.is_leaving(path);
+        if !replaces
+            && !self.handovers.is_coming(path)
+            && let Err(error) = self.complete_new(path, staged)
+        {
+            return Ok(Placed::Refused(why(error)));
         }
         if entry.is_some()
             && let Ok(file) = self.vfs.open(&staged.tmp)

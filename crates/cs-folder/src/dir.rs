@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use super::unsynced::Unsynced;
 use super::vfs::{Kind, OpenNames, Rename, Stat, Vfs, VfsError, VfsFile};
 use super::{Lodging, RelPath, Traits};
-use crate::system::{self, Found, Open, Root};
+use crate::system::{self, Found, Open, Root, Search};
 
 /// Maximum number of files and directories that are synced one by one, if the system can also sync
 /// a whole disk.
@@ -24,6 +24,8 @@ pub struct DirVfs {
     traits: Traits,
     /// Inodes of files that had more than one name.
     linked: Box<Mutex<BTreeSet<u64>>>,
+    /// Begins again with each [`Vfs::reopen`], so that each flush sees the programs of its moment.
+    search: Box<Mutex<Search>>,
     unsynced: Arc<Unsynced>,
 }
 
@@ -41,6 +43,7 @@ impl DirVfs {
             root,
             traits,
             linked: Box::default(),
+            search: Box::default(),
             unsynced: Arc::default(),
         })
     }
@@ -120,6 +123,7 @@ impl Vfs for DirVfs {
     fn reopen(&mut self) -> Result<(), VfsError> {
         let root = Root::open(&self.path)?;
         (self.traits, *self.root) = (root.traits(), root.into());
+        *self.search = Mutex::default();
         Ok(())
     }
 
@@ -128,9 +132,8 @@ impl Vfs for DirVfs {
     }
 
     fn is_in_use(&self, path: &RelPath) -> bool {
-        // A lock also shows the programs of other users. It is checked again after the slow search.
-        let is_locked = || self.root().is_ok_and(|root| root.is_locked(path));
-        is_locked() || system::OpenFiles::below(&self.path).contains(path) || is_locked()
+        let mut search = self.search.lock().unwrap_or_else(PoisonError::into_inner);
+        self.root().is_ok_and(|root| search.finds(root, &self.real(path)))
     }
 
     fn has_other_names(&self, stat: &Stat) -> bool {
@@ -150,8 +153,18 @@ impl Vfs for DirVfs {
     }
 
     fn visit(&self, dir: Option<&RelPath>, visit: &mut dyn FnMut(&[u8], Stat)) -> Result<(), VfsError> {
+        let mut all = Ok(());
+        self.visit_each(dir, |name, stat| all = all.and(stat.map(|stat| visit(name, stat))))?;
+        all
+    }
+
+    fn visit_each(
+        &self,
+        dir: Option<&RelPath>,
+        mut visit: impl FnMut(&[u8], Result<Stat, VfsError>),
+    ) -> Result<(), VfsError> {
         self.root()?.visit(dir.map(|dir| self.real(dir)).as_deref(), |name, found| {
-            visit(name, self.note_links(found))
+            visit(name, found.map(|found| self.note_links(found)))
         })
     }
 
@@ -224,13 +237,17 @@ impl Vfs for DirVfs {
         self.root().and_then(|root| root.inherit_dir(new, old)).unwrap_or(false)
     }
 
+    fn take_defaults(&self, file: &RelPath, dir: Option<&RelPath>) -> Result<bool, VfsError> {
+        self.root()?.take_defaults(&self.real(file), dir.map(|dir| self.real(dir)).as_deref())
+    }
+
     fn created_ns(&self, path: &RelPath) -> Option<i64> {
         let path = &*self.real(path);
         self.root().ok()?.created_ns(path)
     }
 
     fn open_names(&self, dir: &RelPath) -> OpenNames {
-        system::open_names(&self.path, dir)
+        system::open_names(&self.path, &self.real(dir))
     }
 
     fn is_moved_file(&self, path: &RelPath, before: &Stat, after: &Stat) -> bool {
@@ -292,6 +309,10 @@ impl VfsFile for DirFile {
 
     fn stat(&self) -> Result<Stat, VfsError> {
         self.file.stat()
+    }
+
+    fn has_write_lock(&self, offset: u64, len: u64) -> bool {
+        self.file.has_write_lock(offset, len)
     }
 
     fn inherit(&self, from: &Self) -> bool {

@@ -142,7 +142,13 @@ impl<F: Vfs> Folder<F> {
             scan.summary.paths += 1;
             let entry = self.index.entry(&path)?.filter(|entry| entry.is_present() || entry.pending);
             let Some(entry) = entry else { continue };
+            self.rules.find_git_dir(&self.vfs, &mut self.index, &path);
             match self.absence(&path, &entry) {
+                Absence::Deleted if self.follow_missing(scan, &path, &entry)? => {
+                    // The new path is reported first, as for any rename.
+                    scan.missing.push(path);
+                    break;
+                }
                 Absence::Deleted => self.found_missing(scan, &path, entry, sink)?,
                 Absence::Lost => self.found_lost(&path, &entry)?,
                 Absence::Present | Absence::Unseen(_) => {}

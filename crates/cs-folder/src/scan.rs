@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::bases::shows_document;
 use super::chunker::Chunker;
 use super::content::{ChunkRef, Content, LocalChange, Why};
+use super::database::is_in_transaction;
 use super::ignore::{IGNORE_FILE, is_reserved};
 use super::record::{Entry, Place};
 use super::renames::stat_to_store;
@@ -75,7 +76,7 @@ pub struct Scan<F: Vfs> {
     pub(crate) missing_sorted: bool,
     problems: BTreeMap<RelPath, Why>,
     /// The paths that were known to differ from the index when the scan began.
-    dirty: BTreeSet<RelPath>,
+    pub(crate) dirty: BTreeSet<RelPath>,
     pub(crate) summary: Summary,
     pub(crate) unix_ms: u64,
     /// How often `widen_scan` has added paths to this scan.
@@ -85,8 +86,17 @@ pub struct Scan<F: Vfs> {
 }
 
 impl<F: Vfs> Scan<F> {
-    fn note(&mut self, path: RelPath, why: Why) {
+    pub(crate) fn note(&mut self, path: RelPath, why: Why) {
         self.problems.insert(path, why);
+    }
+
+    /// Checks a path again that the default list has kept out.
+    pub(crate) fn revisit(&mut self, path: RelPath) {
+        self.problems.remove(&path);
+        if let Scope::Paths(scope) = &mut self.scope {
+            scope.insert(path.clone());
+        }
+        self.work.push(Work::Probe(path));
     }
 }
 
@@ -140,6 +150,7 @@ impl<F: Vfs> Folder<F> {
                 (Scope::Paths(tops), work)
             }
         };
+        self.unshared.forget(&scope);
         Ok(Scan {
             scope,
             work,
@@ -279,36 +290,38 @@ impl<F: Vfs> Folder<F> {
             Err(VfsError::NotFound | VfsError::NotDirectory) => {
                 scan.missing.extend(self.index.subtree(&path)?);
             }
-            Err(error) => {
-                scan.note(path, Why::Disk(error));
-            }
+            Err(error) => self.note_unknown(scan, path, error),
         }
         Ok(())
     }
 
+    /// Notes a path whose stat cannot be read. It is no problem if the rules ignore it anyway.
+    fn note_unknown(&self, scan: &mut Scan<F>, path: RelPath, error: VfsError) {
+        if !is_reserved(&path) && !self.rules.ignores_at_any_depth(&path, true) {
+            scan.note(path, why_unread(error));
+        }
+    }
+
     /// Lists a directory. Returns `None` if it cannot be read.
     fn list(&mut self, scan: &mut Scan<F>, dir: Option<&RelPath>) -> Result<Option<Listing>, FolderError> {
-        let listed = match self.vfs.list(dir) {
-            Ok(listed) => listed,
-            Err(error) => {
-                let why =
-                    if error == VfsError::OtherFileSystem { Why::OtherFileSystem } else { Why::Disk(error) };
-                match dir {
-                    Some(dir) => scan.note(dir.clone(), why),
-                    None => return Err(FolderError::Disk(error)),
-                }
-                return Ok(None);
-            }
-        };
+        let mut listed = Vec::new();
+        if let Err(error) = self.vfs.visit_each(dir, |name, stat| listed.push((name.to_vec(), stat))) {
+            scan.note(dir.cloned().ok_or(FolderError::Disk(error))?, why_unread(error));
+            return Ok(None);
+        }
         let has_rules = listed.iter().any(|(name, _)| name == IGNORE_FILE.as_bytes());
         self.rules.enter(&self.vfs, &mut self.index, dir, has_rules);
-        let known = self.index.children(dir)?.into_iter().collect();
+        let mut known: BTreeMap<RelPath, Entry> = self.index.children(dir)?.into_iter().collect();
         let mut found = BTreeMap::new();
         for (name, stat) in listed {
-            match RelPath::under(dir, &name) {
-                Ok(path) => drop(found.insert(path, stat)),
+            match (RelPath::under(dir, &name), stat) {
+                (Ok(path), Ok(stat)) => drop(found.insert(path, stat)),
+                (Ok(path), Err(error)) => {
+                    known.remove(&path);
+                    self.note_unknown(scan, path, error);
+                }
                 // Windows and macOS allow 255 characters, which can be more than 255 bytes.
-                Err(_) => {
+                (Err(_), _) => {
                     let start = RelPath::under(dir, &name[..name.len().min(RelPath::MAX_COMPONENT)]);
                     if let Some(path) = start.ok().or_else(|| dir.cloned()) {
                         scan.note(path, Why::TooLarge);
@@ -336,6 +349,9 @@ impl<F: Vfs> Folder<F> {
         let (Listing { found, mut known }, mut work) = (listing, Vec::new());
         for (path, stat) in found {
             let entry = known.remove(&path);
+            if stat.kind == Kind::Dir {
+                self.rules.check_dir(&self.vfs, &mut self.index, &path);
+            }
             if is_reserved(&path) || self.rules.ignores(&path, stat.kind == Kind::Dir) {
                 continue;
             }
@@ -443,6 +459,9 @@ impl<F: Vfs> Folder<F> {
                     return Ok(());
                 }
                 match self.vfs.open(&path).and_then(|file| Ok((file.stat()?, file))) {
+                    Ok((before, file)) if is_in_transaction(&self.vfs, &path, &file, &before) => {
+                        self.read_later(scan, path, scan.unix_ms, Why::InTransaction);
+                    }
                     Ok((before, file)) => {
                         let chunker = Chunker::new(before.size);
                         scan.reading = Some(Reading { path, file, before, chunker, began: scan.unix_ms });
@@ -452,27 +471,6 @@ impl<F: Vfs> Folder<F> {
             }
         }
         Ok(())
-    }
-
-    /// Returns whether a path that no ignore file names must stay here all the same.
-    fn holds_back(&mut self, scan: &mut Scan<F>, path: &RelPath, stat: &Stat) -> Result<bool, FolderError> {
-        let is_listed = self.rules.is_listed(&self.vfs, path, stat.kind == Kind::Dir);
-        if !is_listed && !self.rules.is_stopped(path) {
-            return Ok(false);
-        }
-        let entry = self.index.entry(path)?.filter(Entry::is_present);
-        // A path that the index lacks is dirty only if a version from the space belongs there.
-        let is_awaited =
-            |dirty: &BTreeSet<RelPath>| dirty.range(path..).next().is_some_and(|it| path.holds(it));
-        if is_listed && entry.is_none() && !is_awaited(&scan.dirty) && !is_awaited(&self.dirty) {
-            return Ok(true);
-        }
-        let is_stopped =
-            self.rules.is_stopped(path) && entry.is_none_or(|it| it.pending || !it.still_has(stat));
-        if is_stopped {
-            scan.note(path.clone(), Why::UnusableRules);
-        }
-        Ok(is_stopped)
     }
 
     fn read_on(
@@ -490,23 +488,31 @@ impl<F: Vfs> Folder<F> {
             Ok(false) => scan.reading = Some(reading),
             Err(error) => note_unreadable(scan, reading.path, error),
             Ok(true) => {
+                // Coarse times may hide a transaction that began during the read.
+                let is_locked = is_in_transaction(&self.vfs, &reading.path, &reading.file, &reading.before);
                 let after = reading.file.stat();
                 reading.chunker.binary_start().inspect(|chunk| self.bases.note_binary(&chunk.id));
                 let (size, list) = reading.chunker.finish();
-                let is_stable = after == Ok(reading.before) && size == reading.before.size;
-                self.busy.was_read(&reading.path, reading.began, scan.unix_ms, is_stable);
-                if !is_stable {
-                    scan.summary.unstable += 1;
-                    self.dirty.insert(reading.path.clone());
-                    scan.note(reading.path, Why::Changing);
+                if is_locked || after != Ok(reading.before) || size != reading.before.size {
+                    let why = if is_locked { Why::InTransaction } else { Why::Changing };
+                    self.read_later(scan, reading.path, reading.began, why);
                     return Ok(());
                 }
+                self.busy.was_read(&reading.path, reading.began, scan.unix_ms, true);
                 let (content, full) = self.file_content(&reading.before, list);
                 self.remember(&reading.path, &reading.file, &content, scan.unix_ms);
                 self.found(scan, &reading.path, reading.before, content, full, sink)?;
             }
         }
         Ok(())
+    }
+
+    /// Leaves a file that a program is changing for a scan after a pause.
+    fn read_later(&mut self, scan: &mut Scan<F>, path: RelPath, began: u64, why: Why) {
+        self.busy.was_read(&path, began, scan.unix_ms, false);
+        scan.summary.unstable += 1;
+        self.dirty.insert(path.clone());
+        scan.note(path, why);
     }
 
     pub(crate) fn file_content(&self, stat: &Stat, list: Vec<ChunkRef>) -> (Content, FullList) {
@@ -550,6 +556,9 @@ impl<F: Vfs> Folder<F> {
             self.forget_source(&entry)?;
             self.renames.note(path, &entry, Some(&stat), scan.unix_ms);
             self.look_at_other_names(scan, path, &stat);
+            for top in self.rules.trees_changed_by(path) {
+                self.unshared.take_below(top.as_ref()).into_iter().for_each(|path| scan.revisit(path));
+            }
             let is_file = matches!(content, Content::File { .. });
             // If the folder was restored from a backup, the base version of a changed file is
             // unknown. If the index was restored, that holds for files that the node may have
@@ -608,6 +617,10 @@ impl<F: Vfs> Folder<F> {
         }
         self.scan_problems.append(&mut scan.problems);
     }
+}
+
+fn why_unread(error: VfsError) -> Why {
+    if error == VfsError::OtherFileSystem { Why::OtherFileSystem } else { Why::Disk(error) }
 }
 
 fn note_unreadable<F: Vfs>(scan: &mut Scan<F>, path: RelPath, error: VfsError) {

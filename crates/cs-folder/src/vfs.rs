@@ -119,7 +119,7 @@ pub enum VfsError {
     #[error("name not allowed on this disk")]
     NameRefused,
     /// Another program has the file open, and does not allow this meanwhile. Only Windows reports
-    /// that.
+    /// that. A folder also uses it for an open database, on all systems.
     #[error("in use by another program")]
     InUse,
 }
@@ -179,6 +179,19 @@ pub trait Vfs {
         Ok(())
     }
 
+    /// Calls `visit` with each name in a directory, also with those whose stat cannot be read, such
+    /// as a dead mount. [`Vfs::list`] may fail for such a directory.
+    fn visit_each(
+        &self,
+        dir: Option<&RelPath>,
+        mut visit: impl FnMut(&[u8], Result<Stat, VfsError>),
+    ) -> Result<(), VfsError>
+    where
+        Self: Sized,
+    {
+        self.visit(dir, &mut |name, stat| visit(name, Ok(stat)))
+    }
+
     /// Returns whether the directory lists exactly this name. A file system that ignores case or
     /// Unicode form also finds a path by other spellings.
     fn is_listed(&self, path: &RelPath) -> bool {
@@ -215,6 +228,13 @@ pub trait Vfs {
     /// Does the same as [`VfsFile::inherit`], for two directories.
     fn inherit_dir(&self, _new: &RelPath, _old: &RelPath) -> bool {
         true
+    }
+
+    /// Gives a file the group, access list and permission bits that it would have if it had been
+    /// created in `dir` (`None` is the root). Returns whether it may have changed. It may then have
+    /// a new time, and must be opened again. Does nothing by default.
+    fn take_defaults(&self, _file: &RelPath, _dir: Option<&RelPath>) -> Result<bool, VfsError> {
+        Ok(false)
     }
 
     /// Returns when the inode of a path was created, in nanoseconds since 1970. `None`, the
@@ -265,6 +285,12 @@ pub trait VfsFile {
     fn set_meta(&self, mode: u32, mtime_ns: i64) -> Result<(), VfsError>;
     /// Returns the stat of the open file.
     fn stat(&self) -> Result<Stat, VfsError>;
+
+    /// Returns whether another program has locked these bytes for writing. A lock from the first
+    /// byte on, as office programs take it, need not count. `false` by default.
+    fn has_write_lock(&self, _offset: u64, _len: u64) -> bool {
+        false
+    }
 
     /// Copies owner, group, extended attributes and access list from the file that this new one
     /// replaces, as far as the system allows. Returns false if the group could not be copied. The

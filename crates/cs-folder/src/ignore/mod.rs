@@ -8,29 +8,39 @@
 //! - `.cosync/ignore`, which only this device has. `syncthing` writes the rules of an `.stignore`
 //!   there.
 //!
+//! No rule applies inside a git directory. That is ignored as a whole if the rules name it or its
+//! `HEAD`, as `.git/*` does.
+//!
 //! The list in `defaults` is weaker: it only keeps new paths out of the space. A path that the
 //! space has is synced like any other. So older nodes, which lack the list, still agree with this
-//! one about the content of the space.
+//! one about the content of the space. It does not keep out what git tracks.
 //!
 //! If an ignore file cannot be used, no change in its directory is sent.
 
 mod defaults;
 mod file;
+mod git_dirs;
+mod git_index;
 mod patterns;
 mod syncthing;
+mod tracked;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 pub use defaults::DEFAULT_LIST;
+pub(crate) use defaults::Listed;
 pub use file::outer_rules;
+pub use git_index::git_index_paths;
 pub use patterns::Patterns;
 pub use syncthing::{StignoreError, take_over_stignore};
 
 use crate::traits::is_skipped;
-use crate::{DirVfs, Index, IndexError, Kind, RelPath, Vfs, VfsError};
+use crate::{Content, DirVfs, Index, IndexError, Kind, RelPath, Vfs, VfsError};
 use file::{Fault, File, read, text_of};
+use git_dirs::{DOT_GIT, GitDirs, HEAD, above, name_of};
 use patterns::{has_alternatives, steps};
+use tracked::Tracked;
 
 /// The name of the ignore files. They are synced like any other file, so all members ignore the
 /// same paths.
@@ -44,6 +54,8 @@ pub const RESERVED: &str = ".cosync";
 const RULES: &str = "ignore rules";
 /// The key in the index for [`IgnoreRules::braced`].
 const BRACED: &str = "ignore lines with braces";
+/// The key in the index that is set once a scan has taken git directories whole.
+const WHOLE: &str = "git directories are whole";
 
 /// Returns whether a path is an ignore file, in any directory.
 pub fn is_ignore_file(path: &RelPath) -> bool {
@@ -68,11 +80,11 @@ pub fn is_reserved(path: &RelPath) -> bool {
 pub fn ignores_any(dir: &Path, paths: &[(RelPath, bool)]) -> bool {
     let (Ok(vfs), mut rules) = (DirVfs::open(dir), IgnoreRules::default()) else { return true };
     rules.set_outer(outer_rules(dir));
-    let above =
-        paths.iter().flat_map(|(path, _)| steps(path.as_bytes(), false).filter(|(_, is_above)| *is_above));
-    let dirs: BTreeSet<&[u8]> = above.map(|(dir, _)| dir).chain([&[][..], RESERVED.as_bytes()]).collect();
+    let dirs = paths.iter().flat_map(|(path, _)| above(path.as_bytes()));
+    let dirs: BTreeSet<&[u8]> = dirs.chain([&[][..], RESERVED.as_bytes()]).collect();
     for dir in dirs {
         rules.load(&vfs, dir, || false);
+        rules.git_dirs.check(&vfs, None, dir);
     }
     paths.iter().any(|(path, is_dir)| rules.is_stopped(path) || rules.ignores_at_any_depth(path, *is_dir))
 }
@@ -90,6 +102,10 @@ pub(crate) struct IgnoreRules {
     /// The lines with `{a,b}` that the folder had before an upgrade. Older versions read them as
     /// alternatives. They keep that meaning here, or the upgrade would send private files.
     braced: BTreeSet<String>,
+    git_dirs: GitDirs,
+    tracked: Tracked,
+    /// Whether the last scan was one of an older version, whose rules applied inside git directories.
+    has_cut_git_dirs: bool,
 }
 
 /// All ignore files of a folder.
@@ -120,6 +136,8 @@ impl IgnoreRules {
         let former = Files::decode(stored.as_deref().unwrap_or_default(), &braced);
         let mut rules = Self { now: former.clone(), former, braced, ..Self::default() };
         rules.refresh_known(vfs, index, true);
+        rules.has_cut_git_dirs = index.meta(WHOLE)?.is_none();
+        rules.is_changed |= rules.has_cut_git_dirs;
         if stored.is_none() {
             rules.is_changed = true;
             rules.save(index)?;
@@ -143,7 +161,8 @@ impl IgnoreRules {
     pub(crate) fn save(&mut self, index: &mut Index) -> Result<bool, IndexError> {
         if self.is_changed {
             index.put_meta(RULES, &self.now.encode())?;
-            self.former = self.now.clone();
+            index.put_meta(WHOLE, &[])?;
+            (self.former, self.has_cut_git_dirs) = (self.now.clone(), false);
         }
         Ok(std::mem::take(&mut self.is_changed))
     }
@@ -159,11 +178,29 @@ impl IgnoreRules {
     /// Reads the ignore files that apply to a path.
     pub(crate) fn refresh_above(&mut self, vfs: &impl Vfs, index: &mut Index, path: &RelPath) {
         self.is_scan_due |= self.refresh(vfs, index, b"");
-        for (dir, _) in steps(path.as_bytes(), false).filter(|(_, is_above)| *is_above) {
+        self.is_scan_due |= self.git_dirs.find_up_to(vfs, Some(index), path.as_bytes());
+        for dir in above(path.as_bytes()) {
             if self.now.ignores(dir, true) {
                 break;
             }
             self.is_scan_due |= self.refresh(vfs, index, dir);
+        }
+    }
+
+    /// Checks whether a listed directory is a git directory, before the rules decide about it.
+    pub(crate) fn check_dir(&mut self, vfs: &impl Vfs, index: &mut Index, dir: &RelPath) {
+        self.git_dirs.check(vfs, Some(index), dir.as_bytes());
+    }
+
+    /// Finds the git directory around a path that no scan may have visited.
+    pub(crate) fn find_git_dir(&mut self, vfs: &impl Vfs, index: &mut Index, path: &RelPath) {
+        self.git_dirs.find_up_to(vfs, Some(index), path.as_bytes());
+    }
+
+    /// Notes content that is about to be written. It may make a git directory of the one around it.
+    pub(crate) fn expect(&mut self, path: &RelPath, content: &Content) {
+        if matches!(content, Content::File { .. }) {
+            self.git_dirs.expect(path);
         }
     }
 
@@ -192,7 +229,7 @@ impl IgnoreRules {
             Ok(stat) if stat.kind != Kind::File => Err(Fault::NotFile),
             Ok(_) => read(vfs, &path).map_err(Fault::from).and_then(|bytes| text_of(&bytes)),
             // Nothing else in the directory can be read either.
-            Err(VfsError::Denied | VfsError::OtherFileSystem) => return false,
+            Err(VfsError::Denied | VfsError::OtherFileSystem) if !vfs.is_listed(&path) => return false,
             Err(VfsError::NotFound | VfsError::NotDirectory | VfsError::NameTooLong) => match known {
                 None => return false,
                 Some(file) if stays() => Ok(file.text.to_string()),
@@ -229,30 +266,62 @@ impl IgnoreRules {
 
     /// Returns whether an ignore file names a path. Does not check the directories above it.
     pub(crate) fn ignores(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.now.ignores(path.as_bytes(), is_dir)
+        self.git_dirs.around(path.as_bytes()).is_none() && self.names(&self.now, path.as_bytes(), is_dir)
     }
 
     /// Returns whether an ignore file names a path, or a directory above it.
     pub(crate) fn ignores_at_any_depth(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.now.ignores_at_any_depth(path, is_dir)
+        self.covers(&self.now, path, is_dir)
     }
 
     /// The same as [`Self::ignores_at_any_depth`], by the rules of the last scan.
     pub(crate) fn ignored_before(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.former.ignores_at_any_depth(path, is_dir)
+        let was_cut =
+            || steps(path.as_bytes(), is_dir).any(|(path, is_dir)| self.former.ignores(path, is_dir));
+        self.covers(&self.former, path, is_dir) || self.has_cut_git_dirs && was_cut()
     }
 
-    /// Returns whether the default list names a path or a directory above it, and no `!pattern`
-    /// overrides that.
-    pub(crate) fn is_listed(&self, vfs: &impl Vfs, path: &RelPath, is_dir: bool) -> bool {
-        steps(path.as_bytes(), is_dir).any(|(path, is_dir)| {
-            defaults::names(vfs, path, is_dir) && self.now.verdict(path, is_dir).is_none()
+    /// Returns whether some files name a path or a directory above it, down to its git directory.
+    fn covers(&self, files: &Files, path: &RelPath, is_dir: bool) -> bool {
+        let (path, is_dir) =
+            self.git_dirs.around(path.as_bytes()).map_or((path.as_bytes(), is_dir), |dir| (dir, true));
+        steps(path, is_dir).any(|(path, is_dir)| self.names(files, path, is_dir))
+    }
+
+    /// Returns whether some files name a path, or the `HEAD` of a git directory at that path.
+    fn names(&self, files: &Files, path: &[u8], is_dir: bool) -> bool {
+        files.ignores(path, is_dir)
+            || is_dir && self.git_dirs.has(path) && files.ignores(&[path, b"/", HEAD].concat(), false)
+    }
+
+    /// Returns why the default list names a path or a directory above it. `None` also if a
+    /// `!pattern` overrides that, or if git tracks the path.
+    pub(crate) fn listed(&mut self, vfs: &impl Vfs, path: &RelPath, is_dir: bool) -> Option<Listed> {
+        let (path, git_dir) = (path.as_bytes(), self.git_dirs.around(path.as_bytes()));
+        let is_inside = |step: &[u8]| git_dir.is_some_and(|dir| step.len() > dir.len());
+        // A `.git` goes with its working tree, which may be a submodule in a listed directory.
+        let own = git_dir.unwrap_or(path);
+        let owner = if name_of(own) == DOT_GIT { above(own).last().unwrap_or(own) } else { path };
+        steps(path, is_dir).find_map(|(step, is_dir)| {
+            let listed = match is_inside(step) {
+                true => defaults::names_in_git_dir(step, is_dir),
+                false => defaults::names(vfs, step, is_dir),
+            };
+            listed
+                .filter(|_| self.now.verdict(step, is_dir).is_none())
+                .filter(|_| is_inside(step) || !self.tracked.has(vfs, owner))
         })
     }
 
     /// Returns whether something that the default list names is at a path.
-    pub(crate) fn has_listed(&self, vfs: &impl Vfs, path: &RelPath) -> bool {
-        vfs.stat(path).is_ok_and(|stat| self.is_listed(vfs, path, stat.kind == Kind::Dir))
+    pub(crate) fn has_listed(&mut self, vfs: &impl Vfs, path: &RelPath) -> bool {
+        vfs.stat(path).is_ok_and(|stat| self.listed(vfs, path, stat.kind == Kind::Dir).is_some())
+    }
+
+    /// Returns the working trees in which git may track other paths after a change of this file.
+    /// `None` is the whole folder.
+    pub(crate) fn trees_changed_by(&self, file: &RelPath) -> Vec<Option<RelPath>> {
+        self.tracked.changed_by(file)
     }
 
     /// Returns whether a change at a path must stay here, because an ignore file cannot be used.
@@ -284,10 +353,6 @@ impl IgnoreRules {
 }
 
 impl Files {
-    fn ignores_at_any_depth(&self, path: &RelPath, is_dir: bool) -> bool {
-        steps(path.as_bytes(), is_dir).any(|(path, is_dir)| self.ignores(path, is_dir))
-    }
-
     fn ignores(&self, path: &[u8], is_dir: bool) -> bool {
         let outer = |(place, file): &(RelPath, File)| {
             file.patterns.verdict(&[place.as_bytes(), b"/", path].concat(), is_dir)

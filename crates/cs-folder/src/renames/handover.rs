@@ -27,13 +27,18 @@ impl Handovers {
     pub(crate) fn is_leaving(&self, path: &RelPath) -> bool {
         self.leaving.contains(path)
     }
+
+    /// Returns whether a path is the new name of a file, which brings its own properties.
+    pub(crate) fn is_coming(&self, path: &RelPath) -> bool {
+        self.waiting.contains_key(path)
+    }
 }
 
 /// The parts of a folder that a handover uses.
 pub(crate) struct Handover<'a, F> {
     pub(crate) vfs: &'a F,
     pub(crate) index: &'a mut Index,
-    pub(crate) rules: &'a IgnoreRules,
+    pub(crate) rules: &'a mut IgnoreRules,
     pub(crate) handovers: &'a mut Handovers,
     /// Set if a file was moved.
     pub(crate) unsynced: &'a mut bool,
@@ -98,10 +103,15 @@ impl<F: Vfs> Handover<'_, F> {
     ///
     /// Includes the inner directories, since their own turn may come after an ignore file is gone.
     fn move_ignored(&mut self, from: &RelPath, to: &RelPath) -> Result<(), FolderError> {
-        for (name, stat) in self.vfs.list(Some(from)).unwrap_or_default() {
+        let mut entries = Vec::new();
+        let _ =
+            self.vfs.visit_each(Some(from), |name, stat| entries.extend(stat.map(|it| (name.to_vec(), it))));
+        for (name, stat) in entries {
             let [Ok(old), Ok(new)] = [from, to].map(|dir| RelPath::under(Some(dir), &name)) else { continue };
             let is_dir = stat.kind == Kind::Dir;
-            if self.rules.ignores_at_any_depth(&new, is_dir) || self.rules.is_listed(self.vfs, &new, is_dir) {
+            if self.rules.ignores_at_any_depth(&new, is_dir)
+                || self.rules.listed(self.vfs, &new, is_dir).is_some()
+            {
                 let is_synced = self.index.entry(&old)?.is_some_and(|entry| entry.is_present())
                     && !self.rules.ignores_at_any_depth(&old, is_dir);
                 if !is_synced {

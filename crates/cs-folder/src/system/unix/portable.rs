@@ -5,10 +5,11 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use rustix::fd::{BorrowedFd, OwnedFd};
+use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{self, Mode, OFlags};
 use rustix::io::{Errno, Result};
 
+use super::open_files::FileId;
 use crate::Traits;
 
 /// Fails, so that the caller opens one directory after the other.
@@ -17,7 +18,7 @@ pub(crate) fn open_below(_: &OwnedFd, _: &[u8], _: OFlags, _: Mode) -> Result<Ow
 }
 
 /// Fails, so that the caller opens the directory of the path.
-pub(crate) fn stat_below(_: &OwnedFd, _: &[u8]) -> Result<fs::Stat> {
+pub(crate) fn stat_below(_: impl AsFd, _: &[u8]) -> Result<fs::Stat> {
     Err(Errno::NOSYS)
 }
 
@@ -31,13 +32,23 @@ pub(crate) fn share_blocks(_: &OwnedFd, _: BorrowedFd<'_>, _: &OsStr) -> Result<
     Err(Errno::NOSYS)
 }
 
-/// Fails. Only subvolumes need this, and they count as other disks here.
+/// Fails, since these systems have no files without a name.
 pub(crate) fn create_whole(
-    _: BorrowedFd<'_>,
-    _: &OsStr,
+    _: (BorrowedFd<'_>, Mode),
+    _: (BorrowedFd<'_>, &OsStr),
     _: impl FnOnce(&OwnedFd) -> Result<()>,
 ) -> Result<()> {
     Err(Errno::XDEV)
+}
+
+/// Returns `None`. On these systems, reading an access list would need unsafe code.
+pub(crate) fn default_list(_: BorrowedFd<'_>) -> Result<Option<Vec<u8>>> {
+    Ok(None)
+}
+
+/// Does nothing, since [`default_list`] finds no list.
+pub(crate) fn set_list_of_new(_: &OwnedFd, _: Option<&[u8]>) -> Result<()> {
+    Ok(())
 }
 
 /// Returns `None`, since POSIX allows `sync` to return before all data is written.
@@ -63,6 +74,11 @@ pub(crate) fn keeps_inodes(_: &OwnedFd) -> bool {
 /// Assumes a local disk.
 pub(crate) fn is_remote(_: &Path) -> bool {
     false
+}
+
+/// Returns `None`, since these systems have no links to open files.
+pub(super) fn cached_id(_: &Path) -> Option<FileId> {
+    None
 }
 
 /// Counts each other device number as another disk.

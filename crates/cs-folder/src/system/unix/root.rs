@@ -16,8 +16,10 @@ use rustix::io::Errno;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use super::crossing::move_across;
+use super::defaults::take_defaults;
 use super::file::{Disk, File, stat_of};
 use super::inherit::inherit;
+use super::open_files::FileId;
 use super::{fault, fault_of_name, is_unsupported, own};
 use crate::system::{Found, Open};
 use crate::{Kind, RelPath, Rename, Stat, Traits, VfsError};
@@ -68,7 +70,7 @@ impl Root {
             // Opening the parent first shows whether the parent or the file is the cause.
             Err(_) => {
                 let (dir, name) = self.parent(path)?;
-                self.find_in(dir.as_fd(), name).map_err(fault_of_name)
+                self.find_in(dir.as_fd(), name)
             }
         }
     }
@@ -76,20 +78,17 @@ impl Root {
     pub(crate) fn visit(
         &self,
         dir: Option<&RelPath>,
-        mut visit: impl FnMut(&[u8], Found),
+        mut visit: impl FnMut(&[u8], Result<Found, VfsError>),
     ) -> Result<(), VfsError> {
-        self.visit_names(dir, |dir, name| match self.find_in(dir, OsStr::from_bytes(name)) {
-            Err(Errno::NOENT) => Ok(()),
-            found => found.map(|found| visit(name, found)),
+        self.visit_names(dir, |dir, name, _| match self.find_in(dir, OsStr::from_bytes(name)) {
+            Err(VfsError::NotFound) => {}
+            found => visit(name, found),
         })
     }
 
     pub(crate) fn is_listed(&self, path: &RelPath) -> bool {
         let mut is_found = false;
-        let read = self.visit_names(path.parent().as_ref(), |_, name| {
-            is_found |= name == path.name();
-            Ok(())
-        });
+        let read = self.visit_names(path.parent().as_ref(), |_, name, _| is_found |= name == path.name());
         read.is_ok() && is_found
     }
 
@@ -193,9 +192,33 @@ impl Root {
         Ok(inherit(&self.dir(new)?, &self.dir(old)?))
     }
 
+    pub(crate) fn take_defaults(&self, file: &RelPath, dir: Option<&RelPath>) -> Result<bool, VfsError> {
+        let (home, name) = self.parent(file)?;
+        take_defaults(home.as_fd(), name, self.handle(dir)?.as_fd()).map_err(fault)
+    }
+
     pub(crate) fn created_ns(&self, path: &RelPath) -> Option<i64> {
         let (dir, name) = self.parent(path).ok()?;
         own::created_ns(dir.as_fd(), name)
+    }
+
+    pub(super) fn file_id(&self, path: &RelPath) -> Option<FileId> {
+        let (dir, name) = self.parent(path).ok()?;
+        fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW).ok().as_ref().map(FileId::of)
+    }
+
+    /// Returns the names in a directory that may have one of these inodes, without a stat for each.
+    pub(super) fn names_by_inode(
+        &self,
+        dir: &RelPath,
+        is_asked: impl Fn(u64) -> bool,
+    ) -> Result<Vec<Vec<u8>>, VfsError> {
+        let mut names = Vec::new();
+        self.visit_names(Some(dir), |_, name, inode| {
+            // FUSE may list other numbers than a stat has.
+            names.extend((!self.disk.keeps_inodes || is_asked(inode)).then(|| name.to_vec()));
+        })?;
+        Ok(names)
     }
 
     /// Returns whether another process has locked any bytes of a file (fcntl(2), `F_GETLK`).
@@ -259,8 +282,16 @@ impl Root {
         Ok(stat_of(&fs::fstat(fd).map_err(fault)?, self.disk))
     }
 
-    fn find_in(&self, dir: BorrowedFd<'_>, name: &OsStr) -> Result<Found, Errno> {
-        Ok(self.found(&fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW)?, || own::is_mounted(dir, name)))
+    fn find_in(&self, dir: BorrowedFd<'_>, name: &OsStr) -> Result<Found, VfsError> {
+        match fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
+            Ok(raw) => Ok(self.found(&raw, || own::is_mounted(dir, name))),
+            Err(Errno::NOENT) => Err(VfsError::NotFound),
+            // A FUSE mount refuses other users, and everybody after its program has ended (fuse(4)).
+            Err(_) if matches!(own::stat_below(dir, name.as_bytes()), Err(Errno::XDEV)) => {
+                Err(VfsError::OtherFileSystem)
+            }
+            Err(errno) => Err(fault_of_name(errno)),
+        }
     }
 
     fn found(&self, raw: &fs::Stat, is_mounted: impl Fn() -> bool) -> Found {
@@ -268,11 +299,11 @@ impl Root {
         Found { stat: Stat { foreign: stat.foreign && is_mounted(), ..stat }, is_linked: raw.st_nlink > 1 }
     }
 
-    /// Opens a directory, and calls `visit` with it and each name in it.
+    /// Opens a directory, and calls `visit` with it and with the name and inode of each entry.
     fn visit_names(
         &self,
         dir: Option<&RelPath>,
-        mut visit: impl FnMut(BorrowedFd<'_>, &[u8]) -> Result<(), Errno>,
+        mut visit: impl FnMut(BorrowedFd<'_>, &[u8], u64),
     ) -> Result<(), VfsError> {
         let dir = self.handle(dir)?;
         let mut reader = fs::Dir::read_from(&dir).map_err(fault)?;
@@ -280,7 +311,7 @@ impl Root {
             let entry = entry.map_err(fault)?;
             let name = entry.file_name().to_bytes();
             if !matches!(name, b"." | b"..") {
-                visit(dir.as_fd(), name).map_err(fault)?;
+                visit(dir.as_fd(), name, entry.ino());
             }
         }
         Ok(())
