@@ -1,7 +1,7 @@
 //! The files of cs-folder that users and crashes can change: ignore rules, the list and the packs
-//! of old versions, and the refs of a git repository. Also the versions that peers send.
+//! of old versions, and the refs and index of a git repository. Also the versions that peers send.
 
-use cs_folder::ignore::{LOCAL_IGNORE_FILE, Patterns, take_over_stignore};
+use cs_folder::ignore::{LOCAL_IGNORE_FILE, Patterns, git_index_paths, take_over_stignore};
 use cs_folder::{
     ChunkKey, ChunkList, ChunkRef, Content, FileVersion, Folder, Index, MemVfs, Options, RelPath, Retention,
     Scope, Version, Vfs, count_old_files, is_pack, packed_refs, version_of_document,
@@ -13,11 +13,29 @@ use crate::laws::{bytes_of, one_encoding};
 
 pub(crate) const TARGETS: &[Target] = &[
     Target::new("folder_file_version", file_version, file_version_seeds),
+    Target::new("folder_git_index", git_index, git_index_seeds),
     Target::new("folder_ignore", ignore, ignore_seeds),
     Target::new("folder_kept_list", kept_list, kept_list_seeds),
     Target::new("folder_pack", pack, pack_seeds),
     Target::new("folder_packed_refs", git_refs, git_refs_seeds),
 ];
+
+/// Reads the index of a repository, whole or not at all.
+pub fn git_index(bytes: &[u8]) -> bool {
+    let mut paths = 0;
+    let is_read = git_index_paths(bytes, &mut |path| paths += path.len()).is_some();
+    assert!(paths <= if is_read { 16 * bytes.len() } else { 0 });
+    is_read
+}
+
+/// An index of version 2 and one of version 4, each with the path `a` and a shared index.
+pub fn git_index_seeds() -> Vec<Vec<u8>> {
+    let index = |version: u8, path: &[u8]| {
+        let entry = [&[1; 60][..], &[0, 1], path].concat();
+        [b"DIRC\0\0\0", &[version, 0, 0, 0, 1][..], &entry, b"link\0\0\0\x14", &[2; 40]].concat()
+    };
+    vec![index(2, b"a\0"), index(4, b"\0a\0")]
+}
 
 /// Reads rules in the syntax of git and of Syncthing. Accepts them if they can be taken over.
 pub fn ignore(bytes: &[u8]) -> bool {

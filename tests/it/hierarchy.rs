@@ -6,7 +6,7 @@ use std::time::Duration;
 use cs_proto::api::{Access, DeviceHolding, Logs, Net, Reply, Request};
 use cs_tests::sim::{Weather, World};
 
-use crate::stories::{file, invite, join, put, share};
+use crate::stories::{file, invite, join, path, put, share};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -207,10 +207,13 @@ fn a_manager_gets_the_logs_of_all_without_dialling_them_and_a_writer_gets_none()
         let Reply::Logs(logs) = world.ask(node, request).unwrap().unwrap() else { panic!("no logs") };
         logs
     };
-    put(&mut world, 5, "note", b"one");
-    put(&mut world, 6, "note", b"two");
+    let names = ["first", "one", "two"];
+    names.iter().for_each(|name| put(&mut world, MANAGER, name, name.as_bytes()));
     world.cut_power(20);
-    world.run_for(2 * MINUTE).unwrap();
+    world.run_for(MINUTE).unwrap();
+    // Each device logs that it holds these deletions back.
+    names.iter().for_each(|name| world.edit(MANAGER, "/d", &[name], |vfs| vfs.remove_all(&path(name))));
+    world.run_for(MINUTE).unwrap();
     let (sessions, all) = (world.sessions(MANAGER), logs(&mut world, MANAGER, None));
     assert_eq!((all.asked, all.answered, all.away, world.sessions(MANAGER)), (22, 22, 1, sessions));
     assert_eq!(all.lines.iter().map(|line| &line.device).collect::<BTreeSet<_>>().len(), 23);

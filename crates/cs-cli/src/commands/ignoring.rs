@@ -83,8 +83,8 @@ fn list(client: &Client, text: &str, local: &str) -> Result<(), Problem> {
     if !local.trim().is_empty() {
         message += &format!("\n\n# Only on this device, in {LOCAL_IGNORE_FILE}\n{}", local.trim_end());
     } else if message.is_empty() {
-        message += "Everything in the folder is synced, except lock, swap and temporary files, and those of other \
-                    sync tools. `cosync ignore '*.log'` leaves out files such as a.log.";
+        message += "Everything in the folder is synced, except lock, swap and temporary files, and those of file \
+                    managers and other sync tools. `cosync ignore '*.log'` leaves out files such as a.log.";
     }
     let defaults: Vec<&str> =
         DEFAULT_LIST.lines().filter(|it| !it.is_empty() && !it.starts_with('#')).collect();

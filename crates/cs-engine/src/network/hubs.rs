@@ -172,8 +172,9 @@ impl Hubs {
     /// then the others that were named.
     fn best(&self) -> Vec<&Contact> {
         let is_own = |hub: &&Contact| self.share.as_ref().is_none_or(|share| share.contains(&hub.id));
-        let (known, found): (Vec<&Contact>, Vec<&Contact>) = self.answering.iter().partition(|hub| self.is_named(&hub.id));
-let members: Vec<&Contact> = self.members.iter().filter(is_own).take(MEMBERS_MAX).collect();
+        let (known, found): (Vec<&Contact>, Vec<&Contact>) =
+            self.answering.iter().partition(|hub| self.is_named(&hub.id));
+        let members: Vec<&Contact> = self.members.iter().filter(is_own).take(MEMBERS_MAX).collect();
         let count = if self.share.is_some() { SHARED.max(members.len() + 1) } else { HOMES_MAX };
         // Strangers must not take the last place from a hub that was named.
         let is_reserved = known.is_empty() && !self.known.is_empty();

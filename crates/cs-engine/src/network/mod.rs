@@ -1,6 +1,6 @@
 //! Layer 6: finds peers, and keeps this node reachable. It knows no space.
 //!
-//! - `discovery` finds the addresses of peers, and decides when to dial them.
+//! - `discovery` finds the addresses of peers, and `dialling` connects them.
 //! - `redialling` limits the dials of peers that do not answer.
 //! - `announcing` publishes where this node is.
 //! - `dht` runs the lookups of `cosync dht`.
@@ -14,6 +14,7 @@
 mod announcing;
 mod contacts;
 pub(crate) mod dht;
+mod dialling;
 pub(crate) mod discovery;
 pub(crate) mod hubs;
 pub(crate) mod public_hubs;

@@ -78,7 +78,7 @@ impl Owing {
         let sent_in = |span: Duration| (bytes as f64 * span.div_duration_f64(took)) as u64;
         self.credit = match now.saturating_sub(since) {
             span if span < LATE => 0,
-span if has_elder && span < BRISK.1 && received - before >= BRISK.0 * span.as_secs() => 0,
+            span if has_elder && span < BRISK.1 && received - before >= BRISK.0 * span.as_secs() => 0,
             _ if bytes < SAMPLE => SAMPLE,
             span if sent_in(span) > received - before + SAMPLE => sent_in(CREDIT_FOR).max(SAMPLE),
             _ => 0,

@@ -98,7 +98,8 @@ impl Fetch {
     /// Lets the spared peers help again that are faster than the others.
     pub(super) fn review_spared(&mut self, now: Duration) {
         let has_elder = |peer| !self.elders.is_empty() && !self.near.contains(peer);
-        let with_credit = self.peers.iter_mut().map(|(peer, it)| it.review(now, self.received.0, has_elder(peer)));
+        let with_credit =
+            self.peers.iter_mut().map(|(peer, it)| it.review(now, self.received.0, has_elder(peer)));
         if with_credit.filter(|has| *has).count() > 0 {
             self.requeue_awaited();
         }

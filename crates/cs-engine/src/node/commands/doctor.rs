@@ -35,7 +35,7 @@ impl Node {
             findings.extend(relays::findings(&self.network.nat.relays));
             findings.extend(self.limits.metered_finding());
             findings.extend(self.parked_finding());
-findings.extend(self.spaces.listed().filter_map(|space| self.place_finding(space)));
+            findings.extend(self.spaces.listed().filter_map(|space| self.place_finding(space)));
         }
         if asked("clock") {
             findings.extend(clocks::clock_findings(&self.cx, &self.peers));
