@@ -224,3 +224,25 @@ fn a_manager_gets_the_logs_of_all_without_dialling_them_and_a_writer_gets_none()
     let none = logs(&mut world, 5, None);
     assert_eq!((none.asked, none.withheld), (0, 22));
 }
+
+/// NODE-116.
+#[test]
+fn a_device_that_is_alone_does_not_dial_all_at_once_and_finds_the_only_other() {
+    let mut world = fleet(8, 120, 0);
+    (MANAGER + 1..world.len()).for_each(|node| world.cut_power(node));
+    let busiest_second = |world: &mut World| {
+        let second = |_| {
+            let before = world.dials(MANAGER);
+            world.run_for(SECOND).unwrap();
+            world.dials(MANAGER) - before
+        };
+        (0..240).map(second).max()
+    };
+    assert!(busiest_second(&mut world) <= Some(30));
+    world.roam(MANAGER);
+    assert!(busiest_second(&mut world) <= Some(30), "after a change of its network");
+    put(&mut world, MANAGER, "night", b"work");
+    world.start_after(50, Duration::ZERO);
+    world.run_for(2 * MINUTE).unwrap();
+    assert!(file(&world, 50, "night").is_some());
+}

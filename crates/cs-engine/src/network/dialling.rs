@@ -43,6 +43,7 @@ pub(super) struct Known {
 impl Discovery {
     /// Dials all peers again, after a sign that this node was the one that was away.
     pub(super) fn redial_all(&mut self) {
+        self.is_back = true;
         self.known.values_mut().for_each(|known| known.absence = None);
         let absent = self.known.values_mut().filter(|known| known.attempts.is_absent());
         absent.for_each(|known| known.attempts = Attempts::default());

@@ -111,6 +111,8 @@ pub(crate) struct Discovery {
     /// When the record of each offered code is signed again.
     pub(super) renewals: BTreeMap<[u8; 32], Duration>,
     save_at: Duration,
+    /// Whether all absent peers are about to be dialled again. The node takes this flag.
+    pub(crate) is_back: bool,
     /// The earliest time at which an absent peer is dialled.
     pub(super) budget_at: Duration,
 }
@@ -174,6 +176,7 @@ impl Discovery {
             renewals: BTreeMap::new(),
             save_at: cx.now + SAVE_INTERVAL,
             budget_at: cx.now,
+            is_back: false,
         };
         if !discovery.hubs.relays(cx.me).is_empty() {
             discovery.tell_relays(cx);

@@ -522,6 +522,9 @@ impl Node {
             self.mind_role();
         }
         self.discovery.drain(&mut self.cx).into_iter().for_each(|found| self.on_found(found));
+        if std::mem::take(&mut self.discovery.is_back) {
+            self.restart_neighbours();
+        }
         self.waits.answer(&mut self.cx, &mut self.spaces);
     }
 

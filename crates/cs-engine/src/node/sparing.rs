@@ -41,6 +41,12 @@ impl Node {
         }
     }
 
+    /// Keeps a device that was offline from dialling everybody at once.
+    pub(crate) fn restart_neighbours(&mut self) {
+        self.spaces.values_mut().for_each(|space| space.neighbours.restart(&self.cx));
+        self.find_distant();
+    }
+
     pub(crate) fn on_neighbours_timeout(&mut self) {
         let now = self.cx.now;
         if self.neighbours_at.take_if(|at| *at <= now).is_none() {

@@ -51,7 +51,7 @@ pub(crate) struct Hierarchy {
     hubs: Vec<NodeId>,
     /// The hubs for strangers that are this device's.
     public: Vec<NodeId>,
-    elders: Search,
+    pub(super) elders: Search,
     lan_elders: Search,
     pub(crate) parent: Option<NodeId>,
 }

@@ -34,6 +34,9 @@ const SMALL: usize = 16;
 
 const RINGS: u8 = 3;
 
+/// The most devices that a search adds in one step. So a device that is alone does not dial all at once.
+const STRIDE: usize = 4;
+
 /// The time until the first trial, and between two trials.
 const FIRST_TRIAL_AFTER: Duration = Duration::from_secs(15 * 60);
 const TRIAL_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
@@ -71,15 +74,25 @@ pub(super) struct Search {
     pub(super) order: Vec<NodeId>,
     /// How many devices at the start of `order` are dialled.
     reach: usize,
+    has_found: bool,
 }
 
 impl Search {
-    /// Returns the first dialled device that is connected. If there is none, doubles the number of
-    /// dialled devices.
+    /// Returns the first dialled device that is connected. If there is none, dials up to
+    /// [`STRIDE`] more.
     fn step(&mut self, is_connected: impl Fn(&NodeId) -> bool) -> Option<NodeId> {
         let found = self.dialled().position(is_connected);
-        self.reach = found.map_or((self.reach * 2).max(1).min(self.order.len()), |at| at + 1);
+        let further = self.reach + self.reach.clamp(1, STRIDE);
+        self.reach = found.map_or(further.min(self.order.len()), |at| at + 1);
+        self.has_found = found.is_some();
         found.map(|at| self.order[at])
+    }
+
+    /// Begins again if it has found nobody.
+    pub(super) fn restart(&mut self) {
+        if !self.has_found {
+            self.reach = self.reach.min(STRIDE);
+        }
     }
 
     /// Rests if there is a device `at_hand`, and takes a step otherwise. Returns either device.
@@ -129,7 +142,9 @@ impl Neighbours {
         self.hierarchy.devices_changed();
         let orders = (0..RINGS).map(|number| ring(number, &cx.me, &others));
         let mut reaches = std::mem::take(&mut self.searches).into_iter().map(|search| search.reach);
-        self.searches = orders.map(|order| Search { order, reach: reaches.next().unwrap_or(1) }).collect();
+        self.searches = orders
+            .map(|order| Search { order, reach: reaches.next().unwrap_or(1), has_found: false })
+            .collect();
         self.prefer_nearer();
         self.trial_at.get_or_insert(cx.now + FIRST_TRIAL_AFTER);
         self.dialled.clear();
@@ -165,6 +180,13 @@ impl Neighbours {
             |id: &NodeId| links.get(id).is_some_and(|link| link.theirs.is_some() && is_counted(link));
         self.hierarchy.choose(cx.me, &found, around, can_lead);
         self.holders = holders;
+        self.find_distant(cx);
+    }
+
+    /// Begins the vain searches again, after a sign that this device was the one that was away.
+    pub(crate) fn restart(&mut self, cx: &Context) {
+        self.searches.iter_mut().for_each(Search::restart);
+        self.hierarchy.elders.restart();
         self.find_distant(cx);
     }
 
