@@ -7,14 +7,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use cs_tests::internet::{Host, Internet};
-use cs_tests::real::{skipped, until};
+use cs_tests::real::{PYTHON, libtorrent_version, skipped, until};
 use cs_transport::stun::binding_request;
 use mainline::Dht;
 
 use crate::lab::{LIMIT, Lab};
-
-/// Debian's modules are only for its own Python.
-const PYTHON: &str = "/usr/bin/python3";
 
 /// The servers. They end when this is dropped.
 pub(crate) struct Public {
@@ -26,10 +23,9 @@ pub(crate) struct Public {
 impl Public {
     /// Starts the servers. Returns `None` and reports a skipped test if a program is missing.
     pub(crate) fn start(internet: &Internet, lab: &Lab) -> Option<Self> {
-        let works = |program, arguments: &[&str]| {
-            Command::new(program).args(arguments).output().is_ok_and(|done| done.status.success())
-        };
-        if !works(PYTHON, &["-c", "import libtorrent"]) || !works("turnserver", &["--version"]) {
+        let has_coturn =
+            Command::new("turnserver").arg("--version").output().is_ok_and(|it| it.status.success());
+        if libtorrent_version().is_none() || !has_coturn {
             skipped("python3-libtorrent or coturn is not installed");
             return None;
         }

@@ -3,17 +3,21 @@
 
 mod binary;
 mod http;
+mod libtorrent;
 mod node;
 mod skip;
 mod small_disk;
+mod traffic;
 mod tree;
 mod usage;
 
 pub use binary::cosync;
 pub use http::{Answer, call};
+pub use libtorrent::{PYTHON, libtorrent_version};
 pub use node::{Node, Setup};
 pub use skip::skipped;
 pub use small_disk::SmallDisk;
+pub use traffic::{Traffic, traffic};
 pub use tree::{Difference, compare, fill};
 pub use usage::{Usage, usage};
 
