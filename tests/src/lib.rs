@@ -1,5 +1,7 @@
 //! The simulator, the laws of machines, real nodes, and a small internet for them.
 
+#[cfg(feature = "bench")]
+pub mod bench;
 pub mod internet;
 pub mod laws;
 pub mod real;

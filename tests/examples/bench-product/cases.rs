@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use cs_tests::bench::{Failure, Metric, Syncthing};
 use cs_tests::real::{Setup, Usage, fill};
 use tempfile::TempDir;
 
@@ -11,8 +12,6 @@ use crate::cosync::Cosync;
 use crate::inputs::Input;
 use crate::keepers::{Group, Upload, restic};
 use crate::pair::{Site, System, arrives, connect, edit};
-use crate::rows::{Failure, Metric};
-use crate::syncthing::Syncthing;
 use crate::{documents, hub, scale, sources, transfers};
 
 type Case = fn(&Bench) -> Result<(), Failure>;

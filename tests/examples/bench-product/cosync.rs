@@ -1,9 +1,9 @@
 //! Runs `cosync share` and `cosync join`, as a user types them.
 
+use cs_tests::bench::Failure;
 use cs_tests::real::Setup;
 
 use crate::pair::{Pair, Site, System};
-use crate::rows::Failure;
 
 /// The binary of this workspace.
 pub(crate) struct Cosync;

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::Path;
 
 use cs_proto::api::{Access, Request};
+use cs_tests::bench::{Failure, Metric};
 use cs_tests::real::Setup;
 use serde_json::{Map, Value, json};
 
 use crate::cases::Bench;
 use crate::keepers::room;
-use crate::rows::{Failure, Metric};
 use crate::scale::settle;
 
 /// How many programs write at once.

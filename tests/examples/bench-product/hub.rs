@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use cs_proto::api::{Reply, Request};
+use cs_tests::bench::{Failure, Metric};
 use cs_tests::internet::{Internet, Kind};
 use cs_tests::real::{Node, Setup, until_every};
 
 use crate::cases::Bench;
-use crate::rows::{Failure, Metric};
 
 /// The number of devices behind each router.
 const LEAVES_OF_HOME: u64 = 10;

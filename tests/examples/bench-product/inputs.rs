@@ -4,12 +4,12 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use cs_tests::bench::Failure;
 use cs_tests::real::fill;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::cases::Bench;
-use crate::rows::Failure;
 
 #[derive(Clone, Copy)]
 pub(crate) enum Input {

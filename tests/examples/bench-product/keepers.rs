@@ -11,9 +11,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use cs_proto::api::{Access, Reply, Request};
+use cs_tests::bench::Failure;
 use cs_tests::real::{Node, Setup, until_every};
-
-use crate::rows::Failure;
 
 const SFTP_SERVER: &str = "/usr/lib/openssh/sftp-server";
 

@@ -11,7 +11,6 @@ mod hub;
 mod inputs;
 mod keepers;
 mod pair;
-mod rows;
 mod scale;
 mod sources;
 mod syncthing;
@@ -20,7 +19,7 @@ mod transfers;
 use std::process::ExitCode;
 
 use cases::{Bench, CASES};
-use rows::Failure;
+use cs_tests::bench::Failure;
 
 /// The command line.
 #[derive(Debug, Default)]

@@ -5,9 +5,8 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use cs_tests::bench::Failure;
 use cs_tests::real::{Usage, until_every, usage};
-
-use crate::rows::Failure;
 
 /// An edit that takes longer to arrive counts as lost.
 const EDIT_LIMIT: Duration = Duration::from_secs(120);

@@ -6,11 +6,11 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use cs_proto::api::{Access, Request, SpaceState};
+use cs_tests::bench::{Failure, Metric};
 use cs_tests::real::{Node, Setup, Usage, until_every};
 
 use crate::cases::Bench;
 use crate::keepers::{cpu, ended_children, room};
-use crate::rows::{Failure, Metric};
 
 const FILES_IN_A_DIRECTORY: u64 = 1_000;
 

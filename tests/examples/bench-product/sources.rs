@@ -4,10 +4,10 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use cs_proto::api::{Access, Request};
+use cs_tests::bench::{Failure, Metric};
 use cs_tests::real::{Node, Setup, fill, until_every};
 
 use crate::cases::Bench;
-use crate::rows::{Failure, Metric};
 
 /// The upload limit of the slow device. Alone, it would need two minutes for 256 MiB.
 const SLOW: &str = "2MB/s";

@@ -7,15 +7,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use cs_tests::bench::{Failure, Metric};
 use cs_tests::internet::{Internet, Line, Quality};
-use cs_tests::real::{compare, until_every};
+use cs_tests::real::{compare, traffic, until_every};
 
 use crate::cases::Bench;
 use crate::cosync::Cosync;
 use crate::inputs::{Input, files_below};
 use crate::keepers::{room, size};
 use crate::pair::{Pair, Site, System, connect, edit};
-use crate::rows::{Failure, Metric};
 
 /// A sync that takes longer counts as failed.
 const SYNC_LIMIT: Duration = Duration::from_secs(900);
@@ -220,9 +220,7 @@ impl Link {
 }
 
 fn median(runs: &[Run], of: fn(&Run) -> f64) -> f64 {
-    let mut numbers: Vec<f64> = runs.iter().map(of).collect();
-    numbers.sort_by(f64::total_cmp);
-    f64::midpoint(numbers[(numbers.len() - 1) / 2], numbers[numbers.len() / 2])
+    cs_tests::bench::median(runs.iter().map(of))
 }
 
 /// Syncs the directory `from` once, and moves it back afterwards.
@@ -231,7 +229,7 @@ fn transfer(system: &dyn System, sites: &[Site; 2], from: &Path, is_slow: bool) 
     let mut missing: Vec<PathBuf> = files_below(from)?.iter().map(|file| there.join(file)).collect();
     let pair = connect(system, sites)?;
     std::thread::sleep(REST);
-    let interface = if is_slow { "line:" } else { "wan:" };
+    let interface = if is_slow { "line" } else { "wan" };
     let (cpu_before, wire_before, begun) = (pair.cpu()?, wire_bytes(&pair, interface)?, Instant::now());
     fs::rename(from, &here)?;
     let (elapsed, edit) = std::thread::scope(|scope| {
@@ -268,9 +266,6 @@ fn transfer(system: &dyn System, sites: &[Site; 2], from: &Path, is_slow: bool) 
 
 /// Returns the bytes that the first device has received and sent on an interface.
 fn wire_bytes(pair: &Pair, interface: &str) -> Result<u64, Failure> {
-    let table = fs::read_to_string(format!("/proc/{}/net/dev", pair.pids[0]))?;
-    let row = table.lines().find_map(|line| line.trim_start().strip_prefix(interface));
-    let column = |at: usize| row?.split_whitespace().nth(at)?.parse::<u64>().ok();
-    let (received, sent) = column(0).zip(column(8)).ok_or_else(|| Failure::new("an interface is missing"))?;
-    Ok(received + sent)
+    let traffic = traffic(pair.pids[0], interface).ok_or_else(|| Failure::new("an interface is missing"))?;
+    Ok(traffic.received + traffic.sent)
 }

@@ -6,10 +6,11 @@ use serde_json::json;
 
 /// An error that ends the benchmark, as text.
 #[derive(Debug)]
-pub(crate) struct Failure(String);
+pub struct Failure(String);
 
 impl Failure {
-    pub(crate) fn new(what: impl Into<String>) -> Self {
+    /// Creates one from what failed.
+    pub fn new(what: impl Into<String>) -> Self {
         Self(what.into())
     }
 }
@@ -19,6 +20,8 @@ impl fmt::Display for Failure {
         f.write_str(&self.0)
     }
 }
+
+impl std::error::Error for Failure {}
 
 impl From<std::io::Error> for Failure {
     fn from(error: std::io::Error) -> Self {
@@ -34,20 +37,22 @@ impl From<cs_proto::api::Problem> for Failure {
 
 /// A measured number. Lower is better.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Metric {
-    pub(crate) row: &'static str,
-    pub(crate) metric: &'static str,
-    pub(crate) unit: &'static str,
+pub struct Metric<'a> {
+    /// The input, size or setting.
+    pub row: &'a str,
+    /// The measured property.
+    pub metric: &'a str,
+    /// The unit of all numbers of the row.
+    pub unit: &'a str,
     /// The number that it must not exceed.
-    pub(crate) goal: Option<f64>,
+    pub goal: Option<f64>,
 }
 
-impl Metric {
-    /// Prints the row as one line of JSON.
-    pub(crate) fn print(self, ours: f64, peer: Option<(&str, f64)>) {
+impl Metric<'_> {
+    /// Prints the row as one line of JSON. NaN is printed as null, and meets no goal.
+    pub fn print(self, ours: f64, peer: Option<(&str, f64)>) {
         let rounded = |value: f64| (value * 1000.0).round() / 1000.0;
         let row = json!({
-            "bench": "product",
             "row": self.row,
             "metric": self.metric,
             "unit": self.unit,
@@ -60,4 +65,12 @@ impl Metric {
         });
         println!("{row}");
     }
+}
+
+/// Returns the median; NaN if there are no numbers.
+pub fn median(numbers: impl IntoIterator<Item = f64>) -> f64 {
+    let mut numbers: Vec<f64> = numbers.into_iter().collect();
+    numbers.sort_by(f64::total_cmp);
+    let Some(last) = numbers.len().checked_sub(1) else { return f64::NAN };
+    f64::midpoint(numbers[last / 2], numbers[numbers.len() / 2])
 }
