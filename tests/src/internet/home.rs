@@ -239,6 +239,24 @@ impl Home {
             .nft(&format!("insert rule inet home pre iifname wan meta nfproto ipv4 dnat ip to {host}"));
     }
 
+    /// Forwards one TCP port of the router to the same port of a host.
+    pub fn forward(&self, port: u16, host: Ipv4Addr) {
+        let rule = format!("iifname wan meta nfproto ipv4 tcp dport {port} dnat ip to {host}");
+        self.router.nft(&format!("insert rule inet home pre {rule}"));
+    }
+
+    /// Limits what the home sends to this many bytes a second. A packet that would wait for more
+    /// than 100 ms is lost.
+    pub fn limit_upload(&self, rate: u64) {
+        self.router.tc(&format!("qdisc replace dev wan root tbf rate {rate}bps burst 64k latency 100ms\n"));
+    }
+
+    /// Returns the number of entries in the router's table of connections.
+    pub fn connections(&self) -> Option<u64> {
+        let count = self.router.enter(|| fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_count"));
+        count.ok()?.trim().parse().ok()
+    }
+
     /// Returns its router, for a test that runs a service there.
     pub fn router(&self) -> &Netns {
         &self.router

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use crate::real::until;
+use crate::real::{Traffic, traffic, until};
 
 /// Beginning of all names. The process ID follows.
 pub(crate) const PREFIX: &str = "csnet-";
@@ -61,6 +61,12 @@ impl Netns {
         })
     }
 
+    /// Returns the traffic of an interface so far. Uplinks are called `wan`, and the interface of a
+    /// host in a home `eth0`.
+    pub fn traffic(&self, interface: &str) -> Option<Traffic> {
+        self.enter(|| traffic("thread-self", interface))
+    }
+
     /// Lets it forward packets.
     pub(crate) fn forward(&self) {
         self.sysctl("ipv4/ip_forward", "1");
@@ -72,6 +78,11 @@ impl Netns {
     /// Runs lines of `ip -batch` in it.
     pub(crate) fn ip(&self, lines: &[String]) {
         pipe(Command::new("ip").args(["-n", &self.name, "-batch", "-"]), &lines.join("\n"));
+    }
+
+    /// Runs lines of `tc -batch` in it.
+    pub(crate) fn tc(&self, lines: &str) {
+        pipe(Command::new("tc").args(["-n", &self.name, "-batch", "-"]), lines);
     }
 
     /// Runs a script of `nft` in it.
