@@ -33,6 +33,11 @@ const BENCHES: &[Bench] = &[
         about: "real nodes on real folders, compared with Syncthing and restic if installed",
     },
     Bench {
+        name: "fleet",
+        home: Home::Tests,
+        about: "12 and 40 real devices behind routers, compared with Syncthing and libtorrent; needs root",
+    },
+    Bench {
         name: "line",
         home: Home::Tests,
         about: "a session compared with TCP, with delayed and lost packets; needs root",
