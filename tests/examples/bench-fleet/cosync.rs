@@ -43,12 +43,12 @@ impl Program for Cosync {
             let address = format!("{}:4040", host.v4()[0]);
             let mut options = vec!["--role", role, "--listen", &address];
             options.extend(contact.iter().flat_map(|contact| ["--bootstrap", contact]));
-            let node = Setup::within(host.netns().name(), network.dir().join(name)).with(&options).up()?;
+            let node = up(&Setup::within(host.netns().name(), network.dir().join(name)).with(&options))?;
             contact.get_or_insert(format!("{}@{address}", node.status()?.node));
             hubs.push((node, host));
         }
         let contact = contact.expect("there is a hub");
-        Ok(Box::new(Nodes { manager: devices.manager(), contact, running: BTreeMap::new(), hubs }))
+        Ok(Box::new(Nodes { manager: devices.inviter(), contact, running: BTreeMap::new(), hubs }))
     }
 }
 
@@ -88,7 +88,7 @@ impl Fleet for Nodes<'_> {
 
 impl Nodes<'_> {
     fn share(&self, setup: Setup) -> Result<Node, Failure> {
-        let node = setup.with(&["--bootstrap", &self.contact]).up()?;
+        let node = up(&setup.with(&["--bootstrap", &self.contact]))?;
         // Devices outside the office learn of the hubs from their invitations.
         let has_hub = || net(&node).is_ok_and(|net| net.hubs.iter().any(|hub| hub.connected));
         progress::wait(HUB_LIMIT, || (!has_hub()).then(|| "the manager has no hub".to_owned()))?;
@@ -97,7 +97,7 @@ impl Nodes<'_> {
     }
 
     fn join(&self, setup: &Setup, device: &Device<'_>) -> Result<Node, Failure> {
-        let node = setup.up()?;
+        let node = up(setup)?;
         let invite = Request::Invite { space: None, access: Access::Write, expires_s: 3600, history: None };
         let Reply::Invited(invited) = self.running[&self.manager.number].ask(&invite)? else {
             return Err(Failure::new("the manager made no invitation"));
@@ -105,6 +105,10 @@ impl Nodes<'_> {
         node.join(&invited.invitation, &device.folder)?;
         Ok(node)
     }
+}
+
+fn up(setup: &Setup) -> Result<Node, Failure> {
+    setup.up().map_err(|output| Failure::new(format!("a node did not start. {output}")))
 }
 
 fn net(node: &Node) -> Result<Net, Failure> {

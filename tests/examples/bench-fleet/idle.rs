@@ -33,7 +33,7 @@ pub(crate) fn stop_three_quarters<'a>(
         fleet.stop(member)?;
     }
     // Devices that have lost each other would be quiet too.
-    fs::write(devices.manager().folder.join("edit.txt"), "edit")?;
+    fs::write(devices.inviter().folder.join("edit.txt"), "edit")?;
     left.iter().try_for_each(|member| member.wait_for("edit.txt"))?;
     Ok(left)
 }

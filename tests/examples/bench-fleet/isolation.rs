@@ -4,6 +4,7 @@
 //! all networks and files. So nothing is left, even after SIGKILL.
 
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::process::{Command, ExitCode, Stdio};
 
 use cs_tests::bench::Failure;
@@ -23,6 +24,9 @@ pub(crate) fn is_inside() -> bool {
 
 /// Runs this program again inside, and returns its exit code.
 pub(crate) fn restart_inside() -> Result<ExitCode, Failure> {
+    if std::fs::metadata("/proc/self")?.uid() != 0 {
+        return Err(Failure::new(NEEDS));
+    }
     // Builds the binary here, where cargo has a network.
     let binary = cs_tests::real::cosync();
     eprintln!("{}", binary.display());

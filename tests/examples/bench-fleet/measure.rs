@@ -34,7 +34,7 @@ pub(crate) fn run(program: &dyn Program, plan: &Plan, size: usize) -> Figures {
 fn measure(program: &dyn Program, time: Duration, size: usize, figures: &mut Figures) -> Result<(), Failure> {
     let network = Network::new(size)?;
     let devices = &network.devices()?;
-    fs::write(devices.manager().folder.join(FIRST_FILE), "hello")?;
+    fs::write(devices.inviter().folder.join(FIRST_FILE), "hello")?;
     let mut fleet = program.fleet(&network, devices)?;
     let (early, late) = devices.all.split_at(devices.laptop().number + 1);
     start(&mut *fleet, early)?;
@@ -87,7 +87,7 @@ fn check_running(fleet: &dyn Fleet) -> Result<(), Failure> {
 
 /// Returns the most entries that the office's router has in the next seconds.
 fn most_connections(devices: &Devices<'_>) -> Result<u64, Failure> {
-    let (office, mut most) = (devices.manager().site, None);
+    let (office, mut most) = (devices.inviter().site, None);
     progress::pass(ROUTER_TIME, "watching the office's router", || most = most.max(office.connections()));
     most.ok_or_else(|| Failure::new("the router's table of connections cannot be read"))
 }
@@ -95,7 +95,7 @@ fn most_connections(devices: &Devices<'_>) -> Result<u64, Failure> {
 fn count_sessions(fleet: &dyn Fleet, devices: &Devices<'_>, figures: &mut Figures) -> Result<(), Failure> {
     let count = |device| fleet.sessions(device).map(|sessions| sessions as f64);
     let members = devices.members().iter().map(count).collect::<Result<Vec<_>, _>>()?;
-    figures.set(Row::Sessions, count(devices.manager())?);
+    figures.set(Row::Sessions, count(devices.inviter())?);
     figures.most_sessions = members.iter().copied().reduce(f64::max);
     figures.median_sessions = Some(median(members));
     Ok(())

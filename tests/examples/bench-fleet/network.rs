@@ -70,8 +70,8 @@ pub(crate) struct Devices<'a> {
 }
 
 impl<'a> Devices<'a> {
-    /// Returns the device in the office that shares the folder and invites all others.
-    pub(crate) fn manager(&self) -> &Device<'a> {
+    /// Returns the manager: the device in the office that shares the folder and invites all others.
+    pub(crate) fn inviter(&self) -> &Device<'a> {
         &self.all[0]
     }
 

@@ -24,7 +24,7 @@ const UPLOAD_S: f64 = SIZE as f64 / RATE as f64;
 
 /// Sets the rows `copies`, `time` and `office`.
 pub(crate) fn measure(devices: &Devices<'_>, figures: &mut Figures) -> Result<(), Failure> {
-    let (author, office) = (devices.author(), devices.manager().site);
+    let (author, office) = (devices.author(), devices.inviter().site);
     // The author's own interface would also count the packets that its router drops.
     let read = || Ok::<_, Failure>([uplink(author.site)?.sent, uplink(office)?.received]);
     author.site.limit_upload(RATE);
