@@ -28,13 +28,14 @@ fn members_that_stay_away_are_rarely_searched_for_and_sync_at_once_when_they_are
 
 /// NODE-116.
 #[test]
-fn many_absent_members_cost_one_dial_a_minute_and_a_long_partition_still_heals() {
+fn many_absent_members_cost_one_knock_a_minute_and_a_long_partition_still_heals() {
     let (mut world, _) = world_of(2, &[Access::Write; 8]);
     world.partition(|node| node < 2);
     world.run_for(60 * MINUTE).unwrap();
-    let before = world.dials(1);
+    let before = [world.dials(1), world.requests(1)];
     world.run_for(10 * MINUTE).unwrap();
-    assert!((9..=11).contains(&(world.dials(1) - before)), "{}", world.dials(1) - before);
+    let [dials, requests] = [world.dials(1) - before[0], world.requests(1) - before[1]];
+    assert!(dials <= 1 && (9..=30).contains(&requests), "{dials} dials, {requests} requests");
 
     put(&mut world, 1, "note", b"written meanwhile");
     world.heal();

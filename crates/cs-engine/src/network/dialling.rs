@@ -28,6 +28,10 @@ pub(super) struct Known {
     /// The hubs that its record names.
     pub(super) hubs: Vec<Contact>,
     pub(super) dialling: bool,
+    /// The address of its last session.
+    pub(super) last_addr: Option<SocketAddr>,
+    /// Whether a knock has had no answer yet.
+    pub(super) is_knocked: bool,
     pub(super) attempts: Attempts,
     pub(super) lookup: bool,
     /// When the DHT is searched again while the peer is being dialled. The search is repeated
@@ -129,24 +133,42 @@ impl Discovery {
         let (absent, due): (Vec<NodeId>, Vec<NodeId>) = due.partition(self.rationed());
         let next = absent
             .into_iter()
-            .filter(|_| self.budget_at <= cx.now)
+            .filter(|_| self.budget.attempt_at <= cx.now)
             .min_by_key(|peer| self.known[peer].attempts.turn());
-        if let Some(peer) = next {
-            self.budget_at = cx.now + self.known[&peer].attempts.cost();
+        due.into_iter().for_each(|peer| self.attempt(cx, peer));
+        let Some(peer) = next else { return };
+        let known = self.known.entry(peer).or_default();
+        if self.budget.spend(cx.now, &known.attempts) {
+            return self.attempt(cx, peer);
         }
-        for peer in due.into_iter().chain(next) {
-            let of_hub = self.hubs.known().iter().find(|hub| hub.id == peer).map(|hub| hub.addrs.clone());
-            let known = self.known.entry(peer).or_default();
-            known.attempts.begin(cx.now);
-            let mut addrs = known.addrs.clone();
-            addrs.extend(of_hub.into_iter().flatten().filter(|addr| !known.addrs.contains(addr)));
-            if !addrs.is_empty() {
-                self.dial(cx, peer, addrs);
-            }
-            // The DHT is searched at the same time, since it takes a while to notice that a known
-            // address is out of date.
-            self.look_again(cx, peer);
+        known.attempts.begin(cx.now);
+        known.is_knocked = true;
+        if let Some(addr) = known.last_addr.or(known.addrs.first().copied()) {
+            self.knock(cx, peer, addr);
         }
+    }
+
+    /// Dials a peer that has answered a knock.
+    pub(super) fn answered(&mut self, cx: &mut Context, peer: NodeId) {
+        let was_knocked =
+            self.known.get_mut(&peer).is_some_and(|known| std::mem::take(&mut known.is_knocked));
+        if was_knocked && !self.connected.contains(&peer) {
+            self.attempt(cx, peer);
+        }
+    }
+
+    /// Dials a peer, and searches the DHT at the same time: it takes a while to notice that a known
+    /// address is out of date.
+    fn attempt(&mut self, cx: &mut Context, peer: NodeId) {
+        let of_hub = self.hubs.known().iter().find(|hub| hub.id == peer).map(|hub| hub.addrs.clone());
+        let known = self.known.entry(peer).or_default();
+        known.attempts.begin(cx.now);
+        let mut addrs = known.addrs.clone();
+        addrs.extend(of_hub.into_iter().flatten().filter(|addr| !known.addrs.contains(addr)));
+        if !addrs.is_empty() {
+            self.dial(cx, peer, addrs);
+        }
+        self.look_again(cx, peer);
     }
 
     /// Returns when the next dial or search is due.
@@ -156,7 +178,7 @@ impl Discovery {
             Some(known) if known.lookup => Duration::MAX,
             Some(known) if known.dialling && has_dht => known.look_at,
             Some(known) if known.dialling => Duration::MAX,
-            Some(known) if is_rationed(&peer) => known.attempts.due_at().max(self.budget_at),
+            Some(known) if is_rationed(&peer) => known.attempts.due_at().max(self.budget.attempt_at),
             Some(known) => known.attempts.due_at(),
             None => Duration::ZERO,
         });

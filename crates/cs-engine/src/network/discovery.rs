@@ -25,7 +25,7 @@ use crate::network::dht::Asked;
 use crate::network::dialling::Known;
 use crate::network::hubs::{self, Hubs};
 use crate::network::public_hubs::PublicHubs;
-use crate::network::redialling::Attempts;
+use crate::network::redialling::{Attempts, Budget};
 
 const NETWORK: &[u8] = b"dht/network";
 
@@ -113,8 +113,7 @@ pub(crate) struct Discovery {
     save_at: Duration,
     /// Whether all absent peers are about to be dialled again. The node takes this flag.
     pub(crate) is_back: bool,
-    /// The earliest time at which an absent peer is dialled.
-    pub(super) budget_at: Duration,
+    pub(super) budget: Budget,
 }
 
 impl Discovery {
@@ -175,7 +174,7 @@ impl Discovery {
             codes_at: None,
             renewals: BTreeMap::new(),
             save_at: cx.now + SAVE_INTERVAL,
-            budget_at: cx.now,
+            budget: Budget::default(),
             is_back: false,
         };
         if !discovery.hubs.relays(cx.me).is_empty() {
@@ -243,6 +242,11 @@ impl Discovery {
     /// Notes that a peer has announced itself in the local network.
     pub(crate) fn heard_of(&mut self, peer: &NodeId) {
         self.lan.extend(Some(*peer).filter(|_| self.lan.len() < MAX_LAN));
+        self.returned(peer);
+    }
+
+    /// Ends the wait for a peer that is known to run again.
+    pub(crate) fn returned(&mut self, peer: &NodeId) {
         if let Some(known) = self.known.get_mut(peer).filter(|known| known.attempts.is_absent()) {
             known.attempts = Attempts::default();
         }
@@ -389,7 +393,8 @@ impl Discovery {
         let known = self.known.entry(peer).or_default();
         // An absent peer that has not dialled first was cut off from this node, and others may have been too.
         let was_cut_off = known.dialling && known.attempts.is_absent();
-        (known.dialling, known.attempts, known.look_wait) = Default::default();
+        (known.dialling, known.is_knocked, known.attempts, known.look_wait) = Default::default();
+        known.last_addr = Some(addr);
         if let Some((since, _)) = known.lost.take().filter(|(_, lost)| !lost.contains(&addr)) {
             cx.troubles.begin(since, Trouble::Address, Of::Peer(peer));
             cx.healed(Trouble::Address, Of::Peer(peer));

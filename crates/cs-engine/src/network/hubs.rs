@@ -192,8 +192,8 @@ impl Hubs {
         self.known.iter().any(|known| known.id == *id)
     }
 
-    /// Returns the public hubs that answer.
-    pub(crate) fn public(&self) -> BTreeSet<NodeId> {
+    /// Returns the public hubs that answer, the nearest first.
+    pub(crate) fn answering(&self) -> Vec<NodeId> {
         self.answering.iter().map(|hub| hub.id).collect()
     }
 

@@ -25,7 +25,7 @@ use cs_dht::Contact;
 use cs_identity::NodeId;
 use cs_proto::api::NetCount;
 use cs_proto::build;
-use cs_shard::wire::{Attach, RolesMessage};
+use cs_shard::wire::{Attach, MAX_HINTS, RolesMessage};
 use cs_shard::{
     Limits, Metric, Quantiles, Role, Roles, RolesConfig, RolesEvent, RolesInput, RolesOutput, Subnet,
     Summary, Tree, TreeInput, TreeOutput, Zone,
@@ -194,14 +194,16 @@ pub(crate) fn is_for_hubs(request: &[u8]) -> bool {
     matches!(request.first(), Some(&(ROLES | TREE)))
 }
 
-/// Returns the most bytes that a hub answers to a request. The regular probes ask for no names of hubs.
+/// Returns the most bytes that a hub answers to a request, which must be padded to that length.
 pub(super) fn longest_answer(request: &[u8]) -> usize {
-    /// A reply without names, and the two bytes before it.
-    const REPLY: usize = 96;
+    /// The most bytes of a reply with the two bytes before it, and of each hub that it names.
+    const REPLY: (usize, usize) = (96, 42);
     match RolesMessage::from_bytes(messages(request).1) {
-        Ok(RolesMessage::Probe(probe)) if !probe.wants_hubs && probe.level == 0 => {
-            REPLY + if probe.attach == Attach::Home { usize::from(u8::MAX) } else { 0 }
+        Ok(RolesMessage::Probe(probe)) if probe.level == 0 => {
+            let of_tree = if probe.attach == Attach::Home { usize::from(u8::MAX) } else { 0 };
+            of_tree + REPLY.0 + if probe.wants_hubs { MAX_HINTS * REPLY.1 } else { 0 }
         }
+        _ if request == [ROLES] => 1,
         _ => cs_transport::wire::MAX_RPC,
     }
 }
@@ -237,6 +239,7 @@ impl Discovery {
 
     /// Handles an answer. Old hubs answer that they do not know the request.
     pub(crate) fn on_hub_answer(&mut self, cx: &mut Context, from: NodeId, bytes: &[u8]) {
+        self.answered(cx, from);
         self.take_from_hub(cx, from, Subnet::default(), bytes);
         self.pump_hubs(cx, None);
     }
@@ -393,6 +396,11 @@ impl Discovery {
         }
     }
 
+    /// Sends a datagram without a message, which every node answers.
+    pub(super) fn knock(&mut self, cx: &mut Context, to: NodeId, addr: SocketAddr) {
+        self.tell_hub(cx, to, addr, vec![ROLES]);
+    }
+
     fn tell_hub(&mut self, cx: &mut Context, to: NodeId, addr: SocketAddr, bytes: Vec<u8>) {
         self.public.requests += 1;
         cx.outbox.rpc(OURS | self.public.requests, to, addr, bytes);
@@ -407,6 +415,11 @@ impl Discovery {
         let mut attached: Vec<(Option<Duration>, NodeId)> =
             self.public.roles.attached().map(|(id, round_trip)| (round_trip, id)).collect();
         attached.sort_unstable();
+        // Round trips vary, and each new order would move this node's addresses to other relays.
+        let (before, ids) = (self.hubs.answering(), BTreeSet::from_iter(attached.iter().map(|(_, id)| *id)));
+        if ids == before.iter().copied().collect() {
+            attached.sort_by_key(|(_, id)| before.iter().position(|it| it == id));
+        }
         let contact = |(_, id): (_, NodeId)| Contact { id, addrs: self.addrs_of(&id) };
         let attached: Vec<Contact> = attached.into_iter().map(contact).collect();
         let before = self.connected_homes();

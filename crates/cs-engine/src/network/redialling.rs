@@ -1,21 +1,46 @@
 //! Decides when a peer that does not answer is dialled again (NODE-116).
 //!
-//! Each peer gets three attempts within a minute. Then it is *absent*. All absent peers share one
-//! budget: a dial every 20 s while some have left recently, and later one a minute. So many absent
-//! devices cost no more than one. A device that returns dials the others itself.
+//! Each peer gets three attempts within a minute. Then it is *absent*. A device that returns dials the
+//! others itself, so further attempts only serve to end a cut that neither side has noticed. All absent
+//! peers share one [`Budget`], and many cost no more than one. Most attempts are *knocks*: one small
+//! request to the last address. A dial, with its search and its hole punching, costs thirty times as much.
 
 use std::time::Duration;
 
 /// The first and the longest wait between two dials of a peer. It grows fourfold with each.
 const WAIT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(4 * 3600));
 
-/// The shortest time between two dials of an absent peer.
+/// The shortest time between two attempts for an absent peer.
 const ABSENT: Duration = Duration::from_secs(60);
 
 /// A peer has left recently while its wait is shorter than this.
 const RECENT_WAIT: Duration = Duration::from_secs(3600);
-/// How long other absent peers wait after the dial of a peer that has left recently.
-const RECENT_COST: Duration = Duration::from_secs(20);
+
+/// How long all absent peers wait after an attempt for one that has left recently, and for another.
+const AFTER_ATTEMPT: [Duration; 2] = [Duration::from_secs(20), ABSENT];
+/// The same for the next attempt that is a dial.
+const AFTER_DIAL: [Duration; 2] = [Duration::from_secs(10 * 60), Duration::from_secs(3600)];
+
+/// When the next attempt for an absent peer may be made.
+#[derive(Debug, Default)]
+pub(super) struct Budget {
+    pub(super) attempt_at: Duration,
+    /// `None` until a peer is absent.
+    dial_at: Option<Duration>,
+}
+
+impl Budget {
+    /// Pays for an attempt. Returns whether it may be a dial.
+    pub(super) fn spend(&mut self, now: Duration, attempts: &Attempts) -> bool {
+        let age = usize::from(attempts.wait >= RECENT_WAIT);
+        self.attempt_at = now + AFTER_ATTEMPT[age];
+        let may_dial = self.dial_at.is_some_and(|at| at <= now);
+        if may_dial || self.dial_at.is_none() {
+            self.dial_at = Some(now + AFTER_DIAL[age]);
+        }
+        may_dial
+    }
+}
 
 /// The attempts to reach one peer.
 #[derive(Debug, Default)]
@@ -51,10 +76,5 @@ impl Attempts {
     /// Returns a time by which absent peers take turns. Those that have left recently come more often.
     pub(super) fn turn(&self) -> Duration {
         self.last_at + self.wait
-    }
-
-    /// Returns how long other absent peers wait after this one was dialled.
-    pub(super) fn cost(&self) -> Duration {
-        if self.wait < RECENT_WAIT { RECENT_COST } else { ABSENT }
     }
 }

@@ -56,8 +56,8 @@ impl Node {
         if self.serving.is_due(now) {
             self.mind_role();
         }
-        let (serving, public) =
-            (self.serving.hubs(self.cx.me, &self.discovery), self.discovery.hubs.public());
+        let serving = self.serving.hubs(self.cx.me, &self.discovery);
+        let public = BTreeSet::from_iter(self.discovery.hubs.answering());
         let around = Surroundings { serving: &serving, public: &public, lan: &self.discovery.lan };
         for space in self.spaces.values_mut() {
             let parent = space.neighbours.hierarchy.parent;
@@ -70,6 +70,8 @@ impl Node {
                 self.health_totals.place_soon(now);
             }
         }
+        let returned = self.spaces.values_mut().flat_map(|space| space.census.roster.returned.drain(..));
+        returned.for_each(|device| self.discovery.returned(&device));
         let largest = self.spaces.values().map(|space| &space.neighbours).max_by_key(|it| it.devices.len());
         let share = largest.filter(|it| it.is_large()).map(|it| it.hierarchy.hubs().collect());
         self.discovery.set_share(&mut self.cx, share);

@@ -17,7 +17,7 @@ use futures::StreamExt;
 use futures::future::{join, join_all};
 use futures::stream::FuturesUnordered;
 use noq::{FourTuple, PathError, PathStatus};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::addresses::{canonical, mapped, reachable};
 use super::connection::Link;
@@ -114,11 +114,12 @@ pub(crate) async fn answer(
 /// forwarded signals before.
 pub(crate) async fn renew_on_demand(shared: &Arc<Shared>, link: &Arc<Link>) {
     let (mut wait, mut was_worth) = (RENEW_FIRST, false);
+    let mut due = Instant::now() + drawn(wait);
     loop {
         let (is_dialler, is_relayed) = (link.dialled, link.ways.is_relayed());
         tokio::select! {
             () = link.renew.notified() => wait = RENEW_FIRST,
-            () = sleep(drawn(wait)), if is_dialler && is_relayed => wait = (wait * 2).min(RENEW_MOST),
+            () = sleep_until(due), if is_dialler && is_relayed => wait = (wait * 2).min(RENEW_MOST),
             () = until_worth(link), if !was_worth && is_relayed => (wait, was_worth) = (RENEW_FIRST, true),
             _ = link.connection.closed() => return,
             // The kind of path may have changed.
@@ -129,6 +130,7 @@ pub(crate) async fn renew_on_demand(shared: &Arc<Shared>, link: &Arc<Link>) {
             () = Box::pin(renew(shared, link)) => {}
             _ = link.connection.closed() => return,
         }
+        due = Instant::now() + drawn(wait);
     }
 }
 

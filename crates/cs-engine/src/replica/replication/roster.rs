@@ -43,6 +43,8 @@ pub(crate) struct Roster {
     away: BTreeMap<NodeId, (Summary, u64)>,
     /// The hubs, and for a missing one the time at which it stops to count.
     hubs: BTreeMap<NodeId, Option<Duration>>,
+    /// The devices that have begun to run. The node takes them, to end its waits for them.
+    pub(crate) returned: Vec<NodeId>,
     keep_at: Option<Duration>,
 }
 
@@ -82,6 +84,7 @@ impl Roster {
         if self.running != all.states {
             self.keep_at.get_or_insert(cx.now + KEEP_AFTER);
         }
+        self.returned.extend(all.states.keys().filter(|device| !self.running.contains_key(device)));
         for (device, state) in std::mem::replace(&mut self.running, all.states) {
             if !self.is_running(&device) {
                 self.away.entry(device).or_insert((state, cx.unix_ms()));
