@@ -310,6 +310,9 @@ impl Monitor<'_> {
             let status = if number == path { PathStatus::Available } else { PathStatus::Backup };
             // An error means that there is no multipath, and so only one path.
             let _ = watched.path.set_status(status);
+            // Keep-alives and their answers may take other paths, so the one in use can seem idle.
+            let _ =
+                watched.path.set_max_idle_timeout((number != path).then_some(self.shared.policy.lifetime));
         }
         if self.link.ways.lock().in_use.replace(path) == Some(path) {
             return;

@@ -36,7 +36,8 @@ const REDIAL_AFTER: Duration = Duration::from_secs(1);
 pub(crate) struct Policy {
     idle_limit: Mutex<Option<Duration>>,
     keep_alive: Duration,
-    lifetime: Duration,
+    /// How long a session may be silent.
+    pub(crate) lifetime: Duration,
 }
 
 impl Policy {
