@@ -322,8 +322,9 @@ fn nothing_of_a_commit_is_applied_until_all_its_content_is_here() {
     world.kill(0);
     Device(&mut world, 0).commit(2);
     world.start_after(0, SECOND);
+    let before = world.received(1);
     world.run_for(60 * SECOND).unwrap();
-    assert_eq!(world.spaces(1)[0].connected, 1);
+    assert!(world.received(1) > before + 1000, "each session lasts until that chunk is sent");
     let device = Device(&mut world, 1);
     assert_eq!((device.reachable("p/.git/refs"), device.text("p/file2")), ([1].into(), None));
     world.tamper(0, Some);
@@ -359,13 +360,13 @@ fn a_working_file_that_never_pauses_does_not_hold_up_a_commit() {
 #[test]
 fn a_member_that_one_device_ignores_does_not_hold_up_the_others() {
     let mut world = devices(13, &[Access::Write]);
-    Device(&mut world, 1).put(".cosyncignore", "/.cosyncignore\nindex\n");
+    Device(&mut world, 1).put(".cosyncignore", "/.cosyncignore\nindex\nfile2\n");
     world.run_for(5 * SECOND).unwrap();
     Device(&mut world, 0).commit(2);
     world.run_for(10 * SECOND).unwrap();
     let device = Device(&mut world, 1);
-    assert_eq!(device.text(INDEX), Some(format!("{:040} fresh", 1)));
-    assert_eq!(device.reachable("p/.git/refs"), [1, 2].into());
+    assert_eq!(device.text(INDEX), Some(format!("{:040} fresh", 2)), "no pattern cuts a git directory");
+    assert_eq!((device.reachable("p/.git/refs"), device.text("p/file2")), ([1, 2].into(), None));
 }
 
 #[test]
