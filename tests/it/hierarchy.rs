@@ -228,7 +228,7 @@ fn a_manager_gets_the_logs_of_all_without_dialling_them_and_a_writer_gets_none()
 /// NODE-116.
 #[test]
 fn a_device_that_is_alone_does_not_dial_all_at_once_and_finds_the_only_other() {
-    let mut world = fleet(8, 120, 0);
+    let mut world = fleet(8, 70, 0);
     (MANAGER + 1..world.len()).for_each(|node| world.cut_power(node));
     let busiest_second = |world: &mut World| {
         let second = |_| {

@@ -9,7 +9,7 @@
 //! once a day, while no file is being transferred, and compares their round trips. So at most two
 //! devices choose the same neighbour on that ring.
 //!
-//! Devices that were skipped because they did not answer are still dialled, so that parts of the
+//! Some devices that were skipped because they did not answer are still dialled, so that parts of the
 //! space that were cut off join again. Keepers and the other devices of the same person are dialled
 //! too. All other devices are *distant*: they are not dialled. A distant device that has
 //! content which no neighbour has is found by `files::search`.
@@ -36,6 +36,10 @@ const RINGS: u8 = 3;
 
 /// The most devices that a search adds in one step. So a device that is alone does not dial all at once.
 const STRIDE: usize = 4;
+
+/// Of the devices that a search has tried, it goes on dialling the first ones and the latest ones.
+const KEPT: usize = 8;
+const LATEST: usize = 6 * STRIDE;
 
 /// The time until the first trial, and between two trials.
 const FIRST_TRIAL_AFTER: Duration = Duration::from_secs(15 * 60);
@@ -72,16 +76,16 @@ pub(crate) struct Neighbours {
 #[derive(Debug, Default)]
 pub(super) struct Search {
     pub(super) order: Vec<NodeId>,
-    /// How many devices at the start of `order` are dialled.
+    /// How many devices at the start of `order` were tried.
     reach: usize,
     has_found: bool,
 }
 
 impl Search {
-    /// Returns the first dialled device that is connected. If there is none, dials up to
+    /// Returns the first tried device that is connected. If there is none, dials up to
     /// [`STRIDE`] more.
     fn step(&mut self, is_connected: impl Fn(&NodeId) -> bool) -> Option<NodeId> {
-        let found = self.dialled().position(is_connected);
+        let found = self.order.iter().take(self.reach).position(is_connected);
         let further = self.reach + self.reach.clamp(1, STRIDE);
         self.reach = found.map_or(further.min(self.order.len()), |at| at + 1);
         self.has_found = found.is_some();
@@ -105,7 +109,8 @@ impl Search {
     }
 
     pub(super) fn dialled(&self) -> impl Iterator<Item = &NodeId> {
-        self.order.iter().take(self.reach)
+        let tried = self.order.iter().take(self.reach).enumerate();
+        tried.filter(|(at, _)| *at < KEPT || at + LATEST >= self.reach).map(|(_, id)| id)
     }
 }
 
