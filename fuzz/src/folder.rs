@@ -1,7 +1,7 @@
 //! The files of cs-folder that users and crashes can change: ignore rules, the list and the packs
 //! of old versions, and the refs and index of a git repository. Also the versions that peers send.
 
-use cs_folder::ignore::{LOCAL_IGNORE_FILE, Patterns, git_index_paths, take_over_stignore};
+use cs_folder::ignore::{LOCAL_IGNORE_FILE, Patterns, read_git_index, take_over_stignore};
 use cs_folder::{
     ChunkKey, ChunkList, ChunkRef, Content, FileVersion, Folder, Index, MemVfs, Options, RelPath, Retention,
     Scope, Version, Vfs, count_old_files, is_pack, packed_refs, version_of_document,
@@ -23,7 +23,7 @@ pub(crate) const TARGETS: &[Target] = &[
 /// Reads the index of a repository, whole or not at all.
 pub fn git_index(bytes: &[u8]) -> bool {
     let mut paths = 0;
-    let is_read = git_index_paths(bytes, &mut |path| paths += path.len()).is_some();
+    let is_read = read_git_index(bytes, &mut |path, _| paths += path.len()).is_some();
     assert!(paths <= if is_read { 16 * bytes.len() } else { 0 });
     is_read
 }

@@ -8,8 +8,9 @@ use cs_folder::{Kind, MemVfs, Rename, Vfs};
 use cs_proto::api::{Access, Reply, Request, SpaceState};
 use cs_proto::wire::Message;
 use cs_tests::sim::{Chance, Weather, World};
+use sha1::{Digest, Sha1};
 
-use crate::stories::{conflicts, file, join_all, path, put, world_of};
+use crate::stories::{conflicts, file, invite, join, join_all, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(300);
@@ -33,18 +34,49 @@ impl Device<'_> {
         self.0.edit(self.1, "/d", &[name], |vfs| vfs.remove_all(&path(name)));
     }
 
-    /// Commits a new file. The object of a commit names its parent.
+    /// Commits a new file, and all others but those whose names end in `.new`. The object of a commit names its parent.
     fn commit(&mut self, number: u64) {
         let (id, parent) = (format!("{number:040}"), self.text(MAIN).unwrap_or_default());
         self.put(&format!("p/file{number}"), &format!("of commit {number}"));
         self.put(&format!("p/.git/objects/{id}"), &format!("{parent} {number}"));
-        self.put(INDEX, &format!("{id} fresh"));
+        self.write_index(&format!("{id} fresh"));
         self.put(MAIN, &format!("{id}\n"));
     }
 
+    /// Writes an index of version 2 as after a commit. `note` goes into an extension of its own.
+    fn write_index(&mut self, note: &str) {
+        let (mut entries, mut count, mut dirs) = (Vec::new(), 0_u32, vec!["p".to_owned()]);
+        while let Some(dir) = dirs.pop() {
+            for (name, stat) in self.0.directory(self.1, "/d").unwrap().list(Some(&path(&dir))).unwrap() {
+                let name = format!("{dir}/{}", String::from_utf8(name).unwrap());
+                if stat.kind == Kind::Dir {
+                    dirs.extend((name != "p/.git").then_some(name));
+                } else if !name.ends_with(".new") {
+                    let (bytes, inner) = (file(self.0, self.1, &name).unwrap(), &name.as_bytes()[2..]);
+                    let object =
+                        Sha1::digest([format!("blob {}\0", bytes.len()).as_bytes(), &bytes].concat());
+                    let entry = [&[0; 40], &object[..], &(inner.len() as u16).to_be_bytes(), inner].concat();
+                    entries.extend([&entry[..], &[0; 8][entry.len() % 8..]].concat());
+                    count += 1;
+                }
+            }
+        }
+        let tail =
+            [&b"TREE\0\0\0\x02\x001NOTE"[..], &(note.len() as u32).to_be_bytes(), note.as_bytes()].concat();
+        let index = [&b"DIRC\0\0\0\x02"[..], &count.to_be_bytes(), &entries, &tail, &[b' '; 20]].concat();
+        put(self.0, self.1, INDEX, &index);
+    }
+
+    /// Returns the note of the index.
+    fn index(&self) -> Option<String> {
+        Some(self.text(INDEX)?.rsplit_once("NOTE")?.1[4..].to_owned())
+    }
+
     fn refresh_index(&mut self, number: u64) {
-        let staged = self.text(INDEX).unwrap();
-        self.put(INDEX, &format!("{}{number:05}", &staged[..staged.len() - 5]));
+        let mut index = file(self.0, self.1, INDEX).unwrap();
+        let end = index.len() - 20;
+        index[end - 5..end].copy_from_slice(format!("{number:05}").as_bytes());
+        put(self.0, self.1, INDEX, &index);
     }
 
     /// Returns the commits that the refs below a directory reach. Panics if an object is missing.
@@ -167,6 +199,98 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
 }
 
 #[test]
+fn a_decision_removes_nothing_that_was_not_committed() {
+    for (seed, decider, keep) in [(41, 0, "mine"), (42, 1, "theirs")] {
+        let mut world = devices(seed, &[Access::Write]);
+        let work = |number| {
+            move |device: &mut Device<'_>| {
+                device.put(&format!("p/data{number}/run.new"), "results");
+                device.commit(number);
+                device.put(
+                    "p/text",
+                    if number == 2 { "ONE\n\ntwo\n\nthree\n" } else { "one\n\ntwo\n\nTHREE\n" },
+                );
+                if number == 3 {
+                    device.put("p/file1", "edited, and not committed");
+                }
+            }
+        };
+        apart(&mut world, work(2), work(3));
+        Device(&mut world, decider).resolve("p/.git", keep).unwrap();
+        world.run_for(60 * SECOND).unwrap();
+        for node in 0..2 {
+            let mut device = Device(&mut world, node);
+            assert_eq!(
+                (device.reachable("p/.git/refs/heads"), device.text("p/file3")),
+                ([1, 2].into(), None)
+            );
+            assert_eq!(device.text("p/file1").as_deref(), Some("edited, and not committed"));
+            assert!(device.text("p/data2/run.new").is_some() && device.text("p/data3/run.new").is_some());
+            let listed = device.0.directory(node, "/d").unwrap().list(Some(&path("p"))).unwrap();
+            let names = listed.into_iter().map(|(name, _)| format!("p/{}", String::from_utf8(name).unwrap()));
+            let texts: BTreeSet<_> =
+                names.filter(|it| it.starts_with("p/text")).filter_map(|it| device.text(&it)).collect();
+            assert_eq!(Vec::from_iter(texts), ["ONE\n\ntwo\n\nthree", "one\n\ntwo\n\nTHREE"]);
+            assert_eq!(device.conflicts(), [""; 0]);
+        }
+    }
+}
+
+#[test]
+fn a_commit_does_not_exempt_untracked_files_from_the_guard() {
+    let mut world = devices(43, &[Access::Write]);
+    (0..40).for_each(|n| Device(&mut world, 0).put(&format!("p/photos/{n}.new"), &format!("photo {n}")));
+    converge(&mut world);
+    world.run_for(60 * SECOND).unwrap();
+    world.kill(0);
+    Device(&mut world, 0).remove("p/photos");
+    for number in [2, 3] {
+        Device(&mut world, 0).commit(number);
+        world.start_after(0, SECOND);
+        world.run_for(60 * SECOND).unwrap();
+        assert!(world.spaces(1)[0].held_deletions >= 40);
+        let device = Device(&mut world, 1);
+        assert!(device.text("p/photos/7.new").is_some() && device.reachable("p/.git/refs").contains(&number));
+        world.kill(1);
+        world.start_after(1, SECOND);
+    }
+}
+
+#[test]
+fn a_conflict_holds_only_the_files_of_its_sides_also_for_a_device_that_joins() {
+    let mut world = devices(44, &[Access::Write]);
+    apart(&mut world, |it| it.commit(2), |it| it.commit(3));
+    Device(&mut world, 0).put("p/later", "written during the conflict");
+    let newcomer = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    let invited = invite(&mut world, 0, Access::Write);
+    world.ask(newcomer, join(invited.invitation)).unwrap().unwrap();
+    world.run_for(30 * SECOND).unwrap();
+    for node in [1, newcomer] {
+        let device = Device(&mut world, node);
+        assert_eq!(
+            ["p/later", "p/file1", "p/file2"].map(|it| device.text(it).is_some()),
+            [true, true, false]
+        );
+    }
+}
+
+#[test]
+fn a_submodule_does_not_change_while_git_works_in_it() {
+    const HEAD: &str = "p/.git/modules/libs/x/HEAD";
+    let mut world = devices(45, &[Access::Write]);
+    Device(&mut world, 0).put(HEAD, "one");
+    converge(&mut world);
+    Device(&mut world, 1).put("p/.git/modules/libs/x/index.lock", "");
+    Device(&mut world, 0).put(HEAD, "two");
+    world.run_for(10 * SECOND).unwrap();
+    assert_eq!(Device(&mut world, 1).text(HEAD).unwrap(), "one");
+    Device(&mut world, 1).remove("p/.git/modules/libs/x/index.lock");
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 1).text(HEAD).unwrap(), "two");
+}
+
+#[test]
 fn a_repository_and_a_database_that_are_renamed_during_work_elsewhere_stay_whole() {
     let mut world = devices(21, &[Access::Write]);
     let rename = |device: &mut Device<'_>| {
@@ -269,11 +393,11 @@ fn work_that_leaves_the_state_alone_is_no_conflict() {
     let mut device = Device(&mut world, 1);
     assert_eq!(device.conflicts(), [""; 0]);
     assert_eq!(device.text("p/text").unwrap(), "ONE\n\ntwo\n\nTHREE");
-    assert_eq!((device.text(INDEX), device.database("db")), (Some(format!("{:040} fresh", 2)), (1, Some(2))));
+    assert_eq!((device.index(), device.database("db")), (Some(format!("{:040} fresh", 2)), (1, Some(2))));
 
-    apart(&mut world, |device| device.put(INDEX, "one more file, fresh"), |device| device.refresh_index(8));
+    apart(&mut world, |device| device.write_index("one more file, fresh"), |device| device.refresh_index(8));
     converge(&mut world);
-    assert_eq!(Device(&mut world, 1).text(INDEX).unwrap(), "one more file, fresh");
+    assert_eq!(Device(&mut world, 1).index().unwrap(), "one more file, fresh");
 }
 
 #[test]
@@ -292,6 +416,7 @@ fn a_checkout_is_no_large_deletion_but_a_removal_is() {
         let mut world = devices(seed, &[Access::Write]);
         (0..40)
             .for_each(|page| Device(&mut world, 0).put(&format!("p/docs/{page}"), &format!("page {page}")));
+        Device(&mut world, 0).commit(3);
         converge(&mut world);
         // Otherwise the pages would be short-lived.
         world.run_for(60 * SECOND).unwrap();
@@ -307,7 +432,7 @@ fn a_checkout_is_no_large_deletion_but_a_removal_is() {
         assert_eq!(world.spaces(1)[0].held_deletions == 0, is_checkout);
         let device = Device(&mut world, 1);
         assert_eq!(device.text("p/docs/7").is_none(), is_checkout);
-        assert_eq!(device.reachable("p/.git/refs"), [1, 2].into());
+        assert_eq!(device.reachable("p/.git/refs"), [1, 2, 3].into());
     }
 }
 
@@ -365,7 +490,7 @@ fn a_member_that_one_device_ignores_does_not_hold_up_the_others() {
     Device(&mut world, 0).commit(2);
     world.run_for(10 * SECOND).unwrap();
     let device = Device(&mut world, 1);
-    assert_eq!(device.text(INDEX), Some(format!("{:040} fresh", 2)), "no pattern cuts a git directory");
+    assert_eq!(device.index(), Some(format!("{:040} fresh", 2)), "no pattern cuts a git directory");
     assert_eq!((device.reachable("p/.git/refs"), device.text("p/file2")), ([1, 2].into(), None));
 }
 

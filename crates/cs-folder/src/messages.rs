@@ -212,6 +212,13 @@ pub enum Event {
         /// The number of the request.
         ticket: u64,
     },
+    /// Answers `Place`: git could not give some working files back, so nothing changed.
+    Unsaved {
+        /// The number of the request.
+        ticket: u64,
+        /// These files.
+        paths: Vec<RelPath>,
+    },
     /// Paths that a user renamed. Sent before the `Changed` that completes these renames.
     Renamed {
         /// Each old name with its new one.

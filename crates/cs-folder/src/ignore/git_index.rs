@@ -1,7 +1,7 @@
-//! Reads the paths in the index of a git repository (gitformat-index(5)).
+//! Reads the entries in the index of a git repository (gitformat-index(5)).
 //!
-//! The file may come from a peer. No checksum is verified: git may leave it out, and a wrong path
-//! only lets a file of the default list be synced. (gix-index would add over 20 crates for this.)
+//! The file may come from a peer. No checksum is verified: git may leave it out, and a peer that may
+//! write it can change the files themselves. (gix-index would add over 20 crates for this.)
 
 use crate::RelPath;
 
@@ -19,35 +19,54 @@ const PATH_LEN: u16 = 0x0fff;
 /// repeat a long path, which would let a small file cost much time.
 const GROWTH_MAX: usize = 16;
 
-/// Calls `visit` with each path in a git index. Returns the object name of its shared index, which
-/// is empty if there is none. Returns `None`, and visits nothing, if the bytes are not an index.
+/// What an index states beside its entries.
 #[doc(hidden)]
-pub fn git_index_paths<'a>(bytes: &'a [u8], visit: &mut dyn FnMut(&[u8])) -> Option<&'a [u8]> {
-    let hash_len = HASH_LENS.into_iter().find(|len| read(bytes, *len, &mut |_| {}).is_some())?;
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GitIndex<'a> {
+    /// The object name of its shared index. Empty if there is none.
+    pub shared: &'a [u8],
+    /// Whether a tree object has exactly its entries. That holds after a commit or a checkout, and
+    /// until something is staged.
+    pub is_tree: bool,
+}
+
+/// Gets the path and the object name of an entry.
+type Visit<'v> = &'v mut dyn FnMut(&[u8], &[u8]);
+
+/// Calls `visit` with each entry of a git index. Returns `None`, and visits nothing, if the bytes are
+/// not an index.
+#[doc(hidden)]
+pub fn read_git_index<'a>(bytes: &'a [u8], visit: Visit<'_>) -> Option<GitIndex<'a>> {
+    let hash_len = HASH_LENS.into_iter().find(|len| read(bytes, *len, &mut |_, _| {}).is_some())?;
     read(bytes, hash_len, visit)
 }
 
-fn read<'a>(bytes: &'a [u8], hash_len: usize, visit: &mut dyn FnMut(&[u8])) -> Option<&'a [u8]> {
+fn read<'a>(bytes: &'a [u8], hash_len: usize, visit: Visit<'_>) -> Option<GitIndex<'a>> {
     let rest = &mut bytes.get(..bytes.len().checked_sub(hash_len)?)?.strip_prefix(b"DIRC")?;
     let version = array(rest).map(u32::from_be_bytes).filter(|version| (2..=4).contains(version))?;
     let (mut path, mut room) = (Vec::new(), bytes.len().saturating_mul(GROWTH_MAX));
     for _ in 0..u32::from_be_bytes(array(rest)?) {
+        let object = rest.get(STAT_LEN..STAT_LEN + hash_len)?;
         read_entry(rest, hash_len, version == 4, &mut path)?;
         room = room.checked_sub(path.len())?;
         // An entry without a path replaces one of the shared index.
         if !path.is_empty() {
-            visit(&path);
+            visit(&path, object);
         }
     }
-    let mut shared = &[][..];
+    let mut index = GitIndex::default();
     while !rest.is_empty() {
         let (signature, len) = (array(rest)?, u32::from_be_bytes(array(rest)?));
         let data = rest.split_off(..usize::try_from(len).ok()?)?;
-        if signature == *b"link" {
-            shared = data.get(..hash_len)?;
+        match &signature {
+            b"link" => index.shared = data.get(..hash_len)?,
+            // The root comes first: an empty name, and the count of its entries, which is -1 if it is out of date.
+            b"TREE" => index.is_tree = matches!(data, [0, b'0'..=b'9', ..]),
+            _ => {}
         }
     }
-    Some(shared)
+    Some(index)
 }
 
 /// Reads one entry. `path` has the path of the entry before it, and gets that of this one.
@@ -102,8 +121,8 @@ mod tests {
     #[test]
     fn an_index_that_repeats_a_long_path_is_refused() {
         let long = [(0, &[b'a'; 9000][..])].into_iter().chain([(1, &b"b"[..]); 100]).collect::<Vec<_>>();
-        assert_eq!(git_index_paths(&compressed(&long[..10]), &mut |_| {}), Some(&[][..]));
-        assert_eq!(git_index_paths(&compressed(&long), &mut |_| panic!("a path")), None);
+        assert_eq!(read_git_index(&compressed(&long[..10]), &mut |_, _| {}), Some(GitIndex::default()));
+        assert_eq!(read_git_index(&compressed(&long), &mut |_, _| panic!("a path")), None);
     }
 
     proptest! {
@@ -114,7 +133,7 @@ mod tests {
                 bytes.get_mut(usize::from(at)).into_iter().for_each(|it| *it = byte);
             }
             bytes.truncate(cut);
-            let is_read = git_index_paths(&bytes, &mut |_| paths += 1).is_some();
+            let is_read = read_git_index(&bytes, &mut |_, _| paths += 1).is_some();
             prop_assert!(is_read || paths == 0);
         }
     }

@@ -31,9 +31,10 @@ use std::path::Path;
 pub use defaults::DEFAULT_LIST;
 pub(crate) use defaults::Listed;
 pub use file::outer_rules;
-pub use git_index::git_index_paths;
+pub use git_index::{GitIndex, read_git_index};
 pub use patterns::Patterns;
 pub use syncthing::{StignoreError, take_over_stignore};
+pub(crate) use tracked::{index_of, visit_index};
 
 use crate::traits::is_skipped;
 use crate::{Content, DirVfs, Index, IndexError, Kind, RelPath, Vfs, VfsError};

@@ -9,7 +9,7 @@ use data_encoding::HEXLOWER;
 
 use super::defaults::may_name;
 use super::git_dirs::{DOT_GIT, above};
-use super::git_index::git_index_paths;
+use super::git_index::read_git_index;
 use crate::{Kind, RelPath, Stat, Vfs, VfsFile};
 
 /// The largest index that is read. It has room for about two million paths.
@@ -71,7 +71,7 @@ impl Tracked {
 
 /// Returns the path of the index of a working tree. Submodules and linked worktrees have a file
 /// `.git` that names their git directory (gitrepository-layout(5)).
-fn index_of(vfs: &impl Vfs, top: Option<&RelPath>) -> Option<RelPath> {
+pub(crate) fn index_of(vfs: &impl Vfs, top: Option<&RelPath>) -> Option<RelPath> {
     let dot_git = RelPath::under(top, DOT_GIT).ok()?;
     if vfs.stat(&dot_git).ok()?.kind == Kind::Dir {
         return RelPath::under(Some(&dot_git), b"index").ok();
@@ -100,7 +100,7 @@ fn listed_paths(vfs: &impl Vfs, top: Option<&RelPath>, index: &RelPath) -> Optio
     let (mut paths, mut room) = (BTreeSet::new(), PATHS_MAX);
     // The paths are sorted, so most have the directory of the one before.
     let (mut last_dir, mut listed_dirs) = (Vec::new(), Vec::new());
-    let mut add = |inner: &[u8]| {
+    let mut add = |inner: &[u8], _: &[u8]| {
         let Ok(path) = RelPath::under(top, inner) else { return };
         let path = path.as_bytes();
         let dir = above(path).last().unwrap_or_default();
@@ -117,13 +117,27 @@ fn listed_paths(vfs: &impl Vfs, top: Option<&RelPath>, index: &RelPath) -> Optio
             }
         }
     };
-    let bytes = read(vfs, index, INDEX_MAX)?;
-    if let Some(hash) = git_index_paths(&bytes, &mut add).filter(|hash| hash.iter().any(|byte| *byte != 0)) {
-        let name = format!("sharedindex.{}", HEXLOWER.encode(hash));
-        let shared = RelPath::under(index.parent().as_ref(), name.as_bytes()).ok()?;
-        git_index_paths(&read(vfs, &shared, INDEX_MAX)?, &mut add);
-    }
+    visit_index(vfs, index, &mut add)?;
     Some(paths)
+}
+
+/// Calls `visit` with the path and the object name of each entry, those of a shared index last. Returns
+/// whether a tree object has exactly these entries. `None` if the index cannot be read from the disk.
+pub(crate) fn visit_index(
+    vfs: &impl Vfs,
+    index: &RelPath,
+    visit: &mut dyn FnMut(&[u8], &[u8]),
+) -> Option<bool> {
+    let bytes = read(vfs, index, INDEX_MAX)?;
+    let stated = read_git_index(&bytes, visit).unwrap_or_default();
+    if stated.shared.iter().all(|byte| *byte == 0) {
+        return Some(stated.is_tree);
+    }
+    let name = format!("sharedindex.{}", HEXLOWER.encode(stated.shared));
+    let shared = RelPath::under(index.parent().as_ref(), name.as_bytes()).ok()?;
+    read_git_index(&read(vfs, &shared, INDEX_MAX)?, visit);
+    // The split index may have replaced any of these entries.
+    Some(false)
 }
 
 fn read(vfs: &impl Vfs, path: &RelPath, most: u64) -> Option<Vec<u8>> {

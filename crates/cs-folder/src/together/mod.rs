@@ -2,6 +2,7 @@
 //! The files then take their places in one step of the worker, in the order that the core chose.
 
 mod git_refs;
+mod unsaved;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,12 +26,16 @@ pub struct Terms {
     /// If set, the root is a git directory. Its refs that change are first copied to
     /// `refs/cosync/`, below this name.
     pub rescue: Option<String>,
+    /// Nothing changes if git does not track one of these working files.
+    pub unless_untracked: Vec<RelPath>,
+    /// Nothing changes if one of these working files has bytes that were not committed.
+    pub unless_uncommitted: Vec<RelPath>,
 }
 
 impl Terms {
-    /// Creates the conditions from their fields.
+    /// Creates the conditions from their first fields.
     pub fn new(unless_open: Vec<RelPath>, unless_present: Vec<RelPath>, rescue: Option<String>) -> Self {
-        Self { unless_open, unless_present, rescue }
+        Self { unless_open, unless_present, rescue, ..Self::default() }
     }
 }
 
@@ -177,6 +182,11 @@ impl Together {
         let is_in_use = changes_data(folder, &group.updates)?
             && (terms.unless_present.iter().any(|path| folder.vfs.stat(path).is_ok())
                 || terms.unless_open.iter().any(|path| folder.vfs.is_in_use(path)));
+        let paths = if is_in_use { Vec::new() } else { unsaved::unsaved(folder, terms)? };
+        if !paths.is_empty() {
+            self.groups.insert(root.clone(), group);
+            return Ok(Event::Unsaved { ticket, paths });
+        }
         let is_complete = !is_in_use
             && self.may_place(folder, &group.updates, unix_ms, tell)?
             && self.rescue(folder, (root, terms), &group.updates, tell)

@@ -155,6 +155,13 @@ impl Deletions {
         self.grounds.take_if(|_| self.pending.contains_key(path));
     }
 
+    /// Takes back [`Self::accept`].
+    pub(super) fn reconsider(&mut self, now: Duration, path: &RelPath) {
+        self.consents.remove(path);
+        self.grounds.take_if(|_| self.pending.contains_key(path));
+        self.look_at(now + PAUSE);
+    }
+
     pub(super) fn end_hold(&mut self, path: &RelPath) {
         if self.consent(path) == Consent::Held {
             self.consents.remove(path);

@@ -3,6 +3,8 @@
 //!
 //! The sources are gitrepository-layout(5), and "How To Corrupt An SQLite Database File".
 
+use std::collections::BTreeSet;
+
 use Role::{Note, Object, Setting, State};
 use cs_folder::{Content, RelPath, is_within};
 use minicbor::{Decode, Encode};
@@ -151,13 +153,24 @@ impl Kind {
         dir.into_iter().map(Some).collect()
     }
 
-    /// Returns the files that show that a program uses the group: by being open, and by existing.
-    pub(super) fn signs_of_use(self, root: &RelPath) -> (Vec<RelPath>, Vec<RelPath>) {
-        let lock = |name: &&str| RelPath::under(Some(root), name.as_bytes()).ok();
-        match self {
-            Self::Git => (Vec::new(), GIT_LOCKS.iter().filter_map(lock).collect()),
-            Self::Sqlite => (vec![root.clone()], Vec::new()),
+    /// Returns the files that show that a program uses the group: by being open, and by existing. A submodule
+    /// or worktree has locks of its own, which count if it has one of the `changing` paths.
+    pub(super) fn signs_of_use<'a>(
+        self,
+        root: &RelPath,
+        changing: impl Iterator<Item = &'a RelPath>,
+    ) -> (Vec<RelPath>, Vec<RelPath>) {
+        if self == Self::Sqlite {
+            return (vec![root.clone()], Vec::new());
         }
+        let nested: Vec<RelPath> =
+            NESTED.iter().filter_map(|name| RelPath::under(Some(root), name).ok()).collect();
+        let is_nested = |dir: &RelPath| nested.iter().any(|top| top != dir && top.holds(dir));
+        let dirs: BTreeSet<RelPath> =
+            changing.flat_map(RelPath::ancestors).filter(is_nested).chain([root.clone()]).collect();
+        let locks =
+            |dir| GIT_LOCKS.iter().filter_map(move |name| RelPath::under(Some(dir), name.as_bytes()).ok());
+        (Vec::new(), dirs.iter().flat_map(locks).collect())
     }
 
     pub(super) fn noun(self) -> &'static str {

@@ -7,6 +7,7 @@ use cs_identity::{NodeId, OpId};
 
 use crate::files::groups::kinds::Role;
 use crate::files::groups::marks::{Seal, State, Vector, Weight, device};
+use crate::files::tree::Head;
 
 /// Git changes the working tree before it moves `HEAD`. An edit up to 10 s before a major change
 /// counts as a part of it. The unit is that of the hybrid clock.
@@ -150,6 +151,16 @@ impl Ledger {
     pub(super) fn came_with_major(&self, author: &NodeId, clock: u64) -> bool {
         let near = clock..=clock.saturating_add(LEAD);
         self.0.get(author).is_some_and(|writer| writer.major.range(near).next().is_some())
+    }
+
+    /// Whether a version belongs to a change of the state, and not to the edits after it. In a conflict, a
+    /// version that all sides have belongs to none.
+    pub(super) fn is_of_a_change(&self, head: &Head) -> bool {
+        let tips = self.tips();
+        match tips.iter().filter(|tip| tip.covers(&head.author, head.clock)).count() {
+            0 => self.is_major(&head.author, head.clock),
+            covering => tips.len() == 1 || covering < tips.len(),
+        }
     }
 
     fn seals(&self) -> impl Iterator<Item = &Sealed> {

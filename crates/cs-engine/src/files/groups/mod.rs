@@ -207,8 +207,13 @@ impl Groups {
         }
         let [is_contested, holds_working] = self.progress.get(root).map(Progress::holds).unwrap_or_default();
         let is_here = (self.is_behind || holds_working) && is_here(tree, root, kind);
+        let is_touched = || {
+            let (ledger, heads) =
+                (self.ledgers.get(root).unwrap_or(&ledger::EMPTY), tree.node(path).map(PathNode::heads));
+            heads.is_none_or(|heads| heads.is_empty() || heads.iter().any(|head| ledger.is_of_a_change(head)))
+        };
         Waits::when(&[
-            (Wait::GroupChange, is_contested || holds_working && is_here),
+            (Wait::GroupChange, (is_contested || holds_working && is_here) && is_touched()),
             (Wait::Behind, self.is_behind && is_here),
         ])
     }
@@ -284,9 +289,13 @@ impl Members<'_> {
     }
 
     /// Whether a deletion is the work of the group's own program, as in a checkout. The deletion
-    /// guard does not count those.
+    /// guard does not count those. Of working files, the folder also demands that git tracks them.
     fn is_upkeep(&self, head: &Head) -> bool {
         head.content == Content::Deleted && self.ledger.came_with_major(&head.author, head.clock)
+    }
+
+    fn is_upkeep_at(&self, path: &RelPath) -> bool {
+        self.view.tree.node(path).and_then(PathNode::winner).is_some_and(|head| self.is_upkeep(head))
     }
 }
 

@@ -1,5 +1,6 @@
 //! How far the folder is with each group, and the events that move it on.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_folder::{Content, Event, FileVersion, RelPath};
@@ -44,6 +45,10 @@ pub(super) struct Progress {
     pub(super) phase: Phase,
     /// Whether a survey has found no edit. This holds only until the next review.
     pub(super) is_calm: bool,
+    /// Working files that the folder has just refused to change, since git could not give them back.
+    pub(super) unsaved: Vec<RelPath>,
+    /// Deleted working files that git does not track here, with their directories. They are left to the guard.
+    pub(super) untracked: BTreeSet<RelPath>,
 }
 
 /// The last request to the folder, or its answer.
@@ -110,6 +115,7 @@ impl Progress {
         let Self { holds_working, is_contested, .. } = *self;
         is_parked.then(|| Self {
             here: self.here.clone(),
+            untracked: self.untracked.clone(),
             has_news: true,
             holds_working,
             is_contested,
@@ -211,6 +217,7 @@ impl Files {
             Event::Staged { ticket }
             | Event::Surveyed { ticket }
             | Event::Placed { ticket, .. }
+            | Event::Unsaved { ticket, .. }
             | Event::InUse { ticket } => self.on_answer(cx, *ticket, event),
             _ => {}
         }
@@ -263,6 +270,11 @@ impl Files {
                     progress.wait(cx.now, GroupWait::OwnChange);
                 }
                 if is_staged { Phase::Staged } else { Phase::Idle }
+            }
+            (_, Event::Unsaved { paths, .. }) => {
+                progress.unsaved.clone_from(paths);
+                wait = SURVEY_RETRY;
+                Phase::Idle
             }
             (_, Event::InUse { .. }) => {
                 wait = PROGRAM_RETRY;

@@ -83,6 +83,7 @@ impl Files {
             let effects = look(cx, planner, (outside, &reader), &root, &mut progress);
             self.groups.asked.extend(progress.ticket().map(|ticket| (ticket, root.clone())));
             effects.accepted.iter().for_each(|path| self.deletions.accept(path));
+            effects.doubted.iter().for_each(|path| self.deletions.reconsider(cx.now, path));
             effects.submitted.iter().for_each(|path| self.deletions.submit(cx.now, path));
             for path in effects.dropped {
                 self.transfers.give_up(&self.paths, &path);
@@ -95,7 +96,8 @@ impl Files {
                 self.groups.park(&root, reader, look_at);
                 effects.awaited.into_iter().for_each(|path| tree.watch(path, root.clone()));
             }
-            if effects.is_at_rest || progress.holds() != held {
+            // The sides of a conflict may have got a version in common.
+            if effects.is_at_rest || progress.is_contested || progress.holds() != held {
                 self.groups.wake_members(tree, &root);
             }
             actions.extend(effects.actions);
@@ -148,6 +150,8 @@ struct Effects {
     /// Deletions that need no decision of the guard, and those that do.
     accepted: Vec<RelPath>,
     submitted: Vec<RelPath>,
+    /// Deletions that were accepted, and need a decision after all.
+    doubted: Vec<RelPath>,
     /// Paths whose content is not fetched any more.
     dropped: Vec<RelPath>,
     /// The member that holds the group back.
@@ -301,7 +305,8 @@ impl Review<'_, '_> {
 
     /// Takes the next step towards the newest versions. Returns whether the folder has them.
     fn apply(&mut self, cx: &Context, tip: Option<&Sealed>, is_calm: bool, may_write: bool) -> bool {
-        if may_write && self.choose(cx, tip) {
+        let is_overruled = may_write && self.rescue_label(cx, tip).is_some();
+        if self.spare_unsaved(cx, is_overruled) || may_write && self.choose(cx, tip) {
             self.progress.has_news = true;
             return false;
         }
@@ -319,6 +324,7 @@ impl Review<'_, '_> {
             tip.iter().for_each(|tip| self.progress.reach(tip.state()));
             (self.progress.phase, self.progress.hold, self.progress.holds_working) =
                 (Phase::Idle, None, false);
+            self.progress.untracked.retain(|path| self.planner.tree.is_unsettled(path));
             return true;
         }
         let Members { root, kind, .. } = self.members;
@@ -326,8 +332,19 @@ impl Review<'_, '_> {
             _ if batch != self.progress.staged.permits() => self.stage(cx, batch),
             Phase::Idle => self.stage(cx, batch),
             Phase::Staged if is_calm => {
-                let (unless_open, unless_present) = kind.signs_of_use(root);
-                let terms = Terms::new(unless_open, unless_present, self.rescue_label(cx, tip));
+                let (unless_open, unless_present) = kind.signs_of_use(root, batch.iter().map(Permit::path));
+                let mut terms = Terms::new(unless_open, unless_present, self.rescue_label(cx, tip));
+                let is_working =
+                    |it: &&Permit| matches!(self.members.part(it.path()), Some((Role::Working, _)));
+                for permit in batch.iter().filter(is_working) {
+                    let path = permit.path().clone();
+                    let on_disk = || self.members.view.content_on_disk(cx, &path);
+                    if is_overruled && on_disk().is_some_and(|it| !it.same_bytes(permit.content())) {
+                        terms.unless_uncommitted.extend((!self.members.has_copy(&path)).then_some(path));
+                    } else if *permit.content() == Content::Deleted && self.members.is_upkeep_at(&path) {
+                        terms.unless_untracked.push(path);
+                    }
+                }
                 if let Some(place) = self.progress.staged.place(self.ticket, root.clone(), terms, &batch) {
                     self.progress.phase = Phase::Placing(self.ticket, tip.map(|tip| tip.state().clone()));
                     self.effects.actions.push(Action::Folder(place));
@@ -337,6 +354,23 @@ impl Review<'_, '_> {
             _ => {}
         }
         false
+    }
+
+    /// Takes the files that git could not give back out of the change. If this folder's side `is_overruled`,
+    /// they are written again. Otherwise the guard decides about their deletion. Returns whether there were any.
+    fn spare_unsaved(&mut self, cx: &Context, is_overruled: bool) -> bool {
+        let files = std::mem::take(&mut self.progress.unsaved);
+        let is_gone = |dir: &RelPath| self.planner.tree.node(dir).is_some_and(|node| node.is_gone());
+        let dirs = files.iter().flat_map(RelPath::ancestors).filter(is_gone);
+        let paths: BTreeSet<RelPath> = dirs.chain(files.iter().cloned()).collect();
+        if is_overruled {
+            let writes = paths.iter().filter_map(|path| self.members.written_again(cx, path));
+            self.effects.actions.extend(writes.map(Action::Write));
+        } else {
+            self.effects.doubted.extend(paths.iter().cloned());
+            self.progress.untracked.extend(paths);
+        }
+        !files.is_empty()
     }
 
     fn stage(&mut self, cx: &Context, batch: Vec<Permit>) {
@@ -385,16 +419,20 @@ impl Review<'_, '_> {
         for (path, node, (role, step)) in members.unsettled() {
             self.progress.look_at += PACE_PER_MEMBER;
             let head = node.winner().unwrap_or(&void);
-            let intent = if is_here && members.is_upkeep(head) { Intent::Upkeep } else { Intent::Member };
-            self.effects.accepted.extend((intent == Intent::Upkeep).then(|| path.clone()));
+            let is_upkeep = is_here && members.is_upkeep(head);
+            let intent = if is_upkeep { Intent::Upkeep } else { Intent::Member };
             if role == Role::Working {
                 let is_of_state = tip.is_some_and(|tip| tip.covers(&head.author, head.clock));
-                if is_of_state && is_here && self.progress.holds_working && !node.in_conflict() {
+                let is_guarded = is_upkeep && self.progress.untracked.contains(&path);
+                if is_of_state && is_here && self.progress.holds_working && !node.in_conflict() && !is_guarded
+                {
+                    self.effects.accepted.extend(is_upkeep.then(|| path.clone()));
                     let permit = planner.plan_node(intent, &path, &node).permit();
                     changes.extend(permit.map(|permit| self.change(cx, permit, step)));
                 }
                 continue;
             }
+            self.effects.accepted.extend(is_upkeep.then(|| path.clone()));
             match planner.plan_node(intent, &path, &node) {
                 path_plan::Plan::Permit(permit) => {
                     if head.author != cx.me && self.reader.read(cx, Fact::HasDrafts) {

@@ -7,6 +7,7 @@ use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
+use crate::files::View;
 use crate::files::groups::kinds::{Kind, Part, Role, Step};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Seal, State, Vector, Weight, device};
@@ -216,6 +217,31 @@ impl Members<'_> {
         };
         let is_here = is_here(self.view.tree, self.root, self.kind);
         self.unsettled().filter(|_| is_here).filter_map(revive).collect()
+    }
+
+    /// Returns a version that keeps what the folder has at a path, although a decision has replaced it. If the
+    /// kept side has edited the file too, this side's content gets a name of its own.
+    pub(super) fn written_again(&self, cx: &Context, path: &RelPath) -> Option<Write> {
+        let (View { replica, tree, .. }, content) = (self.view, self.view.content_on_disk(cx, path)?);
+        let node = tree.node(path)?;
+        let stored = node.on_disk.first().and_then(|id| replica.stored_operation(cx, id));
+        let versions = stored.map(|it| cx.store.document(&replica.id, &it.document)).unwrap_or_default();
+        let (heads, own) = (ids(node.heads()), past_of(&versions, &node.on_disk));
+        let mut replaced = versions.iter().filter(|it| heads.contains(&it.id())).flat_map(|it| &it.deps);
+        let (path, deps) = match node.is_gone() || replaced.all(|id| own.contains(id)) {
+            true => (path.clone(), heads),
+            false => (self.copy_name(path).filter(|copy| !tree.has(copy))?, Vec::new()),
+        };
+        Some((self.marked(FileVersion::new(path, content), Weight::Alone), deps))
+    }
+
+    /// Whether the folder has the copy of a file that [`Self::written_again`] has made.
+    pub(super) fn has_copy(&self, path: &RelPath) -> bool {
+        self.copy_name(path).is_some_and(|copy| self.view.tree.node(&copy).is_some_and(PathNode::is_settled))
+    }
+
+    fn copy_name(&self, path: &RelPath) -> Option<RelPath> {
+        beside(path, self.view.tree.node(path)?.on_disk.first()?).ok()
     }
 
     /// Returns the version that ends a conflict which needs no person: at most one device has
