@@ -246,3 +246,27 @@ fn a_device_that_is_alone_does_not_dial_all_at_once_and_finds_the_only_other() {
     world.run_for(2 * MINUTE).unwrap();
     assert!(file(&world, 50, "night").is_some());
 }
+
+#[test]
+fn a_clock_that_was_ahead_hides_no_later_state_and_doctor_knows_distant_devices() {
+    let mut world = fleet(9, 18, 0);
+    world.skew_clock(5, 3 * 3_600_000);
+    world.run_for(6 * MINUTE).unwrap();
+    // While half of the devices are off, it meets some that are otherwise no neighbours.
+    (6..world.len()).step_by(2).for_each(|node| world.kill(node));
+    world.run_for(2 * MINUTE).unwrap();
+    (6..world.len()).for_each(|node| world.start_after(node, Duration::ZERO));
+    world.run_for(3 * MINUTE).unwrap();
+    world.skew_clock(5, 0);
+    world.run_for(3 * MINUTE).unwrap();
+    put(&mut world, 6, "note", b"later");
+    world.run_for(MINUTE).unwrap();
+    let states = states(&mut world, 5);
+    assert_eq!(states.values().find(|it| !it.complete), None);
+
+    let subject = states.into_values().find(|it| it.through_others).map(|it| it.node);
+    let Some(Ok(Reply::Findings { findings })) = world.ask_now(5, Request::Doctor { subject }) else {
+        panic!()
+    };
+    assert!(findings[0].finding.starts_with("It runs"), "{findings:?}");
+}

@@ -177,8 +177,10 @@ impl World {
             process.slept(now - since);
         }
         let addrs = vec![machine.addr];
+        let unix_ms = machine.unix_ms(now);
         self.tell(|| format!("n{node} wakes"));
         self.reachability_changed();
+        self.input(node, Input::WallClock { unix_ms });
         self.input(node, Input::NetworkChanged { addrs });
     }
 

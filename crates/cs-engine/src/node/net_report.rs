@@ -115,6 +115,15 @@ impl Node {
                     "Check that it runs and is online; `cosync net` shows this device's own network.";
                 findings.push(finding(Level::Waiting, "Not connected.".to_owned(), Some(advice)));
             }
+            None if self.spaces.values().any(|space| space.census.roster.is_running(peer)) => {
+                let text = "It runs, and syncs with this device through others: a large space needs no session of the two.";
+                return vec![finding(Level::Fine, text.to_owned(), None)];
+            }
+            None if self.discovery.distant().contains(peer) => {
+                let (text, advice) =
+                    ("No device reports that it runs.", "`cosync who` shows when it was last seen.");
+                return vec![finding(Level::Waiting, text.to_owned(), Some(advice))];
+            }
             None => return findings,
         }
         if all {
@@ -161,9 +170,14 @@ impl Node {
 
     /// Returns the place of this device in a large space.
     pub(crate) fn place_finding(&self, space: &Space) -> Option<Finding> {
-        let hierarchy = &Some(&space.neighbours).filter(|it| it.is_large())?.hierarchy;
+        let hierarchy =
+            &Some(&space.neighbours).filter(|it| it.is_large() && !space.keepers.is_keeper())?.hierarchy;
         let hubs = counted(space.census.roster.hubs(self.cx.now).count() as u64, "hub", "hubs");
-        let own: Vec<String> = hierarchy.hubs().map(|hub| self.cx.called(&hub)).collect();
+        let own: Vec<String> = hierarchy
+            .hubs()
+            .filter(|hub| self.peers.contains_key(hub))
+            .map(|hub| self.cx.called(&hub))
+            .collect();
         let own = if own.is_empty() { String::new() } else { format!(" uses {}, and", own.join(" and ")) };
         let parent = hierarchy.parent.map(|parent| format!("reports to {}", self.cx.called(&parent)));
         let children = space.census.tree().filter(|peer| Some(*peer) != hierarchy.parent).count();

@@ -31,7 +31,7 @@ pub(crate) enum Effect {
 impl Replica {
     /// Reads the statements from the store.
     pub(crate) fn load_statements(&mut self, cx: &mut Context) {
-        self.members.graph = self.eras.load(cx, self.id);
+        self.members.set_graph(self.eras.load(cx, self.id));
         self.control = self.members.graph.ids().map(|id| *id.as_bytes()).collect();
     }
 
@@ -40,7 +40,7 @@ impl Replica {
     pub(crate) fn enter_era(&mut self, cx: &mut Context, graph: ControlGraph, dropped: Dropped) {
         self.eras.enter(cx, &self.members.graph, &graph, dropped);
         self.control = graph.ids().map(|id| *id.as_bytes()).collect();
-        self.members.graph = graph;
+        self.members.set_graph(graph);
         self.members.review_spare_keys();
         // A thief knows the keys in the dropped statements, so they must not be passed on.
         (self.keys, self.epochs, self.waiting, self.early) = Default::default();

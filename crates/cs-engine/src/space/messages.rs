@@ -132,7 +132,7 @@ impl Space {
     pub(crate) fn link_down(&mut self, cx: &mut Context, peer: NodeId) {
         let Some(link) = self.links.remove(&peer) else { return };
         self.seen.gone(cx, &peer);
-        self.census.peer_gone(cx.now, peer);
+        self.census.peer_gone(cx, peer);
         self.files.transfers.peer_gone(cx.now, peer);
         self.files.uploads.forget(link.serving.len());
         self.keeper_gone(cx, peer);

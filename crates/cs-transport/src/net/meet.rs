@@ -46,9 +46,10 @@ const PERMITS_MAX: usize = 8;
 /// Attempts to open a path. The peer may first have to send connection IDs.
 const OPENS: u32 = 10;
 const OPEN_AGAIN: Duration = Duration::from_millis(100);
-/// Interval at which a relayed session looks for a direct path: the first one, and the longest.
+/// Interval at which a relayed session looks for a direct path: the first one, and the longest. One
+/// that carries little looks twice, and then waits for the longest time.
 const RENEW_FIRST: Duration = Duration::from_secs(10);
-const RENEW_MOST: Duration = Duration::from_secs(300);
+const RENEW_MOST: Duration = Duration::from_secs(3600);
 /// Interval at which a session checks whether it has become relayed.
 const RENEW_LOOK: Duration = Duration::from_secs(30);
 /// Interval at which a relayed session looks at the bytes that it has carried.
@@ -119,7 +120,9 @@ pub(crate) async fn renew_on_demand(shared: &Arc<Shared>, link: &Arc<Link>) {
         let (is_dialler, is_relayed) = (link.dialled, link.ways.is_relayed());
         tokio::select! {
             () = link.renew.notified() => wait = RENEW_FIRST,
-            () = sleep_until(due), if is_dialler && is_relayed => wait = (wait * 2).min(RENEW_MOST),
+            () = sleep_until(due), if is_dialler && is_relayed => {
+                wait = if was_worth || wait == RENEW_FIRST { (wait * 2).min(RENEW_MOST) } else { RENEW_MOST };
+            }
             () = until_worth(link), if !was_worth && is_relayed => (wait, was_worth) = (RENEW_FIRST, true),
             _ = link.connection.closed() => return,
             // The kind of path may have changed.

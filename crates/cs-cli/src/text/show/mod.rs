@@ -186,7 +186,7 @@ pub(crate) fn holding(device: &DeviceHolding, now_ms: u64) -> String {
     }
     match device.seen_unix_ms {
         _ if device.connected => {}
-        _ if device.through_others => text.push_str(", seen now through other devices"),
+        _ if device.through_others => text.push_str(", seen by others in the last minute"),
         Some(seen) => text.push_str(&format!(", seen {}", when(seen, now_ms))),
         None => text.push_str(", never connected to this device"),
     }

@@ -35,7 +35,9 @@ impl View<'_> {
         let link = self.links.get(node);
         let seen = self.seen.of(node).map(|seen| (seen.summary(), seen.unix_ms));
         let told = self.roster.state_of(cx, node).filter(|_| link.is_none());
-        let last = seen.into_iter().chain(told).max_by_key(|(_, unix_ms)| *unix_ms);
+        // A date in the future is from a clock that was wrong.
+        let last =
+            seen.into_iter().chain(told).max_by_key(|(_, unix_ms)| (*unix_ms <= cx.unix_ms(), *unix_ms));
         let theirs = last.map(|(summary, _)| summary);
         let said = theirs.and_then(|theirs| theirs.holding);
         // Older nodes only report how many files they wait for. That number fits our total only if

@@ -24,7 +24,9 @@ impl Node {
             let is_called = |name: String| subject.is_some_and(|asked| name.eq_ignore_ascii_case(asked));
             asked(&peer.to_string()) || self.cx.name_of(peer).is_some_and(is_called)
         };
-        for peer in self.peers_of_interest().iter().filter(is_asked) {
+        let mut peers = self.peers_of_interest();
+        peers.extend(self.discovery.distant().iter().filter(|_| subject.is_some()));
+        for peer in peers.iter().filter(is_asked) {
             findings.extend(self.ways_to(peer, subject.is_some()));
         }
         let sought = self.introductions.internet.findings(&self.cx).into_iter();

@@ -11,9 +11,12 @@ mod roles;
 pub(crate) mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
+use cs_identity::Rights;
 use cs_identity::control::{ControlGraph, Statement};
 use cs_identity::{NodeId, Signed, SpaceId};
+use cs_keeper::is_keeper;
 
 use crate::base::fault::Fault;
 use crate::replica::members::ending::Ending;
@@ -25,7 +28,10 @@ pub(crate) use roles::{LEFT, RECOVERY_KEY, SPARE_KEY};
 pub(crate) struct Members {
     /// The ID of this device.
     pub(crate) me: NodeId,
+    /// Change it only by [`Self::insert`] and [`Self::set_graph`].
     pub(crate) graph: ControlGraph,
+    /// All members of that graph, and the keepers among them. Many events need these lists.
+    lists: OnceLock<(Vec<(NodeId, Rights)>, Vec<NodeId>)>,
     /// The device that each admitted spare key belongs to.
     spare_keys: BTreeMap<NodeId, NodeId>,
     /// The spare keys whose secrets this device has, admitted or not.
@@ -38,22 +44,41 @@ impl Members {
         Self {
             me,
             graph: ControlGraph::new(id),
+            lists: OnceLock::new(),
             spare_keys: BTreeMap::new(),
             own_keys: BTreeSet::new(),
             ending: Ending::default(),
         }
     }
 
+    pub(crate) fn set_graph(&mut self, graph: ControlGraph) {
+        (self.graph, self.lists) = (graph, OnceLock::new());
+    }
+
+    /// Returns every holder of a valid grant, ascending, with its rights.
+    pub(crate) fn all(&self) -> &[(NodeId, Rights)] {
+        &self.lists().0
+    }
+
+    fn lists(&self) -> &(Vec<(NodeId, Rights)>, Vec<NodeId>) {
+        self.lists.get_or_init(|| {
+            let all = self.graph.members();
+            let keepers = all.iter().filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| *who).collect();
+            (all, keepers)
+        })
+    }
+
     /// Reads the members of another graph than that of the replica.
     pub(crate) fn of(me: NodeId, graph: ControlGraph) -> Self {
         let mut members = Self::new(graph.space(), me);
-        members.graph = graph;
+        members.set_graph(graph);
         members.review_spare_keys();
         members
     }
 
     /// Adds a verified statement to the graph.
     pub(crate) fn insert(&mut self, signed: Signed<Statement>) -> Result<(), Fault> {
+        self.lists.take();
         self.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
     }
 }

@@ -31,7 +31,7 @@ impl Members {
 
     /// Returns everybody who may read.
     pub(crate) fn readers(&self) -> Vec<NodeId> {
-        let members = self.graph.members().into_iter();
+        let members = self.all().iter().copied();
         members.filter(|(_, rights)| rights.contains(Rights::READ)).map(|(who, _)| who).collect()
     }
 

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::control::{Action, Statement};
 use cs_identity::{NodeId, OpId, Rights, Signed};
-use cs_keeper::is_keeper;
 
 use crate::base::context::Context;
 use crate::replica::members::Members;
@@ -31,8 +30,7 @@ impl Members {
 
     /// Returns all members that store the space.
     pub(crate) fn all_keepers(&self) -> Vec<NodeId> {
-        let members = self.graph.members().into_iter();
-        members.filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| who).collect()
+        self.lists().1.clone()
     }
 
     /// Returns the members that managers or former roots name as recovery keys.
@@ -135,7 +133,7 @@ impl Members {
     /// Returns all members and their rights, without spare keys, and without members whose access
     /// has ended.
     pub(crate) fn members_without_spare_keys(&self) -> impl Iterator<Item = (NodeId, Rights)> {
-        let members = self.graph.members().into_iter();
+        let members = self.all().iter().copied();
         members.filter(|(who, _)| !self.is_spare_key(who) && !self.ending.has_ended(who))
     }
 

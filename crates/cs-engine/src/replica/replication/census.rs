@@ -132,16 +132,18 @@ impl Census {
     }
 
     /// Dates what a peer has told by its last message. This device may have slept since then.
-    pub(crate) fn peer_gone(&mut self, now: Duration, peer: NodeId) {
+    pub(crate) fn peer_gone(&mut self, cx: &Context, peer: NodeId) {
         let Some(exchange) = self.peers.remove(&peer) else { return };
         let was_parent = self.parent.take_if(|parent| *parent == peer).is_some();
         if was_parent {
-            self.above.1.get_or_insert(now + ORPHANED_FOR);
+            self.above.1.get_or_insert(cx.now + ORPHANED_FOR);
         }
         for told in exchange.below.iter().chain(was_parent.then_some(&self.above.0)) {
-            told.states.iter().for_each(|(it, state)| self.roster.note_away(*it, *state, exchange.heard_ms));
+            told.states
+                .iter()
+                .for_each(|(it, state)| self.roster.note_away(cx, *it, *state, exchange.heard_ms));
         }
-        self.changed(now);
+        self.changed(cx.now);
     }
 
     fn changed(&mut self, now: Duration) {
@@ -164,7 +166,7 @@ impl Census {
         if self.due_at.take_if(|at| *at <= cx.now).is_none() {
             return;
         }
-        self.read_rolls();
+        self.read_rolls(cx);
         let mut below = Running::default();
         let children = self.peers.iter().filter(|(peer, _)| Some(**peer) != self.parent);
         children.filter_map(|(_, it)| it.below.as_ref()).chain([&self.own]).for_each(|it| below.add(it));
@@ -180,7 +182,7 @@ impl Census {
         }
     }
 
-    fn read_rolls(&mut self) {
+    fn read_rolls(&mut self, cx: &Context) {
         for (peer, exchange) in &mut self.peers {
             let Some(running) = exchange.unread.as_ref().and_then(|roll| self.list.read(roll)) else {
                 continue;
@@ -189,7 +191,9 @@ impl Census {
             for (place, state, age_s) in exchange.unread.take().into_iter().flat_map(|roll| roll.away) {
                 let unix_ms = exchange.heard_ms.saturating_sub(age_s.saturating_mul(1000));
                 let device = self.list.devices.get(usize::from(place));
-                device.into_iter().for_each(|device| self.roster.note_away(*device, state.into(), unix_ms));
+                device
+                    .into_iter()
+                    .for_each(|device| self.roster.note_away(cx, *device, state.into(), unix_ms));
             }
             if Some(*peer) == self.parent {
                 self.above = (running, None);

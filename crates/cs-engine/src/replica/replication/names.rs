@@ -29,7 +29,8 @@ pub(crate) fn untold_names(
 /// from the member itself is more reliable.
 pub(crate) fn hear_names(cx: &mut Context, members: &Members, names: Vec<DeviceName>) {
     for DeviceName { node, name } in names.into_iter().take(MAX_IDS) {
-        let who = NodeId::from_bytes(&node.0).ok().filter(|who| *who != cx.me && members.is_member(who));
+        let at = members.all().binary_search_by(|(who, _)| who.as_bytes().cmp(&node.0));
+        let who = at.ok().map(|at| members.all()[at].0).filter(|who| *who != cx.me);
         if let Some(who) = who.filter(|who| cx.own_name_of(who).is_none()) {
             cx.hear_name(&who, &name);
         }

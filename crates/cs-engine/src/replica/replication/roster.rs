@@ -18,6 +18,9 @@ const ROSTER: &[u8] = b"roster/";
 /// The delay before a change is stored. The record has about 80 bytes for each device.
 const KEEP_AFTER: Duration = Duration::from_secs(30 * 60);
 
+/// The peers of a device that dies notice that after this time of silence.
+const NOTICED_AFTER_MS: u64 = 30_000;
+
 /// A hub that is missing keeps its devices for this time. Its part of the tree may only be moving.
 const HUB_GRACE: Duration = Duration::from_secs(20);
 
@@ -66,10 +69,10 @@ impl Roster {
         self.away.iter().filter(|(device, _)| !self.is_running(device))
     }
 
-    /// Notes when a device was last known to run, unless a later time is known.
-    pub(super) fn note_away(&mut self, device: NodeId, state: Summary, unix_ms: u64) {
+    /// Notes when a device was last known to run, unless a later time is known that is not in the future.
+    pub(super) fn note_away(&mut self, cx: &Context, device: NodeId, state: Summary, unix_ms: u64) {
         let known = self.away.entry(device).or_insert((state, unix_ms));
-        if known.1 < unix_ms {
+        if known.1 < unix_ms || known.1 > cx.unix_ms() {
             *known = (state, unix_ms);
         }
     }
@@ -87,7 +90,7 @@ impl Roster {
         self.returned.extend(all.states.keys().filter(|device| !self.running.contains_key(device)));
         for (device, state) in std::mem::replace(&mut self.running, all.states) {
             if !self.is_running(&device) {
-                self.away.entry(device).or_insert((state, cx.unix_ms()));
+                self.away.entry(device).or_insert((state, cx.unix_ms().saturating_sub(NOTICED_AFTER_MS)));
             }
         }
         self.hubs.retain(|_, until| cx.now < *until.get_or_insert(cx.now + HUB_GRACE));
@@ -120,7 +123,7 @@ impl Roster {
         let rows: Vec<(Key32, DeviceState, u64)> = minicbor::decode(&stored).unwrap_or_default();
         for (device, state, unix_ms) in rows {
             if let Ok(device) = NodeId::from_bytes(&device.0) {
-                self.note_away(device, state.into(), unix_ms);
+                self.note_away(cx, device, state.into(), unix_ms);
             }
         }
     }
