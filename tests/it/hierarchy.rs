@@ -187,7 +187,9 @@ fn the_date_of_an_absent_device_outlives_a_restart_and_reaches_a_newcomer_and_a_
     let running = running(&world);
     let is_right =
         |world: &mut World, node| seen(world, node).is_some_and(|ms| ms.abs_diff(left_ms) < 60_000);
-    running.iter().for_each(|node| assert!(is_right(&mut world, *node), "n{node}"));
+    for &node in &running {
+        assert!(is_right(&mut world, node), "n{node}: {:?}, not {left_ms}", seen(&mut world, node));
+    }
 
     running.iter().for_each(|node| world.cut_power(*node));
     for node in 4..8 {

@@ -122,7 +122,12 @@ impl Census {
                 exchange.below.get_or_insert_default();
                 exchange.unread = Some(roll);
             }
-            Say::All(roll) if is_parent => exchange.unread = Some(roll),
+            Say::All(mut roll) if is_parent => {
+                // Only the first roll for a list names the devices that are away.
+                let first = exchange.unread.take().filter(|it| it.list == roll.list && roll.away.is_empty());
+                roll.away.extend(first.into_iter().flat_map(|it| it.away));
+                exchange.unread = Some(roll);
+            }
             Say::Left if is_parent => (exchange.below, exchange.told) = (None, None),
             Say::Left => (exchange.below, exchange.unread, exchange.told) = (None, None, None),
             Say::Root(root) => exchange.root = root.and_then(|root| NodeId::from_bytes(&root.0).ok()),
@@ -220,8 +225,8 @@ impl Census {
             let Some(roll) = roll.filter(|roll| exchange.told.as_ref() != Some(roll)) else { continue };
             let what = match exchange.told.replace(roll.clone()) {
                 _ if is_parent => Say::Below(roll.clone()),
-                Some(_) => Say::All(roll.clone()),
-                None => Say::All(build!(Roll { away: self.list.away(cx, &self.roster), ..roll.clone() })),
+                Some(told) if told.list == roll.list => Say::All(roll.clone()),
+                _ => Say::All(build!(Roll { away: self.list.away(cx, &self.roster), ..roll.clone() })),
             };
             longest = longest.max(send(cx, to, *peer, what));
         }
