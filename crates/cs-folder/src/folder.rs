@@ -7,6 +7,7 @@ use crate::apply::Emptying;
 use crate::bases::Bases;
 use crate::busy::Busy;
 use crate::download::Downloads;
+use crate::ignore::unshared::Unshared;
 use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::SourceId;
 use crate::kept::list::Strays;
@@ -20,7 +21,6 @@ use crate::recent::Recent;
 use crate::record::Entry;
 use crate::renames::Renames;
 use crate::renames::handover::Handovers;
-use crate::unshared::Unshared;
 use crate::{
     Access, ChunkKey, Content, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath, Version, Vfs,
     VfsError, Why, former, marker, recover,

@@ -8,8 +8,9 @@ use super::record::{Entry, Kept, Place};
 use super::recover::forget_base;
 use super::scan::is_racy;
 use super::source::{FullList, kept_path};
+use super::together::database;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
-use super::{Folder, FolderError, Placed, RelPath, database};
+use super::{Folder, FolderError, Placed, RelPath};
 
 /// A file or link that is complete in `.cosync/tmp/` and waits to be synced and renamed.
 #[derive(Clone, Debug)]

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::bases::shows_document;
 use super::chunker::Chunker;
 use super::content::{ChunkRef, Content, LocalChange, Why};
-use super::database::is_in_transaction;
 use super::ignore::{IGNORE_FILE, is_reserved};
 use super::record::{Entry, Place};
 use super::renames::stat_to_store;
 use super::source::FullList;
 use super::spelling::{Listing, narrow, respell};
+use super::together::database::is_in_transaction;
 use super::vfs::{Kind, Stat, Vfs, VfsError, VfsFile};
 use super::{Folder, FolderError, RelPath};
 

@@ -8,9 +8,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use cs_identity::{NodeId, OpId};
 
-use super::database::is_database;
 use super::recent::Recent;
 use super::together::Together;
+use super::together::database::is_database;
 use super::{
     Access, Applied, Budget, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, Placed,
     RelPath, Renamed, Scan, Scope, Step, Update, Vfs, VfsError, Why, Written, former,

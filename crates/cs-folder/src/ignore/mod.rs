@@ -24,6 +24,7 @@ mod git_index;
 mod patterns;
 mod syncthing;
 mod tracked;
+pub(crate) mod unshared;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -1,6 +1,7 @@
 //! Changes files that belong together. All content is fetched first, and waits in `.cosync/tmp/`.
 //! The files then take their places in one step of the worker, in the order that the core chose.
 
+pub(crate) mod database;
 mod git_refs;
 mod unsaved;
 
@@ -10,7 +11,7 @@ pub use git_refs::packed_refs;
 
 use super::download::Fetch;
 use super::place::{Found, Staged};
-use super::{Applied, Content, Event, Folder, FolderError, Placed, RelPath, Update, Vfs, Why, database};
+use super::{Applied, Content, Event, Folder, FolderError, Placed, RelPath, Update, Vfs, Why};
 
 /// The most files of one group that are fetched at once. It bounds the memory for their chunk lists.
 const FETCHING_MAX: usize = 256;

@@ -24,14 +24,19 @@ use crate::replica::members::ending::Ending;
 pub(crate) use rights::access_name;
 pub(crate) use roles::{LEFT, RECOVERY_KEY, SPARE_KEY};
 
+/// All members of a graph, and the keepers among them. Many events need these lists.
+struct Lists {
+    all: Vec<(NodeId, Rights)>,
+    keepers: Vec<NodeId>,
+}
+
 /// The control statements of a space, and what follows from them.
 pub(crate) struct Members {
     /// The ID of this device.
     pub(crate) me: NodeId,
     /// Change it only by [`Self::insert`] and [`Self::set_graph`].
     pub(crate) graph: ControlGraph,
-    /// All members of that graph, and the keepers among them. Many events need these lists.
-    lists: OnceLock<(Vec<(NodeId, Rights)>, Vec<NodeId>)>,
+    lists: OnceLock<Lists>,
     /// The device that each admitted spare key belongs to.
     spare_keys: BTreeMap<NodeId, NodeId>,
     /// The spare keys whose secrets this device has, admitted or not.
@@ -57,14 +62,14 @@ impl Members {
 
     /// Returns every holder of a valid grant, ascending, with its rights.
     pub(crate) fn all(&self) -> &[(NodeId, Rights)] {
-        &self.lists().0
+        &self.lists().all
     }
 
-    fn lists(&self) -> &(Vec<(NodeId, Rights)>, Vec<NodeId>) {
+    fn lists(&self) -> &Lists {
         self.lists.get_or_init(|| {
             let all = self.graph.members();
             let keepers = all.iter().filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| *who).collect();
-            (all, keepers)
+            Lists { all, keepers }
         })
     }
 

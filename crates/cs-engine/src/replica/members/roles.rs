@@ -30,7 +30,7 @@ impl Members {
 
     /// Returns all members that store the space.
     pub(crate) fn all_keepers(&self) -> Vec<NodeId> {
-        self.lists().1.clone()
+        self.lists().keepers.clone()
     }
 
     /// Returns the members that managers or former roots name as recovery keys.
