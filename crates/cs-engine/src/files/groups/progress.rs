@@ -40,6 +40,8 @@ pub(super) struct Progress {
     pub(super) hold: Option<(GroupWait, Duration)>,
     /// Whether the states have diverged, and differ.
     pub(super) is_contested: bool,
+    /// The seals of those states. They decide which working files wait.
+    pub(super) sides: Vec<OpId>,
     pub(super) look_at: Duration,
     pub(super) staged: Staged,
     pub(super) phase: Phase,

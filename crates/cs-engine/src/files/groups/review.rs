@@ -96,8 +96,10 @@ impl Files {
                 self.groups.park(&root, reader, look_at);
                 effects.awaited.into_iter().for_each(|path| tree.watch(path, root.clone()));
             }
-            // The sides of a conflict may have got a version in common.
-            if effects.is_at_rest || progress.is_contested || progress.holds() != held {
+            let ledger = self.groups.ledgers.get(&root).filter(|_| progress.is_contested);
+            let sides = ledger.iter().flat_map(|it| it.tips()).map(|tip| tip.id).collect();
+            let has_new_sides = std::mem::replace(&mut progress.sides, sides) != progress.sides;
+            if effects.is_at_rest || has_new_sides || progress.holds() != held {
                 self.groups.wake_members(tree, &root);
             }
             actions.extend(effects.actions);
