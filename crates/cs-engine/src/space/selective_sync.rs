@@ -70,7 +70,6 @@ impl Space {
                         self.select(cx, parts);
                         self.keep_settings(cx);
                     }
-
                     Action::Leave => self.say_goodbye(cx),
                     Action::Answer(id, freed) => cx.outbox.answer(id, Ok(Reply::Freed(freed))),
                 }

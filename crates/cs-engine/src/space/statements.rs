@@ -5,7 +5,6 @@ use std::time::Duration;
 use cs_identity::control::{Action, Draft, Statement};
 use cs_identity::{Area, NodeId, OpId, Rights, Signed};
 use cs_proto::api::Access;
-
 use minicbor::bytes::ByteVec;
 
 use crate::base::context::Context;

@@ -24,7 +24,7 @@ const GROWTH_MAX: usize = 16;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GitIndex<'a> {
-    /// The object name of its shared index. Empty if there is none.
+    /// A split index keeps entries in a second file, and this is the hash in that file's name. Otherwise it is empty.
     pub shared: &'a [u8],
     /// Whether a tree object has exactly its entries. That holds after a commit or a checkout, and
     /// until something is staged.

@@ -89,7 +89,6 @@ pub(crate) enum Action {
     RemoveDocuments,
     /// Keep these parts from now on, also after a restart.
     KeepParts(Selection),
-
     /// Leave the space.
     Leave,
     Answer(CommandId, Freed),

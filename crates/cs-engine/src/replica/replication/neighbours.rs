@@ -82,8 +82,8 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Returns the first tried device that is connected. If there is none, dials up to
-    /// [`STRIDE`] more.
+    /// Returns the first connected device among those that were tried. If none is connected, the search
+    /// tries up to [`STRIDE`] further devices.
     fn step(&mut self, is_connected: impl Fn(&NodeId) -> bool) -> Option<NodeId> {
         let found = self.order.iter().take(self.reach).position(is_connected);
         let further = self.reach + self.reach.clamp(1, STRIDE);
