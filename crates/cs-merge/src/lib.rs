@@ -6,6 +6,7 @@ mod blocks;
 mod commented;
 mod conflict;
 mod created;
+pub mod git;
 pub mod json;
 mod kind;
 mod method;

@@ -1,6 +1,7 @@
 //! Integration tests of the crate.
 
 mod blocks;
+mod git;
 mod identities;
 mod kinds;
 mod validity;
