@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use cs_folder::Vfs;
-use cs_proto::api::{Access, Call, Ours, Request, Response, UsesQuery};
+use cs_proto::api::{Access, Call, Ours, Reply, Request, Response, UsesQuery};
 use cs_proto::build;
 use cs_proto::wire::{Message, Set};
 use cs_tests::sim::{Weather, World};
@@ -112,6 +112,11 @@ fn one_invitation_admits_as_many_devices_as_it_says_and_no_revoked_one() {
     world.start_after(0, Duration::ZERO);
     world.run_for(WHILE).unwrap();
     assert_eq!(uses(&mut world, UsesQuery::default()), [(2, 3)]);
+    let Some(Ok(Reply::Members { members })) = world.ask_now(1, Request::Who { space: None }) else {
+        panic!()
+    };
+    let colleague = members.iter().find(|it| it.node == world.id(2).to_string()).unwrap();
+    assert!(colleague.why.starts_with("admitted by"), "{colleague:?}");
 
     world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
     world.run_for(WHILE).unwrap();

@@ -132,6 +132,26 @@ fn content_that_no_neighbour_keeps_is_fetched_from_a_distant_device() {
     assert_eq!(file(&world, 1, "films/new"), None);
 }
 
+#[test]
+fn safe_asks_a_distant_device_if_no_neighbour_has_the_files() {
+    let mut world = large(11);
+    let near = peers(&mut world, 1);
+    for &node in &near {
+        world.ask(node, Request::Skip { space: None, paths: vec!["films".into()] }).unwrap().unwrap();
+    }
+    put(&mut world, 1, "films/new", b"a film");
+    world.run_for(3 * MINUTE).unwrap();
+    let safety = |world: &mut World| match world.ask_now(1, Request::Safe { space: None, path: None }) {
+        Some(Ok(Reply::Safe(safety))) => safety,
+        other => panic!("{other:?}"),
+    };
+    assert!(safety(&mut world).warning.is_some_and(|it| it.contains("is being asked")));
+    world.run_for(10 * SECOND).unwrap();
+    assert!(safety(&mut world).is_safe());
+    world.run_for(3 * MINUTE).unwrap();
+    assert_eq!(peers(&mut world, 1), near);
+}
+
 /// NODE-115.
 #[test]
 fn a_laptop_that_is_closed_during_an_upload_adds_no_sessions_and_the_file_arrives_when_it_is_back() {

@@ -75,12 +75,12 @@ fn devices_that_cannot_reach_each_other_get_all_from_the_author() {
 
 #[test]
 fn an_office_downloads_a_file_about_once() {
-    for mut world in [team(4, 12), large(9)] {
+    for (mut world, rate) in [(team(4, 12), 2_500_000), (large(9), 2_500_000), (large(10), 300_000)] {
         let devices = world.len();
         world.share_office(&Vec::from_iter((2..devices).step_by(2)));
         world.run_for(60 * SECOND).unwrap();
-        world.limit_uplink(1, 2_500_000);
-        let uploads = spread(&mut world, 0..devices).as_secs_f64() * 2.5e6 / FILM as f64;
+        world.limit_uplink(1, rate);
+        let uploads = spread(&mut world, 0..devices).as_secs_f64() * rate as f64 / FILM as f64;
         let copies = world.into_office as f64 / FILM as f64;
         println!(
             "{devices} devices: the office took {copies:.2} copies, in the time of {uploads:.2} uploads"

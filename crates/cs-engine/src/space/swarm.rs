@@ -14,6 +14,9 @@ use crate::space::Space;
 /// How many devices that cannot answer a search are dialled with each one, besides the authors.
 const OLDER_TRIED: usize = 2;
 
+/// How many devices are dialled to confirm copies. One may be the device whose loss is in question.
+const WITNESSES: usize = 2;
+
 impl Space {
     pub(crate) fn on_swarm(&mut self, cx: &mut Context, from: NodeId, what: Swarm) -> Result<(), Fault> {
         let device = |key: Key32| NodeId::from_bytes(&key.0).map_err(|_| Fault::Malformed);
@@ -47,6 +50,13 @@ impl Space {
             self.census.set_own(cx, &self.links, self.summary(), around.serving.contains(&cx.me));
         }
         self.census.set_parent(cx, (self.id, &self.links), self.neighbours.hierarchy.parent);
+    }
+
+    /// Dials the first devices that can confirm copies, if no connected one can. Returns whether there are any.
+    pub(crate) fn call_witnesses(&mut self, cx: &Context) -> bool {
+        let witnesses = self.copies().witnesses(cx);
+        witnesses.iter().take(WITNESSES).for_each(|device| self.search.try_device(cx.now, *device));
+        !witnesses.is_empty()
     }
 
     fn seek_content(&mut self, cx: &mut Context) {

@@ -30,6 +30,9 @@ const DISPROVED: &[u8] = b"disproved/";
 /// A check that nobody has asked about for this time ends.
 const LAPSES_AFTER: Duration = Duration::from_secs(20);
 
+/// The longest wait for a distant device that can confirm copies.
+const DIALLING: Duration = Duration::from_secs(15);
+
 /// The running checks of a space, and what earlier ones have disproved.
 #[derive(Default)]
 pub(crate) struct Checks {
@@ -236,6 +239,11 @@ impl Check {
     /// Whether all devices have answered or were left out.
     pub(crate) fn has_all_proofs(&self) -> bool {
         self.proving.as_ref().is_none_or(Proving::is_over)
+    }
+
+    /// Whether it still waits for a device that is being dialled.
+    pub(crate) fn is_young(&self, now: Duration) -> bool {
+        now < self.began_at + DIALLING
     }
 
     /// Returns how old a report may be to count. It may always be as old as this check. With

@@ -72,6 +72,29 @@ impl View<'_> {
         })
     }
 
+    /// Returns the distant devices of which the census says that they run and have everything, unless a
+    /// connected device has. Only their own word counts, so they must be dialled.
+    pub(crate) fn witnesses(&self, cx: &Context) -> Vec<NodeId> {
+        let is_witness = |device: &NodeId| {
+            self.roster.is_running(device)
+                && !self.links.contains_key(device)
+                && self.roster.state_of(cx, device).is_some_and(|(it, _)| self.reports_everything(device, it))
+        };
+        let has_one = self.links.keys().any(|peer| self.has_everything(cx, peer));
+        self.neighbours
+            .devices
+            .iter()
+            .copied()
+            .filter(|it| !has_one && *it != cx.me && is_witness(it))
+            .collect()
+    }
+
+    /// Names a device that is dialled to confirm its copies.
+    pub(super) fn witness_notice(&self, cx: &Context) -> Option<String> {
+        let name = cx.called(self.witnesses(cx).first()?);
+        Some(format!("Others say that {name} has everything. It is being asked: try again in a few seconds."))
+    }
+
     /// Whether a device had everything when it was last connected.
     pub(crate) fn has_everything(&self, cx: &Context, device: &NodeId) -> bool {
         self.seen.of(device).is_some_and(|seen| self.reports_everything(device, seen.summary()))

@@ -49,7 +49,8 @@ impl View<'_> {
         safety.warning = recoverable::recovery_warning(cx, self.replica, self.keepers.is_keeper())
             .or_else(|| doubt.map(str::to_owned))
             .or_else(|| {
-                self.disproved_notice(cx).or_else(|| self.stale_notice(cx)).filter(|_| !safety.is_safe())
+                let notice = self.disproved_notice(cx).or_else(|| self.witness_notice(cx));
+                notice.or_else(|| self.stale_notice(cx)).filter(|_| !safety.is_safe())
             });
         safety
     }
@@ -119,8 +120,9 @@ impl View<'_> {
         let files = counted(Some(loss.at_most(&account)).filter(|files| *files > 0)?, "file", "files");
         loss.examples.truncate(NAMED);
         let such_as = if loss.examples.is_empty() { "" } else { ", such as " };
+        let witness = self.witness_notice(cx).map(|it| format!(" {it}")).unwrap_or_default();
         Some(format!(
-            "{} may have the only copy of {files}{such_as}{}.",
+            "{} may have the only copy of {files}{such_as}{}.{witness}",
             cx.called(&member),
             loss.examples.join(", ")
         ))

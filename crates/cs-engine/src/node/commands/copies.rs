@@ -17,8 +17,11 @@ use crate::space::Space;
 use crate::space::spaces::Spaces;
 
 /// Reports what would be lost with this device.
-pub(super) fn safe(cx: &Context, spaces: &Spaces, query: CopiesQuery) -> Answer {
-    report(cx, &spaces[&spaces.find(query.space.as_deref())?], &query, None).map(Reply::Safe)
+pub(super) fn safe(cx: &Context, spaces: &mut Spaces, query: CopiesQuery) -> Answer {
+    let id = spaces.find(query.space.as_deref())?;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    space.call_witnesses(cx);
+    report(cx, space, &query, None).map(Reply::Safe)
 }
 
 fn report(
@@ -78,6 +81,7 @@ pub(super) fn continue_check(
     let (id, number) = (spaces.find(Some(&ticket.space))?, ticket.number);
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
     space.keepers.retain_checks(|number| space.checks.is_running(number));
+    let has_witnesses = space.call_witnesses(cx);
     let (found, have_keepers_ended) =
         space.with_keepers(cx, |keepers, cx, view, _| keepers.poll_check(cx, view, number));
     let to = Channels { replica: &space.replica, links: &space.links, files: &space.files };
@@ -86,7 +90,7 @@ pub(super) fn continue_check(
         not_found(what.to_owned(), "Run the command again.")
     })?;
     let mut progress = build!(CheckProgress { ticket: ticket.clone(), members: check.members(cx) });
-    if have_keepers_ended && check.has_all_proofs() {
+    if have_keepers_ended && check.has_all_proofs() && !(has_witnesses && check.is_young(cx.now)) {
         let check = space.checks.end(cx, &id, &space.tree, number).expect("it was just polled");
         space.keepers.retain_checks(|other| other != number);
         progress.safety = Some(Box::new(report(cx, space, &check.query, Some(&check))?));
@@ -97,12 +101,14 @@ pub(super) fn continue_check(
 /// Reports what would be lost with another member.
 pub(super) fn last_copies(
     cx: &Context,
-    spaces: &Spaces,
+    spaces: &mut Spaces,
     query: &LastCopiesQuery,
 ) -> Result<LastCopies, Problem> {
     let id = spaces.find(query.space.as_deref())?;
     let member = trust::find_device(cx, spaces, Some(&id.to_string()), &query.node, &cx.petnames())?;
-    Ok(build!(LastCopies { warning: spaces[&id].copies().last_copies_on(cx, member) }))
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    space.call_witnesses(cx);
+    Ok(build!(LastCopies { warning: space.copies().last_copies_on(cx, member) }))
 }
 
 /// Has a keeper copy its pieces to the others, and reports how far it is.

@@ -62,7 +62,7 @@ impl Node {
             Call::Text(asked) => {
                 return documents::answer_with_text(&mut self.cx, &mut self.spaces, id, asked);
             }
-            Call::Copies(query) => copies::safe(&self.cx, &self.spaces, query).map(Response::from),
+            Call::Copies(query) => copies::safe(&self.cx, &mut self.spaces, query).map(Response::from),
             Call::Check(query) => copies::check(&mut self.cx, &mut self.spaces, query).map(Response::Check),
             Call::ContinueCheck(ticket) => {
                 copies::continue_check(&mut self.cx, &mut self.spaces, &ticket).map(Response::Check)
@@ -71,7 +71,7 @@ impl Node {
                 copies::hand_over(&mut self.cx, &mut self.spaces, &query).map(Response::HandOver)
             }
             Call::LastCopies(query) => {
-                copies::last_copies(&self.cx, &self.spaces, &query).map(Response::LastCopies)
+                copies::last_copies(&self.cx, &mut self.spaces, &query).map(Response::LastCopies)
             }
             Call::Overwrites(query) => {
                 overwrites::answer(&mut self.cx, &mut self.spaces, &query).map(Response::Overwrites)
@@ -224,10 +224,10 @@ impl Node {
                 self.invite(id, Terms { access: None, expires_s, history: None, until: None })
             }
             Request::Safe { space, path } => {
-                copies::safe(&self.cx, &self.spaces, build!(CopiesQuery { space, path }))
+                copies::safe(&self.cx, &mut self.spaces, build!(CopiesQuery { space, path }))
             }
             Request::SafeEach { space, path } => {
-                copies::safe(&self.cx, &self.spaces, build!(CopiesQuery { space, path, each: true }))
+                copies::safe(&self.cx, &mut self.spaces, build!(CopiesQuery { space, path, each: true }))
             }
             Request::Comparison { space } => {
                 let id = spaces.find(space.as_deref())?;

@@ -327,9 +327,11 @@ impl Joining {
             None => "Ask for a new one: `cosync invite` on the other device.",
         };
         match (self.last, &self.means) {
-            (Some(Refusal::Used), _) => {
-                Problem::new(ProblemCode::BadInvitation, "This invitation was used by another device.", again)
-            }
+            (Some(Refusal::Used), _) => Problem::new(
+                ProblemCode::BadInvitation,
+                "This invitation has admitted as many devices as it may.",
+                again,
+            ),
             (Some(Refusal::Expired), _) => Problem::new(
                 ProblemCode::BadInvitation,
                 "This invitation has expired, or was withdrawn.",

@@ -14,7 +14,7 @@ use crate::base::context::{Context, PETNAMES};
 use crate::base::text::show;
 use crate::node::people::claims::Claims;
 use crate::node::people::devices;
-use crate::node::people::vouching::Trusted;
+use crate::node::people::vouching::{Trusted, UNCONFIRMED};
 use crate::space::guests;
 use crate::space::spaces::Spaces;
 
@@ -32,6 +32,12 @@ pub(crate) fn who(cx: &Context, spaces: &Spaces, claims: &Claims, named: Option<
     for member in &mut members {
         if let Ok(node) = member.node.parse() {
             describe(cx, member, &node, &names, &mut trusted);
+            let granters = spaces[&id].replica.members.granters_of(&node);
+            if let Some(by) = granters.iter().find(|by| **by != cx.me && trusted.web.is_trusted(by)) {
+                member.why = member
+                    .why
+                    .replace(UNCONFIRMED, &format!("admitted by {}, whom you trust", cx.called(by)));
+            }
             let is_key = keys.contains(&node);
             member.called = cx.name_of(&node).or_else(|| is_key.then(|| RECOVERY_KEY.to_owned()));
             let warning = warnings.get(&node).map(|&warning| warning.to_owned());

@@ -35,6 +35,8 @@ fn code_key(space: &SpaceId, peer: &NodeId) -> Vec<u8> {
     [CODE, space.as_bytes(), peer.as_bytes()].concat()
 }
 
+pub(super) const UNCONFIRMED: &str = "not trusted: nobody whom you trust has confirmed it";
+
 /// Whom the user of this device trusts.
 pub(crate) struct Trusted {
     pub(super) web: WebOfTrust,
@@ -71,9 +73,7 @@ impl Trusted {
             _ if *node == cx.me => String::new(),
             Explanation::Root => self.verified.get(node).copied().unwrap_or_default().to_owned(),
             // The usual case of a new device, so it is explained without the terms of the web of trust.
-            Explanation::Not(NotTrusted::Unattested) => {
-                "not trusted: nobody whom you trust has confirmed it".to_owned()
-            }
+            Explanation::Not(NotTrusted::Unattested) => UNCONFIRMED.to_owned(),
             Explanation::Flow { steps } if !steps.is_empty() => {
                 let issuers: Vec<String> = steps.iter().rev().map(|step| who(&step.issuer)).collect();
                 format!("trusted because it is confirmed by {}", issuers.join(", which is confirmed by "))

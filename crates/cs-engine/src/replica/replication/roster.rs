@@ -87,9 +87,11 @@ impl Roster {
         if self.running != all.states {
             self.keep_at.get_or_insert(cx.now + KEEP_AFTER);
         }
-        self.returned.extend(all.states.keys().filter(|device| !self.running.contains_key(device)));
-        for (device, state) in std::mem::replace(&mut self.running, all.states) {
-            if !self.is_running(&device) {
+        let before = std::mem::replace(&mut self.running, all.states);
+        if !before.keys().eq(self.running.keys()) {
+            self.returned.extend(self.running.keys().filter(|device| !before.contains_key(device)));
+            for (device, state) in before.into_iter().filter(|(device, _)| !self.running.contains_key(device))
+            {
                 self.away.entry(device).or_insert((state, cx.unix_ms().saturating_sub(NOTICED_AFTER_MS)));
             }
         }
