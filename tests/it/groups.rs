@@ -15,32 +15,40 @@ use crate::stories::{conflicts, file, invite, join, join_all, path, put, world_o
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(300);
 
-const MAIN: &str = "p/.git/refs/heads/main";
+pub(crate) const MAIN: &str = "p/.git/refs/heads/main";
 const INDEX: &str = "p/.git/index";
 
 /// One device's view of a repository and a database.
-struct Device<'a>(&'a mut World, usize);
+pub(crate) struct Device<'a>(pub(crate) &'a mut World, pub(crate) usize);
 
 impl Device<'_> {
-    fn text(&self, name: &str) -> Option<String> {
+    pub(crate) fn text(&self, name: &str) -> Option<String> {
         file(self.0, self.1, name).map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned())
     }
 
-    fn put(&mut self, name: &str, text: &str) {
+    pub(crate) fn put(&mut self, name: &str, text: &str) {
         put(self.0, self.1, name, text.as_bytes());
     }
 
-    fn remove(&mut self, name: &str) {
+    pub(crate) fn remove(&mut self, name: &str) {
         self.0.edit(self.1, "/d", &[name], |vfs| vfs.remove_all(&path(name)));
     }
 
     /// Commits a new file, and all others but those whose names end in `.new`. The object of a commit names its parent.
-    fn commit(&mut self, number: u64) {
+    pub(crate) fn commit(&mut self, number: u64) {
         let (id, parent) = (format!("{number:040}"), self.text(MAIN).unwrap_or_default());
         self.put(&format!("p/file{number}"), &format!("of commit {number}"));
         self.put(&format!("p/.git/objects/{id}"), &format!("{parent} {number}"));
         self.write_index(&format!("{id} fresh"));
         self.put(MAIN, &format!("{id}\n"));
+    }
+
+    /// Adds a commit to a ref that is not checked out.
+    pub(crate) fn branch(&mut self, name: &str, number: u64) {
+        let (id, name) = (format!("{number:040}"), format!("p/.git/refs/{name}"));
+        let parent = self.text(&name).unwrap_or_default();
+        self.put(&format!("p/.git/objects/{id}"), &format!("{parent} {number}"));
+        self.put(&name, &format!("{id}\n"));
     }
 
     /// Writes an index of version 2 as after a commit. `note` goes into an extension of its own.
@@ -80,7 +88,7 @@ impl Device<'_> {
     }
 
     /// Returns the commits that the refs below a directory reach. Panics if an object is missing.
-    fn reachable(&self, dir: &str) -> BTreeSet<u64> {
+    pub(crate) fn reachable(&self, dir: &str) -> BTreeSet<u64> {
         let mut commits = BTreeSet::new();
         for (name, stat) in self.0.directory(self.1, "/d").unwrap().list(Some(&path(dir))).unwrap() {
             let name = format!("{dir}/{}", String::from_utf8(name).unwrap());
@@ -91,7 +99,7 @@ impl Device<'_> {
             let mut id = self.text(&name).unwrap();
             while !id.is_empty() {
                 commits.insert(id.parse().unwrap());
-                let object = self.text(&format!("p/.git/objects/{id}"));
+                let object = self.text(&format!("{}/objects/{id}", dir.split_once("/refs").unwrap().0));
                 let object = object.unwrap_or_else(|| panic!("n{} lacks {id} of {name}", self.1));
                 id = object.split(' ').next().unwrap().to_owned();
             }
@@ -100,19 +108,19 @@ impl Device<'_> {
     }
 
     /// Writes the log into the database.
-    fn checkpoint(&mut self, number: u64) {
+    pub(crate) fn checkpoint(&mut self, number: u64) {
         self.put("db", &format!("SQLite format 3\0{number:<496}"));
         self.remove("db-wal");
     }
 
     /// Adds to the log, which fits only the present database.
-    fn log(&mut self, number: u64) {
+    pub(crate) fn log(&mut self, number: u64) {
         let fits = self.text("db").unwrap()[16..].to_owned();
         self.put("db-wal", &format!("{fits} {number}"));
     }
 
     /// Returns the numbers of the last checkpoint and log entry. Panics if they do not fit.
-    fn database(&self, name: &str) -> (u64, Option<u64>) {
+    pub(crate) fn database(&self, name: &str) -> (u64, Option<u64>) {
         let pages = self.text(name).unwrap()[16..].parse().unwrap();
         let log = self.text(&format!("{name}-wal")).filter(|log| !log.is_empty());
         let entry = log.as_ref().map(|log| log.split_once(' ').unwrap()).map(|(fits, entry)| {
@@ -122,11 +130,11 @@ impl Device<'_> {
         (pages, entry)
     }
 
-    fn conflicts(&mut self) -> Vec<String> {
+    pub(crate) fn conflicts(&mut self) -> Vec<String> {
         conflicts(self.0, self.1).into_iter().map(|conflict| conflict.path).collect()
     }
 
-    fn resolve(&mut self, path: &str, keep: &str) -> Option<String> {
+    pub(crate) fn resolve(&mut self, path: &str, keep: &str) -> Option<String> {
         let request = Request::Resolve { space: None, path: path.into(), keep: keep.into() };
         match self.0.ask_now(self.1, request) {
             Some(Ok(Reply::Done { message })) => Some(message),
@@ -136,7 +144,7 @@ impl Device<'_> {
 }
 
 /// Returns devices that have a repository with commit 1, and a database.
-fn devices(seed: u64, others: &[Access]) -> World {
+pub(crate) fn devices(seed: u64, others: &[Access]) -> World {
     let (mut world, _) = world_of(seed, others);
     let mut first = Device(&mut world, 0);
     first.put("p/.git/HEAD", "ref: refs/heads/main\n");
@@ -147,13 +155,17 @@ fn devices(seed: u64, others: &[Access]) -> World {
     world
 }
 
-fn converge(world: &mut World) {
+pub(crate) fn converge(world: &mut World) {
     world.run_for(5 * SECOND).unwrap();
     world.converge(LIMIT).unwrap();
 }
 
 /// Lets two devices work without a connection, and then meet.
-fn apart(world: &mut World, first: impl FnOnce(&mut Device<'_>), second: impl FnOnce(&mut Device<'_>)) {
+pub(crate) fn apart(
+    world: &mut World,
+    first: impl FnOnce(&mut Device<'_>),
+    second: impl FnOnce(&mut Device<'_>),
+) {
     world.partition(|node| node == 0);
     first(&mut Device(world, 0));
     world.run_for(20 * SECOND).unwrap();
@@ -178,6 +190,9 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
         for (node, own) in [(0, 2), (1, 3)] {
             let space = world.spaces(node).remove(0);
             assert_eq!((space.state, space.files_wanted), (SpaceState::UpToDate, 0));
+            assert!(space.problems.iter().any(|it| it.path == "p/.git" && it.why.contains("your decision")));
+            let sides = conflicts(&mut world, node).remove(0).versions;
+            assert!(sides.iter().all(|it| it.what == "git repository, main at 0000000"), "{sides:?}");
             let mut device = Device(&mut world, node);
             assert_eq!(device.conflicts(), ["p/.git"]);
             assert_eq!(device.reachable("p/.git/refs"), [1, own].into());
@@ -186,7 +201,11 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
         }
         Device(&mut world, 1).put("p/later", "written during the conflict");
         world.run_for(5 * SECOND).unwrap();
-        Device(&mut world, 0).resolve("p/.git", keep).unwrap();
+        let answer = Device(&mut world, 0).resolve("p/.git", keep).unwrap();
+        assert!(
+            answer.contains(&format!("loses p/file{}.", 5 - kept)) && answer.contains("version of p/text."),
+            "{answer}"
+        );
         converge(&mut world);
         let mut device = Device(&mut world, 0);
         assert_eq!(device.conflicts(), [""; 0]);
@@ -290,31 +309,59 @@ fn a_submodule_does_not_change_while_git_works_in_it() {
     assert_eq!(Device(&mut world, 1).text(HEAD).unwrap(), "two");
 }
 
-#[test]
-fn a_repository_and_a_database_that_are_renamed_during_work_elsewhere_stay_whole() {
-    let mut world = devices(21, &[Access::Write]);
-    let rename = |device: &mut Device<'_>| {
-        for (from, to) in [("p", "q"), ("db", "base")] {
-            let rename = |vfs: &MemVfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
-            device.0.edit(0, "/d", &[from, to], rename);
-        }
-    };
-    apart(&mut world, rename, |device| {
-        device.commit(2);
-        device.log(2);
-    });
-    for root in Device(&mut world, 0).conflicts() {
-        Device(&mut world, 1).resolve(&root, "mine").unwrap();
+fn rename(device: &mut Device<'_>) {
+    for (from, to) in [("p", "q"), ("db", "base")] {
+        let rename = |vfs: &MemVfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
+        device.0.edit(device.1, "/d", &[from, to], rename);
     }
+}
+
+fn work(device: &mut Device<'_>) {
+    device.commit(2);
+    device.log(2);
+}
+
+/// NODE-119.
+#[test]
+fn work_on_a_repository_and_a_database_follows_their_rename() {
+    let mut world = devices(21, &[Access::Write]);
+    apart(&mut world, rename, work);
     converge(&mut world);
     for node in 0..2 {
-        let device = Device(&mut world, node);
-        assert_eq!((device.reachable("p/.git/refs"), device.database("db")), ([1, 2].into(), (1, Some(2))));
-        assert_eq!(device.text("p/file2").as_deref(), Some("of commit 2"));
-        assert_eq!(
-            (device.text("q/.git/refs/heads/main"), device.database("base")),
-            (Some(format!("{:040}", 1)), (1, None))
-        );
+        let mut device = Device(&mut world, node);
+        assert_eq!(device.conflicts(), [""; 0]);
+        assert_eq!((device.reachable("q/.git/refs"), device.database("base")), ([1, 2].into(), (1, Some(2))));
+        assert_eq!(device.text("q/file2").as_deref(), Some("of commit 2"));
+        assert_eq!(["p/.git/HEAD", "p/file2", "db", "db-wal"].map(|it| device.text(it)), [const { None }; 4]);
+    }
+}
+
+#[test]
+fn a_side_that_loses_against_a_deletion_or_a_changed_rename_gets_a_name_of_its_own() {
+    let remove = |device: &mut Device<'_>| ["p", "db"].iter().for_each(|it| device.remove(it));
+    let renamed_first = |device: &mut Device<'_>| {
+        rename(device);
+        device.0.run_for(5 * SECOND).unwrap();
+        device.put("q/.git/HEAD", "ref: refs/heads/other\n");
+        device.put("base-wal", "1 9");
+    };
+
+    for (seed, first, shown) in
+        [(22, remove as fn(&mut Device<'_>), "deleted"), (23, renamed_first, "renamed to")]
+    {
+        let mut world = devices(seed, &[Access::Write]);
+        apart(&mut world, first, work);
+        let listed = conflicts(&mut world, 0);
+        assert!(listed.iter().all(|it| it.versions[0].what.contains(shown)), "{listed:?}");
+        let [repository, database] = ["p/.git", "db"].map(|root| {
+            Device(&mut world, 0).resolve(root, "mine").unwrap().rsplit('`').nth(1).unwrap().to_owned()
+        });
+        world.run_for(30 * SECOND).unwrap();
+        world.ask_now(1, Request::Deletions { space: None, accept: true });
+        converge(&mut world);
+        let device = Device(&mut world, 0);
+        assert_eq!(device.reachable(&format!("{repository}/.git/refs")), [1, 2].into());
+        assert_eq!((device.database(&database), device.text("p/.git/HEAD")), ((1, Some(2)), None));
     }
 }
 
@@ -517,13 +564,19 @@ fn a_driver_with_the_frozen_messages_syncs_a_repository_file_by_file() {
 
 #[test]
 fn three_devices_stay_whole_through_random_work_and_faults() {
-    for seed in 0..cs_tests::sample_or_full(3, 300) {
+    for seed in cs_tests::seeds(3, 300) {
         let (mut world, mut chance) = (devices(seed, &[Access::Write; 2]), Chance::new(seed, "groups"));
         let mut commits = BTreeSet::from([1]);
         for number in 2..50 {
             let node = chance.index(3);
+            let step = chance.below(15);
+            println!(
+                "{:?}: step {number} of kind {step} on n{node}, {}",
+                world.now(),
+                world.id(node).short()
+            );
             let mut device = Device(&mut world, node);
-            match chance.below(12) {
+            match step {
                 0 | 1 => {
                     device.commit(number);
                     commits.insert(number);
@@ -537,6 +590,15 @@ fn three_devices_stay_whole_through_random_work_and_faults() {
                 }
                 6 => world.partition(|other| other == node),
                 7 | 8 => world.heal(),
+                9 | 10 => {
+                    device.branch(&format!("heads/b{}", chance.below(4)), number);
+                    commits.insert(number);
+                }
+                11 if chance.one_in(2) => world.restore_group(node, "db").unwrap(),
+                11 => {
+                    _ = world
+                        .ask_now(node, Request::Restore { space: None, path: "db".into(), version: None })
+                }
                 _ => {
                     let (path, keep) =
                         (["db", "p/.git"][chance.index(2)], ["mine", "theirs"][chance.index(2)]);
@@ -559,7 +621,10 @@ fn three_devices_stay_whole_through_random_work_and_faults() {
             assert!(device.resolve(&path, "newest").is_some(), "seed {seed}: {path}");
         }
         world.run_for(5 * SECOND).unwrap();
-        world.converge(LIMIT).unwrap_or_else(|violation| panic!("seed {seed}: {violation:?}"));
+        if let Err(violation) = world.converge(LIMIT) {
+            let problems = [0, 1, 2].map(|node| world.spaces(node).remove(0).problems);
+            panic!("seed {seed}: {problems:?} {violation:?}");
+        }
         assert_eq!(Device(&mut world, 2).reachable("p/.git/refs"), commits, "seed {seed}");
     }
 }

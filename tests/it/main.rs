@@ -18,6 +18,8 @@ mod events;
 mod forked_keys;
 mod freeing;
 mod full_disk;
+mod git_refs;
+mod group_commands;
 mod groups;
 mod guests;
 mod healing;

@@ -23,6 +23,7 @@ mod own_server;
 mod paths;
 mod proxy;
 mod public;
+mod random_work;
 mod restored;
 mod secrecy;
 mod shell;

@@ -136,8 +136,9 @@ impl<F: Vfs> Folder<F> {
                 continue;
             };
             let Entry { content, versions, .. } = entry;
+            let is_text = |bytes: &[u8]| holds_refs(&path) || is_text(bytes);
             if bytes + content.size() <= room
-                && !self.bases.is_binary(&content)
+                && (holds_refs(&path) || !self.bases.is_binary(&content))
                 && self.index.kept_like(&content)?.is_empty()
                 && let Some(text) = read_if(&self.vfs, &self.options.chunk_key, (&path, &content), is_text)
                 && is_text(&text)
@@ -358,5 +359,12 @@ fn may_merge(path: &RelPath, entry: &Entry) -> bool {
     is_small
         && !entry.pending
         && !shows_document(&entry.versions)
-        && path.components().all(|name| name != b".git")
+        && (path.components().all(|name| name != b".git") || holds_refs(path) || path.name() == b"config")
+}
+
+/// Returns whether a file of a git directory may hold refs. These merge too, also from binary tables.
+fn holds_refs(path: &RelPath) -> bool {
+    let mut inside = path.components().skip_while(|name| !name.ends_with(b".git"));
+    let known = [&b"HEAD"[..], b"packed-refs", b"refs", b"reftable", b"logs"];
+    inside.find(|name| known.contains(name)).is_some_and(|name| name != b"logs")
 }

@@ -32,8 +32,26 @@ impl World {
         space: Option<String>,
         at_unix_ms: u64,
     ) -> Result<Option<Preview>, Violation> {
-        let mut query =
-            build!(PastQuery { space: space.clone(), at_unix_ms, select: PastSelection::Changed });
+        self.check_past(node, build!(PastQuery { space, at_unix_ms, select: PastSelection::Changed }))
+    }
+
+    /// Undoes the last change of a database or repository, if all its earlier content can be read.
+    ///
+    /// # Errors
+    /// As for [`World::preview`].
+    pub fn restore_group(&mut self, node: usize, path: &str) -> Result<(), Violation> {
+        let query = build!(PastQuery { path: Some(path.into()), select: PastSelection::Restored });
+        if self
+            .check_past(node, query)?
+            .is_some_and(|it| it.entries.iter().all(|entry| entry.obstacle.is_none()))
+        {
+            self.ask_now(node, Request::Restore { space: None, path: path.into(), version: None });
+        }
+        Ok(())
+    }
+
+    fn check_past(&mut self, node: usize, mut query: PastQuery) -> Result<Option<Preview>, Violation> {
+        let (space, at_unix_ms) = (query.space.clone(), query.at_unix_ms);
         let (mut entries, mut undo_unix_ms, mut has_history) = (Vec::new(), 0, false);
         loop {
             let Some(Ok(Response::Past(page))) = self.call_now(node, Call::Past(query.clone())) else {
@@ -41,7 +59,7 @@ impl World {
             };
             entries.extend(page.entries);
             undo_unix_ms = undo_unix_ms.max(page.now_unix_ms);
-            has_history |= page.has_history;
+            has_history |= page.has_history || query.select == PastSelection::Restored;
             query.after = page.next;
             if query.after.is_none() {
                 break;

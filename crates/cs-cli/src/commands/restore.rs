@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use cs_proto::api::{Arrival, Problem, ProblemCode, Reply, Request};
 
 use crate::client::Client;
+use crate::commands::past;
 use crate::text::live::Live;
 use crate::text::words::{count, now_ms, safe, size, when};
 
@@ -27,6 +28,7 @@ pub(crate) async fn run(
     };
     let mut done = Vec::new();
     for path in paths {
+        past::check_whole(client, space.clone(), &path, version.clone()).await?;
         let request = Request::Restore { space: space.clone(), path: path.clone(), version: version.clone() };
         let reply = client.ask(request).await?;
         let arrival = wait(client, space.clone(), &path, "restoring").await?;

@@ -386,7 +386,14 @@ impl AsyncFilesystem for Mounted {
         let path = self.below(parent, name)?;
         match self.find(&path).await? {
             Found::Here(_) => self.folder()?.remove(&path, false)?,
-            Found::Absent(_) => self.space.delete(&path).await?,
+            Found::Absent(_) => match self.space.delete(&path).await {
+                // A part of a database or repository is only deleted where its program can see the rest.
+                Err(Errno::EIO) => {
+                    renaming::bring_all(self, &path).await?;
+                    self.folder()?.remove(&path, false)?;
+                }
+                deleted => deleted?,
+            },
         }
         self.space.changed();
         lock(&self.inodes).detach(&path);

@@ -63,7 +63,7 @@ impl Files {
     }
 
     /// Returns the paths and groups that have waited unusually long, with their reasons. A group
-    /// that waits for a program is returned at once, since only the user can end that.
+    /// that waits for a program or a decision is returned at once, since only the user can end that.
     pub(crate) fn long_waits<'a>(
         &'a self,
         now: Duration,
@@ -75,8 +75,7 @@ impl Files {
             .named_waits()
             .filter(move |(path, _, since)| is_long(*since) && self.paths.failure(path).is_none());
         let groups = self.groups.holds().filter(move |(_, hold, since)| match hold {
-            GroupWait::Program(_) => true,
-            GroupWait::Decision => false,
+            GroupWait::Program(_) | GroupWait::Decision => true,
             _ => is_long(*since),
         });
         let groups = groups.take(WAITS_MAX).map(|(root, hold, _)| (root, hold.to_string()));

@@ -152,7 +152,8 @@ impl<'a> Absent<'a> {
 /// whether a device or keeper is connected.
 pub(crate) fn arrival(tree: &Tree, files: &Files, has_source: bool, path: &RelPath) -> api::Arrival {
     let mut arrival = api::Arrival::default();
-    for (below, node) in tree.below(path) {
+    let tops = files.groups.widened(std::slice::from_ref(path));
+    for (below, node) in tops.iter().flat_map(|top| tree.below(top)) {
         let Some(Content::File { size, mtime_ns, .. }) = node.winner().map(|winner| &winner.content) else {
             continue;
         };

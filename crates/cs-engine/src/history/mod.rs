@@ -17,3 +17,4 @@ pub(crate) mod purging;
 pub(crate) mod restore;
 pub(crate) mod rewind;
 pub(crate) mod selective_sync;
+pub(crate) mod whole;

@@ -4,7 +4,7 @@
 //! version may have to come from devices that still keep it.
 
 use cs_crdt::Json;
-use cs_folder::{Content, FileVersion, RelPath};
+use cs_folder::{Content, FileVersion, RelPath, is_reserved};
 use cs_identity::control::Verdict;
 use cs_identity::{NodeId, OpId};
 
@@ -12,9 +12,11 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::documents::list::Entry;
 use crate::documents::{Documents, before_last_edit};
+use crate::files::groups::Groups;
 use crate::files::tree::{PathNode, Tree};
 use crate::history::pruning;
 use crate::history::purging::Purging;
+use crate::history::whole::Cuts;
 use crate::replica::body::{KIND_FILE, KIND_JSON};
 use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
@@ -29,6 +31,8 @@ pub(crate) struct Past<'a> {
     pub(crate) tree: &'a Tree,
     pub(crate) documents: &'a Documents,
     pub(crate) purging: &'a Purging,
+    pub(crate) groups: &'a Groups,
+    pub(crate) cuts: Cuts,
 }
 
 /// The edit that restores a path.
@@ -42,22 +46,27 @@ pub(crate) enum Restoration {
 }
 
 impl Past<'_> {
-    /// Returns `path`, and what was deleted below it unless a version is named.
+    /// Returns `path`, and what was deleted below it unless a version is named. Leaves out what comes back
+    /// only with its group.
     pub(crate) fn paths_to_restore(&self, path: &RelPath, version: Option<&str>) -> Vec<RelPath> {
         let mut paths = if version.is_none() { self.deleted_below(path) } else { Vec::new() };
         // A directory that is still there has no earlier version to restore.
         if paths.is_empty() || self.tree.node(path).is_none_or(PathNode::is_gone) {
             paths.insert(0, path.clone());
         }
+        paths.retain(|path| self.groups.whole(path).is_none());
         paths
     }
 
     /// Returns the files and documents that were deleted together with a directory. If it was not
     /// deleted itself, returns those of the last deletion below it.
-    fn deleted_below(&self, dir: &RelPath) -> Vec<RelPath> {
+    pub(super) fn deleted_below(&self, dir: &RelPath) -> Vec<RelPath> {
         let file = |(path, node): (&RelPath, &PathNode)| {
             let winner = node.winner().filter(|winner| winner.content == Content::Deleted)?;
-            Some((path.clone(), winner.author, winner.clock))
+            // Programs delete journals and objects in their ordinary work.
+            let is_upkeep =
+                is_reserved(path) || self.groups.whole(path).is_some_and(|it| self.tree.has(&it.anchor));
+            (!is_upkeep).then(|| (path.clone(), winner.author, winner.clock))
         };
         let document = |(path, entry): (&RelPath, &Entry)| {
             let author = entry.author.filter(|_| entry.is_gone() && !self.tree.has(path))?;
@@ -91,7 +100,7 @@ impl Past<'_> {
         }
     }
 
-    fn of_file(
+    pub(super) fn of_file(
         &self,
         cx: &Context,
         path: &RelPath,

@@ -30,6 +30,14 @@ impl Past<'_> {
         all.into_iter().take_while(|path| top.is_none_or(|top| top.holds(path))).take(most).collect()
     }
 
+    /// The same for several tops in ascending order, of which none holds another.
+    pub(crate) fn paths_in(&self, tops: &[RelPath], after: Option<&RelPath>, most: usize) -> Vec<RelPath> {
+        let left = tops.iter().filter(|top| after.is_none_or(|after| after < top || top.holds(after)));
+        left.flat_map(|top| self.paths(Some(top), after.filter(|it| top.holds(it)), most))
+            .take(most)
+            .collect()
+    }
+
     /// Returns the hybrid time and the author of the last change of a path.
     pub(crate) fn last_change(&self, path: &RelPath) -> Option<(u64, NodeId)> {
         let document = self.documents.entry_ever(path).and_then(|it| Some((it.clock, it.author?)));
@@ -71,8 +79,9 @@ impl Past<'_> {
 
     /// Returns why a path must not get an earlier state, whatever happens to other paths.
     pub(crate) fn obstacle(&self, path: &RelPath, then: &State) -> Option<Obstacle> {
-        let is_in_conflict =
-            self.tree.conflicts().contains(path) || self.documents.in_conflict.contains(path);
+        let is_in_conflict = self.tree.conflicts().contains(path)
+            || self.documents.in_conflict.contains(path)
+            || self.groups.has_diverged(path);
         if is_in_conflict {
             return Some(Obstacle::Conflict);
         }
@@ -106,8 +115,10 @@ impl Past<'_> {
     /// Returns the version of a file that won at a time. Reads the store only if it has changed since.
     fn file_at(&self, cx: &Context, path: &RelPath, until: u64) -> Result<Option<Head>, Obstacle> {
         let Self { replica, tree, .. } = self;
-        if self.heads(path).iter().all(|head| head.clock <= until) {
-            return Ok(winner(self.heads(path)).cloned());
+        let is_in = self.counting(cx, path, until);
+        let lead = |heads: &[Head]| self.groups.leading(path, heads).or_else(|| winner(heads)).cloned();
+        if self.heads(path).iter().all(|head| is_in(&head.author, head.clock)) {
+            return Ok(lead(self.heads(path)));
         }
         let mut signed = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(path)));
         if signed.iter().any(|it| it.clock > until && replica.is_first_left(&it.id())) {
@@ -116,7 +127,11 @@ impl Past<'_> {
         let verdicts = replica.verdicts(cx, &signed);
         // A version in a forked log was in the folders before its endorsement.
         let counts = |id: &OpId| verdicts.get(id) == Some(&Verdict::Valid) || tree.forked().contains(id);
-        signed.retain(|it| it.clock <= until && counts(&it.id()) && !replica.is_log_end(&it.id()));
+        signed.retain(|it| {
+            is_in(&replica.members.device_of(&it.author), it.clock)
+                && counts(&it.id())
+                && !replica.is_log_end(&it.id())
+        });
         let mut drafts = replica.drafts.of(path);
         drafts.retain(|(_, draft)| draft.clock <= until);
         let deps = signed.iter().map(|it| &it.deps).chain(drafts.iter().map(|(_, draft)| &draft.deps));
@@ -141,6 +156,6 @@ impl Past<'_> {
         if heads.is_empty() && self.tree.orphans.of(replica, path).next().is_some() {
             return Err(Obstacle::NoHistory);
         }
-        Ok(winner(&heads).cloned())
+        Ok(lead(&heads))
     }
 }

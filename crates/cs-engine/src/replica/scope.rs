@@ -85,6 +85,12 @@ impl Replica {
         rules.chain([path.clone()]).map(|path| self.prefix_of(&path)).collect()
     }
 
+    /// Whether this device gets the operations at and below a path.
+    pub(crate) fn lists(&self, path: &RelPath) -> bool {
+        let wanted = &self.scope.wanted;
+        wanted.is_whole() || Interest::of(wanted.prefixes().cloned().chain([self.prefix_of(path)])) == *wanted
+    }
+
     /// Adds prefixes to the interest. Returns whether it has grown.
     pub(crate) fn widen_scope(
         &mut self,

@@ -23,7 +23,7 @@ use crate::replica::Body;
 use crate::replica::body::KIND_JSON;
 use crate::replica::keys::document_id;
 use crate::replica::typed::Typed;
-use crate::space::Space;
+use crate::space::{Space, groups};
 
 impl Space {
     /// Changes the document at a path into `value` by the smallest edits. Returns `false` if it was
@@ -269,7 +269,7 @@ impl Space {
         path: &RelPath,
         version: Option<&str>,
     ) -> Result<Option<OpId>, Fault> {
-        let mut restored = None;
+        let (mut restored, writes) = self.past().group_restorations(cx, path, version);
         for path in self.past().paths_to_restore(path, version) {
             let Some((id, restoration)) = self.past().restoration(cx, &path, version)? else { continue };
             match restoration {
@@ -284,12 +284,14 @@ impl Space {
             }
             restored.get_or_insert(id);
         }
+        groups::write_whole(self, cx, writes)?;
         self.settle(cx);
         Ok(restored)
     }
 
     pub(crate) fn past(&self) -> Past<'_> {
-        Past { replica: &self.replica, tree: &self.tree, documents: &self.documents, purging: &self.purging }
+        let Self { replica, tree, documents, purging, .. } = self;
+        Past { replica, tree, documents, purging, groups: &self.files.groups, cuts: Default::default() }
     }
 
     /// Returns the entries that are missing from this device's folder.
@@ -317,23 +319,27 @@ impl Space {
         from: &RelPath,
         to: &RelPath,
     ) -> Result<usize, Fault> {
-        let moved = self.absent().files_in(from);
+        let tops = self.files.groups.widened(std::slice::from_ref(from));
+        let moved = Vec::from_iter(tops.iter().flat_map(|top| self.absent().files_in(top)));
+
         let documents: Vec<RelPath> = self.absent().documents_in(from).cloned().collect();
         let renamed = |path: &RelPath| path.moved(from, to).ok_or(Fault::TooLarge);
         for path in &documents {
             self.rename_document(cx, path, &renamed(path)?)?;
         }
+        let mut writes = Vec::new();
         for (path, head) in &moved {
             let new = renamed(path)?;
             let former = self.tree.node(&new).map(PathNode::winning).unwrap_or_default();
             let version = FileVersion::new(new, head.content.clone());
-            self.write(cx, version.with_access(self.tree.access(&head.id)), former)?;
+            writes.push((version.with_access(self.tree.access(&head.id)), former));
         }
         for (path, head) in moved.iter().rev() {
             let heads = self.tree.node(path).map(PathNode::winning).unwrap_or_default();
             let deletion = FileVersion::new(path.clone(), Content::Deleted);
-            self.write(cx, departed(&self.tree, deletion, &renamed(path)?, &head.content), heads)?;
+            writes.push((departed(&self.tree, deletion, &renamed(path)?, &head.content), heads));
         }
+        groups::write_whole(self, cx, writes)?;
         self.settle(cx);
         Ok(moved.len() + documents.len())
     }

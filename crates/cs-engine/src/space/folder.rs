@@ -14,6 +14,7 @@ use crate::base::fault::Fault;
 use crate::base::holders::Need;
 use crate::files::fetch::Asks;
 use crate::files::gate::Instruction;
+use crate::files::groups::made;
 use crate::files::serving::{self, Action};
 use crate::files::{FolderState, View, orphans};
 use crate::history::copies::Channels;
@@ -79,7 +80,14 @@ impl Space {
                     return Ok(());
                 }
             }
-            Event::Needs { path, chunks } => {
+            Event::Needs { path, mut chunks } => {
+                if self.files.groups.is_inner(&path) {
+                    let own = Vec::from_iter(
+                        chunks.iter().filter_map(|it| Some((*it, made(cx, &self.id, &it.id)?))),
+                    );
+                    chunks.retain(|chunk| own.iter().all(|(made, _)| made != chunk));
+                    self.files.hand_over(cx, own);
+                }
                 self.files.want_chunks(&self.tree, &path, &chunks);
                 return Ok(());
             }
@@ -100,6 +108,7 @@ impl Space {
                 return Ok(());
             }
             Event::ChunkRead { peer, id, data } => {
+                let data = data.or_else(|| made(cx, &self.id, &id));
                 self.chunk_read(cx, peer, id, data);
                 return Ok(());
             }
@@ -269,6 +278,7 @@ impl Space {
         self.questions.retry(&mut self.files.transfers.fetch);
         self.ask_for_chunks(cx);
         self.merging.retry(cx.now, &mut self.tree);
+        self.files.groups.read_again(cx.now);
     }
 
     /// Asks peers for the chunks that are wanted. All connected keepers together count as one peer.
@@ -278,6 +288,7 @@ impl Space {
         let Some(asks) = self.files.transfers.assign(cx, &self.links, keepers) else { return };
         self.send_asks(cx, asks);
         while self.files.transfers.note_stranded(&mut self.files.paths, &self.tree) {
+            groups::take_back_lost(self, cx);
             self.apply_unsettled(cx);
         }
     }
@@ -329,7 +340,9 @@ impl Space {
                     self.fetch_again(cx);
                 }
                 if self.files.transfers.arrived(cx.now, from, &id, data.len() as u64) {
-                    let is_awaited = self.merging.waits_for(&id) || self.questions.wait_for(&id);
+                    let is_awaited = self.merging.waits_for(&id)
+                        || self.questions.wait_for(&id)
+                        || self.files.groups.waits_for(&id);
                     if is_awaited && self.replica.keys.names_chunk(&id, &data) {
                         self.take_read_chunk(cx, &id, Some(&data));
                     }

@@ -9,8 +9,9 @@ use cs_proto::api::{Problem, ProblemCode};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::files::View;
-use crate::files::groups::{Action, Outside};
+use crate::files::groups::{Action, Outside, Write, keep_made};
 use crate::files::reasons::Intent;
+use crate::replica::replication::summaries::{FOLDER_FAILED, for_link};
 use crate::space::Space;
 
 /// Seals this device's changes of groups, and applies those of others.
@@ -18,12 +19,15 @@ pub(super) fn review(space: &mut Space, cx: &mut Context) {
     if !space.allows(cx, Intent::Member) {
         return;
     }
+    let links = space.files.groups.read_links(cx.now, &space.tree);
+    space.read_own_chunks(cx, links);
+    space.files.groups.end_readings(cx.now, &space.links, &space.files.transfers.fetch);
     space.wake_parked(cx);
     let is_behind = space.links.values().any(|link| link.is_owed());
     if !space.files.groups.begin_review(&cx.me, &mut space.tree, is_behind, space.replica.drafts.len() > 0) {
         return;
     }
-    let (may_sign, mine) = (space.may_sign(cx), space.summary());
+    let (may_sign, mine, is_freeing) = (space.may_sign(cx), space.summary(), space.freeing.has_jobs());
     let (files, tree, around) = space.planning(cx);
     let (replica, links) = (around.replica, around.links);
     // If versions were pruned or are left out here, their count can never be reached.
@@ -32,9 +36,29 @@ pub(super) fn review(space: &mut Space, cx: &mut Context) {
         let mut in_sync = links.iter().filter(|(_, link)| link.is_in_sync(&mine));
         *author == replica.members.me || in_sync.any(|(peer, _)| peer == author || *cannot_count)
     };
-    let outside = Outside { replica, is_behind, may_sign, has_all_from: &has_all_from };
+    let outside = Outside { replica, is_behind, may_sign, is_freeing, has_all_from: &has_all_from };
     let actions = files.review_groups(cx, tree, &around, &outside);
     // A group whose version cannot be written is tried again later.
+    let _ = act(space, cx, actions);
+}
+
+/// Takes back the own versions of groups whose content nobody has.
+pub(super) fn take_back_lost(space: &mut Space, cx: &mut Context) {
+    if !space.files.paths.has_stranded() || !space.may_sign(cx) {
+        return;
+    }
+    let (mine, members) = (space.summary(), &space.replica.members);
+    let has_answered = |peer: NodeId| {
+        let theirs = space
+            .links
+            .get(&peer)
+            .filter(|link| link.is_in_sync(&for_link(mine, link)))
+            .and_then(|link| link.theirs);
+        theirs.is_some_and(|it| !it.scanning && it.holding.is_none_or(|it| it.trouble != FOLDER_FAILED))
+    };
+    let have_all_answered = members.other_devices().chain(members.all_keepers()).all(has_answered);
+    let actions = space.files.take_back_lost(cx, View::new(&space.tree, &space.replica), have_all_answered);
+    // If this fails, the next refusal leads here again.
     let _ = act(space, cx, actions);
 }
 
@@ -59,6 +83,18 @@ pub(crate) fn decide(
     Ok(text)
 }
 
+/// Writes the versions of a command. Other devices get those of each group as one change.
+pub(crate) fn write_whole(space: &mut Space, cx: &mut Context, writes: Vec<Write>) -> Result<(), Fault> {
+    // Earlier trouble with these paths is settled by these edits.
+    writes.iter().for_each(|(version, _)| space.files.paths.clear_failure(&version.path));
+    if !space.may_sign(cx) {
+        // A seal cannot count drafts. They are signed together later.
+        return writes.into_iter().try_for_each(|(version, deps)| space.write(cx, version, deps).map(drop));
+    }
+    let actions = space.files.groups.together(space.file_view(), writes);
+    act(space, cx, actions)
+}
+
 /// Carries out actions. No seal follows a version that could not be written.
 fn act(space: &mut Space, cx: &mut Context, actions: Vec<Action>) -> Result<(), Fault> {
     let mut written = Ok(());
@@ -69,6 +105,18 @@ fn act(space: &mut Space, cx: &mut Context, actions: Vec<Action>) -> Result<(), 
                 space.tell_folder(cx, instruction);
             }
             Action::StopMerges => space.merging.suspend(&mut space.tree),
+            Action::Read(of, versions) => {
+                let ids = space.files.groups.read(cx.now, of, versions);
+                space.read_own_chunks(cx, ids);
+            }
+            Action::Keep(made) => keep_made(cx, &space.id, &made),
+            Action::Want(tops) => {
+                let mut parts = space.tree.selection().clone();
+                tops.iter().for_each(|top| parts.set(top, true));
+                space.tree.select(parts);
+                space.keep_settings(cx);
+                space.widen(cx, Vec::from_iter(tops.iter().map(|top| space.replica.prefix_of(top))));
+            }
             Action::Write((version, deps)) => {
                 let path = version.path.clone();
                 written = written.and_then(|()| space.write(cx, version, deps).map(drop));

@@ -1,5 +1,7 @@
 //! Turns what the user of this device did to files into operations.
 
+use std::collections::BTreeMap;
+
 use cs_folder::{Content, FileVersion, LocalChange, RelPath, Renamed};
 use cs_identity::OpId;
 use cs_proto::api::{Comparison, Ours};
@@ -14,7 +16,7 @@ use crate::files::{FolderState, View, merging};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
-use crate::space::Space;
+use crate::space::{Space, groups};
 
 impl Space {
     pub(crate) fn file_view(&self) -> View<'_> {
@@ -93,7 +95,9 @@ impl Space {
     pub(super) fn take_renames(&mut self, cx: &mut Context, renames: Vec<Renamed>) {
         let view = merging::View { replica: &self.replica, tree: &self.tree };
         for (version, deps) in self.merging.renamed.take(cx, &view, renames) {
-            if !self.files.groups.is_inner(&version.path) {
+            let is_anchor =
+                self.files.groups.whole(&version.path).is_some_and(|it| it.anchor == version.path);
+            if is_anchor || !self.files.groups.is_inner(&version.path) {
                 // If this fails, edits of other devices stay under the old name.
                 let _ = self.write(cx, self.files.groups.marked(version), deps);
             }
@@ -258,17 +262,14 @@ impl Space {
     /// The fault that stopped the deletion. Everything that was deleted before stays deleted.
     pub(crate) fn delete(&mut self, cx: &mut Context, named: &[RelPath]) -> Result<(u64, bool), Fault> {
         let whole = Amount::of(&self.tree);
+        let below = named.iter().flat_map(|top| self.tree.below(top)).filter(|(_, node)| !node.is_gone());
+        let heads: BTreeMap<&RelPath, Vec<OpId>> =
+            below.map(|(path, node)| (path, node.heads().iter().map(|head| head.id).collect())).collect();
         // In reverse, so that a directory is deleted after its content.
-        for top in named {
-            let below = self.tree.below(top).filter(|(_, node)| !node.is_gone());
-            let paths: Vec<RelPath> = below.map(|(path, _)| path.clone()).collect();
-            for path in paths.into_iter().rev() {
-                let heads =
-                    self.tree.node(&path).map(|node| node.heads().iter().map(|head| head.id).collect());
-                self.write(cx, FileVersion::new(path.clone(), Content::Deleted), heads.unwrap_or_default())?;
-                self.files.paths.clear_failure(&path);
-            }
-        }
+        let writes =
+            heads.into_iter().rev().map(|(path, it)| (FileVersion::new(path.clone(), Content::Deleted), it));
+        let writes = writes.collect();
+        groups::write_whole(self, cx, writes)?;
         let mut documents = 0;
         for top in named {
             let below = self.documents.within(top).filter(|(_, entry)| !entry.is_gone());

@@ -101,6 +101,7 @@ impl Space {
     pub(crate) fn take_read_chunk(&mut self, cx: &mut Context, id: &ChunkId, data: Option<&[u8]>) {
         let (mut wanted, ready) = self.merging.take_chunk(id, data);
         wanted.extend(self.questions.take_chunk(id, data));
+        wanted.extend(self.files.groups.take_chunk(id, data));
         for (version, chunk) in &wanted {
             self.files.transfers.fetch.want(*version, &[*chunk]);
         }
@@ -119,6 +120,7 @@ impl Space {
     /// Gives up the merges and questions that wait for chunks which nobody has.
     pub(crate) fn give_up_lost(&mut self, cx: &mut Context) {
         self.merging.give_up_lost(cx.now, &self.tree, &self.links, &self.files.transfers.fetch);
+        self.files.groups.end_readings(cx.now, &self.links, &self.files.transfers.fetch);
         self.answer_questions(cx);
     }
 

@@ -22,7 +22,7 @@ impl Space {
     pub(crate) fn order_purge(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
         let (purging, view) = self.purging();
         let Some(blind) = purging.check_order(cx, &view, path)? else { return Ok(()) };
-        self.delete(cx, std::slice::from_ref(path))?;
+        self.delete(cx, &self.files.groups.widened(std::slice::from_ref(path)))?;
         let (purging, view) = self.purging();
         let order = purging.order(cx, &view, blind);
         self.with_keepers(cx, |keepers, cx, view, _| keepers.clear(cx, view, order));

@@ -22,6 +22,7 @@ impl Space {
     /// other content stops.
     pub(crate) fn select(&mut self, cx: &mut Context, parts: Selection) {
         self.tree.select(parts);
+        self.files.groups.note_selection(&self.tree);
         self.render_all();
         let given_up: Vec<RelPath> =
             self.files.paths.applying().filter(|path| self.tree.is_elsewhere(path)).cloned().collect();

@@ -3,6 +3,7 @@
 //! A client lists the changed paths, reads their old content to see that it still exists, and then
 //! sends [`Rewind::plan`] in batches. The node keeps no state between these calls.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use data_encoding::BASE64;
@@ -25,6 +26,9 @@ pub struct PastQuery {
     pub select: PastSelection,
     /// The [`PastPage::next`] of the page before.
     pub after: Option<String>,
+    /// The version that [`PastSelection::Restored`] is for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
 }
 
 /// The paths that a [`PastQuery`] lists.
@@ -39,6 +43,8 @@ pub enum PastSelection {
     Changed,
     /// Those that are deleted now, each as it was before its deletion. The time is ignored.
     Deleted,
+    /// The files of databases and repositories that a `Restore` of the path would change. The time is ignored.
+    Restored,
 }
 
 /// Some paths of an earlier time. A directory comes before its content.
@@ -85,6 +91,9 @@ pub struct PastEntry {
     pub base64: String,
     /// Why the path cannot be put back.
     pub obstacle: Option<Obstacle>,
+    /// The database or git directory that it is a part of. Its parts only come back together.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }
 
 /// Why a rewind leaves a path as it is.
@@ -110,6 +119,8 @@ pub enum Obstacle {
     MayBeRenamed,
     /// The system of the client cannot create a file with that name, or a link.
     Unsupported,
+    /// Another file of its database or repository has an obstacle.
+    Incomplete,
 }
 
 impl fmt::Display for Obstacle {
@@ -124,6 +135,7 @@ impl fmt::Display for Obstacle {
             Self::Occupied => "another file or directory is in its way",
             Self::MayBeRenamed => "it is newer, but may be a renamed file that cannot come back",
             Self::Unsupported => "this system does not allow its name, or it is a link",
+            Self::Incomplete => "another file of its database or repository cannot come back",
         })
     }
 }
@@ -157,6 +169,12 @@ impl Rewind {
             for removed in changed.iter_mut().filter(|it| it.kind.is_none()) {
                 removed.obstacle.get_or_insert(Obstacle::MayBeRenamed);
             }
+        }
+        let blocked = BTreeSet::from_iter(changed.iter().filter_map(|it| it.obstacle.and(it.group.clone())));
+        for part in
+            changed.iter_mut().filter(|it| it.group.as_ref().is_some_and(|group| blocked.contains(group)))
+        {
+            part.obstacle.get_or_insert(Obstacle::Incomplete);
         }
         let removes = |it: &&PastEntry| it.kind.is_none() || it.kind_now.as_deref() == Some("directory");
         let (last, first): (Vec<_>, Vec<_>) =

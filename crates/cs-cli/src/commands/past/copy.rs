@@ -17,7 +17,7 @@ use crate::commands::past::{Pages, Skipped};
 use crate::system;
 use crate::text::input::moment::local;
 use crate::text::live::Live;
-use crate::text::words::count;
+use crate::text::words::{count, safe};
 
 /// Fails unless a directory is missing or empty.
 pub(crate) fn check_empty(dir: &Path) -> Result<(), Problem> {
@@ -54,17 +54,18 @@ pub(crate) async fn run(
 /// Returns how many paths were copied. Fails if there was nothing to copy.
 async fn copy(client: &Client, mut pages: Pages, dir: &Path, skipped: &mut Skipped) -> Result<u64, Problem> {
     let (source, mut live) = (pages.source(client), Live::new(client.out));
-    let (mut copied, mut is_empty) = (0, true);
+    let (mut copied, mut is_empty, mut torn) = (0, true, BTreeSet::new());
     while let Some(page) = pages.next(client).await? {
         is_empty &= page.is_empty();
         let jobs = page.into_iter().map(|entry| {
             // Entries are created in order, so a directory gets its mode before it gets content.
             let (source, created) = (source.clone(), create(dir, &entry));
-            async move { Ok((fill(&source, &entry, created?).await?, entry.path)) }
+            async move { Ok((fill(&source, &entry, created?).await?, entry)) }
         });
-        in_order(jobs, |(obstacle, path)| {
+        in_order(jobs, |(obstacle, entry)| {
+            torn.extend(obstacle.and(entry.group));
             match obstacle {
-                Some(why) => skipped.0.push((path, why)),
+                Some(why) => skipped.0.push((entry.path, why)),
                 None => copied += 1,
             }
             if client.out.is_live() {
@@ -75,7 +76,23 @@ async fn copy(client: &Client, mut pages: Pages, dir: &Path, skipped: &mut Skipp
         .await?;
     }
     live.clear();
+    torn.into_iter().try_for_each(|root| set_aside(client, dir, &root))?;
     if is_empty { Err(pages.nothing()) } else { Ok(copied) }
+}
+
+/// Renames a database or git directory of which a part is missing, so that no program takes it for whole.
+fn set_aside(client: &Client, dir: &Path, root: &str) -> Result<(), Problem> {
+    let place = RelPath::new(root).map_err(|_| other_version())?.place_in(dir);
+    if place.exists() {
+        let aside = place.with_added_extension("incomplete");
+        fs::rename(&place, &aside).map_err(|error| unwritable(&aside, &error))?;
+        client.out.note(&format!(
+            "note: a part of {} is missing, so it is called {}.",
+            safe(root),
+            aside.display()
+        ));
+    }
+    Ok(())
 }
 
 enum Created {

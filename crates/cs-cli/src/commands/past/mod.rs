@@ -32,6 +32,35 @@ pub(crate) async fn restore(client: &Client, mut asked: Restore, at: u64) -> Res
     rewind::run(client, Pages::new(space, asked.paths.pop(), at, PastSelection::Changed), &asked).await
 }
 
+/// Fails unless all content can be had that a `restore` of a path gives to databases and repositories.
+pub(crate) async fn check_whole(
+    client: &Client,
+    space: Option<String>,
+    path: &str,
+    version: Option<String>,
+) -> Result<(), Problem> {
+    let mut pages = Pages::new(space, Some(path.to_owned()), 0, PastSelection::Restored);
+    pages.query.version = version;
+    // An older node does not know this question, and `restore` itself reports a wrong path.
+    while let Ok(Some(page)) = pages.next(client).await {
+        let source = pages.source(client);
+        content::in_order(page.into_iter().map(|entry| rewind::checked(source.clone(), entry)), |entry| {
+            let Some(why) = entry.obstacle.filter(|why| *why != Obstacle::NotKept) else { return Ok(()) };
+            let (group, part) = (safe(entry.group.as_deref().unwrap_or(path)), safe(&entry.path));
+            let what = format!("`{group}` stays as it is, since `{part}` cannot come back: {why}.");
+            let code =
+                if why == Obstacle::Unavailable { ProblemCode::Unreachable } else { ProblemCode::Failed };
+            Err(Problem::new(
+                code,
+                what,
+                "Solve that, or choose another version: `cosync log PATH` lists them.",
+            ))
+        })
+        .await?;
+    }
+    Ok(())
+}
+
 /// Lists the paths of a time, or the deleted ones if there is no time.
 pub(crate) async fn ls(
     client: &Client,

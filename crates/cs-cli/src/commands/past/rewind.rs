@@ -94,7 +94,7 @@ async fn read_changed(client: &Client, pages: &mut Pages) -> Result<Vec<PastEntr
     if pages.has_history { Ok(changed) } else { Err(pages.nothing()) }
 }
 
-async fn checked(source: Space, mut entry: PastEntry) -> Result<PastEntry, Problem> {
+pub(super) async fn checked(source: Space, mut entry: PastEntry) -> Result<PastEntry, Problem> {
     if entry.obstacle.is_none() {
         entry.obstacle = obstacle_of(read(&source, &entry, |_| Ok(())).await)?;
     }

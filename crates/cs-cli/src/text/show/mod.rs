@@ -60,6 +60,9 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Pauses { pauses } => pauses::text(pauses),
         Reply::Safe(safety) => copies::text(safety),
         Reply::Health(health) => self::health(health),
+        Reply::HealthOfAll { spaces } if spaces.is_empty() => {
+            "This device reads no space that is running. Run this on a member, or `cosync health` for this device.\n".to_owned()
+        }
         Reply::HealthOfAll { spaces } => spaces.iter().map(health_of_all).collect::<Vec<_>>().join("\n"),
         Reply::Logs(logs) => self::logs(logs, now_ms),
         Reply::Net(net) => net::text(net),
@@ -138,11 +141,17 @@ pub(crate) fn state(space: &Space) -> String {
             format!("receiving {}", count(space.files_wanted, "file", "files"))
         }
         SpaceState::Syncing => "comparing".to_owned(),
+        SpaceState::UpToDate if is_held(space) => "waiting for you".to_owned(),
         SpaceState::UpToDate => "up to date".to_owned(),
         SpaceState::Alone => "nobody connected".to_owned(),
         SpaceState::Paused => "paused".to_owned(),
         SpaceState::Stopped => "stopped".to_owned(),
     }
+}
+
+/// Whether changes of others stay out of the folder until a person acts.
+pub(crate) fn is_held(space: &Space) -> bool {
+    space.held_deletions > 0 || space.problems.iter().any(|it| it.why.starts_with("it waits for"))
 }
 
 /// Returns how many other devices are connected, and how many of them have everything. In a large space,

@@ -1,16 +1,23 @@
 //! Lists the conflicts of groups, and turns a person's decision into versions (NODE-60).
 
-use cs_folder::RelPath;
+use std::collections::BTreeSet;
+
+use cs_folder::{Content, RelPath};
 use cs_identity::Rights;
+use cs_merge::git::Repository;
 use cs_proto::api::{self, Problem, ProblemCode};
 
 use crate::base::answer::no_such_side;
 use crate::base::context::Context;
-use crate::base::text::show;
+use crate::base::text::{NAMED, named, show};
 use crate::files::View;
+use crate::files::groups::diverging::ids;
 use crate::files::groups::kinds::{Kind, Role};
 use crate::files::groups::ledger::Sealed;
+use crate::files::groups::progress::Progress;
+use crate::files::groups::refs::{GitSides, Outcome, Refs};
 use crate::files::groups::review::{Action, Sealing};
+use crate::files::groups::sides::{content, data_of, has_same_data, joined};
 use crate::files::groups::{Groups, Members};
 use crate::files::tree::Totals;
 
@@ -55,18 +62,37 @@ impl Groups {
     /// Returns the conflict of a group, with one version for each side.
     pub(crate) fn conflict(&self, cx: &Context, view: View<'_>, root: &RelPath) -> Option<api::Conflict> {
         let members = self.members(view, root)?;
-        let version = |side: &Sealed| api::Version {
-            id: side.id.to_string(),
-            author: side.author.to_string(),
-            by: None,
-            mine: side.author == cx.me,
-            unix_ms: changed_ms(side),
-            what: members.kind.noun().to_owned(),
+        let tips = members.ledger.tips();
+        let refs = self.refs(root, &tips).and_then(|it| {
+            let git = GitSides::new(cx, members, &tips)?;
+            let read = git.read(&it.texts)?;
+            Some((read.merge(git.is_bare()).err().unwrap_or_default(), read))
+        });
+        let version = |side: &Sealed| {
+            let detail = match (&refs, tips.iter().position(|tip| tip.id == side.id)) {
+                (Some((disputed, read)), Some(at)) => describe(&read.sides()[at], disputed),
+                _ if members.exists_on(cx, side) => String::new(),
+                _ => members
+                    .new_root(cx, side)
+                    .map_or(", deleted".into(), |to| format!(", renamed to {}", show(&to))),
+            };
+            api::Version {
+                id: side.id.to_string(),
+                author: side.author.to_string(),
+                by: None,
+                mine: side.author == cx.me,
+                unix_ms: side.changed_ms(),
+                what: format!("{}{detail}", members.kind.noun()),
+            }
         };
         Some(api::Conflict {
             path: show(root),
             versions: self.sides(members).into_iter().map(version).collect(),
         })
+    }
+
+    fn refs(&self, root: &RelPath, tips: &[&Sealed]) -> Option<&Refs> {
+        self.progress.get(root)?.refs_of(tips)
     }
 
     /// Returns the sides of a conflict. The first one is the nearest to what the folder holds.
@@ -75,7 +101,7 @@ impl Groups {
         let mut sides = members.ledger.tips();
         sides.sort_by_key(|side| {
             let follows = here.is_some_and(|here| side.state().changes.includes(&here.changes));
-            std::cmp::Reverse((follows, changed_ms(side), side.id))
+            std::cmp::Reverse((follows, side.changed_ms(), side.id))
         });
         sides
     }
@@ -93,7 +119,13 @@ impl Groups {
         let sides = self.sides(members);
         let is_unseen = |side: &&Sealed| seen.is_some_and(|seen| !seen.contains(&side.id.to_string()));
         let may_write = |author| view.replica.members.rights_of(cx, author).contains(Rights::WRITE);
-        if members.ledger.open().any(|(author, _)| may_write(author)) || sides.iter().any(is_unseen) {
+        let (tips, is_open) =
+            (members.ledger.tips(), members.ledger.open().any(|(author, _)| may_write(author)));
+        let refs = self.refs(root, &tips);
+        if is_open
+            || sides.iter().any(is_unseen)
+            || refs.is_none() && self.readings.is_reading(root, &ids(&tips))
+        {
             return Err(Problem::new(
                 ProblemCode::Failed,
                 format!("`{}` is still changing on one of the devices.", show(root)),
@@ -103,33 +135,129 @@ impl Groups {
         let kept = match keep {
             "mine" | "both" => sides.first(),
             "theirs" => sides.get(1),
-            "newest" => sides.iter().max_by_key(|side| (changed_ms(side), side.id)),
+            "newest" => sides.iter().max_by_key(|side| (side.changed_ms(), side.id)),
             prefix => sides.iter().find(|side| !prefix.is_empty() && side.id.to_string().starts_with(prefix)),
         };
         let kept = *kept.ok_or_else(|| no_such_side(root, keep))?;
-        let (mut actions, mut names) = (Vec::new(), Vec::new());
-        for side in sides.iter().filter(|side| side.id != kept.id) {
-            let copy = members.copy_of(cx, side);
-            names.extend(copy.first().map(|(version, _)| format!("`{}`", show(&version.path))));
-            actions.extend(copy.into_iter().map(Action::Write));
-        }
-        let (writes, state) = members.decide(cx, &sides, kept);
-        actions.extend(writes.into_iter().map(Action::Write));
-        let here = self.progress.get(root).and_then(|it| it.here());
-        let is_here = here.is_some_and(|here| here.changes == kept.state().changes);
-        actions.push(Action::Seal(Sealing { root: root.clone(), state, is_major: true, is_here }));
-        let others = match members.kind {
-            Kind::Git => {
-                " The other side's branches stay below `refs/cosync/`: `git log --all` shows them.".into()
-            }
-            Kind::Sqlite if names.is_empty() => String::new(),
-            Kind::Sqlite => format!(" The other side is in {} now.", names.join(" and ")),
-        };
-        Ok((actions, format!("`{}` gets version {} on all devices.{others}", show(root), kept.id.short())))
+        let at = tips.iter().position(|tip| tip.id == kept.id).unwrap_or_default();
+        let actions = members
+            .keep(cx, &tips, at, self.progress.get(root).unwrap_or(&Progress::default()))
+            .ok_or_else(|| {
+                let what = format!(
+                    "The branches of a side of `{}` could not be read, and would be lost.",
+                    show(root)
+                );
+                Problem::new(
+                    ProblemCode::Unreachable,
+                    what,
+                    "Connect the device that has it. If that is lost, revoke it.",
+                )
+            })?;
+        let text = format!(
+            "`{}` gets version {} on all devices.{}",
+            show(root),
+            kept.id.short(),
+            members.effects(cx, &tips, at, &actions)
+        );
+        Ok((actions, text))
     }
 }
 
-/// Returns when the state of a side was last changed, in Unix milliseconds.
-fn changed_ms(side: &Sealed) -> u64 {
-    side.state().changes.iter().map(|(_, clock)| clock >> 16).max().unwrap_or(0)
+impl Members<'_> {
+    /// Returns the actions of a decision for one side. `None` if it would lose refs that may still be read.
+    pub(super) fn keep(
+        &self,
+        cx: &Context,
+        sides: &[&Sealed],
+        kept: usize,
+        progress: &Progress,
+    ) -> Option<Vec<Action>> {
+        let git = progress.refs_of(sides).zip(GitSides::new(cx, *self, sides));
+        let outcome = git
+            .as_ref()
+            .and_then(|(refs, git)| git.combine(&refs.texts, &git.read(&refs.texts)?, Some(kept)));
+        let (others, mut state) = (sides.iter().filter(|side| side.id != sides[kept].id), joined(sides));
+        let has_reftable =
+            RelPath::under(Some(self.root), b"reftable").is_ok_and(|it| self.view.tree.has(&it));
+        let may_write =
+            |side: &&Sealed| self.view.replica.members.rights_of(cx, &side.author).contains(Rights::WRITE);
+        let is_copied = self.is_copied(cx, sides[kept]);
+        if outcome.is_none()
+            && has_reftable
+            && !is_copied
+            && others.clone().any(|it| may_write(it) && self.exists_on(cx, it))
+        {
+            return None;
+        }
+        for (device, clock) in sides.iter().flat_map(|side| side.state().changes.iter()) {
+            if clock > sides[kept].state().changes.of(device) && self.exists_on(cx, sides[kept]) {
+                state.overruled.raise(device, clock);
+            }
+        }
+        let copies = others.filter(|_| is_copied).filter_map(|side| self.copy_of(cx, side));
+        let Outcome { contents, made } = outcome.unwrap_or_default();
+        let is_kept = |(path, content): (&RelPath, &Content)| {
+            let own = self.view.tree.node(path).and_then(|node| self.version_of(cx, sides[kept], path, node));
+            !matches!(self.part(path), Some((Role::State, _)))
+                || has_same_data(own.as_ref().map(|it| &it.content), Some(content))
+        };
+        let is_here = progress.here().is_some_and(|it| it.changes == sides[kept].state().changes)
+            && contents.iter().all(is_kept);
+        let writes =
+            copies.flat_map(|(_, writes)| writes).chain(self.combined(cx, sides, Some(kept), contents));
+        let seal = Action::Seal(Sealing { root: self.root.clone(), state, is_major: true, is_here });
+        Some([Action::Keep(made)].into_iter().chain(writes.map(Action::Write)).chain([seal]).collect())
+    }
+
+    /// Whether the other sides get names of their own, since the kept one has no room for them.
+    fn is_copied(&self, cx: &Context, kept: &Sealed) -> bool {
+        self.kind == Kind::Sqlite || !self.exists_on(cx, kept)
+    }
+
+    /// Returns what a decision does to the other sides and to the working files, for the person who made it.
+    fn effects(&self, cx: &Context, sides: &[&Sealed], kept: usize, actions: &[Action]) -> String {
+        let others = sides.iter().filter(|side| side.id != sides[kept].id);
+        if self.is_copied(cx, sides[kept]) {
+            let names = others.filter_map(|side| self.copy_of(cx, side)).map(|(name, _)| show(&name));
+            return names.map(|name| format!(" The other side is in `{name}` now.")).collect();
+        }
+        let mut changes: [Vec<RelPath>; 3] = Default::default();
+        let written: BTreeSet<&RelPath> = actions
+            .iter()
+            .filter_map(|it| if let Action::Write((it, _)) = it { Some(&it.path) } else { None })
+            .collect();
+        self.visit(self.whole(), |path, node, role| {
+            if role == Role::Working && (written.contains(&path) || node.needs_change()) && !node.is_dir() {
+                let of = |side: &&Sealed| data_of(content(&self.version_of(cx, side, &path, node)));
+                let own = of(&sides[kept]);
+                let other = others.clone().map(of).find(|other| *other != own);
+                let at = other
+                    .map(|other| [own, other].iter().position(|it| *it == Content::Deleted).unwrap_or(2));
+                at.into_iter().for_each(|at| changes[at].push(path.clone()));
+            }
+        });
+        let listed = changes
+            .iter()
+            .zip(["loses", "gets", "gets the kept version of"])
+            .filter(|(it, _)| !it.is_empty());
+        let listed = listed.map(|(paths, verb)| format!(" It {verb} {}.", named(&Vec::from_iter(paths))));
+        format!(
+            " The other side keeps its uncommitted files and its branches; what it loses of these stays below \
+             `refs/cosync/`, which `git log --all` shows.{}",
+            listed.collect::<String>()
+        )
+    }
+}
+
+/// Returns the checkout of a side, and its values of the refs that are in dispute.
+fn describe(side: &Repository, disputed: &[Vec<u8>]) -> String {
+    let head = side.describe(b"HEAD");
+    let is_other = |name: &&Vec<u8>| {
+        let branch =
+            name.strip_prefix(b"refs/heads/").map(|it| format!("{} at ", String::from_utf8_lossy(it)));
+        *name != b"HEAD" && branch.is_none_or(|branch| !head.starts_with(&branch))
+    };
+    let others = disputed.iter().filter(is_other).take(NAMED);
+    let others = others.map(|name| format!("; {}: {}", String::from_utf8_lossy(name), side.describe(name)));
+    format!(", {head}{}", others.collect::<String>())
 }

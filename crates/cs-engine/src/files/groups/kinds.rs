@@ -55,7 +55,7 @@ pub(super) enum Step {
 /// The role of a path, and its place in the order.
 pub(super) type Part = (Role, Step);
 
-const WORKING: Part = (Role::Working, Step::WorkingTree);
+pub(super) const WORKING: Part = (Role::Working, Step::WorkingTree);
 
 /// Where a repository keeps the refs that lost a conflict.
 const RESCUED: &str = "refs/cosync";
@@ -93,11 +93,8 @@ const GIT: [(&str, Part); 27] = [
     ("logs", (Note, Step::Notes)),
 ];
 
-/// Directories whose entries are git directories of their own, with the same layout.
-const NESTED: [&[u8]; 2] = [b"modules", b"worktrees"];
-
 /// The files that git creates while it changes a repository.
-const GIT_LOCKS: [&str; 3] = ["index.lock", "HEAD.lock", "packed-refs.lock"];
+const GIT_LOCKS: [&str; 4] = ["index.lock", "HEAD.lock", "packed-refs.lock", "reftable/tables.list.lock"];
 
 /// The endings that SQLite adds to the name of a database. The `-shm` file is no member: the first
 /// program that opens the database makes it again.
@@ -106,7 +103,7 @@ const JOURNALS: [&[u8]; 2] = [b"-wal", b"-journal"];
 /// The size of a database is a multiple of its page size, which is a multiple of this.
 const PAGE_MIN: u64 = 512;
 
-const DOT_GIT: &[u8] = b".git";
+pub(super) const DOT_GIT: &[u8] = b".git";
 
 impl Kind {
     /// Returns the part that a path has in the group at `root`. `None` if it is no member.
@@ -163,14 +160,14 @@ impl Kind {
         if self == Self::Sqlite {
             return (vec![root.clone()], Vec::new());
         }
-        let nested: Vec<RelPath> =
-            NESTED.iter().filter_map(|name| RelPath::under(Some(root), name).ok()).collect();
-        let is_nested = |dir: &RelPath| nested.iter().any(|top| top != dir && top.holds(dir));
-        let dirs: BTreeSet<RelPath> =
-            changing.flat_map(RelPath::ancestors).filter(is_nested).chain([root.clone()]).collect();
-        let locks =
-            |dir| GIT_LOCKS.iter().filter_map(move |name| RelPath::under(Some(dir), name.as_bytes()).ok());
-        (Vec::new(), dirs.iter().flat_map(locks).collect())
+        let inside = changing.filter(|path| root.holds(path));
+        let (mut dirs, mut locks) = (BTreeSet::from([&b""[..]]), Vec::new());
+        for inner in inside.filter_map(|path| path.as_bytes().get(root.as_bytes().len() + 1..)) {
+            dirs.insert(cs_merge::git::locate(inner).0);
+            locks.extend(cs_merge::git::holds_refs(inner).then(|| [inner, b".lock"].concat()));
+        }
+        locks.extend(dirs.iter().flat_map(|dir| GIT_LOCKS.map(|name| [dir, name.as_bytes()].concat())));
+        (Vec::new(), locks.iter().filter_map(|lock| RelPath::under(Some(root), lock).ok()).collect())
     }
 
     pub(super) fn noun(self) -> &'static str {
@@ -212,15 +209,8 @@ pub(super) fn possible_roots(path: &RelPath) -> impl Iterator<Item = RelPath> {
 
 /// Returns the part of a path inside a git directory.
 fn git_part(inner: &[u8]) -> Part {
-    let row = |inner: &[u8]| GIT.iter().find(|(pattern, _)| fits(pattern, inner)).map(|(_, part)| *part);
-    let found = if NESTED.iter().any(|dir| is_within(inner, dir)) {
-        // The name of a submodule has one or more components.
-        let starts = (1..).zip(inner).filter(|(_, byte)| **byte == b'/').skip(1);
-        starts.filter_map(|(at, _)| inner.get(at..)).find_map(row)
-    } else {
-        row(inner)
-    };
-    found.unwrap_or((Note, Step::Notes))
+    let (_, rest) = cs_merge::git::locate(inner);
+    GIT.iter().find(|(pattern, _)| fits(pattern, rest)).map_or((Note, Step::Notes), |(_, part)| *part)
 }
 
 fn fits(pattern: &str, inner: &[u8]) -> bool {

@@ -27,6 +27,20 @@ impl Sealed {
         &self.seal.state
     }
 
+    /// Returns the hybrid time of the last change of its state.
+    pub(super) fn changed(&self) -> u64 {
+        self.state().changes.iter().map(|(_, clock)| clock).max().unwrap_or(0)
+    }
+
+    pub(super) fn changed_ms(&self) -> u64 {
+        self.changed() >> 16
+    }
+
+    /// Returns the name below which its refs stay if it loses a conflict.
+    pub(super) fn label(&self) -> String {
+        format!("{}-{}", self.author.short(), self.changed_ms() / 1000)
+    }
+
     /// Whether the state of this seal had a version.
     pub(super) fn covers(&self, author: &NodeId, clock: u64) -> bool {
         clock <= self.state().versions.of(device(author))
@@ -77,7 +91,9 @@ impl Ledger {
     }
 
     pub(super) fn note_seal(&mut self, sealed: Sealed) {
-        let last = &mut self.0.entry(sealed.author).or_default().last_seal;
+        let Writer { major, last_seal: last, .. } = self.0.entry(sealed.author).or_default();
+        // The end of a major change counts too: the deletions in a linked worktree come last, and have no marks.
+        major.extend(Some(sealed.state().changes.of(device(&sealed.author))).filter(|clock| *clock > 0));
         if last.as_ref().is_none_or(|last| (last.clock, last.id) < (sealed.clock, sealed.id)) {
             *last = Some(sealed);
         }
@@ -126,13 +142,16 @@ impl Ledger {
         self.seals().filter(lacks).map(|sealed| &sealed.author)
     }
 
-    /// Returns the newest seal of each state that no other state follows.
+    /// Returns the newest seal of each state that no other state follows. The newest state comes first.
     pub(super) fn tips(&self) -> Vec<&Sealed> {
         let follows = |one: &Sealed, other: &Sealed| {
             let (ours, theirs) = (&one.state().changes, &other.state().changes);
             ours.includes(theirs) && (ours != theirs || (one.clock, one.id) > (other.clock, other.id))
         };
-        self.seals().filter(|sealed| !self.seals().any(|other| follows(other, sealed))).collect()
+        let mut tips =
+            Vec::from_iter(self.seals().filter(|sealed| !self.seals().any(|other| follows(other, sealed))));
+        tips.sort_by_key(|tip| std::cmp::Reverse((tip.changed(), tip.id)));
+        tips
     }
 
     pub(super) fn is_marked(&self, author: &NodeId, clock: u64) -> bool {
@@ -158,6 +177,10 @@ impl Ledger {
     pub(super) fn is_of_a_change(&self, head: &Head) -> bool {
         let tips = self.tips();
         match tips.iter().filter(|tip| tip.covers(&head.author, head.clock)).count() {
+            // The files of a linked worktree have no marks.
+            0 if !self.is_marked(&head.author, head.clock) => {
+                self.open_by(&head.author) == Some(Weight::Major)
+            }
             0 => self.is_major(&head.author, head.clock),
             covering => tips.len() == 1 || covering < tips.len(),
         }

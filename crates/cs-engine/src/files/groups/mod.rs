@@ -7,11 +7,13 @@
 //! names the changes of others that the folder had.
 //!
 //! Other devices wait for the seal and for all content. Then they change all members at once. If
-//! two seals do not follow each other, the group is in conflict, and no folder changes.
+//! two seals do not follow each other, the group has *diverged*, and no folder changes until a merge or a
+//! decision follows both.
 //!
 //! | Module | What it does |
 //! |---|---|
 //! | `kinds` | lists the members of each kind, with their roles |
+//! | `roots` | finds the group of a path |
 //! | `marks` | encodes what operations state about groups |
 //! | `ledger` | collects the marks and seals of one group |
 //! | `plan` | decides whether a group changes, and in which order |
@@ -19,22 +21,37 @@
 //! | `progress` | keeps how far the folder is with each group |
 //! | `parking` | chooses the groups that need a review |
 //! | `sides` | finds what the sides of a conflict hold |
+//! | `reading`, `refs` | read the refs of diverged repositories, and merge them |
+//! | `copying` | moves or copies a side to another name |
+//! | `diverging` | ends a divergence that needs no person |
 //! | `conflicts` | lists the conflicts of groups, and takes decisions |
+//! | `lost` | takes back versions whose content nobody has |
+//! | `whole` | gives commands whole groups, and their complete states |
 
 mod conflicts;
+mod copying;
+mod diverging;
 mod kinds;
 mod ledger;
+mod lost;
 mod marks;
 mod parking;
 mod plan;
 mod progress;
+mod reading;
+mod refs;
 mod review;
+mod roots;
 mod sides;
+mod whole;
 
 pub(crate) use marks::is_seal;
 pub(crate) use parking::Outside;
 pub(crate) use plan::GroupWait;
+pub(crate) use refs::{keep_made, made};
 pub(crate) use review::Action;
+pub(crate) use sides::Write;
+pub(crate) use whole::{Cut, States, Whole};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -50,6 +67,8 @@ use crate::files::groups::ledger::{Ledger, Sealed};
 use crate::files::groups::marks::{Mark, Seal, Weight};
 use crate::files::groups::parking::Parked;
 use crate::files::groups::progress::Progress;
+use crate::files::groups::reading::Readings;
+use crate::files::groups::roots::Roots;
 use crate::files::parking::Audit;
 use crate::files::reasons::{Wait, Waits};
 use crate::files::tree::{Head, PathNode, Tree};
@@ -57,8 +76,8 @@ use crate::files::tree::{Head, PathNode, Tree};
 /// The groups of a space.
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
-    /// The kind of each group, by its root.
     roots: Roots,
+    readings: Readings,
     ledgers: BTreeMap<RelPath, Ledger>,
     progress: Watched<Progress>,
     parked: Parked,
@@ -75,25 +94,9 @@ pub(crate) struct Groups {
     ticket: u64,
     /// The group of each request that is not answered yet.
     asked: BTreeMap<u64, RelPath>,
+    /// Own versions whose content all devices refuse, and since when.
+    refused_since: BTreeMap<OpId, Duration>,
     review_at: Option<Duration>,
-}
-
-#[derive(Debug, Default)]
-struct Roots(BTreeMap<RelPath, Kind>);
-
-impl Roots {
-    /// Returns the innermost group that has a path as a member.
-    fn find(&self, path: &RelPath) -> Option<(&RelPath, Kind, Part)> {
-        if self.0.is_empty() {
-            return None;
-        }
-        let groups = kinds::possible_roots(path).filter_map(|root| self.0.get_key_value(&root));
-        // A lock file in a git directory is not a working file of an outer repository.
-        let mut near = groups.map(|(root, kind)| (root, *kind, kind.part(root, path)));
-        let (root, kind, part) =
-            near.find(|(root, kind, part)| part.is_some() || *kind == Kind::Git && root.holds(path))?;
-        Some((root, kind, part?))
-    }
 }
 
 impl Groups {
@@ -106,10 +109,13 @@ impl Groups {
     }
 
     fn add(&mut self, root: RelPath, kind: Kind) {
-        if !self.is_off && self.roots.0.get(&root) != Some(&kind) && Seal::path(&root).is_some() {
+        if !self.is_off
+            && self.roots.get(&root).is_none_or(|(_, known)| known != kind)
+            && Seal::path(&root).is_some()
+        {
             self.parked.shrunk.extend(self.roots.find(&root).map(|(outer, ..)| outer.clone()));
-            self.parked.regrouped.extend(kind.whole(&root));
-            self.roots.0.insert(root, kind);
+            self.roots.add(root.clone(), kind);
+            self.parked.regrouped.extend(self.roots.whole(&root));
         }
     }
 
@@ -129,6 +135,9 @@ impl Groups {
             return self.wake(root);
         }
         let path = &version.path;
+        if path.name() == kinds::DOT_GIT && version.content.size() > 0 {
+            self.readings.links.insert(path.clone());
+        }
         let marked = Mark::of(version).and_then(|mark| {
             let root = kinds::possible_roots(path).nth(mark.root.into())?;
             mark.kind.part(&root, path).map(|(role, _)| (root, mark, role))
@@ -205,7 +214,7 @@ impl Groups {
         if role != Role::Working {
             return Waits::when(&[(Wait::Group, true), (Wait::GroupChange, self.active.contains(root))]);
         }
-        let [is_contested, holds_working] = self.progress.get(root).map(Progress::holds).unwrap_or_default();
+        let [is_diverged, holds_working] = self.progress.get(root).map(Progress::holds).unwrap_or_default();
         let is_here = (self.is_behind || holds_working) && is_here(tree, root, kind);
         let is_touched = || {
             let (ledger, heads) =
@@ -213,7 +222,7 @@ impl Groups {
             heads.is_none_or(|heads| heads.is_empty() || heads.iter().any(|head| ledger.is_of_a_change(head)))
         };
         Waits::when(&[
-            (Wait::GroupChange, (is_contested || holds_working && is_here) && is_touched()),
+            (Wait::GroupChange, (is_diverged || holds_working && is_here) && is_touched()),
             (Wait::Behind, self.is_behind && is_here),
         ])
     }
@@ -229,9 +238,9 @@ impl Groups {
     }
 
     fn members<'a>(&'a self, view: View<'a>, root: &RelPath) -> Option<Members<'a>> {
-        let (root, kind) = self.roots.0.get_key_value(root)?;
+        let (root, kind) = self.roots.get(root)?;
         let ledger = self.ledgers.get(root).unwrap_or(&ledger::EMPTY);
-        Some(Members { view, roots: &self.roots, root, kind: *kind, ledger })
+        Some(Members { view, roots: &self.roots, root, kind, ledger })
     }
 }
 
@@ -264,6 +273,10 @@ impl Members<'_> {
         self.roots.find(path).filter(|(root, ..)| *root == self.root).map(|(.., part)| part)
     }
 
+    fn whole(&self) -> Vec<Option<RelPath>> {
+        self.roots.whole(self.root)
+    }
+
     /// Calls `visit` with each member at and below some paths, also with deleted ones.
     fn visit(&self, tops: Vec<Option<RelPath>>, mut visit: impl FnMut(RelPath, &PathNode, Role)) {
         for top in tops {
@@ -280,7 +293,7 @@ impl Members<'_> {
     /// Returns the members at which the folder must still change.
     fn unsettled(&self) -> impl Iterator<Item = (RelPath, PathNode, Part)> {
         let below = |top: Option<RelPath>| self.view.tree.unsettled_from(top.clone()).take_while(within(top));
-        let all = self.kind.whole(self.root).into_iter().flat_map(below);
+        let all = self.whole().into_iter().flat_map(below);
         all.filter_map(|(path, node)| self.part(&path).map(|part| (path, node, part)))
     }
 

@@ -26,6 +26,8 @@ pub(super) enum Fact {
     IsBehind,
     MaySign,
     HasDrafts,
+    /// A command is removing content from this device.
+    IsFreeing,
     MayWrite(NodeId),
     HasAllFrom(NodeId),
 }
@@ -35,6 +37,7 @@ pub(crate) struct Outside<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) is_behind: bool,
     pub(crate) may_sign: bool,
+    pub(crate) is_freeing: bool,
     /// Whether no more of the operations that a device had will come.
     pub(crate) has_all_from: &'a dyn Fn(&NodeId) -> bool,
 }
@@ -44,6 +47,7 @@ impl Outside<'_> {
         match fact {
             Fact::IsBehind => self.is_behind,
             Fact::MaySign => self.may_sign,
+            Fact::IsFreeing => self.is_freeing,
             Fact::HasDrafts => self.replica.drafts.len() > 0,
             Fact::MayWrite(device) => self.replica.members.rights_of(cx, &device).contains(Rights::WRITE),
             Fact::HasAllFrom(device) => (self.has_all_from)(&device),
@@ -188,7 +192,7 @@ impl Groups {
 
     /// Wakes the paths that a group holds back.
     pub(super) fn wake_members(&self, tree: &mut Tree, root: &RelPath) {
-        for top in self.roots.0.get(root).map(|kind| kind.whole(root)).unwrap_or_default() {
+        for top in self.roots.whole(root) {
             tree.wake_for(Wait::GroupChange, top.as_ref());
             tree.wake_for(Wait::Behind, top.as_ref());
         }

@@ -10,8 +10,10 @@ use crate::base::context::{Context, at_the_latest};
 use crate::files::gate::Staged;
 use crate::files::groups::Groups;
 use crate::files::groups::kinds::Role;
+use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Seal, State, device};
 use crate::files::groups::plan::GroupWait;
+use crate::files::groups::refs::Refs;
 use crate::files::groups::review::{PACE, Sealing};
 use crate::files::paths::Flag;
 use crate::files::tree::PathNode;
@@ -40,8 +42,11 @@ pub(super) struct Progress {
     pub(super) hold: Option<(GroupWait, Duration)>,
     /// Whether the states have diverged, and differ.
     pub(super) is_contested: bool,
-    /// The seals of those states. They decide which working files wait.
+    /// The seals of diverged states. They decide which working files wait.
     pub(super) sides: Vec<OpId>,
+    pub(super) refs: Option<Refs>,
+    /// Since when the states have diverged without needing a person.
+    pub(super) diverged_at: Option<Duration>,
     pub(super) look_at: Duration,
     pub(super) staged: Staged,
     pub(super) phase: Phase,
@@ -73,6 +78,11 @@ pub(super) enum Phase {
 impl Progress {
     pub(super) fn here(&self) -> Option<&State> {
         self.here.as_ref()
+    }
+
+    /// Returns what was read of these sides.
+    pub(super) fn refs_of(&self, sides: &[&Sealed]) -> Option<&Refs> {
+        self.refs.as_ref().filter(|refs| refs.sides.iter().eq(sides.iter().map(|side| &side.id)))
     }
 
     pub(super) fn load(&mut self, cx: &Context, space: &SpaceId, root: &RelPath) -> &mut State {
@@ -107,13 +117,13 @@ impl Progress {
 
     /// Returns the two causes for which the working files stay as they are.
     pub(super) fn holds(&self) -> [bool; 2] {
-        [self.is_contested, self.holds_working]
+        [!self.sides.is_empty(), self.holds_working]
     }
 
     /// Returns a copy with which a parked group can be planned from the start. `None` unless only a
     /// change of its reason would wake the group.
     pub(super) fn for_audit(&self) -> Option<Self> {
-        let is_parked = self.waits() && !self.has_news && self.ticket().is_none();
+        let is_parked = self.waits() && !self.has_news && self.ticket().is_none() && self.sides.is_empty();
         let Self { holds_working, is_contested, .. } = *self;
         is_parked.then(|| Self {
             here: self.here.clone(),
@@ -167,7 +177,7 @@ impl Groups {
 
     /// Returns the version for a seal. Call [`Groups::sealed`] after writing it.
     pub(crate) fn seal(&self, cx: &mut Context, sealing: &mut Sealing) -> Option<(FileVersion, Vec<OpId>)> {
-        let (kind, ledger) = (*self.roots.0.get(&sealing.root)?, self.ledgers.get(&sealing.root)?);
+        let (kind, ledger) = (self.roots.get(&sealing.root)?.1, self.ledgers.get(&sealing.root)?);
         cx.tick_past(ledger.opened(&cx.me));
         if sealing.is_major {
             let clock = cx.tick();
@@ -256,7 +266,7 @@ impl Files {
     fn on_answer(&mut self, cx: &Context, ticket: u64, event: &Event) {
         let Groups { roots, ledgers, progress, asked, .. } = &mut self.groups;
         let Some(root) = asked.remove(&ticket) else { return };
-        let (Some(progress), Some(kind)) = (progress.get_mut(&root), roots.0.get(&root)) else { return };
+        let (Some(progress), Some((_, kind))) = (progress.get_mut(&root), roots.get(&root)) else { return };
         let mut wait = Duration::ZERO;
         progress.phase = match (std::mem::take(&mut progress.phase), event) {
             (Phase::Staging(_), _) => Phase::Staged,
@@ -280,7 +290,7 @@ impl Files {
             }
             (_, Event::InUse { .. }) => {
                 wait = PROGRAM_RETRY;
-                progress.wait(cx.now, GroupWait::Program(*kind));
+                progress.wait(cx.now, GroupWait::Program(kind));
                 Phase::Staged
             }
             (Phase::Placing(_, state), Event::Placed { is_complete: true, .. }) => {

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::{Content, RelPath, Terms, Why};
+use cs_folder::{ChunkRef, Content, RelPath, Terms, Why};
 use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
@@ -21,7 +21,7 @@ use crate::files::groups::plan::{
     Change, Facts, GroupWait, Plan, holds_working_files, order, plan, unfinished,
 };
 use crate::files::groups::progress::{Phase, Progress};
-use crate::files::groups::sides::{Write, joined};
+use crate::files::groups::sides::Write;
 use crate::files::groups::{Members, is_here};
 use crate::files::plan::{self as path_plan, Permit, Planner, Surroundings};
 use crate::files::reasons::{Intent, Wait};
@@ -46,6 +46,12 @@ pub(crate) enum Action {
     Seal(Sealing),
     /// Stop the merges in progress, since working files must stay as they are.
     StopMerges,
+    /// Call `Groups::read`.
+    Read((RelPath, Vec<OpId>), Vec<(OpId, Content)>),
+    /// Call `keep_made`.
+    Keep(Vec<(ChunkRef, Vec<u8>)>),
+    /// Keep these paths on this device.
+    Want(Vec<RelPath>),
 }
 
 /// A seal that is due.
@@ -96,8 +102,8 @@ impl Files {
                 self.groups.park(&root, reader, look_at);
                 effects.awaited.into_iter().for_each(|path| tree.watch(path, root.clone()));
             }
-            let ledger = self.groups.ledgers.get(&root).filter(|_| progress.is_contested);
-            let sides = ledger.iter().flat_map(|it| it.tips()).map(|tip| tip.id).collect();
+            let tips = self.groups.ledgers.get(&root).map(|it| it.tips()).filter(|tips| tips.len() > 1);
+            let sides = tips.iter().flatten().map(|tip| tip.id).collect();
             let has_new_sides = std::mem::replace(&mut progress.sides, sides) != progress.sides;
             if effects.is_at_rest || has_new_sides || progress.holds() != held {
                 self.groups.wake_members(tree, &root);
@@ -146,9 +152,9 @@ fn look(
 
 /// The result of one look at a group.
 #[derive(Default)]
-struct Effects {
+pub(super) struct Effects {
     is_at_rest: bool,
-    actions: Vec<Action>,
+    pub(super) actions: Vec<Action>,
     /// Deletions that need no decision of the guard, and those that do.
     accepted: Vec<RelPath>,
     submitted: Vec<RelPath>,
@@ -161,14 +167,14 @@ struct Effects {
 }
 
 /// One look at one group.
-struct Review<'a, 'r> {
-    planner: Planner<'a>,
+pub(super) struct Review<'a, 'r> {
+    pub(super) planner: Planner<'a>,
     reader: &'a Reader<'r>,
-    members: Members<'a>,
-    progress: &'a mut Progress,
+    pub(super) members: Members<'a>,
+    pub(super) progress: &'a mut Progress,
     /// The number for a request to the folder.
     ticket: u64,
-    effects: Effects,
+    pub(super) effects: Effects,
 }
 
 impl Review<'_, '_> {
@@ -200,18 +206,28 @@ impl Review<'_, '_> {
             self.seal(cx, weight, is_calm);
             return false;
         }
+        if let Some(tops) = self.members.partly_kept() {
+            if reader.read(cx, Fact::IsFreeing) {
+                self.wait(cx, GroupWait::Member(Wait::Write));
+            } else {
+                self.effects.actions.push(Action::Want(tops));
+                self.progress.has_news = true;
+            }
+            return false;
+        }
         match plan(ledger, facts) {
             Plan::Wait(hold) => self.wait(cx, hold),
             Plan::Diverged(sides) => self.diverge(cx, &sides, unfinished(ledger, facts), is_sealable),
             Plan::Apply(tip) => {
-                self.progress.is_contested = false;
+                (self.progress.is_contested, self.progress.refs, self.progress.diverged_at) =
+                    (false, None, None);
                 return self.apply(cx, tip, is_calm, is_sealable);
             }
         }
         false
     }
 
-    fn wait(&mut self, cx: &Context, hold: GroupWait) {
+    pub(super) fn wait(&mut self, cx: &Context, hold: GroupWait) {
         self.progress.wait(cx.now, hold);
         if let GroupWait::Member(_) = hold {
             // The folder keeps what it has fetched, but needs a new request after a failure.
@@ -224,7 +240,7 @@ impl Review<'_, '_> {
         let Members { root, kind, ledger, .. } = self.members;
         let mut is_major = weight == Weight::Major;
         if !is_calm {
-            return self.survey(cx, if is_major { kind.whole(root) } else { kind.inner(root) });
+            return self.survey(cx, if is_major { self.members.whole() } else { kind.inner(root) });
         }
         let mut state = self.progress.here().cloned().unwrap_or_default();
         if is_major || self.progress.is_contested && ledger.tips().len() > 1 {
@@ -256,60 +272,20 @@ impl Review<'_, '_> {
         self.effects.actions.push(Action::Folder(Instruction::survey(ticket, scopes)));
     }
 
-    fn diverge(&mut self, cx: &Context, sides: &[&Sealed], unfinished: Option<GroupWait>, is_sealable: bool) {
-        self.progress.is_contested = !self.members.are_equal(cx, sides);
-        if !self.progress.is_contested {
-            self.wait(cx, unfinished.unwrap_or(GroupWait::Rest));
-            if unfinished.is_none() && is_sealable {
-                let (root, state) = (self.members.root.clone(), joined(sides));
-                self.effects.actions.push(Action::Seal(Sealing {
-                    root,
-                    state,
-                    is_major: false,
-                    is_here: false,
-                }));
-            }
-            return;
-        }
-        self.progress.wait(cx.now, GroupWait::Decision);
-        if let Some(kept) = self.overtaking(cx, sides).filter(|_| unfinished.is_none() && is_sealable) {
-            let ((writes, state), root) = (self.members.decide(cx, sides, kept), self.members.root.clone());
-            self.effects.actions.extend(writes.into_iter().map(Action::Write));
-            return self.effects.actions.push(Action::Seal(Sealing {
-                root,
-                state,
-                is_major: true,
-                is_here: false,
-            }));
-        }
-        // Every decision keeps the objects of all sides. Their device may be gone by then.
-        let objects = self.members.unsettled().filter(|(.., (role, _))| *role == Role::Object);
-        let fetch = |(path, node, _)| self.planner.plan_node(Intent::Prefetch, &path, &node).permit();
-        let objects: Vec<Permit> = objects.filter_map(fetch).collect();
-        if objects != self.progress.staged.permits() {
-            self.stage(cx, objects);
-        }
-    }
-
-    /// Returns the side that a decision of this device kept, if that side has changed again before
-    /// the folder got it. The decision then holds for its new state: the old one may be nowhere.
-    fn overtaking<'s>(&self, cx: &Context, sides: &[&'s Sealed]) -> Option<&'s Sealed> {
-        let (own, other) = match *sides {
-            [own, other] | [other, own] if own.author == cx.me => (own.state(), other),
-            _ => return None,
-        };
-        let me = device(&cx.me);
-        let is_unapplied = own.changes.of(me) > self.progress.here()?.changes.of(me);
-        let mut kept = own.changes.iter().filter(|(by, clock)| *by != me && *clock > own.overruled.of(*by));
-        let follows = kept.all(|(by, clock)| other.state().changes.of(by) >= clock);
-        (is_unapplied && follows).then_some(other)
-    }
-
     /// Takes the next step towards the newest versions. Returns whether the folder has them.
     fn apply(&mut self, cx: &Context, tip: Option<&Sealed>, is_calm: bool, may_write: bool) -> bool {
         let is_overruled = may_write && self.rescue_label(cx, tip).is_some();
-        if self.spare_unsaved(cx, is_overruled) || may_write && self.choose(cx, tip) {
+        if self.spare_unsaved(cx, is_overruled) {
             self.progress.has_news = true;
+            return false;
+        }
+        let choices = self.choices(cx, tip, may_write);
+        if !choices.is_empty() && may_write {
+            self.effects.actions.extend(choices.into_iter().map(Action::Write));
+            self.progress.has_news = true;
+            return false;
+        } else if !choices.is_empty() {
+            self.wait(cx, GroupWait::Rest);
             return false;
         }
         let batch = match self.gather(cx, tip) {
@@ -375,7 +351,7 @@ impl Review<'_, '_> {
         !files.is_empty()
     }
 
-    fn stage(&mut self, cx: &Context, batch: Vec<Permit>) {
+    pub(super) fn stage(&mut self, cx: &Context, batch: Vec<Permit>) {
         let kept: BTreeSet<&RelPath> = batch.iter().map(Permit::path).collect();
         let before = self.progress.staged.permits().iter().map(Permit::path);
         self.effects.dropped.extend(before.filter(|path| !kept.contains(path)).cloned());
@@ -388,9 +364,9 @@ impl Review<'_, '_> {
         self.effects.actions.push(Action::Folder(stage));
     }
 
-    /// Writes the versions that single members need before they can be applied. Returns whether
-    /// there were any.
-    fn choose(&mut self, cx: &Context, tip: Option<&Sealed>) -> bool {
+    /// Returns the versions that single members need before they can be applied. A device that may not write
+    /// waits for those of the state.
+    fn choices(&self, cx: &Context, tip: Option<&Sealed>, may_write: bool) -> Vec<Write> {
         let (members, tree) = (self.members, self.planner.tree);
         let tops = members.kind.inner(members.root);
         let inside = tops
@@ -401,14 +377,12 @@ impl Review<'_, '_> {
             let part = members.part(path)?;
             Some((path.clone(), tree.node(path)?.clone(), part))
         });
-        let choices = members.unsettled().chain(settled);
+        let choices =
+            members.unsettled().chain(settled).filter(|(.., (role, _))| may_write || *role == Role::State);
         let choices =
             choices.filter_map(|(path, node, (role, _))| members.choice(cx, tip, (&path, &node, role)));
-        let before = self.effects.actions.len();
-        self.effects.actions.extend(choices.map(Action::Write));
-        let will_rescue = self.rescue_label(cx, tip).is_some();
-        self.effects.actions.extend(members.revivals(cx, will_rescue).into_iter().map(Action::Write));
-        self.effects.actions.len() > before
+        let revivals = may_write.then(|| members.revivals(cx, self.rescue_label(cx, tip).is_some()));
+        choices.chain(revivals.into_iter().flatten()).collect()
     }
 
     /// Returns the members that change together, or why they cannot.

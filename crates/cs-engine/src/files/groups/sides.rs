@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::{NodeId, OpId};
+use cs_merge::git::Sides;
 
 use crate::base::context::Context;
 use crate::files::View;
-use crate::files::groups::kinds::{Kind, Part, Role, Step};
+use crate::files::groups::kinds::{Part, Role, Step};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Seal, State, Vector, Weight, device};
-use crate::files::groups::{Members, is_here, with_mark};
+use crate::files::groups::{Members, is_here};
 use crate::files::merging::beside::beside;
 use crate::files::tree::{Head, PathNode, winner};
 use crate::files::versions::file_versions;
@@ -39,14 +40,42 @@ fn is_of(side: &Sealed, head: &Head) -> bool {
     head.author == side.author || side.covers(&head.author, head.clock)
 }
 
-fn ids(heads: &[Head]) -> Vec<OpId> {
+pub(super) fn ids(heads: &[Head]) -> Vec<OpId> {
     heads.iter().map(|head| head.id).collect()
 }
 
+/// The version of a path on each side, and the last one that each pair has in common.
+pub(super) type Versions = Sides<Option<Head>>;
+
+pub(super) fn content(version: &Option<Head>) -> &Content {
+    version.as_ref().map_or(&Content::Deleted, |head| &head.content)
+}
+
+/// Returns a content without its time.
+pub(super) fn data_of(content: &Content) -> Content {
+    let mut data = content.clone();
+    if let Content::File { mtime_ns, .. } = &mut data {
+        *mtime_ns = 0;
+    }
+    data
+}
+
 impl Members<'_> {
-    /// Returns what a side holds at a path.
-    fn content_of(&self, cx: &Context, side: &Sealed, path: &RelPath, node: &PathNode) -> Content {
-        let found = match node.heads() {
+    /// Returns the version that a side has at a path.
+    pub(super) fn version_of(
+        &self,
+        cx: &Context,
+        side: &Sealed,
+        path: &RelPath,
+        node: &PathNode,
+    ) -> Option<Head> {
+        // A device with the same state may have refreshed a note, and the content before may be nowhere.
+        let is_note = side.clock > 0 && matches!(self.part(path), Some((Role::Note, _)));
+        let is_of = |side: &Sealed, head: &Head| {
+            let is_alike = |it: &Sealed| it.state().changes == side.state().changes && head.clock <= it.clock;
+            is_of(side, head) || is_note && self.ledger.last_seal(&head.author).is_some_and(is_alike)
+        };
+        match node.heads() {
             [only] if is_of(side, only) => Some(only.clone()),
             heads if heads.iter().all(|head| is_of(side, head)) => {
                 let own = heads.iter().filter(|head| head.author == side.author);
@@ -57,8 +86,46 @@ impl Members<'_> {
                 let counting = all.filter(|head| is_of(side, head) && !self.view.tree.is_void(&head.id));
                 counting.max_by_key(|head| (head.clock, head.id))
             }
+        }
+    }
+
+    fn content_of(&self, cx: &Context, side: &Sealed, path: &RelPath, node: &PathNode) -> Content {
+        content(&self.version_of(cx, side, path, node)).clone()
+    }
+
+    /// Whether a side has the group, and has not deleted or renamed it.
+    pub(super) fn exists_on(&self, cx: &Context, side: &Sealed) -> bool {
+        let has = |anchor: RelPath| Some(self.content_of(cx, side, &anchor, self.view.tree.node(&anchor)?));
+        self.kind.anchor(self.root).and_then(has).is_some_and(|content| content != Content::Deleted)
+    }
+
+    pub(super) fn compare(
+        &self,
+        cx: &Context,
+        sides: &[&Sealed],
+        path: &RelPath,
+        node: &PathNode,
+    ) -> Versions {
+        let View { replica, tree, .. } = self.view;
+        let own: Vec<_> = sides.iter().map(|side| self.version_of(cx, side, path, node)).collect();
+        let base = |one: usize, other: usize| {
+            let (ours, theirs) = (own[one].as_ref()?, own[other].as_ref()?);
+            if ours.id == theirs.id {
+                return Some(ours.clone());
+            }
+            let stored = cx.store.document(&replica.id, &replica.stored_operation(cx, &ours.id)?.document);
+            let pasts = [ours, theirs].map(|head| past_of(&stored, &[head.id]));
+            let is_common = |it: &Head| {
+                pasts.iter().all(|past| past.contains(&it.id))
+                    && is_of(sides[one], it)
+                    && is_of(sides[other], it)
+            };
+            file_versions(cx, replica, tree, path)
+                .into_iter()
+                .filter(is_common)
+                .max_by_key(|it| (it.clock, it.id))
         };
-        found.map_or(Content::Deleted, |head| head.content)
+        Sides::new(own.clone(), base)
     }
 
     /// Whether all sides have the same state, as after the same checkout on two devices.
@@ -73,61 +140,47 @@ impl Members<'_> {
         are_equal
     }
 
-    /// Returns the versions that give all members the content of the side `kept`, and the state
-    /// that follows from them.
-    pub(super) fn decide(&self, cx: &Context, sides: &[&Sealed], kept: &Sealed) -> (Vec<Write>, State) {
-        let mut writes = Vec::new();
-        self.visit(self.kind.whole(self.root), |path, node, role| {
+    /// Returns the versions that give all members one content: that in `chosen`, or else that of the side
+    /// `kept`, or else that of the only side that has changed it.
+    pub(super) fn combined(
+        &self,
+        cx: &Context,
+        sides: &[&Sealed],
+        kept: Option<usize>,
+        mut chosen: BTreeMap<RelPath, Content>,
+    ) -> Vec<Write> {
+        let (kept, mut writes) = (kept.map(|at| sides[at]), Vec::new());
+        let stays = kept.is_none_or(|kept| self.exists_on(cx, kept));
+        let have_all = sides.iter().all(|side| self.exists_on(cx, side));
+        let marked = |path, content| self.marked(FileVersion::new(path, content), Weight::Major);
+        self.visit(self.whole(), |path, node, role| {
             let heads = node.heads();
             let is_later = |head: &Head| {
-                head.author != kept.author && !sides.iter().any(|side| side.covers(&head.author, head.clock))
+                kept.is_none_or(|kept| head.author != kept.author)
+                    && !sides.iter().any(|side| side.covers(&head.author, head.clock))
             };
-            let stays = match role {
-                _ if heads.iter().all(|head| sides.iter().all(|side| is_of(side, head))) => true,
+            let of = |side: &&Sealed| self.content_of(cx, side, &path, node);
+            let content = match (chosen.remove(&path), role, kept) {
+                (Some(content), ..) => content,
+                _ if heads.iter().all(|head| sides.iter().all(|side| is_of(side, head))) => return,
                 // An edit since the last change of the state merges as usual.
-                Role::Working => heads.iter().any(is_later),
-                Role::Setting => !node.in_conflict(),
-                Role::Object => !node.is_gone(),
-                Role::State | Role::Note => false,
+                (_, Role::Working, _) if heads.iter().any(is_later) => return,
+                (_, Role::Setting, Some(_)) if have_all && !node.in_conflict() => return,
+                (_, Role::Object, _) if stays && !node.is_gone() => return,
+                (_, Role::Object, _) if stays => sides.iter().map(of).max().unwrap_or(Content::Deleted),
+                (_, _, Some(kept)) => of(&kept),
+                (_, Role::Working | Role::Setting, None) if heads.len() > 1 => {
+                    let versions = self.compare(cx, sides, &path, node);
+                    let [only] = versions.current(|it| data_of(content(it)))[..] else { return };
+                    content(&versions.sides()[only]).clone()
+                }
+                _ => return,
             };
-            if stays {
-                return;
-            }
-            let mut content = self.content_of(cx, kept, &path, node);
-            if role == Role::Object {
-                let all = sides.iter().map(|side| self.content_of(cx, side, &path, node));
-                content = all.max().unwrap_or(content);
-            }
             if heads.iter().any(|head| !head.content.same_data(&content)) {
-                writes.push((self.marked(FileVersion::new(path, content), Weight::Major), ids(heads)));
+                writes.push((marked(path, content), ids(heads)));
             }
         });
-        let mut state = joined(sides);
-        for (device, clock) in sides.iter().flat_map(|side| side.state().changes.iter()) {
-            if clock > kept.state().changes.of(device) {
-                state.overruled.raise(device, clock);
-            }
-        }
-        (writes, state)
-    }
-
-    /// Returns the versions that copy the database of a side, with its journals, to a new name.
-    /// The first one is the database.
-    pub(super) fn copy_of(&self, cx: &Context, side: &Sealed) -> Vec<Write> {
-        let Some(name) = beside(self.root, &side.id).ok().filter(|_| self.kind == Kind::Sqlite) else {
-            return Vec::new();
-        };
-        let mut writes = Vec::new();
-        self.visit(self.kind.inner(self.root), |path, node, _| {
-            let content = self.content_of(cx, side, &path, node);
-            if let Some(path) = path.moved(self.root, &name).filter(|_| data(&content).is_some()) {
-                let deps = self.view.tree.node(&path).map(|node| ids(node.heads())).unwrap_or_default();
-                writes.push((
-                    with_mark(FileVersion::new(path, content), &name, self.kind, Weight::Minor),
-                    deps,
-                ));
-            }
-        });
+        writes.extend(chosen.into_iter().map(|(path, content)| (marked(path, content), Vec::new())));
         writes
     }
 
@@ -149,7 +202,7 @@ impl Members<'_> {
         let is_applied =
             |(author, clock): &(NodeId, u64)| first_lacking.get(author).is_none_or(|first| clock < first);
         let mut versions = Vector::default();
-        self.visit(self.kind.whole(self.root), |_, node, _| {
+        self.visit(self.whole(), |_, node, _| {
             for id in &node.on_disk {
                 let head = node.heads().iter().find(|head| head.id == *id);
                 let written = head.map(|head| (head.author, head.clock)).or_else(|| self.written(cx, id));
@@ -169,7 +222,7 @@ impl Members<'_> {
         let seal = Seal { kind: self.kind, state: state.clone(), counts: Vector::default() };
         let side = Sealed { id: OpId::from_bytes([0; 32]), author: cx.me, clock: 0, seal };
         let mut writes = Vec::new();
-        self.visit(self.kind.whole(self.root), |path, node, role| {
+        self.visit(self.whole(), |path, node, role| {
             let (heads, is_settled) = (node.heads(), node.is_settled());
             let is_decision = |head: &Head| head.author == cx.me && self.ledger.is_major(&cx.me, head.clock);
             let may_differ = match role {
@@ -187,7 +240,9 @@ impl Members<'_> {
             }
             let content = self.view.content_on_disk(cx, &path).unwrap_or(Content::Deleted);
             if !self.content_of(cx, &side, &path, node).same_data(&content) {
-                let seen = heads.iter().filter(|head| is_of(&side, head) || head.content.same_data(&content));
+                // It does not follow a decision that the folder never had, which would then count as a base.
+                let is_seen = |head: &&Head| is_of(&side, head) && (is_settled || !is_decision(head));
+                let seen = heads.iter().filter(|head| is_seen(head) || head.content.same_data(&content));
                 let own = node.on_disk.iter().copied().filter(|id| cx.store.has(id));
                 let deps: BTreeSet<OpId> = seen.map(|head| head.id).chain(own).collect();
                 writes.push((
@@ -199,24 +254,46 @@ impl Members<'_> {
         writes
     }
 
-    /// Returns the versions that bring back objects which another device has removed as unreachable.
-    /// That device may not have known the refs that keep a lost side reachable here. `will_rescue`
-    /// is true if these refs are still to be written.
+    /// Returns the versions that bring back what another device has removed as unused: the entries of this
+    /// device's worktrees, and objects. That device may not have known the refs that keep a lost side
+    /// reachable here. `will_rescue` is true if these refs are still to be written.
     pub(super) fn revivals(&self, cx: &Context, will_rescue: bool) -> Vec<Write> {
+        if !is_here(self.view.tree, self.root, self.kind) {
+            return Vec::new();
+        }
         let mut rescued: Vec<Head> = Vec::new();
         self.visit(self.kind.rescued(self.root), |_, node, _| {
             rescued.extend(node.winner().filter(|head| data(&head.content).is_some()).cloned());
         });
+        let gone = || self.unsettled().filter(|(_, node, _)| node.is_gone());
+        let entries =
+            Vec::from_iter(gone().filter_map(|(path, node, _)| self.own_worktree(cx, &path, &node)));
         let revive = |(path, node, part): (RelPath, PathNode, Part)| {
             let is_object = matches!(part, (Role::Object, Step::Data | Step::PackIndex));
-            let deleter =
-                self.ledger.last_seal(&node.winner().filter(|_| is_object && node.is_gone())?.author)?;
-            let is_needed = will_rescue || rescued.iter().any(|head| !is_of(deleter, head));
+            let is_unknown = || {
+                let deleter = node.winner().and_then(|head| self.ledger.last_seal(&head.author));
+                deleter.is_some_and(|deleter| will_rescue || rescued.iter().any(|head| !is_of(deleter, head)))
+            };
+            let is_entry = entries.iter().any(|entry| entry.holds(&path) || path.holds(entry));
+            let is_needed = is_entry || is_object && (!entries.is_empty() || is_unknown());
             let content = is_needed.then(|| self.view.content_on_disk(cx, &path))??;
-            Some((FileVersion::new(path, data(&content)?.clone()), ids(node.heads())))
+            (is_entry || data(&content).is_some())
+                .then(|| (FileVersion::new(path, content), ids(node.heads())))
         };
-        let is_here = is_here(self.view.tree, self.root, self.kind);
-        self.unsettled().filter(|_| is_here).filter_map(revive).collect()
+        gone().filter_map(revive).collect()
+    }
+
+    /// Returns the entry of a worktree, if the path is its `gitdir` file, this device has made it, and
+    /// the worktree itself is not being removed.
+    fn own_worktree(&self, cx: &Context, path: &RelPath, node: &PathNode) -> Option<RelPath> {
+        let is_entry = |dir: &RelPath| {
+            path.name() == b"gitdir" && dir.parent().is_some_and(|it| it.name() == b"worktrees")
+        };
+        let entry = path.parent().filter(|dir| is_entry(dir) && self.root.holds(dir))?;
+        let is_own =
+            node.on_disk.iter().filter_map(|id| self.written(cx, id)).any(|(author, _)| author == cx.me);
+        let is_removed = self.roots.links_to(self.root, &entry).any(|file| !self.view.tree.has(file));
+        (is_own && !is_removed).then_some(entry)
     }
 
     /// Returns a version that keeps what the folder has at a path, although a decision has replaced it. If the
@@ -276,8 +353,26 @@ impl Members<'_> {
             let is_major = are_marked && self.ledger.is_major(author, *clock);
             (is_current, is_major, is_major || is_resized, *clock, head.id)
         };
-        let (chosen, _) = heads.iter().zip(origins).max_by_key(rank)?;
+        let left = heads
+            .iter()
+            .zip(origins)
+            .filter(|(head, _)| role != Role::Note || !self.is_outdated(cx, head, heads));
+        let (chosen, _) =
+            left.max_by_key(rank).or(node.winner().map(|head| (head, (head.author, head.clock))))?;
         Some((FileVersion::new(path.clone(), chosen.content.clone()).into_choice().as_merge(), ids(heads)))
+    }
+
+    /// Whether a version only repeats one that another head has refreshed. That content may be nowhere.
+    fn is_outdated(&self, cx: &Context, head: &Head, heads: &[Head]) -> bool {
+        let replica = self.view.replica;
+        let before = |id: &OpId| {
+            let (author, clock) = self.written(cx, id)?;
+            let is_refresh = self.ledger.is_marked(&author, clock) && !self.ledger.is_major(&author, clock);
+            replica.stored_operation(cx, id).filter(|_| is_refresh)?.deps.first().copied()
+        };
+        let others = heads.iter().filter(|it| !it.content.same_data(&head.content));
+        let mut refreshed = others.flat_map(|it| std::iter::successors(before(&it.id), before));
+        refreshed.any(|id| replica.content_of(cx, &id).as_ref() == Some(&head.content))
     }
 
     fn has_disputed_state(&self) -> bool {

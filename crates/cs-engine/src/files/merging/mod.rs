@@ -49,7 +49,7 @@ pub(crate) mod rules;
 mod settling;
 
 pub(crate) use questions::{Outcome, Question, Questions, compared, present_version, single_version};
-pub(crate) use reading::Reading;
+pub(crate) use reading::{Reading, Texts};
 pub(crate) use rules::Rule;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -14,6 +14,9 @@ use crate::replica::replication::Links;
 /// The longest time that contents are waited for.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+/// The bytes of contents, by their chunks.
+pub(crate) type Texts = BTreeMap<Vec<ChunkRef>, Vec<u8>>;
+
 /// Some versions of a file whose contents are being read.
 #[derive(Debug)]
 pub(crate) struct Reading {
@@ -64,6 +67,22 @@ impl Reading {
     pub(super) fn lost(&self, links: &Links, fetch: &Fetch) -> impl Iterator<Item = OpId> {
         let lost = self.asked().filter(|(_, chunk)| links.is_empty() || !fetch.is_coming(&chunk.id));
         lost.map(|(version, _)| version)
+    }
+
+    /// Whether each chunk is here, or on no connected device.
+    pub(crate) fn has_ended(&self, links: &Links, fetch: &Fetch) -> bool {
+        self.chunks.iter().rev().all(|(id, chunk)| match chunk {
+            Chunk::Here(_) => true,
+            Chunk::Asked => links.is_empty() || !fetch.is_coming(id),
+            Chunk::Sought | Chunk::Absent => false,
+        })
+    }
+
+    /// Returns the contents that are complete.
+    pub(crate) fn texts(&self) -> Texts {
+        let all = self.versions.iter().zip(self.contents());
+        let complete = all.filter(|((_, content), bytes)| content.size() == bytes.len() as u64);
+        complete.map(|((_, content), bytes)| (content.refs().to_vec(), bytes)).collect()
     }
 
     pub(crate) fn waits_for(&self, id: &ChunkId) -> bool {

@@ -140,8 +140,9 @@ impl Freeing {
             self.actions.push_back(Action::RemoveDocuments);
         }
         if let Some(job) = self.jobs.0.front_mut() {
-            let (last, others): (Vec<_>, Vec<_>) = paths.into_iter().partition(is_ignore_file);
-            (job.parts, job.left) = (Some((before, after)), others.into_iter().chain(last).collect());
+            let mut paths = Vec::from_iter(paths);
+            paths.sort_by_cached_key(|path| (is_ignore_file(path), anchor_of(view, path).is_some()));
+            (job.parts, job.left) = (Some((before, after)), paths.into());
         }
         true
     }
@@ -156,7 +157,10 @@ impl Freeing {
             }
             let is_last = self.files.is_empty();
             let Some(job) = self.jobs.0.front_mut() else { return goes_on };
-            let Some(path) = job.left.pop_front_if(|path| is_last || !is_ignore_file(path)) else {
+            let stays = |anchor: &RelPath| view.tree.node(anchor).is_some_and(PathNode::has_content_here);
+            let waits =
+                |path: &RelPath| is_ignore_file(path) || anchor_of(view, path).is_some_and(|it| stays(&it));
+            let Some(path) = job.left.pop_front_if(|path| is_last || !waits(path)) else {
                 return goes_on;
             };
             goes_on = true;
@@ -165,7 +169,16 @@ impl Freeing {
                 self.jobs.note_stays(&path, "without it, ignored files would be shared".to_owned(), false);
                 continue;
             }
-            match view.freeable(&path) {
+            if anchor_of(view, &path).is_some_and(|anchor| stays(&anchor)) {
+                self.jobs.note_stays(&path, "the rest of its database or repository stays".to_owned(), false);
+                continue;
+            }
+            let group = view.files.groups.whole(&path).filter(|it| it.anchor == path);
+            let members = group.iter().flat_map(|it| &it.tops).flat_map(|top| view.tree.below(top));
+            let changing = members
+                .filter(|(_, node)| node.has_content_here())
+                .find_map(|(it, _)| view.freeable(it).err());
+            match changing.map_or_else(|| view.freeable(&path), Err) {
                 Ok(None) => {}
                 Ok(Some((version, content))) => {
                     let copies = self.jobs.copies(&content);
@@ -197,4 +210,9 @@ impl Freeing {
         self.actions.push_back(Action::Answer(command, freed));
         true
     }
+}
+
+/// Returns the file that must be gone before a part of its group is freed. So no program sees a part of a group.
+fn anchor_of(view: &View<'_>, path: &RelPath) -> Option<RelPath> {
+    Some(view.files.groups.whole(path)?.anchor).filter(|anchor| anchor != path)
 }

@@ -61,6 +61,7 @@ pub(crate) fn relocate(
         let what = format!("`{}` cannot be renamed to `{}`.", show(&from), show(&to));
         return refused(ProblemCode::Usage, what, "Choose a path at which nothing is.");
     }
+    space.files.groups.named_whole(std::slice::from_ref(&from))?;
     if space.absent().has_conflict_in(&from) {
         let what = format!("There is a conflict in `{}`.", show(&from));
         return refused(ProblemCode::NeedsDecision, what, "Decide it first: `cosync conflicts`.");

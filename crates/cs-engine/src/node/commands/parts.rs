@@ -24,6 +24,7 @@ pub(crate) fn choose_parts(
     is_kept: bool,
 ) -> Answer {
     let (id, paths) = existing(spaces, named, paths)?;
+    let paths = spaces[&id].files.groups.widened(&paths);
     if !is_kept {
         guests::may_remove(cx, spaces, id, &paths)?;
     }
@@ -62,6 +63,7 @@ pub(crate) fn free(
     copies: u32,
 ) -> Option<Answer> {
     let begun = existing(spaces, named, paths).and_then(|(id, paths)| {
+        let paths = spaces[&id].files.groups.widened(&paths);
         guests::may_remove(cx, spaces, id, &paths)?;
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
         if copies == 0 {
@@ -96,6 +98,7 @@ pub(crate) fn leave_empty(
         places::may_leave(cx, spaces, id)?;
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
         space.files.check_ready()?;
+        space.call_witnesses(cx);
         if let Some((why, advice)) = space.copies().why_files_must_stay(cx) {
             let hint = format!("Nothing is deleted, and the device stays in the space. {advice}");
             return Err(Problem::new(ProblemCode::Forbidden, why, hint.trim_end()));
@@ -118,7 +121,8 @@ pub(crate) fn scan(cx: &mut Context, spaces: &Spaces, named: Option<&str>) -> An
 pub(crate) fn delete(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, paths: &[String]) -> Answer {
     let (id, paths) = existing(spaces, named, paths)?;
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-    let (gone, is_held) = space.delete(cx, &paths)?;
+    let whole = space.files.groups.named_whole(&paths)?;
+    let (gone, is_held) = space.delete(cx, &whole)?;
     let named = if let [path] = paths.as_slice() { show(path) } else { "PATH...".to_owned() };
     let what = match (paths.as_slice(), gone) {
         ([_], 0 | 1) => format!("`{named}` is deleted on all devices."),

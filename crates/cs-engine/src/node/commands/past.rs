@@ -1,5 +1,7 @@
 //! The calls `Past` and `Rewind`. Each does a bounded part of the work, so the node keeps syncing.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::{NodeId, Rights};
 use cs_proto::api::{
@@ -15,11 +17,12 @@ use crate::base::fault::Fault;
 use crate::base::text::show;
 use crate::documents::State;
 use crate::documents::projection::{Projection, text};
+use crate::files::groups::{Whole, Write};
 use crate::files::tree::PathNode;
 use crate::history::restore::Past;
 use crate::node::commands::absent::layout_of;
-use crate::space::Space;
 use crate::space::spaces::Spaces;
+use crate::space::{Space, groups};
 
 /// A page ends after this many paths, or this many bytes of documents.
 const PAGE_PATHS: usize = 500;
@@ -34,13 +37,39 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
     }
     let (past, until) = (space.past(), end_of(query.at_unix_ms));
     let (mut page, mut bytes, mut name) = (build!(PastPage { now_unix_ms: cx.unix_ms() }), 0, cx.namer());
-    for (count, path) in (1..).zip(past.paths(top.as_ref(), after.as_ref(), PAGE_PATHS)) {
+    let restored = top.as_ref().filter(|_| query.select == PastSelection::Restored);
+    let restored =
+        restored.map(|top| past.groups_to_restore(cx, top, query.version.as_deref())).unwrap_or_default();
+    let paths = match (&top, query.select) {
+        (_, PastSelection::Restored) => {
+            let tops = BTreeSet::from_iter(restored.iter().flat_map(|(whole, _)| whole.tops.clone()));
+            past.paths_in(&Vec::from_iter(tops), after.as_ref(), PAGE_PATHS)
+        }
+        // One file of a group can be listed and printed alone.
+        (Some(top), select)
+            if select == PastSelection::Changed
+                || past.groups.whole(top).is_some_and(|it| it.root == *top) =>
+        {
+            past.paths_in(&past.groups.widened(std::slice::from_ref(top)), after.as_ref(), PAGE_PATHS)
+        }
+        _ => past.paths(top.as_ref(), after.as_ref(), PAGE_PATHS),
+    };
+    for (count, path) in (1..).zip(paths) {
+        let group = past.groups.whole(&path).map(|whole| whole.root);
         let last = past.last_change(&path);
         page.now_unix_ms = page.now_unix_ms.max(last.map_or(0, |(clock, _)| clock >> 16));
         let describe = |state: &State, origin| describe(&past, &space.projection, &path, state, origin);
         let entry = match query.select {
             PastSelection::Deleted if past.exists(&path) => None,
             PastSelection::Deleted => past.before_deletion(cx, &path).map(|state| describe(&state, last)),
+            PastSelection::Restored => {
+                restored.iter().find(|(it, _)| Some(&it.root) == group.as_ref()).and_then(|(_, until)| {
+                    let then = past.state_at(cx, &path, *until);
+                    selected(cx, &past, &path, PastSelection::Changed, then, |state| {
+                        describe(state, state.origin())
+                    })
+                })
+            }
             select => {
                 let then = past.state_at(cx, &path, until);
                 page.has_history |= !matches!(then, Ok(State::Unused));
@@ -49,6 +78,7 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
         };
         if let Some(mut entry) = entry {
             name(&entry.author, &mut entry.by);
+            entry.group = group.as_ref().map(show);
             bytes += entry.base64.len();
             page.entries.push(entry);
         }
@@ -69,10 +99,23 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
     let paths: Vec<RelPath> =
         asked.steps.iter().map(|it| decoded(&it.path_base64)).collect::<Result<_, _>>()?;
     cx.tick_past(end_of(asked.undo_unix_ms));
-    let mut skipped = Vec::new();
+    let (mut skipped, mut failed) = (Vec::new(), BTreeMap::new());
     let done = paths.iter().zip(&asked.steps).try_for_each(|(path, step)| {
         let Some(seen) = &step.seen else { return Ok(()) };
         check_may_rewind(cx, space, Some(path))?;
+        if space.files.groups.is_inner(path) && is_back(cx, &space.past(), path, end_of(asked.at_unix_ms)) {
+            return Ok(());
+        }
+        if let Some(whole) = space.files.groups.whole(path) {
+            let writes = failed
+                .get(&whole.root)
+                .map_or_else(|| group(cx, &space.past(), &whole, asked), |it| Err(*it));
+            match writes {
+                Ok(writes) => groups::write_whole(space, cx, writes)?,
+                Err(obstacle) => skipped.push((show(path), *failed.entry(whole.root).or_insert(obstacle))),
+            }
+            return Ok(());
+        }
         match wanted(cx, &space.past(), path, seen, end_of(asked.at_unix_ms)) {
             Ok(Some(state)) => put_back(cx, space, path, state)?,
             Ok(None) => {}
@@ -83,6 +126,25 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
     space.settle(cx);
     let pending = paths.iter().filter(|path| space.tree.is_unsettled(path)).map(show).collect();
     done.map(|()| build!(Rewound { skipped, pending }))
+}
+
+/// Whether a path is as it was at a time. The first step in a group puts all of it back.
+fn is_back(cx: &Context, past: &Past<'_>, path: &RelPath, until: u64) -> bool {
+    let [then, now] = [until, u64::MAX].map(|clock| past.state_at(cx, path, clock).ok());
+    then.zip(now).is_some_and(|(then, now)| then.same_data(&now))
+}
+
+/// Returns the versions that rewind a whole group, unless something is in the way of one.
+fn group(cx: &Context, past: &Past<'_>, whole: &Whole, asked: &Rewind) -> Result<Vec<Write>, Obstacle> {
+    let is_newer =
+        |(_, node): (_, &PathNode)| node.heads().iter().any(|it| it.clock > end_of(asked.undo_unix_ms));
+    if past.members(whole).any(is_newer) {
+        return Err(Obstacle::Changed);
+    }
+    let writes = past.group_at(cx, whole, end_of(asked.at_unix_ms), |_, _| true)?;
+    let then = past.state_at(cx, &whole.anchor, end_of(asked.at_unix_ms))?;
+    let occupied = (then.kind().is_some() && past.is_below_file(&whole.root)).then_some(Obstacle::Occupied);
+    past.obstacle(&whole.anchor, &then).or(occupied).map_or(Ok(writes), Err)
 }
 
 /// Fails unless this device may write at a path, and its folder would fetch the old content.

@@ -26,8 +26,12 @@ pub(crate) fn purge(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, 
         let what = format!("There never was anything at `{}`.", show(&path));
         return Err(not_found(what, "`cosync log` lists what was changed."));
     }
-    space.order_purge(cx, &path)?;
-    let unreached = guests::purges::purge_elsewhere(cx, spaces, id, &path);
+    let mut tops = space.files.groups.named_whole(std::slice::from_ref(&path))?;
+    tops.retain(|top| space.tree.below(top).next().is_some());
+    tops.iter().try_for_each(|top| space.order_purge(cx, top))?;
+    let mut unreached =
+        Vec::from_iter(tops.iter().flat_map(|top| guests::purges::purge_elsewhere(cx, spaces, id, top)));
+    unreached.dedup();
     let mut purges = guests::purges::list_purges(cx, spaces, id);
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
     if let Some(purge) = purges.iter_mut().find(|purge| purge.path == show(&path)) {

@@ -1,0 +1,107 @@
+//! Gives a side of a group another name: the one that the other side has renamed it to, or one of its own.
+
+use cs_folder::{Content, FileVersion, RelPath};
+
+use crate::base::context::Context;
+use crate::files::groups::kinds::{DOT_GIT, Kind, Role};
+use crate::files::groups::ledger::Sealed;
+use crate::files::groups::marks::Weight;
+use crate::files::groups::sides::{Write, content, data, has_same_data, ids};
+use crate::files::groups::{Members, with_mark};
+use crate::files::merging::beside::beside;
+use crate::files::tree::Head;
+use crate::replica::Body;
+
+/// The most renames in a row that a change follows.
+const RENAMES_MAX: usize = 16;
+
+impl Members<'_> {
+    /// Returns the root that the group has now, if a side has renamed it.
+    pub(super) fn new_root(&self, cx: &Context, side: &Sealed) -> Option<RelPath> {
+        let (replica, tree, anchor) = (self.view.replica, self.view.tree, self.kind.anchor(self.root)?);
+        let mut last = self
+            .version_of(cx, side, &anchor, tree.node(&anchor)?)
+            .filter(|it| it.content == Content::Deleted)?
+            .id;
+        for _ in 0..RENAMES_MAX {
+            let operation = replica.stored_operation(cx, &last)?;
+            let Body::File(deletion) = replica.open_body(&operation)? else {
+                break;
+            };
+            let (_, to) = deletion.departure()?;
+            match tree.node(&to).and_then(|node| node.winner()) {
+                Some(head) if head.content == Content::Deleted => last = head.id,
+                _ if self.kind == Kind::Git => return to.parent(),
+                _ => return Some(to),
+            }
+        }
+        None
+    }
+
+    /// Returns the versions that repeat the changes of the first side in `target`, which the second side has
+    /// made by a rename. `None` if the state of `target` has changed since.
+    pub(super) fn followers(&self, cx: &Context, sides: [&Sealed; 2], target: Self) -> Option<Vec<Write>> {
+        let (tree, (from, to)) = (self.view.tree, tops(self.root, target.root));
+        let (mut writes, mut is_same) = (Vec::new(), target.kind == self.kind);
+        target.visit(target.kind.inner(target.root), |path, node, role| {
+            let is_new = path.moved(&to, &from).is_none_or(|old| tree.node(&old).is_none());
+            is_same &=
+                role != Role::State || !is_new || node.winner().and_then(|it| data(&it.content)).is_none();
+        });
+        self.visit(self.below(&from), |path, node, role| {
+            let Some(new) = path.moved(&from, &to) else { return is_same = false };
+            let versions = self.compare(cx, &sides, &path, node);
+            let (own, base) = (content(&versions.sides()[0]), content(versions.base(0, 1)));
+            let heads = tree.node(&new).map(|node| node.heads()).unwrap_or_default();
+            let there =
+                tree.node(&new).and_then(|node| node.winner()).map_or(&Content::Deleted, |it| &it.content);
+            is_same &= role != Role::State || has_same_data(Some(base), Some(there));
+            let is_edited = matches!(role, Role::Working | Role::Setting) && !there.same_data(base);
+            if !(own.same_data(base) || own.same_data(there) || is_edited && *own == Content::Deleted) {
+                let version = self.copied(new, versions.sides()[0].as_ref());
+                writes.push((
+                    target.marked(version, Weight::Major),
+                    if is_edited { Vec::new() } else { ids(heads) },
+                ));
+            }
+        });
+        is_same.then_some(writes)
+    }
+
+    /// Returns a free name for a side, and the versions that copy it there.
+    pub(super) fn copy_of(&self, cx: &Context, side: &Sealed) -> Option<(RelPath, Vec<Write>)> {
+        let from =
+            self.root.parent().filter(|_| self.root.name() == DOT_GIT).unwrap_or_else(|| self.root.clone());
+        let to = beside(&from, &side.id).ok().filter(|_| self.exists_on(cx, side))?;
+        let (root, mut writes) = (self.root.moved(&from, &to)?, Vec::new());
+        self.visit(self.below(&from), |path, node, _| {
+            let is_needed = |it: &Head| {
+                data(&it.content).is_some() || self.kind == Kind::Git && it.content != Content::Deleted
+            };
+            if let Some((head, path)) =
+                self.version_of(cx, side, &path, node).filter(is_needed).zip(path.moved(&from, &to))
+            {
+                let deps = self.view.tree.node(&path).map(|node| ids(node.heads())).unwrap_or_default();
+                writes
+                    .push((with_mark(self.copied(path, Some(&head)), &root, self.kind, Weight::Minor), deps));
+            }
+        });
+        Some((to, writes))
+    }
+
+    /// Returns where the members are that go with a rename of `top`.
+    fn below(&self, top: &RelPath) -> Vec<Option<RelPath>> {
+        if top == self.root { self.kind.inner(top) } else { vec![Some(top.clone())] }
+    }
+
+    fn copied(&self, path: RelPath, of: Option<&Head>) -> FileVersion {
+        let Some(head) = of else { return FileVersion::new(path, Content::Deleted) };
+        FileVersion::new(path, head.content.clone()).with_access(self.view.tree.access(&head.id))
+    }
+}
+
+/// Returns the two paths of the rename that has moved a root: those of the working trees, if there are any.
+fn tops(from: &RelPath, to: &RelPath) -> (RelPath, RelPath) {
+    let trees = from.parent().zip(to.parent()).filter(|_| from.name() == DOT_GIT && to.name() == DOT_GIT);
+    trees.unwrap_or_else(|| (from.clone(), to.clone()))
+}
