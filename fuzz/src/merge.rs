@@ -1,5 +1,6 @@
 //! Merges of cs-merge, and its reader for JSON with comments.
 
+use cs_merge::git::{Files, Repository, Sides};
 use cs_merge::{Commented, Method, fuller, propose};
 
 use crate::Target;
@@ -8,6 +9,7 @@ use crate::laws::{join, split};
 pub(crate) const TARGETS: &[Target] = &[
     Target::new("merge_commented", commented, commented_seeds),
     Target::new("merge_file", file, file_seeds),
+Target::new("merge_refs", refs, refs_seeds),
 ];
 
 /// Merges a name, a base and two sides in every way.
@@ -48,4 +50,37 @@ pub fn file_seeds() -> Vec<Vec<u8>> {
 /// Settings with both kinds of comments, and a new value for them.
 pub fn commented_seeds() -> Vec<Vec<u8>> {
     vec![join(["{/* a */ \"a\": [1, 2,], // b\n\"b\": null}", r#"{"a": [1, {}, 2], "c": "d"}"#])]
+}
+
+/// Merges the refs of a base and two sides. Each has a reftable, or else `packed-refs` and two loose refs.
+pub fn refs(bytes: &[u8]) -> bool {
+    let read = |bytes: &[u8]| {
+        let files = match bytes.starts_with(b"REFT") {
+            true => Files::from([("reftable/tables.list".into(), "t\n".into()), ("reftable/t".into(), bytes.into())]),
+            false => {
+                let names = ["HEAD", "refs/heads/a", "packed-refs"].map(Vec::from);
+                names.into_iter().zip(bytes.splitn(3, |byte| *byte == b'|').map(Vec::from)).collect()
+            }
+        };
+        Repository::read(files)
+    };
+    let [base, left, right] = split(bytes)[..] else { return false };
+    let [Some(base), Some(left), Some(right)] = [base, left, right].map(read) else { return false };
+    let kept = left.describe(b"HEAD");
+let sides = Sides::new(vec![left, right], |_, _| base.clone());
+    let decided = sides.decide(false, 0, Some(&["a".into(), "b".into()]));
+    for merged in decided.into_iter().chain(sides.merge(false)) {
+        assert!(Repository::read(merged.files).is_some(), "what was written can be read: {kept}");
+    }
+    true
+}
+
+/// Loose and packed refs, and a reftable with the ref `HEAD`.
+pub fn refs_seeds() -> Vec<Vec<u8>> {
+    let files = |digit: &str| format!("ref: refs/heads/a|{}|{} refs/tags/{digit}\n^1\n", digit.repeat(40), "1".repeat(40));
+    let header = [&b"REFT\x01"[..], &[0; 19]].concat();
+    let footer = [&header[..], &[0; 40]].concat();
+    let block = [&b"r\0\0\x3c\0\x21HEAD\0"[..], &[7; 20], &[0, 0, 28, 0, 1]].concat();
+    let table = [&header[..], &block, &footer, &crc32fast::hash(&footer).to_be_bytes()].concat();
+    vec![join([&files("1"), &files("2"), &files("1")]), join([&table, &table, &table])]
 }

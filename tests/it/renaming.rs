@@ -3,6 +3,7 @@
 use crate::merging::{change, text, world_with};
 use crate::stories::{conflicts, path, put};
 use cs_folder::{Kind, Rename, Vfs, VfsFile};
+use cs_proto::api::Request;
 use cs_proto::wire::Message;
 use cs_tests::sim::{Chance, World};
 use std::collections::BTreeMap;
@@ -262,5 +263,66 @@ fn after_random_renames_every_edit_is_in_its_own_note() {
         found.sort();
         assert_eq!(found, notes, "seed {seed}");
         assert_eq!(conflicts(&mut world, 0).len(), 0, "seed {seed}");
+    }
+}
+
+/// Three devices with slow disks create, edit, rename and delete files and directories at once (NODE-121).
+#[test]
+fn nobody_waits_for_a_version_that_nobody_has() {
+    for seed in cs_tests::seeds(8, 200) {
+        let (mut world, mut chance) = (world_with(500 + seed, 2, "d0/f0.md", ADA), Chance::new(seed, "slow"));
+        (0..3).for_each(|node| world.slow_disk(node, chance.span(SECOND / 2)));
+        for step in 0..200 {
+            let node = chance.index(3);
+            let contents = world.directory(node, "/d").unwrap().contents();
+            let mut any = |kind| {
+                let all =
+                    Vec::from_iter(contents.iter().filter(|(_, it)| it.0 == kind).map(|(path, _)| path));
+                all.get(chance.index(9973) % all.len().max(1))
+                    .map_or("none".into(), |it| String::from_utf8_lossy(it.as_bytes()))
+            };
+            let (file, dir, into) = (any(Kind::File), any(Kind::Dir), any(Kind::Dir));
+            let into = if into.matches('/').count() < 2 && chance.one_in(2) {
+                format!("{into}/")
+            } else {
+                String::new()
+            };
+            let [new, new_dir] =
+                [format!("{into}f{}.md", chance.below(12)), format!("{into}d{}", chance.below(6))];
+            let (line, kind) = (format!("line {step}\n"), chance.below(20));
+            let added = format!("{}{line}", text(&world, node, &file));
+            let names = [&*file, &*dir, &new, &new_dir];
+            println!("{:?}: {kind} on n{node} with {names:?}", world.now());
+            let touched: &[usize] = match kind {
+                0..4 => &[2],
+                4..9 | 12 | 13 => &[0],
+                9..12 => &[0, 2],
+                14..17 => &[1, 3],
+                _ => &[3],
+            };
+            world.edit(node, "/d", &Vec::from_iter(touched.iter().map(|at| names[*at])), |vfs| match kind {
+                0..4 => _ = vfs.put(&path(&new), line.as_bytes()),
+                4..9 => _ = vfs.put(&path(&file), added.as_bytes()),
+                9..12 => _ = vfs.rename(&path(&file), &path(&new), Rename::NoReplace),
+                12 | 13 => vfs.remove_all(&path(&file)),
+                14..17 if !path(&dir).holds(&path(&new_dir)) => {
+                    _ = vfs.rename(&path(&dir), &path(&new_dir), Rename::NoReplace)
+                }
+                _ => _ = vfs.make_dir(&path(&new_dir)),
+            });
+            if chance.one_in(30) && world.is_up(node) {
+                world.kill(node);
+                world.start_after(node, chance.span(10 * SECOND));
+            }
+            world.run_for(chance.span(SECOND)).unwrap();
+        }
+        for _ in 0..2 {
+            world.run_for(60 * SECOND).unwrap();
+            world.converge(LIMIT).unwrap_or_else(|violation| panic!("seed {seed}: {violation:?}"));
+            for conflict in conflicts(&mut world, 0) {
+                world.ask_now(0, Request::Resolve { space: None, path: conflict.path, keep: "both".into() });
+            }
+        }
+        assert_eq!(conflicts(&mut world, 1), [], "seed {seed}");
     }
 }

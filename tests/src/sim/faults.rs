@@ -265,6 +265,11 @@ impl World {
         self.machines[node].disk.set_capacity(full.then_some(0));
     }
 
+    /// Sets the longest time that each step of a machine's folders takes.
+    pub fn slow_disk(&mut self, node: usize, step_time: Duration) {
+        self.machines[node].step_time = step_time;
+    }
+
     /// Sets how long folders take to open.
     pub fn slow_opening(&mut self, node: usize, takes: Duration) {
         self.machines[node].opening = takes;

@@ -166,7 +166,7 @@ impl World {
         if std::mem::replace(&mut open.step_due, true) {
             return;
         }
-        let at = self.now() + self.chance.span(Duration::from_millis(2));
+        let at = self.now() + self.chance.span(self.machines[node].step_time);
         let life = self.machines[node].life;
         self.plan(at, node, Happening::FolderStep { life, space });
     }

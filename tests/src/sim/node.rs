@@ -49,6 +49,8 @@ pub(crate) struct Machine {
     pub(crate) disk_is_full: bool,
     /// How long a folder takes to open.
     pub(crate) opening: Duration,
+    /// The longest time until a folder takes its next step.
+    pub(crate) step_time: Duration,
     /// Whether it behaves like the first version.
     pub(crate) is_first_version: bool,
     /// Whether it passes on signals and relays for strangers.
@@ -118,6 +120,7 @@ impl Machine {
             boot_planned: false,
             disk_is_full: false,
             opening: Duration::ZERO,
+            step_time: Duration::from_millis(2),
             is_first_version: false,
             is_hub: false,
             is_hidden: false,

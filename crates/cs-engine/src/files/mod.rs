@@ -42,6 +42,7 @@ pub(crate) mod selection;
 pub(crate) mod serving;
 mod transfers;
 pub(crate) mod tree;
+mod unplaced;
 mod updates;
 pub(crate) mod versions;
 
@@ -67,6 +68,7 @@ use crate::files::paths::{Flag, Paths};
 use crate::files::serving::Uploads;
 use crate::files::transfers::Transfers;
 use crate::files::tree::Tree;
+use crate::files::unplaced::Unplaced;
 use crate::replica::Replica;
 
 /// A path that the folder could not read or update is tried again after this long.
@@ -113,6 +115,7 @@ pub(crate) struct Files {
     pub(crate) uploads: Uploads,
     pub(crate) deletions: Deletions,
     pub(crate) groups: Groups,
+    pub(crate) unplaced: Unplaced,
     pub(crate) joining: Joining,
     pub(crate) old_versions: OldVersions,
     pub(crate) overwrites: Overwrites,
@@ -145,6 +148,7 @@ impl Files {
             uploads: Uploads::default(),
             deletions: Deletions::default(),
             groups: Groups::default(),
+            unplaced: Unplaced::default(),
             joining: Joining::default(),
             old_versions: OldVersions::default(),
             overwrites: Overwrites::default(),

@@ -127,6 +127,7 @@ impl Space {
         self.serve(cx);
         self.replica.forget_signed_drafts(cx);
         self.files.opened(cx, &mut self.tree);
+        self.files.unplaced.load(cx, &self.id);
         self.resume_questions(cx);
         if !self.waits_to_look(cx) {
             self.begin_first_scan(cx);
@@ -160,6 +161,7 @@ impl Space {
 
     fn applied(&mut self, cx: &mut Context, path: &RelPath, versions: Vec<OpId>) {
         self.files.applied(cx.now, path);
+        self.files.unplaced.forget(cx, &self.id, path);
         self.arrivals.note_applied(path);
         for kept in pruning::kept_if_replaced(cx, &self.replica, &self.tree, path) {
             orphans::identify(cx, &mut self.tree, &self.replica, &kept);

@@ -42,7 +42,7 @@ pub(super) fn review(space: &mut Space, cx: &mut Context) {
     let _ = act(space, cx, actions);
 }
 
-/// Takes back the own versions of groups whose content nobody has.
+/// Takes back the own versions whose content nobody has.
 pub(super) fn take_back_lost(space: &mut Space, cx: &mut Context) {
     if !space.files.paths.has_stranded() || !space.may_sign(cx) {
         return;
@@ -119,7 +119,7 @@ fn act(space: &mut Space, cx: &mut Context, actions: Vec<Action>) -> Result<(), 
             }
             Action::Write((version, deps)) => {
                 let path = version.path.clone();
-                written = written.and_then(|()| space.write(cx, version, deps).map(drop));
+                written = written.and_then(|()| space.repeat(cx, version, deps).map(drop));
                 space.files.groups.wrote(cx.now, &path, written.is_ok());
             }
             Action::Seal(mut sealing) => {

@@ -63,6 +63,7 @@ impl Space {
             let LocalChange { path, content, .. } = change;
             self.files.paths.clear_failure(&path);
             self.files.paths.set_access(&path, None);
+            self.files.unplaced.forget(cx, &self.id, &path);
             self.tree.set_on_disk(&path, versions.clone());
             self.files.heed_ignore_file(cx.now, &path);
             confirmed.push((path, content, versions));

@@ -59,7 +59,7 @@ impl Space {
                 break;
             };
             // If a write fails, the version stays under the old name.
-            writes.into_iter().for_each(|(version, deps)| _ = self.write(cx, version, deps));
+            writes.into_iter().for_each(|(version, deps)| _ = self.repeat(cx, version, deps));
         }
         self.merging.following.end_round(cx.now);
     }
@@ -160,6 +160,19 @@ impl Space {
         }
     }
 
+    /// Writes a version for a content from another place. It is taken back if that content is nowhere.
+    pub(crate) fn repeat(
+        &mut self,
+        cx: &mut Context,
+        version: FileVersion,
+        deps: Vec<OpId>,
+    ) -> Result<OpId, Fault> {
+        if self.tree.selection().keeps(&version.path) {
+            self.files.unplaced.note(cx, &self.id, &version);
+        }
+        self.write(cx, version, deps)
+    }
+
     /// Gives a file of its own to each side of a conflict that differs from `chosen`. Returns the
     /// names of these files.
     ///
@@ -188,7 +201,7 @@ impl Space {
         let node = self.tree.node(&beside);
         let deps = node.map(|node| node.winning()).unwrap_or_default();
         if !node.is_some_and(|node| node.shows(&content)) {
-            self.write(cx, FileVersion::new(beside.clone(), content), deps)?;
+            self.repeat(cx, FileVersion::new(beside.clone(), content), deps)?;
         }
         Ok(beside)
     }

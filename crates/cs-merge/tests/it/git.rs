@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::io::Write;
 
 use cs_merge::git::{Combined, Files, Repository, Sides, holds_refs, locate};
 use proptest::prelude::*;
@@ -11,6 +12,16 @@ use tempfile::TempDir;
 
 const FORMATS: [&str; 3] =
     ["--ref-format=files", "--ref-format=reftable", "--ref-format=reftable --object-format=sha256"];
+
+/// Whether a git with reftables is installed. If not, says that a test is skipped.
+fn has_git() -> bool {
+    let help = Command::new("git").args(["init", "-h"]).output();
+    let has_git = help.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).contains("ref-format"));
+    if !has_git {
+        writeln!(std::io::stdout(), "\nskipped: needs git 2.45").unwrap();
+    }
+    has_git
+}
 
 /// Runs commands of a shell in a directory, and returns their output.
 #[track_caller]
@@ -119,6 +130,9 @@ proptest! {
         format in prop::sample::select(&FORMATS[..]),
         scripts in [prop::collection::vec(step(), 1..4), prop::collection::vec(step(), 1..4)],
     ) {
+        if !has_git() {
+            return Ok(());
+        }
         let copies = Copies::new(format, [&scripts[0].join(";"), &scripts[1].join(";")]);
         let [base, ours, theirs] = ["base", "0", "1"].map(|name| refs(&copies.tree(name)));
         let (mut expected, mut disputed) = (BTreeMap::new(), Vec::new());
@@ -151,7 +165,7 @@ fn a_checkout_comes_from_one_side() {
         ("git checkout -qb topic".to_owned(), Err(vec![Vec::from("HEAD")])),
         ("git branch a/b".to_owned(), Err(vec![Vec::from("refs/heads/a"), Vec::from("refs/heads/a/b")])),
     ];
-    for format in &FORMATS[..2] {
+    for format in FORMATS[..2].iter().filter(|_| has_git()) {
         for (script, expected) in &cases {
             let first = format!("{commit}0; git branch a; git update-ref refs/remotes/origin/main $(c b)");
             let merged = Copies::new(format, [&first, script]).sides().merge(false);
@@ -165,7 +179,7 @@ fn a_checkout_comes_from_one_side() {
 
 #[test]
 fn a_stash_and_commits_that_only_a_reflog_names_stay() {
-    for format in FORMATS {
+    for format in FORMATS.into_iter().filter(|_| has_git()) {
         let undone = "git commit -q --allow-empty -m undone; git reset -q HEAD~";
         let copies = Copies::new(
             format,
@@ -179,7 +193,7 @@ fn a_stash_and_commits_that_only_a_reflog_names_stay() {
 
 #[test]
 fn a_decision_takes_the_checkout_of_one_side_and_loses_no_commit() {
-    for format in FORMATS {
+    for format in FORMATS.into_iter().filter(|_| has_git()) {
         let many = "for n in $(seq 400); do echo create refs/tags/t$n HEAD; done | git update-ref --stdin";
         let commit = |note| format!("git commit -q --allow-empty -m {note}");
         let other = format!("git checkout -qb thesis; {}; git branch -f x; {many}", commit("theirs"));

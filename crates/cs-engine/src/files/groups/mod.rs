@@ -25,7 +25,7 @@
 //! | `copying` | moves or copies a side to another name |
 //! | `diverging` | ends a divergence that needs no person |
 //! | `conflicts` | lists the conflicts of groups, and takes decisions |
-//! | `lost` | takes back versions whose content nobody has |
+//! | `lost` | takes back a state of which a part is nowhere |
 //! | `whole` | gives commands whole groups, and their complete states |
 
 mod conflicts;
@@ -94,8 +94,7 @@ pub(crate) struct Groups {
     ticket: u64,
     /// The group of each request that is not answered yet.
     asked: BTreeMap<u64, RelPath>,
-    /// Own versions whose content all devices refuse, and since when.
-    refused_since: BTreeMap<OpId, Duration>,
+
     review_at: Option<Duration>,
 }
 

@@ -191,7 +191,7 @@ pub(crate) fn resolve(
         deps.push(kept);
     }
     let others = if keep == "both" { space.keep_others(cx, &path, &content)? } else { Vec::new() };
-    space.write(cx, FileVersion::new(path.clone(), content), deps)?;
+    space.repeat(cx, FileVersion::new(path.clone(), content), deps)?;
     space.settle(cx);
     let beside = match others.as_slice() {
         [] => String::new(),
