@@ -9,7 +9,7 @@ use crate::laws::{join, split};
 pub(crate) const TARGETS: &[Target] = &[
     Target::new("merge_commented", commented, commented_seeds),
     Target::new("merge_file", file, file_seeds),
-Target::new("merge_refs", refs, refs_seeds),
+    Target::new("merge_refs", refs, refs_seeds),
 ];
 
 /// Merges a name, a base and two sides in every way.
@@ -56,7 +56,10 @@ pub fn commented_seeds() -> Vec<Vec<u8>> {
 pub fn refs(bytes: &[u8]) -> bool {
     let read = |bytes: &[u8]| {
         let files = match bytes.starts_with(b"REFT") {
-            true => Files::from([("reftable/tables.list".into(), "t\n".into()), ("reftable/t".into(), bytes.into())]),
+            true => Files::from([
+                ("reftable/tables.list".into(), "t\n".into()),
+                ("reftable/t".into(), bytes.into()),
+            ]),
             false => {
                 let names = ["HEAD", "refs/heads/a", "packed-refs"].map(Vec::from);
                 names.into_iter().zip(bytes.splitn(3, |byte| *byte == b'|').map(Vec::from)).collect()
@@ -67,7 +70,7 @@ pub fn refs(bytes: &[u8]) -> bool {
     let [base, left, right] = split(bytes)[..] else { return false };
     let [Some(base), Some(left), Some(right)] = [base, left, right].map(read) else { return false };
     let kept = left.describe(b"HEAD");
-let sides = Sides::new(vec![left, right], |_, _| base.clone());
+    let sides = Sides::new(vec![left, right], |_, _| base.clone());
     let decided = sides.decide(false, 0, Some(&["a".into(), "b".into()]));
     for merged in decided.into_iter().chain(sides.merge(false)) {
         assert!(Repository::read(merged.files).is_some(), "what was written can be read: {kept}");
@@ -77,7 +80,9 @@ let sides = Sides::new(vec![left, right], |_, _| base.clone());
 
 /// Loose and packed refs, and a reftable with the ref `HEAD`.
 pub fn refs_seeds() -> Vec<Vec<u8>> {
-    let files = |digit: &str| format!("ref: refs/heads/a|{}|{} refs/tags/{digit}\n^1\n", digit.repeat(40), "1".repeat(40));
+    let files = |digit: &str| {
+        format!("ref: refs/heads/a|{}|{} refs/tags/{digit}\n^1\n", digit.repeat(40), "1".repeat(40))
+    };
     let header = [&b"REFT\x01"[..], &[0; 19]].concat();
     let footer = [&header[..], &[0; 40]].concat();
     let block = [&b"r\0\0\x3c\0\x21HEAD\0"[..], &[7; 20], &[0, 0, 28, 0, 1]].concat();

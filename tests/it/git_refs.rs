@@ -147,3 +147,19 @@ fn a_checkout_in_a_linked_worktree_is_no_large_deletion() {
     world.run_for(30 * SECOND).unwrap();
     assert_eq!((world.spaces(1)[0].held_deletions, file(&world, 1, "w/docs/7")), (0, None));
 }
+
+#[test]
+fn pushes_to_two_branches_of_a_bare_repository_of_any_name_merge() {
+    let mut world = devices(8, &[Access::Write]);
+    let line = |number: u64, name| format!("{number:040} refs/heads/{name}\n");
+    let mut first = Device(&mut world, 0);
+    first.put("hub/HEAD", "ref: refs/heads/a\n");
+    ["hub/config", "hub/objects/x"].iter().for_each(|name| first.put(name, "text"));
+    first.put("hub/packed-refs", &(line(1, "a") + &line(1, "b")));
+    converge(&mut world);
+    let push = |a, b| move |it: &mut Device<'_>| it.put("hub/packed-refs", &(line(a, "a") + &line(b, "b")));
+    apart(&mut world, push(2, 1), push(1, 3));
+    converge(&mut world);
+    let mut device = Device(&mut world, 1);
+    assert_eq!((device.conflicts(), device.text("hub/refs/heads/a")), (vec![], Some(format!("{:040}", 2))));
+}

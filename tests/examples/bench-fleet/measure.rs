@@ -23,7 +23,7 @@ pub(crate) fn run(program: &dyn Program, plan: &Plan, size: usize) -> Figures {
     let mut figures = Figures::new(program.name(), rows);
     if !figures.rows.is_empty() {
         eprintln!("{}, {size} devices", program.name());
-        if let Err(failure) = measure(program, plan.idle, size, &mut figures) {
+        if let Err(failure) = measure(program, plan, size, &mut figures) {
             progress::report(format_args!("{} failed: {failure}", program.name()));
             figures.is_complete = false;
         }
@@ -31,7 +31,8 @@ pub(crate) fn run(program: &dyn Program, plan: &Plan, size: usize) -> Figures {
     figures
 }
 
-fn measure(program: &dyn Program, time: Duration, size: usize, figures: &mut Figures) -> Result<(), Failure> {
+fn measure(program: &dyn Program, plan: &Plan, size: usize, figures: &mut Figures) -> Result<(), Failure> {
+    let time = plan.idle;
     let network = Network::new(size)?;
     let devices = &network.devices()?;
     fs::write(devices.inviter().folder.join(FIRST_FILE), "hello")?;
@@ -60,7 +61,7 @@ fn measure(program: &dyn Program, time: Duration, size: usize, figures: &mut Fig
         count_sessions(&*fleet, devices, figures)?;
     }
     if figures.wants(&[Row::Copies, Row::Time, Row::Office]) {
-        spread::measure(devices, figures)?;
+        spread::measure(devices, plan.uplink, figures)?;
     }
     if figures.wants(&[Row::Off]) {
         let members = idle::stop_three_quarters(&mut *fleet, devices)?;

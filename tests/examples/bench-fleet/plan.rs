@@ -19,6 +19,8 @@ pub(crate) struct Plan {
     pub(crate) sizes: Vec<usize>,
     /// How long a fleet rests after a change, and how long its idle traffic is then counted.
     pub(crate) idle: Duration,
+    /// The uplink of the author, in bytes a second.
+    pub(crate) uplink: u64,
     pub(crate) is_quick: bool,
     pub(crate) is_alone: bool,
 }
@@ -26,7 +28,7 @@ pub(crate) struct Plan {
 impl Plan {
     pub(crate) fn parse(mut args: impl Iterator<Item = String>) -> Option<Self> {
         let (mut rows, mut sizes, mut idle_s) = (Row::ALL.to_vec(), None, None);
-        let (mut is_quick, mut is_alone) = (false, false);
+        let (mut is_quick, mut is_alone, mut mbit) = (false, false, 20);
         while let Some(arg) = args.next() {
             match arg.as_str() {
                 "--quick" => is_quick = true,
@@ -38,23 +40,25 @@ impl Plan {
                     sizes = Some(list(&args.next()?, |it| it.parse().ok().filter(|it| SIZES.contains(it)))?)
                 }
                 "--idle" => idle_s = Some(args.next()?.parse().ok().filter(|it| IDLE_S.contains(it))?),
+                "--uplink" => mbit = args.next()?.parse().ok().filter(|it| (1..=1000).contains(it))?,
                 _ => return None,
             }
         }
         let sizes = sizes.unwrap_or_else(|| if is_quick { vec![12] } else { vec![12, 40] });
         let idle = Duration::from_secs(idle_s.unwrap_or(if is_quick { 15 } else { 120 }));
-        Some(Self { rows, sizes, idle, is_quick, is_alone })
+        Some(Self { rows, sizes, idle, uplink: mbit * 125_000, is_quick, is_alone })
     }
 }
 
 pub(crate) fn usage() -> String {
     let (least, most, rows) = (SIZES.start(), SIZES.end(), Row::ALL.map(Row::name).join(", "));
     format!(
-        "usage: bench-fleet [--quick] [--alone] [--devices N,...] [--idle SECONDS] [--only NAME,...]
+        "usage: bench-fleet [--quick] [--alone] [--devices N,...] [--idle SECONDS] [--uplink MBIT] [--only NAME,...]
   --quick     12 devices and 15 idle seconds; the rows have no goal
   --alone     without Syncthing and libtorrent
   --devices   the sizes of the fleet, each from {least} to {most}; default: 12,40
   --idle      how long a fleet rests, and how long its traffic is then counted; default: 120
+  --uplink    the Mbit/s of the author, from 1 to 1000; default: 20
   --only      some of: {rows}"
     )
 }

@@ -16,25 +16,20 @@ pub(crate) const LARGE_FILE: &str = "film.bin";
 /// The bytes of the file.
 const SIZE: u64 = 20_000_000;
 
-/// The author's uplink in bytes a second: 20 Mbit/s.
-const RATE: u64 = 2_500_000;
-
-/// The seconds in which the uplink carries the file once.
-const UPLOAD_S: f64 = SIZE as f64 / RATE as f64;
-
-/// Sets the rows `copies`, `time` and `office`.
-pub(crate) fn measure(devices: &Devices<'_>, figures: &mut Figures) -> Result<(), Failure> {
+/// Sets the rows `copies`, `time` and `office`. `rate` is the author's uplink in bytes a second.
+pub(crate) fn measure(devices: &Devices<'_>, rate: u64, figures: &mut Figures) -> Result<(), Failure> {
+    let upload_s = SIZE as f64 / rate as f64;
     let (author, office) = (devices.author(), devices.inviter().site);
     // The author's own interface would also count the packets that its router drops.
     let read = || Ok::<_, Failure>([uplink(author.site)?.sent, uplink(office)?.received]);
-    author.site.limit_upload(RATE);
+    author.site.limit_upload(rate);
     let draft = author.folder.with_extension("new");
     fill(&draft, SIZE, 1)?;
     let content = fs::read(&draft)?;
     progress::report("spreading a file");
     let (before, begun) = (read()?, Instant::now());
     fs::rename(draft, author.folder.join(LARGE_FILE))?;
-    wait_for_all(&devices.all)?;
+    wait_for_all(&devices.all, upload_s)?;
     let (elapsed_s, after) = (begun.elapsed().as_secs_f64(), read()?);
     for device in &devices.all {
         if fs::read(device.folder.join(LARGE_FILE))? != content {
@@ -43,7 +38,7 @@ pub(crate) fn measure(devices: &Devices<'_>, figures: &mut Figures) -> Result<()
     }
     let [uploaded, downloaded] = [0, 1].map(|at| (after[at] - before[at]) as f64 / SIZE as f64);
     figures.set(Row::Copies, uploaded);
-    figures.set(Row::Time, elapsed_s / UPLOAD_S);
+    figures.set(Row::Time, elapsed_s / upload_s);
     figures.set(Row::Office, downloaded);
     Ok(())
 }
@@ -53,8 +48,8 @@ fn uplink(site: &Home) -> Result<Traffic, Failure> {
 }
 
 /// Waits at most twice as long as the author needs to upload a copy for each device.
-fn wait_for_all(devices: &[Device<'_>]) -> Result<(), Failure> {
-    let limit = Duration::from_secs_f64(2.0 * UPLOAD_S * devices.len() as f64);
+fn wait_for_all(devices: &[Device<'_>], upload_s: f64) -> Result<(), Failure> {
+    let limit = Duration::from_secs_f64(2.0 * upload_s * devices.len() as f64);
     progress::wait(limit, || {
         let lacking = devices.iter().filter(|device| !device.folder.join(LARGE_FILE).exists()).count();
         (lacking > 0).then(|| format!("{lacking} devices lack {LARGE_FILE}"))

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::io::Write;
 
 use cs_merge::git::{Combined, Files, Repository, Sides, holds_refs, locate};
 use proptest::prelude::*;

@@ -174,6 +174,7 @@ fn folder_row(Folder { space, rate, safety, arriving }: &Folder<'_>) -> Markup {
     let is_paused = space.state == SpaceState::Paused;
     let request = json!({ "request": if is_paused { "resume" } else { "pause" }, "space": space.id });
     let tone = match space.state {
+        SpaceState::UpToDate if show::is_held(space) => Tone::Warn,
         SpaceState::UpToDate => Tone::Good,
         SpaceState::Scanning | SpaceState::Syncing => Tone::Busy,
         SpaceState::Alone | SpaceState::Paused => Tone::Quiet,

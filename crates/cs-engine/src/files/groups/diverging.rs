@@ -133,6 +133,10 @@ impl Review<'_, '_> {
     /// is no such rename, or the group has changed under its new name too.
     fn follow(&mut self, cx: &Context, sides: &[&Sealed], may_end: bool) -> Option<Verdict> {
         let (members, groups) = (self.members, &self.planner.files.groups);
+        let was_judged = self.progress.sides == ids(sides);
+        if was_judged && self.progress.is_contested {
+            return None;
+        }
         let (to, renamed, changed) = match sides {
             [_, _] => (0..2).find_map(|at| Some((members.new_root(cx, sides[at])?, at, sides[1 - at])))?,
             _ => return None,
@@ -145,10 +149,14 @@ impl Review<'_, '_> {
         let Some(target) = groups.members(members.view, &to).filter(is_complete) else {
             return (!self.progress.is_contested && !self.has_waited(cx, TURN)).then_some(Verdict::Open);
         };
+        let is_turn = may_end && self.is_turn(cx, sides, changed);
+        if was_judged && !is_turn {
+            return Some(Verdict::Ends(Vec::new()));
+        }
         let moved = members
             .followers(cx, [changed, sides[renamed]], target)
             .filter(|_| members.exists_on(cx, changed))?;
-        if !(may_end && self.is_turn(cx, sides, changed)) {
+        if !is_turn {
             return Some(Verdict::Ends(Vec::new()));
         }
         let removed = members.combined(cx, sides, Some(renamed), Default::default());

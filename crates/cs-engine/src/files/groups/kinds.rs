@@ -190,6 +190,15 @@ pub(super) fn repository_of_head(path: &RelPath) -> Option<RelPath> {
     (!is_inside).then_some(root)
 }
 
+/// Returns the bare repository of any name whose refs a path holds. `has` tells whether a path exists.
+pub(super) fn repository_of_ref(path: &RelPath, has: impl Fn(&RelPath) -> bool) -> Option<RelPath> {
+    let is_store = |it: &RelPath| matches!(it.name(), b"refs" | b"packed-refs" | b"reftable");
+    let root = path.ancestors().chain([path.clone()]).find(is_store)?.parent()?;
+    let has_entry = |name: &&[u8]| RelPath::under(Some(&root), name).is_ok_and(|it| has(&it));
+    let is_inside = root.components().any(|name| name.ends_with(DOT_GIT));
+    (!is_inside && [&b"HEAD"[..], b"objects", b"config"].iter().all(has_entry)).then_some(root)
+}
+
 /// Returns the database whose journal a path would be, by its name.
 pub(super) fn database_of_journal(path: &RelPath) -> Option<RelPath> {
     RelPath::new(JOURNALS.iter().find_map(|ending| path.as_bytes().strip_suffix(*ending))?).ok()

@@ -53,6 +53,7 @@ pub(crate) use review::Action;
 pub(crate) use sides::Write;
 pub(crate) use whole::{Cut, States, Whole};
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -175,8 +176,13 @@ impl Groups {
     /// Finds the groups of local edits, and notes those whose state the edits change. Call this
     /// before [`Groups::marked`].
     pub(crate) fn note_edits(&mut self, cx: &Context, view: View<'_>, changes: &[LocalChange]) {
+        let edited = LazyCell::new(|| BTreeSet::from_iter(changes.iter().map(|change| &change.path)));
         for LocalChange { path, .. } in changes {
-            kinds::repository_of_head(path).into_iter().for_each(|root| self.add(root, Kind::Git));
+            let bare = || kinds::repository_of_ref(path, |it| view.tree.has(it) || edited.contains(it));
+            kinds::repository_of_head(path)
+                .or_else(bare)
+                .into_iter()
+                .for_each(|root| self.add(root, Kind::Git));
             let has_pages = |root: &RelPath| {
                 view.tree
                     .node(root)
