@@ -132,9 +132,11 @@ fn a_checkout_in_a_linked_worktree_is_no_large_deletion() {
     let mut first = Device(&mut world, 0);
     (0..40).for_each(|page| first.put(&format!("p/docs/{page}"), &format!("page {page}")));
     first.commit(2);
-    // The worktree has the same files, and so the same index.
+    // These files and their index move to the worktree.
     let index = file(first.0, 0, "p/.git/index").unwrap();
     put(first.0, 0, "p/.git/worktrees/w/index", &index);
+    first.remove("p/docs");
+    first.commit(3);
     (0..40).for_each(|page| first.put(&format!("w/docs/{page}"), &format!("page {page}")));
     first.put("p/.git/worktrees/w/HEAD", "ref: refs/heads/docs\n");
     first.put("w/.git", "gitdir: ../p/.git/worktrees/w\n");
