@@ -203,7 +203,7 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
         world.run_for(5 * SECOND).unwrap();
         let answer = Device(&mut world, 0).resolve("p/.git", keep).unwrap();
         assert!(
-            answer.contains(&format!("loses p/file{}.", 5 - kept)) && answer.contains("version of p/text."),
+            answer.contains(&format!("loses p/file{};", 5 - kept)) && answer.contains("version of p/text."),
             "{answer}"
         );
         converge(&mut world);

@@ -240,12 +240,11 @@ impl Members<'_> {
             .iter()
             .zip(["loses", "gets", "gets the kept version of"])
             .filter(|(it, _)| !it.is_empty());
-        let listed = listed.map(|(paths, verb)| format!(" It {verb} {}.", named(&Vec::from_iter(paths))));
-        format!(
-            " The other side keeps its uncommitted files and its branches; what it loses of these stays below \
-             `refs/cosync/`, which `git log --all` shows.{}",
-            listed.collect::<String>()
-        )
+        let listed =
+            Vec::from_iter(listed.map(|(paths, verb)| format!("{verb} {}", named(&Vec::from_iter(paths)))));
+        let files = format!(" Its working tree {}. Files that it has not committed stay.", listed.join("; "));
+        let commits = "The other side's commits stay, on their branches or below `refs/cosync/`: `git log --all` shows them.";
+        format!(" {commits}{}", if listed.is_empty() { "" } else { &files })
     }
 }
 
