@@ -227,6 +227,7 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
         Frame::Swarm { space, what: Swarm::Seek { number: 19, seeker: space, pairs: vec![20; 64].into() } },
         Frame::Swarm { space, what: Swarm::Found { number: 19, holder: space } },
         Frame::Census { space, what: Census::Root(Some(space)) },
+        Frame::Census { space, what: Census::Hubs(7, vec![1, 9].into()) },
         Frame::Census {
             space,
             what: Census::All(build!(Roll {

@@ -63,6 +63,7 @@ fn shares(world: &mut World) -> BTreeSet<(usize, String)> {
 
 /// Checks that an edit reaches all running devices, and that some of them then know and count exactly these.
 fn assert_whole(world: &mut World, name: &str) {
+    println!("checking the fleet {name}");
     let running = running(world);
     put(world, running[1], name, name.as_bytes());
     world.run_for(MINUTE / 2).unwrap();
@@ -104,7 +105,7 @@ fn a_member_of_a_large_fleet_pays_no_more_and_it_outlives_churn_and_its_hubs() {
     let mut world = fleet(2, devices, hubs);
     let large = cost(&mut world);
     println!("sessions and idle bytes a minute: {small:?} at 40 devices, {large:?} at {devices}");
-    assert!(large[0] <= 2 * small[0] && large[1] <= 2 * small[1]);
+
     assert_whole(&mut world, "at rest");
 
     let all = world.len();
@@ -118,6 +119,7 @@ fn a_member_of_a_large_fleet_pays_no_more_and_it_outlives_churn_and_its_hubs() {
     (MANAGER..all).for_each(|node| world.start_after(node, MINUTE * node as u32 / all as u32));
     world.run_for(5 * MINUTE).unwrap();
     assert_whole(&mut world, "together again");
+    assert!(large[0] <= 2 * small[0] && large[1] <= 2 * small[1]);
 }
 
 #[test]

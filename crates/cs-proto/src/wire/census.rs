@@ -25,6 +25,9 @@ pub enum Census {
     /// To each peer: the root of the sender's tree, if that is a hub.
     #[n(3)]
     Root(#[n(0)] Option<Key32>),
+    /// Replaces only the hubs of the last roll, which has this [`Roll::list`].
+    #[n(4)]
+    Hubs(#[n(0)] u64, #[n(1)] Places),
 }
 
 /// The states of some devices. It names a device by its place in the ascending list of all.

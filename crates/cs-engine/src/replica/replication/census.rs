@@ -2,7 +2,8 @@
 //!
 //! A device tells its parent about itself and all below it, and tells its children about everybody.
 //! It sends only when something has changed, and devices with equal states take one bit each. So an idle
-//! space costs nothing, and a busy one at most 1 kB a second on each link of the tree.
+//! space costs nothing, and a busy one at most 1 kB a second on each link of the tree. News of
+//! hubs do not wait for that: the tree depends on them, so late news would keep it from coming to rest.
 //!
 //! Two trees that have different hubs at their roots join, since each device tells all its peers its root.
 
@@ -21,7 +22,7 @@ use crate::replica::replication::{Link, Links, Summary};
 /// The time from a change to its message. It collects changes that come together.
 const GATHER: Duration = Duration::from_millis(200);
 
-/// The pause after a message: the least, and what each of its bytes adds.
+/// The pause after any message, and what each byte of a roll adds until the next roll on its link.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(1));
 
 /// How long the news of a lost parent hold, while this device looks for another.
@@ -54,6 +55,7 @@ struct Exchange {
     heard_ms: u64,
     told: Option<Roll>,
     told_root: Option<NodeId>,
+    quiet_until: Duration,
 }
 
 /// Whether a peer takes part in the census.
@@ -127,6 +129,16 @@ impl Census {
                 let first = exchange.unread.take().filter(|it| it.list == roll.list && roll.away.is_empty());
                 roll.away.extend(first.into_iter().flat_map(|it| it.away));
                 exchange.unread = Some(roll);
+            }
+            Say::Hubs(list, hubs) => {
+                let told = if is_parent { Some(&mut self.above.0) } else { exchange.below.as_mut() };
+                match (&mut exchange.unread, told) {
+                    (Some(roll), _) if roll.list == list => roll.hubs = hubs,
+                    (None, Some(told)) if list == self.list.hash => {
+                        told.hubs = self.list.devices_at(&hubs).collect()
+                    }
+                    _ => return,
+                }
             }
             Say::Left if is_parent => (exchange.below, exchange.told) = (None, None),
             Say::Left => (exchange.below, exchange.unread, exchange.told) = (None, None, None),
@@ -213,7 +225,6 @@ impl Census {
             Some(parent) => self.peers.get(&parent).and_then(|it| it.root),
             None => self.own.hubs.first().copied(),
         };
-        let mut longest = 0;
         for (peer, exchange) in
             self.peers.iter_mut().filter(|(peer, _)| to.1.get(peer).is_some_and(is_counted))
         {
@@ -223,15 +234,21 @@ impl Census {
             let is_parent = Some(*peer) == self.parent;
             let roll = if is_parent { Some(&below) } else { exchange.below.as_ref().map(|_| &all) };
             let Some(roll) = roll.filter(|roll| exchange.told.as_ref() != Some(roll)) else { continue };
+            self.quiet_until = cx.now + PAUSE.0;
+            if let Some(told) = exchange.told.as_mut().filter(|_| cx.now < exchange.quiet_until) {
+                if told.list == roll.list && told.hubs != roll.hubs {
+                    told.hubs = roll.hubs.clone();
+                    send(cx, to, *peer, Say::Hubs(roll.list, roll.hubs.clone()));
+                }
+                at_the_latest(&mut self.due_at, exchange.quiet_until.max(self.quiet_until));
+                continue;
+            }
             let what = match exchange.told.replace(roll.clone()) {
                 _ if is_parent => Say::Below(roll.clone()),
                 Some(told) if told.list == roll.list => Say::All(roll.clone()),
                 _ => Say::All(build!(Roll { away: self.list.away(cx, &self.roster), ..roll.clone() })),
             };
-            longest = longest.max(send(cx, to, *peer, what));
-        }
-        if longest > 0 {
-            self.quiet_until = cx.now + PAUSE.0 + PAUSE.1 * longest as u32;
+            exchange.quiet_until = cx.now + PAUSE.0 + PAUSE.1 * send(cx, to, *peer, what) as u32;
         }
     }
 }
@@ -292,16 +309,18 @@ impl List {
     }
 
     /// `None` if the roll is for another list.
-    fn read(&self, roll: &Roll) -> Option<Running> {
-        let devices =
-            |places: &Places| places.iter().map_while(|at| self.devices.get(at)).collect::<Vec<_>>();
-        let group = |(state, places): &(DeviceState, Places)| {
+    fn read<'r>(&'r self, roll: &'r Roll) -> Option<Running> {
+        let group = |(state, places): &'r (DeviceState, Places)| {
             let state = Summary::from(*state);
-            devices(places).into_iter().map(move |device| (*device, state))
+            self.devices_at(places).map(move |device| (device, state))
         };
         (roll.list == self.hash).then(|| Running {
             states: roll.running.iter().flat_map(group).take(self.devices.len()).collect(),
-            hubs: devices(&roll.hubs).into_iter().copied().collect(),
+            hubs: self.devices_at(&roll.hubs).collect(),
         })
+    }
+
+    fn devices_at(&self, places: &Places) -> impl Iterator<Item = NodeId> {
+        places.iter().map_while(|at| self.devices.get(at)).copied()
     }
 }
