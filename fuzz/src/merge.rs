@@ -71,7 +71,7 @@ pub fn refs(bytes: &[u8]) -> bool {
     let [Some(base), Some(left), Some(right)] = [base, left, right].map(read) else { return false };
     let kept = left.describe(b"HEAD");
     let sides = Sides::new(vec![left, right], |_, _| base.clone());
-    let decided = sides.decide(false, 0, Some(&["a".into(), "b".into()]));
+    let decided = sides.decide(false, 0, &["a".into(), "b".into()]);
     for merged in decided.into_iter().chain(sides.merge(false)) {
         assert!(Repository::read(merged.files).is_some(), "what was written can be read: {kept}");
     }

@@ -94,6 +94,10 @@ const COMMANDS: [(&str, fn(&mut Scene)); 9] = [
         assert!(it.ask(1, json!({ "request": "free", "paths": [it.kind.part], "copies": 1 })));
         it.change(4);
         assert_eq!(it.states(), [Some(4), None]);
+        // A program makes a new one where it finds none.
+        (it.kind.change)(&mut Device(&mut it.world, 1), 9);
+        assert_eq!(it.state(0), Some(4));
+        assert!(it.world.spaces(1)[0].problems.iter().any(|it| it.why.contains("rename or remove this one")));
     }),
     ("want", |it| {
         assert!(it.ask(1, json!({ "request": "free", "paths": [it.kind.root], "copies": 1 })));

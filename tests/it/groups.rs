@@ -256,6 +256,52 @@ fn a_decision_removes_nothing_that_was_not_committed() {
 }
 
 #[test]
+fn a_loser_with_staged_work_does_not_undo_the_commit_that_was_kept() {
+    let mut world = devices(46, &[Access::Write]);
+    let stage = |device: &mut Device<'_>| {
+        device.commit(3);
+        let mut index = file(device.0, 1, INDEX).unwrap();
+        let at = index.windows(4).position(|it| it == b"TREE").unwrap();
+        index[at] = b'X';
+        put(device.0, 1, INDEX, &index);
+    };
+    let commit = |device: &mut Device<'_>| {
+        device.put("p/text", "kept");
+        device.commit(2);
+    };
+    apart(&mut world, commit, stage);
+    Device(&mut world, 0).resolve("p/.git", "mine").unwrap();
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 1).text("p/text").unwrap(), "kept");
+}
+
+#[test]
+fn the_refs_that_lose_stay_although_their_device_never_returns() {
+    let mut world = devices(47, &[Access::Write]);
+    apart(&mut world, |it| it.commit(2), |it| it.commit(3));
+    world.kill(1);
+    Device(&mut world, 0).resolve("p/.git", "mine").unwrap();
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(Device(&mut world, 0).reachable("p/.git/refs"), [1, 2, 3].into());
+}
+
+#[test]
+fn a_checkpoint_follows_the_rename_of_a_database_with_its_log() {
+    let mut world = devices(48, &[Access::Write]);
+    Device(&mut world, 0).log(2);
+    converge(&mut world);
+    world.kill(1);
+    for (from, to) in [("db", "base"), ("db-wal", "base-wal")] {
+        world
+            .edit(0, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
+    }
+    Device(&mut world, 1).checkpoint(3);
+    world.start_after(1, 20 * SECOND);
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(Device(&mut world, 0).database("base"), (3, None));
+}
+
+#[test]
 fn a_commit_does_not_exempt_untracked_files_from_the_guard() {
     let mut world = devices(43, &[Access::Write]);
     (0..40).for_each(|n| Device(&mut world, 0).put(&format!("p/photos/{n}.new"), &format!("photo {n}")));
@@ -351,6 +397,7 @@ fn a_side_that_loses_against_a_deletion_or_a_changed_rename_gets_a_name_of_its_o
     {
         let mut world = devices(seed, &[Access::Write]);
         apart(&mut world, first, work);
+        assert!(Device(&mut world, 1).text("p/file2").is_some(), "it stays until the decision");
         let listed = conflicts(&mut world, 0);
         assert!(listed.iter().all(|it| it.versions[0].what.contains(shown)), "{listed:?}");
         let [repository, database] = ["p/.git", "db"].map(|root| {

@@ -202,6 +202,15 @@ const CONTINUE: &str = "Start the other keepers or name their directories with `
                         What came back stays.";
 
 fn check_up_to_date(space: &Space) -> Result<(), Problem> {
+    if let Some(held) = space.problems.iter().find(|it| it.why.contains("your decision about its conflict")) {
+        let what =
+            format!("`{}` of `{}` is not back yet: it has changed on two devices.", held.path, space.name);
+        return Err(Problem::new(
+            ProblemCode::NeedsDecision,
+            what,
+            "It follows your decision: `cosync conflicts`.",
+        ));
+    }
     if space.state == SpaceState::UpToDate {
         return Ok(());
     }

@@ -74,8 +74,9 @@ impl Files {
         let paths = tree
             .named_waits()
             .filter(move |(path, _, since)| is_long(*since) && self.paths.failure(path).is_none());
-        let groups = self.groups.holds().filter(move |(_, hold, since)| match hold {
-            GroupWait::Program(_) | GroupWait::Decision => true,
+        let groups = self.groups.holds().filter(move |(root, hold, since)| match hold {
+            GroupWait::Decision => tree.selection().keeps(root),
+            GroupWait::Program(_) => true,
             _ => is_long(*since),
         });
         let groups = groups.take(WAITS_MAX).map(|(root, hold, _)| (root, hold.to_string()));

@@ -42,20 +42,26 @@ impl Past<'_> {
         }
     }
 
+    /// Whether a path stays although it did not exist at a hybrid time: newer commits stay in their repository.
+    pub(crate) fn outlives(&self, cx: &Context, path: &RelPath, until: u64) -> bool {
+        let had_repository = |it: Whole| matches!(self.state_at(cx, &it.anchor, until), Ok(State::File(_)));
+        self.groups.is_object(path) && self.groups.whole(path).is_some_and(had_repository)
+    }
+
     /// Returns the versions that put a group back to a hybrid time, at the paths that `may_change`.
     pub(crate) fn group_at(
         &self,
         cx: &Context,
         whole: &Whole,
         until: u64,
-        may_change: impl Fn(&RelPath, &State) -> bool,
+        may_change: impl Fn(&RelPath) -> bool,
     ) -> Result<Vec<Write>, Obstacle> {
         let (mut writes, mut deletions) = (Vec::new(), Vec::new());
         for (path, node) in self.members(whole) {
             let (then, deps) =
                 (self.state_at(cx, path, until)?, node.heads().iter().map(|it| it.id).collect::<Vec<_>>());
             match &then {
-                _ if !may_change(path, &then) => {}
+                _ if !may_change(path) => {}
                 State::File(head) if node.heads().iter().any(|it| !it.content.same_data(&head.content)) => {
                     let access = self.tree.access(&head.id).max(self.tree.inherited_access(&deps));
                     writes.push((
@@ -63,7 +69,7 @@ impl Past<'_> {
                         deps,
                     ));
                 }
-                State::Unused | State::Deleted if !node.is_gone() => {
+                State::Unused | State::Deleted if !node.is_gone() && !self.outlives(cx, path, until) => {
                     deletions.push((FileVersion::new(path.clone(), Content::Deleted), deps));
                 }
                 _ => {}
@@ -95,17 +101,15 @@ impl Past<'_> {
         groups.filter_map(|whole| until(&whole).map(|until| (whole, until))).collect()
     }
 
-    /// Returns the versions that `restore` writes for groups, and one that comes back. Objects stay, and so
-    /// do settings: [`Past::paths_to_restore`] has those that were deleted.
+    /// Returns the versions that `restore` writes for groups, and one that comes back. Settings stay:
+    /// [`Past::paths_to_restore`] has those that were deleted.
     pub(crate) fn group_restorations(
         &self,
         cx: &Context,
         path: &RelPath,
         version: Option<&str>,
     ) -> (Option<OpId>, Vec<Write>) {
-        let may_change = |path: &RelPath, then: &State| {
-            self.groups.whole(path).is_some() && (then.kind().is_some() || !self.groups.is_object(path))
-        };
+        let may_change = |path: &RelPath| self.groups.whole(path).is_some();
         let (mut restored, mut writes) = (None, Vec::new());
         for (whole, until) in self.groups_to_restore(cx, path, version) {
             let named = if self.groups.is_state(path) { path } else { &whole.anchor };

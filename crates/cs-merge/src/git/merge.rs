@@ -47,12 +47,12 @@ impl Sides<Repository> {
         choice.write(None).ok_or_else(|| vec![b"reftable".to_vec()])
     }
 
-    /// Merges the refs, and takes all checkouts and disputed refs from the side `kept`. With `labels`, the
-    /// refs that each other side loses stay below `refs/cosync/LABEL/`. `None` if the formats of the sides
-    /// differ, or a reftable would be too large.
+    /// Merges the refs, and takes all checkouts and disputed refs from the side `kept`. The refs that
+    /// each other side loses stay below `refs/cosync/LABEL/`, with its label. `None` if a reftable would be
+    /// too large.
     #[must_use]
-    pub fn decide(&self, is_bare: bool, kept: usize, labels: Option<&[String]>) -> Option<Combined> {
-        Choice::new(self, is_bare, Some(kept)).write(labels.map(|labels| (kept, labels)))
+    pub fn decide(&self, is_bare: bool, kept: usize, labels: &[String]) -> Option<Combined> {
+        Choice::new(self, is_bare, Some(kept)).write(Some((kept, labels)))
     }
 }
 
@@ -167,7 +167,15 @@ impl<'a> Choice<'a> {
     /// Returns the merged store of a git directory, with the files of a side that has changed them.
     fn store(&self, dir: &'a [u8]) -> Option<Store> {
         let of = |side: &'a Repository| side.0.get(dir);
-        let stores = || self.all.sides().iter().filter_map(of);
+        // One side may have migrated to another format.
+        let formats = self.all.current(|side| of(side).map(Store::is_reftable));
+        let is_reftable = formats
+            .into_iter()
+            .chain(0..self.all.sides().len())
+            .find_map(|side| of(&self.all.sides()[side]))?
+            .is_reftable();
+        let fits = |store: &&Store| store.is_reftable() == is_reftable;
+        let stores = || self.all.sides().iter().filter_map(of).filter(fits);
         let bulk = |side| {
             let files = of(side).into_iter().flat_map(|store| &store.files);
             files
@@ -180,16 +188,13 @@ impl<'a> Choice<'a> {
             .into_iter()
             .filter_map(|side| of(&self.all.sides()[side]))
             .chain(stores())
-            .next()?;
-        if stores().any(|store| store.is_reftable() != first.is_reftable()) {
-            return None;
-        }
+            .find(fits)?;
         let chosen = self.refs.range((dir, &[][..])..).take_while(|((of, _), _)| *of == dir);
         Some(Store {
             refs: chosen
                 .filter_map(|(at, side)| Some((at.1.to_vec(), self.value(*side, *at)?.to_vec())))
                 .collect(),
-            logs: self.logs(dir),
+            logs: self.logs(dir, is_reftable),
             peeled: stores().flat_map(|store| store.peeled.clone()).collect(),
             header: stores().filter_map(|store| store.header).max_by_key(|header| header.newest),
             files: first.files.clone(),
@@ -198,10 +203,12 @@ impl<'a> Choice<'a> {
 
     /// Returns the reflogs. One that several sides have changed gets the entries of all, and ends with those
     /// of the side that its ref comes from.
-    fn logs(&self, dir: &'a [u8]) -> Logs {
+    fn logs(&self, dir: &'a [u8], is_reftable: bool) -> Logs {
         let mut logs = Logs::new();
         for (&(_, name), &last) in self.refs.range((dir, &[][..])..).take_while(|((of, _), _)| *of == dir) {
-            let log = |side: &'a Repository| side.0.get(dir)?.logs.get(name);
+            let log = |side: &'a Repository| {
+                side.0.get(dir).filter(|it| it.is_reftable() == is_reftable)?.logs.get(name)
+            };
             let mut current = self.all.current(log);
             current.sort_by_key(|side| log(&self.all.sides()[*side]) == log(&self.all.sides()[last]));
             let current: Vec<_> =
@@ -237,7 +244,8 @@ fn keep_lost(side: &Repository, label: &str, merged: &mut BTreeMap<&[u8], Store>
             };
             let short = name.strip_prefix(b"refs/").unwrap_or(name);
             let copy = [RESCUED, label.as_bytes(), b"/", &dir[common.len()..], short].concat();
-            target.logs.extend(store.logs.get(name).map(|log| (copy.clone(), log.clone())));
+            let log = store.logs.get(name).filter(|_| store.is_reftable() == target.is_reftable());
+            target.logs.extend(log.map(|log| (copy.clone(), log.clone())));
             target.refs.insert(copy, object.to_vec());
         }
     }

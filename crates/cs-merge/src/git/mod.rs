@@ -108,12 +108,6 @@ impl Repository {
         format!("{}{object}{note}", branch.map(|it| format!("{it} at ")).unwrap_or_default())
     }
 
-    /// Whether its refs are in reftables.
-    #[must_use]
-    pub fn has_reftable(&self) -> bool {
-        self.0.values().any(Store::is_reftable)
-    }
-
     fn value(&self, dir: &[u8], name: &[u8]) -> Option<&[u8]> {
         self.0.get(dir)?.refs.get(name).map(Vec::as_slice)
     }

@@ -201,10 +201,22 @@ fn a_decision_takes_the_checkout_of_one_side_and_loses_no_commit() {
         let sides = copies.sides();
         let shown = sides.sides()[1].describe(b"HEAD");
         assert!(shown.starts_with("thesis at ") && shown.ends_with(" (commit: theirs)"), "{shown}");
-        let tree = copies.apply(&sides.decide(false, 0, Some(&["a".into(), "b".into()])).unwrap());
+        let tree = copies.apply(&sides.decide(false, 0, &["a".into(), "b".into()]).unwrap());
         let notes =
             sh(&tree, "for it in HEAD x thesis t400 cosync/b/heads/x; do git log -1 --format=%s $it; done");
         assert_eq!(notes, "mine\nmine\ntheirs\ntheirs\ntheirs\n");
+    }
+}
+
+#[test]
+fn a_branch_follows_a_migration_to_reftables() {
+    if has_git() {
+        let copies = Copies::new(
+            FORMATS[0],
+            ["git refs migrate --ref-format=reftable", "git branch new $(c new); git gc -q"],
+        );
+        let tree = copies.apply(&copies.sides().merge(false).unwrap());
+        assert_eq!(refs(&tree).get("refs/heads/new"), Some(&refs(&copies.tree("1"))["refs/heads/new"]));
     }
 }
 

@@ -149,6 +149,11 @@ pub(crate) fn state(space: &Space) -> String {
     }
 }
 
+/// Returns the description of a side of a conflict. Only the values of documents can be very long.
+pub(crate) fn side(what: &str) -> String {
+    if what.starts_with("git repository") { safe(what) } else { brief(what) }
+}
+
 /// Whether changes of others stay out of the folder until a person acts.
 pub(crate) fn is_held(space: &Space) -> bool {
     space.held_deletions > 0 || space.problems.iter().any(|it| it.why.starts_with("it waits for"))
@@ -382,7 +387,7 @@ fn conflicts(conflicts: &[Conflict], now_ms: u64) -> String {
                 format!("  {}", short(&version.id)),
                 when(version.unix_ms, now_ms),
                 author.to_owned(),
-                format!("{}{here}", brief(&version.what)),
+                format!("{}{here}", side(&version.what)),
             ]
         }));
         text.push_str(&table(&rows));

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::commands::sides::author;
-use crate::text::words::{self, brief, count, now_ms, safe, size, when};
+use crate::text::words::{self, count, now_ms, safe, size, when};
 use crate::web::pages::merging::{self, COMPARED, LINES};
 use crate::web::pages::notices;
 use crate::web::widgets::{button, careful, plain, prose};
@@ -147,7 +147,7 @@ fn conflict(node: &Shared, space: &Space, conflict: &Conflict) -> Markup {
 pub(super) fn caption(version: &Version) -> Markup {
     html! {
         p {
-            (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (brief(&version.what)) }
+            (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (crate::text::show::side(&version.what)) }
         }
     }
 }

@@ -14,6 +14,7 @@ use crate::files::View;
 use crate::files::groups::diverging::ids;
 use crate::files::groups::kinds::{Kind, Role};
 use crate::files::groups::ledger::Sealed;
+use crate::files::groups::marks::{Seal, Weight};
 use crate::files::groups::progress::Progress;
 use crate::files::groups::refs::{GitSides, Outcome, Refs};
 use crate::files::groups::review::{Action, Sealing};
@@ -36,6 +37,14 @@ impl Groups {
     /// Returns the root of the group in conflict that has a path as a member.
     pub(crate) fn conflict_at(&self, path: &RelPath) -> Option<&RelPath> {
         self.roots.find(path).map(|(root, ..)| root).filter(|root| self.is_in_conflict(root))
+    }
+
+    /// Returns the path whose next version may end the change or the divergence of a path's group.
+    pub(crate) fn awaited_seal(&self, path: &RelPath) -> Option<RelPath> {
+        let (root, ..) = self.roots.find(path)?;
+        let ledger = self.ledgers.get(root)?;
+        let is_open = ledger.open().any(|(_, weight)| weight == Weight::Major);
+        Seal::path(root).filter(|_| is_open || ledger.tips().len() > 1)
     }
 
     /// Whether the conflict of a single path is not shown, since its group is about to end it.

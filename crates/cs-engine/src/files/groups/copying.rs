@@ -55,9 +55,19 @@ impl Members<'_> {
             let heads = tree.node(&new).map(|node| node.heads()).unwrap_or_default();
             let there =
                 tree.node(&new).and_then(|node| node.winner()).map_or(&Content::Deleted, |it| &it.content);
-            is_same &= role != Role::State || has_same_data(Some(base), Some(there));
+            // The first side may have removed a journal itself, and taken the other side's deletion for its own.
+            let before = || {
+                let deletion = self.view.replica.stored_operation(cx, &versions.sides()[1].as_ref()?.id)?;
+                self.view.replica.content_of(cx, deletion.deps.first()?).filter(|_| *base == Content::Deleted)
+            };
+            is_same &= role != Role::State
+                || has_same_data(Some(base), Some(there))
+                || before().is_some_and(|it| it.same_data(there));
             let is_edited = matches!(role, Role::Working | Role::Setting) && !there.same_data(base);
-            if !(own.same_data(base) || own.same_data(there) || is_edited && *own == Content::Deleted) {
+            if !(own.same_data(base) && role != Role::State
+                || own.same_data(there)
+                || is_edited && *own == Content::Deleted)
+            {
                 let version = self.copied(new, versions.sides()[0].as_ref());
                 writes.push((
                     target.marked(version, Weight::Major),

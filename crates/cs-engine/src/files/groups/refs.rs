@@ -121,9 +121,8 @@ impl<'a> GitSides<'a> {
         let Combined { mut files, checkouts, .. } = match kept {
             None => refs.merge(self.is_bare()).ok()?,
             Some(kept) => {
-                // A folder that has lost copies its own refs, unless they are in reftables.
                 let labels = Vec::from_iter(self.sides.iter().map(|side| side.label()));
-                refs.decide(self.is_bare(), kept, refs.sides()[kept].has_reftable().then_some(&labels))?
+                refs.decide(self.is_bare(), kept, &labels)?
             }
         };
         let (mut outcome, root) = (Outcome::default(), self.members.root);

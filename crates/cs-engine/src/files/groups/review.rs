@@ -127,7 +127,9 @@ fn audit(cx: &Context, planner: Planner<'_>, outside: &Outside<'_>) {
         let Some(parked) = groups.progress.get(root) else { continue };
         let Some(mut fresh) = parked.for_audit() else { continue };
         let effects = look(cx, planner, (outside, &Reader::new(outside)), root, &mut fresh);
-        let is_same = effects.actions.is_empty() && fresh.waits() && fresh.holds() == parked.holds();
+        // The next look keeps the rest of a group of which a part has appeared.
+        let is_same = matches!(effects.actions[..], [Action::Want(_)])
+            || effects.actions.is_empty() && fresh.waits() && fresh.holds() == parked.holds();
         assert!(is_same, "the group {root:?} missed the end of {:?}", parked.hold);
     }
 }
@@ -206,14 +208,15 @@ impl Review<'_, '_> {
             self.seal(cx, weight, is_calm);
             return false;
         }
-        if let Some(tops) = self.members.partly_kept() {
+        if self.members.is_cut() {
             if reader.read(cx, Fact::IsFreeing) {
                 self.wait(cx, GroupWait::Member(Wait::Write));
-            } else {
+                return false;
+            } else if let Some(tops) = self.members.wanted() {
                 self.effects.actions.push(Action::Want(tops));
                 self.progress.has_news = true;
+                return false;
             }
-            return false;
         }
         match plan(ledger, facts) {
             Plan::Wait(hold) => self.wait(cx, hold),
@@ -311,13 +314,17 @@ impl Review<'_, '_> {
             Phase::Idle => self.stage(cx, batch),
             Phase::Staged if is_calm => {
                 let (unless_open, unless_present) = kind.signs_of_use(root, batch.iter().map(Permit::path));
-                let mut terms = Terms::new(unless_open, unless_present, self.rescue_label(cx, tip));
+                let rescue = self.rescue_label(cx, tip).filter(|label| !self.members.has_rescued(label));
+                let mut terms = Terms::new(unless_open, unless_present, rescue);
                 let is_working =
                     |it: &&Permit| matches!(self.members.part(it.path()), Some((Role::Working, _)));
                 for permit in batch.iter().filter(is_working) {
                     let path = permit.path().clone();
                     let on_disk = || self.members.view.content_on_disk(cx, &path);
-                    if is_overruled && on_disk().is_some_and(|it| !it.same_bytes(permit.content())) {
+                    if is_overruled
+                        && on_disk().is_some_and(|it| !it.same_bytes(permit.content()))
+                        && self.members.is_taken_back(cx, &path)
+                    {
                         terms.unless_uncommitted.extend((!self.members.has_copy(&path)).then_some(path));
                     } else if *permit.content() == Content::Deleted && self.members.is_upkeep_at(&path) {
                         terms.unless_untracked.push(path);

@@ -312,6 +312,29 @@ impl Members<'_> {
         Some((self.marked(FileVersion::new(path, content), Weight::Alone), deps))
     }
 
+    /// Whether a decision may have replaced what the folder has at a path: a later version deletes it, or repeats
+    /// an earlier content. Otherwise people have edited the file who knew this version.
+    pub(super) fn is_taken_back(&self, cx: &Context, path: &RelPath) -> bool {
+        let View { replica, tree, .. } = self.view;
+        let Some(node) = tree.node(path) else { return true };
+        let stored = node.on_disk.first().and_then(|id| replica.stored_operation(cx, id));
+        let Some(stored) = stored.map(|it| cx.store.document(&replica.id, &it.document)) else { return true };
+        let (own, all) = (past_of(&stored, &node.on_disk), file_versions(cx, replica, tree, path));
+        let is_repeated =
+            |later: &Head| all.iter().any(|it| it.id != later.id && it.content == later.content);
+        all.iter()
+            .filter(|it| !own.contains(&it.id))
+            .any(|it| it.content == Content::Deleted || is_repeated(it))
+    }
+
+    /// Whether a decision has already copied the refs that would get this label. Its end is the time of their side.
+    pub(super) fn has_rescued(&self, label: &str) -> bool {
+        let time = label.rsplit('-').next().unwrap_or_default();
+        let dirs = self.kind.rescued(self.root);
+        let mut all = dirs.iter().flatten().flat_map(|dir| self.view.tree.below(dir));
+        all.any(|(path, node)| node.is_dir() && path.name().ends_with(time.as_bytes()))
+    }
+
     /// Whether the folder has the copy of a file that [`Self::written_again`] has made.
     pub(super) fn has_copy(&self, path: &RelPath) -> bool {
         self.copy_name(path).is_some_and(|copy| self.view.tree.node(&copy).is_some_and(PathNode::is_settled))

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{FileVersion, RelPath};
+use cs_folder::{Content, FileVersion, LocalChange, RelPath};
 use cs_identity::NodeId;
 use cs_proto::api::{Problem, ProblemCode};
 
@@ -141,10 +141,40 @@ impl Groups {
         last.filter(|_| heads.iter().all(|head| ledger.is_marked(&head.author, head.clock)))
     }
 
+    /// Returns why an edit must stay in the folder, if a program has made a new group in the place of one that
+    /// this device does not have. Its seal would follow a state that the folder never held.
+    pub(crate) fn stray(
+        &mut self,
+        cx: &Context,
+        view: View<'_>,
+        change: &LocalChange,
+        is_first_scan: bool,
+    ) -> Option<String> {
+        let (root, kind, (role, _)) =
+            self.roots.find(&change.path).filter(|_| change.content > Content::Dir)?;
+        let absent = |path: &RelPath| {
+            let node = view.tree.node(path).filter(|node| node.on_disk.is_empty())?;
+            node.winner().filter(|head| head.content.size() > 0)
+        };
+        let missing =
+            absent(&kind.anchor(root)?).or_else(|| absent(&change.path).filter(|_| role == Role::State));
+        let (missing, root) = (missing.filter(|_| role != Role::Working)?, root.clone());
+        // The folder may have placed it before a crash, or the user has copied the database back.
+        let is_known = view.tree.node(&change.path).is_some_and(|node| node.shows(&change.content))
+            && (change.path == root || is_first_scan && view.tree.selection().keeps(&root));
+        let here = self.progress.or_default(&root).load(cx, &view.replica.id, &root);
+        (!is_known && missing.clock <= here.versions.of(device(&missing.author))).then(|| {
+            let (noun, root) = (kind.noun(), show(&root));
+            format!("it is not synced, since other devices have another {noun} at `{root}`; rename or remove this one")
+        })
+    }
+
     /// Plans a look at the groups of which this device keeps not all.
     pub(crate) fn note_selection(&mut self, tree: &Tree) {
         let is_cut = |top: &RelPath| !tree.selection().keeps_all(top);
-        let cut = self.roots.iter().filter(|(root, kind)| kind.inner(root).iter().flatten().any(is_cut));
+        let cut = self.roots.iter().filter(|(root, kind)| {
+            self.active.contains(root) || kind.inner(root).iter().flatten().any(is_cut)
+        });
         Vec::from_iter(cut.map(|(root, _)| root.clone())).into_iter().for_each(|root| self.wake(root));
     }
 }
@@ -179,16 +209,25 @@ impl States {
 }
 
 impl Members<'_> {
-    /// Returns the paths of the group, if this device has or wants some of its files, and does not keep all.
-    pub(super) fn partly_kept(&self) -> Option<Vec<RelPath>> {
-        let (View { replica, tree, .. }, tops) = (self.view, self.kind.inner(self.root));
-        if tops.iter().flatten().all(|top| tree.selection().keeps_all(top) && replica.lists(top)) {
-            return None;
-        }
-        let is_wanted = |node: &PathNode| !(node.is_elsewhere() || node.is_gone() || node.is_dir());
-        let mut all = tops.iter().flatten().flat_map(|top| tree.below(top));
-        let is_bound = |path: &RelPath| self.part(path).is_some_and(|(role, _)| role != Role::Setting);
-        all.any(|(path, node)| is_wanted(node) && is_bound(path))
-            .then(|| tops.iter().flatten().cloned().collect())
+    /// Whether this device keeps not all of the group.
+    pub(super) fn is_cut(&self) -> bool {
+        let View { replica, tree, .. } = self.view;
+        !self
+            .kind
+            .inner(self.root)
+            .iter()
+            .flatten()
+            .all(|top| tree.selection().keeps_all(top) && replica.lists(top))
+    }
+
+    /// Returns the paths of the group, if this device has or wants some of its files.
+    pub(super) fn wanted(&self) -> Option<Vec<RelPath>> {
+        let tops = Vec::from_iter(self.kind.inner(self.root).into_iter().flatten());
+        let is_wanted = |(path, node): (&RelPath, &PathNode)| {
+            !(node.is_elsewhere() || node.is_gone() || node.is_dir())
+                && self.part(path).is_some_and(|(role, _)| role != Role::Setting)
+        };
+        let has_some = tops.iter().flat_map(|top| self.view.tree.below(top)).any(is_wanted);
+        has_some.then_some(tops)
     }
 }

@@ -119,8 +119,11 @@ impl Following {
         let path = self.queue.keys().next()?.clone();
         self.queue.remove(&path);
         let mut writes = Vec::new();
-        let is_of_group = groups.is_inner(&path) || groups.conflict_at(&path).is_some();
-        let steps = if is_of_group { Vec::new() } else { self.steps(cx, view, &path) };
+        let seal = groups.awaited_seal(&path).filter(|_| !groups.is_inner(&path));
+        // A working file stays with its repository until it is known where that goes.
+        seal.iter().for_each(|seal| _ = self.awaited.entry(seal.clone()).or_default().insert(path.clone()));
+        let steps =
+            if seal.is_some() || groups.is_inner(&path) { Vec::new() } else { self.steps(cx, view, &path) };
         if steps.is_empty() {
             self.leaving.remove(&path);
         } else if !self.leaving.contains_key(&path) {

@@ -73,7 +73,10 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
             select => {
                 let then = past.state_at(cx, &path, until);
                 page.has_history |= !matches!(then, Ok(State::Unused));
+                let stays =
+                    then.as_ref().is_ok_and(|it| it.kind().is_none()) && past.outlives(cx, &path, until);
                 selected(cx, &past, &path, select, then, |state| describe(state, state.origin()))
+                    .filter(|_| !stays)
             }
         };
         if let Some(mut entry) = entry {
@@ -141,7 +144,7 @@ fn group(cx: &Context, past: &Past<'_>, whole: &Whole, asked: &Rewind) -> Result
     if past.members(whole).any(is_newer) {
         return Err(Obstacle::Changed);
     }
-    let writes = past.group_at(cx, whole, end_of(asked.at_unix_ms), |_, _| true)?;
+    let writes = past.group_at(cx, whole, end_of(asked.at_unix_ms), |_| true)?;
     let then = past.state_at(cx, &whole.anchor, end_of(asked.at_unix_ms))?;
     let occupied = (then.kind().is_some() && past.is_below_file(&whole.root)).then_some(Obstacle::Occupied);
     past.obstacle(&whole.anchor, &then).or(occupied).map_or(Ok(writes), Err)

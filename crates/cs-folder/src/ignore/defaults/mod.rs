@@ -49,7 +49,12 @@ pub(super) fn names(vfs: &impl Vfs, path: &[u8], is_dir: bool) -> Option<Listed>
     // The ending alone would also match programs, such as `test-shm`.
     let is_shared_memory = || {
         let database = path.strip_suffix(SHARED_MEMORY).and_then(|path| RelPath::new(path).ok());
-        database.is_some_and(|path| vfs.stat(&path).is_ok_and(|stat| stat.kind == Kind::File))
+        // A database may have been renamed or removed without it.
+        let is_named = |path: &RelPath| {
+            [&b".db"[..], b".sqlite", b".sqlite3"].iter().any(|it| path.name().ends_with(it))
+        };
+        database
+            .is_some_and(|path| is_named(&path) || vfs.stat(&path).is_ok_and(|stat| stat.kind == Kind::File))
     };
     by_pattern(path, is_dir).or_else(|| (!is_dir && is_shared_memory()).then_some(Listed::Program))
 }
