@@ -17,6 +17,9 @@ use tokio::time::timeout;
 const SERVICE: &str = "_cosync._udp.local.";
 /// Time limit for withdrawing the announcement, and ending the thread.
 const FAREWELL: Duration = Duration::from_millis(500);
+/// How long listeners keep the addresses. Each one asks again before that, and all hear it. With the usual 120 s
+/// (RFC 6762 section 10), that costs each of 20 nodes 50 MB a day. A node announces new addresses by itself.
+const ADDRESS_TTL_S: u32 = 4500;
 /// Addresses taken from one announcement.
 const ADDRESSES_MAX: usize = 16;
 /// Texts taken from one announcement, and bytes of each.
@@ -144,7 +147,8 @@ impl LanDiscovery {
         // each other.
         let host = format!("{name}.local.");
         let info = ServiceInfo::new(SERVICE, &name, &host, "", port, txt).map_err(|_| LanError::Malformed)?;
-        let info = info.enable_addr_auto();
+        let mut info = info.enable_addr_auto();
+        info.set_host_ttl(ADDRESS_TTL_S).map_err(|_| LanError::Malformed)?;
         let full_name = info.get_fullname().to_owned();
         self.daemon.register(info).map_err(|_| LanError::Unavailable)?;
         self.announced = Some((port, full_name));
