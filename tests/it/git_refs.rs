@@ -112,9 +112,9 @@ fn only_its_own_device_removes_the_entry_of_a_worktree_that_stays() {
     for (seed, is_removed) in [(5, false), (6, true)] {
         let mut world = devices(seed, &[Access::Write]);
         let mut first = Device(&mut world, 0);
-        first.put(&format!("{ENTRY}/gitdir"), "/home/u/sync/w/.git\n");
+        first.put(&format!("{ENTRY}/gitdir"), "/sync/w/.git\n");
         first.put(&format!("{ENTRY}/HEAD"), &format!("{:040}\n", 1));
-        first.put("w/.git", &format!("gitdir: /home/u/sync/{ENTRY}\n"));
+        first.put("w/.git", &format!("gitdir: /sync/{ENTRY}\n"));
         converge(&mut world);
         let prune = |device: &mut Device<'_>| {
             device.remove(ENTRY);

@@ -63,8 +63,10 @@ struct Scene {
     earlier_ms: u64,
 }
 
+type Story = fn(&mut Scene);
+
 /// Each request, with a story that uses it.
-const COMMANDS: [(&str, fn(&mut Scene)); 9] = [
+const COMMANDS: [(&str, Story); 9] = [
     ("restore", |it| {
         assert!(it.ask(1, json!({ "request": "restore", "path": it.kind.root })));
         assert_eq!(it.states(), [Some(2); 2]);

@@ -24,7 +24,9 @@ const UNSEALED: u64 = 1000 << 16;
 
 /// The state of each group at each time that was asked for.
 #[derive(Default)]
-pub(crate) struct Cuts(RefCell<BTreeMap<(RelPath, u64), Rc<Option<Cut>>>>);
+pub(crate) struct Cuts(RefCell<BTreeMap<(RelPath, u64), SharedCut>>);
+
+type SharedCut = Rc<Option<Cut>>;
 
 impl Past<'_> {
     /// Returns the test whether a version of a path, by its author and time, counts at a hybrid time.

@@ -49,12 +49,21 @@ fn a_text_can_still_be_read_after_an_edit_in_place() {
 #[test]
 fn a_file_that_never_merges_has_no_copy() {
     for (name, bytes) in
-        [("photo", &b"\x00\x01"[..]), ("packed", &b"\x1f\x8b\x08"[..]), (".git/config", &b"[core]\n"[..])]
+        [("photo", &b"\x00\x01"[..]), ("packed", &b"\x1f\x8b\x08"[..]), (".git/description", &b"ours\n"[..])]
     {
         let mut peer = with_text(name, bytes);
         assert_eq!(peer.folder().expect("no fuse").kept_bytes(), 0, "{name}");
         edit(&mut peer, name, b"\xff");
         assert!(!holds(&mut peer, bytes), "{name}");
+    }
+}
+
+#[test]
+fn the_refs_and_the_settings_of_a_repository_have_a_copy() {
+    for name in [".git/config", ".git/packed-refs"] {
+        let mut peer = with_text(name, b"one\n");
+        edit(&mut peer, name, b"two\n");
+        assert!(holds(&mut peer, b"one\n"), "{name}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Merges of refs that git has written, and must read again. Reftables need git 2.45.
+//! Merges of refs that git has written, and must read again. A migration to reftables needs git 2.46.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,10 +15,10 @@ const FORMATS: [&str; 3] =
 
 /// Whether a git with reftables is installed. If not, says that a test is skipped.
 fn has_git() -> bool {
-    let help = Command::new("git").args(["init", "-h"]).output();
+    let help = Command::new("git").args(["refs", "-h"]).output();
     let has_git = help.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).contains("ref-format"));
     if !has_git {
-        writeln!(std::io::stdout(), "\nskipped: needs git 2.45").unwrap();
+        let _ = writeln!(std::io::stdout(), "\nskipped: needs git 2.46");
     }
     has_git
 }
@@ -213,7 +213,8 @@ fn a_branch_follows_a_migration_to_reftables() {
     if has_git() {
         let copies = Copies::new(
             FORMATS[0],
-            ["git refs migrate --ref-format=reftable", "git branch new $(c new); git gc -q"],
+            // Before 2.48, git migrates no reflogs.
+            ["rm -r .git/logs; git refs migrate --ref-format=reftable", "git branch new $(c new); git gc -q"],
         );
         let tree = copies.apply(&copies.sides().merge(false).unwrap());
         assert_eq!(refs(&tree).get("refs/heads/new"), Some(&refs(&copies.tree("1"))["refs/heads/new"]));

@@ -329,7 +329,7 @@ impl Joining {
         match (self.last, &self.means) {
             (Some(Refusal::Used), _) => Problem::new(
                 ProblemCode::BadInvitation,
-                "This invitation has admitted as many devices as it may.",
+                "This invitation is used up: it has admitted as many devices as it may.",
                 again,
             ),
             (Some(Refusal::Expired), _) => Problem::new(
