@@ -33,6 +33,7 @@ macro_rules! queries {
 queries! {
     Access(api::AccessQuery) -> Access(api::AccessReport),
     Attach(api::AttachQuery) -> Attached(api::Attached),
+    Backups(api::BackupsQuery) -> Backups(api::Backups),
     Browse(api::BrowseQuery) -> Browse(api::BrowsePage),
     Follow(api::Follow) -> Successors(api::Successors),
     Internet(api::InternetQuery) -> Internet(api::InternetUse),

@@ -6,6 +6,7 @@ use super::content::{Extension, FileVersion};
 const MERGE: u16 = 2;
 const ROLLBACK: u16 = 3;
 const CHOICE: u16 = 4;
+const NOTICED: u16 = 11;
 
 impl FileVersion {
     /// Marks the version as an automatic merge of the versions that its operation replaces.
@@ -38,6 +39,18 @@ impl FileVersion {
     /// Whether the version has the mark of [`Self::into_rollback`].
     pub fn is_rollback(&self) -> bool {
         self.has_mark(ROLLBACK)
+    }
+
+    /// Notes when a version was found, if its operation has the earlier time of the edit.
+    #[must_use]
+    pub fn noticed_at(self, unix_ms: u64) -> Self {
+        self.with_extension(NOTICED, unix_ms.to_le_bytes().to_vec())
+    }
+
+    /// Returns the time of [`Self::noticed_at`], in Unix milliseconds.
+    #[must_use]
+    pub fn noticed_unix_ms(&self) -> Option<u64> {
+        Some(u64::from_le_bytes(self.extension(NOTICED)?.try_into().ok()?))
     }
 
     fn marked(self, kind: u16) -> Self {

@@ -79,6 +79,11 @@ pub enum Command {
     },
     /// The user has agreed that released versions of changed files make room without a warning.
     WaiveWarning,
+    /// Keep released versions for this time after they were replaced, as far as there is room.
+    KeepFor {
+        /// It replaces [`Retention::age_max`](crate::Retention) until the folder is closed.
+        age_max: std::time::Duration,
+    },
     /// The core refused a local change. It stays in the folder, and a later scan reports it again.
     Withdraw {
         /// The path of the refused change.
@@ -157,6 +162,13 @@ pub enum Event {
     Kept {
         /// Each old version with its former path and content.
         versions: Vec<KeptVersion>,
+    },
+    /// Old versions were removed, or their room has begun or ceased to be nearly used up.
+    Expired {
+        /// When the newest of them was replaced, in Unix milliseconds. 0 if none was removed.
+        until_unix_ms: u64,
+        /// Whether they take nine tenths of their limit.
+        is_tight: bool,
     },
     /// The folder is open. A scan should follow.
     Opened,

@@ -169,6 +169,8 @@ impl<F: Vfs> Worker<F> {
     pub fn command(&mut self, command: Command) {
         match command {
             Command::Scan { scope } => self.want_scan(scope),
+            // This must not wait behind the releases that follow it.
+            Command::KeepFor { age_max } => self.folder.options.retention.age_max = age_max,
             // One step for each path, so that peers and a shutdown do not wait for many files.
             Command::Apply { updates } => {
                 self.commands
@@ -218,6 +220,9 @@ impl<F: Vfs> Worker<F> {
     /// Does a part of the pending work. Returns `false` if there was none.
     pub fn step(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> bool {
         let worked = self.work(unix_ms, tell);
+        if let Some(until_unix_ms) = self.folder.room.expired_ms.take() {
+            tell(Event::Expired { until_unix_ms, is_tight: self.folder.room.is_tight });
+        }
         worked.unwrap_or_else(|error| {
             self.fail(error, tell);
             false
@@ -373,6 +378,7 @@ impl<F: Vfs> Worker<F> {
         match command {
             Command::Scan { .. } | Command::Release { .. } | Command::Retain { .. } => self.command(command),
             Command::WaiveWarning => self.folder.room.waive_warning(unix_ms),
+            Command::KeepFor { .. } => self.command(command),
             Command::Purge { path } => {
                 self.want_scan(Some(path.clone()));
                 self.purging.insert(path);

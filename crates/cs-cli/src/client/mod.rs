@@ -22,11 +22,17 @@ use crate::text::output::Output;
 pub(crate) struct Client {
     pub(crate) home: Home,
     pub(crate) out: Output,
+    /// A reader of backups in this process, which answers in place of the node.
+    reader: Option<Node>,
 }
 
 impl Client {
     pub(crate) fn new(home: Home, out: Output) -> Self {
-        Self { home, out }
+        Self { home, out, reader: None }
+    }
+
+    pub(crate) fn is_reader(&self) -> bool {
+        self.reader.is_some()
     }
 
     /// Returns whether a node answers for this state directory.
@@ -36,7 +42,7 @@ impl Client {
 
     /// Returns the connection to the running node.
     pub(crate) fn line(&self) -> Node {
-        Node::connect(&self.home)
+        self.reader.clone().unwrap_or_else(|| Node::connect(&self.home))
     }
 
     /// Returns the space that a command names, or the only one.

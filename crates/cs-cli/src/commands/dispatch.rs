@@ -1,10 +1,10 @@
 //! Gives each command to the module that runs it.
 
-use cs_proto::api::{Indicator, Problem, ProblemCode, Reply, Write};
+use cs_proto::api::{Indicator, Problem, ProblemCode, Reply, Request, Write};
 use cs_proto::build;
 
 use crate::client::Client;
-use crate::commands::args::{Command, ConflictsCommand, DeviceCommand, InSpace, OverwritesCommand};
+use crate::commands::args::{Command, ConflictsCommand, DeviceCommand, InSpace, PolicyCommand};
 use crate::commands::{
     copies, demo, documents, each, ignoring, internet, invited, keeping, lost, moving, overwrites, past,
     purging, recovery, request, resolving, restore, selection, server, service, settings, start, status,
@@ -60,14 +60,11 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
         Command::Demo(demo) => demo::run(client.out, demo).await,
         Command::Invite(invite) => invited::invite(client, invite).await,
         Command::Invitations { space, withdraw: None } => invited::list(client, space.space).await,
-        Command::Overwrites { space, command } => {
-            overwrites::run(client, space.space, command == Some(OverwritesCommand::Accept)).await
-        }
+        Command::Overwrites { space, command } => overwrites::run(client, space.space, command).await,
+        Command::Policy { space, command } => policy(client, space.space, command).await,
         Command::Purge { space, yes, path } => purging::run(client, space.space, path, yes).await,
-        Command::Restore(asked) => match asked.at {
-            Some(at) => past::restore(client, asked, at).await,
-            None => restore::run(client, asked.space.space, asked.paths).await,
-        },
+        Command::Restore(asked) if asked.at.is_some() || asked.revoked => past::restore(client, asked).await,
+        Command::Restore(asked) => restore::run(client, asked.space.space, asked.paths).await,
         Command::Put { space, path, value, each: true, .. } => {
             each::put(client, space.space, path, &value).await
         }
@@ -87,6 +84,21 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
             resolving::resolve(client, space.space, paths, keep).await
         }
         other => ask(client, other).await,
+    }
+}
+
+async fn policy(
+    client: &Client,
+    space: Option<String>,
+    command: Option<PolicyCommand>,
+) -> Result<(), Problem> {
+    match command.unwrap_or(PolicyCommand::List) {
+        PolicyCommand::List => past::moments::list(client, space).await,
+        PolicyCommand::Keep { name, at } => past::moments::name(client, space, name, Some(at)).await,
+        PolicyCommand::Release { name } => past::moments::name(client, space, name, None).await,
+        PolicyCommand::Set { name, value, path } => {
+            client.out.reply(&client.ask(Request::SetPolicy { space, name, value, path }).await?)
+        }
     }
 }
 

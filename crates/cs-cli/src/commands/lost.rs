@@ -8,7 +8,7 @@ use cs_proto::build;
 use crate::client::Client;
 use crate::commands::args::{EndAccess, Revoke};
 use crate::commands::copies::{Haste, check_copies};
-use crate::commands::succession;
+use crate::commands::{offers, succession};
 use crate::text::input;
 use crate::text::words::{safe, short};
 
@@ -122,6 +122,15 @@ impl Ending<'_> {
         }
         if self.failure.is_none() || !self.said.is_empty() {
             self.said.extend(remaining(report, &stay, false));
+            let servers = offers::list(&self.client.line()).await.map(|it| it.servers).unwrap_or_default();
+            let others = servers.iter().filter(|it| it.node != report.node && !report.spaces.is_empty());
+            self.said.extend(others.map(|server| {
+                format!(
+                    "If it has the line of your server {}, it can still store its own spaces there. \
+                     `cosync serve --new-line` on the server ends that.",
+                    server.name
+                )
+            }));
         }
         Ok(())
     }

@@ -1,16 +1,31 @@
-//! `cosync overwrites`: lists mass overwrites, and gives up the versions before them.
+//! `cosync overwrites`: lists mass overwrites, undoes them, and gives up the versions before them.
 
-use cs_proto::api::{MassOverwrite, OverwritesQuery, Problem, Space};
+use cs_proto::api::{MassOverwrite, OverwritesQuery, Problem, ProblemCode, Space};
 use cs_proto::build;
 
 use crate::client::Client;
+use crate::commands::args::OverwritesCommand;
+use crate::commands::past::{self, Manner};
 use crate::text::words::{count, now_ms, safe, when};
 
 /// `status` names this many overwrites of a space, the newest ones.
 const LINES_MAX: usize = 3;
 
-pub(crate) async fn run(client: &Client, space: Option<String>, accept: bool) -> Result<(), Problem> {
+pub(crate) async fn run(
+    client: &Client,
+    space: Option<String>,
+    command: Option<OverwritesCommand>,
+) -> Result<(), Problem> {
+    let accept = command == Some(OverwritesCommand::Accept);
     let overwrites = client.query(build!(OverwritesQuery { space, accept })).await?.overwrites;
+    if let Some(OverwritesCommand::Undo { time, yes, dry_run }) = command {
+        let distance = |mass: &&MassOverwrite| mass.before_unix_ms.abs_diff(time.unwrap_or(u64::MAX));
+        let mass = overwrites.iter().min_by_key(distance).ok_or_else(|| {
+            let hint = "`cosync restore --at TIME` puts any path back.";
+            Problem::new(ProblemCode::NotFound, "This device knows of no mass overwrite.", hint)
+        })?;
+        return past::undo(client, mass, Manner { yes, dry_run, declines: false }).await;
+    }
     let text = if overwrites.is_empty() {
         "This device keeps no versions from before a mass overwrite.\n".to_owned()
     } else if accept {

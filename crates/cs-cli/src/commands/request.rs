@@ -2,7 +2,7 @@
 
 use cs_proto::api::{Problem, ProblemCode, Reply, Request, Trust};
 
-use crate::commands::args::{Command, ConflictsCommand, DeletionsCommand, DeviceCommand, PolicyCommand};
+use crate::commands::args::{Command, ConflictsCommand, DeletionsCommand, DeviceCommand};
 use crate::commands::{dht, limits, pausing};
 use crate::text::input::json;
 use crate::text::input::ticket::tidy;
@@ -37,12 +37,6 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
             Request::Trust { space: space.space, node, trust: trust(marginal, withdraw), name: suggest }
         }
         Command::Device { command } => device(command.unwrap_or(DeviceCommand::List)),
-        Command::Policy { space, command } => match command.unwrap_or(PolicyCommand::List) {
-            PolicyCommand::List => Request::Policies { space: space.space },
-            PolicyCommand::Set { name, value, path } => {
-                Request::SetPolicy { space: space.space, name, value, path }
-            }
-        },
         Command::Pause { space, time } => pausing::pause(space.space, &time)?,
         Command::Limit { command } => limits::request(command)?,
         Command::Resume { space } => Request::Resume { space: space.space },
@@ -83,6 +77,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         | Command::Man { .. }
         | Command::Who { .. }
         | Command::Overwrites { .. }
+        | Command::Policy { .. }
         | Command::Succeed(_)
         | Command::Follow(_)
         | Command::Accept(_)

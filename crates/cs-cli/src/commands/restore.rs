@@ -28,7 +28,7 @@ pub(crate) async fn run(
     };
     let mut done = Vec::new();
     for path in paths {
-        past::check_whole(client, space.clone(), &path, version.clone()).await?;
+        past::check_content(client, space.clone(), &path, version.clone()).await?;
         let request = Request::Restore { space: space.clone(), path: path.clone(), version: version.clone() };
         let reply = client.ask(request).await?;
         let arrival = wait(client, space.clone(), &path, "restoring").await?;

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::commands::invited;
 use crate::text::dialogue::Transcript;
 use crate::text::input::moment::{local, moment};
-use crate::text::show::{ROUNDING_MS, copies};
+use crate::text::show::{self, ROUNDING_MS, copies};
 use crate::text::words::{now_ms, number, safe, when};
 use crate::web::Shared;
 use crate::web::form::Form;
@@ -27,7 +27,10 @@ pub(super) fn open(form: &Form, transcript: &Transcript) -> Markup {
     };
     html! {
         @if let Some(planned) = transcript.object["planned"].as_array() {
-            h2 { "Rewind to " (widgets::moment(moment(form.text("--at")).unwrap_or_default())) }
+            @match moment(form.text("--at")) {
+                Ok(unix_ms) => h2 { "Rewind to " (widgets::moment(unix_ms)) },
+                Err(_) => h2 { "Undo the overwrite" },
+            }
             (changes(planned))
             (skipped(&transcript.object))
         } @else {
@@ -107,7 +110,9 @@ fn invitation(invited: &Invited, is_for_keeper: bool, is_found_by_code: bool) ->
 fn paper_key(spaces: u64, key: &str) -> Markup {
     html! {
         h2 { "Your paper key for cosync" }
-        p { "Print this, and keep it away from your devices. It is shown once, and is not stored." }
+        p { "Write it down or print it, and keep it away from your devices. It is shown once." }
+        p { @for group in show::paper_key::groups(key) { code { (group) } " " } }
+        p { "These groups are enough with a keeper's disk or address. The long form has the addresses too:" }
         (secret(key, &key.to_ascii_uppercase()))
         p {
             "Anybody who has this key can read and manage " (counted(spaces, "folder", "folders"))
@@ -173,7 +178,9 @@ fn rewound(form: &Form, object: &Value, problem: Option<&Problem>) -> Markup {
         }
         (skipped(object))
         div.buttons {
-            @if let Some(at) = undo_at { (button("Undo the rewind", &form.clone().with("--at", at))) }
+            @if let Some(at) = undo_at { @let rewind = if form.text("--at").is_empty() { Form::in_space(form.text("--space"), "restore") } else { form.clone() };
+                (button("Undo the rewind", &rewind.with("--at", at)))
+             }
             button.primary data-close { "Close" }
         }
     }

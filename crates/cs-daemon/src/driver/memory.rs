@@ -8,6 +8,7 @@ use std::time::Duration;
 use cs_engine::{Event, NodeCore};
 use cs_folder::{ChunkKey, Command, Folder, Index, MemVfs, Retention, Worker};
 use cs_identity::{SecretKey, SpaceId};
+use cs_store::vault::Vault;
 use cs_store::{MemDisk, OpenOptions, Store};
 
 use super::folders::{Folders, Job, Task, take_upload};
@@ -28,9 +29,27 @@ impl Driver {
         options: Options,
         log: Box<dyn FnMut(&Event) + Send>,
     ) -> Result<(Self, Handle), StartError> {
+        Self::with_key(SecretKey::from_bytes(random()), options, log).await
+    }
+
+    /// Opens a node in memory that only [reads](NodeCore::only_read) the backups of a recovery key.
+    ///
+    /// # Errors
+    /// [`StartError::Bind`].
+    pub async fn for_reading(secret: SecretKey, options: Options) -> Result<(Self, Handle), StartError> {
+        let (mut driver, handle) = Self::with_key(secret, options, Box::new(|_| {})).await?;
+        driver.core.only_read();
+        driver.core.set_vault_reader(|dir| Vault::open_read_only(dir));
+        Ok((driver, handle))
+    }
+
+    async fn with_key(
+        secret: SecretKey,
+        options: Options,
+        log: Box<dyn FnMut(&Event) + Send>,
+    ) -> Result<(Self, Handle), StartError> {
         let (store, recovery) =
             Store::open(MemDisk::new(), OpenOptions::default()).map_err(StartError::Store)?;
-        let secret = SecretKey::from_bytes(random());
         let (parts, handle) = Parts::bind(&secret, options).await?;
         let (config, clock, router) = parts.prepare(&recovery);
         let core = NodeCore::with_store(config, secret, store, clock.now(), Box::new(random));

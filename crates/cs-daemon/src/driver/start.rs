@@ -23,7 +23,10 @@ use super::{Arrived, Asked, Driver, Handle, Options, lan, random, sockets, unix_
 use crate::home::Home;
 use crate::names::Followed;
 use cs_engine::{Event, NodeCore, Overview};
-use cs_proto::api::{API_VERSION, Call, MassOverwrites, OverwritesQuery, Reply, Request, Response, Status};
+use cs_proto::api::{
+    API_VERSION, Backups, BackupsQuery, Call, MassOverwrites, OverwritesQuery, Reply, Request, Response,
+    Status,
+};
 use tokio::task::JoinSet;
 
 /// The most requests that wait for the core.
@@ -260,6 +263,7 @@ async fn load_slowly<T: Send + 'static>(
                 None if call == Call::Overwrites(OverwritesQuery::default()) => {
                     drop(answer.send(Ok(Response::Overwrites(MassOverwrites::default()))));
                 }
+                None if call == Call::Backups(BackupsQuery::default()) => drop(answer.send(Ok(Response::Backups(Backups::default())))),
                 None => early.push((call, answer)),
             },
         }

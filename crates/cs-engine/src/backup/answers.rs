@@ -17,6 +17,9 @@ use crate::base::context::Context;
 /// space's ID and the segment's name follow.
 const SOUND: &[u8] = b"kept-sound/";
 
+/// The key prefix of segments with a chunk that does not open. The same IDs follow.
+const BROKEN: &[u8] = b"kept-broken/";
+
 /// A chunk that keepers are asked for, and the answers so far.
 pub(super) struct Looked {
     pub(super) chunk: ChunkRef,
@@ -81,6 +84,15 @@ pub(super) fn is_sound(cx: &Context, space: &SpaceId, segment: &Segment) -> bool
 
 pub(super) fn note_sound(cx: &mut Context, space: &SpaceId, segment: &Segment) {
     cx.store.put_local(&sound_key(space, segment), &[]);
+}
+
+pub(super) fn note_broken(cx: &mut Context, space: &SpaceId, segment: &Segment) {
+    cx.store.put_local(&[BROKEN, space.as_bytes(), segment].concat(), &[]);
+}
+
+pub(super) fn broken_segments(cx: &Context, space: &SpaceId) -> BTreeSet<Segment> {
+    let rows = cx.store.local_prefix(&[BROKEN, space.as_bytes()].concat());
+    rows.iter().filter_map(|(key, _)| key.last_chunk().copied()).collect()
 }
 
 /// Returns the segments that this device relies on.

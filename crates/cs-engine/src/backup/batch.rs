@@ -9,6 +9,7 @@ use cs_identity::OpId;
 use cs_keeper::Segment;
 use cs_proto::wire::MAX_NAMES;
 
+use crate::backup::OldVersion;
 use crate::backup::answers::{Looked, Margin};
 use crate::backup::confirmed::KeeperFilter;
 use crate::backup::guesses::Guesses;
@@ -45,6 +46,8 @@ pub(super) struct Batch {
     pub(super) reserving: BTreeMap<[u8; 32], Looked>,
     /// The chunks that are being read, from the folder or from keepers.
     pub(super) reading: BTreeSet<ChunkId>,
+    /// Those that are read from keepers if the folder lacks them, each with its version.
+    pub(super) unsure: BTreeMap<ChunkId, OpId>,
     pub(super) until: Duration,
 }
 
@@ -65,6 +68,10 @@ pub(super) struct File {
     epoch: u64,
     /// Whether the folder has this version.
     pub(super) is_here: bool,
+    /// Whether it may be among the old versions of the folder.
+    pub(super) may_be_here: bool,
+    /// `None` for one of the newest versions.
+    pub(super) age: Option<Age>,
     /// `None` if the keepers lack a chunk.
     pub(super) margin: Option<Margin>,
     pub(super) holders: KeeperFilter,
@@ -76,6 +83,27 @@ pub(super) struct File {
     pub(super) is_shared: bool,
 }
 
+/// The fields of an [`OldVersion`].
+#[derive(Clone, Copy)]
+pub(super) struct Age {
+    pub(super) replaced_ms: Option<u64>,
+    pub(super) is_in_use: bool,
+}
+
+/// A version about which keepers are asked.
+pub(super) type Version = (Head, Option<Age>);
+
+/// Returns the versions of a path that belong on keepers: the newest ones, and then the old ones.
+pub(super) fn versions(node: &PathNode, old: Vec<OldVersion>) -> Vec<Version> {
+    let newest = node.winner().into_iter().chain(node.losers()).map(|head| (head.clone(), None));
+    let old = old
+        .into_iter()
+        .map(|OldVersion { head, replaced_ms, is_in_use }| (head, Some(Age { replaced_ms, is_in_use })));
+    let mut all = Vec::from_iter(newest.chain(old));
+    all.sort_by_key(|(head, age)| (age.is_some(), head.id));
+    all
+}
+
 impl Batch {
     /// Adds a version of a file. Returns `false` if it needs another batch.
     pub(super) fn add(
@@ -83,7 +111,7 @@ impl Batch {
         cx: &Context,
         replica: &Replica,
         (path, node): (&RelPath, &PathNode),
-        head: &Head,
+        (head, age): &Version,
     ) -> bool {
         let Content::File { size, chunks, .. } = &head.content else { return true };
         let (wanted, is_large) = (redundancy(replica, path), matches!(chunks, ChunkList::Indirect(_)));
@@ -93,7 +121,7 @@ impl Batch {
             return false;
         }
         self.rest.extend(chunks.refs().iter().map(|chunk| (self.files.len(), *chunk)));
-        let is_here = node.is_settled() && node.shows(&head.content);
+        let is_here = age.is_none() && node.is_settled() && node.shows(&head.content);
         // Finding the epoch costs a read of the store.
         let matters = !is_here || replica.keys.has_former_storage();
         let operation = matters.then(|| replica.stored_operation(cx, &head.id)).flatten();
@@ -102,6 +130,8 @@ impl Batch {
             version: head.id,
             epoch: operation.map_or(u64::MAX, |operation| operation.epoch),
             is_here,
+            may_be_here: age.is_some() || !node.shows(&head.content),
+            age: *age,
             margin: Some(Margin::MAX),
             holders: KeeperFilter::default(),
             may_send: self.kind != Kind::Check,
@@ -121,21 +151,35 @@ impl Batch {
         looked.files.iter().any(|at| self.files[*at].is_here)
     }
 
+    /// Returns the files that have a chunk of the page.
+    pub(super) fn files_of<'a>(&'a self, looked: &'a Looked) -> impl Iterator<Item = &'a File> {
+        looked.files.iter().map(|at| &self.files[*at])
+    }
+
     /// Returns a chunk of the page with a version that has it.
     pub(super) fn with_version(&self, looked: &Looked) -> Option<(OpId, ChunkId)> {
         Some((self.files[*looked.files.first()?].version, looked.chunk.id))
     }
 
-    /// Takes the next page of chunks, and returns the names that they may have at keepers.
-    pub(super) fn next_page(&mut self, replica: &Replica, guesses: &Guesses) -> Vec<u8> {
+    /// Takes the next page of chunks, and returns the names that they may have at keepers. Of an old
+    /// version, it leaves out the chunks that were found for another one.
+    pub(super) fn next_page(
+        &mut self,
+        replica: &Replica,
+        guesses: &Guesses,
+        was_found: impl Fn(&ChunkId) -> bool,
+    ) -> Vec<u8> {
         let (mut bytes, mut secrets) = (0, BTreeMap::new());
         self.guessed.clear();
         while self.names.len() < PAGE
             && (bytes < PAGE_BYTES || self.kind == Kind::Check)
             && let Some((file, chunk)) = self.rest.pop_front()
         {
+            let File { epoch, is_here, age, .. } = self.files[file];
+            if age.is_some() && was_found(&chunk.id) {
+                continue;
+            }
             bytes += u64::from(chunk.len);
-            let File { epoch, is_here, .. } = self.files[file];
             let is_missed = self.missed.contains(&chunk.id);
             let (secrets, is_guess) = secrets.entry((epoch, is_here, is_missed)).or_insert_with(|| {
                 // A file that was renamed while it was on no device has the names of an older secret.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{ChunkId, Content};
+use cs_folder::{ChunkId, Content, RelPath};
 use cs_identity::{NodeId, OpId};
 use cs_keeper::{Answer, Findings, Inspection, Segment};
 
@@ -14,6 +14,7 @@ use crate::backup::answers::{sound_key, sound_segments};
 use crate::backup::client::Client;
 use crate::backup::lookup::{Lists, Lookup, ReadChunk, sealed_names};
 use crate::backup::uploads::Uploads;
+use crate::backup::verifying::Verifying;
 use crate::backup::{Keepers, View};
 use crate::base::context::Context;
 
@@ -28,6 +29,8 @@ pub(crate) struct CheckPlan {
     pub(crate) must_confirm: bool,
     /// Only the segments of these versions are inspected. `None` means all segments.
     pub(crate) only: Option<Vec<(OpId, Content)>>,
+    /// The path at and below which they are.
+    pub(crate) top: Option<RelPath>,
 }
 
 /// The running checks, by their numbers.
@@ -35,6 +38,7 @@ pub(crate) struct CheckPlan {
 pub(super) struct Checks(BTreeMap<u64, Check>);
 
 struct Check {
+    number: u64,
     plan: CheckPlan,
     step: Step,
     findings: Vec<(NodeId, Findings)>,
@@ -45,10 +49,16 @@ enum Step {
     Listing(Lists, BTreeSet<ChunkId>),
     Finding(Lookup),
     Inspecting(Inspection),
+    /// Reads the history and the chunks, after an inspection that has found a loss or not. Also has the
+    /// number of broken segments before.
+    Verifying(Box<Verifying>, Loss, usize),
     /// Waits for the search after a loss.
     Repairing(Search),
     Over,
 }
+
+/// Whether the keepers must confirm all versions again.
+type Loss = bool;
 
 /// The wait for a search of `uploads`.
 struct Search {
@@ -64,7 +74,9 @@ impl Keepers {
         } else {
             search.until = cx.now;
         }
-        self.checks.0.insert(number, Check { plan, step: Step::Confirming(search), findings: Vec::new() });
+        self.checks
+            .0
+            .insert(number, Check { number, plan, step: Step::Confirming(search), findings: Vec::new() });
     }
 
     /// Continues a check. Returns what it has found so far, and whether it is over.
@@ -86,6 +98,14 @@ impl Keepers {
 }
 
 impl Checks {
+    pub(super) fn take_review(&mut self, keeper: NodeId, number: u64, was_damaged: bool) {
+        if let Some(Check { step: Step::Verifying(verifying, ..), .. }) = self.0.get_mut(&number)
+            && verifying.reviewing.remove(&keeper)
+        {
+            verifying.damaged.extend(was_damaged.then_some(keeper));
+        }
+    }
+
     pub(super) fn take_answer(
         &mut self,
         cx: &mut Context,
@@ -109,7 +129,9 @@ impl Checks {
 
     pub(super) fn take_chunk(&mut self, now: Duration, client: &mut Client, read: &ReadChunk<'_>) {
         for check in self.0.values_mut() {
-            if let Step::Listing(lists, chunks) = &mut check.step {
+            if let Step::Verifying(verifying, ..) = &mut check.step {
+                verifying.take_chunk(now, client, read);
+            } else if let Step::Listing(lists, chunks) = &mut check.step {
                 lists.take(now, client, read);
                 chunks.extend(lists.poll(now, client).into_iter().filter_map(|(_, ids)| ids).flatten());
             }
@@ -166,7 +188,27 @@ impl Check {
                 if !inspection.is_over() {
                     return false;
                 }
-                heed(cx, view, client, uploads, inspection)
+                let has_lost = heed(cx, view, client, uploads, inspection);
+                if share > 0.0 {
+                    let verifying =
+                        Verifying::begin(cx, view, client, self.number, self.plan.top.take(), share);
+                    Step::Verifying(verifying.into(), has_lost, uploads.broken.len())
+                } else {
+                    end(cx, view, client, uploads, has_lost)
+                }
+            }
+            Step::Verifying(verifying, has_lost, broken) => {
+                let ended = verifying.advance(cx, view, client, &uploads.confirmed);
+                let is_broken = uploads.broken.len() > *broken;
+                for (keeper, found) in &mut self.findings {
+                    found.percent = if ended.is_some() { 100 } else { 99 };
+                    found.has_lost |= is_broken || verifying.damaged.contains(keeper);
+                    found.is_incomplete |= ended == Some(false);
+                }
+                if ended.is_none() {
+                    return false;
+                }
+                end(cx, view, client, uploads, *has_lost || is_broken)
             }
             Step::Repairing(_) => Step::Over,
             Step::Over => return false,
@@ -175,14 +217,14 @@ impl Check {
     }
 }
 
-/// Updates the confirmations after an inspection, and returns the next step.
+/// Updates the confirmations after an inspection.
 fn heed(
     cx: &mut Context,
     view: &View<'_>,
     client: &mut Client,
     uploads: &mut Uploads,
     inspection: &Inspection,
-) -> Step {
+) -> Loss {
     let answered = inspection.findings().filter(|(_, found)| !found.is_incomplete).count();
     if inspection.findings().any(|(_, found)| found.has_lost) {
         uploads.forget_confirmed(cx, view.replica, client);
@@ -190,6 +232,19 @@ fn heed(
         // Another device has stored their chunks in new segments, or a purge has removed them.
         inspection.unknown().iter().for_each(|segment| cx.store.remove_local(&sound_key(&view.id, segment)));
     } else {
+        return false;
+    }
+    true
+}
+
+fn end(
+    cx: &mut Context,
+    view: &View<'_>,
+    client: &mut Client,
+    uploads: &mut Uploads,
+    has_lost: Loss,
+) -> Step {
+    if !has_lost {
         return Step::Over;
     }
     uploads.confirm_again(cx, view, client);

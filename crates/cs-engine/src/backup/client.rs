@@ -53,6 +53,8 @@ pub(super) enum Task {
     ReadBack(Vec<(OpId, ChunkId)>),
     /// Pass such a chunk on. `None` means that the keepers do not have it.
     WasRead { chunk: ChunkId, data: Option<Vec<u8>> },
+    /// Stop relying on a segment whose maker has stored a chunk that does not open.
+    Broken(Segment),
     /// Report that these segments are in use.
     Renew(Vec<Segment>),
 }

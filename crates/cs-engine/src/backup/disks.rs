@@ -52,7 +52,7 @@ impl KeeperDisk {
         let space = history::space_in(&*vault).ok_or_else(|| {
             refused(
                 "it has no history",
-                "Start its keeper with its state directory, and recover without `--from`. A keeper with `--dir` \
+                "Start its keeper with its state directory, and recover without `--from`. A keeper \
                  adds the history when it first runs this version of cosync.",
             )
         })?;

@@ -7,7 +7,7 @@ use cs_identity::{NodeId, OpId, Rights};
 use cs_keeper::{Answer, Event, Links, Offer, ShardStore};
 use cs_proto::wire::{Keeping, Storing, split_ids};
 
-use crate::backup::answers::sound_key;
+use crate::backup::answers::{note_broken, sound_key};
 use crate::backup::client::{Question, Task};
 use crate::backup::downloads::Route;
 use crate::backup::lookup::{Origin, ReadChunk};
@@ -106,6 +106,12 @@ impl Keepers {
             Storing::Reserved { number, taken } => {
                 self.uploads.on_reserved(cx, view, &mut self.client, from, Some((number, &taken)));
             }
+            Storing::Review { number } if self.is_keeper() && rights.contains(Rights::READ) => {
+                self.stop_if_missing(cx, view);
+                let was_damaged = self.review_history(cx, view);
+                view.send_storing(cx, from, Storing::Reviewed { number, was_damaged });
+            }
+            Storing::Reviewed { number, was_damaged } => self.checks.take_review(from, number, was_damaged),
             Storing::Discard { segment, better } if rights.contains(Rights::MANAGE) => {
                 self.stop_if_missing(cx, view);
                 let better: Vec<_> = split_ids(&better).collect();
@@ -119,6 +125,7 @@ impl Keepers {
     pub(crate) fn peer_gone(&mut self, cx: &mut Context, view: &View<'_>, peer: NodeId) {
         self.store.peer_gone(&peer);
         if self.client.run(cx, view, |cx, roster| roster.peer_gone(cx, peer)) {
+            self.changed_at = cx.now;
             // Without this keeper, a sweep would miss segments.
             self.uploads.sweep = None;
             self.uploads.duplicates.interrupt(&mut self.client);
@@ -215,6 +222,13 @@ impl Keepers {
                     );
                     self.client.actions.push(Action::WasRead { chunk, data });
                 }
+                Task::Broken(segment) => {
+                    if uploads.broken.insert(segment) {
+                        note_broken(cx, &view.id, &segment);
+                        uploads.forget_confirmed(cx, view.replica, client);
+                        self.renewal.renew_now(cx, &view.id);
+                    }
+                }
                 Task::Renew(in_use) => {
                     // Records that are still doubted belong to versions that were replaced.
                     uploads.confirmed.forget_doubted(cx, &view.id);
@@ -296,6 +310,7 @@ impl Keepers {
             uploads.keeper_has_less(cx.now);
         }
         if before.is_none() {
+            self.changed_at = cx.now;
             // A sample may have failed only because this keeper was away.
             uploads.unsound.clear();
             uploads.rest(if view.has_all_keepers(&client.roster) { cx.now } else { cx.now + OTHERS_LIMIT });
@@ -304,6 +319,8 @@ impl Keepers {
         }
         if confirmed::note_offer(cx, &view.id, &from, offer.losses, number) {
             uploads.forget_confirmed(cx, view.replica, client);
+            // Only a renewal looks for old versions.
+            self.renewal.renew_now(cx, &view.id);
         }
         client.actions.push(Action::FetchAgain);
         uploads.store_soon(cx.now, client);

@@ -506,7 +506,7 @@ impl Downloads {
     /// device.
     fn open_chunk(&mut self, cx: &mut Context, route: &mut Route<'_>, chunk: ChunkId) {
         let Some(sought) = self.chunks.get_mut(&chunk) else { return };
-        let Step::Pieces { place: (name, _), parts, .. } = &sought.step else { return };
+        let Step::Pieces { place: (name, segment), parts, .. } = &sought.step else { return };
         let open = || {
             let sealed = parts.iter().map(ShardRead::bytes).collect::<Option<Vec<_>>>()?.concat();
             packing::open(sought.secrets.get(name)?, &route.view.replica.keys.storage()?.1, &chunk, &sealed)
@@ -518,6 +518,7 @@ impl Downloads {
             self.end_chunk(route, chunk, Some(data));
         } else if std::mem::replace(&mut sought.is_suspect, true) {
             // The bytes match the signed hashes, so the maker of the segment stored wrong bytes.
+            route.client.tasks.push_back(Task::Broken(*segment));
             self.try_other_segment(cx, route, chunk);
         } else {
             self.begin_again(cx, route, chunk);

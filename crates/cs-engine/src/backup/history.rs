@@ -1,11 +1,11 @@
 //! Copies the history of a space into the directory of its keeper (NODE-49).
 //!
 //! Pieces are useless without the statements, which have the sealed keys, and the operations, which
-//! name the chunks. A keeper has both in its store. If the user chose another directory for the
-//! pieces, the keeper also writes them there, as numbered *pages*. Only the last page grows. Until
-//! everything is written, the keeper's summary says that it is not done.
+//! name the chunks. A keeper has both in its store. It also writes them next to the pieces, as numbered
+//! *pages*, each in two copies. Only the last page grows. Until everything is written, the keeper's
+//! summary says that it is not done.
 //!
-//! A *review* reads all pages, at each start and once a week. It plans to write what they lack,
+//! A *review* reads all pages, at each start, once a week and for `safe --verify`. It plans to write what they lack,
 //! drops the versions that were removed from the history, and returns what the store lacks.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -22,8 +22,8 @@ use minicbor::{Decode, Encode};
 use crate::base::context::Context;
 use crate::replica::Replica;
 
-/// The name of a page begins with these bytes. Its number and [`NAME_END`] follow.
-const NAME_START: &[u8; 23] = b"cosync history of space";
+/// The names of the two copies of a page begin with these bytes. Its number and [`NAME_END`] follow.
+const COPIES: [&[u8; 23]; 2] = [b"cosync history of space", b"second history of space"];
 
 /// No shard or info has a name that ends with this byte (cs-store, STORE-34).
 const NAME_END: u8 = 254;
@@ -70,6 +70,8 @@ pub(super) struct History {
     review_at: Duration,
     /// Why the last write has failed.
     pub(super) failure: Option<VaultError>,
+    /// Whether the last review could not read a copy of a page.
+    pub(super) was_damaged: bool,
 }
 
 impl History {
@@ -79,13 +81,16 @@ impl History {
         let operation_id = |bytes: &ByteVec| Some(cx.store.unverified(bytes)?.id());
         let statement_id = |bytes: &ByteVec| Some(Unverified::<Statement>::from_bytes(bytes).ok()?.id());
         let (mut written, mut returned, mut lacking) = (BTreeSet::new(), BTreeSet::new(), Items::default());
-        let (count, mut last) = (count_pages(vault), None);
+        let (count, mut last, mut was_damaged) = (count_pages(vault), None, false);
         for number in 0..count {
             // A page that is lost becomes empty, so that a recovery finds no gap. If the disk may
             // still have it, it stays as it is.
-            let (mut page, mut has_changed) = match Page::read(vault, number) {
-                Ok(page) => (page, false),
-                Err(VaultError::Damaged(_)) => (Page::empty(replica.id), true),
+            let copies = COPIES.map(|copy| vault.get(&name(copy, number)));
+            let mut has_changed = copies[0] != copies[1] || !matches!(copies[0], Ok(Some(_)));
+            was_damaged |= has_changed;
+            let mut page = match Page::decode(copies, number) {
+                Ok(page) => page,
+                Err(VaultError::Damaged(_)) => Page::empty(replica.id),
                 Err(_) => continue,
             };
             let Items { statements, operations } = &mut page.items;
@@ -116,11 +121,15 @@ impl History {
         let (page, number) = last.unwrap_or((Page::empty(replica.id), count));
         let (write_at, review_at) =
             ((!unwritten.is_empty()).then_some(cx.now + WRITE_AFTER), cx.now + REVIEW_EVERY);
-        (Self { page, number, unwritten, returned, write_at, review_at, failure: None }, lacking)
+        (Self { page, number, unwritten, returned, write_at, review_at, failure: None, was_damaged }, lacking)
     }
 
     pub(super) fn timeout(&self) -> Duration {
         self.write_at.map_or(self.review_at, |at| at.min(self.review_at))
+    }
+
+    pub(super) fn count_unwritten(&self) -> usize {
+        self.unwritten.len()
     }
 
     pub(super) fn is_behind(&self) -> bool {
@@ -129,7 +138,7 @@ impl History {
 
     /// Whether it is time for a review, or somebody has removed the pages.
     pub(super) fn is_review_due(&self, now: Duration, vault: &dyn AnyVault) -> bool {
-        self.review_at <= now || !self.is_behind() && vault.read(&name(0), 0, 0) == Ok(None)
+        self.review_at <= now || !self.is_behind() && vault.read(&name(COPIES[0], 0), 0, 0) == Ok(None)
     }
 
     /// Plans to write a statement or operation that the store has taken.
@@ -221,21 +230,27 @@ impl Page {
         Self { space: space.into(), items: Items::default() }
     }
 
-    /// Reads a page. One that is missing counts as damaged.
     fn read(vault: &dyn AnyVault, number: u64) -> Result<Self, VaultError> {
-        let page = vault.get(&name(number))?.and_then(|bytes| minicbor::decode(&bytes).ok());
-        page.ok_or(VaultError::Damaged(name(number)))
+        Self::decode(COPIES.map(|copy| vault.get(&name(copy, number))), number)
+    }
+
+    /// Takes the first copy that is intact. One that is missing counts as damaged.
+    fn decode(copies: [Result<Option<Vec<u8>>, VaultError>; 2], number: u64) -> Result<Self, VaultError> {
+        let damaged = VaultError::Damaged(name(COPIES[0], number));
+        let [first, second] =
+            copies.map(|copy| copy?.and_then(|bytes| minicbor::decode(&bytes).ok()).ok_or(damaged));
+        first.or_else(|error| second.map_err(|_| error))
     }
 
     fn write(&self, vault: &mut dyn AnyVault, number: u64) -> Result<(), VaultError> {
-        vault
-            .put_beyond_room(&name(number), &minicbor::to_vec(self).expect("writing to a vector cannot fail"))
+        let bytes = minicbor::to_vec(self).expect("writing to a vector cannot fail");
+        COPIES.into_iter().try_for_each(|copy| vault.put_beyond_room(&name(copy, number), &bytes))
     }
 }
 
-fn name(number: u64) -> [u8; 32] {
+fn name(copy: &[u8; 23], number: u64) -> [u8; 32] {
     let mut name = [NAME_END; 32];
-    name[..23].copy_from_slice(NAME_START);
+    name[..23].copy_from_slice(copy);
     name[23..31].copy_from_slice(&number.to_be_bytes());
     name
 }
@@ -244,9 +259,12 @@ fn name(number: u64) -> [u8; 32] {
 /// from a keeper, and is ignored.
 fn count_pages(vault: &dyn AnyVault) -> u64 {
     const MOST_MISSING: u64 = 1 << 16;
-    let mut before_first = name(0);
-    before_first[31] = 0;
-    let names = vault.names(Some(before_first)).take_while(|name| name.starts_with(NAME_START));
-    let numbers = names.filter_map(|name| Some(u64::from_be_bytes(*name[23..].first_chunk()?)));
-    numbers.fold(0, |count, number| if number < count + MOST_MISSING { number + 1 } else { count })
+    let count = |copy: &[u8; 23]| {
+        let mut before_first = name(copy, 0);
+        before_first[31] = 0;
+        let names = vault.names(Some(before_first)).take_while(|name| name.starts_with(copy));
+        let numbers = names.filter_map(|name| Some(u64::from_be_bytes(*name[23..].first_chunk()?)));
+        numbers.fold(0, |count, number| if number < count + MOST_MISSING { number + 1 } else { count })
+    };
+    count(COPIES[0]).max(count(COPIES[1]))
 }

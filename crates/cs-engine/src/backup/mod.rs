@@ -39,6 +39,7 @@
 //! | `purged_segments` | passes on which segments a purge has removed |
 //! | `handover` | has a keeper copy its shards before it is revoked |
 //! | `checks` | checks what keepers store now, for `cosync safe` |
+//! | `verifying` | reads all that a recovery would, for such a check |
 //! | `lookup` | finds the chunks of versions, and their segments |
 //! | `guesses` | chooses the names under which a chunk is looked for first |
 //! | `downloads` | fetches chunks from keepers |
@@ -76,6 +77,7 @@ mod sweep;
 mod terms;
 mod uploads;
 mod vault;
+mod verifying;
 mod view;
 
 use std::time::Duration;
@@ -108,7 +110,7 @@ pub(crate) use downloads::KEEPERS;
 pub(crate) use history::Items;
 pub(crate) use packing::outdated_problems;
 pub(crate) use terms::KeeperTerms;
-pub(crate) use view::View;
+pub(crate) use view::{OldVersion, View, patience_ms};
 
 /// A member's knowledge of the keepers of a space, and its work with them. After each call that
 /// takes a [`View`], the caller must call [`Keepers::finish`].
@@ -127,6 +129,8 @@ pub(crate) struct Keepers {
     store: ShardStore,
     vault: VaultState,
     reservations: Reservations,
+    /// When a keeper last connected or left, or the space was opened.
+    pub(crate) changed_at: Duration,
 }
 
 /// What the space must do for the work with keepers.
@@ -146,9 +150,14 @@ pub(crate) enum Action {
 }
 
 impl Keepers {
+    pub(crate) fn new(now: Duration) -> Self {
+        Self { changed_at: now, ..Self::default() }
+    }
+
     /// Loads the confirmations and the distrusted keepers of earlier runs.
     pub(crate) fn load(&mut self, cx: &Context, replica: &Replica) {
         self.uploads.confirmed.load(cx, &replica.id);
+        self.uploads.broken = answers::broken_segments(cx, &replica.id);
         self.client.roster.load(&cx.store, &replica.id, replica.members.all_keepers());
     }
 
@@ -214,6 +223,11 @@ impl Keepers {
     /// Makes a renewal due now, so that stored content gets the redundancy of a new policy.
     pub(crate) fn renew_now(&mut self, cx: &mut Context, space: &SpaceId) {
         self.renewal.renew_now(cx, space);
+    }
+
+    /// Returns the Unix time in milliseconds since which keepers lack no old version.
+    pub(crate) fn complete_since(&self, cx: &Context, space: &SpaceId) -> u64 {
+        renewal::complete_since(cx, space)
     }
 
     /// Forgets all confirmations if they rely on a keeper that was revoked.

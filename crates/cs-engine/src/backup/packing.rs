@@ -1,6 +1,6 @@
-//! Compresses chunks before they are sealed for keepers (NODE-69).
+//! Compresses and pads chunks before they are sealed for keepers (NODE-69, NODE-124).
 //!
-//! A compressed chunk is called *packed*. It has the same name as the plain one, so either is stored
+//! Such a chunk is called *packed*. It has the same name as the plain one, so either is stored
 //! only once, and every version finds it for a purge or a renewal.
 
 use cs_crypto::epoch::ChunkKey;
@@ -8,7 +8,7 @@ use cs_crypto::sealed::{SealedChunk, StorageSecret};
 use cs_folder::ChunkId;
 use cs_identity::{NodeId, Rights, SpaceId};
 use cs_proto::api::PathProblem;
-use cs_proto::wire::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, unpack};
+use cs_proto::wire::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, padded, plain_frame, unpack};
 use cs_store::segment::SegmentInfo;
 
 use crate::base::context::Context;
@@ -23,15 +23,18 @@ const HAS_PACKED: &[u8] = b"kept-packed/";
 pub(super) struct Sealer {
     /// `None` while chunks must stay as they are.
     compressor: Option<Compressor>,
+    /// Whether every reader can read packed chunks, so that small ones can be padded.
+    may_pad: bool,
 }
 
 impl Sealer {
     /// Decides whether the next chunks are packed. Every member that may read must have shown that
     /// it can read them, and that it allows compression.
     pub(super) fn review(&mut self, cx: &Context, replica: &Replica, seen: &Seen) {
-        const BOTH: u64 = ABILITY_PACKED_CHUNKS | ABILITY_COMPRESSION;
-        let agrees = |reader| seen.of(&reader).is_some_and(|it| it.can(BOTH));
-        let may_pack = cx.compresses && other_readers(replica).all(agrees);
+        let all_can =
+            |ability| other_readers(replica).all(|reader| seen.of(&reader).is_some_and(|it| it.can(ability)));
+        self.may_pad = all_can(ABILITY_PACKED_CHUNKS);
+        let may_pack = self.may_pad && cx.compresses && all_can(ABILITY_COMPRESSION);
         self.compressor = may_pack.then(|| self.compressor.take().unwrap_or_default());
     }
 
@@ -47,7 +50,10 @@ impl Sealer {
         key: &ChunkKey,
         content: &[u8],
     ) -> (SealedChunk, bool) {
-        match self.compressor.as_mut().and_then(|it| it.pack(content)) {
+        let compressed = self.compressor.as_mut().and_then(|it| it.pack(content));
+        let frame = compressed.or_else(|| self.may_pad.then(|| plain_frame(content))?).map(padded);
+        // A fault of the compressor or of the memory would otherwise show only at a recovery.
+        match frame.filter(|frame| unpack(frame).is_some_and(|it| it == content)) {
             Some(packed) => (secret.seal_packed(key, content, &packed), true),
             None => (secret.seal(key, content), false),
         }

@@ -36,7 +36,8 @@ pub(crate) fn why_unusable(cx: &Context, replica: &Replica, keepers: &[NodeId]) 
 
 /// Returns a notice if the recovery key that admitted this device opens more than the device.
 pub(crate) fn partial_recovery_notice(replica: &Replica) -> Option<String> {
-    let granters = replica.members.granters_of(&replica.members.me);
+    let granters = replica.members.granters_of(&replica.members.me).into_iter();
+    let granters = Vec::from_iter(granters.map(|key| replica.members.paper_of(key)));
     let key = replica.members.valid_recovery_keys().into_iter().find(|key| granters.contains(key))?;
     replica
         .members

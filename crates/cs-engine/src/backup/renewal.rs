@@ -2,7 +2,7 @@
 //!
 //! Keepers cannot read what they store, so they cannot know what is in use. A list of unused
 //! segments would be dangerous: one mistake in it would lose data. So a device names the segments
-//! that are in use. It must have all operations for that, but not the content. It looks for each
+//! that are in use, also by old versions (NODE-123). It must have all operations for that, but not the content. It looks for each
 //! file at the keepers, as if the file were new. It sends the chunks that they need, and renews the
 //! segments that hold the others. `sweep` repacks half-empty segments.
 //!
@@ -28,6 +28,9 @@ const INTERVAL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// The key prefix of the [`capability`] of the keepers at the last renewal. The space's ID follows.
 const CAPABILITY: &[u8] = b"kept-capability/";
+
+/// The key prefix of [`complete_since`]. The space's ID follows.
+const COMPLETE: &[u8] = b"kept-since/";
 
 /// The shortest and the longest time between two checks whether a renewal is due and possible.
 const LEAST_PAUSE: Duration = Duration::from_secs(3);
@@ -107,6 +110,15 @@ fn capability(view: &View<'_>, client: &Client) -> u64 {
     let wanted = policies.map(|it| Some((it.data, it.parity))).chain([None]);
     let survival: u64 = wanted.map(|wanted| u64::from(possible_survival(view, client, wanted))).sum();
     survival + u64::from(can_discard(view, client))
+}
+
+/// Returns the Unix time in milliseconds since which keepers lacked no old version at the last renewal.
+pub(super) fn complete_since(cx: &Context, space: &SpaceId) -> u64 {
+    cx.store.count(&[COMPLETE, space.as_bytes()].concat())
+}
+
+pub(super) fn note_complete_since(cx: &mut Context, space: &SpaceId, unix_ms: u64) {
+    cx.store.put_local(&[COMPLETE, space.as_bytes()].concat(), &unix_ms.to_le_bytes());
 }
 
 /// Sends the list of the segments in use to the keepers.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use cs_folder::{Content, RelPath};
 use cs_identity::OpId;
 
-use crate::backup::batch::{Batch, PAGE, PAGE_BYTES};
+use crate::backup::batch::{self, Batch, PAGE, PAGE_BYTES};
 use crate::backup::confirmed::Confirmed;
 use crate::backup::{View, reservations};
 use crate::base::context::{Context, at_the_latest};
@@ -50,8 +50,8 @@ pub(super) struct Search {
 enum Stage {
     #[default]
     Over,
-    /// The search continues after this version. `None` means that it begins with the first path.
-    After(Option<(RelPath, OpId)>),
+    /// The search continues after this version, which may be an old one. `None` means that it begins with the first path.
+    After(Option<(RelPath, (bool, OpId))>),
     /// The search has reached the last path, and waits until everything is sent and confirmed.
     Ending,
 }
@@ -115,7 +115,7 @@ impl Search {
     }
 
     /// Returns a batch of the next files. It is empty after the last one. A sweep `needs_all`
-    /// versions that are in use: also the losers of conflicts, and those on their way here.
+    /// versions that are kept: also the old ones, and those on their way here.
     pub(super) fn next_batch(
         &mut self,
         cx: &Context,
@@ -128,21 +128,24 @@ impl Search {
         let (last_path, last_id) = last.unzip();
         let begun = last_path.iter().filter_map(|path| Some((path.clone(), view.tree.node(path)?.clone())));
         'paths: for (path, node) in begun.chain(view.tree.after(last_path.as_ref())) {
-            let mut heads: Vec<&Head> = node.winner().into_iter().collect();
-            heads.extend(node.losers().filter(|_| needs_all));
-            heads.retain(|head| is_open(confirmed, head) && !self.newcomers.taken.contains(&head.id));
-            heads.retain(|head| last_path.as_ref() != Some(&path) || Some(head.id) > last_id);
-            heads.sort_by_key(|head| head.id);
-            for head in heads {
-                if (needs_all || self.is_due(cx, view, &node, head))
-                    && !batch.add(cx, view.replica, (&path, &node), head)
+            let old = if needs_all { (view.old_versions)(cx, &path) } else { Vec::new() };
+            let mut versions = batch::versions(&node, old);
+            versions.retain(|(head, age)| {
+                age.is_some() || is_open(confirmed, head) && !self.newcomers.taken.contains(&head.id)
+            });
+            versions.retain(|(head, age)| {
+                last_path.as_ref() != Some(&path) || Some((age.is_some(), head.id)) > last_id
+            });
+            for version in &versions {
+                if (needs_all || self.is_due(cx, view, &node, &version.0))
+                    && !batch.add(cx, view.replica, (&path, &node), version)
                 {
                     break 'paths;
                 }
             }
         }
         if let Some(file) = batch.files.last() {
-            self.stage = Stage::After(Some((file.path.clone(), file.version)));
+            self.stage = Stage::After(Some((file.path.clone(), (file.age.is_some(), file.version))));
         }
         batch
     }

@@ -37,9 +37,9 @@ const GRACE: Duration = Duration::from_secs(10);
 /// Two segments are sent at once if the last one took fewer than this many round trips.
 const ROUND_TRIPS: u32 = 30;
 
-/// The most bytes that a chunk takes at a keeper besides its content: its tag, and its entry in the
-/// info.
-pub(super) const CHUNK_OVERHEAD: u64 = 100;
+/// The most bytes that a chunk takes at a keeper besides its content: its tag and salt, its frame, and
+/// its entry in the info.
+pub(super) const CHUNK_OVERHEAD: u64 = 140;
 
 /// How many data and parity shards a policy asks for. `None` without such a policy.
 pub(super) type Wanted = Option<(u16, u16)>;

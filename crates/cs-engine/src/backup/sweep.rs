@@ -11,15 +11,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crypto::sealed::CHUNK_OVERHEAD;
-use cs_folder::ChunkRef;
+use cs_folder::{ChunkId, ChunkRef, RelPath};
 use cs_identity::NodeId;
 use cs_keeper::{Query, SEGMENTS_OF_CHUNK, Segment, info_of};
 use cs_store::segment::MAX_SEGMENT;
 
-use crate::backup::View;
 use crate::backup::client::{Client, Question, Task};
 use crate::backup::packing::has_packed;
 use crate::backup::uploads::Uploads;
+use crate::backup::{View, renewal};
 use crate::base::context::Context;
 use crate::base::troubles::Improved;
 
@@ -41,6 +41,10 @@ pub(super) struct Sweep {
     step: Step,
     /// How many times the search was repeated.
     repeats: usize,
+    /// A file, and those of its chunks that keepers have and keep. Its versions share most of them.
+    found: Option<(RelPath, BTreeSet<ChunkId>)>,
+    /// When the last old version that keepers lack was replaced, in Unix milliseconds.
+    pub(super) lost_until: u64,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -61,6 +65,15 @@ impl Sweep {
             *bytes += u64::from(chunk.len) + CHUNK_OVERHEAD as u64;
             *chunks += 1;
         }
+    }
+
+    pub(super) fn note_found(&mut self, path: &RelPath, chunk: ChunkId) {
+        self.found.take_if(|(of, _)| of != path);
+        self.found.get_or_insert_with(|| (path.clone(), BTreeSet::new())).1.insert(chunk);
+    }
+
+    pub(super) fn was_found(&self, chunk: &ChunkId) -> bool {
+        self.found.as_ref().is_some_and(|(_, chunks)| chunks.contains(chunk))
     }
 
     pub(super) fn note_holder(&mut self, segment: Segment, keeper: NodeId) {
@@ -107,7 +120,7 @@ impl Uploads {
             Step::Weighing { emptied }
                 if emptied < sweep.emptied.len() && sweep.repeats < SEGMENTS_OF_CHUNK =>
             {
-                sweep.in_use.clear();
+                (sweep.in_use, sweep.found) = Default::default();
                 (sweep.step, sweep.repeats) = (Step::Finding, sweep.repeats + 1);
                 self.sweep = Some(sweep);
                 self.look_for_all(cx.now, client);
@@ -120,6 +133,7 @@ impl Uploads {
                     weights().map(|it| it.0).sum(),
                     weights().map(|it| it.1).sum(),
                 );
+                renewal::note_complete_since(cx, &view.id, sweep.lost_until);
                 client.tasks.push_back(Task::Renew(sweep.in_use.into_keys().collect()));
             }
         }

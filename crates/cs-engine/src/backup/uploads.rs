@@ -19,7 +19,7 @@ use cs_keeper::{Query, Segment};
 use cs_proto::wire::{FoundChunk, split_ids};
 
 use crate::backup::answers::{Looked, Margin, is_sound, note_sound};
-use crate::backup::batch::{Batch, File, Kind};
+use crate::backup::batch::{self, Batch, Kind, Version};
 use crate::backup::client::{Client, Question, Task};
 use crate::backup::confirmed::Confirmed;
 use crate::backup::duplicates::Duplicates;
@@ -52,6 +52,8 @@ pub(super) struct Uploads {
     parked: Option<Batch>,
     /// Segments of which a sample could not be read back.
     pub(super) unsound: BTreeSet<Segment>,
+    /// Segments whose maker has stored a chunk that does not open. They stay so.
+    pub(super) broken: BTreeSet<Segment>,
     /// Set while this device searches the keepers for all files, to find the segments in use.
     pub(super) sweep: Option<Sweep>,
     /// When all records are doubted, since a keeper has removed segments.
@@ -82,7 +84,11 @@ impl Uploads {
 
     /// Whether this device may rely on a segment.
     fn counts(&self, segment: &Segment) -> bool {
-        !self.unsound.contains(segment) && self.sweep.as_ref().is_none_or(|it| !it.emptied.contains(segment))
+        self.is_readable(segment) && self.sweep.as_ref().is_none_or(|it| !it.emptied.contains(segment))
+    }
+
+    fn is_readable(&self, segment: &Segment) -> bool {
+        !self.unsound.contains(segment) && !self.broken.contains(segment)
     }
 
     /// Returns the segment to rely on for a chunk, and how many of its shards may be lost.
@@ -245,7 +251,9 @@ impl Uploads {
     fn look_for_page(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
         let keepers = client.roster.trusted(view.links);
         let Some(batch) = &mut self.batch else { return };
-        let names = batch.next_page(view.replica, &client.guesses);
+        let names = batch.next_page(view.replica, &client.guesses, |chunk| {
+            self.sweep.as_ref().is_some_and(|it| it.was_found(chunk))
+        });
         (batch.unanswered, batch.until) = (keepers.len(), cx.now + PATIENCE);
         for keeper in keepers {
             client.ask(cx, view, keeper, Query::Find(&names), Question::ToStore);
@@ -343,18 +351,27 @@ impl Uploads {
         let mut needed = Vec::new();
         for looked in std::mem::take(&mut batch.page).into_values() {
             let is_strong = |it: &Segment| looked.segments[it].survives.is_none_or(|losses| losses >= least);
-            let is_kept = looked.readable(|segment| self.counts(segment) && is_strong(segment)).is_some();
+            // What is about to expire is not worth repacking.
+            let is_in_use = batch.files_of(&looked).any(|file| file.age.is_none_or(|age| age.is_in_use));
+            let counts = |it: &Segment| if is_in_use { self.counts(it) } else { self.is_readable(it) };
+            let is_kept = looked.readable(|segment| counts(segment) && is_strong(segment)).is_some();
             if !is_kept && batch.look_further(&looked) {
                 continue;
             }
-            let (margin, segment) = self.choose(&looked).unzip();
+            let (margin, segment) = looked.readable(counts).unzip();
             looked.files.iter().for_each(|at| batch.files[*at].margin = batch.files[*at].margin.min(margin));
-            self.sweep.iter_mut().for_each(|sweep| sweep.note(&looked.chunk, segment));
+            if let Some(sweep) = self.sweep.as_mut().filter(|_| is_in_use) {
+                sweep.note(&looked.chunk, segment);
+                if is_kept && let [file] = &batch.files[..] {
+                    sweep.note_found(&file.path, looked.chunk.id);
+                }
+            }
             // A repacked chunk is in two segments on purpose.
-            if self
-                .sweep
-                .as_ref()
-                .is_none_or(|sweep| !looked.segments.keys().any(|it| sweep.emptied.contains(it)))
+            if is_in_use
+                && self
+                    .sweep
+                    .as_ref()
+                    .is_none_or(|sweep| !looked.segments.keys().any(|it| sweep.emptied.contains(it)))
             {
                 self.duplicates.note(cx, view, &looked);
             }
@@ -365,7 +382,8 @@ impl Uploads {
             if batch.kind == Kind::Check && margin.is_none() && is_here {
                 self.rest(cx.now + PATIENCE);
             }
-            if is_here || may_read_back && looked.readable(|it| !self.unsound.contains(it)).is_some() {
+            let may_be_here = is_here || batch.files_of(&looked).any(|file| file.may_be_here);
+            if may_be_here || may_read_back && looked.readable(|it| self.is_readable(it)).is_some() {
                 needed.push(looked);
             } else {
                 self.leave_as_it_is(&looked);
@@ -466,6 +484,9 @@ impl Uploads {
         data: Option<Vec<u8>>,
     ) {
         let Some(batch) = &mut self.batch else { return };
+        if let Some(version) = batch.unsure.remove(&id).filter(|_| data.is_none()) {
+            return client.tasks.push_back(Task::ReadBack(vec![(version, id)]));
+        }
         if !batch.reading.remove(&id) {
             return;
         }
@@ -485,7 +506,11 @@ impl Uploads {
         if !batch.add_listed() {
             match batch.files.first_mut().filter(|file| !file.is_here) {
                 // All keepers together lack the list, so they cannot restore this file.
-                Some(file) if view.has_all_keepers(&client.roster) => file.margin = None,
+                Some(file)
+                    if view.has_all_keepers(&client.roster) || file.age.is_some_and(|age| !age.is_in_use) =>
+                {
+                    file.margin = None
+                }
                 Some(_) => {
                     self.batch = None;
                     self.sweep = None;
@@ -499,14 +524,22 @@ impl Uploads {
 
     fn end_batch(&mut self, cx: &mut Context, view: &View<'_>) {
         let Some(batch) = self.batch.take() else { return };
-        for File { path, version, is_here, margin, holders, may_send, has_sent, is_shared, .. } in batch.files
-        {
-            self.confirmed.note_answer(cx, &view.id, &version, margin, holders);
-            if margin.is_none() && !is_here {
+        for file in batch.files {
+            let is_sent = file.may_send && file.has_sent && !file.is_shared;
+            match (file.age, &mut self.sweep) {
+                (None, _) => {
+                    self.confirmed.note_answer(cx, &view.id, &file.version, file.margin, file.holders)
+                }
+                (Some(age), Some(sweep)) if file.margin.is_none() && !is_sent => {
+                    sweep.lost_until = sweep.lost_until.max(age.replaced_ms.unwrap_or(0));
+                }
+                _ => {}
+            }
+            if file.margin.is_none() && !file.is_here && !file.may_be_here {
                 self.search.note_absent_missing(cx.now);
             }
-            if may_send && has_sent && !is_shared {
-                self.sender.end_file(batch.wanted, path, version);
+            if is_sent {
+                self.sender.end_file(batch.wanted, file.path, file.version);
             }
         }
         if batch.kind == Kind::Newcomers {
@@ -515,15 +548,25 @@ impl Uploads {
     }
 }
 
-/// Makes a batch of the first versions in a queue. Versions that were replaced are left out.
+/// Makes a batch of the first versions in a queue. Replaced ones are left out, unless they are kept.
 fn batch_of(cx: &Context, view: &View<'_>, kind: Kind, queue: &mut VecDeque<(RelPath, OpId)>) -> Batch {
-    let mut batch = Batch { kind, ..Batch::default() };
-    while let Some((path, version)) = queue.front() {
-        if let Some(node) = view.tree.node(path)
-            && let Some(head) = node.heads().iter().find(|head| head.id == *version)
-            && !batch.add(cx, view.replica, (path, node), head)
-        {
-            break;
+    let (mut batch, mut known) = (Batch { kind, ..Batch::default() }, None);
+    while let Some((path, id)) = queue.front() {
+        if let Some(node) = view.tree.node(path) {
+            let newest = node.heads().iter().find(|head| head.id == *id).map(|head| (head.clone(), None));
+            let version = newest.or_else(|| {
+                known.take_if(|(of, _): &mut (RelPath, Vec<Version>)| of != path);
+                let all = || (path.clone(), batch::versions(node, (view.old_versions)(cx, path)));
+                known
+                    .get_or_insert_with(all)
+                    .1
+                    .iter()
+                    .find(|(head, _)| head.id == *id && kind == Kind::Check)
+                    .cloned()
+            });
+            if version.is_some_and(|version| !batch.add(cx, view.replica, (path, node), &version)) {
+                break;
+            }
         }
         queue.pop_front();
     }
@@ -532,9 +575,18 @@ fn batch_of(cx: &Context, view: &View<'_>, kind: Kind, queue: &mut VecDeque<(Rel
 
 /// Reads chunks for a batch: from the folder if it has them, and else from the keepers.
 fn read(cx: &Context, client: &mut Client, batch: &mut Batch, chunks: Vec<Looked>) {
-    let (here, absent): (Vec<_>, Vec<_>) = chunks.iter().partition(|looked| batch.is_here(looked));
-    let absent: Vec<_> = absent.into_iter().filter_map(|looked| batch.with_version(looked)).collect();
-    let here: BTreeSet<ChunkId> = here.into_iter().map(|looked| looked.chunk.id).collect();
+    let (mut here, mut absent) = (BTreeSet::new(), Vec::new());
+    for looked in &chunks {
+        let Some((version, id)) = batch.with_version(looked) else { continue };
+        if batch.is_here(looked) {
+            here.insert(id);
+        } else if batch.files_of(looked).any(|file| file.may_be_here) {
+            here.insert(id);
+            batch.unsure.insert(id, version);
+        } else {
+            absent.push((version, id));
+        }
+    }
     client.actions.extend(here.into_iter().map(Action::ReadChunk));
     client.tasks.extend((!absent.is_empty()).then_some(Task::ReadBack(absent)));
     batch.reading.extend(chunks.iter().map(|looked| looked.chunk.id));

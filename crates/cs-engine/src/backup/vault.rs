@@ -1,9 +1,8 @@
 //! Opens the vault of a keeper, copies the history into it, and stops while its disk is missing.
 //!
-//! The default vault is in the state directory, next to the history. Only a directory that the user
-//! has chosen needs a copy of the history, and may be on a disk that is not mounted. Only
-//! `cosync keep` creates such a directory. Otherwise the keeper would fill the disk below the mount
-//! point.
+//! The default vault is in the state directory. A directory that the user has chosen may be on a disk
+//! that is not mounted. Only `cosync keep` creates such a directory. Otherwise the keeper would fill the
+//! disk below the mount point.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -63,7 +62,7 @@ impl Keepers {
                 self.vault.stop = None;
                 self.client.run(cx, view, |cx, _| self.store.open(cx, vault, &terms.place));
                 self.store.hold(cx.now, terms.hold());
-                dir.inspect(|_| self.review_history(cx, view));
+                self.review_history(cx, view);
             }
             Err(stop) => self.stop(cx, view, stop),
         }
@@ -110,11 +109,15 @@ impl Keepers {
         }
     }
 
-    fn review_history(&mut self, cx: &Context, view: &View<'_>) {
-        let Some(vault) = self.store.vault() else { return };
+    /// Reads the history in the vault, and mends it. Returns whether it was damaged.
+    pub(super) fn review_history(&mut self, cx: &Context, view: &View<'_>) -> bool {
+        let Some(vault) = self.store.vault() else { return true };
+        let known = self.vault.history.as_ref().map_or(usize::MAX, History::count_unwritten);
         let (history, lacking) = History::review(cx, view.replica, vault);
+        let was_damaged = history.was_damaged || history.count_unwritten() > known;
         self.vault.history = Some(history);
         self.client.actions.extend([Action::TakeHistory(lacking), Action::Summarize]);
+        was_damaged
     }
 
     /// Notes a statement or operation that the store has taken.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cs_folder::RelPath;
 use cs_identity::{NodeId, Rights, SpaceId};
 use cs_keeper::Roster;
 use cs_proto::wire::{ABILITY_KEEPING, Frame, Keeping, Message, Storing};
@@ -10,14 +11,16 @@ use cs_transport::wire::Lane;
 
 use crate::backup::reservations;
 use crate::base::context::Context;
-use crate::files::tree::Tree;
+use crate::files::tree::{Head, Tree};
 use crate::replica::Replica;
 use crate::replica::replication::seen::Seen;
 use crate::replica::replication::{Links, Summary};
 
-/// A keeper counts as lost after twice its usual absence, but within these limits.
-const LEAST_PATIENCE_MS: u64 = 60 * 60 * 1000;
-const MOST_PATIENCE_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+/// Returns after how many milliseconds an absent keeper counts as lost.
+pub(crate) fn patience_ms(usual_absence_ms: u64) -> u64 {
+    const HOUR_MS: u64 = 60 * 60 * 1000;
+    usual_absence_ms.saturating_mul(2).clamp(HOUR_MS, 7 * 24 * HOUR_MS)
+}
 
 pub(crate) struct View<'a> {
     pub(crate) id: SpaceId,
@@ -28,10 +31,21 @@ pub(crate) struct View<'a> {
     /// The devices that this one does not dial, since the space is large.
     pub(crate) distant: &'a BTreeSet<NodeId>,
     pub(crate) summary: Summary,
+    /// Returns the earlier versions of a file that the retention keeps.
+    pub(crate) old_versions: &'a dyn Fn(&Context, &RelPath) -> Vec<OldVersion>,
     /// Whether the folder is ready, and the space is not paused.
     pub(crate) may_upload: bool,
     /// Whether this device waits for confirmations before it leaves the space.
     pub(crate) is_leaving: bool,
+}
+
+/// A version that is kept, although it is not among the newest of its file.
+pub(crate) struct OldVersion {
+    pub(crate) head: Head,
+    /// When it was replaced, in Unix milliseconds. `None` if it waits for a decision or for its time.
+    pub(crate) replaced_ms: Option<u64>,
+    /// Whether it must stay for longer than keepers keep what is unused.
+    pub(crate) is_in_use: bool,
 }
 
 impl View<'_> {
@@ -83,9 +97,7 @@ impl cs_keeper::Members for View<'_> {
         let is_away = |id: &NodeId| *id != members.me && !self.links.contains_key(id);
         let is_expected = |id: &NodeId| {
             self.seen.of(id).is_some_and(|seen| {
-                let usual = seen.usual_absence_ms();
-                let patience = usual.saturating_mul(2).clamp(LEAST_PATIENCE_MS, MOST_PATIENCE_MS);
-                unix_ms.saturating_sub(seen.unix_ms) < patience
+                unix_ms.saturating_sub(seen.unix_ms) < patience_ms(seen.usual_absence_ms())
             })
         };
         members.all_keepers().into_iter().filter(is_away).filter(is_expected).collect()

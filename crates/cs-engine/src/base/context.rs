@@ -95,6 +95,8 @@ pub(crate) struct Context {
     agreed_ms: u64,
     /// Whether this device's clock is ahead of those of all connected members.
     pub(crate) is_ahead: bool,
+    /// Whether this node only reads backups, with a recovery key as its own key.
+    pub(crate) is_reader: bool,
     /// Whether this device has signed a statement since the stamp was renewed (NODE-43).
     pub(crate) is_stamp_due: bool,
     pub(crate) journal: Journal,
@@ -135,6 +137,7 @@ impl Context {
             latest_of_others: 0,
             agreed_ms,
             is_ahead: false,
+            is_reader: false,
             is_stamp_due: false,
             journal,
             errors: 0,
@@ -191,7 +194,7 @@ impl Context {
     /// A time up to a day after the last agreement with a member's clock is accepted too. Otherwise
     /// devices whose clocks were all set back would ignore all their operations.
     pub(crate) fn is_future(&self, clock: u64) -> bool {
-        self.is_beyond(clock) && clock >> 16 > self.agreed_ms + MAX_AHEAD_MS
+        !self.is_reader && self.is_beyond(clock) && clock >> 16 > self.agreed_ms + MAX_AHEAD_MS
     }
 
     /// Whether a hybrid time is more than a day ahead of this device's clock.

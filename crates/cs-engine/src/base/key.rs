@@ -76,6 +76,13 @@ impl Key {
         cs_crypto::dh::shared_secret(&self.0.to_x25519(), &peer.to_x25519()).ok()
     }
 
+    /// Derives the key that replaces this recovery key in a space if its log forks (NODE-22).
+    pub(crate) fn reserve(&self, space: SpaceId) -> Self {
+        let mut seed = blake3::Hasher::new_derive_key("cosync 2026 reserve of a recovery key");
+        seed.update(&*self.0.to_bytes()).update(space.as_bytes());
+        Self(SecretKey::from_bytes(seed.finalize().into()))
+    }
+
     /// Derives one of this manager's issuers in a space (NODE-28).
     pub(crate) fn issuer(&self, space: SpaceId, number: u8) -> Self {
         let mut seed = blake3::Hasher::new_derive_key("cosync 2026 issuer of spare keys");

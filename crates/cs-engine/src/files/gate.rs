@@ -9,6 +9,8 @@
 //! | `WriteChunks` | the content of a permitted change | nothing: the folder checks each hash |
 //! | all others | only the folder's own records | nothing |
 
+use std::time::Duration;
+
 use cs_folder::{Access, ChunkId, ChunkRef, Command, Content, RelPath, Terms};
 use cs_identity::{NodeId, OpId};
 
@@ -115,6 +117,10 @@ impl Instruction {
 
     pub(super) fn retain(contents: Option<Vec<Content>>) -> Self {
         Self(Command::Retain { contents })
+    }
+
+    pub(super) fn keep_for(age_max: Duration) -> Self {
+        Self(Command::KeepFor { age_max })
     }
 
     pub(super) fn waive_warning() -> Self {

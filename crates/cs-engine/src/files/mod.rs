@@ -27,6 +27,7 @@ pub(crate) mod fetch;
 pub(crate) mod gate;
 pub(crate) mod groups;
 pub(crate) mod ignoring;
+pub(crate) mod left_behind;
 pub(crate) mod merging;
 mod old_versions;
 pub(crate) mod orphans;

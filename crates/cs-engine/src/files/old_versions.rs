@@ -23,6 +23,9 @@ use crate::files::versions::file_versions;
 use crate::files::{Files, View, orphans};
 use crate::replica::{Body, Replica};
 
+/// The key prefix of [`Files::complete_since`]. The space's ID follows.
+const EXPIRED: &[u8] = b"old-versions/expired/";
+
 /// The shortest time between two reviews. Each goes through all retained versions.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -77,6 +80,27 @@ impl Files {
         self.with_proof(cx, view, |old, proof| old.review(now, proof));
     }
 
+    /// Tells the folder for how long released versions stay, unless it knows that.
+    pub(crate) fn keep_for(&mut self, cx: &mut Context, age_max: impl FnOnce() -> Duration) {
+        if self.old_versions.age_max.is_none() && self.is_open() {
+            let age_max = *self.old_versions.age_max.insert(age_max());
+            self.send(cx, Instruction::keep_for(age_max));
+        }
+    }
+
+    /// Notes that the folder has removed old versions.
+    pub(crate) fn on_expired(&mut self, cx: &mut Context, until_unix_ms: u64, is_tight: bool) {
+        self.old_versions.is_tight = is_tight;
+        if until_unix_ms > self.complete_since(cx) {
+            cx.store.put_local(&[EXPIRED, self.space.as_bytes()].concat(), &until_unix_ms.to_le_bytes());
+        }
+    }
+
+    /// Returns the Unix time in milliseconds since which the folder has lost no old version.
+    pub(crate) fn complete_since(&self, cx: &Context) -> u64 {
+        cx.store.count(&[EXPIRED, self.space.as_bytes()].concat())
+    }
+
     /// Gives up the versions before all mass overwrites, so that new content can have their room.
     pub(crate) fn accept_overwrites(&mut self, cx: &mut Context) {
         if self.overwrites.spared().next().is_some() {
@@ -104,8 +128,10 @@ impl Files {
         let hold =
             |kept: &KeptVersion| match self.overwrites.spares(kept, || replica.latest(cx, &kept.versions)) {
                 true => Some(Pin::UntilDoubt),
-                false => (self.overwrites.suspects(kept) || awaits_new_name(cx, tree, replica, kept))
-                    .then_some(Pin::UntilReview),
+                false => (self.overwrites.suspects(kept)
+                    || tree.left_behind.has_any(&kept.path, &kept.versions)
+                    || awaits_new_name(cx, tree, replica, kept))
+                .then_some(Pin::UntilReview),
             };
         let proof = Proof { tree, paths: &self.paths, resolve: &resolver(replica), hold: &hold };
         decide(&mut self.old_versions, &proof).into_iter().for_each(|it| self.send(cx, it));
@@ -220,6 +246,10 @@ pub(crate) struct OldVersions {
     /// Whether the verdicts have changed on which the releases were based.
     is_in_doubt: bool,
     reviewed_at: Option<Duration>,
+    /// For how long the folder was told to keep released versions. `None` if it must be told again.
+    pub(crate) age_max: Option<Duration>,
+    /// Whether they take nearly all the room that they may.
+    pub(crate) is_tight: bool,
 }
 
 impl OldVersions {
@@ -327,6 +357,7 @@ impl OldVersions {
 
     /// Notes that the folder was opened. It reports all old versions again.
     pub(super) fn reset(&mut self) {
+        self.age_max = None;
         self.retained.clear();
         self.sides.values_mut().for_each(|side| side.kept.clear());
     }

@@ -29,7 +29,7 @@ pub(crate) fn newest(
     limit: usize,
 ) -> Vec<api::LogEntry> {
     let is_wanted = |path: &RelPath| only.is_none_or(|only| only.holds(path));
-    let signed = signed_lines(cx, replica, only, limit).into_iter();
+    let signed = signed_lines(cx, replica, tree, only, limit).into_iter();
     let drafts = replica.drafts.iter().filter(|(_, draft)| is_wanted(draft.path()));
     let drafts = drafts.map(|(id, draft)| (draft.clock, draft_entry(replica, id, draft), None));
     let orphans = tree.orphans.paths().filter(|path| is_wanted(path));
@@ -45,9 +45,16 @@ pub(crate) fn newest(
 
 /// Returns the lines of the newest operations. Reads all operations only if the recent ones are
 /// too few.
-fn signed_lines(cx: &Context, replica: &Replica, only: Option<&RelPath>, limit: usize) -> Vec<Line> {
+fn signed_lines(
+    cx: &Context,
+    replica: &Replica,
+    tree: &Tree,
+    only: Option<&RelPath>,
+    limit: usize,
+) -> Vec<Line> {
     let line = |operation: Signed<Operation>| {
-        operation_entry(replica, &operation, None).map(|(entry, span)| (operation.clock, entry, span))
+        operation_entry(replica, &operation, None)
+            .map(|(entry, span)| (tree.noticed(&operation.id(), operation.clock), entry, span))
     };
     if only.is_none() {
         let recent = replica.recent.newest_first().filter_map(|id| cx.store.operation(id));

@@ -7,7 +7,8 @@
 //! | `copies` | decides which copies of a file count, for all commands that rely on one |
 //! | `selective_sync`, `absent` | free content that others have, and list what the folder lacks |
 //! | `purging` | removes a path with its history from all devices and keepers |
-//! | `pruning` | removes old versions after their retention time |
+//! | `retention` | decides which old versions are kept |
+//! | `pruning` | removes the entries of old versions after their retention time |
 
 pub(crate) mod absent;
 pub(crate) mod copies;
@@ -15,6 +16,7 @@ pub(crate) mod entries;
 pub(crate) mod pruning;
 pub(crate) mod purging;
 pub(crate) mod restore;
+pub(crate) mod retention;
 pub(crate) mod rewind;
 pub(crate) mod selective_sync;
 pub(crate) mod whole;

@@ -117,7 +117,7 @@ impl Past<'_> {
         let Self { replica, tree, .. } = self;
         let is_in = self.counting(cx, path, until);
         let lead = |heads: &[Head]| self.groups.leading(path, heads).or_else(|| winner(heads)).cloned();
-        if self.heads(path).iter().all(|head| is_in(&head.author, head.clock)) {
+        if self.heads(path).iter().all(|head| is_in(&head.author, tree.noticed(&head.id, head.clock))) {
             return Ok(lead(self.heads(path)));
         }
         let mut signed = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(path)));
@@ -128,12 +128,12 @@ impl Past<'_> {
         // A version in a forked log was in the folders before its endorsement.
         let counts = |id: &OpId| verdicts.get(id) == Some(&Verdict::Valid) || tree.forked().contains(id);
         signed.retain(|it| {
-            is_in(&replica.members.device_of(&it.author), it.clock)
+            is_in(&replica.members.device_of(&it.author), tree.noticed(&it.id(), it.clock))
                 && counts(&it.id())
                 && !replica.is_log_end(&it.id())
         });
         let mut drafts = replica.drafts.of(path);
-        drafts.retain(|(_, draft)| draft.clock <= until);
+        drafts.retain(|(id, draft)| tree.noticed(id, draft.clock) <= until);
         let deps = signed.iter().map(|it| &it.deps).chain(drafts.iter().map(|(_, draft)| &draft.deps));
         let replaced: BTreeSet<OpId> =
             deps.flat_map(|deps| [deps.clone(), tree.behind(deps)]).flatten().collect();

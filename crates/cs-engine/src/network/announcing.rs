@@ -19,7 +19,7 @@ impl Discovery {
     pub(crate) fn announce(&mut self, cx: &mut Context) -> bool {
         let (seq, expires_unix_ms) = (cx.unix_ms(), self.expiry(cx));
         let addrs: Vec<SocketAddr> = self.addrs.iter().take(cs_dht::wire::MAX_ADDRS).copied().collect();
-        if addrs.is_empty() {
+        if addrs.is_empty() || cx.is_reader {
             return true;
         }
         let record = PeerRecord {

@@ -2,13 +2,14 @@
 //!
 //! No output may leave the node before the changes that it depends on are on disk. So almost all
 //! outputs wait, and the commit is tried again every second. Only these do not wait: answers to
-//! read-only requests, refusals, log events, and the end of a session or of the node. The waiting
+//! read-only requests, refusals, log events, the end of a session or of the node, and messages to the
+//! reader of a backup, which relies on nothing that this node stores. The waiting
 //! outputs are bounded by [`WAITING_MAX`].
 
 use cs_proto::api::{Call, DhtAsk, Follow, Problem, ProblemCode, Request, Succeed, WithText};
 
 use crate::base::event::Event;
-use crate::base::ports::{Effect, Output};
+use crate::base::ports::{Effect, Output, SessionId};
 use crate::base::troubles::{Of, Trouble};
 use crate::node::{COMMIT_RETRY, Node};
 
@@ -27,6 +28,7 @@ pub(crate) fn is_question(call: &Call) -> bool {
         return matches!(
             call,
             Call::Access(_)
+                | Call::Backups(_)
                 | Call::Builds { .. }
                 | Call::Follow(Follow { code: None, .. })
                 | Call::Succeed(Succeed { confirmed: false, .. })
@@ -93,6 +95,12 @@ impl Node {
         self.is_disk_full && self.cx.outbox.len() > WAITING_MAX
     }
 
+    /// Returns the sessions of peers whose key is a recovery key.
+    pub(crate) fn readers(&self) -> Vec<SessionId> {
+        let keys = self.spaces.values().flat_map(|space| space.replica.members.marked_keys());
+        keys.filter_map(|(_, key)| Some(self.peers.get(&key)?.session)).collect()
+    }
+
     /// Handles a failed commit: sets the time of the next attempt, and reports the full disk once.
     pub(crate) fn wait_for_disk(&mut self) {
         self.commit_retry_at.get_or_insert(self.cx.now + COMMIT_RETRY);
@@ -106,17 +114,18 @@ impl Node {
     /// request, a refusal, or the end of a session or of the node. A command that changed something
     /// is answered with an error, since its change is not saved.
     pub(crate) fn poll_without_disk(&mut self) -> Option<Effect> {
+        let readers = self.readers();
         let leaves = |effect: &Effect| match effect {
+            Effect::Output(Output::Send { session, .. }) | Effect::SendCompressible { session, .. } => {
+                readers.contains(session)
+            }
             Effect::Output(output) => {
                 matches!(
                     output,
                     Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop
                 )
             }
-            Effect::Internet(_)
-            | Effect::Folder { .. }
-            | Effect::Work(_)
-            | Effect::SendCompressible { .. } => false,
+            Effect::Internet(_) | Effect::Folder { .. } | Effect::Work(_) => false,
             Effect::Response { .. } => true,
         };
         Some(match self.cx.outbox.pop_where(leaves)? {

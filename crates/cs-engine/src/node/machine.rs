@@ -231,6 +231,13 @@ impl<D: Disk> NodeCore<D> {
         self.node.cx.read_vault = Some(Box::new(move |dir| Ok(Box::new(read(dir)?))));
     }
 
+    /// Makes this node a reader of backups. Its own key must be the secret of a recovery key, and its store
+    /// empty. Listing the spaces of that key then opens them, without a folder. The node signs and joins
+    /// nothing, changes nothing on other nodes, and ignores its clock.
+    pub fn only_read(&mut self) {
+        self.node.cx.is_reader = true;
+    }
+
     /// Sets how the index of the store was opened, so that `doctor` reports a rebuilt one.
     pub fn set_index_state(&mut self, state: IndexState) {
         if state == IndexState::Rebuilt {

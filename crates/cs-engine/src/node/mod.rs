@@ -36,6 +36,7 @@ pub(crate) mod overview;
 mod pausing;
 mod peers;
 mod people;
+mod reading;
 mod restored;
 mod serving;
 mod sparing;
@@ -423,7 +424,9 @@ impl Node {
         if std::mem::take(&mut self.is_disk_full) {
             self.cx.healed(Trouble::Disk, Of::Me);
         }
-        let output = self.cx.outbox.pop().inspect(|effect| self.traffic.note_effect(effect));
+        let (is_reader, mut all) = (self.cx.is_reader, std::iter::from_fn(|| self.cx.outbox.pop()));
+        let output = if is_reader { all.find_map(reading::only_reading) } else { all.next() };
+        output.iter().for_each(|effect| self.traffic.note_effect(effect));
         if let Some(Effect::Output(Output::Answer { id, .. }) | Effect::Response { id, .. }) = &output {
             self.questions.remove(id);
         }
@@ -481,7 +484,7 @@ impl Node {
         }
         self.stop_if_broken();
         self.run_deferred();
-        if self.hosting.tend(&mut self.cx, &mut self.spaces) {
+        if !self.cx.is_reader && self.hosting.tend(&mut self.cx, &mut self.spaces) {
             self.spaces_changed();
         }
         for space in self.spaces.values_mut() {
@@ -503,7 +506,7 @@ impl Node {
             let circle = |space: &Space| -> BTreeSet<NodeId> {
                 let on_paper = space.replica.members.recovery_keys();
                 let members = space.replica.members.members_without_spare_keys().map(|(who, _)| who);
-                members.filter(|who| *who != me && !on_paper.contains(who)).collect()
+                members.filter(|who| *who != me && !on_paper.contains(who) && space.is_source(who)).collect()
             };
             let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();
             let mut wanted: BTreeSet<NodeId> = circles.iter().flatten().copied().collect();

@@ -3,13 +3,13 @@
 //! A start reads the whole history, which takes seconds in a large space. So does the work on a
 //! large document.
 
-use cs_proto::api::{self, Call, OverwritesQuery, Reply, Request, Response, SpaceState};
+use cs_proto::api::{self, BackupsQuery, Call, OverwritesQuery, Reply, Request, Response, SpaceState};
 use cs_store::{Disk, MAX_LOCAL_VALUE, Store};
 use serde::{Deserialize, Serialize};
 
 use crate::base::context::Context;
 use crate::network::discovery::Discovery;
-use crate::node::commands::{overwrites, sharing};
+use crate::node::commands::{backups, overwrites, sharing};
 use crate::node::limits::Limits;
 use crate::node::{Node, pausing};
 use crate::space::spaces::Spaces;
@@ -99,5 +99,13 @@ pub(crate) fn interim_answers(node: &mut Node) -> Vec<(Call, Response)> {
     let masses = overwrites::answer(&mut node.cx, &mut node.spaces, &query);
     let masses = masses.map(|masses| (Call::Overwrites(query), Response::Overwrites(masses)));
     let offers = (Call::Offers, Response::Offers(crate::node::introductions::list_offers(node)));
-    frozen.map(|(request, reply)| (request.into(), reply.into())).chain(masses).chain([offers]).collect()
+    let query = BackupsQuery::default();
+    let backups = backups::list(&node.cx, &mut node.spaces, &query);
+    let backups = backups.map(|backups| (Call::Backups(query), Response::Backups(backups)));
+    frozen
+        .map(|(request, reply)| (request.into(), reply.into()))
+        .chain(masses)
+        .chain(backups)
+        .chain([offers])
+        .collect()
 }

@@ -14,7 +14,7 @@ use cs_proto::wire::{
     ABILITY_BUILD, ABILITY_BUNDLES, ABILITY_CENSUS, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER,
     ABILITY_HEALTH, ABILITY_HOLD, ABILITY_INTEREST, ABILITY_INTRODUCING, ABILITY_KEEPING, ABILITY_LOGS,
     ABILITY_PACKED_CHUNKS, ABILITY_PRESENCE, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY,
-    ABILITY_SEVERAL_OBJECTS, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE,
+    ABILITY_REVIEW, ABILITY_SEVERAL_OBJECTS, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE,
     ABILITY_SUCCESSION, ABILITY_SWARM, ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose,
     Refusal, Succession, VERSION,
 };
@@ -191,6 +191,7 @@ impl Node {
                 | ABILITY_INTEREST
                 | ABILITY_SHORTENING
                 | ABILITY_RECOVERY
+                | ABILITY_REVIEW
                 | ABILITY_PURGED_SEGMENTS
                 | ABILITY_HANDOVER
                 | ABILITY_INTRODUCING
@@ -266,7 +267,7 @@ impl Node {
     ) -> Result<(), PeerFault> {
         let Some(known) = self.peers.get_mut(&peer).filter(|p| p.session == session) else { return Ok(()) };
         known.received += bytes.len() as u64;
-        if self.is_overfull() {
+        if self.is_overfull() && !self.readers().contains(&session) {
             self.cx.outbox.close(session);
             return Ok(());
         }
@@ -448,7 +449,9 @@ impl Node {
 
     fn on_hold(&mut self, peer: NodeId, id: SpaceId, hold: Hold) {
         if let Some(serves_s) = hold.serves_s {
-            self.recoveries.iter_mut().for_each(|recovery| recovery.note_served(id, peer, serves_s));
+            self.recoveries
+                .iter_mut()
+                .for_each(|recovery| recovery.note_served(id, peer, serves_s, self.cx.is_reader));
         } else if let Some(space) =
             self.spaces.get(&id).filter(|it| it.replica.members.all_keepers().contains(&peer))
         {
@@ -605,7 +608,7 @@ impl Node {
 
 /// Whether the hellos of this device name a space to a peer.
 fn is_offered(space: &Space, peer: &NodeId) -> bool {
-    !space.paused && !bridge::is_withheld(space, peer)
+    !space.paused && !bridge::is_withheld(space, peer) && space.is_source(peer)
 }
 
 fn space_of(key: Key32) -> SpaceId {

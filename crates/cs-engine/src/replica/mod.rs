@@ -68,6 +68,8 @@ pub(crate) struct Replica {
     pub(crate) sealed: Vec<OpId>,
     /// Operations that are dated more than a day ahead. They do not count yet.
     pub(crate) early: BTreeSet<OpId>,
+    /// Operations up to this hybrid time count whatever the clock says, since a recovery has brought them.
+    recovered_until: u64,
     /// Whether some operations wait for a lost statement.
     is_unjudged: bool,
     pub(crate) recent: Recent,
@@ -92,6 +94,7 @@ impl Replica {
             waiting: Waiting::default(),
             sealed: Vec::new(),
             early: BTreeSet::new(),
+            recovered_until: 0,
             is_unjudged: false,
             recent: Recent::default(),
             drafts: Drafts::default(),

@@ -19,6 +19,9 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::replica::Replica;
 
+/// The key prefix of `Replica::recovered_until`. The space's ID follows.
+const RECOVERED: &[u8] = b"recovered-until/";
+
 /// The result of taking an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Taken {
@@ -136,9 +139,35 @@ impl Replica {
     /// Notes an operation of another device that is dated more than a day ahead. If it counted now,
     /// it would win every conflict until that date.
     pub(crate) fn note_early(&mut self, cx: &Context, operation: &Signed<Operation>) {
-        if cx.is_future(operation.clock) && !self.members.is_own(&operation.author) {
+        if cx.is_future(operation.clock)
+            && operation.clock > self.recovered_until
+            && !self.members.is_own(&operation.author)
+        {
             self.early.insert(operation.id());
         }
+    }
+
+    /// Lets all operations count until [`Self::end_recovery`]. The clock of their author may have been
+    /// ahead, or that of this new machine may be behind.
+    pub(crate) fn begin_recovery(&mut self, cx: &mut Context) {
+        self.set_recovered_until(cx, u64::MAX);
+    }
+
+    pub(crate) fn end_recovery(&mut self, cx: &mut Context) {
+        if self.recovered_until == u64::MAX {
+            let all = cx.store.locations(&self.id).into_iter().filter_map(|at| cx.store.operation_at(&at));
+            let newest = all.map(|operation| operation.clock).max();
+            self.set_recovered_until(cx, newest.unwrap_or(0));
+        }
+    }
+
+    pub(crate) fn load_recovery(&mut self, cx: &Context) {
+        self.recovered_until = cx.store.count(&[RECOVERED, self.id.as_bytes()].concat());
+    }
+
+    fn set_recovered_until(&mut self, cx: &mut Context, clock: u64) {
+        self.recovered_until = clock;
+        cx.store.put_local(&[RECOVERED, self.id.as_bytes()].concat(), &clock.to_le_bytes());
     }
 
     /// Lets the operations count that are no longer dated ahead. Returns whether there were any.

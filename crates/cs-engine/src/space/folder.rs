@@ -19,6 +19,7 @@ use crate::files::serving::{self, Action};
 use crate::files::{FolderState, View, orphans};
 use crate::history::copies::Channels;
 use crate::history::pruning;
+use crate::history::retention::Schedule;
 use crate::replica::replication::summaries;
 use crate::space::{Space, groups};
 
@@ -48,7 +49,9 @@ impl Space {
                 self.files.edited(&path);
                 self.merging.cancel(cx, &mut self.tree, &path);
             }
+            Event::Expired { until_unix_ms, is_tight } => self.files.on_expired(cx, until_unix_ms, is_tight),
             Event::Kept { versions } => {
+                self.state_retention(cx);
                 self.files.on_kept(cx, &mut self.tree, &self.replica, versions);
                 return Ok(());
             }
@@ -235,6 +238,7 @@ impl Space {
         if let Some(answers) = self.files.old_versions.ask_copies(cx.now, has_copy) {
             self.files.old_versions.note_copies(cx.now, answers);
         }
+        self.state_retention(cx);
         self.files.review_releases(cx, View::new(&self.tree, &self.replica), &self.name);
         groups::review(self, cx);
         self.merge_conflicts(cx);
@@ -248,6 +252,13 @@ impl Space {
         }
         self.apply_unsettled(cx);
         self.ask_for_chunks(cx);
+    }
+
+    /// Tells the folder for how long old versions stay, if that may have changed.
+    fn state_retention(&mut self, cx: &mut Context) {
+        self.read_rules(cx);
+        self.files
+            .keep_for(cx, || Schedule::new(&self.replica, &self.merging.rules().moments).age_in_folders());
     }
 
     /// Runs what is due for the folder.

@@ -1,5 +1,7 @@
 //! Connects a space with its [`Keepers`].
 
+use std::cell::LazyCell;
+
 use cs_folder::ChunkId;
 use cs_identity::{NodeId, OpId, Unverified};
 use cs_proto::api::{Problem, ProblemCode};
@@ -13,6 +15,8 @@ use crate::base::holders::Holders;
 use crate::files::FolderState;
 use crate::files::gate::Instruction;
 use crate::history::copies::Risk;
+use crate::history::restore::Past;
+use crate::history::retention::Schedule;
 use crate::space::Space;
 
 impl Space {
@@ -22,14 +26,20 @@ impl Space {
         cx: &mut Context,
         call: impl FnOnce(&mut Keepers, &mut Context, &View<'_>, &mut Holders) -> T,
     ) -> T {
+        let summary = self.summary();
+        let Self { replica, tree, documents, purging, merging, .. } = self;
+        let past =
+            Past { replica, tree, documents, purging, groups: &self.files.groups, cuts: Default::default() };
+        let schedule = LazyCell::new(|| Schedule::new(replica, &merging.rules().moments));
         let view = View {
+            old_versions: &|cx, path| past.old_versions(cx, &schedule, path),
             id: self.id,
-            replica: &self.replica,
+            replica,
             links: &self.links,
-            tree: &self.tree,
+            tree,
             seen: &self.seen,
             distant: &self.neighbours.distant,
-            summary: self.summary(),
+            summary,
             may_upload: self.files.state == FolderState::Ready && !self.paused,
             is_leaving: self.freeing.is_leaving(),
         };
@@ -53,6 +63,7 @@ impl Space {
     }
 
     pub(crate) fn on_keepers_timeout(&mut self, cx: &mut Context) {
+        self.read_rules(cx);
         self.with_keepers(cx, Keepers::on_timeout);
     }
 

@@ -93,8 +93,10 @@ impl Space {
             && self.files.joining.ours().is_none()
             && !self.files.groups.is_inner(&change.path);
         let edited = is_late.then(|| self.signer.unwatched.clock_of(cx, &version, &deps)).flatten();
-        let clock = edited.unwrap_or_else(|| cx.tick());
-        self.write_at(cx, version, deps, clock)
+        match edited {
+            Some(clock) => self.write_at(cx, version.noticed_at(cx.unix_ms()), deps, clock),
+            None => self.write(cx, version, deps),
+        }
     }
 
     /// Takes the renames among the changes that the folder reports next.

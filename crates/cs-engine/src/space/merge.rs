@@ -3,7 +3,7 @@
 use cs_folder::{ChunkId, Content, FileVersion, RelPath};
 use cs_identity::OpId;
 use cs_merge::json;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
@@ -12,7 +12,7 @@ use crate::base::work::Worked;
 use crate::files::FolderState;
 use crate::files::merging::beside::{beside, other_sides};
 use crate::files::merging::rules::{self, Rules};
-use crate::files::merging::{Action, Outcome, Question, Rule, View, following};
+use crate::files::merging::{Action, Outcome, Question, View, following};
 use crate::files::reasons::Intent;
 use crate::replica::replication::summaries::for_link;
 use crate::space::Space;
@@ -148,9 +148,9 @@ impl Space {
     }
 
     fn answer_questions(&mut self, cx: &mut Context) {
-        for (id, outcome) in
-            self.questions.take_ended(cx.now, &self.links, &self.neighbours, &self.files.transfers.fetch)
-        {
+        let has_source = !self.links.is_empty() || !self.keepers.disks.is_empty();
+        let fetch = Some(&self.files.transfers.fetch).filter(|_| has_source);
+        for (id, outcome) in self.questions.take_ended(cx.now, &self.links, &self.neighbours, fetch) {
             match outcome {
                 Outcome::Answer(result) => cx.outbox.answer(id, *result),
                 Outcome::Json(asked, texts) => {
@@ -206,20 +206,20 @@ impl Space {
         Ok(beside)
     }
 
-    /// Sets the merge rule of a pattern, or removes it. Returns `false` if nothing changed.
-    pub(crate) fn set_merge_rule(
+    /// Edits the document with the merge rules and the named moments. Returns `false` if nothing changed.
+    pub(crate) fn change_rules(
         &mut self,
         cx: &mut Context,
-        pattern: &str,
-        rule: Option<Rule>,
+        edit: impl FnOnce(&mut Map<String, Value>),
     ) -> Result<bool, Fault> {
         let path = rules::document();
-        let mut value = match self.documents.entry(&path) {
+        let value = match self.documents.entry(&path) {
             Some(_) => json::from_document(&self.documents.document(cx, &self.replica, &path)?.to_json()),
             None => Value::Null,
         };
-        rules::set(&mut value, pattern, rule);
-        let value = json::to_document(&value).ok_or(Fault::TooLarge)?;
+        let mut value = if let Value::Object(members) = value { members } else { Map::new() };
+        edit(&mut value);
+        let value = json::to_document(&value.into()).ok_or(Fault::TooLarge)?;
         let changed = self.put(cx, &path, &(&value).into())?;
         self.settle(cx);
         Ok(changed)
@@ -239,5 +239,6 @@ impl Space {
             .document(cx, &self.replica, &path)
             .map(|document| json::from_document(&document.to_json()));
         self.merging.set_rules(&mut self.tree, Rules::read(&value.unwrap_or_default(), clock));
+        self.files.old_versions.age_max = None;
     }
 }

@@ -265,6 +265,10 @@ impl Space {
 
     /// Begins the work that has waited until this device had the history.
     pub(super) fn caught_up(&mut self, cx: &mut Context) {
+        if cx.is_reader {
+            return;
+        }
+        self.replica.end_recovery(cx);
         self.set_restored(cx, false);
         if std::mem::take(&mut self.is_new) {
             self.keep_settings(cx);
@@ -306,6 +310,10 @@ impl Space {
             }
         };
         let was_pulled = pulling::note_answer(cx, &mut self.links, peer, set, done);
+        if let Some(link) = self.links.get_mut(&peer).filter(|_| cx.is_reader && was_pulled && done) {
+            link.read.insert(set);
+            link.hurry();
+        }
         let has_all = was_pulled && done && set == Set::Operations && fault.is_ok();
         if was_pulled && !done && brought {
             self.reconciler.pull_more(cx, &self.replica, &mut self.links, peer, set);

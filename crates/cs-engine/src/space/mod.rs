@@ -39,10 +39,11 @@ pub(crate) mod succession;
 mod swarm;
 mod views;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cs_identity::SpaceId;
+use cs_identity::{NodeId, SpaceId};
 
 use crate::backup::Keepers;
 use crate::base::changes::Arrivals;
@@ -55,7 +56,7 @@ use crate::files::Files;
 use crate::files::merging::{Merging, Questions};
 use crate::files::search::Search;
 use crate::files::tree::Tree;
-use crate::history::copies::{Checks, RiskCache};
+use crate::history::copies::{Checks, LagCache, RiskCache};
 use crate::history::pruning::Pruning;
 use crate::history::purging::Purging;
 use crate::history::selective_sync::{Freeing, Leases, Moved};
@@ -100,6 +101,9 @@ pub(crate) struct Space {
     pub(crate) files: Files,
     pub(crate) keepers: Keepers,
     risk: RiskCache,
+    pub(crate) lag: LagCache,
+    /// On a node that only reads a backup, the peers from which it reads.
+    pub(crate) sources: Option<BTreeSet<NodeId>>,
     pub(crate) checks: Checks,
     pub(crate) delays: Delays,
     pub(crate) merging: Merging,
@@ -151,7 +155,9 @@ impl Space {
             tree: Tree::default(),
             documents: Documents::default(),
             files: Files::new(id, dir),
-            keepers: Keepers::default(),
+            keepers: Keepers::new(cx.now),
+            lag: LagCache::default(),
+            sources: None,
             risk: RiskCache::default(),
             checks: Checks::default(),
             delays: Delays::default(),
@@ -173,6 +179,11 @@ impl Space {
             guest_share: GuestShare::load(cx, &id),
             rebuild_at: None,
         }
+    }
+
+    /// Whether this node may sync the space with a peer. Only a reader is restricted.
+    pub(crate) fn is_source(&self, peer: &NodeId) -> bool {
+        self.sources.as_ref().is_none_or(|sources| sources.contains(peer))
     }
 
     /// Frees the memory that reading many paths has taken.

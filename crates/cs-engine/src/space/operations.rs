@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cs_folder::{Content, FileVersion};
-use cs_identity::control::{OpFacts, Verdict};
+use cs_identity::control::{OpFacts, Reason, Verdict};
 use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
@@ -28,6 +28,7 @@ impl Space {
         self.rotation.plan(cx, &self.replica, &self.links);
         self.signer.load_spare_keys(cx, &mut self.replica);
         self.replica.load_scope(cx);
+        self.replica.load_recovery(cx);
         self.pruning.review(cx, &mut self.replica);
         self.note_all_stored(cx, |space, operation, facts| {
             space.signer.unwatched.note_stored(operation.clock);
@@ -202,6 +203,11 @@ impl Space {
             self.tree.pass_over(operation.id(), &operation.deps);
             if self.replica.is_frozen(operation, verdict) {
                 self.note_frozen(operation, body);
+            } else if matches!(verdict, Verdict::Quarantined(Reason::Revoked | Reason::ChainVoid))
+                && let Some(body) = body.or_else(|| self.replica.open_body(operation))
+                && let Some(path) = self.tree.left_behind.note(&self.replica, operation, body)
+            {
+                self.tree.mention(&path);
             }
             self.documents.pass_over(operation);
             return;
@@ -222,6 +228,7 @@ impl Space {
                     return;
                 };
                 self.tree.set_access(operation.id(), &operation.deps, version.access());
+                self.tree.set_noticed(operation.id(), &version);
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
                 let author = self.replica.members.device_of(&operation.author);
                 self.files.groups.note(&version, (operation.id(), author, operation.clock));

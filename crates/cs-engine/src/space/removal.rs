@@ -67,7 +67,8 @@ impl Space {
 
     pub(crate) fn pruning_view(&self) -> pruning::View<'_> {
         let Self { replica, tree, documents, links, seen, .. } = self;
-        pruning::View { replica, tree, documents, links, seen }
+        let first_moment = self.merging.rules().moments.values().min().copied();
+        pruning::View { replica, tree, documents, links, seen, first_moment }
     }
 
     /// Searches for old versions if that is due, and signs their lists.
@@ -75,6 +76,7 @@ impl Space {
         if !self.pruning.take_due(cx, &self.replica) {
             return;
         }
+        self.read_rules(cx);
         let may_sign = self.may_sign(cx);
         let Round { lists, next_after } = self.pruning_view().search(cx, &self.summary(), may_sign);
         if !lists.is_empty() {

@@ -125,6 +125,7 @@ impl Space {
                     content: file.content.clone(),
                 };
                 let deps = self.replica.drafts.resolve(&draft.deps);
+                self.tree.set_noticed(id, file);
                 self.files.note_version(&self.tree, &file.path, &deps, &head);
                 self.tree.add(&file.path, &deps, head);
                 self.merging.following.note_version(&self.tree, &file.path);

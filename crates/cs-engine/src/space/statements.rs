@@ -11,7 +11,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::key::Key;
 use crate::files::gate::Instruction;
-use crate::replica::members::{RECOVERY_KEY, admission, epochs};
+use crate::replica::members::{KEY_LABEL, RECOVERY_KEY, admission, epochs};
 use crate::replica::replication::credentials;
 use crate::replica::replication::live::News;
 use crate::replica::signer::spare_keys::{self, naming};
@@ -138,6 +138,7 @@ impl Space {
             self.seen.doubt_from(0, &self.id, cx);
         }
         if effect == Effect::Any || is_shortened {
+            self.files.old_versions.age_max = None;
             self.keepers.heed_revoked(cx, &self.replica);
             self.rebuild(cx);
         } else if effect == Effect::Adds {
@@ -173,10 +174,37 @@ impl Space {
         self.state_all(cx, &cx.key.clone(), actions.into_iter())
     }
 
-    /// Marks a key as a recovery key, and admits it as a manager (NODE-22).
-    pub(crate) fn add_recovery_key(&mut self, cx: &mut Context, key: NodeId) -> Result<(), Fault> {
+    /// Marks a key as a recovery key, stores its sealed `label`, and admits it as a manager (NODE-22).
+    pub(crate) fn add_recovery_key(
+        &mut self,
+        cx: &mut Context,
+        key: NodeId,
+        label: Option<Vec<u8>>,
+    ) -> Result<(), Fault> {
         self.state(cx, Action::Extension { kind: RECOVERY_KEY, body: key.as_bytes().to_vec() })?;
+        label.into_iter().try_for_each(|body| self.state(cx, Action::Extension { kind: KEY_LABEL, body }))?;
         self.admit(cx, key, Some(Access::Manage), Some(true), None)
+    }
+
+    /// Admits this device by a recovery key. Two recoveries that do not know of each other fork the log of
+    /// the key that signs. So that key first admits its *reserve*, by statements that are the same in both.
+    pub(crate) fn admit_by_recovery_key(&mut self, cx: &mut Context, paper: &Key) -> Result<(), Fault> {
+        let members = &self.replica.members;
+        let all = std::iter::successors(Some(paper.clone()), |key| Some(key.reserve(self.id)));
+        let mut admitted = all.take_while(|key| members.is_member(&key.node_id()));
+        let key =
+            admitted.find(|key| members.managing_grant_of(&key.node_id()).is_ok()).ok_or(Fault::Forbidden)?;
+        let (id, reserve) = (key.node_id(), key.reserve(self.id).node_id());
+        let (parent, depth) = members.managing_grant_of(&id)?;
+        if depth > 1 && !members.ever_had(&reserve, Rights::MANAGE) {
+            let mark = Action::Extension { kind: RECOVERY_KEY, body: reserve.as_bytes().to_vec() };
+            for action in [mark, members.grant_of_manager(&id, reserve)?] {
+                let draft = spare_keys::repeatable(id, &self.replica, parent, action);
+                self.sign_statement(cx, &key, draft)?;
+            }
+        }
+        let actions = admission::admit_by_recovery_key(cx, &self.replica, paper, &id)?;
+        actions.into_iter().try_for_each(|action| self.state_by(cx, &key, action))
     }
 
     /// Revokes all rights of a device, and begins an epoch whose key it does not get.
@@ -272,13 +300,13 @@ impl Space {
             let issuer = cx.key.issuer(self.id, number);
             let holder = issuer.node_id();
             if !self.replica.members.is_spare_key(&holder) {
-                let draft = spare_keys::repeatable(cx, &self.replica, parent, naming(holder, cx.me));
+                let draft = spare_keys::repeatable(cx.me, &self.replica, parent, naming(holder, cx.me));
                 self.sign_statement(cx, &key, draft)?;
             }
             if !self.replica.members.ever_had(&holder, Rights::WRITE) {
                 let (area, rights) = (Area::everything(), Rights::WRITE);
                 let grant = Action::Grant { parent, holder, area, rights, depth: 1 };
-                let draft = spare_keys::repeatable(cx, &self.replica, parent, grant);
+                let draft = spare_keys::repeatable(cx.me, &self.replica, parent, grant);
                 self.sign_statement(cx, &key, draft)?;
             }
             if self.replica.members.may_state(cx, &holder) {

@@ -61,6 +61,8 @@ impl Space {
             pruning: self.pruning_view(),
             listing: self.listing(),
             copies: self.copies(),
+            lag: &self.lag,
+            purging: &self.purging,
         }
     }
 }

@@ -82,6 +82,9 @@ pub(crate) struct KeptRoom {
     pub(crate) unix_ms: u64,
     /// Whether the list of old versions may lack lines.
     pub(crate) is_list_behind: bool,
+    /// The fields of the [`Event::Expired`](crate::Event) that is due.
+    pub(crate) expired_ms: Option<u64>,
+    pub(crate) is_tight: bool,
 }
 
 /// A warning that a version of a file will be removed.
@@ -132,6 +135,11 @@ impl KeptRoom {
     pub(crate) fn waive_warning(&mut self, unix_ms: u64) {
         self.previous = Some(Notice { since_ms: 0, asked_ms: unix_ms });
         self.in_vain = None;
+    }
+
+    /// Notes the removal of a version, if the folder then lacks its bytes.
+    fn note_removed(&mut self, worth: Worth, kept: &Kept) {
+        self.expired_ms = self.expired_ms.max((worth >= Worth::Between).then_some(kept.kept_unix_ms));
     }
 
     /// Returns whether the user was warned long enough ago, or needs no warning. Warns otherwise.
@@ -258,6 +266,7 @@ impl<F: Vfs> Folder<F> {
             planned += gain;
             if self.room.had_notice((worth, source, &kept.path), unix_ms, notice_ms) {
                 self.forget_kept(source, &kept)?;
+                self.room.note_removed(worth, &kept);
                 removed += 1;
             }
         }
@@ -357,6 +366,7 @@ impl<F: Vfs> Folder<F> {
             // would get one.
             if worth != Worth::Last || self.room.had_notice((worth, source, &kept.path), unix_ms, NOTICE_MS) {
                 self.forget_kept(source, &kept)?;
+                self.room.note_removed(worth, &kept);
                 removed += 1;
             }
         }
@@ -368,6 +378,10 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn review_limit(&mut self, unix_ms: u64) -> Result<usize, FolderError> {
         self.room.look_above = 0;
         let removed = self.hold_limit(unix_ms)?;
+        let is_tight = self.kept_bytes() > self.kept_bytes_max() / 10 * 9;
+        if std::mem::replace(&mut self.room.is_tight, is_tight) != is_tight {
+            self.room.expired_ms.get_or_insert(0);
+        }
         self.room.warned.retain(|_, warning| warning.notice.has_reason(unix_ms));
         self.room.previous = self.room.previous.filter(|notice| notice.has_reason(unix_ms));
         Ok(removed)

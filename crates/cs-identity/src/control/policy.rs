@@ -76,6 +76,19 @@ impl Policy {
         }
     }
 
+    /// Returns a field from number 128 on. Applications define these, and a part does not inherit them.
+    #[must_use]
+    pub fn optional(&self, number: u8) -> Option<&[u8]> {
+        self.later.iter().find(|(known, _)| *known == number).map(|(_, body)| &body[..])
+    }
+
+    /// Sets or removes such a field. A lower number changes nothing.
+    pub fn set_optional(&mut self, number: u8, body: Option<Vec<u8>>) {
+        self.later.retain(|(known, _)| *known != number);
+        self.later.extend(body.filter(|_| number >= FIRST_OPTIONAL).map(|body| (number, body)));
+        self.later.sort_unstable();
+    }
+
     /// The body of an [`super::Action::Policy`]: version, count, and fields ascending by number,
     /// each preceded by its length.
     pub fn encode(&self, out: &mut Vec<u8>) {

@@ -4,12 +4,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessQuery, AccessReport, AttachQuery, Attached, BrowsePage, BrowseQuery, Builds, CheckProgress,
-    CheckQuery, CheckTicket, CopiesQuery, Create, Follow, HandOverProgress, HandOverQuery, InternetQuery,
-    InternetUse, KeepWith, LastCopies, LastCopiesQuery, MassOverwrites, OfferQuery, Offers, OverwritesQuery,
-    PastEntry, PastPage, PastQuery, Present, Recipient, RecoverWith, Reply, Request, Rewind, Rewound,
-    ServeQuery, ServerLine, Show, Succeed, Successor, Successors, Traffic, Upload, Uses, UsesQuery,
-    VersionQuery, Wait, Watch, Write,
+    AccessQuery, AccessReport, AttachQuery, Attached, Backups, BackupsQuery, BrowsePage, BrowseQuery, Builds,
+    CheckProgress, CheckQuery, CheckTicket, CopiesQuery, Create, Follow, HandOverProgress, HandOverQuery,
+    InternetQuery, InternetUse, KeepWith, LastCopies, LastCopiesQuery, MassOverwrites, NameMoment,
+    OfferQuery, Offers, OverwritesQuery, PastEntry, PastPage, PastQuery, Present, Recipient, RecoverWith,
+    Reply, Request, Rewind, Rewound, ServeQuery, ServerLine, Show, Succeed, Successor, Successors, Traffic,
+    Upload, Uses, UsesQuery, VersionQuery, Wait, Watch, Write,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -105,6 +105,10 @@ pub enum Call {
     /// Lets an invitation admit several devices, or asks how many each has admitted. A
     /// [`Response::Uses`] answers it.
     Uses(UsesQuery),
+    /// Asks whether spaces are backed up, and how far back. A [`Response::Backups`] answers it.
+    Backups(BackupsQuery),
+    /// Keeps the state of a moment under a name, or releases it. A [`Reply::Done`] answers it.
+    NameMoment(NameMoment),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -160,6 +164,8 @@ pub enum Response {
     Attached(Attached),
     /// The invitations that admit several devices.
     Uses(Uses),
+    /// The backups of spaces.
+    Backups(Backups),
     /// The path of a [`Write`] with `if_absent` has a value, so nothing was written.
     Exists,
     /// The space is in the state that a [`Wait`] names.

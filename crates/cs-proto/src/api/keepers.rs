@@ -18,6 +18,9 @@ pub struct CopiesQuery {
     pub each: bool,
     /// A confirmation counts if it is at most this many seconds old. The default is 7 days.
     pub within_s: Option<u64>,
+    /// Whether a check asks only the keepers, and no device.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keepers_only: bool,
 }
 
 /// The options of [`Call::LastCopies`](crate::api::Call::LastCopies).
@@ -95,6 +98,13 @@ pub struct Safety {
     /// What a [`Check`](crate::api::Call::Check) has found on each device and keeper.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checked: Vec<Checked>,
+    /// The number of files that the keepers and a recovery key would not bring back now. `None`
+    /// without keepers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_backed_up: Option<u64>,
+    /// Why not, and what to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why_not_backed_up: Option<String>,
 }
 
 /// Where the newest content of one file or document is, as far as this device knows.
@@ -124,6 +134,12 @@ impl Safety {
     #[must_use]
     pub fn is_safe(&self) -> bool {
         self.only_here == 0 && self.unaccounted == 0 && self.unchecked.is_none()
+    }
+
+    /// Returns whether every file would come back after the loss of all devices.
+    #[must_use]
+    pub fn is_backed_up(&self) -> bool {
+        self.not_backed_up == Some(0) && self.unchecked.is_none()
     }
 
     /// Counts a file that keepers have confirmed. `spare` keepers may be lost without losing it.

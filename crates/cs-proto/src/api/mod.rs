@@ -4,6 +4,7 @@
 //! `--json`, it prints each reply with [`API_VERSION`]. Within one version, fields are only added.
 
 mod absent;
+mod backup;
 mod browsing;
 mod build;
 mod call;
@@ -31,6 +32,7 @@ mod problem;
 mod purging;
 mod reply;
 mod request;
+mod retention;
 mod revoking;
 mod status;
 mod succession;
@@ -39,6 +41,7 @@ mod versions;
 mod waiting;
 
 pub use absent::{Absent, AbsentEntry, Layout};
+pub use backup::{Backup, Backups, BackupsQuery, NameMoment};
 pub use browsing::{BrowsePage, BrowseQuery, BrowseView, Traffic, VersionQuery};
 pub use call::{Call, Response};
 pub use checks::{CheckProgress, CheckQuery, CheckTicket, Checked, HandOverProgress, HandOverQuery};
@@ -72,6 +75,7 @@ pub use problem::{Problem, ProblemCode};
 pub use purging::{Purge, PurgeMember};
 pub use reply::Reply;
 pub use request::Request;
+pub use retention::{NoRetention, Retention};
 pub use revoking::{AccessQuery, AccessReport, Admitted, AdmittedKind, SpaceAccess};
 pub use status::{DeviceHolding, Keeps, PathProblem, Peer, Space, SpaceState, Status};
 pub use succession::{Follow, Succeed, Successor, SuccessorMember, SuccessorState, Successors};

@@ -43,8 +43,14 @@ pub enum PastSelection {
     Changed,
     /// Those that are deleted now, each as it was before its deletion. The time is ignored.
     Deleted,
-    /// The files of databases and repositories that a `Restore` of the path would change. The time is ignored.
+    /// The files that a `Restore` of the path would change. The time is ignored.
     Restored,
+    /// Those that a mass overwrite has changed. The time is its `before_unix_ms`. A path that has
+    /// changed again since has the obstacle [`Obstacle::Changed`].
+    Overwritten,
+    /// Those with changes that do not count, since their author was revoked by a device that did not
+    /// have them. Each is listed as that author left it. The time is ignored.
+    Revoked,
 }
 
 /// Some paths of an earlier time. A directory comes before its content.
@@ -154,6 +160,9 @@ pub struct Rewind {
     pub undo_unix_ms: u64,
     /// At most [`Rewind::MAX_STEPS`].
     pub steps: Vec<RewindStep>,
+    /// For the steps of [`PastSelection::Revoked`]: whether their changes are accepted or declined.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accepts: Option<bool>,
 }
 
 impl Rewind {

@@ -1,5 +1,6 @@
 //! Full invitations: a line of text with everything that a device needs to join (NODE-6).
 
+mod paper;
 mod recovery;
 
 use std::fmt;
@@ -11,6 +12,7 @@ use cs_identity::NodeId;
 use minicbor::{Decode, Encode};
 use zeroize::Zeroizing;
 
+pub use paper::{KeyError, PaperKey, TypedKey};
 pub use recovery::{RecoveryKey, RecoveryProof};
 
 const PREFIX: &str = "cosync:";

@@ -9,7 +9,7 @@ use cs_identity::{Domain, NodeId, SecretKey, Signable, SpaceId, wire};
 use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
-use super::{Known, MAX_ADDRS, TicketError, node, read_record, write_record};
+use super::{KeyError, Known, MAX_ADDRS, TicketError, node, read_record, write_record};
 
 const PREFIX: &str = "cosync-recovery:";
 const VERSION: u8 = 1;
@@ -33,6 +33,31 @@ pub struct RecoveryKey {
 impl RecoveryKey {
     /// Most spaces that a key names.
     pub const MAX_SPACES: usize = 64;
+
+    /// Reads the lower-case text after the prefix, as a person has copied it. Corrects one character that
+    /// was altered, lost or added, and returns its position.
+    pub(super) fn from_copy(typed: &str) -> Result<(Self, Option<usize>), KeyError> {
+        /// Longer keys are not typed by hand, and the search for a slip would take seconds.
+        const TYPED_MAX: usize = 1500;
+        // The alphabet has none of these digits.
+        let text = typed.replace('0', "o").replace('1', "l").replace('8', "b").replace('9', "g");
+        let parse = |parts: [&str; 3]| [PREFIX, &parts.concat()].concat().parse::<Self>();
+        let corrected = |at: usize| {
+            let (before, rest) = text.split_at_checked(at)?;
+            let others = ('a'..='z').chain('2'..='7').map(String::from).chain([String::new()]);
+            let mut all = others
+                .flat_map(|other| rest.get(1..).into_iter().chain([rest]).map(move |it| (other.clone(), it)));
+            all.find_map(|(other, after)| Some((parse([before, &other, after]).ok()?, Some(at))))
+        };
+        match parse([&text, "", ""]) {
+            Ok(key) => Ok((key, None)),
+            Err(TicketError::Newer) => Err(KeyError::Newer),
+            Err(_) => (0..=text.len())
+                .filter(|_| text.len() <= TYPED_MAX)
+                .find_map(corrected)
+                .ok_or(KeyError::Damaged),
+        }
+    }
 }
 
 impl fmt::Debug for RecoveryKey {
@@ -163,6 +188,26 @@ mod tests {
             assert_eq!(typed.parse::<RecoveryKey>().unwrap().to_string(), text);
         }
         assert!(!format!("{:?}", key()).contains("photos"));
+    }
+
+    #[test]
+    fn a_copy_by_hand_may_have_digits_for_letters_and_one_slip() {
+        let text = key().to_string();
+        let read = |typed: String| typed.parse::<crate::ticket::TypedKey>().map(|it| it.key.to_string());
+        let (before, after) = text.split_at(100);
+        let digits = format!("{before}{}", after.replace('o', "0").replace('l', "1").replace('g', "9"));
+        let slips = [
+            format!("{before}{}", &after[1..]),
+            format!("{before}z{after}"),
+            format!("{before}z{}", &after[1..]),
+        ];
+        let body = &text[PREFIX.len()..];
+        let framed = [body.to_owned(), format!("cosync:{body}"), format!("\"{text}\".")];
+        for typed in slips.into_iter().chain([digits]).chain(framed) {
+            assert_ne!(typed, text);
+            assert_eq!(read(typed), Ok(text.clone()));
+        }
+        assert_eq!(read(format!("{before}zz{after}")), Err(KeyError::Damaged));
     }
 
     #[test]

@@ -82,6 +82,31 @@ impl Compressor {
     }
 }
 
+/// Returns a chunk as a zstd frame that is not compressed (RFC 8878 section 3.1.1), for [`unpack`].
+/// `None` from 64 KiB on.
+#[must_use]
+pub fn plain_frame(chunk: &[u8]) -> Option<Vec<u8>> {
+    let length = u16::try_from(chunk.len()).ok()?;
+    // A single segment with its length. Two bytes state that less 256.
+    let header = match length.checked_sub(256) {
+        Some(rest) => [&[0x60][..], &rest.to_le_bytes()].concat(),
+        None => vec![0x20, length as u8],
+    };
+    let last_raw_block = (u32::from(length) << 3 | 1).to_le_bytes();
+    Some([&0xFD2F_B528_u32.to_le_bytes()[..], &header, &last_raw_block[..3], chunk].concat())
+}
+
+/// Gives a zstd frame one of 32 lengths between two powers of two (NODE-124). The padding is a
+/// skippable frame (RFC 8878 section 3.1.2), so every version that has [`unpack`] reads it.
+#[must_use]
+pub fn padded(mut frame: Vec<u8>) -> Vec<u8> {
+    let least = frame.len() + 8;
+    let length = least.next_multiple_of((1 << least.ilog2() >> 5).max(32));
+    frame.extend([0x184D_2A50, (length - least) as u32].map(u32::to_le_bytes).as_flattened());
+    frame.resize(length, 0);
+    frame
+}
+
 /// Returns the chunk in a frame of [`Compressor::pack`]. `None` if the frame is damaged, or states
 /// more bytes than a chunk can have.
 #[must_use]
@@ -161,5 +186,21 @@ mod tests {
         ] {
             assert_eq!(Frame::from_bytes(&bytes), Err(error));
         }
+    }
+
+    /// NODE-124.
+    #[test]
+    fn padded_frames_have_few_lengths_and_still_unpack() {
+        let chunk = |length: usize| Vec::from_iter((0..length).map(|at| (at % 251) as u8));
+        let mut lengths = std::collections::BTreeSet::new();
+        for length in (1..4096).chain([65_535]) {
+            let frame = padded(plain_frame(&chunk(length)).unwrap());
+            assert!(frame.len() <= length + 18 + (length / 32).max(32), "{length}");
+            assert_eq!(unpack(&frame), Some(chunk(length)));
+            lengths.insert(frame.len());
+        }
+        assert_eq!(lengths.len(), 98);
+        let largest = chunk(256 << 10);
+        assert_eq!(unpack(&padded(Compressor::default().pack(&largest).unwrap())), Some(largest));
     }
 }

@@ -30,7 +30,7 @@ use minicbor::{Decode, Encode};
 
 pub use bundle::{ABILITY_BUNDLES, BUNDLE, Bundle};
 pub use census::{ABILITY_CENSUS, Census, DeviceState, Inquiry, Places, Roll};
-pub use compression::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, unpack};
+pub use compression::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, padded, plain_frame, unpack};
 pub use frame::Frame;
 pub use freeing::{Freeing, Promise};
 pub use introducing::{ABILITY_INTRODUCING, Introducing, MAX_INTRODUCED, Offered, Place};
@@ -40,7 +40,7 @@ pub use presence::{ABILITY_PRESENCE, Presence};
 pub use purging::{MAX_NOTES, PurgeNote, PurgeSays};
 pub use retiring::{HandOver, PurgedSegments};
 pub use shortening::{Fate, Listed, MAX_LISTED, SHORTENING};
-pub use storing::Storing;
+pub use storing::{ABILITY_REVIEW, Storing};
 pub use succession::{ABILITY_HOLD, ABILITY_SUCCESSION, Hold, Succession};
 pub use swarm::{ABILITY_SWARM, Swarm};
 

@@ -5,6 +5,9 @@ use minicbor::{Decode, Encode};
 
 use super::{Key32, MAX_NAMES};
 
+/// Ability of the sender of a `Hello`: it answers [`Storing::Review`].
+pub const ABILITY_REVIEW: u64 = 1 << 29;
+
 /// A message between a device and a keeper. Lists have up to [`MAX_NAMES`] names of 32 bytes.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 #[non_exhaustive]
@@ -43,13 +46,34 @@ pub enum Storing {
         #[n(1)]
         better: ByteVec,
     },
+    /// Has a keeper read the history on its disk, as a recovery would (NODE-50). It needs
+    /// [`ABILITY_REVIEW`].
+    #[n(3)]
+    Review {
+        /// Number of the question.
+        #[n(0)]
+        number: u64,
+    },
+    /// Answers [`Storing::Review`].
+    #[n(4)]
+    Reviewed {
+        /// Number of the question.
+        #[n(0)]
+        number: u64,
+        /// Whether a page was damaged or missing. The keeper then writes it again.
+        #[n(1)]
+        was_damaged: bool,
+    },
 }
 
 impl Storing {
     pub(crate) fn is_within_limits(&self) -> bool {
         let (Self::Reserve { names, .. }
         | Self::Reserved { taken: names, .. }
-        | Self::Discard { better: names, .. }) = self;
+        | Self::Discard { better: names, .. }) = self
+        else {
+            return true;
+        };
         names.len() % 32 == 0 && names.len() <= 32 * MAX_NAMES
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod foreground;
 pub(crate) mod options;
 pub(crate) mod page;
 pub(crate) mod problems;
+pub(crate) mod reader;
 mod relays;
 pub(crate) mod restart;
 pub(crate) mod serving;

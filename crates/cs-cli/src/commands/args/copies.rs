@@ -16,6 +16,9 @@ pub(crate) struct Safe {
     /// Only this file or directory
     #[arg(add = complete::paths())]
     pub(crate) path: Option<String>,
+    /// Ask only the keepers: would the paper key bring every file back if all devices were lost?
+    #[arg(long)]
+    pub(crate) backup: bool,
     /// List for each file which devices and how many keepers have it
     #[arg(long)]
     pub(crate) each: bool,

@@ -3,6 +3,7 @@
 use clap::Subcommand;
 
 use crate::commands::args::complete;
+use crate::text::input::moment::{At, at, moment};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConflictsCommand {
@@ -91,19 +92,32 @@ pub(crate) enum OverwritesCommand {
     List,
     /// Allow cosync to remove these versions when it needs their room
     Accept,
+    /// Bring back the files that an overwrite has replaced. All other files and later edits stay
+    Undo {
+        /// The time that `cosync overwrites` prints [default: the last overwrite]
+        #[arg(value_parser = moment)]
+        time: Option<u64>,
+        /// Do not ask
+        #[arg(short, long)]
+        yes: bool,
+        /// List all that would change, and change nothing
+        #[arg(long)]
+        dry_run: bool,
+    },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// List the policies
+    /// List the policies, and the moments that have a name
     List,
     /// Set a policy, such as `redundancy 4+2 photos`
     ///
     /// `redundancy` spreads files over keepers. `4+2` uses 6 keepers, and any 2 of them may be
     /// lost.
     ///
-    /// `retention` is a time such as `90d`, or `forever`, the default. Versions of files stay in
-    /// the history for this time after they were replaced.
+    /// `retention` says how long replaced and deleted versions can be restored: `30d`, the default,
+    /// `1y` or `forever`. With `30d,daily=90d,monthly=2y,yearly=forever`, the states at the
+    /// beginning of days, months and years stay longer.
     ///
     /// `history` is yes or no: whether new devices may read data from before they joined.
     ///
@@ -118,6 +132,19 @@ pub(crate) enum PolicyCommand {
         value: String,
         /// The file or directory that the policy applies to. For `merge`, a pattern such as `*.md`
         path: Option<String>,
+    },
+    /// Keep the files of a moment until it is released, whatever the retention
+    Keep {
+        /// The name for `--at`, such as `before-upgrade`
+        name: String,
+        /// The local time of the moment
+        #[arg(long, value_name = "TIME", value_parser = at, default_value = "now")]
+        at: At,
+    },
+    /// Release a moment that has a name
+    Release {
+        /// Its name
+        name: String,
     },
 }
 

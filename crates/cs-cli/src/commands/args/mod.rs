@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 
-use crate::text::input::moment::moment;
+use crate::text::input::moment::{At, at};
 use crate::text::input::values::{path, time, yes_or_no};
 
 pub(crate) use copies::{Revoke, Safe};
@@ -132,9 +132,9 @@ pub(crate) enum Command {
         /// Show for each directory how much is here and how much is elsewhere
         #[arg(long)]
         tree: bool,
-        /// List what there was at this local time, such as "yesterday 18:00" or 2h
-        #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "tree")]
-        at: Option<u64>,
+        /// List what there was at this local time or named moment, such as "yesterday 18:00" or 2h
+        #[arg(long, value_name = "TIME", value_parser = at, conflicts_with = "tree")]
+        at: Option<At>,
         /// List what was deleted, when and by which device
         #[arg(long, conflicts_with_all = ["tree", "at"])]
         deleted: bool,
@@ -221,9 +221,9 @@ pub(crate) enum Command {
     Cat {
         #[command(flatten)]
         space: InSpace,
-        /// Print it as it was at this local time, such as "yesterday 18:00" or 2h
-        #[arg(long, value_name = "TIME", value_parser = moment)]
-        at: Option<u64>,
+        /// Print it as it was at this local time or named moment, such as "yesterday 18:00" or 2h
+        #[arg(long, value_name = "TIME", value_parser = at)]
+        at: Option<At>,
         /// Path of the file. For an earlier version, add `@` and the beginning of its ID from `log`
         #[arg(value_name = "PATH[@VERSION]", add = complete::paths())]
         path: String,

@@ -11,7 +11,7 @@ use super::server::Terms;
 use crate::client::launch::options::Node;
 use crate::commands::args::complete;
 use crate::text::config::Size;
-use crate::text::input::moment::moment;
+use crate::text::input::moment::{At, at};
 use crate::text::input::values::{inner_path, path, time};
 
 #[derive(Debug, ClapArgs)]
@@ -129,10 +129,10 @@ pub(crate) struct Recover {
     /// Bring back only this file or directory; `cosync fetch` gets others later. May be repeated
     #[arg(long, value_name = "PATH", value_parser = inner_path())]
     pub(crate) only: Vec<String>,
-    /// Write a copy of the files as they were at this local time, such as "yesterday 18:00". The
-    /// copy is not synced
-    #[arg(long, value_name = "TIME", value_parser = moment)]
-    pub(crate) at: Option<u64>,
+    /// Only read the backup: write a copy of `now`, of a local time such as "yesterday 18:00", or of a
+    /// named moment. This device does not become a member
+    #[arg(long, value_name = "TIME", value_parser = at)]
+    pub(crate) at: Option<At>,
     #[command(flatten)]
     pub(crate) search: Search,
 }

@@ -24,7 +24,13 @@ pub(crate) async fn safe(client: &Client, asked: Safe) -> Result<(), Problem> {
     // The next request reports what is wrong with the space or its folder.
     let _ = live::patiently(client.out, "scanning the folder", client.line().ask(scan)).await;
     let within_s = asked.within.map(|within| within.as_secs());
-    let copies = build!(CopiesQuery { space, path: path.clone(), each: asked.each, within_s });
+    let copies = build!(CopiesQuery {
+        space,
+        path: path.clone(),
+        each: asked.each,
+        within_s,
+        keepers_only: asked.backup
+    });
     let sample_ppm = asked.sample.or(asked.verify.then_some(CheckQuery::ALL)).unwrap_or(0);
     let safety = check(client, build!(CheckQuery { copies, sample_ppm })).await?;
     if let (Safety { files: 0, unchecked: None, .. }, Some(path)) = (&safety, path) {
@@ -34,7 +40,8 @@ pub(crate) async fn safe(client: &Client, asked: Safe) -> Result<(), Problem> {
             "`cosync ls` lists what there is.",
         ));
     }
-    let verdict = verdict(&safety, sample_ppm > 0);
+    let verdict = if asked.backup { backup_verdict(&safety) } else { Ok(()) }
+        .and_then(|()| verdict(&safety, sample_ppm > 0));
     client.out.reply(&Reply::Safe(safety))?;
     verdict
 }
@@ -107,6 +114,21 @@ impl Drop for Waiting {
     fn drop(&mut self) {
         self.live.clear();
     }
+}
+
+fn backup_verdict(safety: &Safety) -> Result<(), Problem> {
+    let (what, hint) = match safety.not_backed_up {
+        Some(0) => return Ok(()),
+        Some(files) => (
+            format!("{} not backed up.", count(files, "file is", "files are")),
+            safety.why_not_backed_up.clone().unwrap_or_default(),
+        ),
+        None if safety.keepers.is_empty() => {
+            ("This space has no backup.".to_owned(), "`cosync invite --keeper` adds a keeper.".to_owned())
+        }
+        None => return Err(cs_client::other_version()),
+    };
+    Err(Problem::new(ProblemCode::Failed, what, hint))
 }
 
 /// Returns why the command fails, if it does.

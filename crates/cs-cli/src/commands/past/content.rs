@@ -6,8 +6,9 @@ use cs_client::{Space, other_version};
 use cs_proto::api::{Obstacle, PastEntry, Problem, ProblemCode};
 use data_encoding::BASE64;
 
-/// The most files that are read at once. Each has a few chunks under way, and a connection for each.
-const AT_ONCE: usize = 8;
+/// The most chunks that are under way, and the most of one file. Each takes a connection.
+const AT_ONCE: usize = 96;
+const OF_ONE_FILE: usize = 16;
 
 /// Passes the bytes of a file, document or link to `take`, in order.
 pub(crate) async fn read(
@@ -25,15 +26,24 @@ pub(crate) async fn read(
     Ok(())
 }
 
-/// Runs several jobs at once, and passes their results to `take` in order.
-pub(super) async fn in_order<T: Send + 'static>(
-    mut jobs: impl Iterator<Item = impl Future<Output = Result<T, Problem>> + Send + 'static>,
+/// Runs a job for each entry, several at once, and passes their results to `take` in order.
+pub(super) async fn in_order<T: Send + 'static, J: Future<Output = Result<T, Problem>> + Send + 'static>(
+    entries: Vec<PastEntry>,
+    mut job: impl FnMut(PastEntry) -> J,
     mut take: impl FnMut(T) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
-    let mut running = VecDeque::new();
+    let (mut entries, mut running, mut load) = (entries.into_iter(), VecDeque::new(), 0);
     loop {
-        running.extend(jobs.by_ref().take(AT_ONCE - running.len()).map(tokio::spawn));
-        let Some(first) = running.pop_front() else { return Ok(()) };
+        while load < AT_ONCE
+            && let Some(entry) = entries.next()
+        {
+            let layout = &entry.layout;
+            let chunks = if layout.is_list { OF_ONE_FILE } else { layout.chunks.len().clamp(1, OF_ONE_FILE) };
+            load += chunks;
+            running.push_back((chunks, tokio::spawn(job(entry))));
+        }
+        let Some((chunks, first)) = running.pop_front() else { return Ok(()) };
+        load -= chunks;
         // A job is cancelled only when the command ends.
         let failed = |_| Problem::new(ProblemCode::Failed, "Reading was interrupted.", "Try again.");
         take(first.await.map_err(failed)??)?;

@@ -2,38 +2,61 @@
 
 mod content;
 pub(crate) mod copy;
+pub(crate) mod moments;
 mod rewind;
 
 use cs_client::Space;
 use cs_proto::api::{
-    Entry, FileContent, Obstacle, PastEntry, PastQuery, PastSelection, Problem, ProblemCode, Reply,
+    Entry, FileContent, MassOverwrite, Obstacle, PastEntry, PastQuery, PastSelection, Problem, ProblemCode,
+    Reply,
 };
 use cs_proto::build;
 use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::commands::args::Restore;
-use crate::text::input::moment::local;
+use crate::text::input::moment::{At, local};
 use crate::text::words::{count, safe};
 pub(crate) use content::read;
+pub(crate) use rewind::Manner;
 
 /// The largest file that `cat --json` holds in memory, in bytes.
 const MAX_JSON: u64 = 4 << 20;
 
-pub(crate) async fn restore(client: &Client, mut asked: Restore, at: u64) -> Result<(), Problem> {
-    if asked.paths.len() > 1 {
+/// Runs `restore --at` and `restore --revoked`.
+pub(crate) async fn restore(client: &Client, asked: Restore) -> Result<(), Problem> {
+    let Restore { space, at, decline: declines, yes, dry_run, to, mut paths, .. } = asked;
+    if paths.len() > 1 {
         let hint = "Name a directory, or run the command for each path. A time with a blank needs quotes.";
-        return Err(Problem::new(ProblemCode::Usage, "`restore --at` takes one path at most.", hint));
+        let option = if at.is_some() { "--at" } else { "--revoked" };
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            format!("`restore {option}` takes one path at most."),
+            hint,
+        ));
     }
-    let space = asked.space.space.take();
-    if let Some(dir) = &asked.to {
-        return copy::run(client, space, &asked.paths, at, dir).await;
-    }
-    rewind::run(client, Pages::new(space, asked.paths.pop(), at, PastSelection::Changed), &asked).await
+    let space = space.space;
+    let (unix_ms, select) = match (&at, &to) {
+        (Some(at), Some(dir)) => {
+            return copy::run(client, &copy::Order { space, paths: &paths, at, dir }).await;
+        }
+        (Some(at), None) => {
+            (moments::resolve(client, &space, paths.first(), at).await?, PastSelection::Changed)
+        }
+        (None, _) => (0, PastSelection::Revoked),
+    };
+    rewind::run(client, Pages::new(space, paths.pop(), unix_ms, select), Manner { yes, dry_run, declines })
+        .await
 }
 
-/// Fails unless all content can be had that a `restore` of a path gives to databases and repositories.
-pub(crate) async fn check_whole(
+/// Puts back the files of a mass overwrite.
+pub(crate) async fn undo(client: &Client, mass: &MassOverwrite, manner: Manner) -> Result<(), Problem> {
+    let pages = Pages::new(Some(mass.space.clone()), None, mass.before_unix_ms, PastSelection::Overwritten);
+    rewind::run(client, pages, manner).await
+}
+
+/// Fails unless all content can be had that a `restore` of a path would write.
+pub(crate) async fn check_content(
     client: &Client,
     space: Option<String>,
     path: &str,
@@ -44,18 +67,21 @@ pub(crate) async fn check_whole(
     // An older node does not know this question, and `restore` itself reports a wrong path.
     while let Ok(Some(page)) = pages.next(client).await {
         let source = pages.source(client);
-        content::in_order(page.into_iter().map(|entry| rewind::checked(source.clone(), entry)), |entry| {
-            let Some(why) = entry.obstacle.filter(|why| *why != Obstacle::NotKept) else { return Ok(()) };
-            let (group, part) = (safe(entry.group.as_deref().unwrap_or(path)), safe(&entry.path));
-            let what = format!("`{group}` stays as it is, since `{part}` cannot come back: {why}.");
-            let code =
-                if why == Obstacle::Unavailable { ProblemCode::Unreachable } else { ProblemCode::Failed };
-            Err(Problem::new(
-                code,
-                what,
-                "Solve that, or choose another version: `cosync log PATH` lists them.",
-            ))
-        })
+        content::in_order(
+            page,
+            |entry| rewind::checked(source.clone(), entry),
+            |entry| {
+                let Some(why) = entry.obstacle.filter(|why| *why != Obstacle::NotKept) else { return Ok(()) };
+                let (whole, part) = (safe(entry.group.as_deref().unwrap_or(path)), safe(&entry.path));
+                let part = if part == whole { "that version".to_owned() } else { format!("`{part}`") };
+                let what = format!("`{whole}` stays as it is, since {part} cannot come back: {why}.");
+                let code =
+                    if why == Obstacle::Unavailable { ProblemCode::Unreachable } else { ProblemCode::Failed };
+                let hint = "Solve that, or choose another version: `cosync log PATH` lists them. \
+                        `cosync restore --at TIME PATH` brings back all that can be had.";
+                Err(Problem::new(code, what, hint))
+            },
+        )
         .await?;
     }
     Ok(())
@@ -66,8 +92,12 @@ pub(crate) async fn ls(
     client: &Client,
     space: Option<String>,
     path: Option<String>,
-    at: Option<u64>,
+    at: Option<At>,
 ) -> Result<(), Problem> {
+    let at = match at {
+        Some(at) => Some(moments::resolve(client, &space, path.as_ref(), &at).await?),
+        None => None,
+    };
     let select = if at.is_some() { PastSelection::Existing } else { PastSelection::Deleted };
     let (mut pages, mut entries) = (Pages::new(space, path, at.unwrap_or(0), select), Vec::new());
     while let Some(page) = pages.next(client).await? {
@@ -96,12 +126,8 @@ pub(crate) async fn ls(
     }
 }
 
-pub(crate) async fn cat(
-    client: &Client,
-    space: Option<String>,
-    path: String,
-    at: u64,
-) -> Result<(), Problem> {
+pub(crate) async fn cat(client: &Client, space: Option<String>, path: String, at: At) -> Result<(), Problem> {
+    let at = moments::resolve(client, &space, Some(&path), &at).await?;
     let mut pages = Pages::new(space, Some(path.clone()), at, PastSelection::Existing);
     let entry = pages.next(client).await?.into_iter().flatten().next().ok_or_else(|| pages.nothing())?;
     let refuse = |code, why: &str| {
@@ -161,7 +187,10 @@ impl Pages {
 
     fn nothing(&self) -> Problem {
         let place = self.query.path.as_ref().map_or("in the space".to_owned(), |path| format!("at `{path}`"));
-        let what = format!("There was nothing {place} on {}.", local(self.query.at_unix_ms));
+        let what = match self.query.at_unix_ms {
+            moments::NEWEST => format!("There is nothing {place}."),
+            unix_ms => format!("There was nothing {place} on {}.", local(unix_ms)),
+        };
         Problem::new(ProblemCode::NotFound, what, "`cosync log` shows the paths and times of changes.")
     }
 }

@@ -1,16 +1,17 @@
-//! `cosync restore --at TIME`: shows what would change, asks, and puts the paths back.
+//! `restore --at`, `restore --revoked` and `overwrites undo`: show what would change, ask, and change it.
 
 use std::time::Duration;
 
 use cs_client::Space;
 use cs_proto::api::{
-    Layout, PastEntry, PastQuery, Problem, ProblemCode, Request, Rewind, RewindStep, Rewound,
+    Layout, Obstacle, PastEntry, PastQuery, PastSelection, Problem, ProblemCode, Request, Rewind, RewindStep,
+    Rewound,
 };
 use cs_proto::build;
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::commands::args::Restore;
+
 use crate::commands::past::content::{in_order, obstacle_of, read};
 use crate::commands::past::{Pages, Skipped};
 use crate::text::dialogue;
@@ -25,45 +26,94 @@ const SHOWN: usize = 20;
 /// The command ends after this time without progress. The node continues.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-pub(super) async fn run(client: &Client, mut pages: Pages, asked: &Restore) -> Result<(), Problem> {
+/// How a command makes its changes.
+#[derive(Clone, Copy)]
+pub(crate) struct Manner {
+    pub(crate) yes: bool,
+    pub(crate) dry_run: bool,
+    /// Whether the changes of revoked devices are declined.
+    pub(crate) declines: bool,
+}
+
+/// The words for the changes of a command.
+struct Words {
+    nothing: String,
+    heading: String,
+    question: &'static str,
+    done: String,
+}
+
+impl Words {
+    fn of(query: &PastQuery, declines: bool) -> Self {
+        let at = local(query.at_unix_ms);
+        let question =
+            if declines { "Decline these changes for good?" } else { "Make these changes on all devices?" };
+        let (nothing, heading, done) = match query.select {
+            PastSelection::Revoked => (
+                "No change of a revoked device waits for a decision".to_owned(),
+                "Left by revoked devices".to_owned(),
+                if declines { "declined" } else { "accepted" }.to_owned(),
+            ),
+            _ => (
+                format!("Everything is already as it was on {at}"),
+                format!("Back to {at}"),
+                format!("back as of {at}"),
+            ),
+        };
+        Self { nothing, heading, question, done }
+    }
+}
+
+pub(super) async fn run(client: &Client, mut pages: Pages, manner: Manner) -> Result<(), Problem> {
     // Edits become versions first, so that the undo brings them back.
     scan(client, &pages.query).await;
-    let mut changed = read_changed(client, &mut pages).await?;
+    let mut changed = read_changed(client, &mut pages, !manner.declines).await?;
     let (steps, mut skipped) = (Rewind::plan(&mut changed), Skipped::default());
     skipped.note(&changed);
     changed.retain(|entry| entry.obstacle.is_none());
     let say = |text: &str| if client.out.is_json() { Ok(()) } else { client.out.text(text) };
-    let (query, at) = (&pages.query, local(pages.query.at_unix_ms));
-    say(&preview(&changed, &skipped, &at, if asked.dry_run { usize::MAX } else { SHOWN }))?;
-    if asked.dry_run || steps.is_empty() {
-        return report(client, &changed, &skipped, None).and_then(|()| skipped.check());
+    let (query, words) = (&pages.query, Words::of(&pages.query, manner.declines));
+    say(&preview(&changed, &skipped, &words, if manner.dry_run { usize::MAX } else { SHOWN }))?;
+    if manner.dry_run || steps.is_empty() {
+        return report(client, &changed, &skipped, None).and_then(|()| check(query, skipped));
     }
     dialogue::record(|it| it.object = object(&changed, &skipped));
-    if !asked.yes && confirm("Make these changes on all devices?") != Some(true) {
-        let hint = "`--yes` makes the changes without a question. `--to DIR` writes a copy instead.";
+    if !manner.yes && confirm(words.question) != Some(true) {
+        let copy =
+            if query.select == PastSelection::Changed { " `--to DIR` writes a copy instead." } else { "" };
+        let hint = format!("`--yes` makes the changes without a question.{copy}");
         return Err(Problem::new(ProblemCode::Usage, "Nothing was changed.", hint));
     }
     scan(client, query).await;
     let undo_unix_ms = pages.now_unix_ms.max(now_ms());
-    let undo = undo_command(query, undo_unix_ms);
+    let accepts = (query.select == PastSelection::Revoked).then_some(!manner.declines);
+    let undo = accepts.is_none().then(|| (undo_command(query, undo_unix_ms), undo_unix_ms));
     // It is printed first, since it also undoes a rewind that was interrupted.
-    say(&format!("To undo this: {}\n", safe(&undo)))?;
-    let rewind = build!(Rewind { space: query.space.clone(), at_unix_ms: query.at_unix_ms, undo_unix_ms });
+    undo.iter().try_for_each(|(command, _)| say(&format!("To undo this: {}\n", safe(command))))?;
+    let rewind =
+        build!(Rewind { space: query.space.clone(), at_unix_ms: query.at_unix_ms, undo_unix_ms, accepts });
     let known = skipped.0.len();
     let done = patiently(client.out, "restoring", carry_out(client, &rewind, &steps, &mut skipped)).await;
     say(&skipped.lines().skip(known).collect::<String>())?;
-    report(client, &changed, &skipped, Some((undo, undo_unix_ms)))?;
+    report(client, &changed, &skipped, undo)?;
     done?;
     patiently(client.out, "writing the files", wait(client, &rewind, &steps)).await?;
     // The folder answers after it has written the files of documents.
     scan(client, query).await;
     let restored = count((steps.len() + known - skipped.0.len()) as u64, "path is", "paths are");
-    say(&format!("{restored} back as of {at}.\n"))?;
-    if changed.iter().filter(|entry| entry.kind.is_none()).count() > 1 {
+    say(&format!("{restored} {}.\n", words.done))?;
+    if !manner.declines && changed.iter().filter(|entry| entry.kind.is_none()).count() > 1 {
         client
             .out
             .note("note: other devices hold back a large deletion until `cosync deletions accept` there.");
     }
+    check(query, skipped)
+}
+
+/// Fails if a path was skipped. An undo is meant to leave later work as it is.
+fn check(query: &PastQuery, mut skipped: Skipped) -> Result<(), Problem> {
+    let is_later = |why: &Obstacle| matches!(why, Obstacle::Changed | Obstacle::Incomplete);
+    skipped.0.retain(|(_, why)| query.select != PastSelection::Overwritten || !is_later(why));
     skipped.check()
 }
 
@@ -74,19 +124,27 @@ async fn scan(client: &Client, query: &PastQuery) {
 }
 
 /// Lists the paths that have changed, and reads their old content to see that all of it exists.
-async fn read_changed(client: &Client, pages: &mut Pages) -> Result<Vec<PastEntry>, Problem> {
+async fn read_changed(client: &Client, pages: &mut Pages, reads: bool) -> Result<Vec<PastEntry>, Problem> {
     let (source, mut live) = (pages.source(client), Live::new(client.out));
     let (mut changed, mut bytes) = (Vec::new(), 0);
     while let Some(page) = pages.next(client).await? {
-        in_order(page.into_iter().map(|entry| checked(source.clone(), entry)), |entry| {
-            bytes += entry.layout.size;
-            // Text without a terminal would get a line for each path.
-            if client.out.is_live() || client.out.is_json() {
-                live.show(&format!("checking the old content: {}", size(bytes)));
-            }
-            changed.push(build!(PastEntry { layout: Layout::default(), base64: String::new(), ..entry }));
-            Ok(())
-        })
+        if !reads {
+            changed.extend(page.into_iter().map(|entry| build!(PastEntry { obstacle: None, ..entry })));
+            continue;
+        }
+        in_order(
+            page,
+            |entry| checked(source.clone(), entry),
+            |entry| {
+                bytes += entry.layout.size;
+                // Text without a terminal would get a line for each path.
+                if client.out.is_live() || client.out.is_json() {
+                    live.show(&format!("checking the old content: {}", size(bytes)));
+                }
+                changed.push(build!(PastEntry { layout: Layout::default(), base64: String::new(), ..entry }));
+                Ok(())
+            },
+        )
         .await?;
     }
     live.clear();
@@ -109,16 +167,16 @@ fn action(entry: &PastEntry) -> &'static str {
     }
 }
 
-fn preview(changed: &[PastEntry], skipped: &Skipped, at: &str, most: usize) -> String {
+fn preview(changed: &[PastEntry], skipped: &Skipped, words: &Words, most: usize) -> String {
     if changed.is_empty() && skipped.0.is_empty() {
-        return format!("Everything is already as it was on {at}.\n");
+        return format!("{}.\n", words.nothing);
     }
     let lines = changed.iter().take(most).map(|it| format!("{:<8} {}\n", action(it), safe(&it.path)));
     let more = changed.len().saturating_sub(most) as u64;
     let more = (more > 0).then(|| format!("and {} more, which `--dry-run` lists\n", number(more)));
     let sum =
         |verb| format!("{} to {verb}", number(changed.iter().filter(|it| action(it) == verb).count() as u64));
-    let sums = format!("Back to {at}: {}.\n", ["add", "replace", "remove"].map(sum).join(", "));
+    let sums = format!("{}: {}.\n", words.heading, ["add", "replace", "remove"].map(sum).join(", "));
     lines.chain(more).chain(skipped.lines()).chain([sums]).collect()
 }
 

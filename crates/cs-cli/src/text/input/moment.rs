@@ -6,6 +6,38 @@ use jiff::{Timestamp, ZonedDateTime};
 
 use crate::text::input::values::time;
 
+pub(crate) const EXPECTED: &str =
+    "expected a time such as 2h, 18:00, \"yesterday 18:00\", 2026-12-24 or \"2026-12-24 18:00\"";
+
+/// The value of `--at`: a past time, or the name of a moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct At {
+    pub(crate) typed: String,
+    /// `None` for a name.
+    pub(crate) unix_ms: Option<u64>,
+}
+
+impl At {
+    pub(crate) fn now() -> Self {
+        Self { typed: "now".to_owned(), unix_ms: Some(crate::text::words::now_ms()) }
+    }
+
+    pub(crate) fn is_now(&self) -> bool {
+        self.typed.eq_ignore_ascii_case("now")
+    }
+}
+
+pub(crate) fn at(typed: &str) -> Result<At, String> {
+    let typed = typed.trim().to_owned();
+    Ok(At { unix_ms: (!is_name(&typed)).then(|| moment(&typed)).transpose()?, typed })
+}
+
+/// Whether a text cannot be meant as a time.
+pub(crate) fn is_name(typed: &str) -> bool {
+    let first = typed.split(' ').next().unwrap_or_default().to_lowercase();
+    typed.starts_with(char::is_alphabetic) && !["now", "today", "yesterday"].contains(&first.as_str())
+}
+
 /// Reads a past time, and returns it in Unix milliseconds. A day alone means its beginning.
 pub(crate) fn moment(typed: &str) -> Result<u64, String> {
     moment_from(typed.trim(), &ZonedDateTime::now())
@@ -34,9 +66,7 @@ fn moment_from(typed: &str, now: &ZonedDateTime) -> Result<u64, String> {
     let at = typed.parse::<Timestamp>().or_else(|_| match in_zone_of(now, typed) {
         Some(at) if at > *now => Err("that time is in the future"),
         Some(at) => Ok(at.timestamp()),
-        None => {
-            Err("expected a time such as 2h, 18:00, \"yesterday 18:00\", 2026-12-24 or \"2026-12-24 18:00\"")
-        }
+        None => Err(EXPECTED),
     })?;
     Ok(u64::try_from(at.as_millisecond()).unwrap_or(0))
 }

@@ -32,12 +32,6 @@ pub(crate) fn tidy(typed: &str) -> String {
     }
 }
 
-/// Normalises a recovery key in the same way. Without its prefix it looks like an invitation.
-pub(crate) fn tidy_recovery_key(typed: &str) -> String {
-    let text = tidy(typed);
-    text.strip_prefix("cosync:").map_or_else(|| text.clone(), |body| format!("cosync-recovery:{body}"))
-}
-
 /// Returns the code or invitation of a `join`, and its folder if there is one.
 ///
 /// # Errors
@@ -178,16 +172,6 @@ mod tests {
         }
         let damaged = ticket.replace(&ticket[60..62], "zz");
         assert!(take(&words(&[&damaged, "dir"])).unwrap_err().message.contains("damaged"));
-    }
-
-    #[test]
-    fn a_recovery_key_needs_no_prefix() {
-        let body = "ab2c".repeat(20);
-        let whole = format!("cosync-recovery:{body}");
-        for typed in [&body, &whole, &format!("\"{whole}\"."), &format!("cosync:{body}")] {
-            assert_eq!(tidy_recovery_key(typed), whole, "{typed}");
-        }
-        assert_eq!(tidy_recovery_key("hello"), "hello");
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The report of `cosync safe`, as text.
 
-use cs_proto::api::{Checked, Keeper, Safety};
+use cs_proto::api::{Backup, Checked, Keeper, Safety};
 
+use crate::text::input::moment::local;
 use crate::text::show;
 use crate::text::words::{self, count, safe as printable, size, table, when};
 
@@ -55,7 +56,29 @@ pub(crate) fn text(safety: &Safety) -> String {
         text.push_str("\nOnly on this device:\n");
         safety.examples.iter().for_each(|path| text.push_str(&format!("  {}\n", printable(path))));
     }
-    text
+    text + &verdicts(safety)
+}
+
+fn verdicts(safety: &Safety) -> String {
+    let unless = |files: u64| match files {
+        _ if safety.unchecked.is_some() => "not known".to_owned(),
+        0 => "yes".to_owned(),
+        files => format!("no, {} not", count(files, "file", "files")),
+    };
+    let second = unless(safety.only_here + safety.unaccounted);
+    let backup = safety.not_backed_up.map_or("no".to_owned(), unless);
+    let why = safety.why_not_backed_up.as_ref().map_or(String::new(), |why| format!(". {}", printable(why)));
+    format!("\nHas a second copy: {second}\nIs backed up:      {backup}{why}\n")
+}
+
+/// Says whether a space is backed up, and how far back it can be restored.
+pub(crate) fn backup(backup: &Backup) -> String {
+    let state = match backup.not_backed_up {
+        None => "no backup".to_owned(),
+        Some(0) => "backed up".to_owned(),
+        Some(files) => format!("{} not backed up yet", count(files, "file is", "files are")),
+    };
+    format!("{state}; versions go back to {:.10}", local(backup.complete_since_unix_ms))
 }
 
 /// Says what a check has found on a device or keeper. `None` if there is nothing to say.

@@ -6,6 +6,7 @@ mod dht;
 pub(crate) mod difference;
 pub(crate) mod limits;
 mod net;
+pub(crate) mod paper_key;
 pub(crate) mod pauses;
 mod purges;
 
@@ -47,15 +48,8 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Findings { findings } => self::findings(findings),
         Reply::Invitations { invitations } => self::invitations(invitations, &Uses::default(), now_ms),
         Reply::Policies { policies } => self::policies(policies),
-        Reply::RecoveryKey { spaces, key } => format!(
-            "Write this key down, and do not store it on your devices. It is shown once.\n\
-             The key lets anybody read and manage {}.\n\
-             It also opens each space that this device creates later.\n\
-             When all devices are gone, `cosync recover KEY DIR` gets everything back \
-             from keepers:\n\n  {key}\n",
-            count(*spaces, "space", "spaces")
-        ),
-        Reply::Recoverable { spaces } => spaces.iter().map(|it| format!("{}\n", safe(&it.name))).collect(),
+        Reply::RecoveryKey { spaces, key } => paper_key::text(*spaces, key),
+Reply::Recoverable { spaces } => spaces.iter().map(|it| format!("{}\n", safe(&it.name))).collect(),
         Reply::Limits { limits, waits, .. } => limits::text(limits, *waits),
         Reply::Pauses { pauses } => pauses::text(pauses),
         Reply::Safe(safety) => copies::text(safety),

@@ -1,9 +1,10 @@
 //! The page of the backup: the copies of each space, keepers, servers and the paper key.
 
-use cs_proto::api::{Keeper, Problem, Recipient, Safety, Space};
+use cs_proto::api::{Backup, BackupsQuery, Keeper, Problem, Recipient, Safety, Space};
 use maud::{Markup, html};
 
 use crate::commands::offers;
+use crate::text::show;
 use crate::text::words::{self, count, safe, size};
 use crate::web::Shared;
 use crate::web::form::Form;
@@ -13,6 +14,7 @@ use crate::web::widgets::{Tone, ago, button, careful, icon, prose, state};
 pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     let status = node.status().await?;
     let servers = offers::list(&node.line()).await?.servers;
+    let backups = node.line().query(BackupsQuery::default()).await.map(|it| it.backups).unwrap_or_default();
     Ok(html! {
         h1 { "Backup" }
         p.faint {
@@ -20,7 +22,8 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
             "such as a NAS or the computer of a friend."
         }
         @for space in status.spaces.iter().filter(|space| space.keeps.is_none()) {
-            (copies(space, safety::of_space(node, space).await.as_ref(), &servers))
+            @let backup = backups.iter().find(|it| it.space == space.id);
+            (copies(space, safety::of_space(node, space).await.as_ref(), backup, &servers))
         }
         section.card {
             h2 { "Paper key" }
@@ -51,7 +54,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-fn copies(space: &Space, safety: Option<&Safety>, servers: &[Recipient]) -> Markup {
+fn copies(space: &Space, safety: Option<&Safety>, backup: Option<&Backup>, servers: &[Recipient]) -> Markup {
     let keepers = safety.map_or(&[][..], |it| &it.keepers);
     let unused = servers.iter().filter(|server| keepers.iter().all(|it| it.node != server.node));
     let invite = Form::in_space(&space.id, "invite --keeper");
@@ -71,6 +74,9 @@ fn copies(space: &Space, safety: Option<&Safety>, servers: &[Recipient]) -> Mark
                 @if !it.examples.is_empty() { p.faint { "Only here: " (safe(&it.examples.join(", "))) } }
                 @for why in it.warning.iter().chain(&it.no_room) { p.bad { (prose(why)) } }
             } }
+            @if let Some(it) = backup {
+                p { "This folder: " (show::copies::backup(it)) ". " (prose(it.why.as_deref().unwrap_or_default())) }
+            }
             ul.items { @for one in keepers { (keeper(space, one)) } }
             div.buttons.start {
                 (button("Verify now", &Form::in_space(&space.id, "safe --verify")))

@@ -97,8 +97,13 @@ async fn policies(node: &Shared, space: &Space) -> Result<Markup, Problem> {
         policies.iter().filter(is_general).find(|it| it.name == name).map_or(default, |it| &*it.value)
     };
     let set = |name: &str| Form::in_space(&space.id, "policy set").with("1", name);
-    let times =
-        [("forever", "for ever"), ("365d", "for a year"), ("90d", "for 90 days"), ("30d", "for 30 days")];
+    let times = [
+        ("forever", "for ever"),
+        ("30d,daily=90d,monthly=730d,yearly=forever", "for 30 days, then daily, monthly and yearly states"),
+        ("365d", "for a year"),
+        ("90d", "for 90 days"),
+        ("30d", "for 30 days"),
+    ];
     let merges = [
         ("ask", "let me decide"),
         ("text", "merge line by line"),
@@ -112,8 +117,8 @@ async fn policies(node: &Shared, space: &Space) -> Result<Markup, Problem> {
             @if space.access == "manage" {
                 form.line data-request=(set("retention")) data-sure=(sure) {
                     label {
-                        "Replaced versions stay in the history"
-                        (choice("2", &times, now("retention", "forever")))
+                        "Replaced versions can be restored"
+                        (choice("2", &times, now("retention", "30d")))
                     }
                     (in_directory()) button { "Save" }
                 }

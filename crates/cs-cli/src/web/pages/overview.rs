@@ -129,6 +129,7 @@ fn verdict(folders: &[Folder<'_>]) -> (Tone, String, Markup) {
     let unchecked =
         sum(|it| it.safety.as_ref().map_or(it.space.keeps.is_none(), |it| it.unchecked.is_some()).into());
     let wanted = sum(|it| it.space.files_wanted);
+    let unkept = sum(|it| it.safety.as_ref().and_then(|it| it.not_backed_up).unwrap_or(0));
     if waits > 0 {
         let advice = html! { a href="#/decide" { "See what waits for you." } };
         (Tone::Bad, counted(waits, "thing needs you", "things need you"), advice)
@@ -159,6 +160,9 @@ fn verdict(folders: &[Folder<'_>]) -> (Tone, String, Markup) {
             counted(wanted, "file is on its way", "files are on their way"),
             html! { "Each of your files has another copy." },
         )
+    } else if unkept > 0 {
+        let advice = html! { "Each has a second copy. " a href="#/backup" { "See what the backup lacks." } };
+        (Tone::Warn, counted(unkept, "file is", "files are") + " not backed up yet", advice)
     } else if folders.iter().all(|it| it.space.keeps.is_some()) {
         (Tone::Good, "This device stores backups".to_owned(), html! { "It cannot read them." })
     } else {
@@ -384,5 +388,9 @@ mod tests {
         assert_eq!(said("files", json!(1), Some(1)), "1 file has no other copy yet");
         assert_eq!(said("files", json!(1), None), "1 folder is being checked");
         assert_eq!(said("files_wanted", json!(3), Some(0)), "3 files are on their way");
+        let (space, safety) =
+            (&serde_json::from_value(well.clone()).unwrap(), Some(build!(Safety { not_backed_up: Some(2) })));
+        let behind = Folder { space, rate: Rate::default(), safety, arriving: Vec::new() };
+        assert_eq!(verdict(&[behind]).1, "2 files are not backed up yet");
     }
 }

@@ -10,7 +10,7 @@ use cs_folder::{Content, Extension, FileVersion, RESERVED, RelPath};
 use cs_identity::NodeId;
 use minicbor::{Decode, Encode};
 
-use crate::files::groups::kinds::Kind;
+use crate::files::groups::kinds::{Kind, possible_roots};
 
 const MARK: u16 = 6;
 const SEAL: u16 = 7;
@@ -156,6 +156,12 @@ impl Seal {
 /// Whether a version is a seal. Lists of changes leave those out.
 pub(crate) fn is_seal(version: &FileVersion) -> bool {
     Seal::of(version).is_some()
+}
+
+/// Returns the root of the group that a version's mark or seal names.
+pub(crate) fn root_stated_by(version: &FileVersion) -> Option<RelPath> {
+    let marked = Mark::of(version).and_then(|mark| possible_roots(&version.path).nth(mark.root.into()));
+    marked.or_else(|| Some(Seal::of(version)?.0))
 }
 
 fn read<'a, T: Decode<'a, ()>>(version: &'a FileVersion, kind: u16) -> Option<T> {

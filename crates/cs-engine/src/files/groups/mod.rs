@@ -45,7 +45,7 @@ mod roots;
 mod sides;
 mod whole;
 
-pub(crate) use marks::is_seal;
+pub(crate) use marks::{is_seal, root_stated_by};
 pub(crate) use parking::Outside;
 pub(crate) use plan::GroupWait;
 pub(crate) use refs::{keep_made, made};

@@ -110,16 +110,25 @@ impl Questions {
         }
     }
 
-    /// Ends the questions whose contents are here, and those that nobody can answer.
+    /// Ends the questions whose contents are here, and those that nobody can answer. `fetch` is `None` if
+    /// there is nobody to fetch from.
     pub(crate) fn take_ended(
         &mut self,
         now: Duration,
         links: &Links,
         neighbours: &Neighbours,
-        fetch: &Fetch,
+        fetch: Option<&Fetch>,
     ) -> Vec<(CommandId, Outcome)> {
+        if self.0.iter().any(|it| matches!(it.what, What::Chunk) && it.reading.is_complete()) {
+            // On a slow link, the other chunks of a copy are behind this one.
+            self.0
+                .iter_mut()
+                .filter(|it| matches!(it.what, What::Chunk))
+                .for_each(|it| it.reading.prolong(now));
+        }
         let ended = self.0.extract_if(.., |question| {
-            let is_lost = question.reading.is_lost(links, fetch);
+            let is_lost =
+                question.reading.asked().any(|(_, chunk)| fetch.is_none_or(|it| !it.is_coming(&chunk.id)));
             question.lost_at = is_lost.then(|| question.lost_at.unwrap_or(now + patience(links, neighbours)));
             question.reading.is_complete() || question.until() <= now
         });

@@ -43,6 +43,10 @@ impl Reading {
         Self { versions, chunks, until: now + PATIENCE }
     }
 
+    pub(super) fn prolong(&mut self, now: Duration) {
+        self.until = now + PATIENCE;
+    }
+
     /// Returns the chunks that the folder must be asked for.
     pub(crate) fn ids(&self) -> impl Iterator<Item = ChunkId> {
         self.chunks.iter().filter(|(_, chunk)| **chunk == Chunk::Sought).map(|(id, _)| *id)

@@ -6,17 +6,22 @@
 //! The longest pattern that matches a path decides. By default, `.json` files merge as JSON, files
 //! below `.git` not at all, and other files by their kind (see cs-merge) if they are UTF-8.
 
+use std::collections::BTreeMap;
+
 use cs_folder::RelPath;
 use cs_folder::ignore::Patterns;
 use cs_merge::Method;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// The document with the rules of a space.
 const DOCUMENT: &str = ".cosync/rules";
 
 /// The member of the document that maps patterns to merge rules.
 const MERGE: &str = "merge";
+
+/// The names of moments follow this text, as members of the document. Each has its Unix time in milliseconds.
+const MOMENT: &str = "moment ";
 
 /// The most rules that are used. If there are more, those with the longest patterns count.
 const MAX_RULES: usize = 1000;
@@ -46,6 +51,8 @@ pub(crate) enum Rule {
 pub(crate) struct Rules {
     /// Sorted by the length of the pattern, the longest first.
     rules: Vec<(String, Rule, Patterns)>,
+    /// The moments that have a name (NODE-123).
+    pub(crate) moments: BTreeMap<String, u64>,
     /// The hybrid clock of the document from which they were read.
     clock: u64,
 }
@@ -105,7 +112,9 @@ impl Rules {
         let mut rules: Vec<_> = listed.into_iter().flatten().map(rule).collect();
         rules.sort_by(|(a, ..), (b, ..)| (b.len(), b).cmp(&(a.len(), a)));
         rules.truncate(MAX_RULES);
-        Self { rules, clock }
+        let moment =
+            |(name, time): (&String, &Value)| Some((name.strip_prefix(MOMENT)?.to_owned(), time.as_u64()?));
+        Self { rules, moments: value.as_object().into_iter().flatten().filter_map(moment).collect(), clock }
     }
 
     /// Returns the rule by which the contents of a path are merged.
@@ -131,12 +140,18 @@ impl Rules {
     }
 }
 
+/// Sets or removes a named moment in the value of the document.
+pub(crate) fn set_moment(value: &mut Map<String, Value>, name: &str, unix_ms: Option<u64>) {
+    let name = format!("{MOMENT}{name}");
+    match unix_ms {
+        Some(unix_ms) => value.insert(name, unix_ms.into()),
+        None => value.remove(&name),
+    };
+}
+
 /// Sets or removes the rule of a pattern in the value of the document.
-pub(crate) fn set(value: &mut Value, pattern: &str, rule: Option<Rule>) {
-    if !value.is_object() {
-        *value = serde_json::json!({});
-    }
-    let rules = &mut value[MERGE];
+pub(crate) fn set(value: &mut Map<String, Value>, pattern: &str, rule: Option<Rule>) {
+    let rules = value.entry(MERGE).or_insert(Value::Null);
     if !rules.is_object() {
         *rules = serde_json::json!({});
     }

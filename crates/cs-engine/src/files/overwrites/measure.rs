@@ -19,6 +19,8 @@ pub(super) struct Overwrite {
     /// The old bytes, as `Content::any_version` names them.
     pub(super) bytes: Option<OpId>,
     pub(super) size: u64,
+    /// The new bytes.
+    pub(super) new: Option<OpId>,
     /// The size of the space before it, if that is known.
     pub(super) whole: Option<Amount>,
     /// Whether the old bytes are also at another path, so that nothing was lost.
@@ -102,6 +104,7 @@ mod tests {
             written: 0,
             clock: second * SECOND,
             bytes: None,
+            new: None,
             size: 1,
             whole: None,
             has_copy: false,

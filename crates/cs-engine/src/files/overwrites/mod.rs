@@ -10,6 +10,7 @@
 
 mod measure;
 mod report;
+mod undo;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -86,16 +87,19 @@ struct Facts {
     is_accepted: bool,
 }
 
+/// The overwrites of one device within a short time.
 #[derive(Debug)]
-struct Mass {
+pub(crate) struct Mass {
     facts: Facts,
     paths: BTreeSet<RelPath>,
     spared: BTreeSet<OpId>,
+    /// The bytes that it has written.
+    written: BTreeSet<OpId>,
 }
 
 impl Mass {
     fn new(facts: Facts) -> Self {
-        Self { facts, paths: BTreeSet::new(), spared: BTreeSet::new() }
+        Self { facts, paths: BTreeSet::new(), spared: BTreeSet::new(), written: BTreeSet::new() }
     }
 
     fn overlaps(&self, author: &NodeId, span: &RangeInclusive<u64>) -> bool {
@@ -109,6 +113,7 @@ impl Mass {
         }
         let matters = overwrite.matters_at(self.facts.first) || overwrite.matters_at(self.facts.began);
         self.spared.extend(overwrite.bytes.filter(|_| matters));
+        self.written.extend(overwrite.new.filter(|_| overwrite.clock >= self.facts.began));
     }
 }
 
@@ -136,6 +141,7 @@ impl Overwrites {
             clock: new.clock,
             bytes: old.content.any_version(),
             size: old.content.size(),
+            new: new.content.any_version(),
             whole: node.has_content_here().then(|| Amount::of(tree)),
             has_copy: false,
         };
@@ -145,7 +151,9 @@ impl Overwrites {
         };
         let is_in_mass = |mass: &Mass| mass.overlaps(&new.author, &(new.clock..=new.clock));
         let overwrite = match (&old.content, &new.content) {
-            (Content::Deleted, Content::File { .. }) => self.deleted.remove(path).map(|(_, it)| it),
+            (Content::Deleted, Content::File { .. }) => {
+                self.deleted.remove(path).map(|(_, it)| Overwrite { new: new.content.any_version(), ..it })
+            }
             _ if !is_watched && !self.masses.iter().any(is_in_mass) => None,
             (Content::File { .. }, Content::Deleted) => {
                 self.deleted.insert(path.clone(), (None, overwrite(old)));
@@ -192,7 +200,7 @@ impl Overwrites {
         let is_due = self.judge_at.take_if(|at| *at <= cx.now).is_some();
         if is_due {
             for at in self.judge(cx, tree) {
-                self.masses[at].announce(cx, space);
+                self.announce(cx, &self.masses[at], space, tree);
                 has_changed = true;
             }
             self.forget_old(cx.now);
@@ -274,7 +282,7 @@ impl Overwrites {
     /// Whether a mass spares an old version. `written` returns the hybrid clock of that version.
     pub(super) fn spares(&self, kept: &KeptVersion, written: impl Fn() -> Option<u64>) -> bool {
         let bytes = kept.content.any_version();
-        self.masses.iter().any(|Mass { facts, paths, spared }| {
+        self.masses.iter().any(|Mass { facts, paths, spared, .. }| {
             // A folder that was behind has an earlier version, which may be the best one left.
             let was_held = || {
                 kept.kept_unix_ms >= facts.first >> 16

@@ -14,10 +14,11 @@ mod parking;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use cs_folder::{Access, Content, RelPath};
+use cs_folder::{Access, Content, FileVersion, RelPath};
 use cs_identity::{NodeId, OpId};
 
 use crate::base::pages::Pages;
+use crate::files::left_behind::LeftBehind;
 use crate::files::orphans::Orphans;
 use crate::files::reasons::Wait;
 use crate::files::selection::Selection;
@@ -248,6 +249,9 @@ pub(crate) struct Tree {
     private: BTreeMap<OpId, Access>,
     /// The newest version of a path, if it is a rollback (see `rollbacks`).
     rollbacks: BTreeMap<RelPath, OpId>,
+    /// When versions were found whose operations have the earlier time of the edit, as hybrid times.
+    noticed: BTreeMap<OpId, u64>,
+    pub(crate) left_behind: LeftBehind,
     /// The number of paths at which the folder must still change.
     unsettled: usize,
     /// Paths that ceased to be unsettled since the last [`Tree::take_settled`].
@@ -272,6 +276,7 @@ pub(crate) struct Tree {
 impl Tree {
     /// Adds a version. The versions in `deps`, which it names, must have been added before.
     pub(crate) fn add(&mut self, path: &RelPath, deps: &[OpId], head: Head) {
+        self.left_behind.note_replaced(path, deps);
         let superseded = resolve(&self.transparent, deps);
         self.change(path, |node| {
             node.heads.retain(|h| !superseded.contains(&h.id));
@@ -309,6 +314,21 @@ impl Tree {
     /// Returns who may read a version.
     pub(crate) fn access(&self, id: &OpId) -> Access {
         self.private.get(id).copied().unwrap_or_default()
+    }
+
+    /// Notes when a version was found, if that was later than its time says (NODE-55).
+    pub(crate) fn set_noticed(&mut self, id: OpId, version: &FileVersion) {
+        self.noticed.extend(version.noticed_unix_ms().map(|unix_ms| (id, unix_ms.saturating_mul(1 << 16))));
+    }
+
+    /// Returns the hybrid time from which a version with this `clock` belongs to past states.
+    pub(crate) fn noticed(&self, id: &OpId, clock: u64) -> u64 {
+        self.noticed.get(id).map_or(clock, |noticed| clock.max(*noticed))
+    }
+
+    /// Lists a path among the others, although none of its versions may count.
+    pub(crate) fn mention(&mut self, path: &RelPath) {
+        self.change(path, |_| {});
     }
 
     /// Notes the version that was last added to a path, if it is a rollback.

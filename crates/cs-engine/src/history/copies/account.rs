@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_identity::NodeId;
+use cs_identity::{NodeId, OpId};
 
 use crate::backup::recoverable;
 use crate::base::context::Context;
@@ -87,11 +87,21 @@ pub(super) enum Doubt {
 impl Account {
     /// Returns the account for the case that the member `lost` is gone. That may be this device.
     pub(super) fn without(cx: &Context, view: &View<'_>, lost: Option<NodeId>) -> Self {
+        Self::new(cx, view, lost, true)
+    }
+
+    /// Returns the account for the case that all devices are gone.
+    pub(super) fn of_keepers(cx: &Context, view: &View<'_>) -> Self {
+        Self::new(cx, view, Some(cx.me), false)
+    }
+
+    fn new(cx: &Context, view: &View<'_>, lost: Option<NodeId>, has_devices: bool) -> Self {
         let View { replica, links, .. } = view;
         let is_left = |id: &NodeId| Some(*id) != lost;
         let has_answered = |id: &NodeId| is_left(id) && !view.check.is_some_and(|check| check.leaves_out(id));
         let in_sight = view.neighbours.devices_in_sight(replica, links);
-        let devices: Vec<NodeId> = in_sight.filter(|id| has_answered(id) && view.is_recent(cx, id)).collect();
+        let devices: Vec<NodeId> =
+            in_sight.filter(|id| has_devices && has_answered(id) && view.is_recent(cx, id)).collect();
         let connected = view.keepers.connected(links);
         let counts = |id: &NodeId| has_answered(id) && connected.contains(id) && !view.keepers.distrusts(id);
         let (keepers, unreachable): (Vec<_>, _) = replica.members.all_keepers().into_iter().partition(counts);
@@ -129,7 +139,16 @@ impl Account {
         let Some((epochs, version)) = epochs.zip(item.version) else { return Copies::default() };
         let has_own =
             |author: &NodeId| self.devices.iter().any(|it| it.id == *author && it.has(item.clock, 1));
-        let lone = item.losers.iter().copied().filter(|author| !has_own(author));
+        let is_kept = |side: &OpId| {
+            let side =
+                Item { path: item.path.clone(), version: Some(*side), size: 1, losers: Vec::new(), ..*item };
+            self.kept(cx, view, &side, &epochs).is_some_and(|kept| kept.doubt.is_none())
+        };
+        let lone = item
+            .losers
+            .iter()
+            .filter(|(author, side)| !has_own(author) && !is_kept(side))
+            .map(|(author, _)| *author);
         if let Some(author) = lone.max_by_key(|author| *author == cx.me) {
             return Copies { lone_author: Some(author), ..Copies::default() };
         }

@@ -74,10 +74,11 @@ impl View<'_> {
             share,
             must_confirm: reads || with_content().any(is_old),
             only: (reads && only.is_some()).then(|| with_content().filter_map(content).collect()),
+            top: only.cloned(),
         };
         let proving = reads.then(|| {
             let account = Account::without(cx, self, Some(cx.me));
-            let connected = |id: &NodeId| self.links.contains_key(id);
+            let connected = |id: &NodeId| !query.keepers_only && self.links.contains_key(id);
             let wanted = |item: Item| {
                 let Copies { devices, perhaps: unsure, disproved, .. } = account.copies(cx, self, &item);
                 let mut devices = [&devices[..], &unsure, &disproved].concat();

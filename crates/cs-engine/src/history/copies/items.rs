@@ -21,8 +21,8 @@ pub(super) struct Item {
     pub(super) size: u64,
     /// The hybrid clock of its last change.
     pub(super) clock: u64,
-    /// The authors of the versions that lost a conflict. Others fetch only the winner.
-    pub(super) losers: Vec<NodeId>,
+    /// The versions that lost a conflict, each after its author. Other devices fetch only the winner.
+    pub(super) losers: Vec<(NodeId, OpId)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Item {
     pub(super) fn of(replica: &Replica, path: RelPath, node: &PathNode) -> Option<Self> {
         let winner = node.winner()?;
         let losers = node.losers().filter(|side| side.content.size() > 0);
-        let losers: Vec<NodeId> = losers.map(|side| replica.members.device_of(&side.author)).collect();
+        let losers = Vec::from_iter(losers.map(|side| (replica.members.device_of(&side.author), side.id)));
         let kind = match winner.content {
             Content::Dir | Content::Deleted if losers.is_empty() => return None,
             Content::Symlink { .. } => Kind::Link,

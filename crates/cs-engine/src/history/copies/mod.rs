@@ -17,6 +17,7 @@
 //! | `items` | lists what can be lost |
 //! | `account` | has the rules for one item |
 //! | `safety` | adds up the items, for `safe`, `leave` and `revoke` |
+//! | `backup` | does the same for the keepers alone, and names those that fail |
 //! | `devices` | describes each device, for `status` and `who` |
 //! | `room` | finds the keepers that are full |
 //! | `checks` | checks the copies before `safe` reports them |
@@ -24,6 +25,7 @@
 //! | `risk` | caches the totals, for `health` |
 
 mod account;
+mod backup;
 mod checks;
 mod devices;
 mod items;
@@ -46,6 +48,7 @@ use crate::replica::replication::seen::Seen;
 use crate::replica::replication::{Links, Summary};
 use crate::replica::signer::Signer;
 
+pub(crate) use backup::LagCache;
 pub(crate) use checks::{Check, Checks};
 pub(crate) use proving::Channels;
 pub(crate) use risk::{Risk, RiskCache};

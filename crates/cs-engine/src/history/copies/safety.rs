@@ -45,6 +45,9 @@ impl View<'_> {
         }
         (safety.only_here, safety.unaccounted) = (here.at_most(&account), elsewhere.at_most(&account));
         safety.examples = here.examples;
+        if let Some(lag) = self.lag_at(cx, only) {
+            (safety.not_backed_up, safety.why_not_backed_up) = (Some(lag.files), lag.why);
+        }
         safety.whole_on = whole_on.iter().map(NodeId::to_string).collect();
         safety.warning = recoverable::recovery_warning(cx, self.replica, self.keepers.is_keeper())
             .or_else(|| doubt.map(str::to_owned))
@@ -112,7 +115,8 @@ impl View<'_> {
             && holding.is_none_or(|holding| holding.files > 0);
         let mut loss = Loss::default();
         for (item, copies) in self.judged(cx, &account, None) {
-            let may_have = item.losers.contains(&member) || !item.is_here && (is_keeper || has_files);
+            let may_have = item.losers.iter().any(|(author, _)| *author == member)
+                || !item.is_here && (is_keeper || has_files);
             if may_have && !copies.exist() {
                 loss.add(&item, &copies);
             }
@@ -132,9 +136,10 @@ impl View<'_> {
     /// device that `counts`.
     pub(crate) fn is_backed(&self, cx: &Context, path: &RelPath, counts: impl Fn(&NodeId) -> bool) -> bool {
         let mut copies = self.copies_of(cx, path);
-        let version = self.tree.node(path).and_then(|node| Some(node.winner()?.id));
+        let node = self.tree.node(path);
+        let mut sides = node.iter().flat_map(|node| node.winner().into_iter().chain(node.losers()));
         copies.devices.retain(counts);
-        copies.kept.take_if(|_| version.is_none_or(|version| !self.keepers.is_confirmed(&version)));
+        copies.kept.take_if(|_| sides.any(|side| !self.keepers.is_confirmed(&side.id)));
         copies.exist()
     }
 

@@ -73,6 +73,8 @@ pub(crate) struct View<'a> {
     pub(crate) documents: &'a Documents,
     pub(crate) links: &'a Links,
     pub(crate) seen: &'a Seen,
+    /// The oldest named moment, in Unix milliseconds. The history since then stays.
+    pub(crate) first_moment: Option<u64>,
 }
 
 /// The result of a search for old versions.
@@ -175,6 +177,7 @@ impl View<'_> {
                 continue;
             };
             let before = cx.unix_ms().saturating_sub((DAY * days.max(LEAST_DAYS)).as_millis() as u64);
+            let before = before.min(self.first_moment.unwrap_or(u64::MAX));
             let versions: Vec<Version> = all.map(|operation| self.version(&operation, before)).collect();
             list.extend(choice::choose(&versions, MOST_ENTRIES - list.len()));
         }
@@ -184,8 +187,8 @@ impl View<'_> {
     /// Describes an operation for [`choice`]. It is old if it is dated before `before`.
     fn version(&self, operation: &Signed<Operation>, before: u64) -> Version {
         let id = operation.id();
-        let is_old =
-            operation.unix_ms() < before && self.replica.verdict(&operation.facts(id)) == Verdict::Valid;
+        let is_old = self.tree.noticed(&id, operation.clock) >> 16 < before
+            && self.replica.verdict(&operation.facts(id)) == Verdict::Valid;
         let age = match is_old.then(|| self.replica.open_body(operation)).flatten() {
             Some(Body::File(file)) if file.access().unwrap_or_default() == self.tree.access(&id) => Age::Old,
             Some(Body::File(_)) => Age::Dependent,

@@ -9,6 +9,7 @@ use crate::base::answer::{Answer, done, no_such_side, not_found, rel_path, writt
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
 use crate::base::text::show;
+use crate::files::merging::rules;
 use crate::files::merging::{Question, Rule, View, compared, single_version};
 use crate::files::tree::Head;
 use crate::space::groups;
@@ -138,7 +139,7 @@ pub(crate) fn set_merge_rule(
         );
     }
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-    space.set_merge_rule(cx, pattern, rule)?;
+    space.change_rules(cx, |value| rules::set(value, pattern, rule))?;
     done(match rule {
         None => format!("All devices merge `{pattern}` by the name of the file again."),
         Some(_) => format!("All devices merge `{pattern}` by `{value}` from now on."),

@@ -7,6 +7,7 @@
 
 mod absent;
 mod applications;
+pub(crate) mod backups;
 mod bounds;
 mod browsing;
 mod conflicts;
@@ -14,6 +15,7 @@ mod copies;
 mod deferring;
 mod doctor;
 mod documents;
+mod left_behind;
 pub(crate) mod overwrites;
 mod parts;
 mod past;
@@ -101,6 +103,10 @@ impl Node {
                 Ok(()) => return,
                 Err(problem) => Err(problem),
             },
+            Call::Backups(query) => backups::list(&self.cx, &mut self.spaces, &query).map(Response::Backups),
+            Call::NameMoment(asked) => {
+                backups::name(&mut self.cx, &mut self.spaces, &asked).map(Response::from)
+            }
             Call::Uses(query) => self.uses(&query).map(Response::Uses),
             Call::Internet(_)
             | Call::Offer(_)

@@ -18,33 +18,33 @@ use crate::base::text::show;
 use crate::documents::State;
 use crate::documents::projection::{Projection, text};
 use crate::files::groups::{Whole, Write};
-use crate::files::tree::PathNode;
-use crate::history::restore::Past;
+use crate::files::tree::{Head, PathNode};
+use crate::history::restore::{Past, Restoration};
 use crate::node::commands::absent::layout_of;
+use crate::node::commands::left_behind;
 use crate::space::spaces::Spaces;
 use crate::space::{Space, groups};
 
 /// A page ends after this many paths, or this many bytes of documents.
-const PAGE_PATHS: usize = 500;
+pub(super) const PAGE_PATHS: usize = 500;
 const PAGE_BYTES: usize = 4 << 20;
 
 pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<PastPage, Problem> {
     let space = &spaces[&spaces.find(query.space.as_deref())?];
-    let top = query.path.map(rel_path).transpose()?;
+    let top = query.path.clone().map(rel_path).transpose()?;
     let after = query.after.as_deref().map(decoded).transpose()?;
-    if query.select == PastSelection::Changed {
+    if matches!(query.select, PastSelection::Changed | PastSelection::Overwritten | PastSelection::Revoked) {
         check_may_rewind(cx, space, top.as_ref())?;
+    }
+    match query.select {
+        PastSelection::Revoked => return Ok(left_behind::list(cx, space, top.as_ref(), after.as_ref())),
+        PastSelection::Restored => return restored(cx, space, top.as_ref(), &query, after.as_ref()),
+        _ => {}
     }
     let (past, until) = (space.past(), end_of(query.at_unix_ms));
     let (mut page, mut bytes, mut name) = (build!(PastPage { now_unix_ms: cx.unix_ms() }), 0, cx.namer());
-    let restored = top.as_ref().filter(|_| query.select == PastSelection::Restored);
-    let restored =
-        restored.map(|top| past.groups_to_restore(cx, top, query.version.as_deref())).unwrap_or_default();
+    let mass = space.files.overwrites.after(query.at_unix_ms);
     let paths = match (&top, query.select) {
-        (_, PastSelection::Restored) => {
-            let tops = BTreeSet::from_iter(restored.iter().flat_map(|(whole, _)| whole.tops.clone()));
-            past.paths_in(&Vec::from_iter(tops), after.as_ref(), PAGE_PATHS)
-        }
         // One file of a group can be listed and printed alone.
         (Some(top), select)
             if select == PastSelection::Changed
@@ -62,14 +62,18 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
         let entry = match query.select {
             PastSelection::Deleted if past.exists(&path) => None,
             PastSelection::Deleted => past.before_deletion(cx, &path).map(|state| describe(&state, last)),
-            PastSelection::Restored => {
-                restored.iter().find(|(it, _)| Some(&it.root) == group.as_ref()).and_then(|(_, until)| {
-                    let then = past.state_at(cx, &path, *until);
-                    selected(cx, &past, &path, PastSelection::Changed, then, |state| {
-                        describe(state, state.origin())
-                    })
+            PastSelection::Overwritten => mass.and_then(|mass| {
+                let obstacle = mass.undoing(past.tree, past.groups, &path)?.err();
+                let then = past.state_at(cx, &path, until);
+                let stays =
+                    then.as_ref().is_ok_and(|it| it.kind().is_none()) && past.outlives(cx, &path, until);
+                let entry =
+                    selected(cx, &past, &path, PastSelection::Changed, then, |it| describe(it, it.origin()));
+                entry.filter(|_| !stays).map(|mut it| {
+                    it.obstacle = obstacle.or(it.obstacle);
+                    it
                 })
-            }
+            }),
             select => {
                 let then = past.state_at(cx, &path, until);
                 page.has_history |= !matches!(then, Ok(State::Unused));
@@ -90,7 +94,41 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
             break;
         }
     }
+    page.has_history |= query.select == PastSelection::Overwritten && mass.is_some();
     Ok(page)
+}
+
+/// Lists the files that `restore` would change, each with the content that it would get.
+fn restored(
+    cx: &Context,
+    space: &Space,
+    top: Option<&RelPath>,
+    query: &PastQuery,
+    after: Option<&RelPath>,
+) -> Result<PastPage, Problem> {
+    let (past, version, top) = (space.past(), query.version.as_deref(), top.ok_or_else(malformed)?);
+    let groups = past.groups_to_restore(cx, top, version);
+    let tops = Vec::from_iter(BTreeSet::from_iter(groups.iter().flat_map(|(whole, _)| whole.tops.clone())));
+    let single = past.paths_to_restore(top, version).into_iter().filter(|path| Some(path) > after);
+    let paths = BTreeSet::from_iter(single.chain(past.paths_in(&tops, after, PAGE_PATHS)));
+    let entry = |path: &RelPath| {
+        let describe = |state: &State| describe(&past, &space.projection, path, state, state.origin());
+        let Some(Whole { root, .. }) = past.groups.whole(path) else {
+            let (id, Restoration::File { content, .. }) = past.restoration(cx, path, version).ok()?? else {
+                return None;
+            };
+            return Some(describe(&State::File(Head { id, author: cx.me, clock: 0, content })));
+        };
+        let (_, until) = groups.iter().find(|(whole, _)| whole.root == root)?;
+        let entry =
+            selected(cx, &past, path, PastSelection::Changed, past.state_at(cx, path, *until), describe)?;
+        Some(build!(PastEntry { group: Some(show(&root)), ..entry }))
+    };
+    Ok(build!(PastPage {
+        entries: paths.iter().take(PAGE_PATHS).filter_map(entry).collect(),
+        next: paths.iter().nth(PAGE_PATHS - 1).map(|path| BASE64.encode(path.as_bytes())),
+        now_unix_ms: cx.unix_ms(),
+    }))
 }
 
 pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> Result<Rewound, Problem> {
@@ -103,8 +141,14 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
         asked.steps.iter().map(|it| decoded(&it.path_base64)).collect::<Result<_, _>>()?;
     cx.tick_past(end_of(asked.undo_unix_ms));
     let (mut skipped, mut failed) = (Vec::new(), BTreeMap::new());
-    let done = paths.iter().zip(&asked.steps).try_for_each(|(path, step)| {
-        let Some(seen) = &step.seen else { return Ok(()) };
+    let mut steps =
+        paths.iter().zip(&asked.steps).filter_map(|(path, step)| Some((path, step.seen.as_ref()?)));
+    if let Some(accepts) = asked.accepts {
+        let paths = Vec::from_iter(steps.by_ref().map(|(path, _)| path));
+        paths.iter().try_for_each(|path| check_may_rewind(cx, space, Some(path)))?;
+        left_behind::decide(cx, space, &paths, accepts)?;
+    }
+    let done = steps.try_for_each(|(path, seen)| {
         check_may_rewind(cx, space, Some(path))?;
         if space.files.groups.is_inner(path) && is_back(cx, &space.past(), path, end_of(asked.at_unix_ms)) {
             return Ok(());
@@ -182,7 +226,7 @@ fn selected(
     Some(build!(PastEntry { kind_now: now.kind().map(str::to_owned), obstacle, ..describe(then) }))
 }
 
-fn describe(
+pub(super) fn describe(
     past: &Past<'_>,
     projection: &Projection,
     path: &RelPath,

@@ -2,11 +2,12 @@
 //! them.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, UNIX_EPOCH};
 
 use cs_folder::RelPath;
 use cs_identity::BlindPath;
 use cs_identity::control::{Action, Policy, Redundancy};
-use cs_proto::api::{PathPolicy, Problem, ProblemCode, Reply};
+use cs_proto::api::{PathPolicy, Problem, ProblemCode, Reply, Retention};
 
 use crate::base::answer::{Answer, done, rel_path};
 use crate::base::context::Context;
@@ -14,19 +15,17 @@ use crate::base::fault::Fault;
 use crate::base::text::show;
 use crate::files::merging::Rule;
 use crate::files::tree::Tree;
+use crate::history::retention::{state_in, stated_in};
 use crate::node::commands::conflicts;
 use crate::replica::Replica;
-use crate::replica::prune_list::LEAST_DAYS;
 use crate::space::spaces::Spaces;
 
 /// The most shards of one segment.
 const MAX_SHARDS: u16 = 64;
 
-const FOR_EVER: &str = "forever";
-
-const SHORTENED: &str = "Versions of files that were replaced before that time are removed from the history. \
-                         Files in an older copy of the folder then count as new ones. Devices that \
-                         run the first release of cosync cannot join any more.";
+const SHORTENED: &str = "Keepers keep the content of old versions that long, and so do devices that have room. \
+                         Then these versions leave the history, and in an older copy of the folder they count as \
+                         new files. Devices that run the first release of cosync cannot join any more.";
 
 /// Returns all policies of a space, for `policy`.
 pub(crate) fn policies(cx: &Context, spaces: &mut Spaces, named: Option<&str>) -> Answer {
@@ -39,8 +38,15 @@ pub(crate) fn policies(cx: &Context, spaces: &mut Spaces, named: Option<&str>) -
     };
     space.read_rules(cx);
     let merging = space.merging.rules().iter().map(merge);
+    let moment = |(name, unix_ms): (&String, &u64)| {
+        let time = humantime::format_rfc3339_seconds(
+            UNIX_EPOCH + Duration::from_millis(*unix_ms.min(&cx.unix_ms())),
+        );
+        PathPolicy { path: String::new(), name: "moment".to_owned(), value: format!("{name} {time}") }
+    };
+    let others = merging.chain(space.merging.rules().moments.iter().map(moment));
     Ok(Reply::Policies {
-        policies: known_policies(&space.replica, &space.tree).into_iter().chain(merging).collect(),
+        policies: known_policies(&space.replica, &space.tree).into_iter().chain(others).collect(),
     })
 }
 
@@ -69,8 +75,8 @@ pub(crate) fn set_policy(
             Box::new(move |policy| policy.history_for_newcomers = Some(given))
         }
         "retention" => {
-            let days = retention_days(value)?;
-            Box::new(move |policy| policy.retention_days = Some(days))
+            let retention = retention(value)?;
+            Box::new(move |policy| state_in(policy, retention))
         }
         _ => {
             let what = format!("There is no policy called `{name}`.");
@@ -86,7 +92,7 @@ pub(crate) fn set_policy(
     let of = path.map_or_else(|| "the space".to_owned(), |path| format!("`{}`", show(&path)));
     let notices = match name {
         "redundancy" => vec![space.keepers.too_few_keepers_notice(&space.replica.members)],
-        "retention" if retention_days(value)? > 0 => {
+        "retention" if retention(value)?.longest() < u32::MAX => {
             // The issuer is admitted now. If this device is restored later, and has forgotten
             // other statements, admitting it by itself would be a fork.
             let _ = space.issuer(cx);
@@ -131,8 +137,7 @@ fn known_policies(replica: &Replica, tree: &Tree) -> Vec<PathPolicy> {
             policies.extend(value.map(row));
         };
         say("redundancy", policy.redundancy.map(|Redundancy { data, parity }| format!("{data}+{parity}")));
-        let time = |days| if days == 0 { FOR_EVER.to_owned() } else { format!("{days}d") };
-        say("retention", policy.retention_days.map(time));
+        say("retention", stated_in(policy).map(|it| it.to_string()));
         let word = |yes: bool| if yes { "yes" } else { "no" }.to_owned();
         say("history", policy.history_for_newcomers.map(word));
     }
@@ -158,18 +163,12 @@ fn redundancy(text: &str) -> Result<Redundancy, Problem> {
     }
 }
 
-/// Reads a retention time such as `90d` or `1y`. Returns 0 for `forever`.
-fn retention_days(text: &str) -> Result<u32, Problem> {
-    if text.replace(' ', "").eq_ignore_ascii_case(FOR_EVER) {
-        return Ok(0);
-    }
-    let time = humantime::parse_duration(&text.trim().to_lowercase()).ok();
-    let days = time.and_then(|time| u32::try_from(time.as_secs() / (24 * 60 * 60)).ok());
-    days.filter(|days| *days >= LEAST_DAYS).ok_or_else(|| {
+fn retention(text: &str) -> Result<Retention, Problem> {
+    text.parse().map_err(|_| {
         Problem::new(
             ProblemCode::Usage,
-            format!("`{text}` is not a time of at least {LEAST_DAYS} days."),
-            "Give a time such as `90d`, `6months` or `1y`, or `forever`.",
+            format!("`{text}` is not a time of at least {} days.", Retention::LEAST_DAYS),
+            "Give a time such as `90d`, `1y` or `forever`, or times for fewer states: `30d,daily=90d,monthly=2y,yearly=10y`.",
         )
     })
 }
@@ -189,13 +188,6 @@ fn yes_or_no(text: &str) -> Result<bool, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_retention_time_has_at_least_30_days_or_no_end() {
-        let read =
-            ["90d", "1 Year", "forever", "For ever", "29d", "90", "0", ""].map(|it| retention_days(it).ok());
-        assert_eq!(read, [Some(90), Some(365), Some(0), Some(0), None, None, None, None]);
-    }
 
     #[test]
     fn a_redundancy_is_read_as_data_and_parity_shards() {

@@ -115,7 +115,13 @@ fn end_access(cx: &mut Context, space: &mut Space, who: NodeId) -> Answer {
         who.short(),
         space.name
     );
-    let keys = space.replica.members.recovery_keys_of(&who);
+    let (keys, reserves): (Vec<NodeId>, _) = space
+        .replica
+        .members
+        .recovery_keys_of(&who)
+        .into_iter()
+        .partition(|key| space.replica.members.paper_of(*key) == *key);
+    reserves.into_iter().try_for_each(|key| space.revoke(cx, key))?;
     for key in &keys {
         space.revoke(cx, *key)?;
         message += &format!(" Its recovery key no longer opens the space ({}).", key.short());

@@ -1,5 +1,6 @@
 //! Creates a space that this device was admitted to, and opens its folder.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use crate::node::joining::FOR_A_DEVICE;
 use crate::node::succession::{era_in, verified};
 use crate::replica::eras::{Eras, is_in_era};
 use crate::replica::keys::Keyring;
-use crate::replica::members::admission;
+
 use crate::space::{Space, settings, succession};
 
 /// How this device enters a space.
@@ -43,6 +44,8 @@ pub(crate) struct Entry {
     pub(crate) disks: Vec<KeeperDisk>,
     /// The keepers that serve it only because of their hold, and for how long (NODE-78).
     pub(crate) served: Vec<(NodeId, Duration)>,
+    /// On a reader of backups, the peers from which it reads.
+    pub(crate) sources: Option<BTreeSet<NodeId>>,
 }
 
 impl Node {
@@ -61,8 +64,13 @@ impl Node {
 
     /// Creates the space, or updates it if it is here. Returns `true` if its folder is being
     /// opened.
-    fn add_space(&mut self, id: SpaceId, statements: &[ByteVec], entry: Entry) -> Result<bool, Problem> {
-        let Entry { name, folder, keeps, parts, only, key, disks, served } = entry;
+    pub(super) fn add_space(
+        &mut self,
+        id: SpaceId,
+        statements: &[ByteVec],
+        entry: Entry,
+    ) -> Result<bool, Problem> {
+        let Entry { name, folder, keeps, parts, only, key, disks, served, sources } = entry;
         if self.spaces.get(&id).is_some_and(|space| space.ends_at.is_some()) {
             self.end_space(id);
         }
@@ -72,6 +80,7 @@ impl Node {
         let known = self.spaces.remove(&id);
         let is_new = known.is_none();
         let mut space = known.unwrap_or_else(|| Space::new(&mut self.cx, id, name, None, Keyring::default()));
+        space.sources = sources;
         served.iter().for_each(|(keeper, left)| {
             space.replica.removal_delay.begin_service(&mut self.cx, *keeper, *left)
         });
@@ -94,6 +103,9 @@ impl Node {
         if is_new {
             space.is_new = !is_keeper && key.is_none();
             space.replica.begin_scope(&mut self.cx, &only);
+            if key.is_some() {
+                space.replica.begin_recovery(&mut self.cx);
+            }
         }
         if !disks.is_empty() {
             space.recover_from(&mut self.cx, disks, is_new);
@@ -151,15 +163,15 @@ impl Node {
         wants_to_keep: bool,
     ) -> Result<bool, Problem> {
         let (_, mut taken) = space.take_statements(&mut self.cx, statements);
+        if self.cx.is_reader {
+            return Ok(false);
+        }
         if let Some(key) = key {
             if space.replica.removal_delay.is_recovered(&self.cx) && !space.replica.keys.is_empty() {
                 // This device has admitted itself before, and now knows that the key is revoked.
                 return Ok(false);
             }
-            taken = taken.and_then(|()| {
-                let actions = admission::admit_by_recovery_key(&mut self.cx, &space.replica, key)?;
-                actions.into_iter().try_for_each(|action| space.state_by(&mut self.cx, key, action))
-            });
+            taken = taken.and_then(|()| space.admit_by_recovery_key(&mut self.cx, key));
         }
         let rights = space.replica.members.rights_of(&self.cx, &self.cx.me);
         let is_keeper = taken.is_ok() && is_keeper(rights);

@@ -3,7 +3,7 @@
 //! 1. This device dials the keepers that the key or the DHT names, and nodes in the local network.
 //! 2. It proves to each connected peer that it has the key, and merges the control statements that
 //!    they send. These name further keepers, which it dials too.
-//! 3. When nothing new arrives any more, it admits itself with the key.
+//! 3. When nothing new arrives any more, it admits itself with the key. A reader only opens the spaces.
 //!
 //! The directories of keepers that no longer run may stand in for them (NODE-49).
 //!
@@ -20,7 +20,7 @@ use cs_identity::control::{ControlGraph, Statement};
 use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed, SpaceId};
 use cs_proto::api::{Ours, Problem, ProblemCode, RecoverWith, Recoverable, Reply};
 use cs_proto::build;
-use cs_proto::ticket::{RecoveryKey, RecoveryProof};
+use cs_proto::ticket::{RecoveryKey, RecoveryProof, TypedKey};
 use cs_proto::wire::{ABILITY_KEEPING, ABILITY_RECOVERY, Message};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -34,7 +34,7 @@ use crate::base::ports::{CommandId, SessionId};
 use crate::files::selection::Selection;
 use crate::node::Node;
 use crate::node::joining::entering::Entry;
-use crate::node::joining::recovery_keys::meeting_point;
+use crate::node::joining::recovery_keys::{meeting_point, read_label};
 use crate::node::joining::{MAX_WELCOME, time_limit};
 use crate::node::peers::Peer;
 use crate::node::succession::verified;
@@ -56,12 +56,15 @@ pub(crate) struct Recovery {
     /// The parts of welcomes that are not complete yet.
     parts: BTreeMap<(SessionId, SpaceId), Vec<ByteVec>>,
     spaces: BTreeMap<SpaceId, Merged>,
+    disks: Vec<KeeperDisk>,
     /// The succession that this device follows in each of its spaces.
     here: BTreeMap<SpaceId, Option<OpId>>,
     /// For how long keepers serve the key although it or they were revoked (NODE-78).
     served: BTreeMap<(SpaceId, NodeId), Duration>,
     /// Whether a keeper that the key names has refused it, or a disk does not know it.
     is_refused: bool,
+    /// Whether the addresses in the key were given to the discovery.
+    has_addrs: bool,
     quiet_at: Duration,
     deadline: Duration,
 }
@@ -101,8 +104,8 @@ impl Recovery {
     }
 
     /// Notes that a keeper serves the key only because of its hold.
-    pub(crate) fn note_served(&mut self, space: SpaceId, keeper: NodeId, seconds: u64) {
-        if self.wanted.as_ref().is_some_and(|(wanted, _)| *wanted == space) {
+    pub(crate) fn note_served(&mut self, space: SpaceId, keeper: NodeId, seconds: u64, is_reader: bool) {
+        if is_reader || self.wanted.as_ref().is_some_and(|(wanted, _)| *wanted == space) {
             self.served.insert((space, keeper), Duration::from_secs(seconds));
         }
     }
@@ -167,6 +170,11 @@ impl Recovery {
         });
         let before = (merged.graph.len(), era_of(&merged.graph));
         let statements = verified(&merged.graph, statements);
+        if self.key.spaces.is_empty()
+            && let Some(whole) = statements.iter().find_map(|it| read_label(&self.key.secret, it))
+        {
+            self.key = whole;
+        }
         let era = last_in(&statements);
         let theirs = ControlGraph::in_era(id, era, statements.clone());
         let rank = Rank {
@@ -204,8 +212,8 @@ impl Recovery {
         }
         self.merge(None, disk.space, &disk.history.statements);
         self.is_refused |= !self.has_found(cx, &disk.space);
-        if let Some((_, entry)) = &mut self.wanted {
-            entry.disks.push(disk);
+        if self.wanted.is_some() || cx.is_reader {
+            self.disks.push(disk);
             // A keeper that still runs may know more.
             self.quiet_at = cx.now + QUIET;
         }
@@ -227,7 +235,9 @@ impl Recovery {
             let is_genuine =
                 self.named_spaces().all(|it| it != *id) || graph.statements().any(|it| self.makes_key(it));
             let is_member = |who: &NodeId| has(who, Rights::RELAY) || self.is_served_by(graph, who);
-            has(&self.key.secret.node_id(), Rights::MANAGE)
+            // Whoever has the disk and the key can decrypt the same with another program.
+            let is_readable = cx.is_reader && *is_on_disk && graph.statements().any(|it| self.makes_key(it));
+            (is_readable || has(&self.key.secret.node_id(), Rights::MANAGE))
                 && is_genuine
                 && (*is_on_disk || senders.iter().any(is_member))
         })
@@ -243,8 +253,33 @@ impl Recovery {
     fn is_complete(&self, cx: &Context) -> bool {
         match &self.wanted {
             Some((id, _)) => self.has_found(cx, id),
-            None => self.expected_spaces().all(|id| self.has_found(cx, &id)),
+            None => !self.key.spaces.is_empty() && self.expected_spaces().all(|id| self.has_found(cx, &id)),
         }
+    }
+
+    /// Returns the statements of a space that was found, and adds the rest that is known of it to an entry.
+    fn entry(&mut self, id: &SpaceId, entry: Entry) -> (Vec<ByteVec>, Entry) {
+        let graph = &self.spaces[id].graph;
+        let served =
+            self.served.iter().filter(|((space, keeper), _)| space == id && self.is_served_by(graph, keeper));
+        let served = served.map(|((_, keeper), left)| (*keeper, *left)).collect();
+        let disks = self.disks.extract_if(.., |disk| disk.space == *id).collect();
+        let statements = graph.statements().map(|it| it.bytes().to_vec().into()).collect();
+        (statements, Entry { name: self.name_of(id), served, disks, ..entry })
+    }
+
+    /// Returns the peers from which a reader takes a space. Devices stand in only if no keeper is there,
+    /// so that a drill tests the backup.
+    fn sources(&self, id: &SpaceId) -> BTreeSet<NodeId> {
+        let Merged { graph, senders, is_on_disk, .. } = &self.spaces[id];
+        let keeps = |peer: &NodeId| {
+            graph
+                .statements()
+                .filter_map(|it| it.action.as_grant())
+                .any(|it| it.holder == *peer && is_keeper(it.rights))
+        };
+        let has_backup = *is_on_disk || senders.iter().any(keeps);
+        senders.iter().copied().filter(|peer| !has_backup || keeps(peer)).collect()
     }
 
     fn failure(&self) -> Problem {
@@ -296,15 +331,10 @@ impl Node {
         disks: Vec<KeeperDisk>,
         limit_s: Option<u64>,
     ) -> Result<(), Problem> {
-        let key: RecoveryKey = key.parse().map_err(|error| {
-            let hint = "Copy it again in full, as `cosync device recovery-key` printed it.";
+        let TypedKey { key, .. } = key.parse().map_err(|error| {
+            let hint = "Compare it with what `cosync device recovery-key` printed.";
             Problem::new(ProblemCode::BadInvitation, format!("This is not a recovery key: {error}."), hint)
         })?;
-        let node = |(id, addr): &(NodeId, SocketAddr)| Contact { id: *id, addrs: vec![*addr] };
-        self.discovery
-            .bootstrap_from(&mut self.cx, key.keepers.iter().chain(&key.bootstrap).map(node).collect());
-        key.keepers.iter().for_each(|(keeper, addr)| self.discovery.learn(&mut self.cx, *keeper, &[*addr]));
-        self.discovery.codes_changed(self.cx.now);
         let mut recovery = Recovery {
             command,
             key,
@@ -312,14 +342,17 @@ impl Node {
             asked: BTreeMap::new(),
             parts: BTreeMap::new(),
             spaces: BTreeMap::new(),
+            disks: Vec::new(),
             here: self.spaces.values().map(|it| (it.id, it.replica.eras.followed())).collect(),
             served: BTreeMap::new(),
             is_refused: false,
+            has_addrs: false,
             quiet_at: self.cx.now,
             deadline: self.cx.now + time_limit(limit_s),
         };
         disks.into_iter().for_each(|disk| recovery.take_disk(&self.cx, disk));
         self.recoveries.push(recovery);
+        self.discovery.codes_changed(self.cx.now);
         self.dial_keepers();
         self.show_recovery_keys();
         Ok(())
@@ -334,7 +367,17 @@ impl Node {
     }
 
     fn dial_keepers(&mut self) {
-        let keepers: BTreeSet<NodeId> = self.recoveries.iter().flat_map(Recovery::keepers).collect();
+        let mut keepers: BTreeSet<NodeId> = self.recoveries.iter().flat_map(Recovery::keepers).collect();
+        for Recovery { key, has_addrs, .. } in self.recoveries.iter_mut().filter(|it| !it.has_addrs) {
+            // The secret alone names nobody, until a label is read. A bootstrap node may be a keeper.
+            *has_addrs = !key.spaces.is_empty();
+            let named = if *has_addrs { key.keepers.clone() } else { self.discovery.bootstrap_nodes() };
+            let node = |(id, addr): &(NodeId, SocketAddr)| Contact { id: *id, addrs: vec![*addr] };
+            self.discovery
+                .bootstrap_from(&mut self.cx, key.keepers.iter().chain(&key.bootstrap).map(node).collect());
+            named.iter().for_each(|(keeper, addr)| self.discovery.learn(&mut self.cx, *keeper, &[*addr]));
+            keepers.extend(named.iter().map(|(keeper, _)| keeper));
+        }
         for keeper in keepers {
             if keeper != self.cx.me && !self.peers.contains_key(&keeper) {
                 self.dial_for_recovery(keeper, &self.discovery.addrs_of(&keeper));
@@ -406,20 +449,18 @@ impl Node {
         let result = match recovery.wanted.take() {
             _ if found.is_empty() => Err(recovery.failure()),
             Some((id, entry)) => {
-                let statements = recovery.spaces[&id].graph.statements();
-                let statements: Vec<ByteVec> = statements.map(|it| it.bytes().to_vec().into()).collect();
-                let served = recovery.served.iter().map(|((_, keeper), left)| (*keeper, *left));
-                let served =
-                    served.filter(|(it, _)| recovery.is_served_by(&recovery.spaces[&id].graph, it)).collect();
-                let entry = Entry {
-                    name: recovery.name_of(&id),
-                    key: Some(Key::new(recovery.key.secret)),
-                    served,
-                    ..entry
-                };
+                let key = Some(Key::new(recovery.key.secret.clone()));
+                let (statements, entry) = recovery.entry(&id, Entry { key, ..entry });
                 return self.enter(recovery.command, id, &statements, entry);
             }
             None => {
+                for id in found.iter().filter(|_| self.cx.is_reader).collect::<Vec<_>>() {
+                    let sources = Some(recovery.sources(id));
+                    let (statements, entry) = recovery.entry(id, Entry { sources, ..Entry::default() });
+                    if let Err(problem) = self.add_space(*id, &statements, entry) {
+                        return self.cx.outbox.answer(recovery.command, Err(problem));
+                    }
+                }
                 let all: BTreeSet<SpaceId> = recovery.expected_spaces().chain(found.clone()).collect();
                 let row = |id: &SpaceId| {
                     build!(Recoverable {

@@ -7,11 +7,12 @@
 
 use std::collections::BTreeSet;
 
-use cs_identity::control::ControlGraph;
+use cs_crypto::epoch::{self, EpochRoot, PathKey};
+use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{NodeId, Rights, SecretKey, Signed, SpaceId};
 use cs_proto::api::{Problem, ProblemCode, Reply};
 use cs_proto::build;
-use cs_proto::ticket::{MAX_ADDRS, RecoveryKey, RecoveryProof};
+use cs_proto::ticket::{MAX_ADDRS, PaperKey, RecoveryKey, RecoveryProof};
 use cs_proto::wire::{ABILITY_HOLD, ABILITY_SUCCESSION, Frame, Hold, Message, Refusal};
 use cs_transport::wire::Lane;
 
@@ -22,6 +23,7 @@ use crate::network::discovery::Discovery;
 use crate::node::peers::{Peer, Peers};
 use crate::node::succession::Exchange;
 use crate::replica::Replica;
+use crate::replica::members::KEY_LABEL;
 use crate::replica::replication::credentials;
 use crate::space::Space;
 use crate::space::spaces::Spaces;
@@ -29,6 +31,9 @@ use crate::space::spaces::Spaces;
 /// The store key for the ID of the newest recovery key. That recovery key is also admitted to
 /// spaces that this device creates later.
 const KEPT: &[u8] = b"recovery-key";
+
+/// The store key for its sealed label.
+const LABEL: &[u8] = b"recovery-label";
 
 /// A keeper publishes its addresses for this many keys of a space, the newest ones.
 const MOST_PUBLISHED: usize = 16;
@@ -45,7 +50,7 @@ pub(crate) fn make_recovery_key(
     peers: &Peers,
     discovery: &mut Discovery,
 ) -> Answer {
-    let secret = SecretKey::from_bytes(cx.random());
+    let secret = PaperKey::generate(cx.random()).secret();
     let id = secret.node_id();
     let managed = spaces_for_recovery_key(cx, spaces)?;
     let keepers: BTreeSet<NodeId> =
@@ -60,19 +65,36 @@ pub(crate) fn make_recovery_key(
         ));
     }
     let named: Vec<u8> = keepers.iter().flat_map(|(keeper, _)| *keeper.as_bytes()).collect();
-    let mut opened = Vec::new();
-    for space in managed {
-        let space = spaces.get_mut(&space).expect("it was listed");
-        space.add_recovery_key(cx, id)?;
+    let opened = managed.iter().map(|id| (*id, spaces[id].name.clone())).collect();
+    let key = RecoveryKey {
+        secret,
+        spaces: opened,
+        keepers,
+        bootstrap: discovery.bootstrap_nodes(),
+        maker: Some(cx.me),
+    };
+    let label = epoch::seal_operation(&label_key(&key.secret), &[], key.to_string().as_bytes());
+    for space in &managed {
+        let space = spaces.get_mut(space).expect("it was listed");
+        space.add_recovery_key(cx, id, Some(label.clone()))?;
         cx.store.put_local(&[NAMED, space.id.as_bytes()].concat(), &named);
-        opened.push((space.id, space.name.clone()));
     }
     cx.store.put_local(KEPT, id.as_bytes());
+    cx.store.put_local(LABEL, &label);
     cx.store.put_local(&[NAMED, cx.me.as_bytes()].concat(), &named);
-    let (maker, bootstrap) = (Some(cx.me), discovery.bootstrap_nodes());
-    let count = opened.len() as u64;
-    let key = RecoveryKey { secret, spaces: opened, keepers, bootstrap, maker };
-    Ok(Reply::RecoveryKey { spaces: count, key: key.to_string() })
+    Ok(Reply::RecoveryKey { spaces: managed.len() as u64, key: key.to_string() })
+}
+
+fn label_key(secret: &SecretKey) -> PathKey {
+    EpochRoot::generate(blake3::derive_key("cosync 2026 label of a recovery key", &*secret.to_bytes()))
+        .root_key()
+}
+
+/// Returns the whole key, if a statement is the label of this secret (NODE-122). Only the maker of the key
+/// could seal that, so it is as good as the second part on paper.
+pub(super) fn read_label(secret: &SecretKey, statement: &Statement) -> Option<RecoveryKey> {
+    let Action::Extension { kind: KEY_LABEL, body } = &statement.action else { return None };
+    String::from_utf8(epoch::open_operation(&label_key(secret), &[], body).ok()?).ok()?.parse().ok()
 }
 
 /// Returns the spaces that this device manages. Fails if a key would not open all of them.
@@ -115,7 +137,7 @@ pub(crate) fn entrust_to_recovery_key(cx: &mut Context, spaces: &mut Spaces, id:
     });
     if let (Some(key), Some(space)) = (key, spaces.get_mut(&id)) {
         // If this fails, the space gets no recovery key until the user makes a new one.
-        let _ = space.add_recovery_key(cx, key);
+        let _ = space.add_recovery_key(cx, key, cx.store.local(LABEL));
         let named = cx.store.local(&[NAMED, cx.me.as_bytes()].concat()).unwrap_or_default();
         cx.store.put_local(&[NAMED, id.as_bytes()].concat(), &named);
     }
@@ -162,7 +184,7 @@ pub(crate) fn on_recover(
                 hold: build!(Hold { serves_s: Some(left.as_secs()) }),
             });
             answer.extend(welcome(&earlier));
-        } else if members.managing_grant_of(&key).is_ok() {
+        } else if members.depth_of(&key).is_some() {
             exchange.note_recovering(peer, space.id);
             answer.extend(welcome(&members.graph));
         }

@@ -27,6 +27,7 @@ pub(crate) fn who(cx: &Context, spaces: &Spaces, claims: &Claims, named: Option<
     let id = spaces.find(named)?;
     let (names, mut trusted) = (cx.petnames(), Trusted::new(cx, spaces));
     let mut members = spaces[&id].copies().members(cx);
+    members.retain(|it| it.node.parse().is_ok_and(|node| spaces[&id].replica.members.paper_of(node) == node));
     members.extend(guests_of(cx, spaces, id));
     let (warnings, keys) = (claims.warnings(), spaces[&id].replica.members.recovery_keys());
     for member in &mut members {

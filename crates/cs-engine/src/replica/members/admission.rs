@@ -83,7 +83,7 @@ pub(crate) fn admit_keeper(cx: &Context, replica: &Replica, who: NodeId) -> Resu
     Ok(vec![Action::Grant { parent, holder: who, area, rights, depth: 0 }])
 }
 
-/// Admits this device with a grant that a recovery key signs. The device gets the epoch keys
+/// Admits this device with a grant that `signer` signs: a recovery key or its reserve. The device gets the epoch keys
 /// that it lacks and the recovery key has.
 ///
 /// # Errors
@@ -92,16 +92,17 @@ pub(crate) fn admit_by_recovery_key(
     cx: &mut Context,
     replica: &Replica,
     key: &Key,
+    signer: &NodeId,
 ) -> Result<Vec<Action>, Fault> {
-    let (mut keys, id) = (Keyring::default(), key.node_id());
+    let mut keys = Keyring::default();
     for statement in replica.members.graph.statements() {
         keys.take(key, replica.id, &statement.action);
     }
     keys.take_bundles(key, replica.id, &replica.epochs.bundles);
-    let grant = replica.members.grant_of_manager(&id, cx.me)?;
+    let grant = replica.members.grant_of_manager(signer, cx.me)?;
     let is_manager = replica.members.rights_of(cx, &cx.me).contains(Rights::MANAGE);
     let mut actions = Vec::from_iter((!is_manager).then_some(grant));
-    if !replica.keys.has_all_of(&keys) {
+    if !is_manager || !replica.keys.has_all_of(&keys) {
         actions.extend(keys.hand_over(cx, replica.id, &replica.epochs.bundles, cx.me));
     }
     Ok(actions)

@@ -22,7 +22,7 @@ use crate::base::fault::Fault;
 use crate::replica::members::ending::Ending;
 
 pub(crate) use rights::access_name;
-pub(crate) use roles::{LEFT, RECOVERY_KEY, SPARE_KEY};
+pub(crate) use roles::{KEY_LABEL, LEFT, RECOVERY_KEY, SPARE_KEY};
 
 /// All members of a graph, and the keepers among them. Many events need these lists.
 struct Lists {

@@ -16,6 +16,9 @@ pub(crate) const LEFT: u8 = 131;
 /// ID.
 pub(crate) const RECOVERY_KEY: u8 = 130;
 
+/// The kind of extension statement with the whole text of a recovery key, which only its secret decrypts.
+pub(crate) const KEY_LABEL: u8 = 142;
+
 /// The kind of extension statement that names the device of a spare key. Its body is the ID of the
 /// key, then that of the device.
 pub(crate) const SPARE_KEY: u8 = 132;
@@ -36,14 +39,39 @@ impl Members {
     /// Returns the members that managers or former roots name as recovery keys.
     pub(crate) fn recovery_keys(&self) -> Vec<NodeId> {
         let was_root = |who: &NodeId| self.graph.eras().any(|first| first.author == *who);
-        let by_managers =
-            self.marked_keys().filter(|(by, _)| was_root(by) || self.managing_grant_of(by).is_ok());
+        let by_managers = self
+            .marked_keys()
+            .filter(|(by, _)| was_root(by) || self.managing_grant_of(by).is_ok() || self.is_marked(by));
         by_managers.map(|(_, key)| key).collect()
     }
 
-    /// Returns the recovery keys that can admit a device, the oldest first.
+    /// Returns the recovery keys that can admit a device, the oldest first. Reserves are not listed.
     pub(crate) fn valid_recovery_keys(&self) -> Vec<NodeId> {
-        self.marked_keys().map(|(_, key)| key).filter(|key| self.managing_grant_of(key).is_ok()).collect()
+        let signers = self.marked_keys().filter(|(_, key)| self.managing_grant_of(key).is_ok());
+        let mut keys =
+            Vec::from_iter(signers.map(|(_, key)| self.paper_of(key)).filter(|it| self.is_member(it)));
+        let mut seen = BTreeSet::new();
+        keys.retain(|key| seen.insert(*key));
+        keys
+    }
+
+    /// Returns the recovery key of which a member is a reserve, or else that member.
+    pub(crate) fn paper_of(&self, member: NodeId) -> NodeId {
+        // A reserve is marked after its key, so one pass from the end follows the whole chain.
+        let marks = Vec::from_iter(self.marked_keys());
+        let is_of_key = |by: &NodeId| {
+            self.graph.eras().all(|first| first.author != *by) && marks.iter().any(|(_, key)| key == by)
+        };
+        let up = |own: NodeId, (by, key): &(NodeId, NodeId)| {
+            if *key == own && is_of_key(by) && self.granters_of(key).contains(by) { *by } else { own }
+        };
+        marks.iter().rev().fold(member, up)
+    }
+
+    /// Whether a manager, present or former, has marked a manager as a recovery key.
+    fn is_marked(&self, member: &NodeId) -> bool {
+        self.depth_of(member).is_some()
+            && self.marked_keys().any(|(by, key)| key == *member && self.ever_had(&by, Rights::MANAGE))
     }
 
     /// Returns the author of each statement that marks a recovery key, and that key.
@@ -74,6 +102,7 @@ impl Members {
                 && self.graph.root() != Some(*who)
                 && self.rights_of(cx, who).contains(Rights::RELAY)
                 && !self.is_spare_key(who)
+                && self.paper_of(*who) == *who
                 && self.granters_of(who).iter().any(|by| *by != self.me && found.contains(by))
         };
         found.iter().copied().filter(is_listed).collect()
@@ -163,13 +192,18 @@ impl Members {
         self.spare_keys = devices;
     }
 
-    /// Returns the recovery keys that a device has made. They are revoked with it, so that its
+    /// Returns the recovery keys that a member has made, with their reserves. They are revoked with it, so that its
     /// owner cannot come back with one. The key that admitted this device is left out.
     pub(crate) fn recovery_keys_of(&self, maker: &NodeId) -> Vec<NodeId> {
-        let mut keys = self.valid_recovery_keys();
-        let own = self.granters_of(&self.me);
-        keys.retain(|key| *key != self.me && !own.contains(key) && self.granters_of(key).contains(maker));
-        keys
+        let own = Vec::from_iter(self.granters_of(&self.me).into_iter().map(|key| self.paper_of(key)));
+        let is_its = |key: &NodeId| {
+            let paper = self.paper_of(*key);
+            paper == *maker || !own.contains(&paper) && self.granters_of(&paper).contains(maker)
+        };
+        let keys = BTreeSet::from_iter(
+            self.marked_keys().map(|(_, key)| key).filter(|key| self.depth_of(key).is_some()),
+        );
+        keys.into_iter().filter(|key| ![self.me, *maker].contains(key) && is_its(key)).collect()
     }
 
     /// Returns the members that have left, or whose access has ended, and whose rights this device
@@ -181,7 +215,10 @@ impl Members {
             return Vec::new();
         }
         let may_be_revoked = |who: &NodeId| *who != cx.me && self.graph.root() != Some(*who);
-        let over = self.departed().into_iter().chain(self.ended_members(cx));
+        // An older node revokes a recovery key without its reserves.
+        let reserves =
+            self.marked_keys().map(|(_, key)| key).filter(|key| !self.is_member(&self.paper_of(*key)));
+        let over = self.departed().into_iter().chain(self.ended_members(cx)).chain(reserves);
         let over: BTreeSet<NodeId> = over.filter(may_be_revoked).filter(|who| self.is_member(who)).collect();
         over.into_iter().collect()
     }

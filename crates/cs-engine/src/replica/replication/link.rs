@@ -110,6 +110,9 @@ pub(crate) struct Link {
     pub(super) missing: BTreeMap<Set, VecDeque<OpId>>,
     /// The sets of which the peer is sending everything that this node lacks, and has not finished.
     pub(super) pulling: BTreeSet<Set>,
+    /// On a reader of backups, the sets of which it has got everything. They may differ all the same,
+    /// since a reader gives the peer nothing.
+    pub(crate) read: BTreeSet<Set>,
     /// IDs that this node lacks and has not asked for yet, by set. The peer may have them.
     pub(super) lacking: BTreeMap<Set, VecDeque<OpId>>,
     /// IDs that this node has asked for and that have not arrived.
@@ -165,6 +168,7 @@ impl Link {
             answered: BTreeMap::new(),
             missing: BTreeMap::new(),
             pulling: BTreeSet::new(),
+            read: BTreeSet::new(),
             lacking: BTreeMap::new(),
             asked: BTreeMap::new(),
             progress_at: now,

@@ -78,7 +78,8 @@ impl Reconciler {
         let is_pulling_elsewhere = self.has_other_source(cx, links, &peer);
         let Some(link) = links.get_mut(&peer) else { return false };
         let Some(theirs) = link.theirs else { return false };
-        if link.is_in_sync(&for_link(mine, link)) {
+        if link.is_in_sync(&for_link(mine, link)) || link.read.contains(&Set::Operations) {
+            link.read.extend(cx.is_reader.then_some(Set::Operations));
             (link.differs_since, link.is_urgent) = (None, false);
             cx.healed(Trouble::Answers, Of::Member(replica.id, peer));
             return true;
@@ -88,7 +89,7 @@ impl Reconciler {
             || is_pulling_elsewhere
             || cx.now < link.serves_until
             || link.reconciling.keys().any(|(_, mine)| *mine);
-        let (set, fingerprint) = if theirs.control == mine.control {
+        let (set, fingerprint) = if theirs.control == mine.control || link.read.contains(&Set::Control) {
             (Set::Operations, theirs.operations)
         } else {
             (Set::Control, theirs.control)

@@ -190,11 +190,11 @@ pub(crate) fn area_of(replica: &Replica, device: NodeId, key: NodeId) -> Result<
     Ok(area)
 }
 
-/// Drafts a statement that depends only on this device's last one and on its `grant`. It names
+/// Drafts a statement that depends only on its author's last one and on its `grant`. It names
 /// no other statement, except a succession, and has the time of the later of the two.
-pub(crate) fn repeatable(cx: &Context, replica: &Replica, grant: Option<OpId>, action: Action) -> Draft {
+pub(crate) fn repeatable(author: NodeId, replica: &Replica, grant: Option<OpId>, action: Action) -> Draft {
     let granted = grant.and_then(|grant| replica.members.graph.get(&grant)).map_or(0, |grant| grant.unix_ms);
-    let draft = replica.members.graph.next_draft(cx.me, action, granted);
+    let draft = replica.members.graph.next_draft(author, action, granted);
     let era = era_of(&replica.members.graph).filter(|_| draft.backlink.is_none());
     Draft { heads: grant.into_iter().chain(era).collect(), ..draft }
 }

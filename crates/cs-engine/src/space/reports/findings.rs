@@ -163,7 +163,8 @@ impl Report<'_> {
             self.keepers.too_few_keepers_notice(&self.replica.members),
             self.keepers.crowded_place_notice(&self.replica.members, self.links),
         ];
-        for notice in notices.into_iter().chain(of_keepers).chain([self.pruning.notice(cx)]).flatten() {
+        let of_history = [self.pruning.notice(cx), self.left_behind_notice(cx), self.old_versions_notice()];
+        for notice in notices.into_iter().chain(of_keepers).chain(of_history).flatten() {
             findings.say(Level::Waiting, notice, None);
         }
         self.change_findings(cx, findings);

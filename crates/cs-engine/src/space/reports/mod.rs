@@ -8,6 +8,7 @@ pub(crate) use listing::Listing;
 use cs_folder::RelPath;
 use cs_identity::Rights;
 use cs_proto::api::{self, SpaceState};
+use cs_proto::wire::Set;
 
 use crate::backup::{Keepers, recoverable};
 use crate::base::context::Context;
@@ -16,6 +17,7 @@ use crate::documents::Documents;
 use crate::documents::projection::{Places, Projection};
 use crate::files::tree::Tree;
 use crate::files::{self, Files, FolderState};
+use crate::history::purging::Purging;
 use crate::history::{copies, pruning};
 use crate::replica::Replica;
 use crate::replica::members::{access_name, room};
@@ -73,6 +75,8 @@ pub(crate) struct Report<'a> {
     pub(crate) pruning: pruning::View<'a>,
     pub(crate) listing: Listing<'a>,
     pub(crate) copies: copies::View<'a>,
+    pub(crate) lag: &'a copies::LagCache,
+    pub(crate) purging: &'a Purging,
 }
 
 impl Report<'_> {
@@ -133,13 +137,15 @@ impl Report<'_> {
             Some(_) => REVOKED,
         };
         let has_access = self.replica.members.rights_of(cx, &cx.me).contains(needed);
-        (!has_access && !self.replica.removal_delay.is_recovered(cx)).then(why)
+        (!has_access && !cx.is_reader && !self.replica.removal_delay.is_recovered(cx)).then(why)
     }
 
     fn state_now(&self, cx: &Context) -> SpaceState {
         let more_to_come = |l: &Link| l.theirs.is_none_or(|theirs| theirs.scanning);
-        let catching_up =
-            self.links.members().any(|l| l.is_owed() || l.differs_since.is_some() || more_to_come(l));
+        let catching_up = self.links.members().any(|l| match cx.is_reader {
+            true => !l.read.contains(&Set::Operations),
+            false => l.is_owed() || l.differs_since.is_some() || more_to_come(l),
+        });
         match &self.files.state {
             _ if self.paused => SpaceState::Paused,
             FolderState::Failed(_) => SpaceState::Stopped,
@@ -181,8 +187,16 @@ impl Report<'_> {
             self.signer.restored_notice(cx, self.replica).map(|notice| format!("{notice} {ADVICE}")),
             files::View::new(self.tree, self.replica).rollback_notice(cx),
             self.files.overwrites.no_room_notice(&self.files.paths),
+            self.left_behind_notice(cx),
+            self.old_versions_notice(),
+            self.unread_notice().filter(|_| cx.is_reader),
         ];
-        let notices = notices.into_iter().flatten().map(|why| api::PathProblem { path: String::new(), why });
+        let of_backup = if self.paused { Vec::new() } else { self.copies.backup_notices(cx, self.lag) };
+        let notices = notices
+            .into_iter()
+            .flatten()
+            .chain(of_backup)
+            .map(|why| api::PathProblem { path: String::new(), why });
         let paths = self.files.paths.failures().map(|(path, why)| (path, why.as_str()));
         let refused = self.files.paths.refused().map(|(path, _)| (path, REFUSED));
         let replaced = self.files.paths.replaced().map(|path| (path, REPLACED));
@@ -195,6 +209,39 @@ impl Report<'_> {
         let waits = self.files.long_waits(cx.now, self.tree).filter(|_| !self.paused);
         let waits = waits.map(|(path, why)| api::PathProblem { path: show(path), why });
         notices.chain(paths).chain(waits).collect()
+    }
+
+    /// Names the changes that wait for a decision since their author was revoked.
+    fn left_behind_notice(&self, cx: &Context) -> Option<String> {
+        let waiting = self.tree.left_behind.waiting(self.tree);
+        let waiting =
+            waiting.filter(|(path, left)| !self.purging.covers(&self.replica.prefix_of(path), left.clock));
+        let (paths, authors): (Vec<&RelPath>, Vec<_>) =
+            waiting.map(|(path, left)| (path, left.author)).unzip();
+        let author =
+            authors.first().filter(|_| self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE))?;
+        Some(format!(
+            "Changes of {} do not count, since it was revoked by a device that did not have them: {}. \
+             `cosync restore --revoked` shows them, and accepts or declines them.",
+            cx.called(author),
+            named(&paths)
+        ))
+    }
+
+    /// Warns before the room for old versions shortens the retention, if no keeper has them.
+    fn old_versions_notice(&self) -> Option<String> {
+        let text = "Old versions take nearly all their room on this device, so some will go before the retention ends. \
+                    Raise the setting `old-versions`, or add a keeper: `cosync invite --keeper`.";
+        (self.files.old_versions.is_tight && self.replica.members.all_keepers().is_empty())
+            .then(|| text.to_owned())
+    }
+
+    /// Says how many changes of a backup its reader leaves out.
+    fn unread_notice(&self) -> Option<String> {
+        let count =
+            Some(self.replica.sealed.len() + self.replica.waiting.len()).filter(|count| *count > 0)?;
+        let changes = counted(count as u64, "change is", "changes are");
+        Some(format!("{changes} left out: this key cannot decrypt them, or earlier ones are missing."))
     }
 
     /// Returns the notice that `join` waits for the user's answer. `None` if it does not.

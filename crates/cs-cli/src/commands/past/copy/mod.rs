@@ -1,0 +1,220 @@
+//! Writes the files of one time into a directory, for `restore --at --to` and `recover` (NODE-127).
+//!
+//! A file or group whose content cannot be had comes in its newest earlier version that is complete.
+
+mod file;
+mod target;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use cs_proto::api::{Obstacle, PastEntry, PastSelection, Problem, ProblemCode};
+use serde_json::{Value, json};
+
+use crate::client::Client;
+use crate::commands::past::content::in_order;
+use crate::commands::past::{Pages, Skipped, moments};
+use crate::text::input::moment::{At, local};
+use crate::text::live::Live;
+use crate::text::words::{count, safe, size};
+use target::{Stage, Target};
+pub(crate) use target::{check_free, forget};
+
+/// The most earlier versions of a path that are tried.
+const TRIES: usize = 16;
+
+/// What is to be copied.
+pub(crate) struct Order<'a> {
+    pub(crate) space: Option<String>,
+    /// No path means the whole space.
+    pub(crate) paths: &'a [String],
+    pub(crate) at: &'a At,
+    pub(crate) dir: &'a Path,
+}
+
+/// The result of a copy.
+#[derive(Default)]
+pub(crate) struct Copied {
+    unix_ms: u64,
+    paths: u64,
+    skipped: Skipped,
+    /// The files and groups that came in an earlier version, and its time.
+    older: BTreeMap<String, u64>,
+}
+
+/// Makes a copy, and prints its result.
+pub(crate) async fn run(client: &Client, order: &Order<'_>) -> Result<(), Problem> {
+    let copied = make(client, order).await?;
+    let (paths, at) = (count(copied.paths, "path", "paths"), moments::called(copied.unix_ms));
+    let last = format!("Copied {paths} of {at} to {}.\n", order.dir.display());
+    let older: Value = copied.older.iter().map(|(path, ms)| json!({ "path": path, "unix_ms": ms })).collect();
+    let object = json!({ "copied": copied.paths, "skipped": copied.skipped.to_json(), "older": older });
+    client.out.own("copied", object, &copied.lines().chain([last]).collect::<String>())?;
+    copied.check_newest()?;
+    copied.skipped.check()
+}
+
+/// Makes a copy, or continues one. Fails if there is nothing to copy.
+pub(crate) async fn make(client: &Client, order: &Order<'_>) -> Result<Copied, Problem> {
+    let Order { space, paths, at, dir } = order;
+    let unix_ms = moments::resolve(client, space, paths.first(), at).await?;
+    let (target, live) = (Target::open(dir, &at.typed, unix_ms)?, Live::new(client.out));
+    let copied = Copied { unix_ms: target.unix_ms, ..Copied::default() };
+    let mut copier = Copier { client, space, target, live, bytes: 0, copied };
+    let done = copier.copy(paths).await;
+    copier.live.clear();
+    let Copier { target, copied, .. } = copier;
+    let may_get_more = match &done {
+        Ok(()) => copied.skipped.0.iter().any(|(_, why)| *why == Obstacle::Unavailable),
+        Err(problem) => problem.code != ProblemCode::NotFound,
+    };
+    if !may_get_more {
+        target.close();
+    }
+    done.map(|()| copied)
+}
+
+impl Copied {
+    /// Names what is older or missing.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        let older = self.older.iter().map(|(path, unix_ms)| {
+            format!(
+                "older    {}: as of {}, since a newer version is incomplete\n",
+                safe(path),
+                local(*unix_ms)
+            )
+        });
+        self.skipped.lines().chain(older)
+    }
+
+    /// Fails if something has come in an earlier version.
+    pub(crate) fn check_newest(&self) -> Result<(), Problem> {
+        let Some(first) = self.older.keys().next() else { return Ok(()) };
+        let paths = count(self.older.len() as u64, "path has", "paths have");
+        let what = format!("{paths} come back only in an earlier version, such as {first}.");
+        let hint =
+            "If another keeper or device may have the newer one, connect it, and copy that path again.";
+        Err(Problem::new(ProblemCode::Unreachable, what, hint))
+    }
+}
+
+struct Copier<'a> {
+    client: &'a Client,
+    space: &'a Option<String>,
+    target: Target,
+    live: Live,
+    bytes: u64,
+    copied: Copied,
+}
+
+/// One attempt to write some files and groups.
+struct Round {
+    stage: Stage,
+    written: u64,
+    failed: Vec<(String, Obstacle)>,
+    /// For each file or group that lacks content, the time of the first version that does.
+    lacking: BTreeMap<String, u64>,
+}
+
+impl Copier<'_> {
+    async fn copy(&mut self, paths: &[String]) -> Result<(), Problem> {
+        let is_inner = |path: &String| paths.iter().any(|it| it != path && Path::new(path).starts_with(it));
+        let tops: BTreeSet<_> = paths.iter().filter(|path| !is_inner(path)).cloned().map(Some).collect();
+        let mut round = self.round(0);
+        let mut nothing = None;
+        for top in tops.into_iter().chain(paths.is_empty().then_some(None)) {
+            let (mut pages, mut is_empty) = (self.pages(top, self.target.unix_ms), true);
+            while let Some(page) = pages.next(self.client).await? {
+                is_empty &= page.is_empty();
+                self.write(&mut round, page).await?;
+            }
+            nothing = nothing.or(is_empty.then(|| pages.nothing()));
+        }
+        round.stage.place_whole()?;
+        (self.copied.paths, self.copied.skipped) = (round.written, Skipped(round.failed));
+        let mut lacking = round.lacking;
+        for number in 1..=TRIES {
+            lacking = self.write_older(number, lacking).await?;
+        }
+        for root in round.stage.set_aside(|root| !self.copied.older.contains_key(root))? {
+            let root = safe(&root);
+            self.client
+                .out
+                .note(&format!("note: a part of {root} is missing, so it is called {root}.incomplete."));
+        }
+        nothing.map_or(Ok(()), Err)
+    }
+
+    /// Writes files and groups as they were before some times. Returns those that lack content then too.
+    async fn write_older(
+        &mut self,
+        number: usize,
+        lacking: BTreeMap<String, u64>,
+    ) -> Result<BTreeMap<String, u64>, Problem> {
+        /// Entries are collected until this many can be read together.
+        const BATCH: usize = 500;
+        let (mut round, mut batch, mut older) = (self.round(number), Vec::new(), BTreeMap::new());
+        for (root, since) in lacking {
+            let mut pages = self.pages(Some(root.clone()), since.saturating_sub(1));
+            while let Some(page) = pages.next(self.client).await? {
+                for entry in page.into_iter().filter(|it| *unit(it) == root && it.kind.is_some()) {
+                    let unix_ms = older.entry(root.clone()).or_default();
+                    *unix_ms = entry.changed_unix_ms.max(*unix_ms);
+                    batch.push(entry);
+                }
+                if batch.len() >= BATCH {
+                    self.write(&mut round, std::mem::take(&mut batch)).await?;
+                }
+            }
+        }
+        self.write(&mut round, batch).await?;
+        round.stage.place_whole()?;
+        older.retain(|root, _| !round.stage.is_torn(root));
+        self.copied.older.append(&mut older);
+        Ok(round.lacking)
+    }
+
+    async fn write(&mut self, round: &mut Round, entries: Vec<PastEntry>) -> Result<(), Problem> {
+        let (source, places) = (self.client.space(self.space.clone()), round.stage.places.clone());
+        // Jobs begin in order, so a directory gets its mode before it gets content.
+        let job = |entry: PastEntry| {
+            let (source, begun) = (source.clone(), places.begin(&entry));
+            async move { Ok((begun?.fill(&source, &entry).await?, entry)) }
+        };
+        in_order(entries, job, |(filled, entry)| {
+            let obstacle = filled.place()?;
+            round.stage.note(&entry, obstacle.is_some());
+            self.bytes += entry.layout.size;
+            if obstacle == Some(Obstacle::Unavailable) {
+                let since = round.lacking.entry(unit(&entry).clone()).or_insert(u64::MAX);
+                *since = entry.changed_unix_ms.min(*since);
+            }
+            match obstacle {
+                Some(why) => round.failed.push((entry.path, why)),
+                None => round.written += 1,
+            }
+            if self.client.out.is_live() || self.client.out.is_json() {
+                self.live.show(&format!(
+                    "copied {}, {}",
+                    count(round.written, "path", "paths"),
+                    size(self.bytes)
+                ));
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    fn round(&self, number: usize) -> Round {
+        Round { stage: self.target.stage(number), written: 0, failed: Vec::new(), lacking: BTreeMap::new() }
+    }
+
+    fn pages(&self, top: Option<String>, unix_ms: u64) -> Pages {
+        Pages::new(self.space.clone(), top, unix_ms, PastSelection::Existing)
+    }
+}
+
+/// Returns the path of what comes back only as a whole: the group of an entry, or the entry.
+fn unit(entry: &PastEntry) -> &String {
+    entry.group.as_ref().unwrap_or(&entry.path)
+}

@@ -1,0 +1,84 @@
+//! Reads a recovery key from the command line.
+
+use std::ffi::OsString;
+
+use cs_proto::api::{Problem, ProblemCode};
+use cs_proto::ticket::{PaperKey, RecoveryKey, TypedKey};
+
+use crate::text::input;
+use crate::text::output::Output;
+
+/// Joins the groups of a key that was typed without quotes. Turns `device recover KEY DIR` into
+/// `recover KEY DIR`: the other form of `device recover` begins with the ID of a device.
+pub(crate) fn with_either_command(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    let Some(at) = arguments.iter().position(|it| it == "recover") else { return arguments };
+    let is_group = |word: &&OsString| word.to_str().is_some_and(|it| it.len() <= 8 && !it.starts_with('-'));
+    let groups = arguments[at + 1..].iter().take_while(is_group).count();
+    // With their numbers, the 8 groups are 16 words. The directory follows.
+    if let Some(words) =
+        [16, 8].into_iter().find(|words| groups >= *words && at + words + 1 < arguments.len())
+    {
+        let key = arguments[at + 1..=at + words].join(" ".as_ref());
+        arguments.splice(at + 1..=at + words, [key]);
+    }
+    let is_key = |text: &str| {
+        input::ticket::tidy(text).starts_with("cosync-recovery:") || text.parse::<TypedKey>().is_ok()
+    };
+    if at > 0
+        && arguments[at - 1] == "device"
+        && let rest @ [first, ..] = &arguments[at + 1..]
+        && (first == "-" || rest.iter().filter_map(|argument| argument.to_str()).any(is_key))
+    {
+        arguments.remove(at - 1);
+    }
+    arguments
+}
+
+/// Returns the key, and its text for the node.
+pub(super) fn read(out: Output, typed: &str) -> Result<(RecoveryKey, String), Problem> {
+    let text = match typed {
+        "-" => std::io::read_to_string(std::io::stdin()).unwrap_or_default(),
+        _ => typed.to_owned(),
+    };
+    let TypedKey { key, corrected, .. } = text.parse().map_err(|why| {
+        let hint = "Compare it with what `cosync device recovery-key` printed.";
+        Problem::new(ProblemCode::BadInvitation, format!("This is not a recovery key: {why}."), hint)
+    })?;
+    if let Some(place) = corrected {
+        out.note(&format!("note: the key had a slip in {place}, which was corrected."));
+    }
+    let secret = PaperKey::of(&key.secret).filter(|_| key.spaces.is_empty());
+    let text = secret.map_or_else(|| key.to_string(), |secret| secret.to_string());
+    Ok((key, text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn device_recover_takes_both_kinds_of_key() {
+        let read = |line: &str| {
+            with_either_command(line.split(' ').map(OsString::from).collect()).join(" ".as_ref())
+        };
+        assert_eq!(
+            read("cosync device recover --json Cosync-Recovery:ab d"),
+            "cosync recover --json Cosync-Recovery:ab d"
+        );
+        assert_eq!(read("cosync device recover - d"), "cosync recover - d");
+        for same in ["cosync device recover", &format!("cosync device recover {} -", "a".repeat(52))] {
+            assert_eq!(read(same), same);
+        }
+    }
+
+    #[test]
+    fn the_groups_of_a_key_need_no_quotes() {
+        let groups = PaperKey::generate([7; 32]).groups();
+        let numbered = Vec::from_iter((1..).zip(&groups).map(|(at, group)| format!("{at} {group}")));
+        for key in [groups.join(" "), numbered.join(" ")] {
+            let line = format!("cosync device recover {key} d --at now");
+            let read = with_either_command(line.split(' ').map(OsString::from).collect());
+            assert_eq!(read, ["cosync", "recover", &key, "d", "--at", "now"]);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Reads from the keepers what a recovery would read, and writes nothing (NODE-50).
+//!
+//! Each keeper reads the history on its disk. This device reads the chunks of all versions that are kept,
+//! by the code that fetches them for a recovery: it decrypts, decompresses and hashes each.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use cs_folder::{ChunkId, RelPath};
+use cs_identity::{NodeId, OpId};
+use cs_proto::wire::{ABILITY_REVIEW, Storing};
+
+use crate::backup::View;
+use crate::backup::batch;
+use crate::backup::client::{Client, Task};
+use crate::backup::confirmed::Confirmed;
+use crate::backup::lookup::{Lists, Origin, ReadChunk};
+use crate::base::context::Context;
+
+/// The most chunks that are being read, and the most paths whose chunks are planned in one step.
+const WINDOW: usize = 128;
+const PATHS: usize = 4096;
+
+/// The reading is given up if nothing arrives for this time.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+pub(super) struct Verifying {
+    top: Option<RelPath>,
+    /// The last path that was planned. `None` before the first, and `Some(None)` after the last.
+    last: Option<Option<RelPath>>,
+    /// A chunk is read if the beginning of its ID, plus the first number, is at most the second.
+    sample: (u32, u32),
+    lists: Lists,
+    planned: VecDeque<(OpId, ChunkId)>,
+    /// The first bytes of the chunks that were planned lately. Versions of a file share most chunks.
+    known: BTreeSet<[u8; 8]>,
+    reading: BTreeSet<ChunkId>,
+    /// The keepers that have not reported on their history.
+    pub(super) reviewing: BTreeSet<NodeId>,
+    /// The keepers whose history was damaged.
+    pub(super) damaged: BTreeSet<NodeId>,
+    heard_at: Duration,
+}
+
+impl Verifying {
+    /// Begins to read a `share` of the chunks at and below `top`.
+    pub(super) fn begin(
+        cx: &mut Context,
+        view: &View<'_>,
+        client: &Client,
+        number: u64,
+        top: Option<RelPath>,
+        share: f64,
+    ) -> Self {
+        let mut reviewing = BTreeSet::from_iter(client.roster.trusted(view.links));
+        reviewing.retain(|keeper| view.links[keeper].can(ABILITY_REVIEW));
+        reviewing.iter().for_each(|keeper| view.send_storing(cx, *keeper, Storing::Review { number }));
+        let sample = (start_of(&cx.random()), (share * f64::from(u32::MAX)) as u32);
+        let (lists, planned, known, reading, damaged) = Default::default();
+        Self { top, last: None, sample, lists, planned, known, reading, reviewing, damaged, heard_at: cx.now }
+    }
+
+    pub(super) fn take_chunk(&mut self, now: Duration, client: &mut Client, read: &ReadChunk<'_>) {
+        self.lists.take(now, client, read);
+        if read.origin == Origin::Keepers && self.reading.remove(&read.id) {
+            self.heard_at = now;
+            self.read_more(client);
+        }
+    }
+
+    /// Plans and reads further chunks. Returns whether it has ended: `Some(true)` if all were read.
+    pub(super) fn advance(
+        &mut self,
+        cx: &Context,
+        view: &View<'_>,
+        client: &mut Client,
+        confirmed: &Confirmed,
+    ) -> Option<bool> {
+        self.reviewing.retain(|keeper| client.roster.offers().contains_key(keeper));
+        if self.planned.len() < PATHS {
+            for (version, chunks) in self.lists.poll(cx.now, client) {
+                self.plan(version, chunks.into_iter().flatten());
+            }
+        }
+        if self.planned.len() < PATHS && self.lists.is_empty() && self.last != Some(None) {
+            self.plan_paths(cx, view, confirmed);
+            self.heard_at = cx.now;
+        }
+        self.read_more(client);
+        let is_read = self.last == Some(None) && self.lists.is_empty() && self.reading.is_empty();
+        let is_stuck =
+            client.roster.offers().is_empty() || self.lists.is_empty() && self.heard_at + PATIENCE <= cx.now;
+        (is_read && self.reviewing.is_empty()).then_some(true).or(is_stuck.then_some(false))
+    }
+
+    fn plan_paths(&mut self, cx: &Context, view: &View<'_>, confirmed: &Confirmed) {
+        let (top, last) = (self.top.clone(), self.last.replace(None).flatten());
+        let first = top
+            .iter()
+            .filter(|_| last.is_none())
+            .filter_map(|it| Some((it.clone(), view.tree.node(it)?.clone())));
+        let paths = first.chain(view.tree.after(last.as_ref().or(top.as_ref())));
+        self.known.clear();
+        for (path, node) in
+            paths.take_while(|(path, _)| top.as_ref().is_none_or(|top| top.holds(path))).take(PATHS)
+        {
+            for (head, age) in batch::versions(&node, (view.old_versions)(cx, &path)) {
+                if age.is_some() || confirmed.record(&head.id).is_some() {
+                    self.plan(head.id, head.content.refs().iter().map(|chunk| chunk.id));
+                    self.lists.add(head.id, &head.content);
+                }
+            }
+            self.last = Some(Some(path));
+        }
+    }
+
+    fn plan(&mut self, version: OpId, chunks: impl Iterator<Item = ChunkId>) {
+        let (turn, most) = self.sample;
+        let chosen = chunks.filter(|id| start_of(id).wrapping_add(turn) <= most);
+        let new = chosen.filter(|id| self.known.insert(std::array::from_fn(|at| id[at])));
+        self.planned.extend(new.map(|id| (version, id)));
+    }
+
+    /// Fills the window once it is half empty, so that one question names many chunks.
+    fn read_more(&mut self, client: &mut Client) {
+        if self.reading.len() <= WINDOW / 2 && !self.planned.is_empty() {
+            let pairs = Vec::from_iter(self.planned.drain(..self.planned.len().min(WINDOW / 2)));
+            self.reading.extend(pairs.iter().map(|(_, id)| *id));
+            client.tasks.push_back(Task::ReadBack(pairs));
+        }
+    }
+}
+
+fn start_of(bytes: &[u8; 32]) -> u32 {
+    u32::from_le_bytes(std::array::from_fn(|at| bytes[at]))
+}
