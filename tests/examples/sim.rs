@@ -1,9 +1,11 @@
 //! Runs a random script in a simulated world, and repeats it exactly:
 //! `sim --seed N --nodes N --steps N [--restores | --rewinds | --backups | --renames |
-//! --successions | --systems] [--trace]`.
+//! --losses | --successions | --systems] [--trace]`.
 //! `--seeds N` runs that many scripts, with one seed after the other.
 
-use cs_tests::sim::{Script, backups, renames, restores, rewinds, run, shrink, successions, swarm, systems};
+use cs_tests::sim::{
+    Script, backups, losses, renames, restores, rewinds, run, shrink, successions, swarm, systems,
+};
 use data_encoding::HEXLOWER;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -32,6 +34,7 @@ fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
             "--nodes" => parsed.nodes = args.next()?.parse().ok()?,
             "--steps" => parsed.steps = args.next()?.parse().ok()?,
             "--restores" => parsed.kind = (restores, " --restores"),
+            "--losses" => parsed.kind = (losses, " --losses"),
             "--successions" => parsed.kind = (successions, " --successions"),
             "--systems" => parsed.kind = (systems, " --systems"),
             "--rewinds" => parsed.kind = (rewinds, " --rewinds"),
@@ -52,7 +55,7 @@ fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
         eprintln!(
             "usage: sim [--seed N] [--seeds N] [--nodes N] [--steps N] [--restores | --rewinds | --backups | \
-                 --successions | --systems | \
+                 --losses | --successions | --systems | \
              --renames] [--trace] [--shrink]"
         );
         return ExitCode::from(2);

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use cs_engine::Event;
 use cs_folder::{Vfs, count_old_files};
-use cs_proto::api::{Access, Call, MassOverwrite, OverwritesQuery, Response};
+use cs_proto::api::{
+    Access, Call, MassOverwrite, Obstacle, OverwritesQuery, PastQuery, PastSelection, Response,
+};
 use cs_proto::build;
 use cs_tests::sim::{Weather, World};
 
@@ -145,4 +147,35 @@ fn without_room_for_both_the_new_content_waits_for_a_decision() {
     assert_eq!(at_round(&world, 1), FILES);
     restart_on_day(&mut world, 0);
     assert_eq!(ask(&mut world, 1, false), []);
+}
+
+#[test]
+fn an_undo_takes_back_only_that_overwrite_and_raises_no_alarm() {
+    let mut world = pair(11, true);
+    write(&mut world, 1, FILES, Duration::ZERO);
+    world.run_for(HOUR).unwrap();
+    ["f0", "thesis"].into_iter().for_each(|name| put(&mut world, 1, name, b"later"));
+    world.run_for(HOUR).unwrap();
+    world.take_events();
+    let at_unix_ms = ask(&mut world, 1, false)[0].before_unix_ms;
+    let query = build!(PastQuery { at_unix_ms, select: PastSelection::Overwritten });
+    let preview = world.check_past(1, query).unwrap().unwrap();
+    assert_eq!(world.rewind(1, &preview), Some(vec![("f0".to_owned(), Obstacle::Changed)]));
+    world.run_for(HOUR).unwrap();
+    put(&mut world, 0, "f1", b"later");
+    world.run_for(HOUR).unwrap();
+    assert_eq!(at_round(&world, 0), FILES - 2);
+    assert!(["f0", "thesis"].iter().all(|name| file(&world, 0, name).as_deref() == Some(b"later")));
+    assert!((0..2).flat_map(|node| ask(&mut world, node, false)).all(|mass| !mass.is_news));
+    assert!(!world.take_events().iter().any(|(.., event)| matches!(event, Event::MassOverwrite { .. })));
+}
+
+#[test]
+fn edits_right_after_an_undo_do_not_continue_the_overwrite() {
+    let mut world = pair(12, true);
+    write(&mut world, 1, FILES, Duration::ZERO);
+    undo(&mut world);
+    write(&mut world, 2, 4, Duration::ZERO);
+    world.run_for(HOUR).unwrap();
+    assert!(ask(&mut world, 1, false).iter().all(|mass| !mass.is_news));
 }

@@ -1,7 +1,7 @@
 //! Random worlds. A failure prints its seed, and `cargo xtask sim` repeats it.
 
 use cs_tests::sample_or_full;
-use cs_tests::sim::{Outcome, backups, renames, restores, rewinds, run, successions, swarm, systems};
+use cs_tests::sim::{Outcome, backups, losses, renames, restores, rewinds, run, successions, swarm, systems};
 use std::time::Duration;
 
 /// Time limit for all members to become equal after the last fault.
@@ -110,4 +110,17 @@ fn what_is_called_safe_comes_back_and_rewinds_give_their_moment_among_all_action
         (destroyed, returns) = (destroyed + outcome.destroyed as u64, returns + outcome.returns as u64);
     }
     assert!(destroyed >= seeds / 3 && returns >= seeds / 3, "{destroyed} destroyed, {returns} rewinds");
+}
+
+/// NODE-123 to NODE-127.
+#[test]
+fn what_is_called_backed_up_can_be_read_among_damage_revocations_and_recoveries() {
+    let (seeds, mut readings) = (sample_or_full(12, 200), 0);
+    for seed in 1..=seeds {
+        let outcome = run(&losses(seed, 8, 80), LIMIT, false).unwrap_or_else(|violation| {
+            panic!("{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps 80 --losses --trace")
+        });
+        readings += outcome.readings as u64;
+    }
+    assert!(readings >= seeds / 6, "{readings} readings");
 }

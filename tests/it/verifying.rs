@@ -24,7 +24,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const ALL: u32 = CheckQuery::ALL;
 
 /// Runs a check on device 0 to its end.
-fn check(world: &mut World, path: Option<&str>, sample_ppm: u32) -> Safety {
+pub(crate) fn check(world: &mut World, path: Option<&str>, sample_ppm: u32) -> Safety {
     let copies = build!(CopiesQuery { path: path.map(str::to_owned) });
     let (mut call, end) = (Call::Check(build!(CheckQuery { copies, sample_ppm })), world.now() + 5 * MINUTE);
     loop {

@@ -87,6 +87,14 @@ pub enum Violation {
         /// The file or document that is lost.
         path: String,
     },
+    /// `safe` said that all is backed up, and a reader did not get something from the keepers.
+    #[error("n{node} was called backed up, and the keepers lack {path}")]
+    NotBackedUp {
+        /// The number of the destroyed node.
+        node: usize,
+        /// The file or document that the reader lacks.
+        path: String,
+    },
     /// A rewind did not give the folder of its moment.
     #[error("the rewind on n{node} differs from its moment: {what}")]
     NotRewound {

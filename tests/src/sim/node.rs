@@ -72,6 +72,8 @@ pub(crate) struct Machine {
     pub(crate) dials: u64,
     /// The bytes of the sealed datagrams with its requests and answers.
     pub(crate) sealed: u64,
+    /// If it runs a reader of backups, the disks of keepers that are plugged in.
+    pub(crate) reads: Option<Vec<MemDisk>>,
 }
 
 /// The disks of a keeper. The process opens them when it needs them.
@@ -132,6 +134,7 @@ impl Machine {
             requests: 0,
             dials: 0,
             sealed: 0,
+            reads: None,
         }
     }
 
@@ -174,6 +177,13 @@ impl Machine {
         core.set_index_state(recovery.index);
         core.serve_members(self.serves_members);
         core.set_name(&format!("machine-{}", self.addr.ip()));
+        if let Some(disks) = self.reads.clone() {
+            core.only_read();
+            core.set_vault_reader(move |dir| {
+                let at: usize = dir.to_string_lossy()[1..].parse().expect("the number of a disk");
+                Vault::on_disks(vec![disks[at].crash(0)], 0)
+            });
+        }
         let vaults = Arc::clone(&self.vaults);
         core.set_vaults(move |space, _, room| {
             let mut vaults = vaults.lock().expect("nothing panics while it is held");

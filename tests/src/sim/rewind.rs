@@ -50,7 +50,11 @@ impl World {
         Ok(())
     }
 
-    fn check_past(&mut self, node: usize, mut query: PastQuery) -> Result<Option<Preview>, Violation> {
+    /// Lists paths and reads their old content. `None` if the node refuses.
+    ///
+    /// # Errors
+    /// As for [`World::preview`].
+    pub fn check_past(&mut self, node: usize, mut query: PastQuery) -> Result<Option<Preview>, Violation> {
         let (space, at_unix_ms) = (query.space.clone(), query.at_unix_ms);
         let (mut entries, mut undo_unix_ms, mut has_history) = (Vec::new(), 0, false);
         loop {
@@ -80,7 +84,9 @@ impl World {
                 break;
             }
         }
-        let rewind = build!(Rewind { space, at_unix_ms, undo_unix_ms, steps: Rewind::plan(&mut entries) });
+        let accepts = (query.select == PastSelection::Revoked).then_some(true);
+        let rewind =
+            build!(Rewind { space, at_unix_ms, undo_unix_ms, accepts, steps: Rewind::plan(&mut entries) });
         Ok(has_history.then_some(Preview { entries, rewind }))
     }
 

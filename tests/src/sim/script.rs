@@ -78,6 +78,18 @@ pub enum Action {
     ReturnToMoment { node: usize, space: usize, moment: usize },
     /// If `safe` says yes, the device is destroyed. All that it had must then come back.
     Destroy { node: usize, space: usize },
+    /// The same, and a device revokes it at once, whatever that one has missed. It later accepts the rest.
+    Lose { node: usize, space: usize, by: usize },
+    /// The paper key admits a new machine, although no device was lost.
+    Recover { space: usize },
+    /// One bit of one file on the disk of a keeper changes.
+    DamageKeeper { node: usize, file: usize, bit: u64 },
+    /// A user undoes the last mass overwrite.
+    UndoOverwrite { node: usize, space: usize },
+    /// A user accepts the changes that revoked devices have left behind.
+    AcceptRevoked { node: usize, space: usize },
+    /// The same as [`Action::NoteMoment`], and the moment gets a name. So no retention ends it.
+    NameMoment { node: usize, space: usize },
     /// A user writes a file.
     Write { node: usize, space: usize, file: usize, len: usize },
     /// A user creates an executable file.
@@ -155,6 +167,8 @@ pub struct Outcome {
     pub destroyed: usize,
     /// Number of rewinds that were compared with their moment.
     pub returns: usize,
+    /// Number of backups that a reader has compared with a destroyed device.
+    pub readings: usize,
 }
 
 impl fmt::Display for Step {

@@ -205,6 +205,39 @@ pub fn backups(seed: u64, nodes: usize, actions: usize) -> Script {
     Script { seed, nodes, steps }
 }
 
+/// Returns the script of [`backups`] with damage on keepers, repeated recoveries, named moments, undone
+/// overwrites, and revocations by devices that are behind.
+#[must_use]
+pub fn losses(seed: u64, nodes: usize, actions: usize) -> Script {
+    let (mut chance, mut script) = (Chance::new(seed, "losses"), backups(seed, nodes, actions));
+    for mut step in std::mem::take(&mut script.steps) {
+        let (node, space) = (chance.index(nodes) | 1, 0);
+        let (file, bit) = (chance.index(1_000), chance.below(1 << 32));
+        let added = match (&step.action, chance.below(100)) {
+            (Action::Overwrite { .. }, 0..60) => Some(Action::UndoOverwrite { node, space }),
+            (Action::Revoke { .. }, 0..60) => Some(Action::AcceptRevoked { node, space }),
+            (_, 0..3) => Some(Action::DamageKeeper { node: 2 + 2 * chance.index(2), file, bit }),
+            (_, 3) => Some(Action::Recover { space }),
+            _ => None,
+        };
+        match step.action {
+            Action::NoteMoment { node, space } if chance.one_in(2) => {
+                step.action = Action::NameMoment { node, space }
+            }
+            Action::Destroy { node: lost, space } if chance.one_in(2) => {
+                let write = Action::Write { node: lost, space, file: chance.index(FILES), len: 100 };
+                let behind = [Action::Partition { sides: 1 << node }, write];
+                script.steps.extend(behind.map(|action| Step { after_ms: 0, action }));
+                step = Step { after_ms: 20_000, action: Action::Lose { node: lost, space, by: node } };
+            }
+            _ => {}
+        }
+        script.steps.push(step);
+        script.steps.extend(added.map(|action| Step { after_ms: chance.below(8_000), action }));
+    }
+    script
+}
+
 /// Returns the action by which a machine enters the space. Its number decides as what.
 fn admit(inviter: usize, node: usize) -> Action {
     let space = 0;

@@ -1,18 +1,18 @@
-//! Actions that remove content, and the two promises of a backup:
-//!
-//! - If `safe` says yes, the device can be destroyed, and every byte comes back.
-//! - A rewind to a moment within the retention gives the folder of that moment.
+//! Actions that remove and restore content. A rewind to a moment within the retention, or to one that
+//! has a name, must give the folder of that moment.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_folder::is_within;
-use cs_proto::api::{Call, CopiesQuery, LogEntry, Obstacle, OverwritesQuery, Reply, Request};
+use cs_proto::api::{
+    Call, NameMoment, Obstacle, OverwritesQuery, PastQuery, PastSelection, Reply, Request, Response,
+};
 use cs_proto::build;
 
+use super::Stage;
 use super::edits::file;
-use super::members::{Role, Then};
-use super::{Stage, dir};
+use super::members::Then;
 use crate::sim::check::Violation;
 use crate::sim::picture::Picture;
 
@@ -29,16 +29,7 @@ pub(super) struct Moment {
     picture: Picture,
     /// The result of [`Stage::departures`] at that time.
     departures: usize,
-}
-
-/// Something that a destroyed device had, or relied on.
-#[derive(Debug)]
-enum Possession {
-    Bytes(Vec<u8>),
-    /// The fingerprint of a file that the device had freed.
-    Freed(String),
-    /// A key of a document.
-    Key(String),
+    has_name: bool,
 }
 
 impl Stage {
@@ -76,13 +67,13 @@ impl Stage {
         id.is_some()
     }
 
-    fn is_purged(&self, path: &str) -> bool {
+    pub(super) fn is_purged(&self, path: &str) -> bool {
         self.purged.iter().any(|purged| is_within(path.as_bytes(), purged.as_bytes()))
     }
 
-    /// Counts the machines that may have taken content with them: revoked, destroyed or restored.
+    /// Counts the machines that may have taken content with them: revoked, destroyed, restored or damaged.
     fn departures(&self) -> usize {
-        self.world.ledger.revoked.len() + self.world.ledger.set_back.len()
+        self.world.ledger.revoked.len() + self.world.ledger.set_back.len() + self.damages
     }
 
     /// Returns the ID of a space, if the node can read all of its history.
@@ -99,7 +90,7 @@ impl Stage {
             return Ok(false);
         }
         self.world.expire_replaced(node);
-        self.moments.clear();
+        self.moments.retain(|moment| moment.has_name);
         self.world.advance_clocks(31 * DAY);
         // A manager looks for old versions after its start, and then only once a day.
         self.world.kill(node);
@@ -114,7 +105,7 @@ impl Stage {
         self.world.advance_clocks(BEYOND_SKEW);
         let (unix_ms, picture) = (self.world.unix_ms(node), self.world.picture(node, &id));
         self.world.advance_clocks(BEYOND_SKEW);
-        self.moments.push(Moment { space, unix_ms, picture, departures: self.departures() });
+        self.moments.push(Moment { space, unix_ms, picture, departures: self.departures(), has_name: false });
         Ok(true)
     }
 
@@ -162,126 +153,36 @@ impl Stage {
         entries.filter(|entry| entry.conflict).map(|entry| format!("g/{}", entry.path)).collect()
     }
 
-    pub(super) fn destroy(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
-        // A restored machine has forgotten what it reported, which is a second loss.
-        let id = self.space_of(node, space).filter(|_| self.world.ledger.set_back.is_empty());
-        let Some(id) = id else { return Ok(false) };
-        // The command scans first, as here.
-        self.world.ask_now(node, Request::Scan { space: Some(id.clone()) });
-        self.world.run_for(2 * SECOND)?;
-        // A device that is away counts for a week. So a user who has lost one asks with `--within`.
-        let query =
-            build!(CopiesQuery { space: Some(id.clone()), within_s: (self.destroyed > 0).then_some(1) });
-        let answer = self.world.call_now(node, Call::Copies(query)).and_then(|it| it.ok()?.into_reply());
-        if !matches!(answer, Some(Reply::Safe(safety)) if safety.is_safe()) {
+    pub(super) fn name_moment(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
+        if !self.note_moment(node, space)? {
             return Ok(false);
         }
-        let possessions = self.possessions(node, space, &id);
-        for joined in self.world.spaces(node) {
-            self.world.expel(&joined.id, node);
-        }
-        self.world.destroy(node);
-        self.roles.insert((node, space), Role::Former);
-        self.destroyed += 1;
-        self.end_faults()?;
-        self.recover(space, &id)?;
-        // Advice would delete what is missing, so the check comes before it.
-        match self.world.converge(self.limit) {
-            Ok(_) | Err(Violation::Diverged(_)) => {}
-            Err(violation) => return Err(violation),
-        }
-        for (path, possession) in possessions {
-            if !self.is_purged(&path) && !self.is_back(space, &id, &path, &possession)? {
-                return Err(Violation::NotSafe { node, path });
-            }
-        }
-        Ok(true)
+        let (id, moment) = (self.space_of(node, space), self.moments.last_mut().expect("it was noted"));
+        let name = build!(NameMoment {
+            space: id,
+            name: format!("m{}", moment.unix_ms),
+            unix_ms: Some(moment.unix_ms)
+        });
+        moment.has_name = matches!(self.world.call_now(node, Call::NameMoment(name)), Some(Ok(_)));
+        self.rest().map(|_| true)
     }
 
-    fn possessions(&mut self, node: usize, space: usize, id: &str) -> Vec<(String, Possession)> {
-        let mut all = Vec::new();
-        let entries = self.world.entries(node, id);
-        for entry in &entries {
-            let path = || entry.path.clone();
-            if entry.kind == "document" && !self.world.ledger.rewound.contains(&entry.path) {
-                let value = self.world.document(node, id, &entry.path);
-                let keys = value.iter().filter_map(|it| it.as_object()).flat_map(|it| it.keys().cloned());
-                all.extend(keys.map(|key| (path(), Possession::Key(key))));
-            } else if entry.kind == "file" && entry.elsewhere && !entry.conflict {
-                let newest = self.log(node, id, &entry.path).into_iter().find(|it| it.what != "deleted");
-                all.extend(newest.map(|it| (path(), Possession::Freed(it.content))));
-            }
-        }
-        let is_document = |path: &str| entries.iter().any(|it| it.path == path && it.kind == "document");
-        let contents = self.world.directory(node, &dir(space)).map(|vfs| vfs.contents()).unwrap_or_default();
-        let files = contents.into_iter().map(|(path, (.., bytes))| (path.to_string(), bytes));
-        let files = files.filter(|(path, bytes)| !bytes.is_empty() && !is_document(path));
-        all.extend(files.map(|(path, bytes)| (path, Possession::Bytes(bytes))));
-        all
+    pub(super) fn undo_overwrite(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
+        let Some(space) = self.space_of(node, space).map(Some) else { return Ok(false) };
+        let listed =
+            self.world.call_now(node, Call::Overwrites(build!(OverwritesQuery { space: space.clone() })));
+        let Some(Ok(Response::Overwrites(listed))) = listed else { return Ok(false) };
+        let Some(at_unix_ms) = listed.overwrites.last().map(|it| it.before_unix_ms) else { return Ok(false) };
+        self.put_back(node, build!(PastQuery { space, at_unix_ms, select: PastSelection::Overwritten }))
     }
 
-    /// Restores the space on a new machine, if there is a paper key that keepers accept.
-    fn recover(&mut self, space: usize, id: &str) -> Result<(), Violation> {
-        let Some(key) = self.paper_key.clone() else { return Ok(()) };
-        let node = self.world.add_machine();
-        self.world.run_for(3 * SECOND)?;
-        let recover = Request::Recover { key, space: id.to_owned(), folder: dir(space), limit_s: None };
-        if self.world.ask(node, recover)?.is_ok() {
-            self.roles.insert((node, space), Role::Device);
-        }
-        Ok(())
+    pub(super) fn accept_revoked(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
+        let Some(space) = self.space_of(node, space).map(Some) else { return Ok(false) };
+        self.put_back(node, build!(PastQuery { space, select: PastSelection::Revoked }))
     }
 
-    /// Whether a device that is left has something in its folder, or can print it with `cat`.
-    fn is_back(
-        &mut self,
-        space: usize,
-        id: &str,
-        path: &str,
-        wanted: &Possession,
-    ) -> Result<bool, Violation> {
-        let left = self.world.members().remove(id).unwrap_or_default();
-        for node in left.into_iter().filter(|(_, it)| it.folder.is_some()).map(|(node, _)| node) {
-            let is_there = match wanted {
-                Possession::Key(key) => {
-                    self.world.document(node, id, path).is_some_and(|it| it.get(key).is_some())
-                }
-                Possession::Bytes(bytes) => {
-                    let folder = self.world.directory(node, &dir(space));
-                    folder.is_some_and(|vfs| vfs.contents().values().any(|(.., there)| there == bytes))
-                }
-                Possession::Freed(_) => false,
-            };
-            if is_there {
-                return Ok(true);
-            }
-            for version in self.log(node, id, path) {
-                if matches!(wanted, Possession::Freed(content) if *content != version.content) {
-                    continue;
-                }
-                let (space, path) = (Some(id.to_owned()), path.to_owned());
-                let read =
-                    self.world.ask(node, Request::Content { space, path, version: Some(version.id) })?;
-                match (read, wanted) {
-                    (Ok(Reply::Content(_)), Possession::Freed(_)) => return Ok(true),
-                    (Ok(Reply::Content(read)), Possession::Bytes(bytes))
-                        if read.bytes().as_ref() == Some(bytes) =>
-                    {
-                        return Ok(true);
-                    }
-                    _ => {}
-                }
-            }
-        }
-        Ok(false)
-    }
-
-    /// Returns the changes of a path, the newest first.
-    fn log(&mut self, node: usize, id: &str, path: &str) -> Vec<LogEntry> {
-        let (space, path) = (Some(id.to_owned()), Some(path.to_owned()));
-        match self.world.ask_now(node, Request::Log { space, path, limit: usize::MAX }) {
-            Some(Ok(Reply::Log { entries })) => entries,
-            _ => Vec::new(),
-        }
+    fn put_back(&mut self, node: usize, query: PastQuery) -> Result<bool, Violation> {
+        let preview = self.world.check_past(node, query)?.filter(|it| !it.entries.is_empty());
+        Ok(preview.is_some_and(|preview| self.world.rewind(node, &preview).is_some()))
     }
 }

@@ -2,6 +2,7 @@
 
 mod backup;
 mod edits;
+mod losses;
 mod members;
 mod succession;
 mod systems;
@@ -50,6 +51,9 @@ pub(crate) struct Stage {
     done: usize,
     destroyed: usize,
     returns: usize,
+    readings: usize,
+    /// The number of bits that have changed on the disks of keepers.
+    damages: usize,
 }
 
 fn dir(space: usize) -> String {
@@ -76,6 +80,8 @@ impl Stage {
             done: 0,
             destroyed: 0,
             returns: 0,
+            readings: 0,
+            damages: 0,
         }
     }
 
@@ -125,7 +131,13 @@ impl Stage {
             Action::Prune { node, space } => self.prune(node % nodes, space)?,
             Action::NoteMoment { node, space } => self.note_moment(node % nodes, space)?,
             Action::ReturnToMoment { node, space, moment } => self.return_to(node % nodes, space, moment)?,
-            Action::Destroy { node, space } => self.destroy(node % nodes, space)?,
+            Action::Destroy { node, space } => self.destroy(node % nodes, space, None)?,
+            Action::Lose { node, space, by } => self.destroy(node % nodes, space, Some(by % nodes))?,
+            Action::Recover { space } => self.recover_again(space)?,
+            Action::DamageKeeper { node, file, bit } => self.damage_keeper(node % nodes, file, bit),
+            Action::UndoOverwrite { node, space } => self.undo_overwrite(node % nodes, space)?,
+            Action::AcceptRevoked { node, space } => self.accept_revoked(node % nodes, space)?,
+            Action::NameMoment { node, space } => self.name_moment(node % nodes, space)?,
             Action::Write { node, space, file, len } => self.write(node % nodes, space, file, len),
             Action::WriteProgram { node, space, file } => self.write_program(node % nodes, space, file),
             Action::WriteOdd { node, space, name } => self.write_odd(node % nodes, space, name),
@@ -265,7 +277,7 @@ impl Stage {
     pub(crate) fn end(mut self) -> Result<Outcome, Violation> {
         let converged_after = self.rest()?;
         self.check_programs()?;
-        let Self { world, done, destroyed, returns, .. } = self;
-        Ok(Outcome { summary: world.summary(), converged_after, done, destroyed, returns })
+        let Self { world, done, destroyed, returns, readings, .. } = self;
+        Ok(Outcome { summary: world.summary(), converged_after, done, destroyed, returns, readings })
     }
 }

@@ -23,12 +23,13 @@ impl Overwrites {
         mass.written.contains(bytes) && !until_then.any(|it| it.spared.contains(bytes))
     }
 
-    /// Whether a path still has new bytes of a mass.
+    /// Whether many paths still have new bytes of a mass. A few may be ordinary edits that came soon after it.
     pub(super) fn is_in_effect(&self, mass: &Mass, tree: &Tree) -> bool {
         /// The number of paths that are examined.
         const SAMPLE: usize = 256;
         let sample = mass.paths.iter().step_by(1 + mass.paths.len() / SAMPLE);
-        sample.filter_map(|path| bytes_at(tree, path)).any(|bytes| self.is_new_in(mass, &bytes))
+        let all = sample.len();
+4 * sample.filter_map(|path| bytes_at(tree, path)).filter(|bytes| self.is_new_in(mass, bytes)).count() > all
     }
 }
 

@@ -248,6 +248,7 @@ pub(super) fn describe(
             let mode = if matches!(head.content, Content::File { exec: false, .. }) { 0o666 } else { 0o777 };
             entry.mode = past.tree.access(&head.id).apply(mode, || mode);
             entry.layout = layout_of(head).unwrap_or_default();
+            entry.changed_unix_ms = entry.changed_unix_ms.max(past.tree.noticed(&head.id, head.clock) >> 16);
             match &head.content {
                 Content::File { mtime_ns, .. } => entry.modified_unix_ns = *mtime_ns,
                 Content::Symlink { target } => entry.base64 = BASE64.encode(target),

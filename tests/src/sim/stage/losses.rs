@@ -1,0 +1,250 @@
+//! Losses, and the promises of `safe`:
+//!
+//! - If it says yes, the device can be destroyed, and every byte comes back.
+//! - If it says that all is backed up, a reader gets every byte from the keepers alone.
+
+use std::time::Duration;
+
+use cs_proto::api::{Call, CheckQuery, CopiesQuery, LogEntry, Reply, Request, Response, Safety};
+use cs_proto::build;
+use cs_store::Disk;
+
+use super::members::Role;
+use super::{Stage, dir};
+use crate::sim::check::Violation;
+use crate::sim::world::World;
+
+const SECOND: Duration = Duration::from_secs(1);
+const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1000;
+
+/// Something that a destroyed device had, or relied on.
+#[derive(Debug)]
+enum Possession {
+    Bytes(Vec<u8>),
+    /// The fingerprint of a file that the device had freed.
+    Freed(String),
+    /// A key of a document.
+    Key(String),
+}
+
+impl Stage {
+    pub(super) fn damage_keeper(&mut self, node: usize, file: usize, bit: u64) -> bool {
+        let Some(disk) = self.world.vaults(node).pop() else { return false };
+        let names = disk.names().unwrap_or_default();
+        let name = file.checked_rem(names.len()).map(|at| &names[at]);
+        let bits = name.and_then(|name| disk.length(name).ok()?).unwrap_or(0) * 8;
+        let is_damaged = name.zip(bit.checked_rem(bits)).is_some_and(|(name, bit)| disk.flip_bit(name, bit));
+        self.damages += usize::from(is_damaged);
+        is_damaged
+    }
+
+    pub(super) fn destroy(
+        &mut self,
+        node: usize,
+        space: usize,
+        by: Option<usize>,
+    ) -> Result<bool, Violation> {
+        // A restored machine has forgotten what it reported, which is a second loss.
+        let id = self.space_of(node, space).filter(|_| self.world.ledger.set_back.is_empty());
+        let Some(id) = id else { return Ok(false) };
+        let Some(safety) = self.safety(node, &id)?.filter(Safety::is_safe) else { return Ok(false) };
+        let mut possessions = self.possessions(node, space, &id);
+        possessions.retain(|(path, _)| !self.is_purged(path));
+        for joined in self.world.spaces(node) {
+            self.world.expel(&joined.id, node);
+        }
+        self.world.destroy(node);
+        let revoker = by.filter(|by| self.revoke(*by, space, node));
+        self.roles.insert((node, space), Role::Former);
+        self.destroyed += 1;
+        self.end_faults()?;
+        if let Some(key) = self.paper_key.clone() {
+            let machine = self.world.add_machine();
+            self.world.run_for(3 * SECOND)?;
+            if safety.is_backed_up()
+                && let Some(path) = self.lacking_in_backup(machine, &key, (space, &id), &possessions)?
+            {
+                return Err(Violation::NotBackedUp { node, path });
+            }
+            self.recover(machine, key, space, &id)?;
+        }
+        self.settle()?;
+        if revoker.is_some() {
+            for device in 0..self.world.len() {
+                if self.accept_revoked(device, space)? {
+                    self.settle()?;
+                }
+            }
+        }
+        let left = self.world.members().remove(&id).unwrap_or_default();
+        let left =
+            Vec::from_iter(left.into_iter().filter(|(_, it)| it.folder.is_some()).map(|(node, _)| node));
+        match first_lacking(&mut self.world, &left, (space, &id), &possessions)? {
+            Some(path) => Err(Violation::NotSafe { node, path }),
+            None => Ok(true),
+        }
+    }
+
+    /// Waits for all members to become equal, without advice, which would delete what is missing.
+    fn settle(&mut self) -> Result<(), Violation> {
+        match self.world.converge(self.limit) {
+            Ok(_) | Err(Violation::Diverged(_)) => Ok(()),
+            Err(violation) => Err(violation),
+        }
+    }
+
+    /// Runs `cosync safe`. Only with `--verify` can it know of damage.
+    fn safety(&mut self, node: usize, id: &str) -> Result<Option<Safety>, Violation> {
+        // The command scans first, as here.
+        self.world.ask_now(node, Request::Scan { space: Some(id.to_owned()) });
+        self.world.run_for(2 * SECOND)?;
+        // A device that is away counts for a week. So a user who has lost one asks with `--within`.
+        let copies =
+            build!(CopiesQuery { space: Some(id.to_owned()), within_s: (self.destroyed > 0).then_some(1) });
+        let mut call = match self.damages {
+            0 => Call::Copies(copies),
+            _ => Call::Check(build!(CheckQuery { copies, sample_ppm: CheckQuery::ALL })),
+        };
+        loop {
+            call = match self.world.call_now(node, call).and_then(Result::ok) {
+                Some(Response::Check(progress)) if progress.safety.is_none() => {
+                    Call::ContinueCheck(progress.ticket)
+                }
+                Some(Response::Check(progress)) => return Ok(progress.safety.map(|it| *it)),
+                other => {
+                    let Some(Reply::Safe(safety)) = other.and_then(Response::into_reply) else {
+                        return Ok(None);
+                    };
+                    return Ok(Some(safety));
+                }
+            };
+            self.world.run_for(SECOND / 4)?;
+        }
+    }
+
+    /// Reads the disks of all keepers on a machine without a network, whose clock is wrong by years.
+    fn lacking_in_backup(
+        &mut self,
+        machine: usize,
+        key: &str,
+        space: (usize, &str),
+        possessions: &[(String, Possession)],
+    ) -> Result<Option<String>, Violation> {
+        let keepers = Vec::from_iter((0..self.world.len()).filter(|it| !self.world.vaults(*it).is_empty()));
+        self.world.skew_clock(machine, [-3, 3][self.readings % 2] * YEAR_MS);
+        self.world.partition(|node| node == machine);
+        let look = |world: &mut World| first_lacking(world, &[machine], space, possessions);
+        let lacking = self.world.read_backup(machine, key, &keepers, look)?;
+        self.world.heal();
+        self.world.skew_clock(machine, 0);
+        self.world.kill(machine);
+        self.world.start_after(machine, Duration::ZERO);
+        self.world.run_for(3 * SECOND)?;
+        self.readings += 1;
+        Ok(lacking.unwrap_or_else(|problem| Some(format!("everything ({})", problem.message))))
+    }
+
+    pub(super) fn recover_again(&mut self, space: usize) -> Result<bool, Violation> {
+        let Some((key, id)) = self.paper_key.clone().zip(self.spaces.get(&space).cloned()) else {
+            return Ok(false);
+        };
+        let machine = self.world.add_machine();
+        // The faults go on, so it may reach only some of the keepers.
+        self.world.run_for(3 * SECOND)?;
+        self.recover(machine, key, space, &id).map(|()| self.is_member(machine, space))
+    }
+
+    fn possessions(&mut self, node: usize, space: usize, id: &str) -> Vec<(String, Possession)> {
+        let mut all = Vec::new();
+        let entries = self.world.entries(node, id);
+        for entry in &entries {
+            let path = || entry.path.clone();
+            if entry.kind == "document" && !self.world.ledger.rewound.contains(&entry.path) {
+                let value = self.world.document(node, id, &entry.path);
+                let keys = value.iter().filter_map(|it| it.as_object()).flat_map(|it| it.keys().cloned());
+                all.extend(keys.map(|key| (path(), Possession::Key(key))));
+            } else if entry.kind == "file" && entry.elsewhere && !entry.conflict {
+                let newest =
+                    log(&mut self.world, node, id, &entry.path).into_iter().find(|it| it.what != "deleted");
+                all.extend(newest.map(|it| (path(), Possession::Freed(it.content))));
+            }
+        }
+        let is_document = |path: &str| entries.iter().any(|it| it.path == path && it.kind == "document");
+        let contents = self.world.directory(node, &dir(space)).map(|vfs| vfs.contents()).unwrap_or_default();
+        let files = contents.into_iter().map(|(path, (.., bytes))| (path.to_string(), bytes));
+        let files = files.filter(|(path, bytes)| !bytes.is_empty() && !is_document(path));
+        all.extend(files.map(|(path, bytes)| (path, Possession::Bytes(bytes))));
+        all
+    }
+
+    /// Restores the space on a new machine, if keepers accept the key.
+    fn recover(&mut self, node: usize, key: String, space: usize, id: &str) -> Result<(), Violation> {
+        let recover = Request::Recover { key, space: id.to_owned(), folder: dir(space), limit_s: None };
+        if self.world.ask(node, recover)?.is_ok() {
+            self.roles.insert((node, space), Role::Device);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the path of a possession that none of these nodes can give back.
+fn first_lacking(
+    world: &mut World,
+    nodes: &[usize],
+    space: (usize, &str),
+    possessions: &[(String, Possession)],
+) -> Result<Option<String>, Violation> {
+    'next: for (path, wanted) in possessions {
+        for node in nodes {
+            if has(world, *node, space, path, wanted)? {
+                continue 'next;
+            }
+        }
+        return Ok(Some(path.clone()));
+    }
+    Ok(None)
+}
+
+/// Whether a node has something in its folder, or can print it with `cat`.
+fn has(
+    world: &mut World,
+    node: usize,
+    (space, id): (usize, &str),
+    path: &str,
+    wanted: &Possession,
+) -> Result<bool, Violation> {
+    let is_there = match wanted {
+        Possession::Key(key) => world.document(node, id, path).is_some_and(|it| it.get(key).is_some()),
+        Possession::Bytes(bytes) => {
+            let folder = world.directory(node, &dir(space));
+            folder.is_some_and(|vfs| vfs.contents().values().any(|(.., there)| there == bytes))
+        }
+        Possession::Freed(_) => false,
+    };
+    if is_there {
+        return Ok(true);
+    }
+    for version in log(world, node, id, path) {
+        if matches!(wanted, Possession::Freed(content) if *content != version.content) {
+            continue;
+        }
+        let (space, path) = (Some(id.to_owned()), path.to_owned());
+        match (world.ask(node, Request::Content { space, path, version: Some(version.id) })?, wanted) {
+            (Ok(Reply::Content(_)), Possession::Freed(_)) => return Ok(true),
+            (Ok(Reply::Content(read)), Possession::Bytes(bytes)) if read.bytes().as_ref() == Some(bytes) => {
+                return Ok(true);
+            }
+            _ => {}
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the changes of a path, the newest first.
+fn log(world: &mut World, node: usize, id: &str, path: &str) -> Vec<LogEntry> {
+    let (space, path) = (Some(id.to_owned()), Some(path.to_owned()));
+    match world.ask_now(node, Request::Log { space, path, limit: usize::MAX }) {
+        Some(Ok(Reply::Log { entries })) => entries,
+        _ => Vec::new(),
+    }
+}
