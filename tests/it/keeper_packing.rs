@@ -7,7 +7,7 @@ use cs_proto::wire::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Message};
 use cs_tests::sim::World;
 
 use crate::keeper_faults::{add_machine, comes_back};
-use crate::keeping::{content, until_kept, used, world_with};
+use crate::keeping::{content, keep, until_kept, used, world_with};
 use crate::stories::{invite, join, put};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -36,10 +36,12 @@ fn text_takes_less_room_unless_an_absent_reader_is_too_old_or_has_compression_of
     let readers: [(fn(_) -> _, _); 3] =
         [(Some, true), (without::<ABILITY_PACKED_CHUNKS>, false), (without::<ABILITY_COMPRESSION>, false)];
     for (reader, is_packed) in readers {
-        let mut world = world_with(1, 1);
+        let mut world = world_with(1, 0);
         world.kill(1);
         world.tamper(1, reader);
         world.start_after(1, SECOND);
+        let keeper = add_machine(&mut world);
+        keep(&mut world, keeper);
         world.run_for(40 * SECOND).unwrap();
         world.kill(1);
         let (film, before) = ([text(1, 900_000), content(2, 100_000)].concat(), used(&world, KEEPER));

@@ -18,7 +18,7 @@ const HOUR: Duration = Duration::from_secs(60 * 60);
 
 /// Returns the names of a keeper's shards. The last byte of a name is the number of the shard.
 pub(crate) fn shards(world: &World, keeper: usize) -> Vec<String> {
-    let names = world.vaults(keeper).into_iter().flat_map(|disk| disk.names().unwrap());
+    let names = world.vaults(keeper).into_iter().flat_map(|disk| objects(&disk)).map(|(_, name)| name);
     names.filter(|name| !name.ends_with("ff")).collect()
 }
 

@@ -121,7 +121,7 @@ impl Swarm {
     fn damage(&mut self) {
         let node = self.one_of(true);
         let kind = self.chance.below(3);
-        for (disk, name) in self.world.vaults(node).iter().flat_map(objects) {
+        for (disk, name) in self.world.vaults(node).iter().flat_map(files) {
             let object = disk.open(&name).unwrap();
             let size = object.size().unwrap();
             match kind {
@@ -172,9 +172,13 @@ impl Swarm {
     }
 }
 
-/// Returns the files of a disk.
-pub(crate) fn objects(disk: &MemDisk) -> Vec<(MemDisk, String)> {
+fn files(disk: &MemDisk) -> Vec<(MemDisk, String)> {
     disk.names().unwrap().into_iter().map(|name| (disk.clone(), name)).collect()
+}
+
+/// Returns the files of a disk, without the pages of the history.
+pub(crate) fn objects(disk: &MemDisk) -> Vec<(MemDisk, String)> {
+    files(disk).into_iter().filter(|(_, name)| !name.ends_with("fe")).collect()
 }
 
 fn has_canary(bytes: &[u8]) -> bool {
@@ -231,7 +235,7 @@ fn keepers_lose_nothing(seed: u64, members: usize, keepers: usize, rounds: usize
     assert!(has_canary(&swarm.written[0].1));
     for keeper in members..members + keepers {
         let disks = [swarm.world.vaults(keeper), vec![swarm.world.disk(keeper)]].concat();
-        let is_read = disks.iter().flat_map(objects).any(|object| has_canary(&content_of(object)));
+        let is_read = disks.iter().flat_map(files).any(|object| has_canary(&content_of(object)));
         assert!(!is_read, "keeper {keeper} can read something");
     }
 

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request, Safety};
-use cs_store::DiskFile;
+use cs_store::{Disk, DiskFile};
 use cs_tests::sim::World;
 
 use crate::healing;
+use crate::keeper_swarms::objects;
 use crate::stories::{file, invite, join, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -296,13 +297,11 @@ fn a_recovery_key_brings_everything_back_from_keepers_alone() {
     assert!(matches!(world.ask(node, invite).unwrap(), Ok(Reply::Invited(_))));
 }
 
-/// Returns the bytes on the disks of a keeper.
+/// Returns the bytes of the pieces on the disks of a keeper.
 pub(crate) fn used(world: &World, keeper: usize) -> u64 {
     let disks = world.vaults(keeper);
-    let size = |disk: &cs_store::MemDisk| {
-        let names = cs_store::Disk::names(disk).unwrap();
-        names.iter().map(|name| cs_store::Disk::open(disk, name).unwrap().size().unwrap()).sum::<u64>()
-    };
+    let size =
+        |disk| objects(disk).iter().map(|(disk, name)| disk.length(name).unwrap().unwrap_or(0)).sum::<u64>();
     disks.iter().map(size).sum()
 }
 
@@ -468,8 +467,12 @@ fn the_report_of_each_file_names_its_devices_and_counts_its_keepers() {
     put(&mut world, 0, "b/note", &content(2, 9_000));
     put(&mut world, 0, "b/empty", b"");
     world.run_for(60 * SECOND).unwrap();
-    (2..6).flat_map(|keeper| world.vaults(keeper)).for_each(|disk| disk.set_capacity(Some(0)));
-    put(&mut world, 0, "b/unsent", &content(3, 9_000));
+    (2..6).flat_map(|keeper| world.vaults(keeper)).for_each(|disk| {
+        // The history still fits.
+        let all: u64 = disk.names().unwrap().iter().filter_map(|name| disk.length(name).unwrap()).sum();
+        disk.set_capacity(Some(all + 30_000));
+    });
+    put(&mut world, 0, "b/unsent", &content(3, 900_000));
     world.run_for(60 * SECOND).unwrap();
 
     let answer = world.ask_now(0, Request::SafeEach { space: None, path: Some("b".into()) });

@@ -140,6 +140,8 @@ fn a_purge_names_the_former_path_of_a_renamed_file() {
 /// Returns a world in which only device 0 and keepers run, with these files in one segment.
 pub(crate) fn world_with_files(seed: u64, keepers: usize, names: &[&str]) -> World {
     let mut world = world_with(seed, keepers);
+    // Device 1 learns of the last keeper.
+    world.run_for(5 * SECOND).unwrap();
     world.kill(1);
     world.run_for(10 * SECOND).unwrap();
     (1..).zip(names).for_each(|(seed, name)| put(&mut world, 0, name, &content(seed, 200_000)));

@@ -139,7 +139,7 @@ fn a_second_copy_is_no_backup_and_a_full_keeper_is_a_problem() {
     let keeper = add_machine(&mut world);
     keep_up_to(&mut world, keeper, 2 << 20);
     world.run_for(MINUTE).unwrap();
-    assert_eq!(verdicts(safety(&mut world, None)), (true, Some(1)), "there is no paper key");
+    assert_eq!(verdicts(safety(&mut world, Some("f"))), (true, Some(1)), "there is no paper key");
     world.ask(0, Request::RecoveryKey).unwrap().unwrap();
     world.run_for(MINUTE).unwrap();
     assert_eq!(verdicts(safety(&mut world, None)), (true, Some(0)));

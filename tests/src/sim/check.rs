@@ -433,7 +433,9 @@ impl World {
                 members.iter().any(|(_, it)| it.folder.as_ref().is_some_and(|dir| dir.ends_with("0/g")));
             let may_have_notice = is_part && self.ledger.rewound.iter().any(|path| path.starts_with("g/"));
             for (node, space) in &members {
-                let problem = space.problems.iter().find(|it| !(may_have_notice && it.path.is_empty()));
+                // What a revoked device has left behind waits for a person.
+                let mut problems = space.problems.iter().filter(|it| !it.why.contains("restore --revoked"));
+                let problem = problems.find(|it| !(may_have_notice && it.path.is_empty()));
                 let problem = problem.map(|it| format!("{}: {}", it.path, it.why));
                 if let Some(what) = unrest(space, &members, is_whole).or(problem) {
                     let pending = self.pending(*node, &id);

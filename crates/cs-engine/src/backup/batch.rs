@@ -13,6 +13,7 @@ use crate::backup::OldVersion;
 use crate::backup::answers::{Looked, Margin};
 use crate::backup::confirmed::KeeperFilter;
 use crate::backup::guesses::Guesses;
+use crate::backup::packing::most_packed;
 use crate::backup::sender::{CHUNK_OVERHEAD, Wanted};
 use crate::base::context::Context;
 use crate::files::tree::{Head, PathNode};
@@ -220,7 +221,7 @@ impl Batch {
         for Looked { chunk, files, .. } in needed {
             // A file may have the same chunk several times.
             for same in files.chunk_by(PartialEq::eq) {
-                needs[same[0]] += u64::from(chunk.len) + CHUNK_OVERHEAD;
+                needs[same[0]] += most_packed(chunk.len) + CHUNK_OVERHEAD;
             }
         }
         let mut taken = 0;

@@ -18,6 +18,11 @@ use crate::replica::replication::seen::Seen;
 /// The key prefix of the note that keepers have packed chunks. The space's ID follows.
 const HAS_PACKED: &[u8] = b"kept-packed/";
 
+/// Returns the most bytes that a chunk has after packing. One that does not shrink is padded only if it is small.
+pub(super) fn most_packed(len: u32) -> u64 {
+    u64::from(len) + if len <= u16::MAX.into() { u64::from(len / 32) + 50 } else { 0 }
+}
+
 /// Seals the chunks of uploads.
 #[derive(Default)]
 pub(super) struct Sealer {

@@ -17,7 +17,7 @@ use cs_keeper::{Query, SEGMENTS_OF_CHUNK, Segment, info_of};
 use cs_store::segment::MAX_SEGMENT;
 
 use crate::backup::client::{Client, Question, Task};
-use crate::backup::packing::has_packed;
+use crate::backup::packing::{has_packed, most_packed};
 use crate::backup::uploads::Uploads;
 use crate::backup::{View, renewal};
 use crate::base::context::Context;
@@ -26,7 +26,7 @@ use crate::base::troubles::Improved;
 /// A search through all files.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
-    /// The segments in use, each with the plain bytes and the number of its chunks that are in use.
+    /// The segments in use, each with the most bytes and the number of its chunks that are in use.
     in_use: BTreeMap<Segment, (u64, u64)>,
     /// A keeper that has the info of a segment.
     holders: BTreeMap<Segment, NodeId>,
@@ -62,7 +62,7 @@ impl Sweep {
     pub(super) fn note(&mut self, chunk: &ChunkRef, segment: Option<Segment>) {
         if let Some(segment) = segment {
             let (bytes, chunks) = self.in_use.entry(segment).or_default();
-            *bytes += u64::from(chunk.len) + CHUNK_OVERHEAD as u64;
+            *bytes += most_packed(chunk.len) + CHUNK_OVERHEAD as u64;
             *chunks += 1;
         }
     }

@@ -81,6 +81,16 @@ impl LeftBehind {
         }
     }
 
+    /// Notes a change that counts. A device that is a member again signs its own changes again.
+    pub(crate) fn note_redone(&mut self, replica: &Replica, operation: &Signed<Operation>, path: &RelPath) {
+        let is_redone = |left: &Left| {
+            left.clock <= operation.clock && left.author == replica.members.device_of(&operation.author)
+        };
+        if self.of(path).is_some_and(is_redone) {
+            self.paths.remove(path);
+        }
+    }
+
     pub(crate) fn of(&self, path: &RelPath) -> Option<&Left> {
         self.paths.get(path)
     }

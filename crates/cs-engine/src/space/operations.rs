@@ -220,6 +220,7 @@ impl Space {
             self.replica.sealed.push(operation.id());
             return;
         };
+        self.tree.left_behind.note_redone(&self.replica, operation, body.path());
         match body {
             Body::File(version) => {
                 let Some(replaced) =

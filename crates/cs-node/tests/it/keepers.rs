@@ -115,7 +115,14 @@ fn two_of_three_disks_and_the_key_bring_everything_back() {
 
     // The directories of an older version have no history. Only the first keeper runs again.
     let is_page = |file: &fs::DirEntry| file.file_name().to_str().unwrap().ends_with("fe");
-    let pages = |disk: &Path| fs::read_dir(disk.join("63")).unwrap().flatten().filter(is_page);
+    let pages = |disk: &Path| {
+        ["63", "73"]
+            .map(|it| fs::read_dir(disk.join(it)).unwrap())
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter(is_page)
+    };
     let [(first, one), (_, two), _] = &keepers;
     pages(one).for_each(|page| fs::remove_file(page.path()).unwrap());
     let (new, back) = (lab.node("new"), lab.path("back"));

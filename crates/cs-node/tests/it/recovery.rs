@@ -1,6 +1,7 @@
 //! `cosync recover` with its options and exit codes (NODE-22).
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use crate::harness::{LOCAL, Lab, Node, until};
 
@@ -64,4 +65,80 @@ fn recover_fails_and_names_the_files_that_the_keeper_has_lost() {
     let done = lab.node("new").run(&[&recover[..], &LOCAL].concat());
     assert_eq!(done.code, 6);
     assert!(done.err.contains("2 files of `notes` did not come back, such as a/one, two."), "{}", done.err);
+}
+
+/// Returns all files below a directory.
+fn files_in(dir: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
+}
+
+/// Returns a device with a keeper whose disk is `disk`, and the eight groups of its key.
+fn with_disk(lab: &Lab) -> (Node, Node, String) {
+    let (device, keeper, disk) = (lab.node("device"), lab.node("keeper"), lab.path("disk"));
+    device.share(&lab.folder("notes", &[("note", "words")]), &[]);
+    let invited = device.json(&["invite", "--keeper"]);
+    let keep = ["keep", invited["invitation"].as_str().unwrap(), "--room", "1GB", "--no-wait", "--dir"];
+    keeper.json(&[&keep[..], &[disk.to_str().unwrap()], &LOCAL].concat());
+    assert_ne!(device.run(&["safe", "--backup"]).code, 0, "there is no key yet");
+    let printed = device.run(&["device", "recovery-key"]).out;
+    let key = printed.lines().filter(|line| line.starts_with("  1 ") || line.starts_with("  5 ")).collect();
+    until_backed_up(&device);
+    (device, keeper, key)
+}
+
+fn until_backed_up(device: &Node) {
+    until("all is backed up", || (device.run(&["safe", "--backup"]).code == 0).then_some(()));
+}
+
+/// NODE-122, NODE-127.
+#[test]
+fn a_drill_with_the_secret_and_a_disk_leaves_only_the_copy() {
+    let lab = Lab::new();
+    let (device, keeper, key) = with_disk(&lab);
+    let sparse = fs::File::create(lab.path("notes/sparse")).unwrap();
+    sparse.set_len(30 << 20).unwrap();
+    device.json(&["policy", "keep", "taxes"]);
+    fs::write(lab.path("notes/note"), "later").unwrap();
+    until_backed_up(&device);
+    [&device, &keeper].map(|node| node.json(&["down"]));
+    let (new, disk) = (lab.node("new"), lab.path("disk"));
+    let stored = || Vec::from_iter(files_in(&disk).into_iter().map(|path| (fs::read(&path).unwrap(), path)));
+    let (before, from) = (stored(), ["--from", disk.to_str().unwrap()]);
+    let with_slip = key.replacen("2 ", "2 X", 1).to_lowercase();
+    for (at, key, text) in [("now", &with_slip, "later"), ("taxes", &key, "words")] {
+        assert_eq!(recover(&lab, &new, key, at, &[&["--at", at][..], &from].concat()), 0);
+        assert_eq!(fs::read_to_string(lab.path(at).join("note")).unwrap(), text);
+        assert_eq!(fs::read_dir(lab.path(at)).unwrap().count(), 2, "nothing else is left");
+    }
+    let copy = fs::metadata(lab.path("now/sparse")).unwrap();
+    assert_eq!(copy.len(), 30 << 20);
+    #[cfg(unix)]
+    assert!(std::os::unix::fs::MetadataExt::blocks(&copy) < 100);
+    assert!(stored() == before && !new.home.join("store").exists());
+}
+
+/// NODE-127.
+#[test]
+fn a_copy_has_the_last_complete_version_and_continues_when_the_rest_is_back() {
+    let lab = Lab::new();
+    let (device, keeper, key) = with_disk(&lab);
+    let (disk, aside) = (lab.path("disk"), |path: &Path| lab.path("").join(path.file_name().unwrap()));
+    let earlier = files_in(&disk);
+    ["note", "new"].map(|name| fs::write(lab.path("notes").join(name), name).unwrap());
+    until_backed_up(&device);
+    [&device, &keeper].map(|node| node.json(&["down"]));
+    let later = Vec::from_iter(files_in(&disk).into_iter().filter(|path| !earlier.contains(path)));
+    later.iter().for_each(|path| fs::rename(path, aside(path)).unwrap());
+    let (new, back) = (lab.node("new"), lab.path("back"));
+    let command = ["recover", &key, back.to_str().unwrap(), "--at", "now", "--from", disk.to_str().unwrap()];
+    let done = new.run(&[&command[..], &LOCAL].concat());
+    assert_eq!((done.code, fs::read_to_string(back.join("note")).unwrap().as_str()), (6, "words"));
+    assert!(done.out.contains("older    note") && done.out.contains("skip     new"), "{}", done.out);
+    assert!(!back.join("new").exists());
+
+    later.iter().for_each(|path| fs::rename(aside(path), path).unwrap());
+    fs::remove_file(back.join("note")).unwrap();
+    assert_eq!(new.run(&[&command[..], &LOCAL].concat()).code, 0);
+    assert_eq!(["note", "new"].map(|name| fs::read_to_string(back.join(name)).unwrap()), ["note", "new"]);
 }

@@ -6,8 +6,8 @@ use cs_client::{Space, other_version};
 use cs_proto::api::{Obstacle, PastEntry, Problem, ProblemCode};
 use data_encoding::BASE64;
 
-/// The most chunks that are under way, and the most of one file. Each takes a connection.
-const AT_ONCE: usize = 96;
+/// The most chunks that are under way, and the most of one file. Each takes one of the node's 64 connections.
+const AT_ONCE: usize = 36;
 const OF_ONE_FILE: usize = 16;
 
 /// Passes the bytes of a file, document or link to `take`, in order.

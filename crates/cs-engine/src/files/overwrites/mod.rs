@@ -109,13 +109,15 @@ impl Mass {
 
     fn add(&mut self, overwrite: &Overwrite) {
         let was_spared = overwrite.bytes.is_some_and(|it| self.spared.contains(&it));
-if !self.paths.contains(&overwrite.path) {
+        if !self.paths.contains(&overwrite.path) {
             self.paths.insert(overwrite.path.clone());
         }
         let matters = overwrite.matters_at(self.facts.first) || overwrite.matters_at(self.facts.began);
         self.spared.extend(overwrite.bytes.filter(|_| matters));
         // The earlier bytes had come back, so this is an edit after an undo.
-        let follows_undo = was_spared && overwrite.written > self.facts.began && overwrite.bytes.is_some_and(|it| !self.written.contains(&it));
+        let follows_undo = was_spared
+            && overwrite.written > self.facts.began
+            && overwrite.bytes.is_some_and(|it| !self.written.contains(&it));
         self.written.extend(overwrite.new.filter(|_| overwrite.clock >= self.facts.began && !follows_undo));
     }
 }

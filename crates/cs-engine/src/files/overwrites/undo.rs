@@ -29,7 +29,8 @@ impl Overwrites {
         const SAMPLE: usize = 256;
         let sample = mass.paths.iter().step_by(1 + mass.paths.len() / SAMPLE);
         let all = sample.len();
-4 * sample.filter_map(|path| bytes_at(tree, path)).filter(|bytes| self.is_new_in(mass, bytes)).count() > all
+        4 * sample.filter_map(|path| bytes_at(tree, path)).filter(|bytes| self.is_new_in(mass, bytes)).count()
+            > all
     }
 }
 

@@ -228,11 +228,13 @@ impl Report<'_> {
         ))
     }
 
-    /// Warns before the room for old versions shortens the retention, if no keeper has them.
+    /// Warns before the room for old versions shortens a retention that a person has set, if no keeper has them.
     fn old_versions_notice(&self) -> Option<String> {
         let text = "Old versions take nearly all their room on this device, so some will go before the retention ends. \
                     Raise the setting `old-versions`, or add a keeper: `cosync invite --keeper`.";
-        (self.files.old_versions.is_tight && self.replica.members.all_keepers().is_empty())
+        let members = &self.replica.members;
+        let is_set = || members.stated_policies().values().any(|policy| policy.retention_days.is_some());
+        (self.files.old_versions.is_tight && members.all_keepers().is_empty() && is_set())
             .then(|| text.to_owned())
     }
 
