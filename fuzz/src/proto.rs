@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 
 use cs_identity::{OpId, Signed, SpaceId};
-use cs_proto::api::Call;
+use cs_proto::api::{Call, Retention};
 use cs_proto::build;
-use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
+use cs_proto::ticket::{PaperKey, RecoveryKey, RecoveryProof, Ticket, TypedKey};
 use cs_proto::wire::{
     Bundle, Census, Compressor, DeviceName, DeviceState, Fate, Frame, Freeing, HandOver, Hold, Inquiry,
     Keeping, Key32, Listed, Message, Presence, PurgeNote, PurgeSays, PurgedSegments, Roll, Set, Storing,
@@ -25,9 +25,11 @@ pub(crate) const TARGETS: &[Target] = &[
     Target::new("proto_purge_note", purge_note, purge_note_seeds),
     Target::new("proto_purged_segments", purged_segments, purged_segments_seeds),
     Target::new("proto_recovery_proof", recovery_proof, recovery_proof_seeds),
+    Target::new("proto_retention", retention, retention_seeds),
     Target::new("proto_shortening", shortening, shortening_seeds),
     Target::new("proto_ticket", ticket, ticket_seeds),
     Target::new("proto_ticket_record", ticket_record, ticket_record_seeds),
+    Target::new("proto_typed_key", typed_key, typed_key_seeds),
 ];
 
 /// Decodes a message between nodes. In CBOR, a value can have several encodings. This does no harm
@@ -161,6 +163,37 @@ pub fn ticket_record_seeds() -> Vec<Vec<u8>> {
         bytes[..bytes.len() - CHECKSUM].to_vec()
     };
     ticket_seeds().into_iter().chain([recovery.to_string().into_bytes()]).map(record).collect()
+}
+
+/// Reads a recovery key as a person has typed it.
+pub fn typed_key(bytes: &[u8]) -> bool {
+    let Ok(typed) = String::from_utf8_lossy(bytes).parse::<TypedKey>() else { return false };
+    let printed = PaperKey::of(&typed.key.secret).map_or_else(|| typed.key.to_string(), |it| it.to_string());
+    let again: TypedKey = printed.parse().expect("a printed key is read");
+    assert_eq!((again.key.secret.node_id(), again.corrected), (typed.key.secret.node_id(), None));
+    true
+}
+
+/// A secret with dashes, with the numbers of its groups, and without its first character.
+pub fn typed_key_seeds() -> Vec<Vec<u8>> {
+    let key = PaperKey::generate([7; 32]);
+    let numbered = (1..).zip(key.groups()).map(|(at, group)| format!("{at} {group}\n")).collect();
+    [key.to_string(), numbered, key.groups().concat().split_off(1)].map(String::into_bytes).into()
+}
+
+/// Reads a retention policy.
+pub fn retention(bytes: &[u8]) -> bool {
+    let Ok(retention) = String::from_utf8_lossy(bytes).parse::<Retention>() else { return false };
+    assert_eq!(retention.to_string().parse(), Ok(retention), "a printed policy differs");
+    let (then, now) = (1_700_000_000_000, 1_800_000_000_000);
+    let kept = retention.first_from(then, now);
+    assert!((then..now).contains(&kept) && retention.nearest(kept, now) == kept);
+    true
+}
+
+/// A policy with one time, and one with all four.
+pub fn retention_seeds() -> Vec<Vec<u8>> {
+    vec![b"1 year".into(), b"30d,daily=90d,monthly=2y,yearly=forever".into()]
 }
 
 /// Decodes the proof that a device has a recovery key.

@@ -76,10 +76,10 @@ fn backup_and_recovery_drill() {
         follow(&guide("backup"), &shells, |command| {
             if command.contains("recovery-key") {
                 laptop.until("cosync who", "nas keeper connected");
-            } else if command == "cosync resume" {
-                assert_eq!(spare.run("cat drill/ideas.md"), "a boat\n");
             }
         });
+        assert_eq!(spare.run("cat drill/ideas.md"), "a boat\n");
+        assert!(!laptop.run("cosync who").contains("spare"));
         laptop.until("cosync who", "recovery key manage on paper");
     });
 }

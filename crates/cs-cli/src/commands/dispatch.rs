@@ -93,7 +93,7 @@ async fn policy(
     command: Option<PolicyCommand>,
 ) -> Result<(), Problem> {
     match command.unwrap_or(PolicyCommand::List) {
-        PolicyCommand::List => past::moments::list(client, space).await,
+        PolicyCommand::List => client.out.reply(&client.ask(Request::Policies { space }).await?),
         PolicyCommand::Keep { name, at } => past::moments::name(client, space, name, Some(at)).await,
         PolicyCommand::Release { name } => past::moments::name(client, space, name, None).await,
         PolicyCommand::Set { name, value, path } => {

@@ -178,9 +178,13 @@ fn rewound(form: &Form, object: &Value, problem: Option<&Problem>) -> Markup {
         }
         (skipped(object))
         div.buttons {
-            @if let Some(at) = undo_at { @let rewind = if form.text("--at").is_empty() { Form::in_space(form.text("--space"), "restore") } else { form.clone() };
+            @if let Some(at) = undo_at {
+                @let rewind = match form.text("--at") {
+                    "" => Form::in_space(form.text("--space"), "restore"),
+                    _ => form.clone(),
+                };
                 (button("Undo the rewind", &rewind.with("--at", at)))
-             }
+            }
             button.primary data-close { "Close" }
         }
     }

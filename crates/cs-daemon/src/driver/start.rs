@@ -263,7 +263,9 @@ async fn load_slowly<T: Send + 'static>(
                 None if call == Call::Overwrites(OverwritesQuery::default()) => {
                     drop(answer.send(Ok(Response::Overwrites(MassOverwrites::default()))));
                 }
-                None if call == Call::Backups(BackupsQuery::default()) => drop(answer.send(Ok(Response::Backups(Backups::default())))),
+                None if call == Call::Backups(BackupsQuery::default()) => {
+                    drop(answer.send(Ok(Response::Backups(Backups::default()))));
+                }
                 None => early.push((call, answer)),
             },
         }

@@ -220,7 +220,7 @@ mod tests {
     fn a_secret_is_read_however_it_was_copied() {
         let key = PaperKey::generate([7; 32]);
         let text = key.to_string();
-        assert_eq!(text, "VECTOR");
+        assert_eq!(text, "0W3GEX-1R70WP-3GE1RR-70W3GQ-E1R70C-W3GE1T-R7V1V0-FH5T0J");
         let numbered: String = (1..).zip(key.groups()).map(|(at, it)| format!("{at}. {it}\r\n")).collect();
         let by_hand = text.to_lowercase().replace('0', "o").replace('1', "l").replace('-', " – ");
         for typed in [&text, &numbered, &by_hand, &text.replace('-', ""), &format!("\u{feff}“{text}”.")] {

@@ -16,7 +16,7 @@ pub(crate) struct Safe {
     /// Only this file or directory
     #[arg(add = complete::paths())]
     pub(crate) path: Option<String>,
-    /// Ask only the keepers: would the paper key bring every file back if all devices were lost?
+    /// Ask only the keepers, and fail unless they and the paper key can bring every file back
     #[arg(long)]
     pub(crate) backup: bool,
     /// List for each file which devices and how many keepers have it

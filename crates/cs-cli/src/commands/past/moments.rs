@@ -7,8 +7,7 @@ use cs_proto::build;
 
 use crate::client::Client;
 use crate::text::input::moment::{At, EXPECTED, is_name, local};
-use crate::text::show;
-use crate::text::words::{now_ms, safe, table};
+use crate::text::words::now_ms;
 
 /// Later than each change, whatever the clocks said.
 pub(super) const NEWEST: u64 = (1 << 48) - 2;
@@ -80,18 +79,4 @@ pub(crate) async fn name(
     }
     let answer = client.call(Call::NameMoment(build!(NameMoment { space, name, unix_ms }))).await?;
     client.out.reply(&answer.into_reply().ok_or_else(cs_client::other_version)?)
-}
-
-/// Lists the policies of a space, and its named moments.
-pub(crate) async fn list(client: &Client, space: Option<String>) -> Result<(), Problem> {
-    let reply = client.ask(Request::Policies { space: space.clone() }).await?;
-    let moments = backup(client, &space, None).await.map(|it| it.moments).unwrap_or_default();
-    if moments.is_empty() {
-        return client.out.reply(&reply);
-    }
-    let rows = moments.iter().map(|(name, unix_ms)| vec![safe(name), local(*unix_ms)]);
-    let rows = Vec::from_iter([vec!["MOMENT".to_owned(), "TIME".to_owned()]].into_iter().chain(rows));
-    let mut object = serde_json::to_value(&reply).unwrap_or_default();
-    object["moments"] = serde_json::json!(moments);
-    client.out.own("policies", object, &format!("{}\n{}", show::reply(&reply, now_ms()), table(&rows)))
 }

@@ -49,7 +49,7 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Invitations { invitations } => self::invitations(invitations, &Uses::default(), now_ms),
         Reply::Policies { policies } => self::policies(policies),
         Reply::RecoveryKey { spaces, key } => paper_key::text(*spaces, key),
-Reply::Recoverable { spaces } => spaces.iter().map(|it| format!("{}\n", safe(&it.name))).collect(),
+        Reply::Recoverable { spaces } => spaces.iter().map(|it| format!("{}\n", safe(&it.name))).collect(),
         Reply::Limits { limits, waits, .. } => limits::text(limits, *waits),
         Reply::Pauses { pauses } => pauses::text(pauses),
         Reply::Safe(safety) => copies::text(safety),
@@ -572,7 +572,7 @@ fn policies(policies: &[PathPolicy]) -> String {
     let mut rows = vec![["POLICY", "VALUE", "PATH"].map(str::to_owned).to_vec()];
     rows.extend(policies.iter().map(|policy| {
         let path = if policy.path.is_empty() { "everything".to_owned() } else { safe(&policy.path) };
-        vec![policy.name.clone(), policy.value.clone(), path]
+        vec![policy.name.clone(), safe(&policy.value), path]
     }));
     table(&rows)
 }
