@@ -12,12 +12,12 @@ use crate::cosync::Cosync;
 use crate::inputs::Input;
 use crate::keepers::{Group, Upload, restic};
 use crate::pair::{Site, System, arrives, connect, edit};
-use crate::{documents, hub, scale, sources, transfers};
+use crate::{documents, growth, hub, scale, sources, transfers};
 
 type Case = fn(&Bench) -> Result<(), Failure>;
 
 /// All cases by name.
-pub(crate) const CASES: [(&str, Case); 15] = [
+pub(crate) const CASES: [(&str, Case); 20] = [
     ("first-sync", begin),
     ("lossy", transfers::lossy),
     ("far", transfers::far),
@@ -33,6 +33,11 @@ pub(crate) const CASES: [(&str, Case); 15] = [
     ("repair", repair),
     ("sources", sources::slow_and_fast),
     ("documents", documents::beside_files),
+    ("tree", growth::tree),
+    ("history", growth::history),
+    ("repositories", growth::repositories),
+    ("overtaking", growth::large_file),
+    ("spaces", growth::idle_spaces),
 ];
 
 /// Number of commands until the first sync: `cosync share` and `cosync join`.
@@ -48,12 +53,18 @@ pub(crate) struct Bench {
     is_alone: bool,
     /// How often each transfer is repeated, if the user chose that.
     pub(crate) runs: Option<u64>,
+    size: Option<u64>,
     /// The installed versions of Syncthing, the newest last.
     pub(crate) peers: Vec<Syncthing>,
 }
 
 impl Bench {
-    pub(crate) fn new(is_quick: bool, is_alone: bool, runs: Option<u64>) -> Result<Self, Failure> {
+    pub(crate) fn new(
+        is_quick: bool,
+        is_alone: bool,
+        runs: Option<u64>,
+        size: Option<u64>,
+    ) -> Result<Self, Failure> {
         // `/tmp` is often in memory, and this directory is not.
         let temp = tempfile::Builder::new().prefix("cosync").tempdir_in("/var/tmp")?;
         let peers = if is_alone { Vec::new() } else { Syncthing::find_all() };
@@ -61,11 +72,16 @@ impl Bench {
         if peers.is_empty() && !is_alone {
             eprintln!("no `syncthing` is in PATH, so its column stays empty; conda-forge has version 2");
         }
-        Ok(Self { temp, is_quick, is_alone, runs, peers })
+        Ok(Self { temp, is_quick, is_alone, runs, size, peers })
     }
 
     pub(crate) fn pick(&self, full: u64, quick: u64) -> u64 {
         if self.is_quick { quick } else { full }
+    }
+
+    /// The same as [`Self::pick`], unless the user chose a size.
+    pub(crate) fn size(&self, full: u64, quick: u64) -> u64 {
+        self.size.unwrap_or(self.pick(full, quick))
     }
 
     /// Returns the goal, or `None` in a quick run, since goals apply to full sizes only.

@@ -44,6 +44,27 @@ impl Input {
     }
 }
 
+/// Writes files of 1.8 kB on average, 12 in each directory of five levels. Three in five are text.
+pub(crate) fn write_tree(top: &Path, files: u64) -> io::Result<Vec<PathBuf>> {
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    let mut word = |length| String::from_iter((0..length).map(|_| rng.random_range('a'..='p')));
+    let words = Vec::from_iter((0..4_000).map(|at| word(3 + at % 7)));
+    let write = |number: usize| {
+        let levels = [12_000, 1_200, 120, 12]
+            .map(|size| format!("{}-{}", words[number / size % 4_000], number / size));
+        let (dir, bytes) = (top.join(levels.join("/")), 2_f64.powf(rng.random_range(7.0..12.9)) as usize);
+        let mut word = || words[rng.random_range(0..words.len())].as_str();
+        let name = format!("{}_{}_{number}", word(), word());
+        let (extension, content) = match number % 5 < 3 {
+            true => ("md", Vec::from_iter((0..bytes / 7).map(|_| word())).join(" ").into_bytes()),
+            false => ("jpg", (0..bytes).map(|_| rng.random()).collect()),
+        };
+        let path = dir.join(name).with_extension(extension);
+        fs::create_dir_all(&dir).and_then(|()| fs::write(&path, content)).map(|()| path)
+    };
+    (0..files as usize).map(write).collect()
+}
+
 fn write_log(path: &Path, bytes: u64) -> io::Result<()> {
     let (mut file, mut rng) = (BufWriter::new(File::create(path)?), ChaCha8Rng::seed_from_u64(1));
     let mut written = 0;

@@ -7,12 +7,14 @@
 mod cases;
 mod cosync;
 mod documents;
+mod growth;
 mod hub;
 mod inputs;
 mod keepers;
 mod pair;
 mod scale;
 mod sources;
+mod steps;
 mod syncthing;
 mod transfers;
 
@@ -28,6 +30,7 @@ struct Args {
     only: Option<String>,
     is_alone: bool,
     runs: Option<u64>,
+    size: Option<u64>,
 }
 
 fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
@@ -38,6 +41,7 @@ fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
             "--only" => parsed.only = Some(args.next()?),
             "--alone" => parsed.is_alone = true,
             "--runs" => parsed.runs = Some(args.next()?.parse().ok().filter(|runs| *runs > 0)?),
+            "--size" => parsed.size = Some(args.next()?.parse().ok().filter(|size| *size >= 10)?),
             _ => return None,
         }
     }
@@ -46,10 +50,11 @@ fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
 
 fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
-        eprintln!("usage: bench-product [--quick] [--alone] [--runs N] [--only NAME]");
+        eprintln!("usage: bench-product [--quick] [--alone] [--runs N] [--size N] [--only NAME]");
         eprintln!("  --quick   small folders; their rows have no goal");
         eprintln!("  --alone   without Syncthing and restic");
         eprintln!("  --runs    how often each transfer is repeated");
+        eprintln!("  --size    the files, edits, repositories, MiB or spaces of the last five cases");
         eprintln!("  --only    one of: {}", CASES.map(|(name, _)| name).join(", "));
         return ExitCode::from(2);
     };
@@ -65,7 +70,7 @@ fn main() -> ExitCode {
 fn run(args: &Args) -> Result<(), Failure> {
     // Builds the binary now, so that the time does not count.
     eprintln!("{}", cs_tests::real::cosync().display());
-    let bench = Bench::new(args.is_quick, args.is_alone, args.runs)?;
+    let bench = Bench::new(args.is_quick, args.is_alone, args.runs, args.size)?;
     let chosen = |name: &str| args.only.as_ref().is_none_or(|only| only == name);
     let cases: Vec<_> = CASES.iter().filter(|(name, _)| chosen(name)).collect();
     if cases.is_empty() {

@@ -77,9 +77,14 @@ pub(crate) fn connect(system: &dyn System, sites: &[Site; 2]) -> Result<Pair, Fa
 
 /// Writes a file on the first device. Returns the seconds until the second one has it.
 pub(crate) fn edit(sites: &[Site; 2], name: &str, text: &str) -> Result<f64, Failure> {
+    save(&sites[0].folder.join(name), &sites[1].folder.join(name), text)
+}
+
+/// Writes a file. Returns the seconds until another file has its text.
+pub(crate) fn save(here: &Path, there: &Path, text: &str) -> Result<f64, Failure> {
     let begun = Instant::now();
-    fs::write(sites[0].folder.join(name), text)?;
-    arrives(&sites[1].folder.join(name), text.as_bytes())?;
+    fs::write(here, text)?;
+    arrives(there, text.as_bytes())?;
     Ok(begun.elapsed().as_secs_f64())
 }
 

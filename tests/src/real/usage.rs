@@ -16,6 +16,14 @@ pub struct Usage {
     pub peak: u64,
     /// Bytes that it has written to disks.
     pub written: u64,
+    /// Bytes that it has read from files, also from the cache.
+    pub read: u64,
+    /// The part of `resident` that is no file.
+    pub anonymous: u64,
+    /// The number of threads.
+    pub thread_count: u64,
+    /// How often the threads that still run have begun to wait.
+    pub wake_ups: u64,
 }
 
 /// Ticks a second in `/proc/PID/stat`. This is a constant of the kernel's interface.
@@ -37,7 +45,11 @@ pub fn usage(pid: u32) -> Option<Usage> {
         threads: threads(pid).iter().filter_map(|thread| on_processor(thread)).sum(),
         resident: bytes("VmRSS:")?,
         peak: bytes("VmHWM:")?,
-        written: written(pid).unwrap_or(0),
+        written: count(format!("/proc/{pid}/io"), "write_bytes:"),
+        read: count(format!("/proc/{pid}/io"), "rchar:"),
+        anonymous: bytes("RssAnon:")?,
+        thread_count: threads(pid).len() as u64,
+        wake_ups: threads(pid).iter().map(|it| count(it.join("status"), "voluntary_ctxt_switches:")).sum(),
     };
     Some(children(pid).into_iter().filter_map(usage).fold(own, |sum, child| Usage {
         cpu: sum.cpu + child.cpu,
@@ -45,12 +57,17 @@ pub fn usage(pid: u32) -> Option<Usage> {
         resident: sum.resident + child.resident,
         peak: sum.peak + child.peak,
         written: sum.written + child.written,
+        read: sum.read + child.read,
+        anonymous: sum.anonymous + child.anonymous,
+        thread_count: sum.thread_count + child.thread_count,
+        wake_ups: sum.wake_ups + child.wake_ups,
     }))
 }
 
-fn written(pid: u32) -> Option<u64> {
-    let counts = std::fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
-    counts.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
+/// Returns the number on a line of a file, or 0.
+fn count(file: impl AsRef<Path>, name: &str) -> u64 {
+    let counts = std::fs::read_to_string(file).unwrap_or_default();
+    counts.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap_or(0)
 }
 
 fn threads(pid: u32) -> Vec<PathBuf> {
