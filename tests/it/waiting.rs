@@ -6,6 +6,8 @@ use std::time::Duration;
 use cs_proto::api::{self, Access, Request};
 use cs_tests::sim::World;
 
+use crate::keeper_faults::add_machine;
+use crate::keeping::keep;
 use crate::stories::{conflicts, file, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -64,6 +66,15 @@ fn hold_deletions(world: &mut World, count: u64, bytes: impl Fn(u64) -> String) 
 #[test]
 fn held_deletions_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| hold_deletions(world, count, binary("old")));
+}
+
+#[test]
+fn files_on_a_keeper_cost_an_edit_nothing() {
+    edits_cost_the_same(Access::Write, |world, _, count| {
+        let keeper = add_machine(world);
+        keep(world, keeper);
+        fill(world, 0, "old", count, binary("old"));
+    });
 }
 
 #[test]

@@ -12,10 +12,11 @@
 //! A keeper *stays away* if it is absent for twice its usual absence, while this device reaches
 //! other keepers. That time is at least an hour, and at most a week.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_erasure::AnyCode;
+use cs_folder::RelPath;
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::wire::Listed;
 
@@ -55,6 +56,8 @@ const AGE_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 #[derive(Default)]
 pub(super) struct Confirmed {
     records: BTreeMap<u64, Record>,
+    /// All paths with an open version, and perhaps some more. `None` if they are many, or not known.
+    pub(super) open_paths: Option<BTreeSet<RelPath>>,
     /// How often records have changed since the start.
     pub(super) changes: u64,
     /// When records with little redundancy are doubted.
@@ -118,6 +121,7 @@ impl Confirmed {
     }
 
     pub(super) fn doubt_all(&mut self) {
+        self.open_paths = None;
         self.records.values_mut().for_each(|record| record.is_doubted = true);
     }
 
@@ -178,6 +182,7 @@ impl Confirmed {
                     .concat(),
             );
         } else if records.remove(&Listed::short(version)).is_some() {
+            self.open_paths = None;
             cx.store.remove_local(&key);
         }
     }
@@ -202,7 +207,9 @@ impl Confirmed {
         }
         self.age_at = Some(cx.now + AGE_INTERVAL);
         let old = self.records.values_mut().filter(|it| cx.unix_ms().abs_diff(it.unix_ms()) >= OLD_MS);
-        old.map(|record| record.is_doubted = true).count() > 0
+        let has_old = old.map(|record| record.is_doubted = true).count() > 0;
+        self.open_paths.take_if(|_| has_old);
+        has_old
     }
 
     /// Asks the keepers again about versions that have less redundancy than these keepers allow.
@@ -227,6 +234,7 @@ impl Confirmed {
         if is_due && has_weak {
             *doubt_at = (*doubts <= DOUBTS).then(|| cx.now + DOUBT_AFTER * (1 << *doubts));
         }
+        self.open_paths.take_if(|_| has_weak);
         is_due || has_weak
     }
 }

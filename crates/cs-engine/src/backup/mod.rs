@@ -82,7 +82,7 @@ mod view;
 
 use std::time::Duration;
 
-use cs_folder::ChunkId;
+use cs_folder::{ChunkId, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_keeper::{Offer, ShardStore};
 
@@ -223,6 +223,11 @@ impl Keepers {
     /// Makes a renewal due now, so that stored content gets the redundancy of a new policy.
     pub(crate) fn renew_now(&mut self, cx: &mut Context, space: &SpaceId) {
         self.renewal.renew_now(cx, space);
+    }
+
+    /// Notes that a path has a new version.
+    pub(crate) fn note_changed(&mut self, path: &RelPath) {
+        search::note_changed(&mut self.uploads.confirmed, path);
     }
 
     /// Returns the Unix time in milliseconds since which keepers lack no old version.

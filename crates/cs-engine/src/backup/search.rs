@@ -2,9 +2,10 @@
 //!
 //! A *search* goes through the files in the order of their paths, and takes those that keepers have
 //! not confirmed. That may take hours. So small files that are written meanwhile, the *newcomers*,
-//! go first.
+//! go first. If only a few paths are open, a search reads no others.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Bound;
 use std::time::Duration;
 
 use cs_folder::{Content, RelPath};
@@ -34,6 +35,9 @@ const ABSENT_PAUSE: Duration = Duration::from_secs(60);
 /// The time between two looks for newcomers, and the further time for each path.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const LOOK_FOR_PATH: Duration = Duration::from_micros(20);
+
+/// The most open paths that are remembered.
+const FEW: usize = 4096;
 
 #[derive(Default)]
 pub(super) struct Search {
@@ -105,8 +109,15 @@ impl Search {
         self.absent_at = now + ABSENT_PAUSE;
     }
 
-    pub(super) fn begin_if_due(&mut self, cx: &Context, view: &View<'_>) {
+    pub(super) fn begin_if_due(&mut self, cx: &Context, view: &View<'_>, confirmed: &mut Confirmed) {
         if self.is_over() && self.at.take_if(|at| *at <= cx.now).is_some() {
+            let has_open = |node: &PathNode| {
+                node.winner().into_iter().chain(node.losers()).any(|it| is_open(confirmed, it))
+            };
+            let open =
+                paths_after(view, confirmed.open_paths.as_ref(), None).filter(|(_, node)| has_open(node));
+            let open = BTreeSet::from_iter(open.map(|(path, _)| path).take(FEW));
+            confirmed.open_paths = Some(open).filter(|open| open.len() < FEW);
             self.stage = Stage::After(None);
             self.includes_absent = self.absent_at <= cx.now && cx.receiving.all != Some(0);
             let (since_ms, look_at, seen) = (cx.unix_ms(), cx.now + LOOK_EVERY, Some(view.summary));
@@ -127,7 +138,8 @@ impl Search {
         let Stage::After(last) = std::mem::replace(&mut self.stage, Stage::Ending) else { return batch };
         let (last_path, last_id) = last.unzip();
         let begun = last_path.iter().filter_map(|path| Some((path.clone(), view.tree.node(path)?.clone())));
-        'paths: for (path, node) in begun.chain(view.tree.after(last_path.as_ref())) {
+        let only = confirmed.open_paths.as_ref().filter(|_| !needs_all);
+        'paths: for (path, node) in begun.chain(paths_after(view, only, last_path.as_ref())) {
             let old = if needs_all { (view.old_versions)(cx, &path) } else { Vec::new() };
             let mut versions = batch::versions(&node, old);
             versions.retain(|(head, age)| {
@@ -177,7 +189,7 @@ impl Search {
         if matches!(self.stage, Stage::After(_)) && *look_at <= cx.now && *seen != Some(view.summary) {
             *look_at = cx.now + LOOK_EVERY + LOOK_FOR_PATH * view.tree.len() as u32;
             *seen = Some(view.summary);
-            for (path, node) in view.tree.iter() {
+            for (path, node) in paths_after(view, confirmed.open_paths.as_ref(), None) {
                 let is_new = |head: &&Head| head.unix_ms() > *since_ms && !taken.contains(&head.id);
                 let Some(head) = node.winner().filter(is_new) else { continue };
                 if !is_open(confirmed, head) || !node.is_settled() || head.content.size() > PAGE_BYTES {
@@ -193,6 +205,23 @@ impl Search {
         }
         waiting
     }
+}
+
+/// Notes that a path has a new version.
+pub(super) fn note_changed(confirmed: &mut Confirmed, path: &RelPath) {
+    confirmed.open_paths.take_if(|open| open.insert(path.clone()) && open.len() >= FEW);
+}
+
+/// Returns the paths after one: `only` some, or all.
+fn paths_after<'a>(
+    view: &'a View<'_>,
+    only: Option<&'a BTreeSet<RelPath>>,
+    last: Option<&'a RelPath>,
+) -> Box<dyn Iterator<Item = (RelPath, PathNode)> + 'a> {
+    let Some(only) = only else { return Box::new(view.tree.after(last)) };
+    let paths = only.range::<RelPath, _>((last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+    let tree = view.tree;
+    Box::new(paths.filter_map(move |path| Some((path.clone(), tree.node(path)?.clone()))))
 }
 
 /// Whether a version has chunks, and keepers must be asked about them.

@@ -168,7 +168,7 @@ impl Uploads {
             self.drop_batches(client);
             return self.reserver.keep_up(cx, view, client, false);
         }
-        self.search.begin_if_due(cx, view);
+        self.search.begin_if_due(cx, view, &mut self.confirmed);
         while self.storing_step(cx, view, client) {
             self.sender.send_segments(cx, view, client);
         }

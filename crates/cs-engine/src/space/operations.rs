@@ -239,6 +239,7 @@ impl Space {
                 self.projection.make_room_for_file(&self.documents, &self.files, &path);
                 let head = Head { id: operation.id(), author, clock: operation.clock, content };
                 self.files.note_version(&self.tree, &path, &replaced, &head);
+                self.keepers.note_changed(&path);
                 self.tree.add(&path, &replaced, head);
                 self.merging.following.note_version(&self.tree, &path);
             }

@@ -2,7 +2,6 @@
 //!
 //! Other devices do not count for that, since a mistake reaches all of them.
 
-use std::cell::RefCell;
 use std::time::Duration;
 
 use cs_folder::RelPath;
@@ -13,17 +12,13 @@ use crate::base::context::Context;
 use crate::base::text::counted;
 use crate::history::copies::View;
 use crate::history::copies::account::{Account, Doubt};
-
-const HOUR_MS: u64 = 60 * 60 * 1000;
+use crate::history::copies::cached::{Cached, HOUR_MS};
 
 /// After a start, or after a keeper has come or gone, keepers get this time to connect.
 const TO_CONNECT: Duration = Duration::from_secs(20);
 
 /// They get this time to take the files that they lack.
 const TO_CATCH_UP: Duration = Duration::from_secs(10 * 60);
-
-/// A [`Lag`] is used for this long for each path, since finding it reads all of them.
-const REST_FOR_PATH: Duration = Duration::from_micros(200);
 
 /// What is not backed up.
 #[derive(Clone, Default)]
@@ -34,18 +29,14 @@ pub(crate) struct Lag {
     has_old: bool,
 }
 
-/// The last [`Lag`] of a space, and until when it is used.
-#[derive(Default)]
-pub(crate) struct LagCache(RefCell<Option<(Duration, Lag)>>);
+/// The last result of [`View::lag`].
+pub(crate) type LagCache = Cached<Option<Lag>>;
 
 impl View<'_> {
     /// Returns what is not backed up in the space, as of a moment ago. `None` without keepers.
     pub(crate) fn lag(&self, cx: &Context, cache: &LagCache) -> Option<Lag> {
-        let known = cache.0.take().filter(|(until, _)| cx.now < *until);
-        let known =
-            known.or_else(|| Some((cx.now + REST_FOR_PATH * self.tree.len() as u32, self.lag_at(cx, None)?)));
-        cache.0.replace(known.clone());
-        known.map(|(_, lag)| lag)
+        self.replica.members.all_keepers().first()?;
+        cache.get(cx, self, || self.lag_at(cx, None))
     }
 
     pub(super) fn lag_at(&self, cx: &Context, only: Option<&RelPath>) -> Option<Lag> {

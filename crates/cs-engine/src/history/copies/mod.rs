@@ -18,6 +18,7 @@
 //! | `account` | has the rules for one item |
 //! | `safety` | adds up the items, for `safe`, `leave` and `revoke` |
 //! | `backup` | does the same for the keepers alone, and names those that fail |
+//! | `cached` | keeps the figures of `backup` and `risk` while nothing changes |
 //! | `devices` | describes each device, for `status` and `who` |
 //! | `room` | finds the keepers that are full |
 //! | `checks` | checks the copies before `safe` reports them |
@@ -26,6 +27,7 @@
 
 mod account;
 mod backup;
+mod cached;
 mod checks;
 mod devices;
 mod items;

@@ -1,19 +1,12 @@
 //! Measures how much content has too few copies, for `cosync health`.
 
-use std::cell::Cell;
-
-use cs_identity::NodeId;
-
 use crate::base::context::Context;
 use crate::files::tree::{Head, PathNode};
 use crate::history::copies::View;
-use crate::history::copies::account::Account;
-use crate::replica::replication::Summary;
-
-const HOUR_MS: u64 = 60 * 60 * 1000;
+use crate::history::copies::cached::{Cached, HOUR_MS};
 
 /// The content of a space that has too few copies.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Risk {
     pub(crate) files_only_here: u64,
     /// The bytes of the files that are older than an hour, and that keepers lack. With several
@@ -23,44 +16,19 @@ pub(crate) struct Risk {
 }
 
 /// The last result of [`View::risk`].
-#[derive(Default)]
-pub(crate) struct RiskCache(Cell<Option<(State, Risk)>>);
-
-/// Everything that a [`Risk`] depends on.
-#[derive(PartialEq)]
-struct State {
-    summary: Summary,
-    account: Account,
-    unshared: usize,
-    answers: u64,
-    disproved: usize,
-    tight_keepers: Vec<(NodeId, u64)>,
-    hour: u64,
-}
+pub(crate) type RiskCache = Cached<Risk>;
 
 impl View<'_> {
     /// Returns how much is at risk. Goes through all files only if the result may have changed.
     pub(crate) fn risk(&self, cx: &Context, cache: &RiskCache) -> Risk {
-        let state = State {
-            summary: self.summary,
-            account: Account::without(cx, self, Some(cx.me)),
-            unshared: self.unshared().len(),
-            answers: self.keepers.confirmation_changes(),
-            disproved: self.checks.count_disproved(),
-            tight_keepers: self.tight_keepers(),
-            hour: cx.unix_ms() / HOUR_MS,
-        };
-        let known = cache.0.take().filter(|(then, _)| *then == state).map(|(_, risk)| risk);
-        let risk = known.unwrap_or_else(|| {
+        cache.get(cx, self, || {
             let safety = self.safety(cx, None);
             Risk {
                 files_only_here: safety.only_here,
                 bytes_to_repair: self.bytes_to_repair(cx),
                 full_keepers: safety.keepers.iter().filter(|keeper| keeper.full).count() as u64,
             }
-        });
-        cache.0.set(Some((state, risk)));
-        risk
+        })
     }
 
     fn bytes_to_repair(&self, cx: &Context) -> u64 {
