@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Access, BrowseQuery, BrowseView, Call, Request, Response, VersionQuery};
+use cs_proto::api::{Access, BrowseQuery, BrowseView, Call, ListQuery, Request, Response, VersionQuery};
 use cs_proto::build;
 use cs_tests::sim::World;
 use serde_json::json;
@@ -87,4 +87,31 @@ fn an_earlier_version_has_its_own_chunks_and_its_transfer_is_counted() {
     assert_eq!([size(&mut world, Some(first)).0, size(&mut world, None).0], [5, 200_000]);
     let ((back, sent), (received, _)) = (traffic(&mut world, 0), traffic(&mut world, 1));
     assert!(sent > 200_000 && received > 200_000 && back < 100_000, "{sent} {received} {back}");
+}
+
+#[test]
+fn the_pages_of_a_listing_are_sorted_by_whole_paths() {
+    let (mut world, _) = world_of(2, &[]);
+    let names = ["a", "a b", "a.d", "a.d-e", "a0", "b"];
+    let below =
+        |dirs: &[String]| Vec::from_iter(dirs.iter().flat_map(|dir| names.map(|it| format!("{dir}/{it}"))));
+    let tops = names.map(str::to_owned).to_vec();
+    let files = [below(&below(&tops)), (0..150).map(|number| format!("a/a/z{number}")).collect()].concat();
+    files.iter().for_each(|name| put(&mut world, 0, name, b""));
+    world.ask_now(0, Request::Put { space: None, path: "b.json".into(), value: json!({ "n": 1 }) });
+    rest(&mut world);
+    let mut all = [files, below(&tops), tops, vec!["b.json".into()]].concat();
+    all.sort();
+    for top in ["", "a", "a.d/a b", "b.json", "c"] {
+        let (mut query, mut pages) = (build!(ListQuery { path: top.into() }), Vec::new());
+        while pages.is_empty() || query.after.is_some() {
+            let answer = world.call(0, Call::ListPage(query.clone()));
+            let Ok(Ok(Response::ListPage(page))) = answer else { panic!("no page") };
+            query.after = page.next;
+            pages.push(Vec::from_iter(page.entries.into_iter().map(|it| it.path)));
+        }
+        let below = all.iter().filter(|path| std::path::Path::new(path).starts_with(top));
+        assert_eq!(pages.concat(), Vec::from_iter(below.cloned()), "{top}");
+        assert_eq!(pages.len() > 1, top.is_empty(), "{top}");
+    }
 }

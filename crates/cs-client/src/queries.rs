@@ -37,6 +37,7 @@ queries! {
     Browse(api::BrowseQuery) -> Browse(api::BrowsePage),
     Follow(api::Follow) -> Successors(api::Successors),
     Internet(api::InternetQuery) -> Internet(api::InternetUse),
+    ListPage(api::ListQuery) -> ListPage(api::ListPage),
     Offer(api::OfferQuery) -> Recipient(api::Recipient),
     Overwrites(api::OverwritesQuery) -> Overwrites(api::MassOverwrites),
     Past(api::PastQuery) -> Past(api::PastPage),

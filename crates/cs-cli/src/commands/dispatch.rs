@@ -6,9 +6,9 @@ use cs_proto::build;
 use crate::client::Client;
 use crate::commands::args::{Command, ConflictsCommand, DeviceCommand, InSpace, PolicyCommand};
 use crate::commands::{
-    copies, demo, documents, each, ignoring, internet, invited, keeping, lost, moving, overwrites, past,
-    purging, recovery, request, resolving, restore, selection, server, service, settings, start, status,
-    succession, versions, watch, who,
+    copies, demo, documents, each, ignoring, internet, invited, keeping, listing, lost, moving, overwrites,
+    past, purging, recovery, request, resolving, restore, selection, server, service, settings, start,
+    status, succession, versions, watch, who,
 };
 use crate::text::input::json;
 use crate::text::words;
@@ -37,10 +37,11 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
         Command::Follow(asked) => succession::follow(client, asked).await,
         Command::Keep(keep) => keeping::keep(client, keep).await,
         Command::Status { space: InSpace { space: Some(named) } } => status::of_one(client, &named).await,
-        Command::Ls { tree: true, .. } => selection::tree(client, command).await,
+        Command::Ls { tree: true, space, path, .. } => selection::tree(client, space.space, path).await,
         Command::Ls { space, path, at, deleted, .. } if deleted || at.is_some() => {
             past::ls(client, space.space, path, at).await
         }
+        Command::Ls { space, path, .. } => listing::ls(client, space.space, path).await,
         Command::Free { space, copies, paths } => selection::free(client, space.space, copies, paths).await,
         Command::Fetch { space, paths } => selection::fetch(client, space.space, paths).await,
         Command::Safe(asked) => copies::safe(client, asked).await,

@@ -16,6 +16,7 @@ pub(crate) mod internet;
 pub(crate) mod invited;
 mod keeping;
 mod limits;
+mod listing;
 mod lost;
 mod moving;
 pub(crate) mod offers;

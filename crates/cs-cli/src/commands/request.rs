@@ -11,10 +11,6 @@ use crate::text::input::ticket::tidy;
 pub(crate) fn of(command: Command) -> Result<Request, Problem> {
     Ok(match command {
         Command::Status { .. } => Request::Status,
-        Command::Ls { space, path, .. } => {
-            Request::List { space: space.space, prefix: path.unwrap_or_default() }
-        }
-
         Command::Put { space, path, value, base, .. } => put(space.space, path, &value, base)?,
         Command::Set { space, path, key, value } => {
             Request::Set { space: space.space, path, key, value: json::of_argument(&value)? }
@@ -53,6 +49,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         | Command::Keep(_)
         | Command::Safe(_)
         | Command::Revoke(_)
+        | Command::Ls { .. }
         | Command::Move { .. }
         | Command::Leave { .. }
         | Command::Web(_)
@@ -147,9 +144,6 @@ fn device(command: DeviceCommand) -> Request {
 /// Returns the path that a request names, if there is one.
 pub(crate) fn named(request: &Request) -> Option<&str> {
     match request {
-        Request::List { prefix, .. } => {
-            Some(prefix.as_str()).filter(|prefix| !prefix.trim_matches('/').is_empty())
-        }
         Request::Conflicts { path, .. } => path.as_deref(),
         _ => None,
     }
@@ -159,11 +153,6 @@ pub(crate) fn named(request: &Request) -> Option<&str> {
 pub(crate) fn refuse_nothing(reply: &Reply, named: Option<String>) -> Result<(), Problem> {
     let Some(path) = named else { return Ok(()) };
     match reply {
-        Reply::Entries { entries } if entries.is_empty() => Err(Problem::new(
-            ProblemCode::NotFound,
-            format!("There is nothing at `{path}`."),
-            "`cosync ls` lists what there is. After `join --only`, run `cosync want --listed` first.",
-        )),
         Reply::Conflicts { conflicts } if conflicts.is_empty() => Err(Problem::new(
             ProblemCode::NotFound,
             format!("`{path}` is not in conflict."),

@@ -8,8 +8,7 @@ use cs_proto::api::{
 use serde::Serialize;
 
 use crate::client::{Client, spaces, waiting};
-use crate::commands::args::Command;
-use crate::commands::{request, restore};
+use crate::commands::{listing, restore};
 use crate::text::live::Live;
 use crate::text::words::{self, count, now_ms, safe, size, table, when};
 
@@ -111,13 +110,17 @@ struct Sum {
 }
 
 /// Runs `cosync ls --tree`.
-pub(crate) async fn tree(client: &Client, command: Command) -> Result<(), Problem> {
-    let request = request::of(command)?;
-    let named = request::named(&request).map(str::to_owned);
-    let reply = client.ask(request).await?;
-    request::refuse_nothing(&reply, named)?;
-    let Reply::Entries { entries } = &reply else { return client.out.reply(&reply) };
-    let sums = sums(entries);
+pub(crate) async fn tree(
+    client: &Client,
+    space: Option<String>,
+    path: Option<String>,
+) -> Result<(), Problem> {
+    let mut sums = BTreeMap::from([(String::new(), Sum::default())]);
+    let add = |entries: Vec<Entry>| {
+        add_up(&mut sums, &entries);
+        Ok(())
+    };
+    listing::each_page(client, space, path, add).await?;
     let object = serde_json::json!({ "directories": sums });
     let mut rows = vec![[">HERE", "", ">ELSEWHERE", "", "DIRECTORY"].map(str::to_owned).to_vec()];
     rows.extend(sums.iter().map(|(path, sum)| {
@@ -136,9 +139,8 @@ pub(crate) async fn tree(client: &Client, command: Command) -> Result<(), Proble
     client.out.own("tree", object, &table(&rows))
 }
 
-/// Returns the sums of all directories. The empty path has the sum of everything.
-fn sums(entries: &[Entry]) -> BTreeMap<String, Sum> {
-    let mut sums = BTreeMap::from([(String::new(), Sum::default())]);
+/// Adds entries to the sums of all directories. The empty path has the sum of everything.
+fn add_up(sums: &mut BTreeMap<String, Sum>, entries: &[Entry]) {
     for entry in entries.iter().filter(|entry| matches!(entry.kind.as_str(), "file" | "link" | "directory")) {
         if entry.kind == "directory" {
             sums.entry(entry.path.clone()).or_default();
@@ -156,7 +158,6 @@ fn sums(entries: &[Entry]) -> BTreeMap<String, Sum> {
             }
         }
     }
-    sums
 }
 
 #[cfg(test)]
@@ -173,7 +174,8 @@ mod tests {
 
     #[test]
     fn each_directory_and_the_whole_space_show_their_totals() {
-        let sums = sums(&[entry("a/b/x", 5, true), entry("a/y", 7, false), entry("z", 1, false)]);
+        let mut sums = BTreeMap::new();
+        add_up(&mut sums, &[entry("a/b/x", 5, true), entry("a/y", 7, false), entry("z", 1, false)]);
         let sum = |here: (u64, u64), elsewhere: (u64, u64)| Sum {
             files_here: here.0,
             bytes_here: here.1,

@@ -94,29 +94,44 @@ pub(crate) fn safe(name: &str) -> String {
 /// Formats rows as a table with two blanks between columns. The first row is the head. A `>` before
 /// a heading aligns its column to the right.
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
-    let Some(head) = rows.first() else { return String::new() };
-    let right: Vec<bool> = head.iter().map(|h| h.starts_with('>')).collect();
-    let width = |cell: &str| cell.trim_start_matches('>').chars().count();
-    let columns = head.len();
-    let widths: Vec<usize> = (0..columns)
-        .map(|c| rows.iter().filter_map(|r| r.get(c)).map(|cell| width(cell)).max().unwrap_or(0))
-        .collect();
-    let mut text = String::new();
-    for (at, row) in rows.iter().enumerate() {
-        let mut line = String::new();
-        for (column, cell) in row.iter().enumerate() {
-            let cell = if at == 0 { cell.trim_start_matches('>') } else { cell };
-            let pad = " ".repeat(widths.get(column).map_or(0, |w| w.saturating_sub(cell.chars().count())));
-            if right.get(column) == Some(&true) {
-                line.extend([&pad, cell, "  "]);
-            } else {
-                line.extend([cell, &pad, "  "]);
-            }
+    Table::default().lines(rows)
+}
+
+/// A [`table`] that is printed in parts. Its columns only grow.
+#[derive(Default)]
+pub(crate) struct Table {
+    widths: Vec<usize>,
+}
+
+impl Table {
+    /// Formats a part. Each begins with the head, which only the first part shows.
+    pub(crate) fn lines(&mut self, rows: &[Vec<String>]) -> String {
+        let Some(head) = rows.first() else { return String::new() };
+        let right: Vec<bool> = head.iter().map(|h| h.starts_with('>')).collect();
+        let width = |cell: &str| cell.trim_start_matches('>').chars().count();
+        let (is_continued, widths) = (!self.widths.is_empty(), &mut self.widths);
+        widths.resize(head.len(), 0);
+        for row in rows {
+            widths.iter_mut().zip(row).for_each(|(most, cell)| *most = width(cell).max(*most));
         }
-        text.push_str(line.trim_end());
-        text.push('\n');
+        let mut text = String::new();
+        for (at, row) in rows.iter().enumerate().skip(is_continued.into()) {
+            let mut line = String::new();
+            for (column, cell) in row.iter().enumerate() {
+                let cell = if at == 0 { cell.trim_start_matches('>') } else { cell };
+                let pad =
+                    " ".repeat(widths.get(column).map_or(0, |w| w.saturating_sub(cell.chars().count())));
+                if right.get(column) == Some(&true) {
+                    line.extend([&pad, cell, "  "]);
+                } else {
+                    line.extend([cell, &pad, "  "]);
+                }
+            }
+            text.push_str(line.trim_end());
+            text.push('\n');
+        }
+        text
     }
-    text
 }
 
 /// Returns the name of a device, or the beginning of its ID.

@@ -61,6 +61,30 @@ pub struct BrowsePage {
     pub unknown: u64,
 }
 
+/// Asks for one page of all that is at and below a path.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ListQuery {
+    /// The space, by its name or ID.
+    pub space: Option<String>,
+    /// The file or directory. Empty for the whole space.
+    pub path: String,
+    /// The [`ListPage::next`] of the page before.
+    pub after: Option<String>,
+}
+
+/// Some entries, sorted by the bytes of their paths.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ListPage {
+    /// A page may have no entries, and still not be the last.
+    pub entries: Vec<Entry>,
+    /// Where the next page begins. `None` on the last page.
+    pub next: Option<String>,
+}
+
 /// Asks where the content of one version is, whatever its size.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use super::{
     AccessQuery, AccessReport, AttachQuery, Attached, Backups, BackupsQuery, BrowsePage, BrowseQuery, Builds,
     CheckProgress, CheckQuery, CheckTicket, CopiesQuery, Create, Follow, HandOverProgress, HandOverQuery,
-    InternetQuery, InternetUse, KeepWith, LastCopies, LastCopiesQuery, MassOverwrites, NameMoment,
-    OfferQuery, Offers, OverwritesQuery, PastEntry, PastPage, PastQuery, Present, Recipient, RecoverWith,
-    Reply, Request, Rewind, Rewound, ServeQuery, ServerLine, Show, Succeed, Successor, Successors, Traffic,
-    Upload, Uses, UsesQuery, VersionQuery, Wait, Watch, Write,
+    InternetQuery, InternetUse, KeepWith, LastCopies, LastCopiesQuery, ListPage, ListQuery, MassOverwrites,
+    NameMoment, OfferQuery, Offers, OverwritesQuery, PastEntry, PastPage, PastQuery, Present, Recipient,
+    RecoverWith, Reply, Request, Rewind, Rewound, ServeQuery, ServerLine, Show, Succeed, Successor,
+    Successors, Traffic, Upload, Uses, UsesQuery, VersionQuery, Wait, Watch, Write,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -109,6 +109,8 @@ pub enum Call {
     Backups(BackupsQuery),
     /// Keeps the state of a moment under a name, or releases it. A [`Reply::Done`] answers it.
     NameMoment(NameMoment),
+    /// Lists one page of what [`Request::List`] lists at once. A [`Response::ListPage`] answers it.
+    ListPage(ListQuery),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -166,6 +168,8 @@ pub enum Response {
     Uses(Uses),
     /// The backups of spaces.
     Backups(Backups),
+    /// Some entries of a listing.
+    ListPage(ListPage),
     /// The path of a [`Write`] with `if_absent` has a value, so nothing was written.
     Exists,
     /// The space is in the state that a [`Wait`] names.

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::commands::args::Restore;
+use crate::commands::listing::Printer;
 use crate::text::input::moment::{At, local};
 use crate::text::words::{count, safe};
 pub(crate) use content::read;
@@ -99,14 +100,15 @@ pub(crate) async fn ls(
         None => None,
     };
     let select = if at.is_some() { PastSelection::Existing } else { PastSelection::Deleted };
-    let (mut pages, mut entries) = (Pages::new(space, path, at.unwrap_or(0), select), Vec::new());
+    let (mut pages, mut entries) =
+        (Pages::new(space, path, at.unwrap_or(0), select), Printer::new(client.out));
     while let Some(page) = pages.next(client).await? {
         for PastEntry { path, kind, layout, changed_unix_ms, author, by, obstacle, .. } in page {
             if let Some(why) = obstacle {
                 client.out.note(&format!("note: {} is not listed: {why}.", safe(&path)));
             }
             let (size, conflict, pending, elsewhere) = (layout.size, false, false, false);
-            entries.extend(kind.map(|kind| Entry {
+            entries.add(kind.map(|kind| Entry {
                 path,
                 kind,
                 size,
@@ -116,13 +118,13 @@ pub(crate) async fn ls(
                 conflict,
                 pending,
                 elsewhere,
-            }));
+            }))?;
         }
     }
     match at {
         Some(_) if entries.is_empty() => Err(pages.nothing()),
         None if entries.is_empty() && !client.out.is_json() => client.out.text("Nothing is deleted.\n"),
-        _ => client.out.reply(&Reply::Entries { entries }),
+        _ => entries.finish(),
     }
 }
 

@@ -321,6 +321,10 @@ fn entries(entries: &[Entry], now_ms: u64) -> String {
     if entries.is_empty() {
         return "Nothing here yet.\n".to_owned();
     }
+    table(&entry_rows(entries, now_ms))
+}
+
+pub(crate) fn entry_rows(entries: &[Entry], now_ms: u64) -> Vec<Vec<String>> {
     let mut rows = vec![["KIND", ">SIZE", "CHANGED", "BY", "PATH"].map(str::to_owned).to_vec()];
     rows.extend(entries.iter().map(|entry| {
         let size = if entry.kind == "file" { size(entry.size) } else { String::new() };
@@ -342,7 +346,7 @@ fn entries(entries: &[Entry], now_ms: u64) -> String {
             path,
         ]
     }));
-    table(&rows)
+    rows
 }
 
 fn log(entries: &[LogEntry], now_ms: u64) -> String {

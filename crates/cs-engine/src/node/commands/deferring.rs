@@ -86,6 +86,7 @@ fn looks_up(call: &Call) -> Option<(Option<&str>, &[String])> {
             _ => return None,
         },
         Call::Write(asked) if asked.if_absent => (&asked.space, from_ref(&asked.path)),
+        Call::ListPage(query) => (&query.space, from_ref(&query.path)),
         Call::Version(query) => (&query.space, from_ref(&query.path)),
         Call::Past(query) => (&query.space, query.path.as_slice()),
         _ => return None,

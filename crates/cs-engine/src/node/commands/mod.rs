@@ -16,6 +16,7 @@ mod deferring;
 mod doctor;
 mod documents;
 mod left_behind;
+mod listing;
 pub(crate) mod overwrites;
 mod parts;
 mod past;
@@ -83,6 +84,7 @@ impl Node {
                 builds::list(&self.cx, &self.spaces, space.as_deref()).map(Response::Builds)
             }
             Call::Past(query) => past::list(&self.cx, &self.spaces, query).map(Response::Past),
+            Call::ListPage(query) => listing::page(&self.cx, &self.spaces, &query).map(Response::ListPage),
             Call::Browse(query) => browsing::browse(&self.cx, &self.spaces, &query).map(Response::Browse),
             Call::Version(query) => {
                 browsing::version(&self.cx, &self.spaces, query).map(|it| Response::Stored(it.into()))
@@ -247,7 +249,7 @@ impl Node {
             }
             Request::List { space, prefix } => {
                 let id = spaces.find(space.as_deref())?;
-                Ok(Reply::Entries { entries: spaces[&id].listing().entries(&prefix) })
+                Ok(Reply::Entries { entries: listing::all(&spaces[&id], &prefix) })
             }
             Request::Arriving { space } => {
                 let id = spaces.find(space.as_deref())?;

@@ -1,6 +1,6 @@
 //! Lists and counts the files, documents and conflicts of a space.
 
-use cs_folder::{Content, RelPath, is_within};
+use cs_folder::{Content, RelPath, is_reserved};
 use cs_proto::api;
 use cs_proto::wire::Holding;
 
@@ -24,17 +24,11 @@ pub(crate) struct Listing<'a> {
 }
 
 impl Listing<'_> {
-    /// Returns the files and documents at and below `prefix`, for `ls`.
-    pub(crate) fn entries(&self, prefix: &str) -> Vec<api::Entry> {
-        let prefix = prefix.trim_matches('/').as_bytes();
-        let below = |path: &RelPath| is_within(path.as_bytes(), prefix);
-        let files = self.tree.iter().filter(|(path, node)| below(path) && !node.is_gone());
-        let files = files.filter_map(|(path, node)| self.entry(&path, &node));
-        let documents = self.documents.list.of_users().filter(|(path, _)| below(path));
-        let documents = documents.map(|(path, entry)| self.document_entry(&path, &entry));
-        let mut entries: Vec<api::Entry> = files.chain(documents).collect();
-        entries.sort_by(|a, b| a.path.cmp(&b.path));
-        entries
+    /// Returns the file and the user's document at a path. It rarely has both.
+    pub(crate) fn entries_at(&self, path: &RelPath) -> impl Iterator<Item = api::Entry> {
+        let file = self.tree.node(path).and_then(|node| self.entry(path, node));
+        let document = self.documents.list.get(path).filter(|entry| !entry.is_gone() && !is_reserved(path));
+        file.into_iter().chain(document.map(|entry| self.document_entry(path, entry)))
     }
 
     /// Returns the file, or else the document, at a path.
