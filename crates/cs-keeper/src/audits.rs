@@ -69,6 +69,8 @@ struct Doubt {
     segment: Segment,
     /// The blocks that were wrong, if they are known.
     piece: Option<Piece>,
+    /// Whether an audit has failed, and was not only interrupted.
+    has_failed: bool,
     /// For a distrusted keeper: how many more audits it must pass.
     probation: Option<u8>,
     /// How many audits in a row were interrupted, and when the first one was.
@@ -101,7 +103,16 @@ impl Audits {
     pub(crate) fn load(&mut self, records: &dyn Records, space: &SpaceId, keepers: Vec<NodeId>) {
         let doubt = |keeper: NodeId| {
             let segment = records.get(&distrusted_key(space, &keeper))?.try_into().ok()?;
-            Some((keeper, Doubt { segment, piece: None, probation: Some(PROBATION), interrupted: None }))
+            Some((
+                keeper,
+                Doubt {
+                    segment,
+                    piece: None,
+                    has_failed: true,
+                    probation: Some(PROBATION),
+                    interrupted: None,
+                },
+            ))
         };
         self.doubts = keepers.into_iter().filter_map(doubt).collect();
     }
@@ -110,8 +121,11 @@ impl Audits {
     pub(crate) fn suspect(&mut self, now: Duration, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
         let is_audited = self.is_audited(keeper);
         let Self { at, doubts, .. } = self;
-        if at.contains_key(&keeper) && !doubts.contains_key(&keeper) && !is_audited {
-            doubts.insert(keeper, Doubt { segment, piece, probation: None, interrupted: None });
+        if at.contains_key(&keeper) && doubts.get(&keeper).is_none_or(|it| !it.has_failed) && !is_audited {
+            doubts.insert(
+                keeper,
+                Doubt { segment, piece, has_failed: true, probation: None, interrupted: None },
+            );
             at.insert(keeper, now + SOON);
         }
     }
@@ -234,7 +248,7 @@ impl Audits {
             Step::Info { segment, .. } => (*segment, None),
             Step::Proof { segment, piece, .. } => (*segment, Some(*piece)),
         };
-        let new = Doubt { segment, piece, probation: None, interrupted: None };
+        let new = Doubt { segment, piece, has_failed: false, probation: None, interrupted: None };
         let doubt = self.doubts.entry(keeper).or_insert(new);
         if doubt.segment != segment || piece.is_some() {
             (doubt.segment, doubt.piece) = (segment, piece);
@@ -247,7 +261,7 @@ impl Audits {
     }
 
     fn fail_audit(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
-        if self.doubts.contains_key(&keeper) {
+        if self.doubts.get(&keeper).is_some_and(|doubt| doubt.has_failed) {
             self.distrust(cx, keeper, segment, piece);
         } else {
             self.suspect(cx.now, keeper, segment, piece);
@@ -269,7 +283,7 @@ impl Audits {
     }
 
     fn begin_probation(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
-        let doubt = Doubt { segment, piece, probation: Some(PROBATION), interrupted: None };
+        let doubt = Doubt { segment, piece, has_failed: true, probation: Some(PROBATION), interrupted: None };
         let before = self.doubts.insert(keeper, doubt);
         cx.records.put(&distrusted_key(&cx.space, &keeper), &segment);
         if before.is_none_or(|before| before.probation.is_none()) {

@@ -28,5 +28,5 @@ pub use inventory::SEGMENTS_OF_CHUNK;
 pub use machine::{Counters, PeerFault, ShardStore};
 pub use questions::{Answer, Query};
 pub use roster::{Event, Offer, Roster, is_keeper, place_shards};
-pub use segments::{Segment, info_of, repair_from, shards_in, time_to_send};
+pub use segments::{Segment, info_of, repair_from, shards_in, stored_info, time_to_send};
 pub use vault::AnyVault;

@@ -141,6 +141,9 @@ impl Scrubber {
             self.spoiled += u64::from((row.shards & !found.shards).count_ones());
         }
         let Some(info) = info else { return 0 };
+        if found.shards != 0 {
+            storage.store_info_twice(segment, &info);
+        }
         storage.witness = Some(*segment);
         info.bytes().len()
             + info.shard_length() as usize * (found.shards | found.damaged).count_ones() as usize

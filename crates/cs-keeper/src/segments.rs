@@ -6,7 +6,7 @@ use cs_erasure::{AnyCode, Repair};
 use cs_identity::Signed;
 use cs_store::segment::{Coding, Piece, SegmentInfo, object_name};
 
-use crate::Context;
+use crate::{AnyVault, Context};
 
 /// The name of a segment. It equals the name of its first shard.
 pub type Segment = [u8; 32];
@@ -14,6 +14,16 @@ pub type Segment = [u8; 32];
 /// Returns the name of a segment's info.
 pub(crate) fn info_name(segment: &Segment) -> [u8; 32] {
     shard_name(segment, usize::from(u8::MAX))
+}
+
+/// Returns the names of both copies of a segment's info. No chunk can be read without it (NODE-49).
+pub(crate) fn info_names(segment: &Segment) -> [[u8; 32]; 2] {
+    [info_name(segment), shard_name(segment, 254)]
+}
+
+/// Reads the info of a segment from the first of its copies that is intact.
+pub fn stored_info(vault: &dyn AnyVault, segment: &Segment) -> Option<Vec<u8>> {
+    info_names(segment).iter().find_map(|name| vault.get(name).ok()?)
 }
 
 pub(crate) fn shard_name(segment: &Segment, shard: usize) -> [u8; 32] {

@@ -15,7 +15,7 @@ use crate::arrivals::Arrivals;
 use crate::hold::{self, Hold, Release};
 use crate::inventory::{self, Row, Walk};
 use crate::refusal::Refusal;
-use crate::segments::{code_of, info_name, shard_name};
+use crate::segments::{code_of, info_name, info_names, shard_name, stored_info};
 use crate::{AnyVault, Context, Offer, Segment, shards_in};
 
 /// The key prefix of segments that were purged. Another keeper may still have one, but it is not
@@ -258,7 +258,7 @@ impl Storage {
         let Some(vault) = &mut self.vault else { return };
         // A shard that could not be read is on the disk, and not in the row.
         let shards = (0..row.total.into()).map(|shard| shard_name(segment, shard));
-        let is_gone = shards.chain([info_name(segment)]).all(|object| vault.remove(&object).is_ok());
+        let is_gone = shards.chain(info_names(segment)).all(|object| vault.remove(&object).is_ok());
         if is_gone {
             // If the disk refuses, the next renewal tries again.
             inventory::unlist_segment(cx, segment);
@@ -267,6 +267,9 @@ impl Storage {
 
     pub(crate) fn read_object(&self, object: [u8; 32], offset: u32, length: u32) -> Option<Vec<u8>> {
         let vault = self.vault.as_ref()?;
+        if length == 0 && object == info_name(&object) {
+            return stored_info(vault.as_ref(), &object);
+        }
         // A damaged object counts as missing. The device that asks then tries another keeper.
         let found = if length == 0 { vault.get(&object) } else { vault.read(&object, offset, length) };
         found.ok().flatten()
@@ -319,6 +322,7 @@ impl Storage {
             return Err(Outcome::Refused);
         }
         self.put_object(cx, &object, parts)?;
+        self.store_info_twice(&segment, &info);
         let (shards, damaged) = (row.shards | 1 << shard, row.damaged & !(1 << shard));
         inventory::note_shards(cx, &segment, Row { shards, damaged, ..row });
         Ok(())
@@ -329,6 +333,17 @@ impl Storage {
     pub(crate) fn info_here(&self, segment: &Segment) -> Option<Signed<SegmentInfo>> {
         let bytes = self.read_object(info_name(segment), 0, 0)?;
         Some(Unverified::<SegmentInfo>::from_bytes(&bytes).ok()?.assume_verified())
+    }
+
+    /// Writes the copies of an info that are damaged or missing, if this disk alone can restore the segment.
+    pub(crate) fn store_info_twice(&mut self, segment: &Segment, info: &Signed<SegmentInfo>) {
+        let Some(vault) = self.vault.as_mut().filter(|_| info.coding.is_copies()) else { return };
+        for name in info_names(segment) {
+            if !matches!(vault.get(&name), Ok(Some(_))) {
+                // If the disk refuses, the next patrol tries again.
+                let _ = vault.put_beyond_room(&name, info.bytes());
+            }
+        }
     }
 
     /// Reads a shard, and returns whether it is intact. `None` if it is missing, or if the disk
