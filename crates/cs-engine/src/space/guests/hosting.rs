@@ -285,5 +285,5 @@ fn choose_host(cx: &mut Context, space: &mut Space) {
         space.files.write_again(cx);
         space.settle(cx);
     }
-    space.guest_share.look_again(cx, &space.replica, &space.tree, &space.files);
+    space.guest_share.look_again(cx, &space.replica, &mut space.tree, &space.files);
 }

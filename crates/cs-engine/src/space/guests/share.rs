@@ -154,10 +154,13 @@ impl GuestShare {
     }
 
     /// Has the folder report the changes again whose versions have arrived since.
-    pub(super) fn look_again(&mut self, cx: &mut Context, replica: &Replica, tree: &Tree, files: &Files) {
+    pub(super) fn look_again(&mut self, cx: &mut Context, replica: &Replica, tree: &mut Tree, files: &Files) {
         let count = replica.operations.len();
         if std::mem::replace(&mut self.compared, count) == count || self.unmatched.len() > MAX_WATCHED {
             return;
+        }
+        if self.stands_by && tree.count_unsettled() <= MAX_WATCHED {
+            note_twins(cx, tree, files);
         }
         self.unmatched.retain(|path, content| {
             let has_arrived = tree.node(path).is_some_and(|node| node.shows(content));
@@ -166,6 +169,19 @@ impl GuestShare {
             }
             !has_arrived
         });
+    }
+}
+
+/// Notes the versions that only repeat a file of the folder, since two hosts have passed it on. No change
+/// of that file will follow.
+fn note_twins(cx: &mut Context, tree: &mut Tree, files: &Files) {
+    let twins = Vec::from_iter(tree.unsettled().filter_map(|(path, node)| {
+        let here = node.sides_on_disk().find(|side| node.shows(&side.content))?;
+        Some((path, here.content.clone(), node.winning()))
+    }));
+    twins.iter().for_each(|(path, _, versions)| tree.set_on_disk(path, versions.clone()));
+    if !twins.is_empty() {
+        files.send(cx, Instruction::confirm(twins));
     }
 }
 
