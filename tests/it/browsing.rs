@@ -100,7 +100,7 @@ fn the_pages_of_a_listing_are_sorted_by_whole_paths() {
     files.iter().for_each(|name| put(&mut world, 0, name, b""));
     world.ask_now(0, Request::Put { space: None, path: "b.json".into(), value: json!({ "n": 1 }) });
     rest(&mut world);
-    let mut all = [files, below(&tops), tops, vec!["b.json".into()]].concat();
+    let mut all = [files, below(&tops), tops, vec!["b.json".into(), "a/first".into()]].concat();
     all.sort();
     for top in ["", "a", "a.d/a b", "b.json", "c"] {
         let (mut query, mut pages) = (build!(ListQuery { path: top.into() }), Vec::new());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Call, CheckQuery, Reply, Request, Safety};
+use cs_proto::api::{Access, Call, CheckQuery, Reply, Request, Safety};
 use cs_proto::ticket::{PaperKey, RecoveryKey};
 use cs_store::{Disk, MemDisk};
 use cs_tests::sim::World;
@@ -86,7 +86,6 @@ fn the_secret_and_a_disk_are_enough_also_after_the_key_was_revoked() {
 #[test]
 fn no_damaged_file_on_a_disk_passes_a_check_that_a_reader_would_fail() {
     let names = backed_up(3, 1).0.vaults(1)[0].names().unwrap();
-    let mut survived = 0;
     for name in &names {
         let (mut world, key) = backed_up(3, 1);
         let Some(bits) = world.vaults(1)[0].length(name).unwrap().filter(|it| *it > 0).map(|it| it * 8)
@@ -97,14 +96,17 @@ fn no_damaged_file_on_a_disk_passes_a_check_that_a_reader_would_fail() {
         let node = add_machine(&mut world);
         world.partition(|it| it == node);
         let is_readable = read(&mut world, node, &key, &[1]).is_some();
-        survived += usize::from(is_readable);
+        assert!(is_readable || name.ends_with("00"), "only shards are stored once, and not {name}");
         assert!(is_readable || check(&mut world, None, CheckQuery::ALL).checked[0].damaged, "{name}");
         check(&mut world, None, CheckQuery::ALL);
         world.run_for(10 * MINUTE).unwrap();
         assert!(!check(&mut world, None, CheckQuery::ALL).checked[0].damaged, "{name} is not repaired");
         assert!(read(&mut world, node, &key, &[1]).is_some(), "{name}");
     }
-    assert!(survived >= 2, "the history is there twice: {survived} of {names:?}");
+    assert_eq!(
+        names.iter().filter(|it| it.ends_with("fe")).count(),
+        2 + names.iter().filter(|it| it.ends_with("ff")).count()
+    );
 }
 
 #[test]
@@ -112,14 +114,22 @@ fn a_key_works_again_after_it_was_used_at_two_keepers_that_were_apart() {
     let (mut world, key) = backed_up(4, 2);
     let space = world.spaces(0)[0].id.clone();
     world.destroy(0);
-    for away in [&[2][..], &[1], &[], &[]] {
+    for (number, away) in [&[2][..], &[1], &[], &[]].into_iter().enumerate() {
         away.iter().for_each(|keeper| world.kill(*keeper));
         let node = add_machine(&mut world);
+        let work = Some(b"work".to_vec());
+        if number == 2 {
+            let read = world.read_backup(node, &key, &[], |world| Ok(cat(world, node, "of0", None)));
+            assert_eq!(read.unwrap().unwrap(), work, "the grant of its author is void");
+        }
         let recover =
             Request::Recover { key: key.clone(), space: space.clone(), folder: "/d".into(), limit_s: None };
         world.ask(node, recover).unwrap().unwrap();
         world.run_for(2 * MINUTE).unwrap();
         assert_eq!(file(&world, node, "f").as_deref(), Some(&b"words"[..]), "without {away:?}");
+        assert!(number < 2 || ["of0", "of1"].iter().all(|name| file(&world, node, name) == work), "{number}");
+        put(&mut world, node, &format!("of{number}"), b"work");
+        world.run_for(MINUTE).unwrap();
         world.destroy(node);
         (1..3).for_each(|keeper| world.kill(keeper));
         (1..3)
@@ -154,4 +164,26 @@ fn a_second_copy_is_no_backup_and_a_full_keeper_is_a_problem() {
         panic!("no list")
     };
     assert_eq!(listed.backups[0].not_backed_up, Some(1));
+}
+
+#[test]
+fn both_sides_of_a_database_in_conflict_count_as_backed_up_on_both_devices() {
+    let (mut world, _) = world_of(6, &[Access::Write]);
+    let keeper = add_machine(&mut world);
+    keep(&mut world, keeper);
+    world.ask(0, Request::RecoveryKey).unwrap().unwrap();
+    let database = |rows: usize| format!("SQLite format 3\0{rows:<496}").into_bytes();
+    write(&mut world, "d.db", &database(9));
+    world.partition(|node| node == 1);
+    (0..2).for_each(|node| put(&mut world, node, "d.db", &database(node)));
+    world.run_for(MINUTE).unwrap();
+    world.heal();
+    world.run_for(5 * MINUTE).unwrap();
+    for node in 0..2 {
+        let Ok(Reply::Safe(safety)) = world.ask(node, Request::Safe { space: None, path: None }).unwrap()
+        else {
+            panic!("no report")
+        };
+        assert_eq!((world.spaces(node)[0].conflicts, safety.not_backed_up), (1, Some(0)), "n{node}");
+    }
 }

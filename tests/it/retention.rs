@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Access, Call, NameMoment, Reply, Request};
+use cs_proto::api::{Access, Call, CheckQuery, NameMoment, Reply, Request};
 use cs_proto::build;
 use cs_tests::sim::World;
 
@@ -10,6 +10,7 @@ use crate::keeper_faults::add_machine;
 use crate::keeping::{content, days_later, keep, used};
 use crate::reading::{backed_up, cat, write};
 use crate::stories::{conflicts, put, world_of};
+use crate::verifying::check;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const BYTES: usize = 300_000;
@@ -97,4 +98,26 @@ fn a_new_keeper_gets_old_versions_and_both_sides_of_a_conflict() {
     keep(&mut world, second);
     world.run_for(120 * MINUTE).unwrap();
     assert_eq!(on_disk(&mut world, &key, second), [1, 2, 3]);
+}
+
+#[test]
+fn a_check_names_a_moment_whose_file_was_overwritten_before_a_keeper_got_it() {
+    let (mut world, _) = backed_up(4, 1);
+    world.kill(1);
+    for seed in 1..3 {
+        put(&mut world, 0, "f", &content(seed, BYTES));
+        world.run_for(MINUTE).unwrap();
+        if seed == 1 {
+            name(&mut world, Some(u64::MAX));
+        }
+    }
+    world.start_after(1, MINUTE);
+    world.run_for(5 * MINUTE).unwrap();
+    let safety = check(&mut world, None, CheckQuery::ALL);
+    assert_eq!(
+        (safety.old_versions_lacking, safety.incomplete_moments),
+        (1, [("taxes".into(), "f".into())].into())
+    );
+    name(&mut world, None);
+    assert!(check(&mut world, None, CheckQuery::ALL).incomplete_moments.is_empty());
 }

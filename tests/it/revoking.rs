@@ -71,8 +71,12 @@ fn nobody_waits_for_the_content_of_a_version_that_no_longer_counts() {
             world.heal();
             world.run_for(5 * WHILE).unwrap();
             let space = world.spaces(2).remove(0);
-            let found = (space.state, space.bytes_wanted, space.problems);
-            assert_eq!(found, (SpaceState::UpToDate, 0, Vec::new()), "{name}, {has_asked_others}");
+            let offers = space
+                .problems
+                .iter()
+                .map(|it| it.why.contains(&format!("{name}. `cosync restore --revoked`")));
+            let found = (space.state, space.bytes_wanted, offers.collect());
+            assert_eq!(found, (SpaceState::UpToDate, 0, vec![true]), "{name}, {has_asked_others}");
         }
     }
 }

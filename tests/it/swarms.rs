@@ -116,7 +116,8 @@ fn what_is_called_safe_comes_back_and_rewinds_give_their_moment_among_all_action
 #[test]
 fn what_is_called_backed_up_can_be_read_among_damage_revocations_and_recoveries() {
     let (seeds, mut readings) = (sample_or_full(12, 200), 0);
-    for seed in 1..=seeds {
+    // In 68, two hosts pass on the same edit of a guest.
+    for seed in (1..=seeds).chain([68]) {
         let outcome = run(&losses(seed, 8, 80), LIMIT, false).unwrap_or_else(|violation| {
             panic!("{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps 80 --losses --trace")
         });

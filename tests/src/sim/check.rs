@@ -139,6 +139,8 @@ pub(crate) struct Ledger {
     forbidden: Vec<(usize, Vec<u8>)>,
     /// Members whose rights were revoked, by space.
     pub(crate) revoked: BTreeSet<(String, usize)>,
+    /// The number of bits that have changed on the disks of keepers.
+    pub(crate) damages: usize,
     /// Devices that were invited without the history, by space.
     pub(crate) late: BTreeSet<(String, usize)>,
     /// Machines on which a user has asked to free content.
@@ -433,8 +435,12 @@ impl World {
                 members.iter().any(|(_, it)| it.folder.as_ref().is_some_and(|dir| dir.ends_with("0/g")));
             let may_have_notice = is_part && self.ledger.rewound.iter().any(|path| path.starts_with("g/"));
             for (node, space) in &members {
-                // What a revoked device has left behind waits for a person.
-                let mut problems = space.problems.iter().filter(|it| !it.why.contains("restore --revoked"));
+                // What a revoked device has left behind waits for a person. So does a disk that fails twice.
+                let is_due = |why: &str| {
+                    why.contains("restore --revoked")
+                        || self.ledger.damages > 1 && why.contains("fails checks")
+                };
+                let mut problems = space.problems.iter().filter(|it| !is_due(&it.why));
                 let problem = problems.find(|it| !(may_have_notice && it.path.is_empty()));
                 let problem = problem.map(|it| format!("{}: {}", it.path, it.why));
                 if let Some(what) = unrest(space, &members, is_whole).or(problem) {

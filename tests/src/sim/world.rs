@@ -93,7 +93,7 @@ impl World {
             events: Vec::new(),
             happened: 0,
             trace: blake3::Hasher::new(),
-            tells: false,
+            tells: std::env::var_os("COSYNC_TRACE").is_some(),
         };
         for node in 0..nodes {
             let at = world.chance.span(Duration::from_secs(1));

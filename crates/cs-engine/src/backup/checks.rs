@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::{ChunkId, Content, RelPath};
-use cs_identity::{NodeId, OpId};
+use cs_identity::{NodeId, OpId, SpaceId};
 use cs_keeper::{Answer, Findings, Inspection, Segment};
 
 use crate::backup::answers::{sound_key, sound_segments};
@@ -41,6 +41,8 @@ struct Check {
     number: u64,
     plan: CheckPlan,
     step: Step,
+    /// What [`Verifying`] could not read.
+    lacking: BTreeMap<OpId, ChunkId>,
     findings: Vec<(NodeId, Findings)>,
 }
 
@@ -74,9 +76,16 @@ impl Keepers {
         } else {
             search.until = cx.now;
         }
-        self.checks
-            .0
-            .insert(number, Check { number, plan, step: Step::Confirming(search), findings: Vec::new() });
+        self.checks.0.insert(
+            number,
+            Check {
+                number,
+                plan,
+                step: Step::Confirming(search),
+                lacking: BTreeMap::new(),
+                findings: Vec::new(),
+            },
+        );
     }
 
     /// Continues a check. Returns what it has found so far, and whether it is over.
@@ -89,6 +98,21 @@ impl Keepers {
         let Some(check) = self.checks.0.get_mut(&number) else { return (Vec::new(), true) };
         while check.advance(cx, view, &mut self.client, &mut self.uploads) {}
         (check.findings.clone(), matches!(check.step, Step::Over))
+    }
+
+    /// Ends a check. Returns the versions that it could not read, each with a missing chunk.
+    pub(crate) fn end_check(
+        &mut self,
+        cx: &mut Context,
+        space: &SpaceId,
+        number: u64,
+    ) -> BTreeMap<OpId, ChunkId> {
+        let lacking = self.checks.0.remove(&number).map(|check| check.lacking).unwrap_or_default();
+        if !lacking.is_empty() {
+            // This device may have them among its old versions.
+            self.renew_now(cx, space);
+        }
+        lacking
     }
 
     /// Ends all other checks.
@@ -208,6 +232,7 @@ impl Check {
                 if ended.is_none() {
                     return false;
                 }
+                self.lacking = std::mem::take(&mut verifying.lacking);
                 end(cx, view, client, uploads, *has_lost || is_broken)
             }
             Step::Repairing(_) => Step::Over,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use cs_folder::ChunkId;
 use cs_identity::{OpId, SpaceId};
-use cs_keeper::{AnyVault, Segment, info_of, repair_from};
+use cs_keeper::{AnyVault, Segment, info_of, repair_from, stored_info};
 use cs_proto::api::{Problem, ProblemCode};
 use cs_store::segment::{Piece, SegmentInfo, object_name, parse_name};
 use cs_store::vault::VaultError;
@@ -50,6 +50,10 @@ impl KeeperDisk {
             other => refused(&other.to_string(), "Check the disk."),
         })?;
         let space = history::space_in(&*vault).ok_or_else(|| {
+            if history::count_pages(&*vault) > 0 {
+                let hint = "Start its keeper with its state directory, which writes the history again. Or use another keeper.";
+                return refused("all copies of its history are damaged", hint);
+            }
             refused(
                 "it has no history",
                 "Start its keeper with its state directory, and recover without `--from`. A keeper \
@@ -85,8 +89,8 @@ impl Disks {
             self.disks.push(disk);
         }
         let names = self.disks.iter().flat_map(|disk| disk.vault.names(None));
-        let infos = names.filter(|name| matches!(parse_name(name), Some((_, None))));
-        let segments: BTreeSet<Segment> = infos.map(|info| name_in(&info, Some(0))).collect();
+        let objects = names.filter(|name| parse_name(name).is_some());
+        let segments: BTreeSet<Segment> = objects.map(|object| name_in(&object, Some(0))).collect();
         let mut chunks = Vec::new();
         for (at, segment) in segments.iter().enumerate() {
             let listed = self.read_info(segment).map(|info| info.chunks).unwrap_or_default();
@@ -161,7 +165,7 @@ impl Disks {
     }
 
     fn read_info(&self, segment: &Segment) -> Option<SegmentInfo> {
-        self.disks.iter().find_map(|disk| info_of(segment, disk.vault.get(&name_in(segment, None)).ok()?))
+        self.disks.iter().find_map(|disk| info_of(segment, stored_info(&*disk.vault, segment)))
     }
 
     /// Reads a piece from its shard, or computes it from other shards.

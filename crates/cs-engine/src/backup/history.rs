@@ -257,7 +257,7 @@ fn name(copy: &[u8; 23], number: u64) -> [u8; 32] {
 
 /// Returns the number after that of the last page. A name that leaves a gap of thousands is not
 /// from a keeper, and is ignored.
-fn count_pages(vault: &dyn AnyVault) -> u64 {
+pub(super) fn count_pages(vault: &dyn AnyVault) -> u64 {
     const MOST_MISSING: u64 = 1 << 16;
     let count = |copy: &[u8; 23]| {
         let mut before_first = name(copy, 0);

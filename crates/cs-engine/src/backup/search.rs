@@ -164,10 +164,10 @@ impl Search {
 
     /// Whether the keepers are asked about a version now. Plans a search if that is done later.
     fn is_due(&mut self, cx: &Context, view: &View<'_>, node: &PathNode, head: &Head) -> bool {
-        if node.needs_change() {
+        if node.needs_change() && !node.may_await_decision() {
             return false;
         }
-        if node.is_elsewhere() && !self.includes_absent {
+        if !node.is_settled() && !self.includes_absent {
             self.plan(self.absent_at.max(cx.now + ABSENT_PAUSE));
             return false;
         }

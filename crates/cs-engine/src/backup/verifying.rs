@@ -3,7 +3,7 @@
 //! Each keeper reads the history on its disk. This device reads the chunks of all versions that are kept,
 //! by the code that fetches them for a recovery: it decrypts, decompresses and hashes each.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use cs_folder::{ChunkId, RelPath};
@@ -34,7 +34,9 @@ pub(super) struct Verifying {
     planned: VecDeque<(OpId, ChunkId)>,
     /// The first bytes of the chunks that were planned lately. Versions of a file share most chunks.
     known: BTreeSet<[u8; 8]>,
-    reading: BTreeSet<ChunkId>,
+    reading: BTreeMap<ChunkId, OpId>,
+    /// The versions with a chunk that keepers could not give, each with one such chunk.
+    pub(super) lacking: BTreeMap<OpId, ChunkId>,
     /// The keepers that have not reported on their history.
     pub(super) reviewing: BTreeSet<NodeId>,
     /// The keepers whose history was damaged.
@@ -56,13 +58,28 @@ impl Verifying {
         reviewing.retain(|keeper| view.links[keeper].can(ABILITY_REVIEW));
         reviewing.iter().for_each(|keeper| view.send_storing(cx, *keeper, Storing::Review { number }));
         let sample = (start_of(&cx.random()), (share * f64::from(u32::MAX)) as u32);
-        let (lists, planned, known, reading, damaged) = Default::default();
-        Self { top, last: None, sample, lists, planned, known, reading, reviewing, damaged, heard_at: cx.now }
+        let (lists, planned, known, reading, lacking, damaged) = Default::default();
+        Self {
+            top,
+            last: None,
+            sample,
+            lists,
+            planned,
+            known,
+            reading,
+            lacking,
+            reviewing,
+            damaged,
+            heard_at: cx.now,
+        }
     }
 
     pub(super) fn take_chunk(&mut self, now: Duration, client: &mut Client, read: &ReadChunk<'_>) {
         self.lists.take(now, client, read);
-        if read.origin == Origin::Keepers && self.reading.remove(&read.id) {
+        if read.origin == Origin::Keepers
+            && let Some(version) = self.reading.remove(&read.id)
+        {
+            self.lacking.extend(read.data.is_none().then_some((version, read.id)));
             self.heard_at = now;
             self.read_more(client);
         }
@@ -125,7 +142,7 @@ impl Verifying {
     fn read_more(&mut self, client: &mut Client) {
         if self.reading.len() <= WINDOW / 2 && !self.planned.is_empty() {
             let pairs = Vec::from_iter(self.planned.drain(..self.planned.len().min(WINDOW / 2)));
-            self.reading.extend(pairs.iter().map(|(_, id)| *id));
+            self.reading.extend(pairs.iter().map(|(version, id)| (*id, *version)));
             client.tasks.push_back(Task::ReadBack(pairs));
         }
     }

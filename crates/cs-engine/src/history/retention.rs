@@ -6,15 +6,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_folder::{Content, RelPath};
+use cs_folder::{ChunkId, Content, FileVersion, RelPath};
 use cs_identity::control::{Policy, Verdict};
 use cs_identity::{BlindPath, OpId, Signed};
-use cs_proto::api::Retention;
+use cs_proto::api::{Retention, Safety};
 use cs_proto::wire::RETENTION_DAYS;
 use cs_store::Operation;
 
 use crate::backup::OldVersion;
 use crate::base::context::Context;
+use crate::base::text::show;
+use crate::documents::State;
 use crate::files::tree::Head;
 use crate::history::restore::Past;
 use crate::replica::body::KIND_FILE;
@@ -82,6 +84,30 @@ impl Schedule {
 }
 
 impl Past<'_> {
+    /// Adds to a report the old versions among those that keepers lack, and the named moments that need them.
+    pub(crate) fn note_lacking(
+        &self,
+        cx: &Context,
+        lacking: &BTreeMap<OpId, ChunkId>,
+        moments: &BTreeMap<String, u64>,
+        safety: &mut Safety,
+    ) {
+        for (id, chunk) in lacking {
+            let Some((FileVersion { path, .. }, _)) = self.version(cx, id) else { continue };
+            if self.tree.node(&path).is_some_and(|node| node.heads().iter().any(|head| head.id == *id)) {
+                continue;
+            }
+            safety.old_versions_lacking += 1;
+            for (name, unix_ms) in moments {
+                if let Ok(State::File(then)) = self.state_at(cx, &path, unix_ms << 16 | 0xffff)
+                    && (then.id == *id || then.content.refs().iter().any(|it| it.id == *chunk))
+                {
+                    safety.incomplete_moments.insert(name.clone(), show(&path));
+                }
+            }
+        }
+    }
+
     /// Returns the versions of a file that are kept, and are not among its newest ones.
     pub(crate) fn old_versions(&self, cx: &Context, schedule: &Schedule, path: &RelPath) -> Vec<OldVersion> {
         let Self { replica, tree, .. } = self;

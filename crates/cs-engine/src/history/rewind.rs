@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Content, RelPath, is_reserved};
+use cs_folder::{Content, FileVersion, RelPath, is_reserved};
 use cs_identity::control::Verdict;
 use cs_identity::{NodeId, OpId};
 use cs_proto::api::Obstacle;
@@ -75,6 +75,20 @@ impl Past<'_> {
         let clocks: BTreeSet<u64> = clocks.chain(self.last_change(path).map(|(clock, _)| clock)).collect();
         let before = |clock: u64| self.state_at(cx, path, clock.saturating_sub(1)).ok();
         clocks.into_iter().rev().map_while(before).find(|state| state.kind().is_some())
+    }
+
+    /// Returns the former path of a file that a rename had just brought at a hybrid time, and when it last
+    /// changed there.
+    pub(crate) fn before_rename(&self, cx: &Context, path: &RelPath, until: u64) -> Option<(RelPath, u64)> {
+        let (renamed, _) = self.version(cx, &self.file_at(cx, path, until).ok()??.id)?;
+        self.version(cx, renamed.origin()?.parents.first()?).map(|(former, clock)| (former.path, clock))
+    }
+
+    /// Reads a version of a file, and the hybrid time from which it belongs to past states.
+    pub(super) fn version(&self, cx: &Context, id: &OpId) -> Option<(FileVersion, u64)> {
+        let operation = self.replica.stored_operation(cx, id)?;
+        let Body::File(file) = self.replica.open_body(&operation)? else { return None };
+        Some((file, self.tree.noticed(id, operation.clock)))
     }
 
     /// Returns why a path must not get an earlier state, whatever happens to other paths.

@@ -199,7 +199,10 @@ impl Space {
             self.replica.note_unjudged(operation.id());
             return;
         }
-        if verdict != Verdict::Valid {
+        if self.sources.is_some() && self.replica.is_frozen(operation, verdict) {
+            // A reader cannot wait for the endorsement that the next writer will sign.
+            self.tree.note_forked(operation.id());
+        } else if verdict != Verdict::Valid {
             self.tree.pass_over(operation.id(), &operation.deps);
             if self.replica.is_frozen(operation, verdict) {
                 self.note_frozen(operation, body);

@@ -142,3 +142,20 @@ fn a_copy_has_the_last_complete_version_and_continues_when_the_rest_is_back() {
     assert_eq!(new.run(&[&command[..], &LOCAL].concat()).code, 0);
     assert_eq!(["note", "new"].map(|name| fs::read_to_string(back.join(name)).unwrap()), ["note", "new"]);
 }
+
+/// NODE-120, NODE-127.
+#[test]
+fn a_copy_has_a_whole_git_directory_with_its_settings() {
+    let lab = Lab::new();
+    let (device, _keeper, key) = with_disk(&lab);
+    let names = ["HEAD", "config", "hooks/update", "objects/ab/cd", "refs/heads/main"];
+    for name in names {
+        let file = lab.path("notes/code/.git").join(name);
+        fs::create_dir_all(file.parent().unwrap()).and_then(|()| fs::write(file, name)).unwrap();
+    }
+    until_backed_up(&device);
+    let options = ["--at", "now", "--from", &lab.path("disk").display().to_string()];
+    assert_eq!(recover(&lab, &lab.node("new"), &key, "back", &options), 0);
+    assert_eq!(names.map(|name| fs::read_to_string(lab.path("back/code/.git").join(name)).unwrap()), names);
+    assert_eq!(fs::read_dir(lab.path("back/code")).unwrap().count(), 1);
+}

@@ -41,6 +41,8 @@ pub struct Backup {
     /// The time since which all versions that the policy keeps still exist, in Unix milliseconds. With
     /// keepers, that is about them. Otherwise it is about the old versions of this device.
     pub complete_since_unix_ms: u64,
+    /// The number of changes that this node cannot decrypt, or whose earlier ones are missing.
+    pub unread: u64,
     /// The moments that stay until they are released, in Unix milliseconds, by their names.
     pub moments: BTreeMap<String, u64>,
 }
@@ -54,6 +56,6 @@ pub struct NameMoment {
     pub space: Option<String>,
     /// The name of the moment.
     pub name: String,
-    /// Its time in Unix milliseconds. `None` releases the moment.
+    /// Its time in Unix milliseconds. A future one means now. `None` releases the moment.
     pub unix_ms: Option<u64>,
 }

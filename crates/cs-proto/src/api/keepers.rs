@@ -1,6 +1,8 @@
 //! Keepers: machines that store a space and cannot read it. Also which files would be lost with
 //! this device.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::api::{Checked, DeviceHolding};
@@ -105,6 +107,12 @@ pub struct Safety {
     /// Why not, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why_not_backed_up: Option<String>,
+    /// The number of old versions that the retention keeps, and that a check could not read from keepers.
+    #[serde(default)]
+    pub old_versions_lacking: u64,
+    /// The named moments that need such a version, each with one of these paths.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub incomplete_moments: BTreeMap<String, String>,
 }
 
 /// Where the newest content of one file or document is, as far as this device knows.

@@ -100,6 +100,10 @@ pub struct PastEntry {
     /// The database or git directory that it is a part of. Its parts only come back together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// If a rename has made this version: the former path, and the time of its last version there. Only the
+    /// path of the query itself has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renamed_from: Option<(String, u64)>,
 }
 
 /// Why a rewind leaves a path as it is.

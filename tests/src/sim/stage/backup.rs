@@ -36,7 +36,7 @@ impl Stage {
     pub(super) fn make_paper_key(&mut self, node: usize) -> bool {
         let answer = self.world.ask_now(node, Request::RecoveryKey);
         let Some(Ok(Reply::RecoveryKey { key, .. })) = answer else { return false };
-        self.paper_key = Some(key);
+        self.paper_keys.insert(0, key);
         true
     }
 
@@ -73,7 +73,7 @@ impl Stage {
 
     /// Counts the machines that may have taken content with them: revoked, destroyed, restored or damaged.
     fn departures(&self) -> usize {
-        self.world.ledger.revoked.len() + self.world.ledger.set_back.len() + self.damages
+        self.world.ledger.revoked.len() + self.world.ledger.set_back.len() + self.world.ledger.damages
     }
 
     /// Returns the ID of a space, if the node can read all of its history.

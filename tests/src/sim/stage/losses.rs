@@ -34,7 +34,7 @@ impl Stage {
         let name = file.checked_rem(names.len()).map(|at| &names[at]);
         let bits = name.and_then(|name| disk.length(name).ok()?).unwrap_or(0) * 8;
         let is_damaged = name.zip(bit.checked_rem(bits)).is_some_and(|(name, bit)| disk.flip_bit(name, bit));
-        self.damages += usize::from(is_damaged);
+        self.world.ledger.damages += usize::from(is_damaged);
         is_damaged
     }
 
@@ -58,15 +58,15 @@ impl Stage {
         self.roles.insert((node, space), Role::Former);
         self.destroyed += 1;
         self.end_faults()?;
-        if let Some(key) = self.paper_key.clone() {
+        if !self.paper_keys.is_empty() {
             let machine = self.world.add_machine();
             self.world.run_for(3 * SECOND)?;
             if safety.is_backed_up()
-                && let Some(path) = self.lacking_in_backup(machine, &key, (space, &id), &possessions)?
+                && let Some(path) = self.lacking_in_backup(machine, (space, &id), &possessions)?
             {
                 return Err(Violation::NotBackedUp { node, path });
             }
-            self.recover(machine, key, space, &id)?;
+            self.recover(machine, space, &id)?;
         }
         self.settle()?;
         if revoker.is_some() {
@@ -101,7 +101,7 @@ impl Stage {
         // A device that is away counts for a week. So a user who has lost one asks with `--within`.
         let copies =
             build!(CopiesQuery { space: Some(id.to_owned()), within_s: (self.destroyed > 0).then_some(1) });
-        let mut call = match self.damages {
+        let mut call = match self.world.ledger.damages {
             0 => Call::Copies(copies),
             _ => Call::Check(build!(CheckQuery { copies, sample_ppm: CheckQuery::ALL })),
         };
@@ -126,7 +126,6 @@ impl Stage {
     fn lacking_in_backup(
         &mut self,
         machine: usize,
-        key: &str,
         space: (usize, &str),
         possessions: &[(String, Possession)],
     ) -> Result<Option<String>, Violation> {
@@ -134,24 +133,31 @@ impl Stage {
         self.world.skew_clock(machine, [-3, 3][self.readings % 2] * YEAR_MS);
         self.world.partition(|node| node == machine);
         let look = |world: &mut World| first_lacking(world, &[machine], space, possessions);
-        let lacking = self.world.read_backup(machine, key, &keepers, look)?;
+        let mut lacking = None;
+        for key in &self.paper_keys {
+            let read = self.world.read_backup(machine, key, &keepers, look)?;
+            lacking = read.unwrap_or_else(|problem| Some(format!("everything ({})", problem.message)));
+            if lacking.is_none() {
+                break;
+            }
+        }
         self.world.heal();
         self.world.skew_clock(machine, 0);
         self.world.kill(machine);
         self.world.start_after(machine, Duration::ZERO);
         self.world.run_for(3 * SECOND)?;
         self.readings += 1;
-        Ok(lacking.unwrap_or_else(|problem| Some(format!("everything ({})", problem.message))))
+        Ok(lacking)
     }
 
     pub(super) fn recover_again(&mut self, space: usize) -> Result<bool, Violation> {
-        let Some((key, id)) = self.paper_key.clone().zip(self.spaces.get(&space).cloned()) else {
+        let Some(id) = self.spaces.get(&space).filter(|_| !self.paper_keys.is_empty()).cloned() else {
             return Ok(false);
         };
         let machine = self.world.add_machine();
         // The faults go on, so it may reach only some of the keepers.
         self.world.run_for(3 * SECOND)?;
-        self.recover(machine, key, space, &id).map(|()| self.is_member(machine, space))
+        self.recover(machine, space, &id).map(|()| self.is_member(machine, space))
     }
 
     fn possessions(&mut self, node: usize, space: usize, id: &str) -> Vec<(String, Possession)> {
@@ -177,11 +183,14 @@ impl Stage {
         all
     }
 
-    /// Restores the space on a new machine, if keepers accept the key.
-    fn recover(&mut self, node: usize, key: String, space: usize, id: &str) -> Result<(), Violation> {
-        let recover = Request::Recover { key, space: id.to_owned(), folder: dir(space), limit_s: None };
-        if self.world.ask(node, recover)?.is_ok() {
-            self.roles.insert((node, space), Role::Device);
+    /// Restores the space on a new machine, if keepers accept a key.
+    fn recover(&mut self, node: usize, space: usize, id: &str) -> Result<(), Violation> {
+        for key in self.paper_keys.clone() {
+            let recover = Request::Recover { key, space: id.to_owned(), folder: dir(space), limit_s: None };
+            if self.world.ask(node, recover)?.is_ok() {
+                self.roles.insert((node, space), Role::Device);
+                break;
+            }
         }
         Ok(())
     }

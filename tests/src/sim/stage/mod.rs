@@ -38,8 +38,8 @@ pub(crate) struct Stage {
     pending: Vec<(usize, CommandId, Then)>,
     /// The copies of each machine, the newest first.
     backups: BTreeMap<usize, Vec<Backup>>,
-    /// The newest recovery key.
-    paper_key: Option<String>,
+    /// The recovery keys, the newest first. Keepers may not have heard of that one yet.
+    paper_keys: Vec<String>,
     /// For each space, the last machine that has taken it over, and its code.
     successors: BTreeMap<usize, (usize, String)>,
     moments: Vec<Moment>,
@@ -52,8 +52,6 @@ pub(crate) struct Stage {
     destroyed: usize,
     returns: usize,
     readings: usize,
-    /// The number of bits that have changed on the disks of keepers.
-    damages: usize,
 }
 
 fn dir(space: usize) -> String {
@@ -71,7 +69,7 @@ impl Stage {
             roles: BTreeMap::new(),
             pending: Vec::new(),
             backups: BTreeMap::new(),
-            paper_key: None,
+            paper_keys: Vec::new(),
             successors: BTreeMap::new(),
             moments: Vec::new(),
             purged: Vec::new(),
@@ -81,7 +79,6 @@ impl Stage {
             destroyed: 0,
             returns: 0,
             readings: 0,
-            damages: 0,
         }
     }
 

@@ -57,7 +57,7 @@ impl Stage {
                 }
                 self.world.run_for(Duration::from_secs(2))?;
             }
-            if self.paper_key.is_some() {
+            if !self.paper_keys.is_empty() {
                 self.make_paper_key(root);
             }
         }

@@ -11,7 +11,7 @@ use super::server::Terms;
 use crate::client::launch::options::Node;
 use crate::commands::args::complete;
 use crate::text::config::Size;
-use crate::text::input::moment::{At, at};
+use crate::text::input::moment::{At, at_by_any_clock};
 use crate::text::input::values::{inner_path, path, time};
 
 #[derive(Debug, ClapArgs)]
@@ -131,7 +131,7 @@ pub(crate) struct Recover {
     pub(crate) only: Vec<String>,
     /// Only read the backup: write a copy of `now`, of a local time such as "yesterday 18:00", or of a
     /// named moment. This device does not become a member
-    #[arg(long, value_name = "TIME", value_parser = at)]
+    #[arg(long, value_name = "TIME", value_parser = at_by_any_clock)]
     pub(crate) at: Option<At>,
     #[command(flatten)]
     pub(crate) search: Search,

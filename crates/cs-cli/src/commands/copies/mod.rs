@@ -118,7 +118,11 @@ impl Drop for Waiting {
 
 fn backup_verdict(safety: &Safety) -> Result<(), Problem> {
     let (what, hint) = match safety.not_backed_up {
-        Some(0) => return Ok(()),
+        Some(0) => {
+            let Some((name, path)) = safety.incomplete_moments.first_key_value() else { return Ok(()) };
+            let hint = "Run this on a device that still has that version. Otherwise `cosync policy release` gives the moment up.";
+            (format!("The keepers lack `{path}` as it was at the moment `{name}`."), hint.to_owned())
+        }
         Some(files) => (
             format!("{} not backed up.", count(files, "file is", "files are")),
             safety.why_not_backed_up.clone().unwrap_or_default(),

@@ -1,13 +1,23 @@
 //! Finds the time that `--at` means, and runs `policy keep` and `policy release` (NODE-123).
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use cs_proto::api::{
-    Backup, BackupsQuery, Call, NameMoment, Problem, ProblemCode, Reply, Request, Retention,
+    Backup, BackupsQuery, Call, NameMoment, Obstacle, PastSelection, Problem, ProblemCode, Request, Retention,
 };
 use cs_proto::build;
 
 use crate::client::Client;
+use crate::commands::past::Pages;
+use crate::commands::past::content::in_order;
+use crate::commands::past::rewind::checked;
 use crate::text::input::moment::{At, EXPECTED, is_name, local};
-use crate::text::words::now_ms;
+use crate::text::live;
+use crate::text::words::{count, now_ms};
+
+/// The wait for keepers ends after this time without progress.
+const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Later than each change, whatever the clocks said.
 pub(super) const NEWEST: u64 = (1 << 48) - 2;
@@ -24,7 +34,7 @@ pub(super) async fn resolve(
     path: Option<&String>,
     at: &At,
 ) -> Result<u64, Problem> {
-    if client.is_reader() && at.is_now() {
+    if at.is_now() {
         return Ok(NEWEST);
     }
     let backup = backup(client, space, path).await;
@@ -38,24 +48,59 @@ pub(super) async fn resolve(
     let Some(retention) = backup.ok().and_then(|it| it.retention.parse::<Retention>().ok()) else {
         return Ok(unix_ms);
     };
-    let now = if client.is_reader() { last_change(client, space).await } else { now_ms() };
-    let nearest = retention.nearest(unix_ms, now);
+    let nearest = match client.is_reader() {
+        true => nearest_stored(client, space, path, retention, unix_ms).await?,
+        false => retention.nearest(unix_ms, now_ms()),
+    };
     if nearest != unix_ms {
         client.out.note(&format!("note: the nearest state that is kept is that of {}.", local(nearest)));
     }
     Ok(nearest)
 }
 
-async fn backup(client: &Client, space: &Option<String>, path: Option<&String>) -> Result<Backup, Problem> {
+pub(crate) async fn backup(
+    client: &Client,
+    space: &Option<String>,
+    path: Option<&String>,
+) -> Result<Backup, Problem> {
     let query = build!(BackupsQuery { space: space.clone(), is_for_one: true, path: path.cloned() });
     Ok(client.query(query).await?.backups.pop().unwrap_or_default())
 }
 
-async fn last_change(client: &Client, space: &Option<String>) -> u64 {
-    match client.ask(Request::Log { space: space.clone(), path: None, limit: 1 }).await {
-        Ok(Reply::Log { entries }) => entries.first().map_or(0, |entry| entry.unix_ms),
-        _ => 0,
+/// Returns the nearest state whose content a reader can get. It cannot know from a clock how far the keepers
+/// have thinned their states.
+async fn nearest_stored(
+    client: &Client,
+    space: &Option<String>,
+    path: Option<&String>,
+    retention: Retention,
+    unix_ms: u64,
+) -> Result<u64, Problem> {
+    const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+    let ends = retention.days.map(|days| unix_ms + (u64::from(days) + 1) * DAY_MS);
+    let states = ends.map(|end| retention.nearest(unix_ms, end)).into_iter().chain([unix_ms]);
+    let states = BTreeSet::from_iter(states.map(|state| (state.abs_diff(unix_ms), state)));
+    for (_, state) in states.iter().filter(|_| states.len() > 1) {
+        let (mut pages, mut is_whole) =
+            (Pages::new(space.clone(), path.cloned(), *state, PastSelection::Existing), true);
+        while is_whole && let Some(mut page) = pages.next(client).await? {
+            // A version that has lasted for a year is in a state of each kind.
+            page.retain(|entry| entry.changed_unix_ms + 366 * DAY_MS > *state);
+            let read = in_order(
+                page,
+                |entry| checked(pages.source(client), entry),
+                |entry| {
+                    is_whole &= entry.obstacle != Some(Obstacle::Unavailable);
+                    Ok(())
+                },
+            );
+            live::patiently(client.out, "checking the old content", read).await?;
+        }
+        if is_whole {
+            return Ok(*state);
+        }
     }
+    Ok(unix_ms)
 }
 
 /// Gives a name to a moment, or releases it if there is no time.
@@ -75,8 +120,27 @@ pub(crate) async fn name(
             // What was saved until now belongs to the moment. The next call reports a folder that does not work.
             let _ = client.ask(Request::Scan { space: space.clone() }).await;
         }
-        unix_ms = Some(if at.is_now() { now_ms() } else { resolve(client, &space, None, &at).await? });
+        unix_ms = Some(resolve(client, &space, None, &at).await?);
     }
-    let answer = client.call(Call::NameMoment(build!(NameMoment { space, name, unix_ms }))).await?;
-    client.out.reply(&answer.into_reply().ok_or_else(cs_client::other_version)?)
+    let answer =
+        client.call(Call::NameMoment(build!(NameMoment { space: space.clone(), name, unix_ms }))).await?;
+    client.out.reply(&answer.into_reply().ok_or_else(cs_client::other_version)?)?;
+    if unix_ms == Some(NEWEST) { until_stored(client, &space).await } else { Ok(()) }
+}
+
+/// Waits while keepers get the files of this moment. The next command of a script may overwrite them.
+async fn until_stored(client: &Client, space: &Option<String>) -> Result<(), Problem> {
+    let stored = live::wait(PATIENCE, async || {
+        let lacking = backup(client, space, None).await?.not_backed_up;
+        Ok((lacking, lacking.filter(|files| *files > 0)))
+    });
+    let why = match live::patiently(client.out, "waiting for the keepers", stored).await? {
+        Some(0) => return Ok(()),
+        Some(files) => format!("{} not backed up yet", count(files, "file is", "files are")),
+        None => "this space has no keeper".to_owned(),
+    };
+    client.out.note(&format!(
+        "note: {why}. What you overwrite here may be lost, unless `cosync safe` succeeds first."
+    ));
+    Ok(())
 }

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use crate::client::Client;
 
 use crate::commands::past::content::{in_order, obstacle_of, read};
+use crate::commands::past::moments::NEWEST;
 use crate::commands::past::{Pages, Skipped};
 use crate::text::dialogue;
 use crate::text::input::confirm;
@@ -45,7 +46,7 @@ struct Words {
 
 impl Words {
     fn of(query: &PastQuery, declines: bool) -> Self {
-        let at = local(query.at_unix_ms);
+        let at = local(if query.at_unix_ms == NEWEST { now_ms() } else { query.at_unix_ms });
         let question =
             if declines { "Decline these changes for good?" } else { "Make these changes on all devices?" };
         let (nothing, heading, done) = match query.select {

@@ -17,6 +17,7 @@ use crate::client::launch::{reader, serving};
 use crate::client::{Client, waiting};
 use crate::commands::args::Recover;
 use crate::commands::past::copy::{self, Copied, Order};
+use crate::commands::past::moments;
 use crate::system::place::{self, folder_name};
 use crate::text::input::moment::At;
 use crate::text::live::{self, Live};
@@ -66,7 +67,8 @@ async fn copy_all(reader: &Client, asked: &Recover, with: &RecoverWith, at: &At)
         let copied = async {
             let state = until_read(reader, space).await?;
             copy::run(reader, &order).await?;
-            check_up_to_date(&state)
+            check_up_to_date(&state)?;
+            check_all_read(reader, &state).await
         };
         problems.extend(copied.await.err());
     }
@@ -75,6 +77,19 @@ async fn copy_all(reader: &Client, asked: &Recover, with: &RecoverWith, at: &At)
         "The copy is not synced, and the backup is as it was. To sync again, run `cosync recover` without `--at`.",
     );
     Ok(())
+}
+
+/// Fails if the reader has left out changes.
+async fn check_all_read(reader: &Client, space: &Space) -> Result<(), Problem> {
+    let unread @ 1.. = moments::backup(reader, &Some(space.id.clone()), None).await?.unread else {
+        return Ok(());
+    };
+    let what = format!(
+        "The copy of `{}` lacks {}: this key cannot decrypt them, or earlier ones are missing.",
+        space.name,
+        count(unread, "change", "changes")
+    );
+    Err(Problem::new(ProblemCode::Unreachable, what, "Use your newest recovery key, or add another keeper."))
 }
 
 /// Returns the spaces of the key. A reader begins to read them.

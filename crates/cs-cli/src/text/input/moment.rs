@@ -32,6 +32,14 @@ pub(crate) fn at(typed: &str) -> Result<At, String> {
     Ok(At { unix_ms: (!is_name(&typed)).then(|| moment(&typed)).transpose()?, typed })
 }
 
+/// The same as [`at`] on a new machine, whose clock may be behind.
+pub(crate) fn at_by_any_clock(typed: &str) -> Result<At, String> {
+    at(typed).or_else(|why| {
+        let ahead = in_zone_of(&ZonedDateTime::now(), typed.trim()).ok_or(why)?;
+        Ok(At { typed: typed.trim().to_owned(), ..at(&ahead.timestamp().to_string())? })
+    })
+}
+
 /// Whether a text cannot be meant as a time.
 pub(crate) fn is_name(typed: &str) -> bool {
     let first = typed.split(' ').next().unwrap_or_default().to_lowercase();

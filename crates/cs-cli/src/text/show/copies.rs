@@ -68,7 +68,11 @@ fn verdicts(safety: &Safety) -> String {
     let second = unless(safety.only_here + safety.unaccounted);
     let backup = safety.not_backed_up.map_or("no".to_owned(), unless);
     let why = safety.why_not_backed_up.as_ref().map_or(String::new(), |why| format!(". {}", printable(why)));
-    format!("\nHas a second copy: {second}\nIs backed up:      {backup}{why}\n")
+    let old = match safety.old_versions_lacking {
+        0 => String::new(),
+        lacking => format!("Old versions:      keepers lack {lacking}. A device that has them sends them.\n"),
+    };
+    format!("\nHas a second copy: {second}\nIs backed up:      {backup}{why}\n{old}")
 }
 
 /// Says whether a space is backed up, and how far back it can be restored.

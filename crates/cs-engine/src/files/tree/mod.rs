@@ -141,6 +141,11 @@ impl PathNode {
         matches!(self.need, Need::Change | Need::Parked)
     }
 
+    /// Whether the path may stay as it is until a person ends a conflict: its own, or that of its group.
+    pub(crate) fn may_await_decision(&self) -> bool {
+        self.in_conflict() || matches!(self.parked(), Some(Wait::Group | Wait::GroupChange))
+    }
+
     /// Returns the reason under which the path is parked.
     pub(super) fn parked(&self) -> Option<Wait> {
         self.reason.filter(|_| self.need == Need::Parked)

@@ -7,7 +7,9 @@ use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::context::Context;
 use crate::files::merging::rules;
 use crate::history::retention::Schedule;
+use crate::node::commands::past::end_of;
 use crate::replica::prune_list::DAY;
+use crate::space::Space;
 use crate::space::spaces::Spaces;
 
 /// The most named moments of a space, and the most bytes of a name.
@@ -32,14 +34,14 @@ pub(crate) fn list(cx: &Context, spaces: &mut Spaces, query: &BackupsQuery) -> R
         } else {
             space.files.complete_since(cx)
         };
-        let created = space.replica.members.graph.eras().next().map_or(0, |genesis| genesis.unix_ms);
         let kept_since = cx.unix_ms().saturating_sub((DAY * retention.longest()).as_millis() as u64);
         backups.push(build!(Backup {
             space: space.id.to_string(),
             not_backed_up: lag.as_ref().map(|lag| lag.files),
             why: lag.and_then(|lag| lag.why),
             retention: retention.to_string(),
-            complete_since_unix_ms: lost_until.max(created).max(kept_since),
+            complete_since_unix_ms: lost_until.max(created_ms(space)).max(kept_since),
+            unread: (space.replica.sealed.len() + space.replica.waiting.len()) as u64,
             moments,
         }));
     }
@@ -74,9 +76,18 @@ pub(super) fn name(cx: &mut Context, spaces: &mut Spaces, asked: &NameMoment) ->
                 "Release some: `cosync policy release NAME`.",
             );
         }
+        (Some(unix_ms), _) if *unix_ms < created_ms(space) => {
+            return refuse(
+                "The space did not exist at that time.".to_owned(),
+                "`cosync log` shows the times of changes.",
+            );
+        }
         _ => {}
     }
-    space.change_rules(cx, |value| rules::set_moment(value, name, *unix_ms))?;
+    // The hybrid clock is past all changes that have arrived, also if another device's clock is ahead.
+    let unix_ms = unix_ms.map(|unix_ms| unix_ms.min(cx.tick() >> 16));
+    cx.tick_past(unix_ms.map_or(0, end_of));
+    space.change_rules(cx, |value| rules::set_moment(value, name, unix_ms))?;
     space.keepers.renew_now(cx, &space.id);
     done(match unix_ms {
         Some(_) => {
@@ -84,4 +95,8 @@ pub(super) fn name(cx: &mut Context, spaces: &mut Spaces, asked: &NameMoment) ->
         }
         None => format!("`{name}` is released. Keepers remove what only it has needed after 30 days."),
     })
+}
+
+fn created_ms(space: &Space) -> u64 {
+    space.replica.members.graph.eras().next().map_or(0, |genesis| genesis.unix_ms)
 }

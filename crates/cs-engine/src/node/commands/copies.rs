@@ -92,8 +92,10 @@ pub(super) fn continue_check(
     let mut progress = build!(CheckProgress { ticket: ticket.clone(), members: check.members(cx) });
     if have_keepers_ended && check.has_all_proofs() && !(has_witnesses && check.is_young(cx.now)) {
         let check = space.checks.end(cx, &id, &space.tree, number).expect("it was just polled");
-        space.keepers.retain_checks(|other| other != number);
-        progress.safety = Some(Box::new(report(cx, space, &check.query, Some(&check))?));
+        let lacking = space.keepers.end_check(cx, &id, number);
+        let mut safety = report(cx, space, &check.query, Some(&check))?;
+        space.past().note_lacking(cx, &lacking, &space.merging.rules().moments, &mut safety);
+        progress.safety = Some(Box::new(safety));
     }
     Ok(progress)
 }

@@ -55,7 +55,11 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
         _ => past.paths(top.as_ref(), after.as_ref(), PAGE_PATHS),
     };
     for (count, path) in (1..).zip(paths) {
-        let group = past.groups.whole(&path).map(|whole| whole.root);
+        // A copy puts a git directory in its place at once, and so with its settings.
+        let around =
+            (query.select == PastSelection::Existing).then(|| path.ancestors()).into_iter().flatten();
+        let group =
+            around.chain([path.clone()]).find_map(|it| past.groups.whole(&it)).map(|whole| whole.root);
         let last = past.last_change(&path);
         page.now_unix_ms = page.now_unix_ms.max(last.map_or(0, |(clock, _)| clock >> 16));
         let describe = |state: &State, origin| describe(&past, &space.projection, &path, state, origin);
@@ -86,6 +90,9 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
         if let Some(mut entry) = entry {
             name(&entry.author, &mut entry.by);
             entry.group = group.as_ref().map(show);
+            let origin =
+                top.as_ref().filter(|top| **top == path).and_then(|_| past.before_rename(cx, &path, until));
+            entry.renamed_from = origin.map(|(former, clock)| (show(&former), clock >> 16));
             bytes += entry.base64.len();
             page.entries.push(entry);
         }

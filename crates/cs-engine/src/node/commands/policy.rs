@@ -167,7 +167,7 @@ fn retention(text: &str) -> Result<Retention, Problem> {
     text.parse().map_err(|_| {
         Problem::new(
             ProblemCode::Usage,
-            format!("`{text}` is not a time of at least {} days.", Retention::LEAST_DAYS),
+            format!("`{text}` is not a time of at least {} days, or a list of such times for all, daily, monthly and yearly states.", Retention::LEAST_DAYS),
             "Give a time such as `90d`, `1y` or `forever`, or times for fewer states: `30d,daily=90d,monthly=2y,yearly=10y`.",
         )
     })

@@ -101,7 +101,7 @@ impl Node {
         let stores =
             keeps.filter(|_| is_keeper).map_or(Ok(()), |keeps| space.become_keeper(&mut self.cx, keeps));
         if is_new {
-            space.is_new = !is_keeper && key.is_none();
+            space.is_new = !is_keeper && key.is_none() && !self.cx.is_reader;
             space.replica.begin_scope(&mut self.cx, &only);
             if key.is_some() {
                 space.replica.begin_recovery(&mut self.cx);

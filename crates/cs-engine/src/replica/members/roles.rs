@@ -68,6 +68,15 @@ impl Members {
         marks.iter().rev().fold(member, up)
     }
 
+    /// Whether a device has lost its grant, since the recovery key that signed it has forked.
+    pub(crate) fn is_recovery_void(&self, device: &NodeId) -> bool {
+        let grants =
+            self.graph.statements().filter(|it| it.action.as_grant().is_some_and(|it| it.holder == *device));
+        let mut signers = grants.map(|grant| grant.author);
+        self.has_void_grant(device)
+            && signers.any(|by| self.is_marked(&by) && self.has_forked_statements(&by))
+    }
+
     /// Whether a manager, present or former, has marked a manager as a recovery key.
     fn is_marked(&self, member: &NodeId) -> bool {
         self.depth_of(member).is_some()

@@ -37,6 +37,10 @@ const REVOKED: [&str; 2] = [
 ];
 
 /// Shown for a space in which this device's grant is void, with advice.
+const RECOVERED_TWICE: [&str; 2] = [
+    "This device has no access any more: its recovery key was also used with another disk or keeper.",
+    "Run `cosync recover` here again. The files stay.",
+];
 const VOID: [&str; 2] = [
     "This device has no access any more: the device that invited it was revoked, or restored from a backup.",
     REVOKED[1],
@@ -133,6 +137,7 @@ impl Report<'_> {
         let why = || match self.replica.members.graph.root() {
             None => FORGOTTEN,
             Some(_) if self.replica.members.ended_at(cx, &cx.me).is_some() => ENDED,
+            Some(_) if self.replica.members.is_recovery_void(&cx.me) => RECOVERED_TWICE,
             Some(_) if self.replica.members.has_void_grant(&cx.me) => VOID,
             Some(_) => REVOKED,
         };
@@ -189,7 +194,6 @@ impl Report<'_> {
             self.files.overwrites.no_room_notice(&self.files.paths),
             self.left_behind_notice(cx),
             self.old_versions_notice(),
-            self.unread_notice().filter(|_| cx.is_reader),
         ];
         let of_backup = if self.paused { Vec::new() } else { self.copies.backup_notices(cx, self.lag) };
         let notices = notices
@@ -236,14 +240,6 @@ impl Report<'_> {
         let is_set = || members.stated_policies().values().any(|policy| policy.retention_days.is_some());
         (self.files.old_versions.is_tight && members.all_keepers().is_empty() && is_set())
             .then(|| text.to_owned())
-    }
-
-    /// Says how many changes of a backup its reader leaves out.
-    fn unread_notice(&self) -> Option<String> {
-        let count =
-            Some(self.replica.sealed.len() + self.replica.waiting.len()).filter(|count| *count > 0)?;
-        let changes = counted(count as u64, "change is", "changes are");
-        Some(format!("{changes} left out: this key cannot decrypt them, or earlier ones are missing."))
     }
 
     /// Returns the notice that `join` waits for the user's answer. `None` if it does not.

@@ -8,7 +8,7 @@ mod target;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use cs_proto::api::{Obstacle, PastEntry, PastSelection, Problem, ProblemCode};
+use cs_proto::api::{Obstacle, PastEntry, PastSelection, Problem, ProblemCode, Reply, Request};
 use serde_json::{Value, json};
 
 use crate::client::Client;
@@ -50,8 +50,22 @@ pub(crate) async fn run(client: &Client, order: &Order<'_>) -> Result<(), Proble
     let older: Value = copied.older.iter().map(|(path, ms)| json!({ "path": path, "unix_ms": ms })).collect();
     let object = json!({ "copied": copied.paths, "skipped": copied.skipped.to_json(), "older": older });
     client.out.own("copied", object, &copied.lines().chain([last]).collect::<String>())?;
+    if order.at.is_now() {
+        name_conflicts(client, order).await?;
+    }
     copied.check_newest()?;
     copied.skipped.check()
+}
+
+async fn name_conflicts(client: &Client, Order { space, paths, .. }: &Order<'_>) -> Result<(), Problem> {
+    let all = client.ask(Request::Conflicts { space: space.clone(), path: None }).await?;
+    let Reply::Conflicts { mut conflicts } = all else { return Ok(()) };
+    conflicts.retain(|it| paths.is_empty() || paths.iter().any(|top| Path::new(&it.path).starts_with(top)));
+    for conflict in conflicts {
+        let rest = "is in conflict, and the copy has one side. On a member, `cosync conflicts` has all.";
+        client.out.note(&format!("note: {} {rest}", safe(&conflict.path)));
+    }
+    Ok(())
 }
 
 /// Makes a copy, or continues one. Fails if there is nothing to copy.
@@ -65,7 +79,9 @@ pub(crate) async fn make(client: &Client, order: &Order<'_>) -> Result<Copied, P
     copier.live.clear();
     let Copier { target, copied, .. } = copier;
     let may_get_more = match &done {
-        Ok(()) => copied.skipped.0.iter().any(|(_, why)| *why == Obstacle::Unavailable),
+        Ok(()) => {
+            !copied.older.is_empty() || copied.skipped.0.iter().any(|(_, why)| *why == Obstacle::Unavailable)
+        }
         Err(problem) => problem.code != ProblemCode::NotFound,
     };
     if !may_get_more {
@@ -142,6 +158,8 @@ impl Copier<'_> {
                 .out
                 .note(&format!("note: a part of {root} is missing, so it is called {root}.incomplete."));
         }
+        let Copied { skipped, older, .. } = &mut self.copied;
+        skipped.0.retain(|(path, _)| !older.contains_key(path));
         nothing.map_or(Ok(()), Err)
     }
 
@@ -155,7 +173,11 @@ impl Copier<'_> {
         const BATCH: usize = 500;
         let (mut round, mut batch, mut older) = (self.round(number), Vec::new(), BTreeMap::new());
         for (root, since) in lacking {
-            let mut pages = self.pages(Some(root.clone()), since.saturating_sub(1));
+            let lost =
+                self.pages(Some(root.clone()), since).next(self.client).await?.into_iter().flatten().next();
+            let former = lost.filter(|it| it.group.is_none()).and_then(|it| it.renamed_from);
+            let (root, unix_ms) = former.unwrap_or((root, since.saturating_sub(1)));
+            let mut pages = self.pages(Some(root.clone()), unix_ms);
             while let Some(page) = pages.next(self.client).await? {
                 for entry in page.into_iter().filter(|it| *unit(it) == root && it.kind.is_some()) {
                     let unix_ms = older.entry(root.clone()).or_default();
@@ -170,6 +192,7 @@ impl Copier<'_> {
         self.write(&mut round, batch).await?;
         round.stage.place_whole()?;
         older.retain(|root, _| !round.stage.is_torn(root));
+        self.copied.paths += older.len() as u64;
         self.copied.older.append(&mut older);
         Ok(round.lacking)
     }

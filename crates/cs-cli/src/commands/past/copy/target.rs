@@ -28,17 +28,16 @@ fn is_empty(dir: &Path) -> bool {
 /// Returns that time.
 pub(crate) fn check_free(dir: &Path, typed: &str) -> Result<Option<u64>, Problem> {
     let text = fs::read_to_string(work_in(dir).join(TIME)).unwrap_or_default();
+    // A copy may have been killed before it wrote its time, or go to the top of a new disk.
+    let is_harmless = |it: fs::DirEntry| {
+        it.file_name() == "lost+found" || it.file_name() == RESERVED && work_in(dir).is_dir()
+    };
     let what = match text.split_once(' ') {
         Some((unix_ms, same)) if same == typed => return Ok(unix_ms.parse().ok()),
         Some((_, other)) => {
             format!("{} has an unfinished copy, which `--at {other}` continues.", dir.display())
         }
-        // A copy may have been killed before it wrote its time.
-        None if is_empty(dir)
-            || work_in(dir).is_dir() && fs::read_dir(dir).is_ok_and(|it| it.count() == 1) =>
-        {
-            return Ok(None);
-        }
+        None if fs::read_dir(dir).into_iter().flatten().flatten().all(is_harmless) => return Ok(None),
         None => format!("{} is not empty.", dir.display()),
     };
     Err(Problem::new(ProblemCode::Usage, what, "Name a new or empty directory."))
