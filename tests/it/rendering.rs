@@ -331,8 +331,10 @@ fn commands_for_documents_read_and_write_json_files() {
 fn a_device_restored_from_a_backup_changes_nothing_twice() {
     let (mut world, _) = world_of(207, &[Access::Write]);
     write(&mut world, 1, TODO, json!({"list": ["a"]}));
-    // The index of the folder is on the disk by then.
-    world.run_for(30 * SECOND).unwrap();
+    settled(&mut world);
+    // The index of a folder records a placed file with its next commit.
+    put(&mut world, 1, "later", b"text");
+    settled(&mut world);
     let backup = world.back_up(1);
     write(&mut world, 1, TODO, json!({"list": ["a", "b"]}));
     settled(&mut world);

@@ -101,7 +101,9 @@ fn a_drill_with_the_secret_and_a_disk_leaves_only_the_copy() {
     device.json(&["policy", "keep", "taxes"]);
     fs::write(lab.path("notes/note"), "later").unwrap();
     until_backed_up(&device);
-    [&device, &keeper].map(|node| node.json(&["down"]));
+    for node in [&device, &keeper] {
+        node.json(&["down"]);
+    }
     let (new, disk) = (lab.node("new"), lab.path("disk"));
     let stored = || Vec::from_iter(files_in(&disk).into_iter().map(|path| (fs::read(&path).unwrap(), path)));
     let (before, from) = (stored(), ["--from", disk.to_str().unwrap()]);
@@ -125,9 +127,11 @@ fn a_copy_has_the_last_complete_version_and_continues_when_the_rest_is_back() {
     let (device, keeper, key) = with_disk(&lab);
     let (disk, aside) = (lab.path("disk"), |path: &Path| lab.path("").join(path.file_name().unwrap()));
     let earlier = files_in(&disk);
-    ["note", "new"].map(|name| fs::write(lab.path("notes").join(name), name).unwrap());
+    ["note", "new"].iter().for_each(|name| fs::write(lab.path("notes").join(name), name).unwrap());
     until_backed_up(&device);
-    [&device, &keeper].map(|node| node.json(&["down"]));
+    for node in [&device, &keeper] {
+        node.json(&["down"]);
+    }
     let later = Vec::from_iter(files_in(&disk).into_iter().filter(|path| !earlier.contains(path)));
     later.iter().for_each(|path| fs::rename(path, aside(path)).unwrap());
     let (new, back) = (lab.node("new"), lab.path("back"));
