@@ -101,6 +101,17 @@ impl EpochLog {
         (known, self.all_cuts.hashed())
     }
 
+    /// Returns the epochs that began a generation for their authors. Such an epoch may be void now, or have
+    /// lost against a concurrent one. Keepers still have the chunks that were sealed with its secret.
+    pub(super) fn once_first(&self) -> Vec<EpochId> {
+        let mut first = BTreeMap::new();
+        let begun = self.epochs.iter().filter_map(|(id, all)| Some((*id, &all.first()?.knew.0)));
+        begun
+            .filter(|(id, knew)| *first.entry(*knew).or_insert(id.number) == id.number)
+            .map(|(id, _)| id)
+            .collect()
+    }
+
     /// Returns the epochs that a reader got only in bundles.
     pub(super) fn only_bundled(&self, reader: &NodeId) -> Vec<EpochId> {
         let has_box = |id: &EpochId| {

@@ -44,6 +44,8 @@ pub(crate) struct Keyring {
     known: Epochs,
     /// The first epoch after each revocation. See [`Keyring::storage`].
     generations: Vec<EpochId>,
+    /// These epochs as their authors saw them.
+    pub(super) once_first: Vec<EpochId>,
     /// The bundles whose whole chains were opened.
     opened: BTreeSet<[u8; 32]>,
     /// The epoch to write with. No revoked device has its key or can still get it.
@@ -243,7 +245,11 @@ impl Keyring {
         let (until_then, later) = self.generations.split_at(begun);
         let (earlier, then) = until_then.split_at(begun.saturating_sub(1));
         let ids = then.iter().chain(own).chain(later.iter().rev()).chain(earlier.iter().rev());
-        ids.filter_map(|id| self.roots.get(id)).map(storage_secret).collect()
+        let former = self
+            .once_first
+            .iter()
+            .filter(|id| self.generations.binary_search(id).is_err() && !is_of_epoch(id));
+        ids.chain(former).filter_map(|id| self.roots.get(id)).map(storage_secret).collect()
     }
 
     /// Whether a revocation has replaced a secret for keepers.

@@ -113,7 +113,7 @@ impl Replica {
                 opens_more |= self.keys.take(&cx.key, self.id, &statement.action);
             }
         }
-        if !self.keys.is_empty() {
+        if !self.keys.is_empty() || cx.is_reader {
             // Epochs of a revoked author do not count. Their keys are still needed: other members
             // wrote with them until they learned of the revocation.
             for statement in self.members.graph.statements() {
@@ -124,6 +124,7 @@ impl Replica {
         let readers = self.members.readers().iter().map(|reader| *reader.as_bytes()).collect();
         let (known, revoked) = self.epochs.known(&self.members.graph);
         self.keys.review(cx.now, known, &readers, &revoked);
+        self.keys.once_first = self.epochs.once_first();
         self.members.look_at_ends(cx);
         opens_more
     }

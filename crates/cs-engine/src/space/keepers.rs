@@ -14,7 +14,6 @@ use crate::base::fault::Fault;
 use crate::base::holders::Holders;
 use crate::files::FolderState;
 use crate::files::gate::Instruction;
-use crate::history::copies::Risk;
 use crate::history::restore::Past;
 use crate::history::retention::Schedule;
 use crate::space::Space;
@@ -159,9 +158,5 @@ impl Space {
         for some in operations.chunks(MAX_IDS) {
             self.take_operations(cx, some.iter().map(|bytes| bytes.as_slice()));
         }
-    }
-
-    pub(crate) fn risk(&self, cx: &Context) -> Risk {
-        self.copies().risk(cx, &self.risk)
     }
 }

@@ -123,6 +123,9 @@ impl Space {
             self.with_keepers(cx, |keepers, cx, view, _| keepers.peer_revoked(cx, view, peer));
         }
         if before != rights {
+            if self.replica.members.has_void_grant(&peer) {
+                credentials::tell_revoked(cx, &self.replica, &self.links, peer);
+            }
             self.changed(cx.now);
             self.fetch_again(cx);
         }

@@ -28,6 +28,7 @@ mod messages;
 mod operations;
 mod planning;
 mod projection;
+pub(crate) mod recovery_key;
 mod removal;
 pub(crate) mod reports;
 mod selective_sync;
@@ -100,7 +101,7 @@ pub(crate) struct Space {
     pub(crate) documents: Documents,
     pub(crate) files: Files,
     pub(crate) keepers: Keepers,
-    risk: RiskCache,
+    pub(crate) risk: RiskCache,
     pub(crate) lag: LagCache,
     /// On a node that only reads a backup, the peers from which it reads.
     pub(crate) sources: Option<BTreeSet<NodeId>>,

@@ -11,7 +11,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::key::Key;
 use crate::files::gate::Instruction;
-use crate::replica::members::{KEY_LABEL, RECOVERY_KEY, admission, epochs};
+use crate::replica::members::{admission, epochs};
 use crate::replica::replication::credentials;
 use crate::replica::replication::live::News;
 use crate::replica::signer::spare_keys::{self, naming};
@@ -71,7 +71,7 @@ impl Space {
         signed
     }
 
-    fn sign_statement(&mut self, cx: &mut Context, key: &Key, draft: Draft) -> Result<(), Fault> {
+    pub(super) fn sign_statement(&mut self, cx: &mut Context, key: &Key, draft: Draft) -> Result<(), Fault> {
         let signed = key.sign_statement(draft)?;
         self.add_statement(cx, signed.clone())?;
         self.broadcast.publish(cx, &mut self.links, &self.neighbours, News::Statement(&signed));
@@ -172,39 +172,6 @@ impl Space {
         };
         actions.first().map_or(Ok(()), |_| self.signer.check_not_restored())?;
         self.state_all(cx, &cx.key.clone(), actions.into_iter())
-    }
-
-    /// Marks a key as a recovery key, stores its sealed `label`, and admits it as a manager (NODE-22).
-    pub(crate) fn add_recovery_key(
-        &mut self,
-        cx: &mut Context,
-        key: NodeId,
-        label: Option<Vec<u8>>,
-    ) -> Result<(), Fault> {
-        self.state(cx, Action::Extension { kind: RECOVERY_KEY, body: key.as_bytes().to_vec() })?;
-        label.into_iter().try_for_each(|body| self.state(cx, Action::Extension { kind: KEY_LABEL, body }))?;
-        self.admit(cx, key, Some(Access::Manage), Some(true), None)
-    }
-
-    /// Admits this device by a recovery key. Two recoveries that do not know of each other fork the log of
-    /// the key that signs. So that key first admits its *reserve*, by statements that are the same in both.
-    pub(crate) fn admit_by_recovery_key(&mut self, cx: &mut Context, paper: &Key) -> Result<(), Fault> {
-        let members = &self.replica.members;
-        let all = std::iter::successors(Some(paper.clone()), |key| Some(key.reserve(self.id)));
-        let mut admitted = all.take_while(|key| members.is_member(&key.node_id()));
-        let key =
-            admitted.find(|key| members.managing_grant_of(&key.node_id()).is_ok()).ok_or(Fault::Forbidden)?;
-        let (id, reserve) = (key.node_id(), key.reserve(self.id).node_id());
-        let (parent, depth) = members.managing_grant_of(&id)?;
-        if depth > 1 && !members.ever_had(&reserve, Rights::MANAGE) {
-            let mark = Action::Extension { kind: RECOVERY_KEY, body: reserve.as_bytes().to_vec() };
-            for action in [mark, members.grant_of_manager(&id, reserve)?] {
-                let draft = spare_keys::repeatable(id, &self.replica, parent, action);
-                self.sign_statement(cx, &key, draft)?;
-            }
-        }
-        let actions = admission::admit_by_recovery_key(cx, &self.replica, paper, &id)?;
-        actions.into_iter().try_for_each(|action| self.state_by(cx, &key, action))
     }
 
     /// Revokes all rights of a device, and begins an epoch whose key it does not get.

@@ -69,14 +69,14 @@ impl Retention {
 /// The time from one kept state to the next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Period {
-    Instant,
+    Moment,
     Day,
     Month,
     Year,
 }
 
 impl Period {
-    const ALL: [Self; 4] = [Self::Instant, Self::Day, Self::Month, Self::Year];
+    const ALL: [Self; 4] = [Self::Moment, Self::Day, Self::Month, Self::Year];
     const PREFIXES: [&str; 4] = ["", "daily=", "monthly=", "yearly="];
 
     /// Returns the beginning of the period that has a time, and that of the next one.
@@ -96,7 +96,7 @@ impl Period {
             span
         };
         let days = match self {
-            Self::Instant => return [unix_ms; 2],
+            Self::Moment => return [unix_ms; 2],
             Self::Day => [day, day + 1],
             Self::Month => find(&mut (1970..).flat_map(months)),
             Self::Year => find(&mut (1970..).map(|year| months(year).iter().sum())),

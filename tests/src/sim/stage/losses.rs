@@ -160,6 +160,23 @@ impl Stage {
         self.recover(machine, space, &id).map(|()| self.is_member(machine, space))
     }
 
+    /// Runs `recover` again on the devices whose status asks for that. Returns whether there were any.
+    pub(super) fn repeat_void_recoveries(&mut self) -> Result<bool, Violation> {
+        let mut has_any = false;
+        for (space, id) in self.spaces.clone() {
+            for node in 0..self.world.len() {
+                let mut problems =
+                    self.world.spaces(node).into_iter().filter(|it| it.id == id).flat_map(|it| it.problems);
+                if problems.any(|it| it.why.contains("`cosync recover` here again")) {
+                    self.recover(node, space, &id)?;
+                    self.world.run_for(10 * SECOND)?;
+                    has_any = true;
+                }
+            }
+        }
+        Ok(has_any)
+    }
+
     fn possessions(&mut self, node: usize, space: usize, id: &str) -> Vec<(String, Possession)> {
         let mut all = Vec::new();
         let entries = self.world.entries(node, id);

@@ -85,7 +85,8 @@ fn overwrite(mass: &MassOverwrite) -> Markup {
             h2 { (safe(&mass.by)) " has overwritten " (counted(mass.files, "file", "files")) }
             p { "That was " (ago(mass.before_unix_ms)) ". Among them are " (safe(&mass.paths.join(", "))) "." }
             div.buttons.start {
-                (button("Undo it…", &Form::in_space(&mass.space, "overwrites undo").with("1", exact(mass.before_unix_ms).to_string())))
+                @let undo = Form::in_space(&mass.space, "overwrites undo");
+                (button("Undo it…", &undo.with("1", exact(mass.before_unix_ms).to_string())))
                 a.button href=(before) { "See the folder before that" }
                 (careful("It was intended", sure, &Form::in_space(&mass.space, "overwrites accept")))
             }

@@ -53,7 +53,7 @@ use crate::replica::signer::Signer;
 pub(crate) use backup::LagCache;
 pub(crate) use checks::{Check, Checks};
 pub(crate) use proving::Channels;
-pub(crate) use risk::{Risk, RiskCache};
+pub(crate) use risk::RiskCache;
 
 /// What the rules about copies read of a space.
 pub(crate) struct View<'a> {

@@ -167,8 +167,8 @@ fn retention(text: &str) -> Result<Retention, Problem> {
     text.parse().map_err(|_| {
         Problem::new(
             ProblemCode::Usage,
-            format!("`{text}` is not a time of at least {} days, or a list of such times for all, daily, monthly and yearly states.", Retention::LEAST_DAYS),
-            "Give a time such as `90d`, `1y` or `forever`, or times for fewer states: `30d,daily=90d,monthly=2y,yearly=10y`.",
+            format!("`{text}` is not a time of at least {} days, or a list of such times.", Retention::LEAST_DAYS),
+            "Give `90d`, `1y` or `forever`. A list has only these parts: `30d,daily=90d,monthly=2y,yearly=10y`.",
         )
     })
 }

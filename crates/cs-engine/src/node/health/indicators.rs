@@ -62,14 +62,18 @@ pub(crate) const LIST: [Definition; 12] = [
         text: "Files without a second copy",
         target: 0,
         total: Total::Sum,
-        measure: |device, spaces| sum(spaces, |space| space.risk(device.cx).files_only_here),
+        measure: |device, spaces| {
+            sum(spaces, |space| space.copies().risk(device.cx, &space.risk).files_only_here)
+        },
     },
     Definition {
         name: "to-repair-bytes",
         text: "Content with too few copies at keepers after an hour",
         target: 0,
         total: Total::Worst,
-        measure: |device, spaces| sum(spaces, |space| space.risk(device.cx).bytes_to_repair),
+        measure: |device, spaces| {
+            sum(spaces, |space| space.copies().risk(device.cx, &space.risk).bytes_to_repair)
+        },
     },
     Definition {
         name: "files-wanted",
@@ -127,7 +131,9 @@ pub(crate) const LIST: [Definition; 12] = [
         text: "Keepers that are full or too small",
         target: 0,
         total: Total::Mean,
-        measure: |device, spaces| sum(spaces, |space| space.risk(device.cx).full_keepers),
+        measure: |device, spaces| {
+            sum(spaces, |space| space.copies().risk(device.cx, &space.risk).full_keepers)
+        },
     },
 ];
 

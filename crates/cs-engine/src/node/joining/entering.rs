@@ -23,7 +23,7 @@ use crate::node::succession::{era_in, verified};
 use crate::replica::eras::{Eras, is_in_era};
 use crate::replica::keys::Keyring;
 
-use crate::space::{Space, settings, succession};
+use crate::space::{Space, recovery_key, settings, succession};
 
 /// How this device enters a space.
 #[derive(Default)]
@@ -171,7 +171,7 @@ impl Node {
                 // This device has admitted itself before, and now knows that the key is revoked.
                 return Ok(false);
             }
-            taken = taken.and_then(|()| space.admit_by_recovery_key(&mut self.cx, key));
+            taken = taken.and_then(|()| recovery_key::admit_by(space, &mut self.cx, key));
         }
         let rights = space.replica.members.rights_of(&self.cx, &self.cx.me);
         let is_keeper = taken.is_ok() && is_keeper(rights);

@@ -25,8 +25,8 @@ use crate::node::succession::Exchange;
 use crate::replica::Replica;
 use crate::replica::members::KEY_LABEL;
 use crate::replica::replication::credentials;
-use crate::space::Space;
 use crate::space::spaces::Spaces;
+use crate::space::{Space, recovery_key};
 
 /// The store key for the ID of the newest recovery key. That recovery key is also admitted to
 /// spaces that this device creates later.
@@ -76,7 +76,7 @@ pub(crate) fn make_recovery_key(
     let label = epoch::seal_operation(&label_key(&key.secret), &[], key.to_string().as_bytes());
     for space in &managed {
         let space = spaces.get_mut(space).expect("it was listed");
-        space.add_recovery_key(cx, id, Some(label.clone()))?;
+        recovery_key::add(space, cx, id, Some(label.clone()))?;
         cx.store.put_local(&[NAMED, space.id.as_bytes()].concat(), &named);
     }
     cx.store.put_local(KEPT, id.as_bytes());
@@ -137,7 +137,7 @@ pub(crate) fn entrust_to_recovery_key(cx: &mut Context, spaces: &mut Spaces, id:
     });
     if let (Some(key), Some(space)) = (key, spaces.get_mut(&id)) {
         // If this fails, the space gets no recovery key until the user makes a new one.
-        let _ = space.add_recovery_key(cx, key, cx.store.local(LABEL));
+        let _ = recovery_key::add(space, cx, key, cx.store.local(LABEL));
         let named = cx.store.local(&[NAMED, cx.me.as_bytes()].concat()).unwrap_or_default();
         cx.store.put_local(&[NAMED, id.as_bytes()].concat(), &named);
     }

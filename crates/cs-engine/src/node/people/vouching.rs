@@ -121,7 +121,7 @@ fn notices(cx: &Context, spaces: &Spaces, space: &Space) -> BTreeMap<NodeId, Str
     let members = &space.replica.members;
     let is_new = |who: &NodeId| {
         let since = cx.store.count(&[NEW, space.id.as_bytes(), who.as_bytes()].concat());
-        cx.unix_ms() < since + NEW_FOR_MS && !guests::is_host(space, who)
+        cx.unix_ms() < since + NEW_FOR_MS && !guests::is_host(space, who) && members.paper_of(*who) == *who
     };
     let mut trusted = None;
     let mut is_trusted =

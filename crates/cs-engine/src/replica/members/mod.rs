@@ -28,6 +28,7 @@ pub(crate) use roles::{KEY_LABEL, LEFT, RECOVERY_KEY, SPARE_KEY};
 struct Lists {
     all: Vec<(NodeId, Rights)>,
     keepers: Vec<NodeId>,
+    marked_keys: Vec<(NodeId, NodeId)>,
 }
 
 /// The control statements of a space, and what follows from them.
@@ -69,7 +70,7 @@ impl Members {
         self.lists.get_or_init(|| {
             let all = self.graph.members();
             let keepers = all.iter().filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| *who).collect();
-            Lists { all, keepers }
+            Lists { all, keepers, marked_keys: self.read_marks().collect() }
         })
     }
 

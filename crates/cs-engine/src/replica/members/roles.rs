@@ -85,6 +85,10 @@ impl Members {
 
     /// Returns the author of each statement that marks a recovery key, and that key.
     pub(crate) fn marked_keys(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
+        self.lists().marked_keys.iter().copied()
+    }
+
+    pub(super) fn read_marks(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
         self.graph.statements().filter_map(|statement| {
             let Action::Extension { kind: RECOVERY_KEY, body } = &statement.action else { return None };
             Some((statement.author, NodeId::from_bytes(body.as_slice().try_into().ok()?).ok()?))

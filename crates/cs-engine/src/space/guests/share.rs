@@ -111,7 +111,7 @@ impl GuestShare {
     /// Sets whether this device stands by. Returns whether it has to take over now.
     pub(super) fn set_standby(&mut self, stands_by: bool) -> bool {
         if !stands_by {
-            self.unmatched.clear();
+            (self.unmatched, self.compared) = Default::default();
         }
         std::mem::replace(&mut self.stands_by, stands_by) && !stands_by
     }
@@ -160,7 +160,7 @@ impl GuestShare {
             return;
         }
         if self.stands_by && tree.count_unsettled() <= MAX_WATCHED {
-            note_twins(cx, tree, files);
+            note_twins(cx, replica, tree, files);
         }
         self.unmatched.retain(|path, content| {
             let has_arrived = tree.node(path).is_some_and(|node| node.shows(content));
@@ -174,10 +174,11 @@ impl GuestShare {
 
 /// Notes the versions that only repeat a file of the folder, since two hosts have passed it on. No change
 /// of that file will follow.
-fn note_twins(cx: &mut Context, tree: &mut Tree, files: &Files) {
+fn note_twins(cx: &mut Context, replica: &Replica, tree: &mut Tree, files: &Files) {
     let twins = Vec::from_iter(tree.unsettled().filter_map(|(path, node)| {
-        let here = node.sides_on_disk().find(|side| node.shows(&side.content))?;
-        Some((path, here.content.clone(), node.winning()))
+        let held = node.on_disk.iter().filter_map(|id| replica.content_of(cx, id));
+        let here = held.filter(|it| *it != Content::Deleted).find(|it| node.shows(it))?;
+        Some((path, here, node.winning()))
     }));
     twins.iter().for_each(|(path, _, versions)| tree.set_on_disk(path, versions.clone()));
     if !twins.is_empty() {
