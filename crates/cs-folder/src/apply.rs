@@ -175,6 +175,7 @@ impl<F: Vfs> Folder<F> {
                 marker::renew(&self.vfs, &mut self.index, &self.marker)?;
                 self.marked_ms = unix_ms;
             }
+            self.pack_renamed()?;
             self.vfs.sync().map_err(FolderError::Disk)?;
             self.index.commit()?;
             self.unsynced = false;

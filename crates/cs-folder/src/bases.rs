@@ -10,7 +10,7 @@
 //!
 //! Files of documents are not copied. Their old values are in the history of the document.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::content::{ChunkId, ChunkRef, Content, Version};
 use super::kept::list::{append, line};
@@ -60,6 +60,10 @@ pub(crate) struct Bases {
     /// The starts of the IDs of recent chunks that no text begins with. Their files need not be
     /// read again.
     binary: BTreeSet<[u8; 8]>,
+    /// The files that were checked under their old name, until their new name has a version.
+    checked: BTreeMap<RelPath, Option<Version>>,
+    /// The rows of renamed bases that no pack has yet.
+    renamed: Vec<Kept>,
 }
 
 impl Bases {
@@ -163,7 +167,8 @@ impl<F: Vfs> Folder<F> {
 
     /// Notes that a path holds a version that other devices know, so that it is copied later.
     pub(crate) fn want_copy(&mut self, path: &RelPath, entry: &Entry) -> Result<(), FolderError> {
-        if !self.bases.is_on || !may_merge(path, entry) {
+        let is_checked = self.bases.checked.remove(path).is_some_and(|it| it == entry.content.any_version());
+        if !self.bases.is_on || is_checked || !may_merge(path, entry) {
             return Ok(());
         }
         if self.bases.is_complete() {
@@ -175,6 +180,37 @@ impl<F: Vfs> Folder<F> {
             self.bases.next = Some(Vec::new());
         }
         Ok(())
+    }
+
+    /// Gives the base of a renamed file the new name. Reads and copies no content.
+    pub(crate) fn rename_base(
+        &mut self,
+        from: &RelPath,
+        to: &RelPath,
+        content: &Content,
+    ) -> Result<(), FolderError> {
+        if !self.bases.is_on || content.size() > MAX_BYTES {
+            return Ok(());
+        }
+        if self.bases.next.is_none() && !self.bases.changed.contains(from) {
+            self.bases.checked.insert(to.clone(), content.any_version());
+        }
+        for (source, base) in self.index.kept_like(content)? {
+            if base.path == *from && base.is_packed() {
+                self.releases.remove(source, &base);
+                let base = Kept { path: to.clone(), ..base };
+                self.index.put_kept(source, &base)?;
+                self.bases.renamed.push(base);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the rows of renamed bases to a pack, in which a new index would find them.
+    pub(crate) fn pack_renamed(&mut self) -> Result<(), FolderError> {
+        let rows =
+            Vec::from_iter(std::mem::take(&mut self.bases.renamed).into_iter().map(|row| (row, Vec::new())));
+        unless_disk_fails(self.write_packs(rows.iter())).map(drop)
     }
 
     fn write_packs<'a>(&mut self, all: impl Iterator<Item = &'a (Kept, Vec<u8>)>) -> Result<(), FolderError> {

@@ -15,6 +15,7 @@ use super::chunk_table::ChunkTable;
 use super::content::{ChunkId, ChunkRef, Content, Version};
 use super::path::RelPath;
 use super::record::{Entry, Kept, Place};
+use super::renames::inodes;
 use super::tables::{Tables, Transaction};
 use super::wire::DecodeError;
 
@@ -121,6 +122,7 @@ impl Index {
             None => index.put_meta("format", &[FORMAT])?,
         }
         index.load_chunks()?;
+        index.fill_inodes()?;
         index.commit()?;
         Ok(index)
     }
@@ -201,12 +203,20 @@ impl Index {
     pub(crate) fn put_entry(&mut self, path: &RelPath, entry: &Entry) -> Result<(), IndexError> {
         self.removals += u64::from(!entry.is_present());
         let (key, value) = (path.key(), entry.to_bytes());
-        self.with(|tables, _| Ok(tables.entries.insert(key.as_slice(), value.as_slice()).map(drop)?))
+        self.with(|tables, _| {
+            let before = tables.entries.insert(key.as_slice(), value.as_slice())?;
+            let before = before.and_then(|row| inodes::row_in(row.value()));
+            inodes::replace(tables, before, inodes::row_of(entry))
+        })
     }
 
     pub(crate) fn remove_entry(&mut self, path: &RelPath) -> Result<(), IndexError> {
         self.removals += 1;
-        self.with(|tables, _| Ok(tables.entries.remove(path.key().as_slice()).map(drop)?))
+        self.with(|tables, _| {
+            let before = tables.entries.remove(path.key().as_slice())?;
+            let before = before.and_then(|row| inodes::row_in(row.value()));
+            inodes::replace(tables, before, None)
+        })
     }
 
     /// Gives `visit` the entries in order, from the key `from` on, as long as it returns true.
@@ -257,16 +267,24 @@ impl Index {
         Ok(page)
     }
 
-    /// Returns the paths at and below `path` that exist, or whose removal is not confirmed.
-    /// Directories come before their entries.
-    pub(crate) fn subtree(&mut self, path: &RelPath) -> Result<Vec<RelPath>, IndexError> {
-        let mut paths = Vec::new();
-        self.walk(&path.key(), |found, entry| {
-            let is_within = path.holds(&found);
-            paths.extend((is_within && (entry.is_present() || entry.pending)).then_some(found));
-            is_within
-        })?;
-        Ok(paths)
+    /// Returns the last `most` paths at and below `top` that come before `end`, in order. Removed
+    /// paths are included.
+    pub(crate) fn last_below(
+        &mut self,
+        top: &RelPath,
+        end: Option<&RelPath>,
+        most: usize,
+    ) -> Result<Vec<RelPath>, IndexError> {
+        let from = top.key();
+        let end = end.map_or_else(|| [from.as_slice(), &[1]].concat(), RelPath::key);
+        self.with(|tables, _| {
+            let mut paths = Vec::new();
+            for row in tables.entries.range(from.as_slice()..end.as_slice())?.rev().take(most) {
+                paths.push(RelPath::from_key(row?.0.value()).map_err(unreadable)?);
+            }
+            paths.reverse();
+            Ok(paths)
+        })
     }
 
     /// Returns whether other devices know of anything below a directory.

@@ -117,24 +117,31 @@ fn identity(stat: &Stat) -> Vec<u8> {
 /// files in the index must be there with the same size. At least half of a sample must also have
 /// the same content. This calls `stat` for each file, and reads at most 16 MiB.
 pub(crate) fn is_evident(vfs: &impl Vfs, index: &mut Index, key: &ChunkKey) -> Result<bool, FolderError> {
-    let files = index.all(|entry| matches!(entry.content, Content::File { .. }))?;
-    let has_size = |(path, entry): &&(RelPath, Entry)| {
-        let size = if let Content::File { size, .. } = entry.content { size } else { 0 };
-        vfs.stat(path).is_ok_and(|stat| stat.kind == Kind::File && stat.size == size)
-    };
-    let alike: Vec<_> = files.iter().filter(has_size).collect();
-    if alike.is_empty() || alike.len() * 2 < files.len() {
+    let (mut files, mut alike, mut has_bytes) = (0, 0, false);
+    // Every `step`th small file is in the sample. The step doubles when the sample is full.
+    let (mut sample, mut small, mut step) = (Vec::new(), 0_usize, 1);
+    index.walk(&[], |path, entry| {
+        let Content::File { size, .. } = entry.content else { return true };
+        files += 1;
+        if vfs.stat(&path).is_ok_and(|stat| stat.kind == Kind::File && stat.size == size) {
+            (alike, has_bytes) = (alike + 1, has_bytes || size > 0);
+            if (1..=SAMPLE_BYTES).contains(&size) {
+                sample.extend(small.is_multiple_of(step).then_some((path, entry)));
+                small += 1;
+            }
+        }
+        if sample.len() > SAMPLE {
+            (sample, step) = (sample.drain(..).step_by(2).collect(), 2 * step);
+        }
+        true
+    })?;
+    if !has_bytes || alike * 2_u64 < files {
         return Ok(false);
     }
-    let is_small = |entry: &Entry| matches!(entry.content, Content::File { size: 1..=SAMPLE_BYTES, .. });
-    let small: Vec<_> = alike.iter().filter(|(_, entry)| is_small(entry)).collect();
-    if small.is_empty() {
-        // No file is small enough to sample. Equal sizes are enough, unless all files are empty.
-        let is_large = |entry: &Entry| !matches!(entry.content, Content::File { size: 0, .. });
-        return Ok(alike.iter().any(|(_, entry)| is_large(entry)));
+    if sample.is_empty() {
+        // No file is small enough to sample, so equal sizes are enough.
+        return Ok(true);
     }
-    let step = small.len().div_ceil(SAMPLE);
-    let sample: Vec<_> = small.into_iter().step_by(step).collect();
     let equal = sample.iter().filter(|(path, entry)| holds(vfs, path, entry, key)).count();
     Ok(equal > 0 && equal * 2 >= sample.len())
 }

@@ -8,13 +8,15 @@
 //!
 //! Other missing paths stay on the other devices, also those that this disk cannot hold (NODE-105).
 
+use std::collections::BTreeMap;
+
 use super::content::{Content, Why};
 use super::ignore::is_reserved;
 use super::record::Entry;
 use super::scan::{Scan, Sink};
 use super::spelling::composed;
 use super::vfs::{Kind, Stat, Vfs, VfsError};
-use super::{Folder, FolderError, Forms, RESERVED, RelPath};
+use super::{Folder, FolderError, Forms, Index, RESERVED, RelPath};
 
 /// Why a path of the index is missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,6 +29,40 @@ pub(crate) enum Absence {
     Lost,
     /// The folder cannot see it, or does not sync it.
     Unseen(Why),
+}
+
+/// The paths that a scan has not found. Those below them are read from the index page by page.
+#[derive(Debug, Default)]
+pub(crate) struct Missing {
+    /// Each path, with the path at or below it from which on all were returned.
+    tops: BTreeMap<RelPath, Option<RelPath>>,
+    /// The rest of a page.
+    put_back: Vec<RelPath>,
+}
+
+impl Missing {
+    /// Adds a path and everything below it.
+    pub(crate) fn add(&mut self, top: RelPath) {
+        self.tops.insert(top, None);
+    }
+
+    /// Takes the last paths, in order.
+    fn next_page(&mut self, index: &mut Index) -> Result<Option<Vec<RelPath>>, FolderError> {
+        const PAGE: usize = if cfg!(test) { 3 } else { 256 };
+        let mut page = std::mem::take(&mut self.put_back);
+        while page.len() < PAGE
+            && let Some((top, end)) = self.tops.pop_last()
+        {
+            let paths = index.last_below(&top, end.as_ref(), PAGE)?;
+            if paths.len() == PAGE {
+                self.tops.insert(top, paths.first().cloned());
+            }
+            page.extend(paths);
+        }
+        page.sort();
+        page.dedup();
+        Ok(Some(page).filter(|page| !page.is_empty()))
+    }
 }
 
 impl<F: Vfs> Folder<F> {
@@ -127,18 +163,9 @@ impl<F: Vfs> Folder<F> {
 
     /// Reports deletions page by page, the innermost first. Returns false when none is left.
     pub(crate) fn report_missing(&mut self, scan: &mut Scan<F>, sink: Sink<'_>) -> Result<bool, FolderError> {
-        const PAGE: usize = 256;
-        if scan.missing.is_empty() {
-            return Ok(false);
-        }
+        let Some(mut page) = scan.missing.next_page(&mut self.index)? else { return Ok(false) };
         self.check_root()?;
-        if !scan.missing_sorted {
-            scan.missing.sort();
-            scan.missing.dedup();
-            scan.missing_sorted = true;
-        }
-        for _ in 0..PAGE {
-            let Some(path) = scan.missing.pop() else { break };
+        while let Some(path) = page.pop() {
             scan.summary.paths += 1;
             let entry = self.index.entry(&path)?.filter(|entry| entry.is_present() || entry.pending);
             let Some(entry) = entry else { continue };
@@ -146,7 +173,8 @@ impl<F: Vfs> Folder<F> {
             match self.absence(&path, &entry) {
                 Absence::Deleted if self.follow_missing(scan, &path, &entry)? => {
                     // The new path is reported first, as for any rename.
-                    scan.missing.push(path);
+                    page.push(path);
+                    scan.missing.put_back = page;
                     break;
                 }
                 Absence::Deleted => self.found_missing(scan, &path, entry, sink)?,
@@ -157,7 +185,7 @@ impl<F: Vfs> Folder<F> {
         Ok(true)
     }
 
-    fn found_missing(
+    pub(crate) fn found_missing(
         &mut self,
         scan: &mut Scan<F>,
         path: &RelPath,

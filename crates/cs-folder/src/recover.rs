@@ -6,9 +6,9 @@
 //! the inode, size and time that the index has for it. Without this recovery, the last copy of a
 //! version in conflict could be lost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::content::{Content, Version};
+use super::content::Version;
 use super::index::{Index, SourceId};
 use super::kept::walk::{KeptFiles, KeptWalk};
 use super::kept::{keep_again, note_kept};
@@ -73,7 +73,12 @@ fn adopt_replaced(
     unknown: &BTreeMap<SourceId, Stat>,
     strays: &[(RelPath, Stat)],
 ) -> Result<(), FolderError> {
-    for (path, entry) in replaced_files(index)? {
+    let inodes = BTreeSet::from_iter(strays.iter().map(|(_, stat)| (stat.inode, stat.size)));
+    let may_be_replaced = |entry: &Entry| {
+        entry.source.is_some_and(|source| unknown.contains_key(&source))
+            || entry.stat.is_some_and(|stat| inodes.contains(&(stat.inode, stat.size)))
+    };
+    for (path, entry) in index.all(may_be_replaced)? {
         let (Some(source), Some(stat)) = (entry.source, entry.stat) else { continue };
         let in_kept = unknown.get(&source).filter(|kept| vfs.is_moved_file(&path, &stat, kept));
         let stray = strays.iter().find(|(_, stray)| stray.same_file(&stat));
@@ -117,20 +122,6 @@ pub(crate) fn forget_base(
     match shows_document(&versions) {
         true => Ok(index.put_entry(path, &Entry::tombstone(versions))?),
         false => Ok(index.remove_entry(path)?),
-    }
-}
-
-/// Returns the files in the index, page by page. All are needed, since only their inodes show which
-/// were replaced.
-fn replaced_files(index: &mut Index) -> Result<Vec<(RelPath, Entry)>, FolderError> {
-    const PAGE: usize = 1024;
-    let mut files = Vec::new();
-    let mut from = Vec::new();
-    loop {
-        let page = index.page(&from, PAGE)?;
-        let Some((last, _)) = page.last() else { return Ok(files) };
-        from = [last.key().as_slice(), &[0]].concat();
-        files.extend(page.into_iter().filter(|(_, entry)| matches!(entry.content, Content::File { .. })));
     }
 }
 

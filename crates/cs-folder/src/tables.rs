@@ -16,6 +16,8 @@ pub(crate) struct Tables<'a> {
     pub(crate) meta: Table<'a, &'static str, Bytes>,
     pub(crate) entries: Table<'a, Bytes, Bytes>,
     pub(crate) sources: Table<'a, SourceId, Bytes>,
+    /// The source of the file with each inode. A row is only a hint: earlier releases leave it as it is.
+    pub(crate) inodes: Table<'a, u64, SourceId>,
     pub(crate) blobs: Table<'a, Bytes, Bytes>,
     pub(crate) kept: Table<'a, SourceId, Bytes>,
     pub(crate) chunks: Table<'a, Bytes, Range>,
@@ -42,6 +44,7 @@ impl Transaction {
                 meta: transaction.open_table(TableDefinition::new("meta"))?,
                 entries: transaction.open_table(TableDefinition::new("entries"))?,
                 sources: transaction.open_table(TableDefinition::new("sources"))?,
+                inodes: transaction.open_table(TableDefinition::new("inodes"))?,
                 blobs: transaction.open_table(TableDefinition::new("blobs"))?,
                 kept: transaction.open_table(TableDefinition::new("kept"))?,
                 chunks: transaction.open_table(TableDefinition::new("chunks"))?,

@@ -11,6 +11,7 @@
 //! That is an edit, and no rename.
 
 pub(crate) mod handover;
+pub(crate) mod inodes;
 pub(crate) mod lineage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,10 @@ use super::{FolderError, Index, RelPath};
 
 /// Two scans may each see one half of a rename. The first half is remembered for this long.
 const REMEMBERED_MS: u64 = 2_000;
+
+/// The most halves of each kind that wait for their other half. They take about 30 MB. Unchanged
+/// files need no room here, since `inodes` finds both halves at once.
+const HALVES_MAX: usize = 1 << 16;
 
 /// Programs add these endings to the name of a file for its backup, or while they write it.
 const SAVING_ENDINGS: [&str; 9] = ["~", ".bak", ".backup", ".orig", ".old", ".new", ".tmp", ".temp", ".part"];
@@ -59,6 +64,8 @@ struct Came {
     unix_ms: u64,
     /// Whether it replaced a file, just after it had appeared under another name.
     is_save: bool,
+    /// A new directory is never forgotten during a scan: its old name is reported last.
+    is_dir: bool,
 }
 
 #[derive(Debug)]
@@ -82,7 +89,8 @@ impl Renames {
         }
         if new != 0 {
             let is_save = old != 0 && self.came.contains_key(&new);
-            self.came.insert(new, Came { path: path.clone(), unix_ms, is_save });
+            let is_dir = now.is_some_and(|stat| stat.kind == Kind::Dir);
+            self.came.insert(new, Came { path: path.clone(), unix_ms, is_save, is_dir });
         }
         for inode in [old, new] {
             if self
@@ -143,6 +151,12 @@ impl Renames {
                 self.note_carried(&from, &to);
                 renames.push(Renamed { from, versions, to, content });
             }
+        }
+        if self.came.len() > HALVES_MAX {
+            self.came.retain(|_, came| came.is_dir);
+        }
+        if self.left.len() > HALVES_MAX {
+            self.left.clear();
         }
         Ok(renames)
     }

@@ -13,6 +13,7 @@ mod pacing;
 mod packs;
 mod real;
 mod releases;
+mod renames;
 mod restarts;
 mod stories;
 mod sync;

@@ -1,18 +1,21 @@
 //! Scans: find the edits of users, in steps that the driver can interrupt.
 
+mod reading;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::bases::shows_document;
-use super::chunker::Chunker;
-use super::content::{ChunkRef, Content, LocalChange, Why};
+use super::content::{Content, LocalChange, Why};
 use super::ignore::{IGNORE_FILE, is_reserved};
+use super::missing::Missing;
 use super::record::{Entry, Place};
+use super::renames::inodes::OldName;
 use super::renames::stat_to_store;
 use super::source::FullList;
 use super::spelling::{Listing, narrow, respell};
-use super::together::database::is_in_transaction;
-use super::vfs::{Kind, Stat, Vfs, VfsError, VfsFile};
+use super::vfs::{Kind, Stat, Vfs, VfsError};
 use super::{Folder, FolderError, RelPath};
+use reading::Reading;
 
 /// The part of the folder to scan. Paths that a failed read or a refused apply has marked are
 /// always included.
@@ -72,8 +75,7 @@ pub struct Scan<F: Vfs> {
     scope: Scope,
     work: Vec<Work>,
     reading: Option<Reading<F::File>>,
-    pub(crate) missing: Vec<RelPath>,
-    pub(crate) missing_sorted: bool,
+    pub(crate) missing: Missing,
     problems: BTreeMap<RelPath, Why>,
     /// The paths that were known to differ from the index when the scan began.
     pub(crate) dirty: BTreeSet<RelPath>,
@@ -112,14 +114,22 @@ enum Work {
     Probe(RelPath),
 }
 
-#[derive(Debug)]
-struct Reading<H> {
-    path: RelPath,
-    file: H,
-    before: Stat,
-    chunker: Chunker,
-    /// When the read began, in Unix milliseconds.
-    began: u64,
+/// What a scan has found at a path.
+struct Finding {
+    stat: Stat,
+    content: Content,
+    /// The chunks of a file that was read.
+    full: FullList,
+    /// The old name of a renamed file with the same bytes.
+    old: Option<OldName>,
+    /// Whether a later scan must read the file, even if its stat stays the same.
+    is_doubtful: bool,
+}
+
+impl Finding {
+    fn of(stat: Stat, content: Content) -> Self {
+        Self { stat, content, full: FullList::default(), old: None, is_doubtful: false }
+    }
 }
 
 /// The function that receives changes.
@@ -155,8 +165,7 @@ impl<F: Vfs> Folder<F> {
             scope,
             work,
             reading: None,
-            missing: Vec::new(),
-            missing_sorted: false,
+            missing: Missing::default(),
             problems: BTreeMap::new(),
             dirty,
             summary: Summary::default(),
@@ -179,7 +188,6 @@ impl<F: Vfs> Folder<F> {
             return Ok(Some(paths));
         }
         scan.widened += 1;
-        scan.missing_sorted = false;
         let tops = self.tops(paths.into_iter())?;
         scan.work.extend(self.work_for(&tops)?);
         if let Scope::Paths(scope) = &mut scan.scope {
@@ -203,7 +211,12 @@ impl<F: Vfs> Folder<F> {
         self.room.unix_ms = unix_ms;
         let paths_end = scan.summary.paths.saturating_add(budget.paths as u64);
         let bytes_end = scan.summary.bytes.saturating_add(budget.bytes);
-        while scan.summary.paths < paths_end && scan.summary.bytes < bytes_end {
+        let reported = |scan: &Scan<F>| scan.summary.changed + scan.summary.deleted;
+        let reported_end = reported(scan).saturating_add(budget.paths as u64);
+        while scan.summary.paths < paths_end
+            && scan.summary.bytes < bytes_end
+            && reported(scan) < reported_end
+        {
             if let Some(reading) = scan.reading.take() {
                 self.read_on(scan, reading, bytes_end, sink)?;
             } else if let Some(work) = scan.work.pop() {
@@ -287,9 +300,7 @@ impl<F: Vfs> Folder<F> {
             }
             Ok(stat) if self.rules.ignores_at_any_depth(&path, stat.kind == Kind::Dir) => {}
             Ok(stat) => self.compare(scan, path, stat)?,
-            Err(VfsError::NotFound | VfsError::NotDirectory) => {
-                scan.missing.extend(self.index.subtree(&path)?);
-            }
+            Err(VfsError::NotFound | VfsError::NotDirectory) => scan.missing.add(path),
             Err(error) => self.note_unknown(scan, path, error),
         }
         Ok(())
@@ -369,7 +380,7 @@ impl<F: Vfs> Folder<F> {
         for (path, entry) in known {
             // An ignored path is not a deletion. Skipping it saves a check of everything below.
             if !self.rules.ignores(&path, entry.content == Content::Dir) {
-                scan.missing.extend(self.index.subtree(&path)?);
+                scan.missing.add(path);
             }
         }
         Ok(())
@@ -429,106 +440,28 @@ impl<F: Vfs> Folder<F> {
             Kind::Dir if self.is_left_over(&path)? => {}
             Kind::Dir => {
                 let stat = stat_to_store(&self.vfs, &path, stat);
-                self.found(scan, &path, stat, Content::Dir, FullList::default(), sink)?;
+                self.found(scan, &path, Finding::of(stat, Content::Dir), sink)?;
                 scan.work.push(Work::Dir(Some(path)));
             }
             Kind::Symlink => match self.vfs.read_link(&path) {
                 Ok(target) if (1..=Content::MAX_TARGET).contains(&target.len()) => {
-                    self.found(scan, &path, stat, Content::Symlink { target }, FullList::default(), sink)?;
+                    self.found(scan, &path, Finding::of(stat, Content::Symlink { target }), sink)?;
                 }
                 Ok(_) => scan.note(path, Why::TooLarge),
                 Err(error) => note_unreadable(scan, path, error),
             },
             Kind::File if stat.size > Content::MAX_FILE_BYTES => scan.note(path, Why::TooLarge),
-            Kind::File => {
-                // A complete edit that only waits to be reported is not read again.
-                let entry = self.index.entry(&path)?;
-                let is_edit = entry.as_ref().is_some_and(|it| it.is_present() && !it.still_has(&stat));
-                if let Some(entry) =
-                    entry.filter(|entry| entry.pending && !entry.racy && entry.still_has(&stat))
-                {
-                    self.report(scan, &path, entry, sink);
-                    return Ok(());
-                }
-                // A full scan reads everything, since a command may wait for it.
-                let is_paced = is_edit && scan.scope != Scope::All;
-                if self.busy.rests(&path, scan.unix_ms)
-                    || is_paced && self.pacing.puts_off(&path, &stat, scan.unix_ms)
-                {
-                    self.dirty.insert(path);
-                    return Ok(());
-                }
-                match self.vfs.open(&path).and_then(|file| Ok((file.stat()?, file))) {
-                    Ok((before, file)) if is_in_transaction(&self.vfs, &path, &file, &before) => {
-                        self.read_later(scan, path, scan.unix_ms, Why::InTransaction);
-                    }
-                    Ok((before, file)) => {
-                        let chunker = Chunker::new(before.size);
-                        scan.reading = Some(Reading { path, file, before, chunker, began: scan.unix_ms });
-                    }
-                    Err(error) => note_unreadable(scan, path, error),
-                }
-            }
+            Kind::File => self.scan_file(scan, path, stat, sink)?,
         }
         Ok(())
     }
 
-    fn read_on(
-        &mut self,
-        scan: &mut Scan<F>,
-        mut reading: Reading<F::File>,
-        bytes_end: u64,
-        sink: Sink<'_>,
-    ) -> Result<(), FolderError> {
-        let had = reading.chunker.read();
-        let done =
-            reading.chunker.step(&self.options.chunk_key, &reading.file, bytes_end - scan.summary.bytes);
-        scan.summary.bytes += reading.chunker.read() - had;
-        match done {
-            Ok(false) => scan.reading = Some(reading),
-            Err(error) => note_unreadable(scan, reading.path, error),
-            Ok(true) => {
-                // Coarse times may hide a transaction that began during the read.
-                let is_locked = is_in_transaction(&self.vfs, &reading.path, &reading.file, &reading.before);
-                let after = reading.file.stat();
-                reading.chunker.binary_start().inspect(|chunk| self.bases.note_binary(&chunk.id));
-                let (size, list) = reading.chunker.finish();
-                if is_locked || after != Ok(reading.before) || size != reading.before.size {
-                    let why = if is_locked { Why::InTransaction } else { Why::Changing };
-                    self.read_later(scan, reading.path, reading.began, why);
-                    return Ok(());
-                }
-                self.busy.was_read(&reading.path, reading.began, scan.unix_ms, true);
-                let (content, full) = self.file_content(&reading.before, list);
-                self.remember(&reading.path, &reading.file, &content, scan.unix_ms);
-                self.found(scan, &reading.path, reading.before, content, full, sink)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Leaves a file that a program is changing for a scan after a pause.
-    fn read_later(&mut self, scan: &mut Scan<F>, path: RelPath, began: u64, why: Why) {
-        self.busy.was_read(&path, began, scan.unix_ms, false);
-        scan.summary.unstable += 1;
-        self.dirty.insert(path.clone());
-        scan.note(path, why);
-    }
-
-    pub(crate) fn file_content(&self, stat: &Stat, list: Vec<ChunkRef>) -> (Content, FullList) {
-        let (chunks, blobs) = self.options.chunk_key.list(&list);
-        let content = Content::File { size: stat.size, exec: stat.exec(), mtime_ns: stat.mtime_ns, chunks };
-        (content, FullList { list, blobs })
-    }
-
-    /// Records that `path` holds `content`, and reports it if that is a change.
+    /// Records what `path` holds, and reports it if that is a change.
     fn found(
         &mut self,
         scan: &mut Scan<F>,
         path: &RelPath,
-        stat: Stat,
-        mut content: Content,
-        full: FullList,
+        Finding { stat, mut content, full, old, is_doubtful }: Finding,
         sink: Sink<'_>,
     ) -> Result<(), FolderError> {
         if self.folds_names && self.placed != scan.placed && !self.is_spelled(path) {
@@ -538,12 +471,12 @@ impl<F: Vfs> Folder<F> {
         }
         self.unsynced = true;
         self.vfs.must_last(path);
-        let racy = is_racy(&stat, scan.unix_ms);
+        let (racy, mut left) = (is_doubtful || is_racy(&stat, scan.unix_ms), None);
         let mut entry = self.index.entry(path)?.unwrap_or_else(|| Entry::tombstone(Vec::new()));
         keep_meta(&mut content, &entry, &stat);
         let is_chosen = entry.is_chosen_by(&stat);
         if entry.content == Content::Dir && content != Content::Dir {
-            scan.missing.extend(self.index.subtree(path)?.into_iter().skip(1));
+            scan.missing.add(path.clone());
         }
         if entry.content == content && !is_chosen {
             entry = Entry { stat: Some(stat), racy, ..entry };
@@ -567,12 +500,21 @@ impl<F: Vfs> Folder<F> {
             let is_baseless = self.is_replaced || self.ran_until.is_some_and(is_unseen);
             let versions = if is_baseless { Vec::new() } else { entry.versions };
             let place = Place::Path(path.clone());
-            let source =
-                if is_file { Some(self.index.add_source(&place, &full.list, &full.blobs)?) } else { None };
+            let source = match &old {
+                Some(old) => old.entry.source,
+                None if is_file => Some(self.index.add_source(&place, &full.list, &full.blobs)?),
+                None => None,
+            };
+            left = old;
             entry = Entry { stat: Some(stat), content, versions, pending: true, racy, source, is_chosen };
         }
         self.index.put_entry(path, &entry)?;
-        if entry.pending {
+        if let Some(old) = left {
+            // Both halves are reported together, so that other devices can rename the file too.
+            self.report(scan, path, entry.clone(), sink);
+            self.found_missing(scan, &old.path, Entry { source: None, ..old.entry }, sink)?;
+            self.follow_file(&old.path, path, &entry)?;
+        } else if entry.pending {
             self.report(scan, path, entry, sink);
         }
         Ok(())

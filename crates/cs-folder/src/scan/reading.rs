@@ -1,0 +1,131 @@
+//! Finds the content of a file that differs from the index.
+
+use super::{Finding, Scan, Scope, Sink, note_unreadable};
+use crate::chunker::Chunker;
+use crate::source::FullList;
+use crate::together::database::is_in_transaction;
+use crate::{ChunkRef, Content, Folder, FolderError, RelPath, Stat, Vfs, VfsFile, Why};
+
+/// A renamed file of at most this many bytes is read at once, if its stat could hide an edit.
+const SMALL: u64 = 64 << 10;
+
+#[derive(Debug)]
+pub(super) struct Reading<H> {
+    path: RelPath,
+    file: H,
+    before: Stat,
+    chunker: Chunker,
+    /// When the read began, in Unix milliseconds.
+    began: u64,
+}
+
+impl<F: Vfs> Folder<F> {
+    pub(super) fn scan_file(
+        &mut self,
+        scan: &mut Scan<F>,
+        path: RelPath,
+        stat: Stat,
+        sink: Sink<'_>,
+    ) -> Result<(), FolderError> {
+        // A complete edit that only waits to be reported is not read again.
+        let entry = self.index.entry(&path)?;
+        let is_edit = entry.as_ref().is_some_and(|it| it.is_present() && !it.still_has(&stat));
+        if let Some(entry) = entry.filter(|entry| entry.pending && !entry.racy && entry.still_has(&stat)) {
+            self.report(scan, &path, entry, sink);
+            return Ok(());
+        }
+        if let Some(old) = self.old_name(&path, &stat)? {
+            // A rename of the file itself sets its ctime. That hides an edit that kept the size and
+            // the time, as editors of tags make them. A rename of its directory hides nothing.
+            let is_doubtful = old.entry.racy || old.entry.stat != Some(stat) || stat.ctime_ns == 0;
+            if !is_doubtful || stat.size > SMALL {
+                let plain = Finding::of(stat, old.entry.content.clone());
+                return self.found(scan, &path, Finding { old: Some(old), is_doubtful, ..plain }, sink);
+            }
+        }
+        // A full scan reads everything, since a command may wait for it.
+        let is_paced = is_edit && scan.scope != Scope::All;
+        if self.busy.rests(&path, scan.unix_ms)
+            || is_paced && self.pacing.puts_off(&path, &stat, scan.unix_ms)
+        {
+            self.dirty.insert(path);
+        } else {
+            scan.reading = self.begin_reading(scan, path);
+        }
+        Ok(())
+    }
+
+    fn begin_reading(&mut self, scan: &mut Scan<F>, path: RelPath) -> Option<Reading<F::File>> {
+        match self.vfs.open(&path).and_then(|file| Ok((file.stat()?, file))) {
+            Ok((before, file)) if is_in_transaction(&self.vfs, &path, &file, &before) => {
+                self.read_later(scan, path, scan.unix_ms, Why::InTransaction);
+            }
+            Ok((before, file)) => {
+                return Some(Reading {
+                    path,
+                    file,
+                    before,
+                    chunker: Chunker::new(before.size),
+                    began: scan.unix_ms,
+                });
+            }
+            Err(error) => note_unreadable(scan, path, error),
+        }
+        None
+    }
+
+    pub(super) fn read_on(
+        &mut self,
+        scan: &mut Scan<F>,
+        mut reading: Reading<F::File>,
+        bytes_end: u64,
+        sink: Sink<'_>,
+    ) -> Result<(), FolderError> {
+        let had = reading.chunker.read();
+        let done =
+            reading.chunker.step(&self.options.chunk_key, &reading.file, bytes_end - scan.summary.bytes);
+        scan.summary.bytes += reading.chunker.read() - had;
+        match done {
+            Ok(false) => scan.reading = Some(reading),
+            Err(error) => note_unreadable(scan, reading.path, error),
+            Ok(true) => {
+                // Coarse times may hide a transaction that began during the read.
+                let is_locked = is_in_transaction(&self.vfs, &reading.path, &reading.file, &reading.before);
+                let after = reading.file.stat();
+                reading.chunker.binary_start().inspect(|chunk| self.bases.note_binary(&chunk.id));
+                let (size, list) = reading.chunker.finish();
+                if is_locked || after != Ok(reading.before) || size != reading.before.size {
+                    let why = if is_locked { Why::InTransaction } else { Why::Changing };
+                    self.read_later(scan, reading.path, reading.began, why);
+                    return Ok(());
+                }
+                self.busy.was_read(&reading.path, reading.began, scan.unix_ms, true);
+                let (content, full) = self.file_content(&reading.before, list);
+                self.remember(&reading.path, &reading.file, &content, scan.unix_ms);
+                let old = self.old_name(&reading.path, &reading.before)?;
+                let old = old.filter(|old| old.entry.content.same_bytes(&content));
+                self.found(
+                    scan,
+                    &reading.path,
+                    Finding { full, old, ..Finding::of(reading.before, content) },
+                    sink,
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves a file that a program is changing for a scan after a pause.
+    fn read_later(&mut self, scan: &mut Scan<F>, path: RelPath, began: u64, why: Why) {
+        self.busy.was_read(&path, began, scan.unix_ms, false);
+        scan.summary.unstable += 1;
+        self.dirty.insert(path.clone());
+        scan.note(path, why);
+    }
+
+    pub(crate) fn file_content(&self, stat: &Stat, list: Vec<ChunkRef>) -> (Content, FullList) {
+        let (chunks, blobs) = self.options.chunk_key.list(&list);
+        let content = Content::File { size: stat.size, exec: stat.exec(), mtime_ns: stat.mtime_ns, chunks };
+        (content, FullList { list, blobs })
+    }
+}

@@ -1,0 +1,96 @@
+//! A renamed file is not read or copied.
+
+use super::harness::*;
+use crate::*;
+
+const TEXT: &[u8] = b"some text";
+
+/// Returns a peer with bases whose directory `a` has two files.
+fn with_dir() -> Peer {
+    let mut peer = Peer::new(0);
+    peer.folder().unwrap().keep_bases().unwrap();
+    peer.vfs.put(&path("a/note"), TEXT);
+    peer.vfs.put(&path("a/sub/photo"), &noise(1, 100_000));
+    peer.scan().unwrap();
+    let now = peer.now_ms;
+    while peer.folder().unwrap().copy_bases(now).unwrap() {}
+    peer.flush().unwrap();
+    peer
+}
+
+fn rename(peer: &Peer, from: &str, to: &str) {
+    peer.vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
+}
+
+/// Scans and confirms. Returns the number of bytes that were read, and the changed paths.
+fn scan(peer: &mut Peer) -> (u64, String) {
+    peer.tick();
+    let (now, mut found) = (peer.now_ms, Vec::new());
+    let summary = peer.folder().unwrap().scan(Scope::All, now, &mut |change| found.push(change)).unwrap();
+    let paths = Vec::from_iter(found.iter().map(|change| change.path.to_string()));
+    found.into_iter().for_each(|change| peer.take(change).unwrap());
+    peer.flush().unwrap();
+    (summary.bytes, paths.join(" "))
+}
+
+fn has_chunks(peer: &mut Peer, bytes: &[u8]) -> bool {
+    file(bytes).1.iter().all(|(id, _)| peer.folder().unwrap().read_chunk(id).unwrap().is_some())
+}
+
+#[test]
+fn a_renamed_directory_is_not_read_and_leaves_no_old_version() {
+    let mut peer = with_dir();
+    rename(&peer, "a", "b");
+    assert_eq!(scan(&mut peer), (0, "b b/note a/note b/sub b/sub/photo a/sub/photo a/sub a".into()));
+    rename(&peer, "b", "a");
+    assert_eq!([scan(&mut peer).0, scan(&mut peer).0], [0, 0]);
+    assert!(has_chunks(&mut peer, &noise(1, 100_000)));
+    assert_eq!(peer.folder().unwrap().kept().unwrap(), []);
+}
+
+#[test]
+fn an_index_without_inodes_learns_them_when_it_opens() {
+    let mut peer = with_dir();
+    let index = &mut peer.folder().unwrap().index;
+    index.with(|tables, _| Ok(tables.inodes.retain(|_, _| false)?)).unwrap();
+    index.take_meta("has inodes").unwrap();
+    index.commit().unwrap();
+    peer.restart();
+    rename(&peer, "a", "b");
+    assert_eq!(scan(&mut peer).0, 0);
+}
+
+#[test]
+fn the_base_of_a_renamed_file_outlasts_a_purge_of_the_old_name_and_the_index() {
+    let mut peer = with_dir();
+    rename(&peer, "a", "b");
+    scan(&mut peer);
+    peer.vfs.put(&path("b/note"), b"edited in place");
+    scan(&mut peer);
+    peer.folder().unwrap().purge(&path("a")).unwrap();
+    peer.index = MemIndexFile::new();
+    peer.restart();
+    let kept = peer.folder().unwrap().kept().unwrap();
+    assert_eq!(Vec::from_iter(kept.into_iter().map(|it| it.path)), [path("b/note")]);
+    assert!(has_chunks(&mut peer, TEXT));
+}
+
+#[test]
+fn an_edit_that_a_rename_hides_is_found_by_the_next_scan() {
+    let mut peer = with_dir();
+    let photo = peer.vfs.open(&path("a/sub/photo")).unwrap();
+    let before = photo.stat().unwrap();
+    photo.write_at(0, b"a tag").unwrap();
+    photo.set_meta(before.mode, before.mtime_ns).unwrap();
+    rename(&peer, "a/sub/photo", "tagged");
+    assert_eq!(scan(&mut peer), (0, "tagged a/sub/photo".into()));
+    assert_eq!(scan(&mut peer), (100_000, "tagged".into()));
+    assert_eq!(scan(&mut peer), (0, String::new()));
+}
+
+#[test]
+fn a_second_name_of_a_file_is_not_a_rename() {
+    let mut peer = with_dir();
+    assert!(peer.vfs.link(&path("a/note"), &path("link")));
+    assert_eq!(scan(&mut peer).1, "link");
+}
