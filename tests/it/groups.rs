@@ -367,6 +367,24 @@ fn work(device: &mut Device<'_>) {
     device.log(2);
 }
 
+#[test]
+fn a_repository_moves_with_its_directory_and_work_in_it_goes_on() {
+    let mut world = devices(24, &[Access::Write]);
+    let inode = |world: &World, dir| {
+        world.directory(1, "/d").unwrap().stat(&path(&format!("{dir}/.git"))).unwrap().inode
+    };
+    for (from, to) in [("p", "q"), ("q", "p")] {
+        let before = inode(&world, from);
+        crate::renaming::rename_at_once(&mut world, from, to);
+        converge(&mut world);
+        assert_eq!(inode(&world, to), before);
+    }
+    Device(&mut world, 1).commit(2);
+    converge(&mut world);
+    let mut device = Device(&mut world, 0);
+    assert_eq!((device.conflicts().len(), device.reachable("p/.git/refs")), (0, [1, 2].into()));
+}
+
 /// NODE-119.
 #[test]
 fn work_on_a_repository_and_a_database_follows_their_rename() {

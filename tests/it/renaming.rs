@@ -54,6 +54,91 @@ fn ends_with(world: &mut World, expected: &[(&str, &str)]) {
     assert_eq!(conflicts(world, 0), []);
 }
 
+/// Returns two devices with some files, a link and an empty directory in `bills`.
+fn with_bills(seed: u64) -> World {
+    let mut world = world_with(seed, 1, "bills/bill", ADA);
+    (0..20).for_each(|n| put(&mut world, 0, &format!("bills/old/{n}"), format!("\0{n}").as_bytes()));
+    world.edit(0, "/d", &["bills"], |vfs| {
+        vfs.make_dir(&path("bills/empty")).unwrap();
+        vfs.make_link(&path("bills/0"), b"bill").unwrap();
+    });
+    meet(&mut world);
+    world
+}
+
+/// Renames a path on the first device. Its scans see the new name first, as one scan of both does.
+pub(crate) fn rename_at_once(world: &mut World, from: &str, to: &str) {
+    world.edit(0, "/d", &[to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
+    world.run_for(SECOND / 5).unwrap();
+    world.edit(0, "/d", &[from], |_| {});
+}
+
+/// Returns the inode of a path on the second device.
+fn inode(world: &World, at: &str) -> u64 {
+    world.directory(1, "/d").unwrap().stat(&path(at)).unwrap().inode
+}
+
+#[test]
+fn another_device_renames_the_same_file_or_directory() {
+    let mut world = with_bills(20);
+    let renames = [
+        ("bills", "filed"),
+        ("filed", "bills"),
+        ("bills/old", "a/old"),
+        ("bills/bill", "a/bill"),
+        ("a/bill", "17"),
+    ];
+    for (from, to) in renames {
+        let before = inode(&world, from);
+        rename_at_once(&mut world, from, to);
+        meet(&mut world);
+        assert_eq!(inode(&world, to), before, "{from} to {to}");
+    }
+    assert_eq!(cs_folder::count_old_files(world.directory(1, "/d").unwrap()), 0);
+}
+
+#[test]
+fn a_device_that_was_down_follows_two_renames_with_one() {
+    let mut world = with_bills(21);
+    let before = inode(&world, "bills");
+    world.kill(1);
+    for (from, to) in [("bills", "filed"), ("filed", "archive")] {
+        rename_at_once(&mut world, from, to);
+        world.run_for(60 * SECOND).unwrap();
+    }
+    meet(&mut world);
+    assert_eq!(inode(&world, "archive"), before);
+}
+
+#[test]
+fn a_directory_with_an_edit_moves_in_parts() {
+    for is_scanned in [true, false] {
+        let mut world = with_bills(22);
+        let before = inode(&world, "bills/old");
+        let seen: &[&str] = if is_scanned { &["bills/bill"] } else { &[] };
+        world.edit(1, "/d", seen, |vfs| assert!(vfs.put(&path("bills/bill"), PAID.as_bytes())));
+        rename_at_once(&mut world, "bills", "filed");
+        assert_eq!(meet(&mut world)["filed/bill"], PAID);
+        assert_eq!(inode(&world, "filed/old"), before);
+    }
+}
+
+#[test]
+fn a_power_cut_while_a_directory_moves_changes_nothing_else() {
+    for after_ms in (0..1_200).step_by(60) {
+        let mut world = with_bills(23 + after_ms);
+        let moved = |(name, text): (String, String)| (name.replace("bills", "filed"), text);
+        let expected = BTreeMap::from_iter(files(&world, 0).into_iter().map(moved));
+        world.slow_disk(1, SECOND / 5);
+        rename_at_once(&mut world, "bills", "filed");
+        world.run_for(Duration::from_millis(after_ms)).unwrap();
+        world.cut_power(1);
+        assert_eq!(meet(&mut world), expected);
+        assert!(inode(&world, "filed/empty") > 0 && inode(&world, "filed/0") > 0);
+        assert_eq!(conflicts(&mut world, 0), []);
+    }
+}
+
 #[test]
 fn an_edit_follows_two_renames_whether_or_not_it_is_text() {
     for (seed, edit) in [(1, PAID), (2, "\0no text")] {

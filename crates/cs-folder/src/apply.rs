@@ -224,7 +224,7 @@ impl<F: Vfs> Folder<F> {
 
     /// Clears the problem of a path after its version was written. If the path is an ignore file,
     /// reads its rules again.
-    fn note_placed(&mut self, path: &RelPath) {
+    pub(crate) fn note_placed(&mut self, path: &RelPath) {
         self.apply_problems.remove(path);
         if is_ignore_file(path) {
             self.rules.refresh_above(&self.vfs, &mut self.index, path);
@@ -537,7 +537,7 @@ impl<F: Vfs> Folder<F> {
         Handover { vfs, index, rules, handovers, unsynced }
     }
 
-    fn record(&mut self, path: &RelPath, entry: Entry) -> Result<Placed, FolderError> {
+    pub(crate) fn record(&mut self, path: &RelPath, entry: Entry) -> Result<Placed, FolderError> {
         self.unsynced = true;
         self.expected.remove(path);
         self.releases.expect_replaced(path, Vec::new());

@@ -25,6 +25,12 @@ pub enum Command {
         /// The paths, in the order of the work.
         updates: Vec<Update>,
     },
+    /// Rename a file, or a directory with all that is in it. `Moved` follows.
+    Move {
+        /// The deletion of each old name, with the equal content of its new name. The renamed path
+        /// comes first, and then those below it in order.
+        pairs: Vec<[Update; 2]>,
+    },
     /// Scan some paths from the start, and then answer with `Surveyed`.
     Survey {
         /// The number of the request.
@@ -116,6 +122,11 @@ impl Command {
         Self::Stage { ticket, root, updates: versions.into_iter().map(Update::plain).collect() }
     }
 
+    /// Returns a `Move` for old and new names, each with its content and the versions of that content.
+    pub fn rename(pairs: impl IntoIterator<Item = [(RelPath, Content, Vec<OpId>); 2]>) -> Self {
+        Self::Move { pairs: pairs.into_iter().map(|pair| pair.map(Update::plain)).collect() }
+    }
+
     /// Returns a `ReadChunk` that names no version.
     pub fn read(peer: NodeId, id: ChunkId) -> Self {
         Self::ReadChunk { peer, id, version: None }
@@ -196,6 +207,13 @@ pub enum Event {
         traits: crate::Traits,
         /// The edits, each with the versions that its file held before, under any name.
         changes: Vec<(LocalChange, Vec<OpId>)>,
+    },
+    /// Answers `Move`.
+    Moved {
+        /// The new name.
+        to: RelPath,
+        /// If true, an `Applied` for each path came before. Otherwise the old names are as they were.
+        is_done: bool,
     },
     /// Answers `Survey`. The edits that it found were reported before.
     Surveyed {

@@ -28,13 +28,19 @@ impl Unsynced {
         self.lock().1.insert(path.parent());
     }
 
-    /// Notes the new name of a written file.
+    /// Notes the new name of a file, or of a directory with all that is in it.
     pub(crate) fn renamed(&self, from: &RelPath, to: &RelPath, how: Rename) {
         let mut paths = self.lock();
         paths.1.extend([from.parent(), to.parent()]);
         let (moved, back) = (paths.0.remove(from), how == Rename::Exchange && paths.0.remove(to));
         paths.0.extend(moved.then(|| to.clone()));
         paths.0.extend(back.then(|| from.clone()));
+        let files = paths.0.range(from..).take_while(|file| from.holds(file)).filter(|file| *file != from);
+        let files = Vec::from_iter(files.filter_map(|file| file.moved(from, to)));
+        let dirs = paths.1.range(Some(from.clone())..).flatten().take_while(|dir| from.holds(dir));
+        let dirs = Vec::from_iter(dirs.map(|dir| dir.moved(from, to)));
+        paths.0.extend(files);
+        paths.1.extend(dirs);
     }
 
     /// Returns and clears all paths, to sync them now.

@@ -4,7 +4,7 @@
 //!
 //! | Commands | What they change | What they need |
 //! |---|---|---|
-//! | `Apply`, `Stage`, `Place`, `Free`, `Purge` | the user's files, or their past | a [`Permit`] for each path |
+//! | `Apply`, `Move`, `Stage`, `Place`, `Free`, `Purge` | the user's files, or their past | a [`Permit`] for each path |
 //! | `Release` | old versions, when room is short | the proof of `old_versions` |
 //! | `WriteChunks` | the content of a permitted change | nothing: the folder checks each hash |
 //! | all others | only the folder's own records | nothing |
@@ -68,6 +68,13 @@ impl Files {
             }
         }
         Instruction::changes(&permits)
+    }
+
+    /// Notes that the folder is asked to move paths from their old names to their new ones.
+    pub(super) fn begin_pairs(&mut self, pairs: &[[Permit; 2]]) -> Instruction {
+        let pairs = Vec::from_iter(pairs.iter().filter_map(|[old, new]| Some([update(old)?, update(new)?])));
+        pairs.iter().flatten().for_each(|(path, _, versions)| self.paths.begin(path, versions.clone()));
+        Instruction(Command::rename(pairs))
     }
 
     /// Gives the folder chunks that need not be fetched.
@@ -157,7 +164,14 @@ impl Instruction {
 }
 
 fn is_alone(intent: Intent) -> bool {
-    !matches!(intent, Intent::Member | Intent::Upkeep | Intent::Prefetch)
+    !matches!(intent, Intent::Member | Intent::Upkeep | Intent::Prefetch | Intent::Move | Intent::Carry)
+}
+
+fn update(permit: &Permit) -> Option<(RelPath, Content, Vec<OpId>)> {
+    match permit.deed() {
+        Deed::Put(content, versions) => Some((permit.path().clone(), content.clone(), versions.clone())),
+        Deed::Free { .. } | Deed::Purge => None,
+    }
 }
 
 /// The changes of a group whose content the folder has, or fetches.
@@ -171,10 +185,6 @@ impl Staged {
 
     /// Replaces the changes, and has the folder fetch their content.
     pub(super) fn stage(&mut self, ticket: u64, root: RelPath, permits: Vec<Permit>) -> Instruction {
-        let update = |permit: &Permit| match permit.deed() {
-            Deed::Put(content, versions) => Some((permit.path().clone(), content.clone(), versions.clone())),
-            Deed::Free { .. } | Deed::Purge => None,
-        };
         self.0 = permits;
         Instruction(Command::stage(ticket, root, self.0.iter().filter_map(update).collect()))
     }

@@ -8,7 +8,7 @@
 //!   until its reason to wait changes.
 //! - **Versions of others**: `updates` plans the paths that are not parked. The folder names the
 //!   chunks that it lacks, and `transfers` and `fetch` ask peers for them. `search` finds a distant
-//!   device that has them.
+//!   device that has them. `moves` renames what others have renamed.
 //! - **Concurrent versions**: `merging` merges them, and lets them follow renames.
 //! - **Files that belong together**: `groups` changes the files of a database or repository at once.
 //! - **Local edits**: `edits` finds whether a change needs an operation, and `rollbacks` whether it
@@ -29,6 +29,7 @@ pub(crate) mod groups;
 pub(crate) mod ignoring;
 pub(crate) mod left_behind;
 pub(crate) mod merging;
+mod moves;
 mod old_versions;
 pub(crate) mod orphans;
 pub(crate) mod overwrites;
@@ -62,6 +63,7 @@ use crate::files::comparison::Joining;
 use crate::files::deletions::Deletions;
 use crate::files::groups::Groups;
 use crate::files::ignoring::IgnoreFile;
+use crate::files::moves::Moves;
 use crate::files::old_versions::OldVersions;
 use crate::files::overwrites::Overwrites;
 use crate::files::parking::Audit;
@@ -116,6 +118,7 @@ pub(crate) struct Files {
     pub(crate) uploads: Uploads,
     pub(crate) deletions: Deletions,
     pub(crate) groups: Groups,
+    pub(crate) moves: Moves,
     pub(crate) unplaced: Unplaced,
     pub(crate) joining: Joining,
     pub(crate) old_versions: OldVersions,
@@ -149,6 +152,7 @@ impl Files {
             uploads: Uploads::default(),
             deletions: Deletions::default(),
             groups: Groups::default(),
+            moves: Moves::default(),
             unplaced: Unplaced::default(),
             joining: Joining::default(),
             old_versions: OldVersions::default(),
@@ -185,7 +189,7 @@ impl Files {
         joining
             .into_iter()
             .chain(others)
-            .chain([self.groups.timeout(), self.overwrites.timeout()])
+            .chain([self.groups.timeout(), self.overwrites.timeout(), self.moves.look_at])
             .flatten()
             .min()
     }
@@ -233,6 +237,7 @@ impl Files {
         self.paths.cancel_if(|_| true);
         self.paths.needs_recount = true;
         self.deletions.doubt();
+        self.moves.reset();
         tree.wake_below(None);
         self.transfers.fetch.nothing_unwritten();
         self.joining.ignore_file = IgnoreFile::default();

@@ -11,6 +11,7 @@
 //! | of the whole space | nothing: no path is planned or parked meanwhile |
 //! | its transfer, edit or failure | `Paths::edit` |
 //! | a claim of a feature, or the deletion guard | the `Watched` map that has it |
+//! | `Move` | the end of its claim in `moves` |
 //! | `Endorsement`, `Operation` | a new verdict, or a change of who may endorse |
 //! | `Group` | a new group; the group itself plans the path, and is parked by `groups::parking` |
 //! | `GroupChange`, `Behind` | the review that ends the hold; a change of the group's `HEAD` |

@@ -117,7 +117,11 @@ impl Planner<'_> {
             is_joining: files.joining.ours().is_some(),
             state: files.paths.get(path),
             consent: files.deletions.consent(path),
-            around: files.reasons() | around.state() | of_group.unwrap_or_default() | around.claims(path),
+            around: files.reasons()
+                | Waits::when(&[(Wait::Move, files.moves.holds(path, node.is_gone()))])
+                | around.state()
+                | of_group.unwrap_or_default()
+                | around.claims(path),
             prepared: around.prepared(tree, intent, path),
         }
     }
@@ -236,6 +240,7 @@ impl Facts<'_> {
             Intent::Remote | Intent::Member => is_due,
             Intent::Upkeep => is_due && *content == Content::Deleted,
             Intent::Prefetch => is_due && content.size() > 0,
+            Intent::Move | Intent::Carry => self.is_kept,
             Intent::Cancel => {
                 let has_nothing_left = self.base.is_empty() && *content == Content::Deleted;
                 has_nothing_left && self.state.has_download() && !self.state.is_applying(&versions)

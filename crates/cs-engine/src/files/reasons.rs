@@ -32,6 +32,10 @@ pub(crate) enum Intent {
     Free,
     /// Removes the old versions of a path.
     Purge,
+    /// Renames a file or directory, as another device has done.
+    Move,
+    /// Lets a path move with a directory above it.
+    Carry,
 }
 
 /// Why a path does not change now. If several reasons hold, the first one counts.
@@ -72,6 +76,8 @@ pub(crate) enum Wait {
     Merge,
     /// The file may be a renamed one that this device does not keep.
     Rename,
+    /// The path may move with a rename that is still arriving.
+    Move,
     /// A command writes the file.
     Write,
     /// The operation of the version in the folder is lost.
@@ -100,7 +106,8 @@ impl Intent {
         let of = Waits::of;
         let (scanned, edit) = (of(&[Closed, FirstScan, Question]), of(&[Unwritten, Retry, Scan]));
         let syncing = scanned | of(&[Pause, Standby]);
-        let version = syncing | edit | of(&[Endorsement, Follow, Merge, Rename, Write, Operation]);
+        let unclaimed = syncing | edit | of(&[Endorsement, Follow, Merge, Rename, Write, Operation]);
+        let version = unclaimed | of(&[Move]);
         match self {
             Self::Remote => version | of(&[Group, GroupChange, Behind, Source, Transfer, Guard, Person]),
             // The group fetches its members itself.
@@ -119,13 +126,17 @@ impl Intent {
             Self::Restore => of(&[Closed]),
             Self::Free => edit | of(&[Closed, Conflict, Refused, Version]),
             Self::Purge => of(&[Closed, FirstScan]),
+            // A move loses no content, so it needs no consent of the deletion guard.
+            Self::Move => Self::Carry.minds() | of(&[Group, GroupChange, Behind]),
+            // A group inside a directory moves in one step, and stays as it is.
+            Self::Carry => unclaimed | of(&[Conflict, Refused]),
         }
     }
 }
 
 impl Wait {
     /// All reasons, each at the position of its number.
-    pub(super) const ALL: [Self; 25] = [
+    pub(super) const ALL: [Self; 26] = [
         Self::Closed,
         Self::FirstScan,
         Self::Question,
@@ -146,6 +157,7 @@ impl Wait {
         Self::Follow,
         Self::Merge,
         Self::Rename,
+        Self::Move,
         Self::Write,
         Self::Operation,
         Self::Guard,
@@ -204,7 +216,7 @@ impl fmt::Display for Wait {
             Self::Refused => "`cosync revert` to drop your change",
             Self::Endorsement => "a device that may write to confirm the version here; connect one",
             Self::Follow | Self::Merge => "a merge of its versions",
-            Self::Rename => "the rest of a possible rename",
+            Self::Rename | Self::Move => "the rest of a possible rename",
             Self::Write => "a command that writes it",
             Self::Operation => "the lost record of its version; connect a device, or save the file again",
             Self::Guard => "further deletions, to see whether there are too many",
@@ -223,34 +235,35 @@ mod tests {
         use Intent::*;
         let intents = [
             Remote, Member, Upkeep, Prefetch, Cancel, Merge, Document, Write, IgnoreFile, Restore, Free,
-            Purge,
+            Purge, Move, Carry,
         ];
         let table = [
-            "Closed      Rem Mem Upk Pre Can Mer Doc Wri Ign Res Fre Pur",
-            "FirstScan   Rem Mem Upk Pre Can Mer Doc  -   -   -   -  Pur",
-            "Question    Rem Mem Upk Pre Can Mer Doc  -   -   -   -   - ",
-            "Pause       Rem Mem Upk Pre Can Mer  -   -   -   -   -   - ",
-            "Standby     Rem Mem Upk Pre Can Mer  -   -   -   -   -   - ",
-            "Signer       -   -   -   -   -  Mer  -   -   -   -   -   - ",
-            "Group       Rem  -   -   -   -   -   -   -   -   -   -   - ",
-            "GroupChange Rem  -   -   -   -  Mer  -   -   -   -   -   - ",
-            "Behind      Rem  -   -   -   -  Mer  -   -   -   -   -   - ",
-            "Conflict     -   -   -   -   -   -   -   -   -   -  Fre  - ",
-            "Source      Rem  -   -   -   -   -   -   -   -   -   -   - ",
-            "Transfer    Rem  -   -   -   -   -   -   -   -   -   -   - ",
-            "Unwritten   Rem Mem Upk  -  Can Mer Doc Wri Ign  -  Fre  - ",
-            "Retry       Rem Mem Upk  -   -  Mer Doc  -   -   -  Fre  - ",
-            "Scan        Rem Mem Upk  -   -  Mer Doc  -   -   -  Fre  - ",
-            "Refused      -   -   -   -   -   -   -   -   -   -  Fre  - ",
-            "Endorsement Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
-            "Follow      Rem Mem Upk  -   -  Mer  -   -   -   -   -   - ",
-            "Merge       Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
-            "Rename      Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
-            "Write       Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
-            "Operation   Rem Mem Upk  -   -   -   -   -   -   -   -   - ",
-            "Guard       Rem Mem  -   -   -   -   -   -   -   -   -   - ",
-            "Person      Rem Mem  -   -   -   -   -   -   -   -   -   - ",
-            "Version      -   -   -   -   -   -   -   -   -   -  Fre  - ",
+            "Closed      Rem Mem Upk Pre Can Mer Doc Wri Ign Res Fre Pur Mov Car",
+            "FirstScan   Rem Mem Upk Pre Can Mer Doc  -   -   -   -  Pur Mov Car",
+            "Question    Rem Mem Upk Pre Can Mer Doc  -   -   -   -   -  Mov Car",
+            "Pause       Rem Mem Upk Pre Can Mer  -   -   -   -   -   -  Mov Car",
+            "Standby     Rem Mem Upk Pre Can Mer  -   -   -   -   -   -  Mov Car",
+            "Signer       -   -   -   -   -  Mer  -   -   -   -   -   -   -   - ",
+            "Group       Rem  -   -   -   -   -   -   -   -   -   -   -  Mov  - ",
+            "GroupChange Rem  -   -   -   -  Mer  -   -   -   -   -   -  Mov  - ",
+            "Behind      Rem  -   -   -   -  Mer  -   -   -   -   -   -  Mov  - ",
+            "Conflict     -   -   -   -   -   -   -   -   -   -  Fre  -  Mov Car",
+            "Source      Rem  -   -   -   -   -   -   -   -   -   -   -   -   - ",
+            "Transfer    Rem  -   -   -   -   -   -   -   -   -   -   -   -   - ",
+            "Unwritten   Rem Mem Upk  -  Can Mer Doc Wri Ign  -  Fre  -  Mov Car",
+            "Retry       Rem Mem Upk  -   -  Mer Doc  -   -   -  Fre  -  Mov Car",
+            "Scan        Rem Mem Upk  -   -  Mer Doc  -   -   -  Fre  -  Mov Car",
+            "Refused      -   -   -   -   -   -   -   -   -   -  Fre  -  Mov Car",
+            "Endorsement Rem Mem Upk  -   -   -   -   -   -   -   -   -  Mov Car",
+            "Follow      Rem Mem Upk  -   -  Mer  -   -   -   -   -   -  Mov Car",
+            "Merge       Rem Mem Upk  -   -   -   -   -   -   -   -   -  Mov Car",
+            "Rename      Rem Mem Upk  -   -   -   -   -   -   -   -   -  Mov Car",
+            "Move        Rem Mem Upk  -   -   -   -   -   -   -   -   -   -   - ",
+            "Write       Rem Mem Upk  -   -   -   -   -   -   -   -   -  Mov Car",
+            "Operation   Rem Mem Upk  -   -   -   -   -   -   -   -   -  Mov Car",
+            "Guard       Rem Mem  -   -   -   -   -   -   -   -   -   -   -   - ",
+            "Person      Rem Mem  -   -   -   -   -   -   -   -   -   -   -   - ",
+            "Version      -   -   -   -   -   -   -   -   -   -  Fre  -   -   - ",
         ];
         let row = |wait: Wait| {
             let cell = |intent: Intent| match intent.wait(Waits::of(&[wait])) == Some(wait) {

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use cs_folder::RelPath;
+use cs_folder::{Content, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
 use crate::files::groups::GroupWait;
 use crate::files::plan::{Permit, Plan, Planner, Surroundings};
-use crate::files::reasons::Intent;
+use crate::files::reasons::{Intent, Wait};
 use crate::files::tree::{Head, Tree};
 use crate::files::{Files, FolderState};
+use crate::replica::Replica;
 
 /// The most paths that the folder applies at once. It bounds the memory while many files arrive.
 const MAX_APPLYING: usize = 1024;
@@ -33,7 +34,7 @@ impl Files {
     pub(crate) fn next_permits(
         &mut self,
         cx: &Context,
-        tree: &mut Tree,
+        (tree, replica): (&mut Tree, &Replica),
         around: &dyn Surroundings,
     ) -> Vec<Permit> {
         if self.audit.begin(cx.now) {
@@ -42,14 +43,29 @@ impl Files {
             self.audit = audit;
         }
         let (mut permits, mut from) = (self.cancel_settled(cx, tree, around), None);
-        let most = MAX_APPLYING.saturating_sub(self.paths.under_way()).min(APPLY_BATCH);
-        while permits.len() < most {
+        self.retry_moves(cx, tree, around);
+        let most = |files: &Self| MAX_APPLYING.saturating_sub(files.paths.under_way()).min(APPLY_BATCH);
+        while permits.len() < most(self) {
             let mut awake = Vec::from_iter(tree.awake(from).take(STEP + 1));
             from = awake.drain(STEP.min(awake.len())..).next().map(|(path, _)| path);
             for (path, node) in awake {
                 let planner = Planner { me: cx.me, files: self, tree, around };
-                match planner.plan_node(Intent::Remote, &path, &node) {
-                    Plan::Permit(_) if permits.len() == most => break,
+                let plan = planner.plan_node(Intent::Remote, &path, &node);
+                let content = match &plan {
+                    Plan::Permit(_) if permits.len() >= most(self) => break,
+                    Plan::Permit(permit) => Some(permit.content()),
+                    Plan::Wait(Wait::Group) if !node.is_gone() => node.winner().map(|it| &it.content),
+                    _ => None,
+                };
+                let is_claimed =
+                    content.is_some_and(|it| self.claim_move(cx, (tree, replica), around, (&path, it)));
+                if is_claimed {
+                    let is_free =
+                        |it: &Permit| !self.moves.holds(it.path(), *it.content() == Content::Deleted);
+                    permits.retain(|it| it.intent() != Intent::Remote || is_free(it));
+                }
+                match plan {
+                    Plan::Permit(_) if is_claimed => self.park(cx.now, tree, &path, Wait::Move),
                     Plan::Permit(permit) => permits.push(permit),
                     Plan::Wait(wait) => self.park(cx.now, tree, &path, wait),
                     Plan::Rest => {}
@@ -108,6 +124,7 @@ impl Files {
             self.overwrites.note(tree, path, deps, new, !self.is_open());
         }
         self.deletions.note_version(tree, path, new);
+        self.moves.note_version(path, &new.content);
         self.doubt_altered(path);
     }
 

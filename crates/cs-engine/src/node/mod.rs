@@ -308,8 +308,11 @@ impl Node {
                 self.mind_role();
             }
             Input::Folder { space, event } => {
-                // The frozen messages cannot change files together.
-                self.spaces.get_mut(&space).into_iter().for_each(|space| space.files.groups.turn_off());
+                // The frozen messages cannot change files together, or rename them.
+                if let Some(space) = self.spaces.get_mut(&space) {
+                    space.files.groups.turn_off();
+                    space.files.moves.is_off = true;
+                }
                 self.on_folder(space, event.into());
             }
             Input::Command { id, request } => self.take_call(id, request.into()),

@@ -83,6 +83,12 @@ impl Space {
                     return Ok(());
                 }
             }
+            Event::Moved { to, is_done } => {
+                self.files.moved(cx.now, &mut self.tree, to, is_done);
+                if !self.files.paths.under_way().is_multiple_of(LOOK_EVERY) {
+                    return Ok(());
+                }
+            }
             Event::Needs { path, mut chunks } => {
                 if self.files.groups.is_inner(&path) {
                     let own = Vec::from_iter(
@@ -269,6 +275,7 @@ impl Space {
         self.ask_second_holders(cx);
         let is_ready = self.files.state == FolderState::Ready;
         self.files.deletions.handle_timeout(cx, View::new(&self.tree, &self.replica), &self.links, is_ready);
+        self.files.look_at_moves(cx.now, &self.tree, || self.links.values().any(|link| link.is_owed()));
         self.files.on_ignore_file_timeout(cx);
         if self.files.joining.is_overdue(cx.now) {
             // A file that cannot be written stays in the folder, and `doctor` shows it.

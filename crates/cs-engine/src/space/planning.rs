@@ -106,7 +106,7 @@ impl Space {
         }
         self.wake_parked(cx);
         let (files, tree, around) = self.planning(cx);
-        let mut permits = files.next_permits(cx, tree, &around);
+        let mut permits = files.next_permits(cx, (tree, around.replica), &around);
         if self.moved.forget_fetched(&self.tree) {
             self.keep_settings(cx);
         }
@@ -118,6 +118,8 @@ impl Space {
             self.files.retract_releases(cx, View::new(&self.tree, &self.replica));
             self.carry_out(cx, permits);
         }
+        // These come last, since the permits may make the directories that they move into.
+        self.files.moves.take_begun().into_iter().for_each(|instruction| self.files.send(cx, instruction));
     }
 
     /// Asks the folder to change a path, if the planner permits that. Returns whether it does.

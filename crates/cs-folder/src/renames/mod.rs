@@ -13,6 +13,7 @@
 pub(crate) mod handover;
 pub(crate) mod inodes;
 pub(crate) mod lineage;
+mod moving;
 
 use std::collections::{BTreeMap, BTreeSet};
 

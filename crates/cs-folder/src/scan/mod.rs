@@ -464,8 +464,10 @@ impl<F: Vfs> Folder<F> {
         Finding { stat, mut content, full, old, is_doubtful }: Finding,
         sink: Sink<'_>,
     ) -> Result<(), FolderError> {
-        if self.folds_names && self.placed != scan.placed && !self.is_spelled(path) {
-            // A file with another spelling may have taken its place after the name was listed.
+        let is_gone = || self.vfs.stat(path).is_err() || self.folds_names && !self.is_spelled(path);
+        if self.placed != scan.placed && is_gone() {
+            // After the name was listed, its directory may have moved. Or a file with another
+            // spelling may have taken its place.
             self.dirty.insert(path.clone());
             return Ok(());
         }

@@ -94,3 +94,60 @@ fn a_second_name_of_a_file_is_not_a_rename() {
     assert!(peer.vfs.link(&path("a/note"), &path("link")));
     assert_eq!(scan(&mut peer).1, "link");
 }
+
+/// Moves `a` to `b`, as another device has done. Returns whether the folder did it.
+fn follow(peer: &mut Peer) -> bool {
+    let pair = |rest| {
+        let [old, new] = ["a", "b"].map(|top| path(&format!("{top}{rest}")));
+        let content = shown(&peer.log)[&old].0.clone();
+        [(old, Content::Deleted, vec![version(1)]), (new, content, vec![version(2)])]
+    };
+    let Command::Move { pairs } = Command::rename(["", "/note", "/sub", "/sub/photo"].map(pair)) else {
+        panic!("not a move")
+    };
+    let now = peer.now_ms;
+    peer.folder().unwrap().move_paths(&pairs, now).unwrap()
+}
+
+#[test]
+fn a_directory_moves_whole_with_its_ignored_files_also_if_its_new_name_came_first() {
+    let mut peer = with_dir();
+    peer.vfs.put(&path("a/note~"), b"a backup");
+    assert_eq!(apply(&mut peer, "b", &Content::Dir, 2), Applied::Done);
+    let before = peer.vfs.stat(&path("a")).unwrap();
+    assert!(follow(&mut peer));
+    assert_eq!(peer.vfs.stat(&path("b")), Ok(before));
+    assert_eq!(scan(&mut peer), (0, String::new()));
+    assert!(has_chunks(&mut peer, &noise(1, 100_000)) && peer.vfs.get(&path("b/note~")).is_some());
+    assert_eq!(peer.folder().unwrap().kept().unwrap(), []);
+}
+
+#[test]
+fn a_directory_stays_if_anything_under_either_name_is_unexpected() {
+    for name in ["a/note", "a/new", "a/sub/key", "a/sub/index.lock", "a/sub/.cosync/folder", "b/note", "b"] {
+        let mut peer = with_dir();
+        peer.vfs.put(&path(IGNORE_FILE), b"/a/sub/key\n*.lock\n");
+        scan(&mut peer);
+        peer.vfs.put(&path(name), b"unexpected");
+        let before = peer.vfs.contents();
+        assert!(!follow(&mut peer), "{name}");
+        assert_eq!(peer.vfs.contents(), before, "{name}");
+    }
+}
+
+#[test]
+fn a_power_cut_during_a_move_deletes_nothing_under_the_new_name() {
+    for seed in 0..20 {
+        let mut peer = with_dir();
+        assert_eq!(apply(&mut peer, "b", &Content::Dir, 2), Applied::Done);
+        peer.flush().unwrap();
+        assert!(follow(&mut peer));
+        peer.power_cut(seed);
+        let found = changes(&mut peer, Scope::All);
+        assert!(
+            found.iter().all(|it| (it.content == Content::Deleted) == path("a").holds(&it.path)),
+            "{found:?}"
+        );
+        assert!(has_chunks(&mut peer, &noise(1, 100_000)));
+    }
+}

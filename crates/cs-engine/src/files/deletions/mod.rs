@@ -33,6 +33,7 @@ use crate::files::deletions::atomic::whole;
 use crate::files::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
 use crate::files::deletions::pending_deletions::{Grounds, PendingDeletion, Sorted};
 use crate::files::plan::Consent;
+use crate::files::reasons::Wait;
 use crate::files::tree::{Head, Totals, Tree};
 use crate::replica::replication::Links;
 
@@ -253,7 +254,7 @@ impl Deletions {
         for (ref path, node) in view.tree.unsettled() {
             let is_foreign = |head: &&Head| head.content == Content::Deleted && head.author != cx.me;
             let Some(head) = node.winner().filter(is_foreign) else { continue };
-            if self.consent(path) == Consent::Given {
+            if self.consent(path) == Consent::Given || node.parked() == Some(Wait::Move) {
                 continue;
             }
             if self.guard.is_agreed(&head.author, head.clock) {

@@ -4,16 +4,16 @@
 //! It works in small steps, so that a long scan does not delay a chunk for a peer, or the shutdown
 //! of the node.
 
-use std::collections::{BTreeSet, VecDeque};
+mod changes;
 
-use cs_identity::{NodeId, OpId};
+use std::collections::{BTreeSet, VecDeque};
 
 use super::recent::Recent;
 use super::together::Together;
 use super::together::database::is_database;
 use super::{
-    Access, Applied, Budget, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, Placed,
-    RelPath, Renamed, Scan, Scope, Step, Update, Vfs, VfsError, Why, Written, former,
+    Access, Budget, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, RelPath,
+    Renamed, Scan, Scope, Step, Vfs, VfsError, Why, former,
 };
 
 /// Maximum number of complete files that wait for a flush. One sync of the disk serves all of them.
@@ -333,10 +333,7 @@ impl<F: Vfs> Worker<F> {
             self.flush(unix_ms, tell)?;
             self.tell_changes(changes, renames, tell);
         }
-        for path in self.folder.take_lost() {
-            // Reports that the path holds no version, so the core applies its version again.
-            tell(Event::Applied { path, versions: Vec::new() });
-        }
+        self.tell_lost(tell);
         match step {
             Step::More(_) => self.scan = Some(scan),
             Step::Done(_) => {
@@ -401,6 +398,7 @@ impl<F: Vfs> Worker<F> {
             Command::Apply { updates } => {
                 updates.into_iter().try_for_each(|update| self.apply(update, unix_ms, tell))?;
             }
+            Command::Move { pairs } => self.move_paths(pairs, unix_ms, tell)?,
             Command::Survey { ticket, scopes } => self.surveys.push((ticket, scopes)),
             Command::Stage { ticket, root, updates } => {
                 self.together.stage(&mut self.folder, (ticket, root), updates)?;
@@ -428,111 +426,6 @@ impl<F: Vfs> Worker<F> {
                 let data = self.folder.read_chunk(&id)?.or_else(|| self.folder.unplaced_list_part(&id));
                 tell(Event::ChunkRead { peer, id, data });
             }
-        }
-        Ok(())
-    }
-
-    fn apply(
-        &mut self,
-        update: Update,
-        unix_ms: u64,
-        tell: &mut dyn FnMut(Event),
-    ) -> Result<(), FolderError> {
-        let Update { path, content, versions, access, replaces, renamed_to } = update;
-        if let Some((to, versions)) = renamed_to {
-            self.folder.handover().begin(&path, &to, &versions)?;
-        }
-        self.together.release(&mut self.folder, &path);
-        if let Some(access) = access {
-            self.folder.expect_access(&path, access);
-        }
-        self.folder.releases.expect_replaced(&path, replaces);
-        match self.folder.apply(&path, &content, &versions, unix_ms)? {
-            Applied::Done => tell(Event::Applied { path, versions }),
-            Applied::Staged => self.staged += 1,
-            Applied::Needs(chunks) => tell(Event::Needs { path, chunks }),
-            Applied::Edited => self.edited(path, tell),
-            Applied::Refused(why) => tell(Event::trouble(path, why)),
-        }
-        Ok(())
-    }
-
-    /// Frees a path. The next flush frees the room and reports it.
-    fn free(
-        &mut self,
-        path: RelPath,
-        versions: &[OpId],
-        until_ms: u64,
-        unix_ms: u64,
-        tell: &mut dyn FnMut(Event),
-    ) -> Result<(), FolderError> {
-        self.folder.releases.expect_replaced(&path, versions.to_vec());
-        let is_late = unix_ms >= until_ms;
-        match if is_late { Placed::Edited } else { self.folder.free(&path, versions, unix_ms)? } {
-            Placed::Done => {}
-            Placed::Edited => self.edited(path, tell),
-            Placed::Refused(why) => tell(Event::trouble(path, why)),
-        }
-        Ok(())
-    }
-
-    /// Handles a path that a user edited first. A scan reports the edit, and the core decides
-    /// again.
-    fn edited(&mut self, path: RelPath, tell: &mut dyn FnMut(Event)) {
-        self.folder.pacing.hurry(Some(&path));
-        tell(Event::Edited { path: path.clone() });
-        self.want_scan(Some(path));
-    }
-
-    fn write(
-        &mut self,
-        from: NodeId,
-        id: &[u8; 32],
-        bytes: &[u8],
-        tell: &mut dyn FnMut(Event),
-    ) -> Result<(), FolderError> {
-        let written = match self.folder.write_chunk(id, bytes) {
-            Err(FolderError::WrongChunk) => {
-                tell(Event::WrongChunk { from, id: *id });
-                return Ok(());
-            }
-            Err(FolderError::Disk(VfsError::Full)) => {
-                Written { refused: self.folder.give_up_unfit(id), ..Written::default() }
-            }
-            other => other?,
-        };
-        for path in &written.staged {
-            self.staged += usize::from(!self.together.take(&mut self.folder, path, tell));
-        }
-        for (path, chunks) in written.needs {
-            tell(Event::Needs { path, chunks });
-        }
-        for (path, why) in written.refused {
-            tell(Event::trouble(path, why));
-        }
-        Ok(())
-    }
-
-    fn flush(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {
-        (self.staged, self.has_flushed) = (0, true);
-        for (path, placed) in self.folder.flush(unix_ms)? {
-            match placed {
-                Placed::Done => {
-                    let versions = self.folder.materialised(&path)?.map(|m| m.versions).unwrap_or_default();
-                    tell(Event::Applied { path, versions });
-                }
-                Placed::Edited => self.edited(path, tell),
-                Placed::Refused(why) => tell(Event::trouble(path, why)),
-            }
-        }
-        for (path, placed) in self.folder.finish_freeing()? {
-            match placed {
-                Placed::Done => tell(Event::Applied { path, versions: Vec::new() }),
-                _ => self.edited(path, tell),
-            }
-        }
-        for path in self.folder.take_free_names()? {
-            tell(Event::TroubleOver { path });
         }
         Ok(())
     }

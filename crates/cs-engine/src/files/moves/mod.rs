@@ -1,0 +1,232 @@
+//! Repeats the renames of other devices as renames in the folder (NODE-54).
+//!
+//! A rename arrives as a new version and a deletion for each path, in any order. The first of them
+//! that is planned shows the old and the new name of a file. Their common ending shows which
+//! directory may have moved. Both names of that directory are then *claimed*, until its versions are
+//! complete or cease to arrive. If it cannot move whole, the directories and files in it are tried.
+//! A path that cannot move is written and deleted like any other.
+//!
+//! `pairs` finds the names, and collects the permits.
+
+mod pairs;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cs_folder::{Content, RelPath};
+
+use crate::base::context::{Context, at_the_latest};
+use crate::files::Files;
+use crate::files::deletions::guard::{PATIENCE, QUIET};
+use crate::files::gate::Instruction;
+use crate::files::plan::{Planner, Surroundings};
+use crate::files::tree::Tree;
+use crate::replica::Replica;
+use pairs::Names;
+
+/// The most claims that wait. It bounds their memory while many renames are incomplete.
+const CLAIMS_MAX: usize = 1 << 15;
+
+/// The time between two looks at all claims.
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The renames that are arriving.
+#[derive(Debug, Default)]
+pub(crate) struct Moves {
+    /// Set for a driver whose messages cannot rename.
+    pub(crate) is_off: bool,
+    /// By new name.
+    claims: BTreeMap<RelPath, Claim>,
+    /// The new names for each old name that is claimed.
+    leaving: BTreeMap<RelPath, BTreeSet<RelPath>>,
+    /// The claims that are tried again.
+    due: BTreeSet<RelPath>,
+    /// The new names that cannot move whole, for as long as the folder works there.
+    parted: BTreeSet<RelPath>,
+    pub(super) look_at: Option<Duration>,
+    /// The moves that were begun, and not sent.
+    begun: Vec<Instruction>,
+}
+
+#[derive(Debug)]
+struct Claim {
+    from: RelPath,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// Versions are missing. Has the time of the first look since a deletion arrived.
+    Arriving(Option<Duration>),
+    /// No more versions are expected.
+    Overdue,
+    /// The folder is moving these paths.
+    Moving(Vec<RelPath>),
+}
+
+impl Moves {
+    /// Whether a path waits for a move. Under an old name, only deletions wait.
+    pub(super) fn holds(&self, path: &RelPath, is_deleted: bool) -> bool {
+        let is_claimed =
+            |at: &RelPath| self.claims.contains_key(at) || is_deleted && self.leaving.contains_key(at);
+        !self.claims.is_empty() && (is_claimed(path) || path.ancestors().any(|dir| is_claimed(&dir)))
+    }
+
+    /// Notes a version that the tree is about to get.
+    pub(super) fn note_version(&mut self, path: &RelPath, content: &Content) {
+        if self.claims.is_empty() || *content != Content::Deleted {
+            return;
+        }
+        // The deletion of a directory is written last.
+        self.due.extend(self.leaving.get(path).into_iter().flatten().cloned());
+        for to in path.ancestors().filter_map(|dir| self.leaving.get(&dir)).flatten() {
+            if let Some(Claim { stage: Stage::Arriving(last_at), .. }) = self.claims.get_mut(to) {
+                *last_at = None;
+            }
+        }
+    }
+
+    /// Returns the instructions for the moves that were begun since the last call.
+    pub(crate) fn take_begun(&mut self) -> Vec<Instruction> {
+        std::mem::take(&mut self.begun)
+    }
+
+    /// Forgets everything, since the folder was opened again.
+    pub(super) fn reset(&mut self) {
+        *self = Self { is_off: self.is_off, ..Self::default() };
+    }
+
+    fn claim(&mut self, now: Duration, Names { from, to }: Names, stage: Stage) {
+        self.leaving.entry(from.clone()).or_default().insert(to.clone());
+        self.claims.insert(to, Claim { from, stage });
+        at_the_latest(&mut self.look_at, now + LOOK_INTERVAL);
+    }
+
+    /// Ends a claim, and wakes the paths that waited for it.
+    fn release(&mut self, tree: &mut Tree, to: &RelPath) -> Option<Stage> {
+        let Claim { from, stage } = self.claims.remove(to)?;
+        if self.leaving.get_mut(&from).is_some_and(|names| names.remove(to) && names.is_empty()) {
+            self.leaving.remove(&from);
+        }
+        wake(tree, &from);
+        wake(tree, to);
+        Some(stage)
+    }
+
+    fn part(&mut self, now: Duration, to: RelPath) {
+        self.parted.insert(to);
+        at_the_latest(&mut self.look_at, now + LOOK_INTERVAL);
+    }
+}
+
+impl Files {
+    /// Begins a move or waits for one, if the new content of a path is one half of a rename. Returns
+    /// whether the path is claimed. A permit for it must not be used then.
+    pub(super) fn claim_move(
+        &mut self,
+        cx: &Context,
+        (tree, replica): (&mut Tree, &Replica),
+        around: &dyn Surroundings,
+        (path, content): (&RelPath, &Content),
+    ) -> bool {
+        if self.moves.is_off || self.moves.holds(path, false) {
+            return false;
+        }
+        let Some(file) = pairs::renamed_file(cx, tree, replica, (path, content)) else { return false };
+        // The versions below a parted directory have had their time to arrive.
+        let has_waited = file.to.ancestors().any(|dir| self.moves.parted.contains(&dir));
+        for names in file.with_dirs(tree, &self.moves.parted) {
+            if self.groups.is_inner(&names.from) || self.groups.is_inner(&names.to) {
+                // A group moves only with a directory around it.
+                break;
+            }
+            if self.moves.holds(&names.to, false) || self.begin_move(cx, tree, around, &names) {
+                break;
+            }
+            if (!has_waited || tree.has(&file.from) && names == file) && self.moves.claims.len() < CLAIMS_MAX
+            {
+                // The deletion guard need not judge these paths any more.
+                wake(tree, &names.from);
+                self.moves.claim(cx.now, names, Stage::Arriving(Some(cx.now)));
+                break;
+            }
+            self.moves.part(cx.now, names.to);
+        }
+        self.moves.holds(path, *content == Content::Deleted)
+    }
+
+    /// Tries the moves again whose versions may be complete, and gives up those that are overdue.
+    pub(super) fn retry_moves(&mut self, cx: &Context, tree: &mut Tree, around: &dyn Surroundings) {
+        while let Some(to) = self.moves.due.pop_first() {
+            let Some(Claim { from, stage: stage @ (Stage::Arriving(_) | Stage::Overdue) }) =
+                self.moves.claims.get(&to)
+            else {
+                continue;
+            };
+            let (names, is_overdue) = (Names { from: from.clone(), to }, matches!(stage, Stage::Overdue));
+            if !self.begin_move(cx, tree, around, &names) && is_overdue {
+                self.moves.release(tree, &names.to);
+                self.moves.part(cx.now, names.to);
+            }
+        }
+    }
+
+    fn begin_move(&mut self, cx: &Context, tree: &Tree, around: &dyn Surroundings, names: &Names) -> bool {
+        let Some(pairs) = names.permits(Planner { me: cx.me, files: self, tree, around }) else {
+            return false;
+        };
+        let paths = pairs.iter().flatten().map(|permit| permit.path().clone()).collect();
+        self.moves.claim(cx.now, names.clone(), Stage::Moving(paths));
+        let instruction = self.begin_pairs(&pairs);
+        self.moves.begun.push(instruction);
+        true
+    }
+
+    /// Takes the folder's answer to a move.
+    pub(crate) fn moved(&mut self, now: Duration, tree: &mut Tree, to: RelPath, is_done: bool) {
+        if let Some(Stage::Moving(paths)) = self.moves.release(tree, &to).filter(|_| !is_done) {
+            paths.iter().for_each(|path| self.paths.cancel(path));
+            self.moves.part(now, to);
+        }
+        // The next look plans the paths that were woken.
+        at_the_latest(&mut self.moves.look_at, now + LOOK_INTERVAL);
+    }
+
+    /// Finds the claims that are overdue. `is_owed` is whether operations are on their way.
+    pub(crate) fn look_at_moves(&mut self, now: Duration, tree: &Tree, is_owed: impl FnOnce() -> bool) {
+        let Moves { claims, due, parted, look_at, .. } = &mut self.moves;
+        if look_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        let patience = if is_owed() { PATIENCE } else { QUIET };
+        for (to, claim) in claims {
+            match claim.stage {
+                Stage::Arriving(Some(last_at)) if last_at + patience <= now => {
+                    claim.stage = Stage::Overdue;
+                    due.insert(to.clone());
+                }
+                Stage::Arriving(last_at) => {
+                    claim.stage = Stage::Arriving(last_at.or(Some(now)));
+                    *look_at = Some(now + LOOK_INTERVAL);
+                }
+                Stage::Overdue | Stage::Moving(_) => {}
+            }
+        }
+        parted.retain(|to| tree.has_unsettled_in(to));
+        if !parted.is_empty() && self.paths.under_way() > 0 {
+            *look_at = Some(now + LOOK_INTERVAL);
+        }
+    }
+}
+
+/// Wakes the paths at and below `top` that must change, and the groups that watch them.
+fn wake(tree: &mut Tree, top: &RelPath) {
+    const PAGE: usize = 256;
+    let mut next = Some(top.clone());
+    while next.is_some() {
+        let paths = tree.unsettled_from(next).map(|(path, _)| path).take_while(|path| top.holds(path));
+        let page = Vec::from_iter(paths.take(PAGE + 1));
+        page.iter().for_each(|path| tree.wake(path));
+        next = page.into_iter().nth(PAGE);
+    }
+}

@@ -1,0 +1,139 @@
+//! The commands that change the folder, and the events that report their results.
+
+use cs_identity::{NodeId, OpId};
+
+use super::Worker;
+use crate::{Applied, Event, FolderError, Placed, RelPath, Update, Vfs, VfsError, Written};
+
+impl<F: Vfs> Worker<F> {
+    pub(super) fn apply(
+        &mut self,
+        update: Update,
+        unix_ms: u64,
+        tell: &mut dyn FnMut(Event),
+    ) -> Result<(), FolderError> {
+        let Update { path, content, versions, access, replaces, renamed_to } = update;
+        if let Some((to, versions)) = renamed_to {
+            self.folder.handover().begin(&path, &to, &versions)?;
+        }
+        self.together.release(&mut self.folder, &path);
+        if let Some(access) = access {
+            self.folder.expect_access(&path, access);
+        }
+        self.folder.releases.expect_replaced(&path, replaces);
+        match self.folder.apply(&path, &content, &versions, unix_ms)? {
+            Applied::Done => tell(Event::Applied { path, versions }),
+            Applied::Staged => self.staged += 1,
+            Applied::Needs(chunks) => tell(Event::Needs { path, chunks }),
+            Applied::Edited => self.edited(path, tell),
+            Applied::Refused(why) => tell(Event::trouble(path, why)),
+        }
+        Ok(())
+    }
+
+    /// Frees a path. The next flush frees the room and reports it.
+    pub(super) fn free(
+        &mut self,
+        path: RelPath,
+        versions: &[OpId],
+        until_ms: u64,
+        unix_ms: u64,
+        tell: &mut dyn FnMut(Event),
+    ) -> Result<(), FolderError> {
+        self.folder.releases.expect_replaced(&path, versions.to_vec());
+        let is_late = unix_ms >= until_ms;
+        match if is_late { Placed::Edited } else { self.folder.free(&path, versions, unix_ms)? } {
+            Placed::Done => {}
+            Placed::Edited => self.edited(path, tell),
+            Placed::Refused(why) => tell(Event::trouble(path, why)),
+        }
+        Ok(())
+    }
+
+    /// Handles a path that a user edited first. A scan reports the edit, and the core decides
+    /// again.
+    fn edited(&mut self, path: RelPath, tell: &mut dyn FnMut(Event)) {
+        self.folder.pacing.hurry(Some(&path));
+        tell(Event::Edited { path: path.clone() });
+        self.want_scan(Some(path));
+    }
+
+    pub(super) fn write(
+        &mut self,
+        from: NodeId,
+        id: &[u8; 32],
+        bytes: &[u8],
+        tell: &mut dyn FnMut(Event),
+    ) -> Result<(), FolderError> {
+        let written = match self.folder.write_chunk(id, bytes) {
+            Err(FolderError::WrongChunk) => {
+                tell(Event::WrongChunk { from, id: *id });
+                return Ok(());
+            }
+            Err(FolderError::Disk(VfsError::Full)) => {
+                Written { refused: self.folder.give_up_unfit(id), ..Written::default() }
+            }
+            other => other?,
+        };
+        for path in &written.staged {
+            self.staged += usize::from(!self.together.take(&mut self.folder, path, tell));
+        }
+        for (path, chunks) in written.needs {
+            tell(Event::Needs { path, chunks });
+        }
+        for (path, why) in written.refused {
+            tell(Event::trouble(path, why));
+        }
+        Ok(())
+    }
+
+    pub(super) fn flush(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {
+        (self.staged, self.has_flushed) = (0, true);
+        for (path, placed) in self.folder.flush(unix_ms)? {
+            match placed {
+                Placed::Done => {
+                    let versions = self.folder.materialised(&path)?.map(|m| m.versions).unwrap_or_default();
+                    tell(Event::Applied { path, versions });
+                }
+                Placed::Edited => self.edited(path, tell),
+                Placed::Refused(why) => tell(Event::trouble(path, why)),
+            }
+        }
+        for (path, placed) in self.folder.finish_freeing()? {
+            match placed {
+                Placed::Done => tell(Event::Applied { path, versions: Vec::new() }),
+                _ => self.edited(path, tell),
+            }
+        }
+        for path in self.folder.take_free_names()? {
+            tell(Event::TroubleOver { path });
+        }
+        Ok(())
+    }
+
+    pub(super) fn move_paths(
+        &mut self,
+        pairs: Vec<[Update; 2]>,
+        unix_ms: u64,
+        tell: &mut dyn FnMut(Event),
+    ) -> Result<(), FolderError> {
+        let Some(to) = pairs.first().map(|[_, new]| new.path.clone()) else { return Ok(()) };
+        let is_done = self.folder.move_paths(&pairs, unix_ms)?;
+        for Update { path, versions, .. } in pairs.into_iter().flatten().filter(|_| is_done) {
+            self.together.release(&mut self.folder, &path);
+            self.folder.cancel(&path)?;
+            tell(Event::Applied { path, versions });
+        }
+        if self.folder.dirty.contains(&to) {
+            self.want_scan(Some(to.clone()));
+        }
+        self.tell_lost(tell);
+        tell(Event::Moved { to, is_done });
+        Ok(())
+    }
+
+    /// Reports that lost paths hold no version, so the core applies their versions again.
+    pub(super) fn tell_lost(&mut self, tell: &mut dyn FnMut(Event)) {
+        self.folder.take_lost().for_each(|path| tell(Event::Applied { path, versions: Vec::new() }));
+    }
+}
