@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::access::inherited_mode;
-use super::bases::begins_text;
+use super::bases::{begins_text, shows_document};
 use super::content::{ChunkId, ChunkList, ChunkRef, Content, Version, Why};
 use super::kept::keep_again;
 use super::place::Staged;
-use super::reuse::Lacking;
+use super::reuse::{Lacking, Reuse, Target};
 use super::source::FullList;
-use super::vfs::{Stat, Vfs, VfsError, VfsFile};
+use super::vfs::{Vfs, VfsError};
 use super::wire::decode_list;
 use super::{Folder, FolderError, RelPath, TMP, own};
 
@@ -35,6 +34,10 @@ pub(crate) struct Downloads {
     unfit: BTreeMap<RelPath, Unfit>,
     /// The bytes that the present downloads will still write.
     reserved: u64,
+    /// The most bytes of a large file that one call copies. `None` unless a worker continues the rest.
+    pub(crate) step_bytes: Option<u64>,
+    /// The files whose chunks are still searched on this disk, by size.
+    copying: BTreeSet<(u64, RelPath)>,
 }
 
 /// A download that stopped, since its file did not fit on the disk.
@@ -54,6 +57,8 @@ pub(crate) struct Download {
     versions: Vec<Version>,
     tmp: RelPath,
     stage: Stage,
+    /// The search of this disk, if it was interrupted. No chunk is wanted before it ends.
+    reuse: Option<Reuse>,
 }
 
 #[derive(Debug)]
@@ -122,6 +127,9 @@ impl Downloads {
     fn take(&mut self, path: &RelPath) -> Option<Download> {
         let download = self.by_path.remove(path)?;
         self.reserved -= download.reserved();
+        if download.reuse.is_some() {
+            self.copying.remove(&(download.content.size(), path.clone()));
+        }
         Some(download)
     }
 
@@ -170,6 +178,7 @@ impl Download {
 
     fn needs(&self) -> Vec<ChunkRef> {
         match &self.stage {
+            _ if self.reuse.is_some() => Vec::new(),
             Stage::List { missing, .. } => {
                 let wanted = self.content.refs().iter().filter(|chunk| missing.contains(&chunk.id));
                 wanted.copied().collect::<BTreeSet<_>>().into_iter().collect()
@@ -244,16 +253,32 @@ impl<F: Vfs> Folder<F> {
                     return Err(error);
                 }
             };
-            match fetch {
-                Fetch::Complete => written.staged.push(path),
-                Fetch::Needs(needs) => written.needs.push((path, needs)),
-                Fetch::Refused(why) => {
-                    self.apply_problems.insert(path.clone(), why);
-                    written.refused.push((path, why));
-                }
-            }
+            self.note_fetch(&mut written, path, fetch);
         }
         Ok(written)
+    }
+
+    /// Continues to search this disk for the chunks of the smallest file. `None` if no file waits for that.
+    pub(crate) fn copy_on(&mut self) -> Result<Option<Written>, FolderError> {
+        let Some((_, path)) = self.downloads.copying.pop_first() else { return Ok(None) };
+        let mut written = Written::default();
+        if let Some(download) = self.downloads.take(&path) {
+            let fetch = self.plan(&path, download)?;
+            self.note_fetch(&mut written, path, fetch);
+        }
+        Ok(Some(written))
+    }
+
+    fn note_fetch(&mut self, written: &mut Written, path: RelPath, fetch: Fetch) {
+        match fetch {
+            Fetch::Complete => written.staged.push(path),
+            Fetch::Needs(needs) if needs.is_empty() => {}
+            Fetch::Needs(needs) => written.needs.push((path, needs)),
+            Fetch::Refused(why) => {
+                self.apply_problems.insert(path.clone(), why);
+                written.refused.push((path, why));
+            }
+        }
     }
 
     /// Gives up the files that need this chunk, after the disk had no room for it. Other files
@@ -380,8 +405,13 @@ impl<F: Vfs> Folder<F> {
         known: Option<FullList>,
     ) -> Result<Fetch, FolderError> {
         let tmp = tmp_path(path, content);
-        let download =
-            |tmp, stage| Download { content: content.clone(), versions: versions.to_vec(), tmp, stage };
+        let download = |tmp, stage| Download {
+            content: content.clone(),
+            versions: versions.to_vec(),
+            tmp,
+            stage,
+            reuse: None,
+        };
         let Content::File { chunks, .. } = content else {
             return Ok(Fetch::Refused(Why::BadChunkList));
         };
@@ -444,14 +474,22 @@ impl<F: Vfs> Folder<F> {
         let Stage::Data { full, missing, reserved } = &mut download.stage else {
             return Ok(Fetch::Refused(Why::BadChunkList));
         };
-        let lacking = self.lacking(path, &download.tmp, &full.list);
-        *reserved = self.bytes_of(&lacking);
-        let filled = match self.make_room(*reserved)? {
-            true => self.fill(&download.tmp, lacking),
-            false => Err(FolderError::Disk(VfsError::Full)),
-        };
-        match filled {
-            Ok(left) => (*reserved, *missing) = (self.bytes_of(&left), left),
+        let (tmp, size) = (&download.tmp, download.content.size());
+        let mut reuse = download.reuse.take().unwrap_or_else(|| self.begin_reuse(path, tmp, size));
+        // The core sends the chunks of a document without being asked, so they must be wanted at once.
+        let is_long = !full.blobs.is_empty() && !shows_document(&download.versions);
+        let budget = self.downloads.step_bytes.filter(|_| is_long).unwrap_or(u64::MAX);
+        match self.reuse(
+            &mut reuse,
+            Target { path, tmp, list: &full.list, lacking: missing, reserved },
+            budget,
+        ) {
+            Ok(()) if matches!(reuse, Reuse::Done) => {}
+            Ok(()) => {
+                self.downloads.copying.insert((size, path.clone()));
+                self.downloads.put(path.clone(), Download { reuse: Some(reuse), ..download });
+                return Ok(Fetch::Needs(Vec::new()));
+            }
             Err(FolderError::Disk(VfsError::Full)) => return Ok(self.set_unfit(path, download)),
             Err(error) => return Err(error),
         }
@@ -497,7 +535,7 @@ impl<F: Vfs> Folder<F> {
         download: Download,
         file: Option<F::File>,
     ) -> Result<Fetch, FolderError> {
-        let Download { content, versions, tmp, stage: Stage::Data { full, .. } } = download else {
+        let Download { content, versions, tmp, stage: Stage::Data { full, .. }, .. } = download else {
             return Ok(Fetch::Refused(Why::BadChunkList));
         };
         let file = match file {
@@ -509,50 +547,6 @@ impl<F: Vfs> Folder<F> {
         file.and_then(|file| self.complete(path, &file, &content)).map_err(FolderError::Disk)?;
         self.staged.insert(path.clone(), Staged { content, versions, tmp, full, source: None, tried: false });
         Ok(Fetch::Complete)
-    }
-
-    /// Prepares the file `new` to replace the one at `path`. The executable bit and the time
-    /// come from `content`. Owner, group, attributes and permissions come from the file at `path`.
-    /// Set-ID bits are never copied, since the bytes come from somebody else.
-    pub(crate) fn complete(&self, path: &RelPath, new: &F::File, content: &Content) -> Result<(), VfsError> {
-        let own = new.stat()?;
-        let is_replaced = |old: &Stat| old.kind == own.kind && !self.handovers.is_leaving(path);
-        let mut like = self.vfs.stat(path).ok().filter(is_replaced).unwrap_or(own);
-        let lacks_group = like.inode != own.inode && self.vfs.open(path).is_ok_and(|old| !new.inherit(&old));
-        like.mode = inherited_mode(like.mode & 0o777, !lacks_group);
-        self.set_mode_and_time(path, new, like, content)
-    }
-
-    /// Gives a complete file that replaces no other file what its directory passes on.
-    pub(crate) fn complete_new(&self, path: &RelPath, staged: &Staged) -> Result<(), VfsError> {
-        let is_file = matches!(staged.content, Content::File { .. });
-        if !is_file || !self.vfs.take_defaults(&staged.tmp, path.parent().as_ref())? {
-            return Ok(());
-        }
-        let file = self.vfs.open(&staged.tmp)?;
-        self.set_mode_and_time(path, &file, file.stat()?, &staged.content)
-    }
-
-    /// Gives the file at `path` the executable bit and time of `content`.
-    pub(crate) fn set_meta(&self, path: &RelPath, content: &Content) -> Result<(), VfsError> {
-        let file = self.vfs.open(path)?;
-        self.set_mode_and_time(path, &file, file.stat()?, content)
-    }
-
-    /// Sets the permissions and time of a file. The permissions are those of `like`, unless an
-    /// access is expected for `path`.
-    fn set_mode_and_time(
-        &self,
-        path: &RelPath,
-        file: &F::File,
-        mut like: Stat,
-        content: &Content,
-    ) -> Result<(), VfsError> {
-        let Content::File { exec, mtime_ns, .. } = content else { return Ok(()) };
-        if let Some(access) = self.expected.get(path) {
-            like.mode = access.apply(like.mode, || self.default_mode(path));
-        }
-        file.set_meta(like.mode_with(*exec), *mtime_ns)
     }
 }
 

@@ -29,6 +29,7 @@ mod pacing;
 mod packs;
 mod path;
 mod place;
+mod properties;
 mod recent;
 mod record;
 mod recover;

@@ -285,7 +285,7 @@ pub enum Event {
     Needs {
         /// The path that is being applied.
         path: RelPath,
-        /// The chunks, in order of use.
+        /// The chunks, in order of use. Empty while this disk is searched for those of a large file.
         chunks: Vec<ChunkRef>,
     },
     /// A path cannot be read, or its version cannot be written.

@@ -8,7 +8,7 @@
 //!
 //! Other missing paths stay on the other devices, also those that this disk cannot hold (NODE-105).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::content::{Content, Why};
 use super::ignore::is_reserved;
@@ -38,12 +38,18 @@ pub(crate) struct Missing {
     tops: BTreeMap<RelPath, Option<RelPath>>,
     /// The rest of a page.
     put_back: Vec<RelPath>,
+    /// The paths that wait until the scan has read its large files.
+    pub(crate) later: BTreeSet<RelPath>,
 }
 
 impl Missing {
     /// Adds a path and everything below it.
     pub(crate) fn add(&mut self, top: RelPath) {
         self.tops.insert(top, None);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.tops.is_empty() && self.put_back.is_empty()
     }
 
     /// Takes the last paths, in order.
@@ -171,6 +177,7 @@ impl<F: Vfs> Folder<F> {
             let Some(entry) = entry else { continue };
             self.rules.find_git_dir(&self.vfs, &mut self.index, &path);
             match self.absence(&path, &entry) {
+                Absence::Deleted if scan.may_find(&entry.content) => drop(scan.missing.later.insert(path)),
                 Absence::Deleted if self.follow_missing(scan, &path, &entry)? => {
                     // The new path is reported first, as for any rename.
                     page.push(path);

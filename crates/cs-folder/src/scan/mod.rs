@@ -15,7 +15,7 @@ use super::source::FullList;
 use super::spelling::{Listing, narrow, respell};
 use super::vfs::{Kind, Stat, Vfs, VfsError};
 use super::{Folder, FolderError, RelPath};
-use reading::Reading;
+use reading::{LARGE, Reading};
 
 /// The part of the folder to scan. Paths that a failed read or a refused apply has marked are
 /// always included.
@@ -75,6 +75,8 @@ pub struct Scan<F: Vfs> {
     scope: Scope,
     work: Vec<Work>,
     reading: Option<Reading<F::File>>,
+    /// The large files, by size. They are read when nothing else is left, the smallest first.
+    large: BTreeMap<(u64, RelPath), Option<Reading<F::File>>>,
     pub(crate) missing: Missing,
     problems: BTreeMap<RelPath, Why>,
     /// The paths that were known to differ from the index when the scan began.
@@ -90,6 +92,23 @@ pub struct Scan<F: Vfs> {
 impl<F: Vfs> Scan<F> {
     pub(crate) fn note(&mut self, path: RelPath, why: Why) {
         self.problems.insert(path, why);
+    }
+
+    /// Returns whether all is done that does not wait for a large file.
+    pub(crate) fn has_only_large(&self) -> bool {
+        !self.large.is_empty() && self.work.is_empty() && self.reading.is_none() && self.missing.is_empty()
+    }
+
+    /// Returns whether a scan that is not complete has reported all at and below a path.
+    pub(crate) fn is_through(&self, top: &RelPath) -> bool {
+        let mut left =
+            self.large.keys().map(|(_, path)| path).chain(&self.missing.later).chain(self.problems.keys());
+        self.has_only_large() && !left.any(|path| top.holds(path))
+    }
+
+    /// Returns whether a missing path may prove to be renamed when the large files are read.
+    pub(crate) fn may_find(&self, content: &Content) -> bool {
+        !self.large.is_empty() && (*content == Content::Dir || content.size() > LARGE)
     }
 
     /// Checks a path again that the default list has kept out.
@@ -165,6 +184,7 @@ impl<F: Vfs> Folder<F> {
             scope,
             work,
             reading: None,
+            large: BTreeMap::new(),
             missing: Missing::default(),
             problems: BTreeMap::new(),
             dirty,
@@ -177,17 +197,22 @@ impl<F: Vfs> Folder<F> {
 
     /// Adds paths to a scan under way, so that both halves of a rename are seen before deletions
     /// are reported. Returns the paths if they must wait for the next scan. A scan is widened at
-    /// most 16 times, so that constant changes cannot delay deletions for ever.
+    /// most 16 times, so that constant changes cannot delay deletions for ever. There is no limit
+    /// while only large files are left.
     pub(crate) fn widen_scan(
         &mut self,
         scan: &mut Scan<F>,
-        paths: BTreeSet<RelPath>,
+        mut paths: BTreeSet<RelPath>,
     ) -> Result<Option<BTreeSet<RelPath>>, FolderError> {
         const WIDENED_MAX: usize = 16;
-        if scan.widened == WIDENED_MAX {
+        if scan.has_only_large() {
+            paths.extend(self.dirty.iter().cloned());
+            scan.dirty.append(&mut self.dirty);
+        } else if scan.widened == WIDENED_MAX {
             return Ok(Some(paths));
+        } else {
+            scan.widened += 1;
         }
-        scan.widened += 1;
         let tops = self.tops(paths.into_iter())?;
         scan.work.extend(self.work_for(&tops)?);
         if let Scope::Paths(scope) = &mut scan.scope {
@@ -229,7 +254,7 @@ impl<F: Vfs> Folder<F> {
             } else if self.rules.take_scan_due() {
                 scan.scope = Scope::All;
                 scan.work.push(Work::Dir(None));
-            } else if !self.report_missing(scan, sink)? {
+            } else if !self.report_missing(scan, sink)? && !self.read_large(scan, bytes_end, sink)? {
                 self.unsynced |= self.rules.save(&mut self.index)?;
                 if scan.scope == Scope::All {
                     self.looked_through()?;
@@ -465,7 +490,7 @@ impl<F: Vfs> Folder<F> {
         sink: Sink<'_>,
     ) -> Result<(), FolderError> {
         let is_gone = || self.vfs.stat(path).is_err() || self.folds_names && !self.is_spelled(path);
-        if self.placed != scan.placed && is_gone() {
+        if (self.placed != scan.placed || stat.size > LARGE) && is_gone() {
             // After the name was listed, its directory may have moved. Or a file with another
             // spelling may have taken its place.
             self.dirty.insert(path.clone());

@@ -1,13 +1,16 @@
 //! Finds the content of a file that differs from the index.
 
-use super::{Finding, Scan, Scope, Sink, note_unreadable};
+use super::{Finding, Scan, Scope, Sink, Work, note_unreadable};
 use crate::chunker::Chunker;
 use crate::source::FullList;
 use crate::together::database::is_in_transaction;
-use crate::{ChunkRef, Content, Folder, FolderError, RelPath, Stat, Vfs, VfsFile, Why};
+use crate::{ChunkRef, Content, Folder, FolderError, Kind, RelPath, Stat, Vfs, VfsFile, Why};
 
 /// A renamed file of at most this many bytes is read at once, if its stat could hide an edit.
 const SMALL: u64 = 64 << 10;
+
+/// A file with more bytes is read after all other work. It takes more than one step.
+pub(super) const LARGE: u64 = 16 << 20;
 
 #[derive(Debug)]
 pub(super) struct Reading<H> {
@@ -49,10 +52,42 @@ impl<F: Vfs> Folder<F> {
             || is_paced && self.pacing.puts_off(&path, &stat, scan.unix_ms)
         {
             self.dirty.insert(path);
+        } else if stat.size > LARGE {
+            scan.large.entry((stat.size, path)).or_default();
         } else {
             scan.reading = self.begin_reading(scan, path);
         }
         Ok(())
+    }
+
+    /// Reads a part of the smallest large file. Returns false if none is left.
+    pub(super) fn read_large(
+        &mut self,
+        scan: &mut Scan<F>,
+        bytes_end: u64,
+        sink: Sink<'_>,
+    ) -> Result<bool, FolderError> {
+        let Some(((size, path), begun)) = scan.large.pop_first() else { return Ok(false) };
+        // The file may have been replaced, moved or read while it waited.
+        let (entry, now) = (self.index.entry(&path)?, self.vfs.stat(&path));
+        let is_due = |now: Stat| match &begun {
+            Some(reading) => reading.before.inode == now.inode,
+            None => {
+                now.kind == Kind::File
+                    && !self.is_unchanged(&path, entry.as_ref(), &now)
+                    && !self.busy.rests(&path, scan.unix_ms)
+            }
+        };
+        if !now.is_ok_and(is_due) {
+            scan.work.push(Work::Probe(path));
+        } else if let Some(reading) = begun.or_else(|| self.begin_reading(scan, path.clone())) {
+            self.read_on(scan, reading, bytes_end, sink)?;
+            scan.large.extend(scan.reading.take().map(|reading| ((size, path), Some(reading))));
+        }
+        if scan.large.is_empty() {
+            std::mem::take(&mut scan.missing.later).into_iter().for_each(|path| scan.missing.add(path));
+        }
+        Ok(true)
     }
 
     fn begin_reading(&mut self, scan: &mut Scan<F>, path: RelPath) -> Option<Reading<F::File>> {

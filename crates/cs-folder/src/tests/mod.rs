@@ -6,6 +6,7 @@ mod bases;
 mod freed;
 mod harness;
 mod ignoring;
+mod large;
 mod like_git;
 mod names;
 mod old_versions;

@@ -75,6 +75,16 @@ impl<F: Vfs> Worker<F> {
             }
             other => other?,
         };
+        self.tell_written(written, tell);
+        Ok(())
+    }
+
+    /// Copies some more chunks of a large file from this disk. Returns false if none is left.
+    pub(super) fn copy_on(&mut self, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
+        Ok(self.folder.copy_on()?.map(|written| self.tell_written(written, tell)).is_some())
+    }
+
+    fn tell_written(&mut self, written: Written, tell: &mut dyn FnMut(Event)) {
         for path in &written.staged {
             self.staged += usize::from(!self.together.take(&mut self.folder, path, tell));
         }
@@ -84,7 +94,6 @@ impl<F: Vfs> Worker<F> {
         for (path, why) in written.refused {
             tell(Event::trouble(path, why));
         }
-        Ok(())
     }
 
     pub(super) fn flush(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {

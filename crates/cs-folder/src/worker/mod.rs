@@ -5,6 +5,7 @@
 //! of the node.
 
 mod changes;
+mod scans;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,9 +13,10 @@ use super::recent::Recent;
 use super::together::Together;
 use super::together::database::is_database;
 use super::{
-    Access, Budget, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, RelPath,
-    Renamed, Scan, Scope, Step, Vfs, VfsError, Why, former,
+    Access, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, RelPath, Renamed, Scan,
+    Vfs, VfsError, Why, former,
 };
+use scans::{Survey, Wanted};
 
 /// Maximum number of complete files that wait for a flush. One sync of the disk serves all of them.
 const MAX_STAGED: usize = 256;
@@ -25,16 +27,19 @@ const LINKED_MAX: usize = 10_000;
 /// Maximum number of paths in one `Holds` event when a folder opens.
 const PAGE: usize = 1024;
 
+/// After this many bytes of chunks, scans and flushes get one step, even if commands wait.
+const TURN_BYTES: u64 = 16 << 20;
+
 /// A folder with its pending commands.
 pub struct Worker<F: Vfs> {
     pub(crate) folder: Folder<F>,
     commands: VecDeque<Command>,
     scan: Option<Scan<F>>,
-    /// The next scan.
-    scope: Option<Scope>,
-    /// The surveys that begin with the next scan, and those that end with the present one.
-    surveys: Vec<(u64, Vec<Option<RelPath>>)>,
-    surveying: Vec<u64>,
+    wanted: Wanted,
+    /// The surveys that the present scan covers.
+    surveying: Vec<Survey>,
+    /// The bytes of chunks that were read or written since other work had its turn.
+    transferred: u64,
     together: Together,
     staged: usize,
     /// Number of changes from before a crash that the core has not answered. Until it has answered,
@@ -69,6 +74,7 @@ impl<F: Vfs> Worker<F> {
     /// old versions that a [`Command::Release`] has named.
     pub fn new(mut folder: Folder<F>, tell: &mut dyn FnMut(Event)) -> Self {
         folder.releases.require();
+        folder.downloads.step_bytes = Some(TURN_BYTES);
         Self::start(folder, tell)
     }
 
@@ -77,8 +83,8 @@ impl<F: Vfs> Worker<F> {
             folder,
             commands: VecDeque::new(),
             scan: None,
-            scope: None,
-            surveys: Vec::new(),
+            wanted: Wanted::default(),
+            transferred: 0,
             surveying: Vec::new(),
             together: Together::default(),
             staged: 0,
@@ -193,28 +199,19 @@ impl<F: Vfs> Worker<F> {
 
     /// Returns whether the next step may begin a scan, which reads the ignore file again.
     pub fn begins_scan(&self) -> bool {
-        self.commands.is_empty() && self.scan.is_none() && self.scope.is_some()
+        (self.commands.is_empty() || self.transferred >= TURN_BYTES)
+            && self.scan.is_none()
+            && (self.wanted.is_all || self.wanted.paths.is_some())
     }
 
     /// Returns whether a scan of the whole folder may be waiting or under way.
     pub fn is_scanning(&self) -> bool {
-        self.scan.is_some() || self.scope == Some(Scope::All)
+        self.scan.is_some() || self.wanted.is_all
     }
 
     /// The same as [`Folder::set_outer_rules`].
     pub fn set_outer_rules(&mut self, outer: Vec<(RelPath, Vec<u8>)>) {
         self.folder.set_outer_rules(outer);
-    }
-
-    fn want_scan(&mut self, scope: Option<RelPath>) {
-        self.scope = Some(match (scope, self.scope.take()) {
-            (None, _) | (_, Some(Scope::All)) => Scope::All,
-            (Some(path), None) => Scope::Paths(BTreeSet::from([path])),
-            (Some(path), Some(Scope::Paths(mut paths))) => {
-                paths.insert(path);
-                Scope::Paths(paths)
-            }
-        });
     }
 
     /// Does a part of the pending work. Returns `false` if there was none.
@@ -254,11 +251,12 @@ impl<F: Vfs> Worker<F> {
             self.flush(unix_ms, tell)?;
             return Ok(true);
         }
-        if let Some(command) = self.commands.pop_front() {
+        if let Some(command) = self.commands.pop_front_if(|_| self.transferred < TURN_BYTES) {
             self.wake()?;
             self.carry_out(command, unix_ms, tell)?;
             return Ok(true);
         }
+        self.transferred = 0;
         if self.together.has_work() {
             self.wake()?;
             return self.together.step(&mut self.folder, tell).map(|()| true);
@@ -270,8 +268,8 @@ impl<F: Vfs> Worker<F> {
         if self.warnings != self.folder.room.warned.len() {
             self.tell_problems(tell);
         }
-
-        self.scan_on(unix_ms, tell)
+        let has_worked = self.scan_on(unix_ms, tell)? | self.copy_on(tell)?;
+        Ok(has_worked || self.has_commands() || self.unanswered == 0 && self.tidy(unix_ms, tell)?)
     }
 
     /// Checks the directory after a rest. Another disk may be mounted by now.
@@ -279,74 +277,22 @@ impl<F: Vfs> Worker<F> {
         if std::mem::take(&mut self.is_resting) { self.folder.check_root() } else { Ok(()) }
     }
 
-    fn scan_on(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
-        if self.unanswered > 0 {
-            return Ok(false);
+    /// Does a part of the work that waits until nothing else is left.
+    fn tidy(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
+        if self.folder.adopt_kept()? || self.tell_kept(tell)? {
+            return Ok(true);
         }
-        if self.scan.is_none() {
-            for (ticket, scopes) in std::mem::take(&mut self.surveys) {
-                scopes.iter().for_each(|scope| self.folder.pacing.hurry(scope.as_ref()));
-                scopes.into_iter().for_each(|scope| self.want_scan(scope));
-                self.surveying.push(ticket);
+        let Some(path) = self.purging.pop_first() else { return self.folder.copy_bases(unix_ms) };
+        self.folder.recent = Recent::default();
+        match self.folder.purge(&path) {
+            // Other versions in its packs need room. Each later step tries again.
+            Err(FolderError::Disk(VfsError::Full)) => {
+                self.purging.insert(path);
+                return Ok(false);
             }
-        }
-        let mut scan = match (self.scan.take(), self.scope.take()) {
-            (Some(mut scan), Some(Scope::Paths(paths))) => {
-                self.scope = self.folder.widen_scan(&mut scan, paths)?.map(Scope::Paths);
-                scan
-            }
-            (Some(scan), scope) => {
-                self.scope = scope;
-                scan
-            }
-            (None, Some(scope)) => {
-                let Folder { renames, index, is_replaced, .. } = &mut self.folder;
-                renames.begin_scan(index, *is_replaced, unix_ms)?;
-                self.folder.begin_scan(scope)?
-            }
-            (None, None) => {
-                if self.folder.adopt_kept()? || self.tell_kept(tell)? {
-                    return Ok(true);
-                }
-                if let Some(path) = self.purging.pop_first() {
-                    self.folder.recent = Recent::default();
-                    match self.folder.purge(&path) {
-                        // Other versions in its packs need room. Each later step tries again.
-                        Err(FolderError::Disk(VfsError::Full)) => {
-                            self.purging.insert(path);
-                            return Ok(false);
-                        }
-                        purged => purged?,
-                    };
-                    tell(Event::Purged { path });
-                    return Ok(true);
-                }
-                return self.folder.copy_bases(unix_ms);
-            }
+            purged => purged?,
         };
-        let mut changes: Vec<LocalChange> = Vec::new();
-        let step = self
-            .folder
-            .scan_step(&mut scan, unix_ms, Budget::default(), &mut |change| changes.push(change))?;
-        if !changes.is_empty() {
-            let renames = self.folder.renames.take(&self.folder.vfs, &mut self.folder.index)?;
-            self.flush(unix_ms, tell)?;
-            self.tell_changes(changes, renames, tell);
-        }
-        self.tell_lost(tell);
-        match step {
-            Step::More(_) => self.scan = Some(scan),
-            Step::Done(_) => {
-                self.tell_problems(tell);
-                let paths: Vec<RelPath> = self.folder.dirty.iter().cloned().collect();
-                if paths != self.put_off {
-                    self.put_off.clone_from(&paths);
-                    tell(Event::PutOff { paths });
-                }
-                tell(Event::Scanned);
-                self.surveying.drain(..).for_each(|ticket| tell(Event::Surveyed { ticket }));
-            }
-        }
+        tell(Event::Purged { path });
         Ok(true)
     }
 
@@ -399,7 +345,7 @@ impl<F: Vfs> Worker<F> {
                 updates.into_iter().try_for_each(|update| self.apply(update, unix_ms, tell))?;
             }
             Command::Move { pairs } => self.move_paths(pairs, unix_ms, tell)?,
-            Command::Survey { ticket, scopes } => self.surveys.push((ticket, scopes)),
+            Command::Survey { ticket, scopes } => self.wanted.surveys.push((ticket, scopes)),
             Command::Stage { ticket, root, updates } => {
                 self.together.stage(&mut self.folder, (ticket, root), updates)?;
             }
@@ -409,21 +355,23 @@ impl<F: Vfs> Worker<F> {
                 let answer = self.together.place(&mut self.folder, (ticket, &root, &terms), unix_ms, tell)?;
                 tell(answer);
                 if self.folder.needs_scan() {
-                    self.scope.get_or_insert(Scope::Paths(BTreeSet::new()));
+                    self.wanted.paths.get_or_insert_default();
                 }
             }
             Command::Free { path, versions, until_ms } => {
                 self.free(path, &versions, until_ms, unix_ms, tell)?
             }
             Command::WriteChunks { chunks } => {
-                let bytes = chunks.iter().map(|(.., bytes)| bytes.len() as u64).sum();
+                let bytes = chunks.iter().map(|(.., bytes)| bytes.len() as u64).sum::<u64>();
                 for (from, id, bytes) in chunks {
                     self.write(from, &id, &bytes, tell)?;
                 }
+                self.transferred += bytes;
                 tell(Event::Wrote { bytes });
             }
             Command::ReadChunk { peer, id, .. } => {
                 let data = self.folder.read_chunk(&id)?.or_else(|| self.folder.unplaced_list_part(&id));
+                self.transferred += data.as_ref().map_or(0, |data| data.len() as u64);
                 tell(Event::ChunkRead { peer, id, data });
             }
         }
@@ -462,7 +410,7 @@ impl<F: Vfs> Worker<F> {
         self.folder.bases.queue.woken_ms = unix_ms;
         self.folder.unshared.take_due(unix_ms).into_iter().for_each(|path| self.want_scan(Some(path)));
         if self.folder.end_rests(unix_ms) | self.folder.pacing.take_due(unix_ms) {
-            self.scope.get_or_insert(Scope::Paths(BTreeSet::new()));
+            self.wanted.paths.get_or_insert_default();
         }
     }
 
