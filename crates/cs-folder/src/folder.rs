@@ -7,6 +7,7 @@ use crate::apply::Emptying;
 use crate::bases::Bases;
 use crate::busy::Busy;
 use crate::download::Downloads;
+use crate::hashed::Hashed;
 use crate::ignore::unshared::Unshared;
 use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::SourceId;
@@ -140,6 +141,7 @@ pub struct Folder<F: Vfs> {
     pub(crate) releases: Releases,
     pub(crate) bases: Bases,
     pub(crate) packs: Packs,
+    pub(crate) hashed: Hashed,
     pub(crate) recent: Recent,
     pub(crate) renames: Renames,
     pub(crate) handovers: Handovers,
@@ -220,6 +222,7 @@ impl<F: Vfs> Folder<F> {
             releases,
             bases: Bases::default(),
             packs: Packs::default(),
+            hashed: Hashed::default(),
             recent: Recent::default(),
             renames: Renames::default(),
             handovers: Handovers::default(),

@@ -15,6 +15,7 @@ mod download;
 mod folder;
 mod former;
 mod freed;
+mod hashed;
 mod holes;
 pub mod ignore;
 mod index;

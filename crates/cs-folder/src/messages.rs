@@ -107,6 +107,7 @@ pub enum Command {
         /// The name of the chunk.
         id: [u8; 32],
         /// The version that the peer fetches. A driver that delays reads lets versions take turns.
+        /// With a version, the peer must check the bytes: a file that was just hashed is not hashed again.
         version: Option<OpId>,
     },
 }

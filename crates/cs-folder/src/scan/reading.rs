@@ -145,6 +145,9 @@ impl<F: Vfs> Folder<F> {
                     Finding { full, old, ..Finding::of(reading.before, content) },
                     sink,
                 )?;
+                if size > LARGE {
+                    self.note_hashed(&reading.path, reading.before, reading.began)?;
+                }
             }
         }
         Ok(())

@@ -138,3 +138,27 @@ fn a_note_overtakes_the_chunks_that_peers_wait_for() {
     (0..1500).for_each(|_| _ = desk.step());
     assert_eq!(desk.log, ["note", "end"]);
 }
+
+#[test]
+fn a_file_is_served_without_a_second_hash_only_while_it_is_fresh_and_unchanged() {
+    let bytes = vec![1; 17 << 20];
+    let (mut desk, id) = (Desk::with(&[]), file(&bytes[..1 << 20]).1[0].0);
+    let mut is_served_after = |change: &dyn Fn(&mut Desk)| {
+        desk.worker.folder.options.chunk_key = ChunkKey::new(KEY);
+        desk.save("film", &bytes);
+        change(&mut desk);
+        // With another key, each chunk that is hashed seems to be wrong.
+        desk.worker.folder.options.chunk_key = ChunkKey::new([0; 32]);
+        desk.worker.folder.read_for_peer(&id, desk.now_ms).unwrap().is_some()
+    };
+    assert!(is_served_after(&|desk| drop(desk.finish())));
+    assert!(!is_served_after(&|_| {}), "it was written again");
+    assert!(!is_served_after(&|desk| {
+        desk.finish();
+        desk.now_ms += 3600 * 1000;
+    }));
+    assert!(!is_served_after(&|desk| {
+        desk.vfs.hold_open(&path("film"), true);
+        desk.finish();
+    }));
+}

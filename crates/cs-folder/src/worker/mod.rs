@@ -369,8 +369,12 @@ impl<F: Vfs> Worker<F> {
                 self.transferred += bytes;
                 tell(Event::Wrote { bytes });
             }
-            Command::ReadChunk { peer, id, .. } => {
-                let data = self.folder.read_chunk(&id)?.or_else(|| self.folder.unplaced_list_part(&id));
+            Command::ReadChunk { peer, id, version } => {
+                let data = match version {
+                    Some(_) => self.folder.read_for_peer(&id, unix_ms)?,
+                    None => self.folder.read_chunk(&id)?,
+                };
+                let data = data.or_else(|| self.folder.unplaced_list_part(&id));
                 self.transferred += data.as_ref().map_or(0, |data| data.len() as u64);
                 tell(Event::ChunkRead { peer, id, data });
             }
