@@ -5,23 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::schedule::Schedule;
 use crate::system::{identity, is_remote};
-use crate::{Debounce, Dirty, WatchError, Watcher};
-
-/// The longest interval of full scans. They find what the system does not report: writes through a
-/// memory map, or through a new hard link elsewhere. A scan costs one `stat` for each file.
-const RESCAN_INTERVAL: Duration = Duration::from_secs(10 * 60);
-
-/// Interval of scans if the system cannot watch the folder, or if other machines write to its disk.
-/// Also how often the directory itself is checked, since another one may have replaced it.
-const POLL_INTERVAL: Duration = Duration::from_secs(20);
-
-/// If the folder is polled, the interval is at least this many times the duration of a scan.
-const POLL_FACTOR: u32 = 10;
-
-/// A watched folder is scanned after this many times the duration of a scan, if that is sooner than
-/// `RESCAN_INTERVAL`.
-const RESCAN_FACTOR: u32 = 5_000;
+use crate::{Debounce, Dirty, Vfs, WatchError, Watcher, Worker};
 
 /// What must be scanned now, whether or not changes were seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +20,8 @@ pub enum Due {
     Linked,
     /// The whole folder.
     Everything,
+    /// The same as `Linked`, and the old versions ([`Worker::expire`](crate::Worker::expire)).
+    OldVersions,
 }
 
 /// Watches the directory of one folder.
@@ -44,11 +32,10 @@ pub struct ChangeDetector<'a> {
     watcher: Result<Watcher, WatchError>,
     /// Device and inode of the directory that is watched.
     watched: Option<(u64, u64)>,
-    is_remote: bool,
-    checked_at: Instant,
-    looked_at: Instant,
-    /// Duration of the last scan; `None` while one is going on.
-    look_took: Option<Duration>,
+    started_at: Instant,
+    schedule: Schedule,
+    /// Without [`ChangeDetector::follow`], the folder never counts as unchanged.
+    is_following: bool,
 }
 
 impl std::fmt::Debug for ChangeDetector<'_> {
@@ -71,11 +58,9 @@ impl<'a> ChangeDetector<'a> {
             notice: Box::new(notice),
             watcher: Err(WatchError::RootMissing),
             watched: None,
-            is_remote: false,
-            checked_at: Instant::now(),
-            looked_at: Instant::now(),
-            // The first scan also reads files, so its duration says little about later ones.
-            look_took: Some(Duration::ZERO),
+            started_at: Instant::now(),
+            schedule: Schedule::default(),
+            is_following: false,
         };
         detector.renew();
         detector
@@ -87,10 +72,10 @@ impl<'a> ChangeDetector<'a> {
         // Dropping the old watcher frees its watches for the new one.
         self.watcher = Err(WatchError::RootMissing);
         self.watched = identity(&self.dir);
-        self.is_remote = is_remote(&self.dir);
         let see = Arc::clone(&self.see);
         self.watcher = Watcher::start(&self.dir, Debounce::default(), move |dirty| see(dirty));
         let now = self.watcher.as_ref().err().copied();
+        self.schedule.polls = now.is_some() || is_remote(&self.dir);
         if now != before {
             (self.notice)(now.and_then(notice));
         }
@@ -98,12 +83,31 @@ impl<'a> ChangeDetector<'a> {
 
     /// Notes that the folder has nothing to do, so the last scan has ended.
     pub fn is_idle(&mut self) {
-        self.look_took.get_or_insert_with(|| self.looked_at.elapsed());
+        self.schedule.end_scan(self.started_at.elapsed());
+    }
+
+    /// Sets the interval of full scans. With `None`, the default, it grows with their cost and with
+    /// the time since the last change, up to a day.
+    pub fn set_scan_interval(&mut self, interval: Option<Duration>) {
+        self.schedule.fixed = interval;
+    }
+
+    /// Learns whether the folder has changed, and whether its scan has ended. Call this after each
+    /// step of its worker. Checks are then as frequent as the folder needs them.
+    pub fn follow(&mut self, worker: &mut Worker<impl Vfs>) {
+        self.is_following = true;
+        if std::mem::take(&mut worker.has_changed) {
+            self.schedule.changed_at = self.started_at.elapsed();
+        }
+        if !worker.is_scanning() {
+            self.is_idle();
+        }
+        self.schedule.has_unwatched = worker.has_unwatched;
     }
 
     /// Returns the time until the next [`ChangeDetector::check`].
     pub fn wait(&self) -> Duration {
-        POLL_INTERVAL.saturating_sub(self.checked_at.elapsed())
+        self.schedule.check_at().saturating_sub(self.started_at.elapsed())
     }
 
     /// Returns what must be scanned now. An early call returns `Due::Nothing`.
@@ -111,28 +115,24 @@ impl<'a> ChangeDetector<'a> {
         if !self.wait().is_zero() {
             return Due::Nothing;
         }
-        self.checked_at = Instant::now();
+        self.check_at(self.started_at.elapsed())
+    }
+
+    fn check_at(&mut self, now: Duration) -> Due {
+        if !self.is_following {
+            self.schedule.changed_at = now;
+        }
         let is_moved = identity(&self.dir) != self.watched;
-        let polls = self.is_remote || self.watcher.is_err();
-        let took = self.look_took.unwrap_or_default();
-        let interval = if polls {
-            POLL_INTERVAL.max(took * POLL_FACTOR)
-        } else {
-            RESCAN_INTERVAL.min(took * RESCAN_FACTOR)
-        };
         let is_blind = !is_moved && self.watcher.as_ref().is_ok_and(Watcher::is_blind);
         if is_blind {
             self.watcher = Err(WatchError::Unsupported);
             (self.notice)(notice(WatchError::Unsupported));
         }
-        let is_due = is_moved || is_blind || self.looked_at.elapsed() >= interval;
-        if is_moved || is_due && self.watcher.is_err() {
+        let due = self.schedule.check(now, is_moved || is_blind);
+        if is_moved || due == Due::Everything && self.watcher.is_err() {
             self.renew();
         }
-        if is_due {
-            (self.looked_at, self.look_took) = (Instant::now(), None);
-        }
-        if is_due { Due::Everything } else { Due::Linked }
+        due
     }
 }
 
@@ -185,11 +185,8 @@ mod tests {
         let see = move |dirty| drop(sender.send(dirty));
         let mut detector =
             ChangeDetector::over(dir.path().into(), see, |text| notices.borrow_mut().push(text.is_some()));
-        let check = |detector: &mut ChangeDetector| {
-            (detector.checked_at, detector.looked_at) = (Instant::now() - POLL_INTERVAL, Instant::now());
-            detector.look_took = Some(RESCAN_INTERVAL);
-            detector.check()
-        };
+        detector.set_scan_interval(Some(Duration::MAX));
+        let check = |detector: &mut ChangeDetector| detector.check_at(Duration::ZERO);
         assert_eq!(check(&mut detector), Due::Linked);
         fs::write(dir.path().join("x"), b"data").expect("a disk");
         seen.recv_timeout(Duration::from_secs(30)).expect("it is watched");

@@ -37,6 +37,7 @@ mod recover;
 mod renames;
 mod reuse;
 mod scan;
+mod schedule;
 mod source;
 mod spelling;
 #[doc(hidden)]

@@ -199,6 +199,12 @@ fn collect(
     while let Ok(first) = events.recv() {
         let mut dirty = Dirty::Paths(BTreeSet::new());
         add(&mut dirty, first);
+        is_heard.store(true, Ordering::Relaxed);
+        if WATCHES_EACH_DIR && dirty == Dirty::Paths(BTreeSet::new()) {
+            // Such events are rare where downloads are not watched. Waiting for more would only
+            // wake this thread again and again.
+            continue;
+        }
         let latest = Instant::now() + debounce.latest_after;
         let mut quiet = Instant::now() + debounce.quiet_interval;
         while let Some(wait) = quiet.min(latest).checked_duration_since(Instant::now()) {

@@ -47,6 +47,7 @@ pub(crate) struct Job {
     /// The sender of `tasks`.
     own: Sender<Task>,
     kept_limit: KeptLimit,
+    scan_interval: Option<Duration>,
     turns: Turns,
 }
 
@@ -62,6 +63,8 @@ pub(crate) struct Folders {
     closing: BTreeMap<SpaceId, JoinHandle<()>>,
     /// The limit for old versions, in every folder.
     kept_limit: KeptLimit,
+    /// The interval of full scans, for folders that are opened from now on.
+    pub(crate) scan_interval: Option<Duration>,
 }
 
 struct Open {
@@ -92,7 +95,7 @@ impl Folders {
     pub(crate) fn served_by(serve: impl Fn(&Job) + Send + Sync + 'static) -> (Self, Received) {
         let (news, received) = tokio::sync::mpsc::channel(NEWS);
         let (serve, open, closing) = (Arc::new(serve), BTreeMap::new(), BTreeMap::new());
-        (Self { serve, news, open, closing, kept_limit: KeptLimit::Share }, received)
+        (Self { serve, news, open, closing, kept_limit: KeptLimit::Share, scan_interval: None }, received)
     }
 
     /// Sets the limit for old versions, for folders that are opened from now on.
@@ -111,7 +114,7 @@ impl Folders {
         let around = self.open.iter().filter(|(_, other)| overlaps(Some(&other.dir), &dir));
         let turns = around.map(|(space, other)| (*space, Arc::clone(&other.turn)));
         let turns = Turns::in_order(turns.chain([(space, Arc::clone(&turn))]).collect());
-        let job = Job { opening, tasks, news, own, kept_limit, turns };
+        let job = Job { opening, tasks, news, own, kept_limit, scan_interval: self.scan_interval, turns };
         let thread = std::thread::Builder::new().name("cosync-folder".into()).spawn(move || {
             // The former thread holds the index file until it ends.
             if let Some(former) = former {
@@ -178,7 +181,7 @@ impl Folders {
     }
 }
 
-fn serve(home: &Home, Job { opening, tasks, news, own, kept_limit, turns }: &Job) {
+fn serve(home: &Home, Job { opening, tasks, news, own, kept_limit, scan_interval, turns }: &Job) {
     let mut reporter = Reporter::new(opening.space, news);
     let mut folder = match open(home, opening).and_then(|mut folder| folder.keep_bases().map(|()| folder)) {
         Ok(folder) => folder,
@@ -199,6 +202,7 @@ fn serve(home: &Home, Job { opening, tasks, news, own, kept_limit, turns }: &Job
     let (dir, _) = Lodging::split(&opening.dir);
     let mut open_files = OpenFiles::below(dir);
     let mut detector = ChangeDetector::over(dir.to_owned(), see, notice);
+    detector.set_scan_interval(*scan_interval);
     worker.set_outer_rules(outer_rules(dir));
     loop {
         loop {
@@ -214,6 +218,7 @@ fn serve(home: &Home, Job { opening, tasks, news, own, kept_limit, turns }: &Job
         let turn = turns.take();
         let worked = worker.step(unix_ms(), &mut |event| reporter.report(event));
         drop(turn);
+        detector.follow(&mut worker);
         if !worked || !worker.has_commands() {
             reporter.flush(&worker);
         }
@@ -229,7 +234,6 @@ fn serve(home: &Home, Job { opening, tasks, news, own, kept_limit, turns }: &Job
         if ignoring != notices.ignoring.replace(ignoring.clone()) {
             tell();
         }
-        detector.is_idle();
         let rest = worker.rests_until().map(|at| Duration::from_millis(at.saturating_sub(unix_ms())));
         let wait = rest.map_or(detector.wait(), |rest| rest.min(detector.wait()));
         let next = tasks.recv_timeout(wait.min(LINGER)).or_else(|_| {
@@ -244,6 +248,10 @@ fn serve(home: &Home, Job { opening, tasks, news, own, kept_limit, turns }: &Job
         match detector.check() {
             Due::Nothing => {}
             Due::Linked => worker.scan_linked(),
+            Due::OldVersions => {
+                worker.expire(unix_ms());
+                worker.scan_linked();
+            }
             _ => {
                 worker.expire(unix_ms());
                 worker.command(Command::Scan { scope: None });

@@ -227,6 +227,12 @@ impl Driver {
         self.folders.set_kept_limit(limit);
     }
 
+    /// Sets the interval of full scans of each folder. With `None`, the default, it follows their
+    /// cost and the folder's use. Call this before [`Driver::run`].
+    pub fn set_scan_interval(&mut self, interval: Option<Duration>) {
+        self.folders.scan_interval = interval;
+    }
+
     /// Sets whether content may travel compressed, to and from this node. The default is true. Call
     /// this before [`Driver::run`].
     pub fn set_compression(&mut self, is_allowed: bool) {

@@ -57,6 +57,10 @@ pub struct Worker<F: Vfs> {
     has_releases: bool,
     /// Paths whose old versions must be removed.
     pub(crate) purging: BTreeSet<RelPath>,
+    /// Whether a file has changed since a detector last asked.
+    pub(crate) has_changed: bool,
+    /// Whether the last [`Worker::scan_linked`] had hard links, or files in use.
+    pub(crate) has_unwatched: bool,
     /// Whether all files of the folder are closed.
     is_resting: bool,
     /// The error that stops the whole folder, if there is one.
@@ -95,6 +99,8 @@ impl<F: Vfs> Worker<F> {
             has_flushed: false,
             has_releases: false,
             purging: BTreeSet::new(),
+            has_changed: false,
+            has_unwatched: false,
             is_resting: false,
             fault: None,
         };
@@ -216,7 +222,12 @@ impl<F: Vfs> Worker<F> {
 
     /// Does a part of the pending work. Returns `false` if there was none.
     pub fn step(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> bool {
-        let worked = self.work(unix_ms, tell);
+        let mut has_changed = false;
+        let worked = self.work(unix_ms, &mut |event| {
+            has_changed |= matches!(event, Event::Changed { .. } | Event::Applied { .. });
+            tell(event);
+        });
+        self.has_changed |= has_changed;
         if let Some(until_unix_ms) = self.folder.room.expired_ms.take() {
             tell(Event::Expired { until_unix_ms, is_tight: self.folder.room.is_tight });
         }
@@ -425,6 +436,7 @@ impl<F: Vfs> Worker<F> {
         let linked = self.folder.linked.values().flatten().take(LINKED_MAX);
         let in_use = self.folder.scan_problems.iter().filter(|(_, why)| **why == Why::Disk(VfsError::InUse));
         let linked = linked.chain(in_use.map(|(path, _)| path));
+        self.has_unwatched = linked.clone().next().is_some();
         let paths: Vec<RelPath> = linked.chain(&self.folder.busy.recent).cloned().collect();
         paths.into_iter().for_each(|path| self.want_scan(Some(path)));
     }

@@ -65,8 +65,16 @@ impl Running {
                 let _ = sender.send(event.clone());
             }
         };
-        let Config { old_versions, relay_command, compression, external, metrics, internet, .. } =
-            Config::read(&client.home.config())?;
+        let Config {
+            old_versions,
+            scan_interval,
+            relay_command,
+            compression,
+            external,
+            metrics,
+            internet,
+            ..
+        } = Config::read(&client.home.config())?;
         let turn_servers = options::turn_servers(client, node)?;
         let refused = |error| problems::problem_of(client, &error);
         let (starting, handle) = Starting::new(&client.home, options).await.map_err(refused)?;
@@ -79,6 +87,7 @@ impl Running {
         let api = tokio::spawn(http::serve(listener, handle.clone()));
         let (mut driver, recovery) = starting.finish(Box::new(log)).await.map_err(refused)?;
         driver.set_kept_limit(old_versions.0);
+        driver.set_scan_interval(scan_interval.0);
         driver.set_compression(compression);
         driver.set_build(crate::system::BUILD);
         driver.follow(options::names(client, node)?);

@@ -106,7 +106,7 @@ pub(crate) fn values() -> ArgValueCompleter {
         let values: &[&str] = match words.filter_map(|word| config::key(&word)).last() {
             Some("node.role") => &["auto", "member", "hub", "bootstrap"],
             Some("node.lan" | "node.port-mapping" | "node.compression") => &["true", "false"],
-            Some("node.old-versions") => &["auto"],
+            Some("node.old-versions" | "node.scan-interval") => &["auto"],
             _ => &[],
         };
         values.iter().map(ToString::to_string).collect()

@@ -18,12 +18,12 @@ use toml::de::{DeString, DeTable, DeValue};
 use crate::text::input::values::truth;
 use cs_folder::text::{CURLY_QUOTES, decode, place};
 pub(crate) use values::{
-    Bootstrap, External, Listen, OldVersions, Over, RelayPlace, RelayUser, Role, Server, ShellCommand, Size,
-    Unfit,
+    Bootstrap, External, Listen, OldVersions, Over, RelayPlace, RelayUser, Role, ScanInterval, Server,
+    ShellCommand, Size, Unfit,
 };
 
 /// The names of all settings.
-pub(crate) const KEYS: [&str; 13] = [
+pub(crate) const KEYS: [&str; 14] = [
     "node.listen",
     "node.bootstrap",
     "node.relays",
@@ -32,6 +32,7 @@ pub(crate) const KEYS: [&str; 13] = [
     "node.port-mapping",
     "node.role",
     "node.old-versions",
+    "node.scan-interval",
     "node.compression",
     "node.external",
     "node.metrics",
@@ -53,6 +54,7 @@ pub(crate) const TEMPLATE: &str = "\
 # role = \"auto\"                          # helps devices of your spaces to connect, if others can reach it; \"member\" (never),
 #                                        # \"hub\" (helps all devices) or \"bootstrap\" (also introduces new devices)
 # old-versions = \"auto\"                  # their room in each folder: a tenth of the free space, or a size such as \"20 GB\"
+# scan-interval = \"auto\"                 # between full scans of each folder: up to a day, or a time such as \"1h\"
 # compression = true                     # compress content between devices
 # external = [\"203.0.113.7\"]             # the public address, if no network interface has it
 # metrics = [\"127.0.0.1:9464\"]           # where Prometheus gets metrics; default: nowhere
@@ -79,6 +81,8 @@ pub(crate) struct Config {
     pub(crate) role: Role,
     /// Room for old versions in each folder.
     pub(crate) old_versions: OldVersions,
+    /// The interval of full scans of each folder.
+    pub(crate) scan_interval: ScanInterval,
     /// Whether content may travel compressed. Default: yes.
     pub(crate) compression: bool,
     /// Public addresses that no network interface has.
@@ -104,6 +108,7 @@ impl Default for Config {
             port_mapping,
             role,
             old_versions,
+            scan_interval: ScanInterval(None),
             compression: true,
             external: Vec::new(),
             metrics: Vec::new(),
@@ -166,6 +171,7 @@ impl Config {
             Some("node.metrics") => self.metrics = setting.list()?,
             Some("node.internet-bootstrap") => self.internet.bootstrap = setting.servers()?,
             Some("node.stun-servers") => self.internet.stun = setting.servers()?,
+            Some("node.scan-interval") => self.scan_interval = setting.one(setting.value)?,
             Some("node.role") => self.role = setting.one(setting.value)?,
             Some("node.old-versions") => self.old_versions = setting.one(setting.value)?,
             _ => {
@@ -188,6 +194,7 @@ impl Config {
             "node.lan" => self.lan.into(),
             "node.port-mapping" => self.port_mapping.into(),
             "node.compression" => self.compression.into(),
+            "node.scan-interval" => self.scan_interval.to_string().into(),
             "node.role" => self.role.to_string().into(),
             "node.old-versions" => self.old_versions.to_string().into(),
             "node.external" => list(self.external.iter().map(|ip| ip.0.to_string()).collect()),
@@ -200,8 +207,8 @@ impl Config {
 
     /// Lists the role and the settings of the network, as far as they are not the defaults.
     pub(crate) fn of_network(&self) -> Option<String> {
-        let (old_versions, compression) = (self.old_versions, self.compression);
-        self.changes_from(&Self { old_versions, compression, ..Self::default() })
+        let Self { old_versions, scan_interval, compression, .. } = *self;
+        self.changes_from(&Self { old_versions, scan_interval, compression, ..Self::default() })
     }
 
     /// Lists the settings that differ from `before`. Those with passwords are only named.

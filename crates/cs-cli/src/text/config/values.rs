@@ -3,12 +3,14 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
+use std::time::Duration;
 
 use clap::ValueEnum;
 use cs_folder::KeptLimit;
 use cs_identity::NodeId;
 
 use crate::text::input::size::size;
+use crate::text::input::values::time;
 
 /// The error for an invalid value. Its text says what the setting expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -249,6 +251,28 @@ impl fmt::Display for Role {
     }
 }
 
+/// The interval of full scans. `None` lets each folder choose it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ScanInterval(pub(crate) Option<Duration>);
+
+impl FromStr for ScanInterval {
+    type Err = Unfit;
+
+    fn from_str(text: &str) -> Result<Self, Unfit> {
+        let fixed = (text.trim() != "auto").then(|| time(text)).transpose();
+        fixed.map(Self).map_err(|_| Unfit("expected `auto`, or a time such as `10min`, `12h` or `7d`"))
+    }
+}
+
+impl fmt::Display for ScanInterval {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Some(interval) => humantime::format_duration(interval).fmt(f),
+            None => f.write_str("auto"),
+        }
+    }
+}
+
 /// Room for old versions in each folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OldVersions(pub(crate) KeptLimit);
@@ -307,6 +331,15 @@ mod tests {
 
     fn id() -> NodeId {
         cs_identity::SecretKey::from_bytes([7; 32]).node_id()
+    }
+
+    #[test]
+    fn the_interval_of_scans_is_a_time_or_automatic() {
+        let shown = |text: &str| text.parse::<ScanInterval>().map(|it| it.to_string()).unwrap_or_default();
+        assert_eq!(
+            ["auto", "90 min", "1h 30m", "0s", "often"].map(shown),
+            ["auto", "1h 30m", "1h 30m", "", ""]
+        );
     }
 
     #[test]

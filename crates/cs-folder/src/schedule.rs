@@ -1,0 +1,116 @@
+//! Decides when a folder is checked for changes that the system does not report: writes through a
+//! memory map, or through a new hard link elsewhere.
+//!
+//! All intervals grow while a watched folder does not change, so that its disk can sleep. Times
+//! count from the start of the watch.
+
+use std::time::Duration;
+
+use crate::Due;
+
+/// The shortest and the longest interval of checks. A check looks at the directory itself, at the
+/// watcher and at a few files.
+const CHECK_MIN: Duration = Duration::from_secs(20);
+const CHECK_MAX: Duration = Duration::from_secs(5 * 60);
+
+/// The longest interval of full scans. A scan costs one `stat` for each file.
+const SCAN_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// The interval of full scans is at least this many times the duration of one: if the folder is
+/// polled, and if it is watched.
+const POLL_FACTOR: u32 = 10;
+const WATCH_FACTOR: u32 = 5_000;
+
+/// The next scan waits this many times as long as the folder had been unchanged before the last.
+const QUIET_FACTOR: u32 = 4;
+
+/// The interval at which the old versions of a folder that changes are checked between scans.
+const EXPIRE_INTERVAL: Duration = Duration::from_secs(10 * 60);
+
+#[derive(Debug, Default)]
+pub(crate) struct Schedule {
+    /// The interval of full scans that the user has set.
+    pub(crate) fixed: Option<Duration>,
+    /// Whether only scans find changes.
+    pub(crate) polls: bool,
+    /// Whether some files are known to change without a report.
+    pub(crate) has_unwatched: bool,
+    pub(crate) changed_at: Duration,
+    checked_at: Duration,
+    expired_at: Duration,
+    scanned_at: Duration,
+    /// The duration of the last regular scan. The first scan does not count, since it reads files.
+    scan_took: Duration,
+    is_scanning: bool,
+}
+
+impl Schedule {
+    pub(crate) fn check_at(&self) -> Duration {
+        let quiet = self.checked_at.saturating_sub(self.changed_at);
+        let interval =
+            if self.polls || self.has_unwatched { CHECK_MIN } else { quiet.clamp(CHECK_MIN, CHECK_MAX) };
+        (self.checked_at + interval)
+            .min(self.fixed.map_or(Duration::MAX, |it| self.scanned_at.saturating_add(it)))
+    }
+
+    /// Notes a check, and returns its work. `is_in_doubt` means that the watcher has missed changes.
+    pub(crate) fn check(&mut self, now: Duration, is_in_doubt: bool) -> Due {
+        let pause_after = |last: Duration| last.saturating_sub(self.changed_at) * QUIET_FACTOR;
+        let interval = self.fixed.unwrap_or(match self.polls {
+            true => self.scan_took * POLL_FACTOR,
+            false => (self.scan_took * WATCH_FACTOR).max(pause_after(self.scanned_at)).min(SCAN_MAX),
+        });
+        self.checked_at = now;
+        if is_in_doubt || now >= self.scanned_at.saturating_add(interval) {
+            (self.scanned_at, self.expired_at, self.is_scanning) = (now, now, true);
+            Due::Everything
+        } else if now >= self.expired_at + pause_after(self.expired_at).clamp(EXPIRE_INTERVAL, SCAN_MAX) {
+            self.expired_at = now;
+            Due::OldVersions
+        } else {
+            Due::Linked
+        }
+    }
+
+    /// Notes that no scan is under way.
+    pub(crate) fn end_scan(&mut self, now: Duration) {
+        if std::mem::take(&mut self.is_scanning) {
+            self.scan_took = now.saturating_sub(self.scanned_at);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the numbers of full scans, of checks of old versions, and of other checks in a day.
+    fn day(mut schedule: Schedule, scan_ms: u64, is_busy: bool) -> [usize; 3] {
+        let mut all = Vec::new();
+        while let Some(now) = Some(schedule.check_at()).filter(|now| *now <= SCAN_MAX) {
+            schedule.changed_at = if is_busy { now } else { Duration::ZERO };
+            all.push(schedule.check(now, false));
+            schedule.end_scan(now + Duration::from_millis(scan_ms));
+        }
+        [Due::Everything, Due::OldVersions, Due::Linked]
+            .map(|due| all.iter().filter(|it| **it == due).count())
+    }
+
+    #[test]
+    fn scans_become_rare_while_nothing_changes_or_if_they_take_long() {
+        assert_eq!(day(Schedule::default(), 1, true), [4320, 0, 0]);
+        assert_eq!(day(Schedule::default(), 1, false), [5, 0, 286]);
+        assert_eq!(day(Schedule::default(), 10_000, true)[..2], [2, 143]);
+    }
+
+    #[test]
+    fn a_setting_a_missing_watcher_and_hard_links_keep_their_intervals() {
+        let fixed = Some(Duration::from_secs(3600));
+        assert_eq!(day(Schedule { fixed, ..Schedule::default() }, 10_000, false)[0], 24);
+        assert_eq!(day(Schedule { polls: true, ..Schedule::default() }, 1, false)[0], 4320);
+        assert_eq!(
+            day(Schedule { has_unwatched: true, ..Schedule::default() }, 1, false).iter().sum::<usize>(),
+            4320
+        );
+    }
+}
