@@ -78,6 +78,9 @@ pub(crate) type Answer = oneshot::Sender<Result<Response, Problem>>;
 /// The most inputs that are taken before the outputs are handled. One commit serves all of them.
 const TURN: usize = 64;
 
+/// A turn takes no more inputs after this time, or after a tenth of it if a client has asked.
+const TURN_LIMIT: Duration = Duration::from_millis(250);
+
 /// How often the core gets the time of the wall clock, which may jump.
 const WALL_CLOCK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -324,8 +327,9 @@ impl Driver {
         let _entered = runtime.enter();
         while self.tasks.try_join_next().is_some() {}
         self.run_core(self.core.may_take_long(), |it| {
+            let waiting = it.answers.len();
             first(it);
-            it.finish_turn();
+            it.finish_turn(waiting);
         });
         self.interim.end();
     }
@@ -339,9 +343,9 @@ impl Driver {
         work(self);
     }
 
-    fn finish_turn(&mut self) {
+    fn finish_turn(&mut self, waiting: usize) {
         self.give_up_abandoned();
-        self.take_what_waits();
+        self.take_what_waits(waiting);
         if self.wall_clock_at <= Instant::now() {
             self.wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;
             self.core.set_utc_offset(utc_offset_s());
@@ -389,11 +393,18 @@ impl Driver {
         broken.map_or(Ok(()), Err)
     }
 
-    /// Takes the other inputs that are ready, so that one commit serves all of them.
-    fn take_what_waits(&mut self) {
+    /// Takes the other inputs that are ready, so that one commit serves all of them. `waiting` is the
+    /// number of requests from earlier turns.
+    fn take_what_waits(&mut self, waiting: usize) {
+        let (began_at, mut limit) = (Instant::now(), TURN_LIMIT);
         for _ in 0..TURN {
+            if self.answers.len() > waiting {
+                limit = TURN_LIMIT / 10;
+            }
             if let Ok(asked) = self.asked.try_recv() {
                 self.on_asked(asked);
+            } else if began_at.elapsed() > limit {
+                return;
             } else if let Some(event) = self.events.try_recv() {
                 self.on_event(event);
             } else if let Ok((space, news)) = self.news.try_recv() {
