@@ -56,7 +56,8 @@ fn machines_without_room_remove_only_replaced_versions_after_many_restores() {
 #[test]
 fn edits_that_follow_renames_among_random_faults_are_not_lost() {
     // In 1044, the deletion under the old name arrives before the copy under the new one.
-    for seed in (1..=sample_or_full(12, 100)).chain([1044]) {
+    // In 163, it is applied while the copy still waits.
+    for seed in (1..=sample_or_full(12, 100)).chain([163, 1044]) {
         if let Err(violation) = run(&renames(seed, 3, 120), LIMIT, false) {
             panic!(
                 "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 3 --steps 120 --renames --trace"

@@ -139,7 +139,7 @@ impl Files {
 }
 
 /// Whether a version was deleted only to follow a rename, and its copy under the new name is not known
-/// here yet (NODE-54). No user has replaced it.
+/// or not in the folder yet (NODE-54). No user has replaced it.
 fn awaits_new_name(cx: &Context, tree: &Tree, replica: &Replica, kept: &KeptVersion) -> bool {
     let new_name = |deletion: &Head| {
         let operation = replica.stored_operation(cx, &deletion.id)?;
@@ -151,7 +151,10 @@ fn awaits_new_name(cx: &Context, tree: &Tree, replica: &Replica, kept: &KeptVers
     };
     let heads = tree.node(&kept.path).map(PathNode::heads).unwrap_or_default();
     heads.iter().filter(|head| head.content == Content::Deleted).filter_map(new_name).any(|(_, to)| {
-        !file_versions(cx, replica, tree, &to).iter().any(|copy| copy.content.same_bytes(&kept.content))
+        tree.is_unsettled(&to)
+            || !file_versions(cx, replica, tree, &to)
+                .iter()
+                .any(|copy| copy.content.same_bytes(&kept.content))
     })
 }
 
