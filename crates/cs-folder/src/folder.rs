@@ -7,7 +7,6 @@ use crate::apply::Emptying;
 use crate::bases::Bases;
 use crate::busy::Busy;
 use crate::download::Downloads;
-use crate::hashed::Hashed;
 use crate::ignore::unshared::Unshared;
 use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::SourceId;
@@ -22,6 +21,7 @@ use crate::recent::Recent;
 use crate::record::Entry;
 use crate::renames::Renames;
 use crate::renames::handover::Handovers;
+use crate::scan::hashed::Hashed;
 use crate::{
     Access, ChunkKey, Content, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath, Version, Vfs,
     VfsError, Why, former, marker, recover,

@@ -47,7 +47,7 @@ pub(crate) struct Healing {
 }
 
 pub(crate) static LIST: [Healing; 13] = [
-    // cs-folder/src/detector.rs
+    // cs-folder/src/detector/mod.rs
     Healing {
         trouble: Trouble::Watcher,
         found: "The system did not report changes in the folder",

@@ -117,7 +117,6 @@ impl Space {
                 return Ok(());
             }
             Event::ChunkRead { peer, id, data } => {
-                let data = data.or_else(|| made(cx, &self.id, &id));
                 self.chunk_read(cx, peer, id, data);
                 return Ok(());
             }
@@ -144,6 +143,7 @@ impl Space {
     }
 
     fn chunk_read(&mut self, cx: &mut Context, peer: NodeId, id: [u8; 32], data: Option<Vec<u8>>) {
+        let data = data.or_else(|| made(cx, &self.id, &id));
         if peer == cx.me {
             self.take_read_chunk(cx, &id, data.as_deref());
             let to = Channels { replica: &self.replica, links: &self.links, files: &self.files };

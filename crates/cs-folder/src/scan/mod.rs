@@ -1,5 +1,6 @@
 //! Scans: find the edits of users, in steps that the driver can interrupt.
 
+pub(crate) mod hashed;
 mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};

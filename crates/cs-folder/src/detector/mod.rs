@@ -1,13 +1,15 @@
 //! Detects changes in a shared folder. Uses the system's notifications if it can, and regular
 //! scans.
 
+mod schedule;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::schedule::Schedule;
 use crate::system::{identity, is_remote};
 use crate::{Debounce, Dirty, Vfs, WatchError, Watcher, Worker};
+use schedule::Schedule;
 
 /// What must be scanned now, whether or not changes were seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,7 @@
 //! Downloads: files that are assembled in `.cosync/tmp/`.
 
+mod properties;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::bases::{begins_text, shows_document};
