@@ -198,6 +198,7 @@ fn collect(
     let add = |dirty: &mut Dirty, event| add(dirty, root, follow(event));
     while let Ok(first) = events.recv() {
         let mut dirty = Dirty::Paths(BTreeSet::new());
+        let mut unpaired = departures(&first);
         add(&mut dirty, first);
         is_heard.store(true, Ordering::Relaxed);
         if WATCHES_EACH_DIR && dirty == Dirty::Paths(BTreeSet::new()) {
@@ -207,10 +208,14 @@ fn collect(
         }
         let latest = Instant::now() + debounce.latest_after;
         let mut quiet = Instant::now() + debounce.quiet_interval;
-        while let Some(wait) = quiet.min(latest).checked_duration_since(Instant::now()) {
+        // One scan must see both names of a rename, or it reports a deletion. On a busy machine, the
+        // new name may come late.
+        let end = |quiet: Instant, unpaired| if unpaired > 0 { latest } else { quiet.min(latest) };
+        while let Some(wait) = end(quiet, unpaired).checked_duration_since(Instant::now()) {
             // Waiting on the channel instead would wake this thread for each event.
             std::thread::sleep(wait.min(GATHER));
             for event in events.try_iter() {
+                unpaired += departures(&event);
                 add(&mut dirty, event);
                 quiet = Instant::now() + debounce.quiet_interval;
                 if Instant::now() >= latest {
@@ -222,6 +227,15 @@ fn collect(
         if dirty != Dirty::Paths(BTreeSet::new()) {
             tell(dirty);
         }
+    }
+}
+
+/// Returns 1 for the old name of a rename, and -1 for its new name.
+fn departures(event: &notify::Result<Event>) -> i32 {
+    match event.as_ref().map(|event| event.kind) {
+        Ok(EventKind::Modify(ModifyKind::Name(RenameMode::From))) => 1,
+        Ok(EventKind::Modify(ModifyKind::Name(RenameMode::To))) => -1,
+        _ => 0,
     }
 }
 
@@ -285,6 +299,19 @@ mod tests {
         add(&mut dirty, root, Ok(Event::new(EventKind::Other).set_flag(Flag::Rescan)));
         add(&mut dirty, root, created(root.join("later")));
         assert_eq!(dirty, Dirty::Everything);
+    }
+
+    #[test]
+    fn the_old_name_of_a_rename_waits_for_the_new_one() {
+        let (root, (sender, events), mut told) = (Path::new("root"), mpsc::channel(), Vec::new());
+        for (half, name) in [(RenameMode::From, "a"), (RenameMode::To, "b")] {
+            let event = Event::new(EventKind::Modify(ModifyKind::Name(half))).add_path(root.join(name));
+            sender.send(Ok(event)).expect("the receiver exists");
+        }
+        drop(sender);
+        let debounce = Debounce { quiet_interval: Duration::ZERO, latest_after: Duration::from_secs(3600) };
+        collect(root, debounce, (&events, &AtomicBool::new(true)), |event| event, |dirty| told.push(dirty));
+        assert_eq!(told, [Dirty::Paths(["a", "b"].map(|name| RelPath::new(name).expect("a path")).into())]);
     }
 
     #[test]
