@@ -8,10 +8,47 @@ use crate::Target;
 use crate::identity::{encoded, key, place, unverified};
 use crate::laws::one_encoding;
 
+// The index is private, and checks its blocks before it decodes them.
+#[path = "../../crates/cs-store/src/index/block.rs"]
+mod block;
+
 pub(crate) const TARGETS: &[Target] = &[
+    Target::new("store_block", index_block, index_block_seeds),
     Target::new("store_operation", operation, operation_seeds),
     Target::new("store_segment", segment, segment_seeds),
 ];
+
+type Entry = (Vec<u8>, Option<Vec<u8>>);
+
+/// Decodes a block of the index. Its entries must be the same after they were encoded again.
+fn index_block(bytes: &[u8]) -> bool {
+    entries_of(bytes)
+        .inspect(|entries| assert_eq!(entries_of(&block_of(entries)).as_ref(), Some(entries)))
+        .is_some()
+}
+
+fn index_block_seeds() -> Vec<Vec<u8>> {
+    let entries = [("key", Some("value")), ("key two", None), ("other", Some(""))];
+    vec![block_of(&entries.map(|(key, value)| (key.into(), value.map(Vec::from))))]
+}
+
+fn entries_of(bytes: &[u8]) -> Option<Vec<Entry>> {
+    let (mut reader, mut entries) = (block::Reader::default(), Vec::new());
+    while !reader.is_at_last(bytes) {
+        reader.advance(bytes)?;
+        entries.push((reader.key().to_vec(), reader.value(bytes).map(Vec::from)));
+    }
+    Some(entries)
+}
+
+fn block_of(entries: &[Entry]) -> Vec<u8> {
+    let (mut bytes, mut before) = (Vec::new(), &[][..]);
+    for (key, value) in entries {
+        block::put_entry(&mut bytes, before, key, value.as_deref());
+        before = key;
+    }
+    bytes
+}
 
 /// Decodes a signed operation. The signature is not checked, since the fuzzer cannot make one.
 pub fn operation(bytes: &[u8]) -> bool {

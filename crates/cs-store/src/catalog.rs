@@ -3,7 +3,6 @@
 //! they are added.
 
 use crate::format::{Kind, Place, split_local};
-use crate::id_filter::IdFilter;
 use crate::index::{Index, IndexFault, Scan};
 use crate::keys;
 use crate::log::Position;
@@ -16,11 +15,6 @@ use std::collections::BTreeMap;
 const HEAD: u8 = 0;
 /// An ID that an operation refers to, and that is not in this store.
 const MISSING: u8 = 1;
-
-/// The filter is made when the operations that were added since the start reach this number, and
-/// this share of all entries. Reading all IDs then costs less than the look-ups so far.
-const FILTER_AFTER: u64 = 1024;
-const FILTER_SHARE: u64 = 32;
 
 /// The key and value of a local fact.
 pub type LocalFact = (Vec<u8>, Vec<u8>);
@@ -54,15 +48,11 @@ pub(crate) struct Catalog {
     pub(crate) index: Index,
     /// The numbers of spaces, including those that are only staged.
     spaces: BTreeMap<SpaceId, u32>,
-    /// Has the IDs of all records and tips. It exists only once many operations are being added.
-    filter: Option<IdFilter>,
-    /// How many operations were added since the start.
-    added: u64,
 }
 
 impl Catalog {
     pub(crate) fn new(index: Index) -> Result<Self, IndexFault> {
-        let mut catalog = Self { index, spaces: BTreeMap::new(), filter: None, added: 0 };
+        let mut catalog = Self { index, spaces: BTreeMap::new() };
         catalog.load_spaces()?;
         Ok(catalog)
     }
@@ -98,43 +88,7 @@ impl Catalog {
     }
 
     pub(crate) fn contains(&self, id: &OpId) -> Result<bool, IndexFault> {
-        Ok(self.may_know(id) && self.index.contains(&keys::record(id))?)
-    }
-
-    /// Whether a record or a tip may have this ID.
-    fn may_know(&self, id: &OpId) -> bool {
-        self.filter.as_ref().is_none_or(|filter| filter.may_have(id))
-    }
-
-    fn note_id(&mut self, id: &OpId) {
-        self.filter.iter_mut().for_each(|filter| filter.insert(id));
-    }
-
-    /// Makes the filter, or a larger one, if that is due.
-    fn renew_filter(&mut self) -> Result<(), IndexFault> {
-        let is_due = match &self.filter {
-            Some(filter) => filter.is_full(),
-            None => self.added >= FILTER_AFTER && self.added * FILTER_SHARE >= self.index.count()?,
-        };
-        if is_due {
-            let mut count = 0;
-            self.visit_ids(|_| count += 1)?;
-            let mut filter = IdFilter::new(2 * count);
-            self.visit_ids(|id| filter.insert(id))?;
-            self.filter = Some(filter);
-        }
-        Ok(())
-    }
-
-    /// Calls `visit` with the ID of each record and of each tip.
-    fn visit_ids(&self, mut visit: impl FnMut(&OpId)) -> Result<(), IndexFault> {
-        for table in [b"i", b"t"] {
-            let mut scan = self.index.scan(table, &keys::after_prefix(table))?;
-            while let Some(id) = scan.next_with(|key, _| keys::order_id(key)) {
-                visit(&id?.ok_or(IndexFault::Damaged)?);
-            }
-        }
-        Ok(())
+        self.index.contains(&keys::record(id))
     }
 
     pub(crate) fn place_of(&self, id: &OpId) -> Result<Option<(Kind, Place)>, IndexFault> {
@@ -149,25 +103,16 @@ impl Catalog {
     /// Adds an operation that is not known yet.
     pub(crate) fn add_operation(&mut self, filing: &Filing, place: Place) -> Result<(), IndexFault> {
         let Filing { id, space, path, document, clock, .. } = filing;
-        self.added += 1;
-        // Without a filter, look-ups are only slower. They also report a damaged index.
-        if self.renew_filter().is_err() {
-            (self.filter, self.added) = (None, 0);
-        }
-        let (space, may_be_named) = (self.number_of(space), self.may_know(id));
+        let (space, value) = (self.number_of(space), keys::encode_place(place));
         self.put_record(id, Kind::Operation, place);
-        self.index.put(&keys::order(space, path, document, *clock, id), &keys::encode_place(place));
-        let lies = keys::document(space, document, path);
-        // The first operation of a document nearly always brings a new key, so it needs no look-up.
-        if filing.parents.is_empty() || !self.index.contains(&lies)? {
-            self.index.put(&lies, &[]);
-        }
-        self.move_tips(space, filing, may_be_named)
+        self.index.put(&keys::order(space, path, document, *clock, id), &value);
+        self.index.put(&keys::version(space, document, *clock, id), &value);
+        self.move_tips(space, filing)
     }
 
-    fn move_tips(&mut self, space: u32, filing: &Filing, may_be_named: bool) -> Result<(), IndexFault> {
+    fn move_tips(&mut self, space: u32, filing: &Filing) -> Result<(), IndexFault> {
         let own = keys::tip(space, &filing.document, &filing.id);
-        if may_be_named && self.index.contains(&own)? {
+        if self.index.contains(&own)? {
             // Another operation already refers to this one, so it is not a head.
             self.index.remove(&own);
         } else {
@@ -179,10 +124,7 @@ impl Catalog {
                 Some(true) => self.index.remove(&key),
                 Some(false) => {}
                 None if self.contains(parent)? => {}
-                None => {
-                    self.note_id(parent);
-                    self.index.put(&key, &[MISSING]);
-                }
+                None => self.index.put(&key, &[MISSING]),
             }
         }
         Ok(())
@@ -205,7 +147,6 @@ impl Catalog {
 
     fn put_record(&mut self, id: &OpId, kind: Kind, place: Place) {
         let value = [[kind as u8].as_slice(), &keys::encode_place(place)].concat();
-        self.note_id(id);
         self.index.put(&keys::record(id), &value);
     }
 
@@ -255,22 +196,10 @@ impl Catalog {
         &self,
         space: &SpaceId,
         document: &DocumentId,
-    ) -> Result<Vec<(u64, OpId, Place)>, IndexFault> {
+    ) -> Result<Vec<(OpId, Place)>, IndexFault> {
         let Some(space) = self.spaces.get(space) else { return Ok(Vec::new()) };
-        let paths = self
-            .collect_prefix(&keys::of_document(b'd', *space, document), |key, _| keys::document_path(key))?;
-        let mut operations = Vec::new();
-        for path in &paths {
-            let prefix = keys::order_document(*space, path, document);
-            operations.extend(self.collect_prefix(&prefix, |key, value| {
-                let (clock, id) = keys::order_clock(key)?;
-                Some((clock, id, keys::decode_place(value)?))
-            })?);
-        }
-        if paths.len() > 1 {
-            operations.sort_unstable();
-        }
-        Ok(operations)
+        let scan = self.index.scan_stem(&keys::versions(*space, document))?;
+        collect(scan, usize::MAX, |key, value| keys::order_id(key).zip(keys::decode_place(value)))
     }
 
     /// Returns the operations of the document without a successor here, ascending.
@@ -285,8 +214,8 @@ impl Catalog {
 
     fn tips(&self, space: &SpaceId, document: &DocumentId, wanted: u8) -> Result<Vec<OpId>, IndexFault> {
         let Some(space) = self.spaces.get(space) else { return Ok(Vec::new()) };
-        let tips = self.collect_prefix(&keys::of_document(b't', *space, document), |key, value| {
-            keys::tip_id(key).map(|id| (id, value == [wanted]))
+        let tips = self.collect_prefix(&keys::tips(*space, document), |key, value| {
+            keys::order_id(key).map(|id| (id, value == [wanted]))
         })?;
         Ok(tips.into_iter().filter(|(_, is_wanted)| *is_wanted).map(|(id, _)| id).collect())
     }
@@ -304,7 +233,9 @@ impl Catalog {
     ) -> Result<Vec<LocalFact>, IndexFault> {
         let end = keys::after_prefix(&keys::local(prefix));
         let from = keys::local(from.max(prefix)).min(end.clone());
-        self.collect(&from, &end, most, |key, value| Some((key.get(1..)?.to_vec(), value.to_vec())))
+        collect(self.index.scan(&from, &end)?, most, |key, value| {
+            Some((key.get(1..)?.to_vec(), value.to_vec()))
+        })
     }
 
     /// Returns the position of the log up to which the index is complete. `None` if the index is
@@ -326,25 +257,7 @@ impl Catalog {
         prefix: &[u8],
         parse: impl Fn(&[u8], &[u8]) -> Option<T>,
     ) -> Result<Vec<T>, IndexFault> {
-        self.collect(prefix, &keys::after_prefix(prefix), usize::MAX, parse)
-    }
-
-    /// Parses the first `most` entries with keys in `from..to`.
-    fn collect<T>(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        most: usize,
-        parse: impl Fn(&[u8], &[u8]) -> Option<T>,
-    ) -> Result<Vec<T>, IndexFault> {
-        let mut scan = self.index.scan(from, to)?;
-        let mut found = Vec::new();
-        while found.len() < most
-            && let Some(entry) = scan.next_with(&parse)
-        {
-            found.push(entry?.ok_or(IndexFault::Damaged)?);
-        }
-        Ok(found)
+        collect(self.index.scan(prefix, &keys::after_prefix(prefix))?, usize::MAX, parse)
     }
 
     fn number_of(&mut self, space: &SpaceId) -> u32 {
@@ -362,6 +275,18 @@ impl Catalog {
         self.spaces = spaces.into_iter().collect();
         Ok(())
     }
+}
+
+/// Parses the first `most` entries.
+fn collect<T>(
+    mut scan: Scan<'_>,
+    most: usize,
+    parse: impl Fn(&[u8], &[u8]) -> Option<T>,
+) -> Result<Vec<T>, IndexFault> {
+    core::iter::from_fn(|| scan.next_with(&parse))
+        .take(most)
+        .map(|it| it?.ok_or(IndexFault::Damaged))
+        .collect()
 }
 
 /// Returns whether the signature of a record is valid for its contents.

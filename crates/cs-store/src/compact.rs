@@ -21,10 +21,10 @@ use crate::fault::StoreError;
 use crate::format::{
     Batch, BatchHeader, Kind, RECORD_HEADER, SEGMENT_HEADER, SegmentHeader, first_bytes, records, split_local,
 };
+use crate::index::INDEX_NAME;
 use crate::keys;
 use crate::log::{segment_name, segment_numbers};
 use crate::operation::Filing;
-use crate::recovery::INDEX_NAME;
 use crate::salvage::copy_name;
 use crate::scan::{Next, SegmentReader};
 

@@ -5,13 +5,13 @@
 //! i id                                    -> kind place       a record by its id
 //! o space path document clock id          -> place            operations in order (STORE-11)
 //! s space segment offset                  -> id place         statements in the order of arrival
-//! d space document path                   -> -                the path of a document
-//! t space document id                     -> tip              heads, and missing IDs
+//! d space document 0 clock id             -> place            the operations of a document
+//! d space document 1 id                   -> tip              its heads, and missing IDs
 //! n space number                          -> space id         the `space` of the other keys
 //! l key                                   -> value            local facts
 //! m                                       -> position         how far the log is indexed
 //! ```
-//! Integers are big-endian, so they sort by value. Each component of a path is a byte 1 and its
+//! Integers in keys are big-endian, so they sort. Each component of a path is a byte 1 and its
 //! tag, and a byte 0 ends the path. So a path sorts directly before everything under it, and
 //! together they are one range.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
@@ -19,6 +19,7 @@
 use crate::format::Place;
 use crate::log::Position;
 use crate::operation::DocumentId;
+use cs_identity::wire::{put_varint, take_varint};
 use cs_identity::{BlindPath, OpId, SpaceId, Tag};
 
 pub(crate) const POSITION: &[u8] = b"m";
@@ -29,6 +30,21 @@ const PATH_END: u8 = 0;
 const PATH_ABOVE: u8 = 2;
 /// The version of this format. An index of another version is rebuilt.
 const INDEX_VERSION: u8 = 1;
+
+/// The length of a `d` key up to and with the byte after its document.
+const DOCUMENT_PREFIX: usize = 22;
+const VERSIONS: u8 = 0;
+const TIPS: u8 = 1;
+
+/// Returns the part of a key that look-ups ask for, and that filters therefore hold. `None` for
+/// keys that are only read in long ranges.
+pub(crate) fn stem(key: &[u8]) -> Option<&[u8]> {
+    match key.first_chunk::<DOCUMENT_PREFIX>() {
+        Some([b'o', ..]) => None,
+        Some(prefix @ [b'd', .., VERSIONS]) => Some(prefix),
+        _ => Some(key),
+    }
+}
 
 pub(crate) fn record(id: &OpId) -> Vec<u8> {
     [b"i".as_slice(), id.as_bytes()].concat()
@@ -72,12 +88,12 @@ fn put_components(key: &mut Vec<u8>, path: &BlindPath) {
     }
 }
 
-/// Returns the ID at the end of an `i`, `o` or `t` key.
+/// Returns the ID at the end of an `o` or `d` key.
 pub(crate) fn order_id(key: &[u8]) -> Option<OpId> {
     key.last_chunk::<32>().map(|id| OpId::from_bytes(*id))
 }
 
-/// Returns the clock and ID at the end of an `o` key.
+/// Returns the clock and ID at the end of an `o` key, or of a [`version`].
 pub(crate) fn order_clock(key: &[u8]) -> Option<(u64, OpId)> {
     let (rest, id) = key.split_last_chunk::<32>()?;
     Some((u64::from_be_bytes(*rest.last_chunk::<8>()?), OpId::from_bytes(*id)))
@@ -120,37 +136,22 @@ pub(crate) fn statement_parts(value: &[u8]) -> Option<(OpId, Place)> {
     Some((OpId::from_bytes(*id), decode_place(place)?))
 }
 
-pub(crate) fn document(space: u32, document: &DocumentId, path: &BlindPath) -> Vec<u8> {
-    let mut key = of_document(b'd', space, document);
-    put_components(&mut key, path);
-    key.push(PATH_END);
-    key
+pub(crate) fn version(space: u32, document: &DocumentId, clock: u64, id: &OpId) -> Vec<u8> {
+    [&b"d"[..], &space.to_be_bytes(), document, &[VERSIONS], &clock.to_be_bytes(), id.as_bytes()].concat()
 }
 
-/// Returns the path of a `d` key.
-pub(crate) fn document_path(key: &[u8]) -> Option<BlindPath> {
-    split_path(key.get(21..)?).map(|(path, _)| path)
+/// Returns the prefix of each [`version`] of a document.
+pub(crate) fn versions(space: u32, document: &DocumentId) -> Vec<u8> {
+    [&b"d"[..], &space.to_be_bytes(), document, &[VERSIONS]].concat()
 }
 
 pub(crate) fn tip(space: u32, document: &DocumentId, id: &OpId) -> Vec<u8> {
-    let mut key = of_document(b't', space, document);
-    key.extend_from_slice(id.as_bytes());
-    key
+    [&b"d"[..], &space.to_be_bytes(), document, &[TIPS], id.as_bytes()].concat()
 }
 
-/// Returns the id of a `t` key.
-pub(crate) fn tip_id(key: &[u8]) -> Option<OpId> {
-    order_id(key)
-}
-
-/// Returns the prefix of the keys of one document in table `d` or `t`.
-pub(crate) fn of_document(table: u8, space: u32, document: &DocumentId) -> Vec<u8> {
-    // Has room for an ID, or for a path of some names.
-    let mut key = Vec::with_capacity(128);
-    key.push(table);
-    key.extend_from_slice(&space.to_be_bytes());
-    key.extend_from_slice(document);
-    key
+/// Returns the prefix of each [`tip`] of a document.
+pub(crate) fn tips(space: u32, document: &DocumentId) -> Vec<u8> {
+    [&b"d"[..], &space.to_be_bytes(), document, &[TIPS]].concat()
 }
 
 pub(crate) fn space(number: u32) -> Vec<u8> {
@@ -178,19 +179,15 @@ pub(crate) fn after_prefix(prefix: &[u8]) -> Vec<u8> {
     end
 }
 
-pub(crate) fn encode_place(place: Place) -> [u8; 12] {
-    let mut bytes = [0; 12];
-    let fields = [place.segment, place.offset, place.length];
-    for (chunk, field) in bytes.as_chunks_mut::<4>().0.iter_mut().zip(fields) {
-        *chunk = field.to_be_bytes();
-    }
+pub(crate) fn encode_place(place: Place) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(15);
+    [place.segment, place.offset, place.length].into_iter().for_each(|it| put_varint(&mut bytes, it.into()));
     bytes
 }
 
-pub(crate) fn decode_place(bytes: &[u8]) -> Option<Place> {
-    let ([segment, offset, length], []) = bytes.as_chunks::<4>() else { return None };
-    let number = |bytes: &[u8; 4]| u32::from_be_bytes(*bytes);
-    Some(Place { segment: number(segment), offset: number(offset), length: number(length) })
+pub(crate) fn decode_place(mut bytes: &[u8]) -> Option<Place> {
+    let mut number = || u32::try_from(take_varint(&mut bytes).ok()?).ok();
+    Some(Place { segment: number()?, offset: number()?, length: number()? })
 }
 
 /// Encodes the position of the index, with the salt of its log.

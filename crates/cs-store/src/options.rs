@@ -17,10 +17,9 @@ pub struct OpenOptions {
     /// exceeds it writes them to the index file. This also limits what the next start must read
     /// from the log. Default 4 MiB.
     pub checkpoint_bytes: usize,
-    /// Raises `checkpoint_bytes` to this percentage of the log's length, if that is more. IDs are
-    /// random, so each checkpoint rewrites much of the index file. With a percentage, the bytes
-    /// written grow only linearly with a large import. Call `checkpoint` afterwards to free the
-    /// memory. Default 0.
+    /// Raises `checkpoint_bytes` to this percentage of the log's length, if that is more. A large
+    /// import then writes a little less, but takes more memory, and some commits take longer. Call
+    /// `checkpoint` afterwards to free the memory. Default 0.
     pub checkpoint_percent: u8,
     /// A segment of the log with this length takes no more batches. Default 64 MiB. Values are
     /// clamped to between 4 KiB and 1 GiB.

@@ -13,14 +13,12 @@ use crate::catalog::{Catalog, ReplayFault};
 use crate::disk::{Disk, DiskFile};
 use crate::fault::{Damage, OpenError};
 use crate::format::{BATCH_HEADER, Place, SEGMENT_HEADER, SegmentHeader, records};
-use crate::index::{Index, IndexFault};
+use crate::index::{INDEX_NAME, Index, IndexFault};
 use crate::log::{Log, Position, segment_name, segment_numbers};
 use crate::options::{IndexState, OnDamage, OpenOptions, Recovery};
 use crate::salvage;
 use crate::scan::{Next, SegmentReader};
 use std::io;
-
-pub(crate) const INDEX_NAME: &str = "index";
 
 /// The result of [`open`].
 #[derive(Debug)]
@@ -169,8 +167,9 @@ impl<'a, D: Disk> Opening<'a, D> {
     }
 
     fn open_index(&self) -> Result<Catalog, Stop> {
-        let file = self.disk.open(INDEX_NAME)?;
-        let index = Index::open(file, self.options.cache_bytes).map_err(Stop::Index)?;
+        // A file that cannot be opened is not damaged, and must not be replaced.
+        drop(self.disk.open(INDEX_NAME)?);
+        let index = Index::open(self.disk, self.options).map_err(Stop::Index)?;
         // redb syncs the contents of the file, but not its name.
         self.disk.sync_names()?;
         Catalog::new(index).map_err(Stop::Index)

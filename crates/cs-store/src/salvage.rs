@@ -16,11 +16,11 @@ use crate::disk::{Disk, DiskFile};
 use crate::fault::{Damage, OpenError};
 use crate::format::{BATCH_HEADER, Batch, BatchHeader, Kind, SEGMENT_HEADER, SegmentHeader};
 use crate::format::{record_at, records, split_local};
-use crate::index::Index;
+use crate::index::{INDEX_NAME, Index};
 use crate::keys;
 use crate::log::{Log, Position, segment_name, segment_numbers};
 use crate::options::OpenOptions;
-use crate::recovery::{INDEX_NAME, Opened, find_salt};
+use crate::recovery::{Opened, find_salt};
 use crate::scan::{Next, SegmentReader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -66,8 +66,7 @@ impl Kept {
         if !matches!(disk.length(INDEX_NAME), Ok(Some(1..))) {
             return;
         }
-        let Ok(file) = disk.open(INDEX_NAME) else { return };
-        let Some(catalog) = Index::open(file, options.cache_bytes).and_then(Catalog::new).ok() else {
+        let Some(catalog) = Index::open(disk, options).and_then(Catalog::new).ok() else {
             return;
         };
         let salt = catalog.index.read(keys::POSITION, |value| value.last_chunk::<32>().copied());

@@ -6,7 +6,7 @@ use crate::compact::{self, Sieve};
 use crate::disk::Disk;
 use crate::fault::{OpenError, Refused, StoreError};
 use crate::format::{BATCH_HEADER, Batch, Kind, Place, records};
-use crate::index::{IndexFault, Scan};
+use crate::index::{INDEX_NAME, IndexFault, Scan};
 use crate::keys;
 use crate::log::Log;
 use crate::operation::{DocumentId, Filing, Operation};
@@ -166,6 +166,7 @@ impl<D: Disk> Store<D> {
     /// log.
     pub fn checkpoint(&mut self) -> Result<(), StoreError> {
         self.commit()?;
+        self.catalog.index.forget_filters();
         if self.catalog.index.pending_bytes() > 0 {
             self.write_index()?;
         }
@@ -355,7 +356,7 @@ impl<D: Disk> Store<D> {
 
     /// Returns the operations of a document with their signed bytes, by clock, then ID. An
     /// operation comes after those that its author had seen, unless an author used a false clock
-    /// (STORE-21). The iterator takes 56 bytes of memory for each operation.
+    /// (STORE-21). The iterator takes 44 bytes of memory for each operation.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`]. The iterator returns the errors of [`Store::operation`].
@@ -364,9 +365,7 @@ impl<D: Disk> Store<D> {
         space: &SpaceId,
         document: &DocumentId,
     ) -> Result<Records<'_, D>, StoreError> {
-        let operations = self.catalog.document_operations(space, document)?;
-        let places = operations.into_iter().map(|(_, id, place)| (id, place)).collect();
-        Ok(Records::new(self, places))
+        Ok(Records::new(self, self.catalog.document_operations(space, document)?))
     }
 
     /// Returns the locations of the operations of a document, in the order of
@@ -380,7 +379,7 @@ impl<D: Disk> Store<D> {
         document: &DocumentId,
     ) -> Result<Vec<Location>, StoreError> {
         let operations = self.catalog.document_operations(space, document)?;
-        Ok(operations.into_iter().map(|(_, id, place)| Location(id, place)).collect())
+        Ok(operations.into_iter().map(|(id, place)| Location(id, place)).collect())
     }
 
     /// Returns the documents at and under a path, ascending, with their paths.
@@ -504,8 +503,7 @@ impl<D: Disk> Store<D> {
     }
 
     fn reopen_index(&mut self) -> Result<(), StoreError> {
-        let file =
-            self.log.disk().open(recovery::INDEX_NAME).map_err(|error| StoreError::Read(error.kind()))?;
+        let file = self.log.disk().open(INDEX_NAME).map_err(|error| StoreError::Read(error.kind()))?;
         Ok(self.catalog.index.reopen(file, self.options.cache_bytes)?)
     }
 }

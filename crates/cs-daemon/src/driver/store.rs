@@ -25,7 +25,6 @@ pub(crate) fn open_store(home: &Home, is_salvaged: bool) -> Result<(Store<DirDis
     let disk = DirDisk::new(home.store()).map_err(|error| StartError::Home(shown(), error))?;
     let mut options = OpenOptions::default();
     options.salt = random();
-    options.checkpoint_percent = 20;
     if is_salvaged {
         options.on_damage = OnDamage::Salvage;
         // An intact index would hide the damage in the log. Rebuilding it reports the damage.

@@ -7,4 +7,5 @@ mod make;
 mod properties;
 mod scenarios;
 mod segments;
+mod upgrade;
 mod vaults;

@@ -1,4 +1,4 @@
-//! The entries of the index that are in memory. A large import has hundreds of thousands of them.
+//! The entries of the index that are in memory.
 
 use core::borrow::Borrow;
 use core::cmp::Ordering;
