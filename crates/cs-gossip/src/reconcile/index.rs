@@ -1,13 +1,13 @@
 //! The set of ids that a replica has, with fingerprints and sketches that are updated with every
 //! change.
 
-use core::fmt;
 use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use crate::reconcile::element::{Cut, Element, Estimator};
-use crate::reconcile::fingerprint::{Fingerprint, words};
+use crate::reconcile::fingerprint::Fingerprint;
+use crate::reconcile::leaf::{Leaf, StoredIds, add_powers, hash_of};
 
 /// An id of 32 bytes, usually a BLAKE3 hash. The ids need not be evenly distributed.
 pub type Id = [u8; 32];
@@ -17,102 +17,21 @@ pub type Id = [u8; 32];
 const LEAF_MAX: usize = 256;
 /// A leaf below this number of ids is merged with a neighbour that has room.
 const LEAF_MIN: usize = 64;
-/// A full leaf gets room for this many more ids. Doubling would leave half of the memory unused.
-const LEAF_GROWTH: usize = 16;
-/// Maximum number of sketches that one leaf caches, each of at most 384 bytes.
-const CACHED: usize = 6;
-/// A cached sketch takes this many changes at once. That takes about as long as one change alone.
-const TOGGLED_MAX: usize = 8;
-/// The numbers of syndromes that a leaf caches. A request is rounded up to one of them, so the
-/// cache can also serve the next request.
-const DEPTHS: [usize; 4] = [8, 32, 64, 96];
 /// Maximum number of the newest ids that are remembered with their times.
 const RECENT_MAX: usize = 16_384;
 
 const ELEMENT_CONTEXT: &str = "CosmicSyncCore 2026 cs-gossip reconcile element";
 
-struct Leaf {
-    elements: Vec<Element>,
-    /// The last 32 bits of each hash, stored together so that a search reads little memory.
-    tails: Vec<u32>,
-    /// A sketch for each `Cut` that was requested. It is computed on the first request, and then
-    /// follows every change.
-    sketches: Mutex<Vec<Cached>>,
-}
-
-/// The syndromes of a leaf for one `Cut`.
-#[derive(Clone)]
-struct Cached {
-    cut: Cut,
-    sums: Vec<u32>,
-    /// Short ids that were added or removed, and are not in `sums` yet.
-    toggled: Vec<u32>,
-}
-
-impl Cached {
-    fn toggle(&mut self, element: &Element) {
-        self.toggled.push(self.cut.short(element.hash));
-        if self.toggled.len() == TOGGLED_MAX {
-            self.catch_up();
-        }
-    }
-
-    fn catch_up(&mut self) {
-        self.cut.field().add_odd_powers(&mut self.sums, &std::mem::take(&mut self.toggled));
-    }
-}
-
-impl Leaf {
-    fn new(elements: Vec<Element>) -> Self {
-        let tails = elements.iter().map(|element| element.hash as u32).collect();
-        Self { elements, tails, sketches: Mutex::default() }
-    }
-
-    fn toggle_sketches(&mut self, element: &Element) {
-        for cached in self.sketches.get_mut().unwrap_or_else(PoisonError::into_inner) {
-            cached.toggle(element);
-        }
-    }
-
-    /// Adds the syndromes of all elements to `sums`. Returns how many multiplications that took.
-    fn add_sketch(&self, cut: Cut, sums: &mut [u32]) -> u64 {
-        let mut sketches = self.sketches.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = sketches.iter_mut().find(|it| it.cut == cut && it.sums.len() >= sums.len()) {
-            known.catch_up();
-            sums.iter_mut().zip(&known.sums).for_each(|(sum, known)| *sum ^= known);
-            return 0;
-        }
-        sketches.retain(|cached| cached.cut != cut);
-        if sketches.len() >= CACHED {
-            sketches.remove(0);
-        }
-        let depth = DEPTHS.into_iter().find(|depth| *depth >= sums.len()).unwrap_or(sums.len());
-        let mut fresh = vec![0; depth];
-        add_powers(cut, &mut fresh, self.elements.iter());
-        sums.iter_mut().zip(&fresh).for_each(|(sum, fresh)| *sum ^= fresh);
-        sketches.push(Cached { cut, sums: fresh, toggled: Vec::new() });
-        (self.elements.len() * depth) as u64
-    }
-}
-
-impl Clone for Leaf {
-    fn clone(&self) -> Self {
-        let sketches = self.sketches.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        Self { elements: self.elements.clone(), tails: self.tails.clone(), sketches: Mutex::new(sketches) }
-    }
-}
-
-impl fmt::Debug for Leaf {
-    /// Omits the cache, which is not part of the value.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Leaf").field("elements", &self.elements).finish_non_exhaustive()
-    }
-}
-
 #[derive(Clone, Debug)]
 struct Slot {
     first: Element,
     leaf: Arc<Leaf>,
+}
+
+impl Slot {
+    fn of(elements: Vec<Element>) -> Self {
+        Self { first: elements[0], leaf: Arc::new(Leaf::new(elements)) }
+    }
 }
 
 /// The newest ids with their times: all with a time of at least `floor`.
@@ -133,6 +52,9 @@ struct Recent {
 /// reference. A [`Session`](crate::reconcile::Session) uses a clone as its snapshot while the
 /// original changes. The first write after a clone copies one leaf and the list of leaves, which
 /// has 60 bytes for about 170 ids.
+///
+/// **Storage.** After [`Index::store`] and [`Index::unload`], an id takes about 2 bytes of memory,
+/// plus cached sketches. A leaf is read again when it is needed, and stays until the next `unload`.
 #[derive(Clone, Debug)]
 pub struct Index {
     /// The leaves, ascending by hash. None is empty. Every element of a slot is below the `first`
@@ -181,8 +103,7 @@ impl Index {
         let mut slots = Vec::with_capacity(order.len() / (LEAF_MAX / 2));
         for chunk in order.chunks(LEAF_MAX * 2 / 3) {
             let elements = chunk.iter().map(|&(hash, at)| Element { hash, id: ids[at] });
-            let leaf = Leaf::new(elements.collect());
-            slots.push(Slot { first: leaf.elements[0], leaf: Arc::new(leaf) });
+            slots.push(Slot::of(elements.collect()));
         }
         let recent = Arc::new(Recent { ids: BTreeSet::new(), floor: 1 });
         Self { slots: Arc::new(slots), sum, estimator, key, recent }
@@ -205,11 +126,10 @@ impl Index {
         let hash = hash_of(&self.key, &id);
         let element = Element { hash: hash[0], id };
         if self.slots.is_empty() {
-            let leaf = Arc::new(Leaf::new(vec![element]));
-            Arc::make_mut(&mut self.slots).push(Slot { first: element, leaf });
+            Arc::make_mut(&mut self.slots).push(Slot::of(vec![element]));
         } else {
             let at = self.slot_of(&element);
-            let Err(within) = self.slots[at].leaf.elements.binary_search(&element) else {
+            let Err(within) = self.slots[at].leaf.elements(&self.key).binary_search(&element) else {
                 return false;
             };
             self.insert_at_place(at, within, element);
@@ -243,18 +163,12 @@ impl Index {
         let slots = Arc::make_mut(&mut self.slots);
         let slot = &mut slots[at];
         let leaf = Arc::make_mut(&mut slot.leaf);
-        if leaf.elements.len() == leaf.elements.capacity() {
-            leaf.elements.reserve_exact(LEAF_GROWTH);
-            leaf.tails.reserve_exact(LEAF_GROWTH);
-        }
-        leaf.elements.insert(within, element);
-        leaf.tails.insert(within, element.hash as u32);
-        leaf.toggle_sketches(&element);
-        slot.first = leaf.elements[0];
-        if leaf.elements.len() > LEAF_MAX {
-            let upper = Leaf::new(leaf.elements.split_off(LEAF_MAX / 2));
-            *leaf = Leaf::new(leaf.elements.clone());
-            slots.insert(at + 1, Slot { first: upper.elements[0], leaf: Arc::new(upper) });
+        leaf.insert(within, element);
+        slot.first = leaf.elements(&self.key)[0];
+        if leaf.elements(&self.key).len() > LEAF_MAX {
+            let (lower, upper) = leaf.elements(&self.key).split_at(LEAF_MAX / 2);
+            let halves = [lower, upper].map(|half| Slot::of(half.to_vec()));
+            slots.splice(at..=at, halves);
         }
     }
 
@@ -274,16 +188,14 @@ impl Index {
         let slots = Arc::make_mut(&mut self.slots);
         let slot = &mut slots[at];
         let leaf = Arc::make_mut(&mut slot.leaf);
-        leaf.elements.remove(within);
-        leaf.tails.remove(within);
-        leaf.toggle_sketches(&element);
-        if leaf.elements.is_empty() {
+        leaf.remove(within, &element);
+        if leaf.elements(&self.key).is_empty() {
             slots.remove(at);
             return true;
         }
-        slot.first = leaf.elements[0];
-        if leaf.elements.len() < LEAF_MIN {
-            join_with_next(slots, at);
+        slot.first = leaf.elements(&self.key)[0];
+        if leaf.elements(&self.key).len() < LEAF_MIN {
+            join_with_next(slots, at, &self.key);
         }
         true
     }
@@ -296,13 +208,52 @@ impl Index {
 
     /// The ids in the order of their hashes, which is the same for equal sets.
     pub fn iter(&self) -> impl Iterator<Item = &Id> {
-        self.slots.iter().flat_map(|slot| slot.leaf.elements.iter().map(|element| &element.id))
+        self.slots.iter().flat_map(|slot| slot.leaf.elements(&self.key).iter().map(|element| &element.id))
     }
 
     /// The fingerprint of the whole set. Takes `O(1)`.
     #[must_use]
     pub fn fingerprint(&self) -> Fingerprint {
         self.sum
+    }
+
+    /// Passes the ids of each leaf that has changed since the last call to `keep`. Returns the
+    /// copies of all leaves in their order, or `None` as soon as `keep` does.
+    pub fn store(
+        &mut self,
+        mut keep: impl FnMut(&[Id]) -> Option<Arc<dyn StoredIds>>,
+    ) -> Option<Vec<Arc<dyn StoredIds>>> {
+        let stored = |Slot { leaf, .. }: &mut Slot| {
+            if leaf.stored.is_none() {
+                let ids: Vec<Id> = leaf.elements(&self.key).iter().map(|element| element.id).collect();
+                Arc::make_mut(leaf).stored = keep(&ids);
+            }
+            leaf.stored.clone()
+        };
+        Arc::make_mut(&mut self.slots).iter_mut().map(stored).collect()
+    }
+
+    /// Frees the memory of the ids that are stored. Clones keep theirs.
+    pub fn unload(&mut self) {
+        Arc::make_mut(&mut self.slots).iter_mut().for_each(|slot| Leaf::unload(&mut slot.leaf));
+    }
+
+    /// Creates a set from the result of [`Index::store`], each copy with its ids. Costs one hash
+    /// for each id, and keeps none in memory. Returns `None` if they are not in that order.
+    pub fn from_stored(leaves: impl IntoIterator<Item = (Arc<dyn StoredIds>, Vec<Id>)>) -> Option<Self> {
+        let (mut index, mut slots, mut last) = (Self::new(), Vec::new(), None);
+        for (stored, ids) in leaves {
+            let mut first = None;
+            for id in ids {
+                let hash = index.hash_of(&id);
+                last = Some(Some(Element { hash: hash[0], id }).filter(|next| Some(*next) > last)?);
+                first = first.or(last);
+                index.sum.add_hash(hash);
+                index.estimator.toggle(hash[0]);
+            }
+            slots.push(Slot { first: first?, leaf: Arc::new(Leaf::from_stored(stored)) });
+        }
+        Some(Self { slots: Arc::new(slots), ..index })
     }
 
     /// The index remembers the times of all ids that `insert_at` added with this time or a later
@@ -334,8 +285,8 @@ impl Index {
         let from = self.slot_of(&Element { hash: low, id: [0; 32] });
         let slots = self.slots[from.min(self.slots.len())..].iter();
         let elements = slots.flat_map(move |slot| {
-            let skip = slot.leaf.elements.partition_point(|element| element.hash < low);
-            slot.leaf.elements[skip..].iter()
+            let skip = slot.leaf.elements(&self.key).partition_point(|element| element.hash < low);
+            slot.leaf.elements(&self.key)[skip..].iter()
         });
         elements.take_while(move |element| element.hash <= high)
     }
@@ -345,7 +296,7 @@ impl Index {
     pub(crate) fn with_tails(&self, passes: impl Fn(u32) -> bool) -> Vec<&Element> {
         let mut found = Vec::new();
         for slot in self.slots.iter() {
-            let tails = slot.leaf.tails.iter().zip(&slot.leaf.elements);
+            let tails = slot.leaf.tails(&self.key).iter().zip(slot.leaf.elements(&self.key));
             found.extend(tails.filter(|(tail, _)| passes(**tail)).map(|(_, element)| element));
         }
         found
@@ -358,13 +309,14 @@ impl Index {
         let mut sums = vec![0; depth];
         let from = self.slot_of(&Element { hash: *range.start(), id: [0; 32] }).min(self.slots.len());
         let slots = self.slots[from..].iter().take_while(|slot| slot.first.hash <= *range.end());
-        let cost = slots.map(|slot| {
-            let elements = &slot.leaf.elements;
-            let (Some(first), Some(last)) = (elements.first(), elements.last()) else { return 0 };
-            if range.contains(&first.hash) && range.contains(&last.hash) {
-                return slot.leaf.add_sketch(cut, &mut sums);
+        let cost = slots.zip(from + 1..).map(|(slot, next)| {
+            let has = |element: &Element| range.contains(&element.hash);
+            // The next slot often shows where this one ends, so that its ids need not be read.
+            let is_followed = self.slots.get(next).is_some_and(|next| has(&next.first));
+            if has(&slot.first) && (is_followed || slot.leaf.elements(&self.key).last().is_some_and(has)) {
+                return slot.leaf.add_sketch(&self.key, cut, &mut sums);
             }
-            let inside = elements.iter().filter(|element| range.contains(&element.hash));
+            let inside = slot.leaf.elements(&self.key).iter().filter(|element| has(element));
             (add_powers(cut, &mut sums, inside) * depth) as u64
         });
         let cost = cost.sum();
@@ -374,7 +326,7 @@ impl Index {
     /// The slot and position of an element, if it is there.
     fn place_of(&self, element: &Element) -> Option<(usize, usize)> {
         let at = self.slot_of(element);
-        let within = self.slots.get(at)?.leaf.elements.binary_search(element).ok()?;
+        let within = self.slots.get(at)?.leaf.elements(&self.key).binary_search(element).ok()?;
         Some((at, within))
     }
 
@@ -384,32 +336,14 @@ impl Index {
     }
 }
 
-/// Adds the odd powers of the short ids to `sums`. Returns the number of elements.
-pub(crate) fn add_powers<'a>(
-    cut: Cut,
-    sums: &mut [u32],
-    elements: impl Iterator<Item = &'a Element>,
-) -> usize {
-    let shorts: Vec<u32> = elements.map(|element| cut.short(element.hash)).collect();
-    cut.field().add_odd_powers(sums, &shorts);
-    shorts.len()
-}
-
-fn hash_of(key: &[u8; 32], id: &Id) -> [u64; 4] {
-    words(blake3::keyed_hash(key, id).as_bytes())
-}
-
-fn join_with_next(slots: &mut Vec<Slot>, at: usize) {
-    let lower = if at + 1 < slots.len() { at } else { at.saturating_sub(1) };
-    let room = |slot: &Slot| LEAF_MAX.saturating_sub(slot.leaf.elements.len());
-    if lower + 1 >= slots.len() || slots[lower + 1].leaf.elements.len() > room(&slots[lower]) {
-        return;
+fn join_with_next(slots: &mut Vec<Slot>, at: usize, key: &[u8; 32]) {
+    let at = if at + 1 < slots.len() { at } else { at.saturating_sub(1) };
+    let [lower, upper, ..] = &slots[at..] else { return };
+    let both = [lower.leaf.elements(key), upper.leaf.elements(key)];
+    if both[0].len() + both[1].len() <= LEAF_MAX {
+        slots[at] = Slot::of(both.concat());
+        slots.remove(at + 1);
     }
-    let upper = slots.remove(lower + 1).leaf;
-    let leaf = Arc::make_mut(&mut slots[lower].leaf);
-    leaf.elements.extend_from_slice(&upper.elements);
-    leaf.tails.extend_from_slice(&upper.tails);
-    leaf.sketches = Mutex::default();
 }
 
 impl FromIterator<Id> for Index {
@@ -441,6 +375,23 @@ mod tests {
         Insert(u16),
         Remove(u16),
         Fill(u16),
+        Store,
+        Unload,
+        Reopen,
+    }
+
+    thread_local!(static READS: core::cell::Cell<usize> = const { core::cell::Cell::new(0) });
+
+    impl StoredIds for Vec<Id> {
+        fn read(&self) -> Self {
+            READS.set(READS.get() + 1);
+            self.clone()
+        }
+    }
+
+    fn store(index: &mut Index) -> Vec<(Arc<dyn StoredIds>, Vec<Id>)> {
+        let leaves = index.store(|ids| Some(Arc::new(ids.to_vec()))).unwrap();
+        leaves.into_iter().map(|leaf| (leaf.clone(), leaf.read())).collect()
     }
 
     fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -448,6 +399,7 @@ mod tests {
             (0u16..1500).prop_map(Step::Insert),
             (0u16..1500).prop_map(Step::Remove),
             (0u16..1500).prop_map(Step::Fill),
+            proptest::sample::select(vec![Step::Store, Step::Unload, Step::Reopen]),
         ];
         proptest::collection::vec(step, 0..60)
     }
@@ -475,6 +427,9 @@ mod tests {
                 match step {
                     Step::Insert(number) => prop_assert_eq!(index.insert(id(number)), model.insert(id(number))),
                     Step::Remove(number) => prop_assert_eq!(index.remove(&id(number)), model.remove(&id(number))),
+                    Step::Store => drop(store(&mut index)),
+                    Step::Unload => index.unload(),
+                    Step::Reopen => index = Index::from_stored(store(&mut index)).unwrap(),
                     Step::Fill(from) => for number in from..from + 100 {
                         index.insert(id(number));
                         model.insert(id(number));
@@ -491,7 +446,7 @@ mod tests {
             for part in 0..cut.parts() {
                 prop_assert_eq!(index.sketch(cut, part, depth).0, sketch(&model, cut, part, depth));
             }
-            let tails = index.slots.iter().flat_map(|slot| slot.leaf.tails.clone());
+            let tails = index.slots.iter().flat_map(|slot| slot.leaf.tails(&index.key).to_vec());
             prop_assert!(tails.eq(index.range(0..=u64::MAX).map(|element| element.hash as u32)));
             prop_assert!(snapshot.is_empty());
         }
@@ -516,6 +471,24 @@ mod tests {
         assert!(cost(&index) >= 20_000 * 30);
         index.insert(id(20_001));
         assert!(cost(&index) <= 8 * 2 * 256 * 32, "{}", cost(&index));
+    }
+
+    #[test]
+    fn only_the_needed_leaves_are_read_and_stored_again() {
+        let mut index: Index = (0..20_000).map(id).collect();
+        let cut = Cut { level: 0, bits: 24, last: false };
+        index.sketch(cut, 0, 8);
+        assert!(Index::from_stored(store(&mut index).into_iter().rev()).is_none());
+        index.unload();
+        READS.set(0);
+        index.insert(id(20_001));
+        index.sketch(cut, 0, 8);
+        let mut written = 0;
+        index.store(|ids| {
+            written += 1;
+            Some(Arc::new(ids.to_vec()))
+        });
+        assert_eq!((READS.get(), written), (2, 1), "the changed leaf, and the last one");
     }
 
     #[test]

@@ -51,6 +51,7 @@ mod element;
 mod field;
 mod fingerprint;
 mod index;
+mod leaf;
 mod names;
 mod plan;
 mod resume;
@@ -62,4 +63,5 @@ mod working;
 
 pub use fingerprint::Fingerprint;
 pub use index::{Id, Index};
+pub use leaf::StoredIds;
 pub use session::{Config, Counters, Mode, Output, PeerFault, Session};

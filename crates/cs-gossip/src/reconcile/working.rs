@@ -9,7 +9,8 @@ use crate::reconcile::bits::packed_len;
 use crate::reconcile::bloom;
 use crate::reconcile::element::{Cut, Element, Estimator, span};
 use crate::reconcile::fingerprint::Fingerprint;
-use crate::reconcile::index::{Index, add_powers};
+use crate::reconcile::index::Index;
+use crate::reconcile::leaf::add_powers;
 use crate::reconcile::wire::{Filter, MAX_FILTER_LEVEL, MAX_SLICE};
 
 const ROUND_CONTEXT: &str = "CosmicSyncCore 2026 cs-gossip reconcile round";
