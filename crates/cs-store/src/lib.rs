@@ -2,6 +2,7 @@
 #![doc = "[PROTOCOL.md]: protocol"]
 #![doc = include_str!("../README.md")]
 
+mod bookmark;
 mod catalog;
 mod compact;
 mod disk;
@@ -21,6 +22,7 @@ mod store;
 mod system;
 pub mod vault;
 
+pub use bookmark::Bookmark;
 pub use catalog::{LocalFact, Staged};
 pub use disk::{DirDisk, DirFile, DirLock, Disk, DiskFile};
 pub use fault::{Damage, OpenError, Refused, StoreError};

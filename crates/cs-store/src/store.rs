@@ -1,6 +1,7 @@
 //! [`Store`]: collects (*stages*) records in a batch, commits the batch to the log, and finds
 //! records through the index.
 
+use crate::bookmark::{self, Bookmark};
 use crate::catalog::{Catalog, LocalFact, Staged};
 use crate::compact::{self, Sieve};
 use crate::disk::Disk;
@@ -346,6 +347,22 @@ impl<D: Disk> Store<D> {
             .collect()
     }
 
+    /// Returns the end of what is committed, or `None` if the log cannot be read. Keep it in a
+    /// local fact, so that an older copy of the log never meets a newer bookmark.
+    #[must_use]
+    pub fn bookmark(&self) -> Option<Bookmark> {
+        bookmark::at(&self.log, self.log.tail().segment, self.log.tail().offset)
+    }
+
+    /// Returns the operations of a space that were committed after a [`Store::bookmark`], in that
+    /// order. Reads the log from there on. Returns `None` if that fails, or if the log before it
+    /// was compacted or salvaged since.
+    #[must_use]
+    pub fn locations_since(&self, space: &SpaceId, bookmark: &Bookmark) -> Option<Vec<Location>> {
+        let found = bookmark::operations_since(&self.log, space, bookmark)?;
+        Some(found.into_iter().map(|(id, place)| Location(id, place)).collect())
+    }
+
     /// Returns the signed bytes of the operation at a location.
     ///
     /// # Errors
@@ -447,6 +464,12 @@ impl<D: Disk> Store<D> {
     #[must_use]
     pub fn log_bytes(&self) -> u64 {
         self.log.bytes()
+    }
+
+    /// Returns the disk. Files whose names begin with `cache-` are left to the caller.
+    #[must_use]
+    pub fn disk(&self) -> &D {
+        self.log.disk()
     }
 
     fn push(&mut self, kind: Kind, payload: &[&[u8]]) -> Result<Place, Refused> {

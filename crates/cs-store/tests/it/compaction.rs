@@ -161,3 +161,25 @@ fn a_power_cut_while_operations_are_removed_loses_no_other_one() {
         }
     }
 }
+
+/// STORE-15.
+#[test]
+fn a_bookmark_finds_the_later_operations_until_the_log_is_rewritten() {
+    let disk = MemDisk::new();
+    let (mut store, _) = open(&disk);
+    let all: Vec<_> = (0..60).map(|at| operation(1 + at % 2, &[60 - at], at, 0)).collect();
+    let mut bookmarks = Vec::new();
+    for operation in &all {
+        store.stage_operation(operation).unwrap();
+        bookmarks.push(store.bookmark().unwrap());
+        store.commit().unwrap();
+    }
+    let (mut store, _) = open(&disk.crash(1));
+    for (at, bookmark) in bookmarks.iter().enumerate() {
+        let found = store.locations_since(&space(1), bookmark).unwrap();
+        let wanted = all[at..].iter().filter(|it| it.space == space(1)).map(|it| it.bytes());
+        assert!(found.iter().map(|it| store.operation_at(it).unwrap()).eq(wanted));
+    }
+    store.compact().unwrap();
+    assert!(bookmarks.iter().all(|it| store.locations_since(&space(1), it).is_none()));
+}
