@@ -6,6 +6,7 @@ mod bridging;
 mod browsing;
 mod byzantine;
 mod catching_up;
+mod checkpoints;
 mod clocks;
 mod copies;
 mod copying;

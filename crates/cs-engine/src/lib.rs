@@ -20,6 +20,7 @@ mod space;
 
 mod node;
 
+pub use base::archive::name_program;
 pub use base::config::Config;
 pub use base::connectivity::Network;
 pub use base::context::Entropy;

@@ -30,10 +30,15 @@ pub(crate) fn open_store(home: &Home, is_salvaged: bool) -> Result<(Store<DirDis
         // An intact index would hide the damage in the log. Rebuilding it reports the damage.
         options.rebuild_index = true;
     }
-    Store::open(disk, options).map_err(|error| match error {
+    let (mut store, recovery) = Store::open(disk, options).map_err(|error| match error {
         cs_store::OpenError::Locked => StartError::Locked(shown()),
         other => StartError::Store(other),
-    })
+    })?;
+    // Two builds of one version differ in the length or the time of their file.
+    let program = std::env::current_exe().and_then(std::fs::metadata).ok();
+    let name = format!("{:?}", program.map(|file| (file.len(), file.modified().ok())));
+    cs_engine::name_program(&mut store, &name).expect("a short fact fits into an empty batch");
+    Ok((store, recovery))
 }
 
 /// Tells a new core about its state directory.

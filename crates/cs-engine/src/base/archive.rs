@@ -10,11 +10,15 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use cs_identity::control::Statement;
 use cs_identity::{BlindPath, NodeId, OpId, Signed, SpaceId, Unverified};
-use cs_store::{Disk, DocumentId, Location, OpenError, Operation, Refused, Store, StoreError};
+use cs_store::{Bookmark, Disk, DocumentId, Location, OpenError, Operation, Refused, Store, StoreError};
 
+use crate::base::cache::{self, Cache};
 use crate::base::fault::Fault;
 
 /// The encoded bytes of a record. The store has verified their checksum.
@@ -22,6 +26,9 @@ type Bytes = Vec<u8>;
 
 /// The key under which the store has the length of its log at the last check.
 const EXAMINED: &[u8] = b"upkeep/log";
+
+/// The key of the name that [`name_program`] has stored.
+pub(crate) const PROGRAM: &[u8] = b"upkeep/program";
 
 /// The most index repairs in one run of the node. If more are needed, the disk itself is failing.
 const MAX_REPAIRS: u32 = 3;
@@ -32,8 +39,22 @@ pub(crate) type IsObsolete<'a> = &'a dyn Fn(&SpaceId, &OpId) -> bool;
 /// Returns whether an operation is left out of all lists.
 type IsHidden = Box<dyn Fn(&OpId) -> bool + Send>;
 
+/// Names the build of the program that is about to start a node on this store. A node uses only the
+/// checkpoints that were saved under the same name, and by the same version of this crate.
+///
+/// # Errors
+/// Those of [`Store::put_local`].
+pub fn name_program<D: Disk>(store: &mut Store<D>, name: &str) -> Result<(), Refused> {
+    store.put_local(PROGRAM, name.as_bytes())
+}
+
 /// A `Store` without the type of its disk.
 pub(crate) trait AnyStore: Send {
+    fn opener(&self, name: String) -> cache::Open;
+    fn remove_file(&self, name: &str) -> io::Result<()>;
+    fn has_space(&self, space: &SpaceId) -> bool;
+    fn bookmark(&self) -> Option<Bookmark>;
+    fn locations_since(&self, space: &SpaceId, bookmark: &Bookmark) -> Option<Vec<Location>>;
     fn commit(&mut self) -> Result<(), StoreError>;
     fn checkpoint(&mut self) -> Result<(), StoreError>;
     fn compact(&mut self, is_obsolete: IsObsolete<'_>) -> Result<(), StoreError>;
@@ -57,6 +78,27 @@ pub(crate) trait AnyStore: Send {
 }
 
 impl<D: Disk> AnyStore for Store<D> {
+    fn opener(&self, name: String) -> cache::Open {
+        let disk = self.disk().clone();
+        Box::new(move || Ok(Box::new(disk.open(&name)?)))
+    }
+
+    fn remove_file(&self, name: &str) -> io::Result<()> {
+        self.disk().remove(name)
+    }
+
+    fn has_space(&self, space: &SpaceId) -> bool {
+        self.spaces().any(|known| known == *space)
+    }
+
+    fn bookmark(&self) -> Option<Bookmark> {
+        Self::bookmark(self)
+    }
+
+    fn locations_since(&self, space: &SpaceId, bookmark: &Bookmark) -> Option<Vec<Location>> {
+        Self::locations_since(self, space, bookmark)
+    }
+
     fn commit(&mut self) -> Result<(), StoreError> {
         Self::commit(self)
     }
@@ -152,6 +194,8 @@ pub(crate) struct Archive {
     hidden: BTreeMap<SpaceId, IsHidden>,
     /// The operations that belong to another era of each space (NODE-75). They are hidden too.
     dropped: BTreeMap<SpaceId, IsHidden>,
+    caches: BTreeMap<SpaceId, Cache>,
+    is_cache_broken: Arc<AtomicBool>,
 }
 
 impl Archive {
@@ -164,6 +208,8 @@ impl Archive {
             reported: 0,
             hidden: BTreeMap::new(),
             dropped: BTreeMap::new(),
+            caches: BTreeMap::new(),
+            is_cache_broken: Arc::default(),
         }
     }
 
@@ -179,7 +225,40 @@ impl Archive {
 
     /// Returns the first error while reading, if there was one. The node must stop then.
     pub(crate) fn broken(&self) -> Option<StoreError> {
-        self.broken.get()
+        self.broken.get().or(self.check_caches().err())
+    }
+
+    /// Fails if a cache could not be read. The node has then worked with a part of its state
+    /// missing, so nothing is committed any more.
+    pub(crate) fn check_caches(&self) -> Result<(), StoreError> {
+        match self.is_cache_broken.load(Ordering::Relaxed) {
+            true => Err(StoreError::Read(io::ErrorKind::InvalidData)),
+            false => Ok(()),
+        }
+    }
+
+    pub(crate) fn cache(&mut self, space: SpaceId) -> Cache {
+        let new =
+            || Cache::new(self.store.get_mut().opener(cache_name(&space)), self.is_cache_broken.clone());
+        self.caches.entry(space).or_insert_with(new).clone()
+    }
+
+    pub(crate) fn remove_cache(&mut self, space: &SpaceId) {
+        self.caches.remove(space).iter().for_each(Cache::rest);
+        // A file that stays only takes room.
+        let _ = self.store.get_mut().remove_file(&cache_name(space));
+    }
+
+    pub(crate) fn has_space(&self, space: &SpaceId) -> bool {
+        self.store.borrow().has_space(space)
+    }
+
+    pub(crate) fn bookmark(&self) -> Option<Bookmark> {
+        self.store.borrow().bookmark()
+    }
+
+    pub(crate) fn locations_since(&self, space: &SpaceId, bookmark: &Bookmark) -> Option<Vec<Location>> {
+        self.store.borrow().locations_since(space, bookmark)
     }
 
     /// Returns whether the index was rebuilt since the last call.
@@ -216,11 +295,13 @@ impl Archive {
 
     /// Makes the staged changes durable. Costs nothing if there are none.
     pub(crate) fn commit(&mut self) -> Result<(), StoreError> {
+        self.check_caches()?;
         self.store.get_mut().commit()
     }
 
     /// Writes out the index, so that the next start has nothing to replay.
     pub(crate) fn checkpoint(&mut self) -> Result<(), StoreError> {
+        self.check_caches()?;
         self.store.get_mut().checkpoint()
     }
 
@@ -250,6 +331,7 @@ impl Archive {
     /// Returns the length that the log would have after a compaction. `None` if the log cannot be
     /// read.
     pub(crate) fn live_bytes(&mut self, is_obsolete: IsObsolete<'_>) -> Option<u64> {
+        self.check_caches().ok()?;
         self.store.get_mut().live_bytes(is_obsolete).ok()
     }
 
@@ -397,4 +479,8 @@ impl Archive {
         let gone = self.stage(|store| store.remove_local(key));
         debug_assert!(gone.is_ok(), "the removal of a local fact was refused");
     }
+}
+
+fn cache_name(space: &SpaceId) -> String {
+    format!("cache-{space}")
 }

@@ -198,7 +198,7 @@ impl Context {
     }
 
     /// Whether a hybrid time is more than a day ahead of this device's clock.
-    fn is_beyond(&self, clock: u64) -> bool {
+    pub(crate) fn is_beyond(&self, clock: u64) -> bool {
         clock >> 16 > self.unix_ms() + MAX_AHEAD_MS
     }
 

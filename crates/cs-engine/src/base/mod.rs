@@ -7,6 +7,7 @@
 //! | `outbox` | the effects that wait to leave, and the only way to a folder |
 //! | `key` | the secret key, which only signs and decrypts |
 //! | `archive` | the store, and the repair of its index |
+//! | `cache` | a file for the state of a space that would fill the memory |
 //! | `fault`, `answer`, `text` | refusals, answers and words for people |
 //! | `event`, `journal`, `changes`, `troubles` | what has happened, for `logs`, `watch` and `doctor` |
 //! | `pages` | a map from paths to values that takes little memory |
@@ -15,6 +16,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod archive;
+pub(crate) mod cache;
 pub(crate) mod changes;
 pub(crate) mod config;
 pub(crate) mod connectivity;

@@ -126,6 +126,11 @@ impl Documents {
         }
     }
 
+    /// Describes the changes that were added, in a way that does not depend on their order.
+    pub(crate) fn describe(&self) -> String {
+        format!("{:?}", (self.bytes, &self.changed, &self.unfinished, &self.hidden))
+    }
+
     /// Notes the length of a JSON text that is about to be read.
     pub(crate) fn note_text(&mut self, bytes: u64) {
         self.bytes = self.bytes.max(bytes);

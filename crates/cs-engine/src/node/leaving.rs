@@ -9,7 +9,7 @@ use cs_proto::api::Reply;
 use crate::base::answer::done;
 use crate::base::text::counted;
 use crate::node::Node;
-use crate::space::{Space, settings};
+use crate::space::{Space, checkpoint, settings};
 
 /// The time for transferring the records. A few round trips are enough on a good network. A user
 /// who pressed Ctrl-C does not wait longer than this.
@@ -63,6 +63,7 @@ impl Node {
         if members.graph.root() == Some(self.cx.me) && members.other_devices().next().is_some() {
             message += " Its key keeps all rights until you run `cosync succeed` on another device.";
         }
+        checkpoint::remove(&space, &mut self.cx);
         for command in space.leavers {
             self.cx.outbox.answer(command, done(message.clone()));
         }

@@ -83,7 +83,7 @@ use crate::node::traffic::Traffic;
 use crate::replica::signer::restored::ADVICE;
 use crate::space::guests::hosting::Hosting;
 use crate::space::spaces::Spaces;
-use crate::space::{Space, settings};
+use crate::space::{Space, checkpoint, settings};
 
 /// The wait before a commit that failed is tried again.
 pub(crate) const COMMIT_RETRY: Duration = Duration::from_secs(1);
@@ -319,6 +319,7 @@ impl Node {
             Input::WallClock { unix_ms } => {
                 self.set_wall_clock(unix_ms);
                 upkeep::keep_store_small(&mut self.cx, &self.spaces, self.is_disk_full);
+                upkeep::keep_checkpoints(&mut self.cx, &mut self.spaces, self.is_disk_full);
                 self.health.measure(&mut self.cx, &self.spaces, &self.peers);
                 self.limits.renew(&mut self.cx, &mut self.spaces);
                 overview::keep_overview(&mut self.cx, &self.spaces, &self.discovery, &self.limits);
@@ -417,6 +418,13 @@ impl Node {
             let due = self.spaces.values_mut().filter(|space| space.files.transfers.is_ask_due());
             due.for_each(|space| space.ask_for_chunks(&mut self.cx));
         }
+        if self.cx.store.check_caches().is_err() {
+            self.stop_if_broken();
+            let is_end = |it: &Effect| {
+                matches!(it, Effect::Output(Output::Event(Event::StoreBroken(_)) | Output::Stop))
+            };
+            return self.cx.outbox.pop_where(is_end);
+        }
         if self.cx.outbox.is_empty() {
             return None;
         }
@@ -442,6 +450,7 @@ impl Node {
         for space in self.spaces.values_mut() {
             space.seen.keep(Duration::MAX, &space.id, &mut self.cx);
             space.census.roster.keep(Duration::MAX, &space.id, &mut self.cx);
+            checkpoint::save(space, &mut self.cx);
         }
         // If this fails, the next start rebuilds the index from the log.
         let _ = self.cx.store.commit().and_then(|()| self.cx.store.checkpoint());
@@ -473,6 +482,7 @@ impl Node {
     fn stop_if_broken(&mut self) {
         if let Some(error) = self.cx.store.broken().filter(|_| !self.stopped) {
             self.stopped = true;
+            self.spaces.values_mut().for_each(checkpoint::spoil);
             self.cx.event(Event::StoreBroken(error));
             self.cx.outbox.stop();
         }

@@ -14,7 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_identity::control::{AuthorLog, ControlGraph, DocumentId, Mark, OpFacts, Reason, Verdict};
 use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
+use minicbor::bytes::ByteArray;
+use minicbor::{Decode, Encode};
 
+use crate::base::cache::{Cached, SavedId, restored_id, saved_id};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::replica::Replica;
@@ -24,35 +27,39 @@ type Key = (NodeId, DocumentId);
 /// The last operation of each log, and which logs are odd.
 #[derive(Debug, Default)]
 pub(crate) struct Logs {
-    ends: BTreeMap<NodeId, Ends>,
+    /// By the first byte of the document, and by author.
+    pub(super) ends: BTreeMap<u8, Cached<BTreeMap<SavedId, Ends>>>,
     /// Logs that must be judged as a whole: forked, restored from a backup, or with a gap that disk
     /// damage left.
-    odd: BTreeSet<Key>,
+    pub(super) odd: BTreeSet<Key>,
 }
 
 /// The last operation of one author in each document.
-#[derive(Debug, Default)]
-struct Ends {
+#[derive(Debug, Default, Encode, Decode)]
+pub(super) struct Ends {
     /// For logs of at most [`SHORT`] operations, only the last number. Most files have such a log,
     /// and the store finds the rest quickly.
-    short: BTreeMap<DocumentId, u8>,
-    long: BTreeMap<DocumentId, Mark>,
+    #[n(0)]
+    short: BTreeMap<ByteArray<16>, u8>,
+    #[n(1)]
+    long: BTreeMap<ByteArray<16>, (u64, SavedId)>,
 }
 
 /// A log with more operations than this is long: [`Ends`] keeps its whole mark.
 const SHORT: u64 = 4;
 
 impl Ends {
-    fn last_seq(&self, document: &DocumentId) -> Option<u64> {
-        self.long.get(document).map(|end| end.seq).or_else(|| Some((*self.short.get(document)?).into()))
+    fn last_seq(&self, document: &ByteArray<16>) -> Option<u64> {
+        self.long.get(document).map(|(seq, _)| *seq).or_else(|| Some((*self.short.get(document)?).into()))
     }
 
-    fn note(&mut self, document: DocumentId, mark: Mark) {
+    fn note(&mut self, document: ByteArray<16>, Mark { seq, id }: Mark) {
+        let mark = (seq, saved_id(&id));
         if let Some(end) = self.long.get_mut(&document) {
             *end = mark.max(*end);
-        } else if mark.seq < SHORT {
+        } else if seq < SHORT {
             let last = self.short.entry(document).or_default();
-            *last = (mark.seq as u8).max(*last);
+            *last = (seq as u8).max(*last);
         } else {
             self.short.remove(&document);
             self.long.insert(document, mark);
@@ -85,9 +92,10 @@ impl Logs {
         may_begin: bool,
     ) -> bool {
         let key = (op.author, op.document);
-        let ends = self.ends.entry(op.author).or_default();
-        let last_seq = ends.last_seq(&op.document);
-        ends.note(op.document, Mark { seq: op.seq, id: op.id });
+        let ends = self.ends.entry(op.document[0]).or_default().edit();
+        let ends = ends.entry((*op.author.as_bytes()).into()).or_default();
+        let last_seq = ends.last_seq(&op.document.into());
+        ends.note(op.document.into(), Mark { seq: op.seq, id: op.id });
         let is_next = match (last_seq, previous) {
             (None, None) => may_begin,
             // A log that is not odd has one operation with each number.
@@ -111,9 +119,14 @@ impl Replica {
         author: NodeId,
         document: DocumentId,
     ) -> Result<Option<Mark>, Fault> {
-        let Some(ends) = self.logs.ends.get(&author) else { return Ok(None) };
-        if !ends.short.contains_key(&document) {
-            return Ok(ends.long.get(&document).copied());
+        let ends =
+            self.logs.ends.get(&document[0]).and_then(|it| it.get().get(&SavedId::from(*author.as_bytes())));
+        let Some(ends) = ends else { return Ok(None) };
+        if !ends.short.contains_key(&ByteArray::from(document)) {
+            return Ok(ends
+                .long
+                .get(&ByteArray::from(document))
+                .map(|&(seq, id)| Mark { seq, id: restored_id(id) }));
         }
         let log = self.log(cx, (author, document)).into_iter();
         let known = log.filter(|op| self.operations.contains(op.id.as_bytes()));
@@ -123,9 +136,9 @@ impl Replica {
     /// Returns the last operation of an author in each document, ascending by document. `None` if
     /// the store cannot be read.
     pub(crate) fn log_ends(&self, cx: &Context, author: NodeId) -> Option<Vec<(DocumentId, Mark)>> {
-        let ends = self.logs.ends.get(&author).into_iter();
+        let ends = self.logs.ends.values().filter_map(|it| it.get().get(&SavedId::from(*author.as_bytes())));
         let documents: BTreeSet<&DocumentId> =
-            ends.flat_map(|it| it.short.keys().chain(it.long.keys())).collect();
+            ends.flat_map(|it| it.short.keys().chain(it.long.keys())).map(|it| &**it).collect();
         let end = |document: &DocumentId| Some((*document, self.log_end(cx, author, *document).ok()??));
         documents.into_iter().map(end).collect()
     }
@@ -228,7 +241,7 @@ pub(crate) const FORKED: &str =
 
 /// The newest operations of a space, with their clocks.
 #[derive(Default)]
-pub(crate) struct Recent(BTreeSet<(u64, OpId)>);
+pub(crate) struct Recent(pub(super) BTreeSet<(u64, OpId)>);
 
 impl Recent {
     const MOST: usize = 256;

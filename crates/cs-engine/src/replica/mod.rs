@@ -6,6 +6,7 @@
 //! - `epochs` lists the readers of each epoch, and `bundles` gives earlier keys to a new reader.
 //! - `drafts` has the edits that are not signed yet, and `signed_drafts` what they became.
 //! - `scope` has the paths whose operations this device wants, as an `interest`.
+//! - `saving` moves the IDs of operations and the ends of logs to the cache.
 //! - `members` has who may do what. `eras` has the succession that this device follows.
 //! - `signer` decides whether this device may sign, and with which key.
 //! - `replication` exchanges statements and operations with peers.
@@ -28,6 +29,7 @@ pub(crate) mod operations;
 pub(crate) mod prune_list;
 pub(crate) mod removal_delay;
 pub(crate) mod replication;
+pub(crate) mod saving;
 pub(crate) mod scope;
 mod signed_drafts;
 pub(crate) mod signer;
@@ -36,7 +38,7 @@ pub(crate) mod typed;
 mod versions;
 mod waiting;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, SpaceId};
@@ -73,6 +75,8 @@ pub(crate) struct Replica {
     /// Whether some operations wait for a lost statement.
     is_unjudged: bool,
     pub(crate) recent: Recent,
+    /// The highest clock of each author.
+    latest: BTreeMap<NodeId, u64>,
     pub(crate) drafts: Drafts,
     pub(crate) scope: Scope,
     /// The versions that were removed from the history.
@@ -97,6 +101,7 @@ impl Replica {
             recovered_until: 0,
             is_unjudged: false,
             recent: Recent::default(),
+            latest: BTreeMap::new(),
             drafts: Drafts::default(),
             scope: Scope::default(),
             prune_list: PruneList::default(),

@@ -70,7 +70,7 @@ impl Replica {
     }
 
     /// Returns the first thing that the operation names and that is not here.
-    fn first_missing(&self, operation: &Operation) -> Option<OpId> {
+    pub(crate) fn first_missing(&self, operation: &Operation) -> Option<OpId> {
         let data = operation.deps.iter().chain(&operation.backlink);
         let lacking = data
             .copied()
@@ -112,6 +112,8 @@ impl Replica {
     pub(crate) fn index(&mut self, cx: &mut Context, operation: &Signed<Operation>) {
         self.operations.insert(*operation.id().as_bytes());
         self.recent.note(operation);
+        let latest = self.latest.entry(operation.author).or_default();
+        *latest = operation.clock.max(*latest);
         cx.observe(&self.members.device_of(&operation.author), operation.clock);
     }
 
@@ -133,7 +135,7 @@ impl Replica {
 
     /// Forgets which operations are stored, before they are listed again.
     pub(crate) fn clear_index(&mut self) {
-        (self.operations, self.logs, self.recent) = Default::default();
+        (self.operations, self.logs, self.recent, self.latest) = Default::default();
     }
 
     /// Notes an operation of another device that is dated more than a day ahead. If it counted now,

@@ -11,12 +11,14 @@
 //! - `planning`: a feature wants to change the folder, and needs a permit.
 //! - `documents`: the user edits a document.
 //! - `removal`: versions are purged or pruned.
+//! - `checkpoint`: the result of all operations is saved for the next start.
 //! - `settings`: the name, the folder or another local choice is stored or loaded.
 //!
 //! `spaces` has all spaces of this device, and `guests` shares a directory as a space of its own.
 //! `reports` describes a space, with the parts that `views` lends to it. The other modules are
 //! named after the feature that they connect.
 
+pub(crate) mod checkpoint;
 mod documents;
 mod folder;
 pub(crate) mod groups;
@@ -73,6 +75,7 @@ use crate::replica::replication::seen::Seen;
 use crate::replica::replication::summaries::Summaries;
 use crate::replica::replication::sync::{self, Reconciler};
 use crate::replica::signer::Signer;
+use crate::space::checkpoint::Checkpoints;
 use crate::space::guests::share::GuestShare;
 
 pub(crate) use crate::space::settings::settings_key;
@@ -127,6 +130,7 @@ pub(crate) struct Space {
     pub(crate) guest_share: GuestShare,
     /// When all operations are judged again.
     rebuild_at: Option<Duration>,
+    checkpoints: Checkpoints,
 }
 
 impl Space {
@@ -138,6 +142,8 @@ impl Space {
         keys: Keyring,
     ) -> Self {
         let broadcast = Broadcast::new(cx, id);
+        // A device that joins again has stored operations that this space does not know.
+        let checkpoints = Checkpoints::new(cx.store.cache(id), cx.store.has_space(&id));
         Self {
             id,
             name,
@@ -153,7 +159,7 @@ impl Space {
             broadcast,
             summaries: Summaries::new(cx.now),
             reconciler: Reconciler::default(),
-            tree: Tree::default(),
+            tree: Tree::in_cache(&checkpoints.cache),
             documents: Documents::default(),
             files: Files::new(id, dir),
             keepers: Keepers::new(cx.now),
@@ -179,6 +185,7 @@ impl Space {
             search: Search::default(),
             guest_share: GuestShare::load(cx, &id),
             rebuild_at: None,
+            checkpoints,
         }
     }
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use cs_folder::{Content, FileVersion};
+use cs_folder::{Content, Departure, FileVersion};
 use cs_identity::control::{OpFacts, Reason, Verdict};
 use cs_identity::{OpId, Signed};
-use cs_store::Operation;
+use cs_store::{Location, Operation};
 
 use crate::base::changes::event_of;
 use crate::base::context::Context;
@@ -15,32 +15,23 @@ use crate::files::tree::Head;
 use crate::history::entries;
 use crate::replica::Body;
 use crate::replica::operations::Taken;
-use crate::space::Space;
 use crate::space::guests::bridge;
+use crate::space::{Space, checkpoint};
 
 const REBUILD_AFTER: Duration = Duration::from_secs(1);
 
 impl Space {
     /// Loads a space from the store when the node starts.
     pub(super) fn load(&mut self, cx: &mut Context) {
-        self.replica.load_statements(cx);
-        self.replica.take_keys(cx);
-        self.rotation.plan(cx, &self.replica, &self.links);
-        self.signer.load_spare_keys(cx, &mut self.replica);
-        self.replica.load_scope(cx);
-        self.replica.load_recovery(cx);
-        self.pruning.review(cx, &mut self.replica);
-        self.note_all_stored(cx, |space, operation, facts| {
-            space.signer.unwatched.note_stored(operation.clock);
-            space.apply(operation, space.replica.verdict(facts), None)
-        });
-        if !self.replica.logs.odd_documents().is_empty() {
-            // Verdicts on the operations of an odd log need the whole log.
-            self.rebuild(cx);
-        } else if self.signer.has_frozen() {
-            self.signer.endorse_soon(cx, &self.replica);
+        load_statements(self, cx);
+        self.checkpoints.is_doubtful = false;
+        let tail = checkpoint::restore(self, cx);
+        let is_restored = tail.is_some();
+        replay(self, cx, tail);
+        if is_restored {
+            checkpoint::audit(self, cx);
         }
-        self.replica.eras.dropped.iter().for_each(|(id, behind)| self.tree.pass_over(*id, behind));
+        checkpoint::unload(self);
         self.replica.load_signed_drafts(cx);
         for draft in self.replica.stored_drafts(cx) {
             cx.observe(&self.replica.members.me, draft.clock);
@@ -48,20 +39,8 @@ impl Space {
         }
     }
 
-    /// Notes all stored operations, and calls `then` for each.
-    pub(super) fn note_all_stored(
-        &mut self,
-        cx: &mut Context,
-        then: impl Fn(&mut Self, &Signed<Operation>, &OpFacts),
-    ) {
-        let mut last: Option<OpFacts> = None;
-        for location in cx.store.locations(&self.id) {
-            let Some(operation) = cx.store.operation_at(&location) else { continue };
-            self.note_stored(cx, &operation);
-            let facts = self.replica.replay(cx, &operation, last);
-            then(self, &operation, &facts);
-            last = Some(facts);
-        }
+    pub(super) fn note_all_stored(&mut self, cx: &mut Context) {
+        note_each(self, cx, cx.store.locations(&self.id), |_, _, _| {});
     }
 
     /// Checks and takes operations, and everything that waited for them. Returns a result for each
@@ -235,9 +214,7 @@ impl Space {
                 self.tree.set_noticed(operation.id(), &version);
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
                 let author = self.replica.members.device_of(&operation.author);
-                self.files.groups.note(&version, (operation.id(), author, operation.clock));
-                let is_own = self.replica.members.is_own(&operation.author);
-                self.merging.following.dirs.note(&version, operation.id(), is_own);
+                note_marks(self, operation, &version);
                 let FileVersion { path, content, .. } = version;
                 self.projection.make_room_for_file(&self.documents, &self.files, &path);
                 let head = Head { id: operation.id(), author, clock: operation.clock, content };
@@ -246,7 +223,10 @@ impl Space {
                 self.tree.add(&path, &replaced, head);
                 self.merging.following.note_version(&self.tree, &path);
             }
-            Body::Json { path, change } => self.documents.add(&path, operation, &change),
+            Body::Json { path, change } => {
+                self.checkpoints.reread(operation.document);
+                self.documents.add(&path, operation, &change);
+            }
         }
     }
 
@@ -293,5 +273,70 @@ impl Space {
         // A fork may have made endorsements or spare keys void.
         self.signer.endorse_soon(cx, &self.replica);
         self.signer.check_keys_at(cx.now + REBUILD_AFTER);
+    }
+}
+
+pub(super) fn load_statements(space: &mut Space, cx: &mut Context) {
+    space.replica.load_statements(cx);
+    space.replica.take_keys(cx);
+    space.rotation.plan(cx, &space.replica, &space.links);
+    space.signer.load_spare_keys(cx, &mut space.replica);
+    space.replica.load_scope(cx);
+    space.replica.load_recovery(cx);
+    space.pruning.review(cx, &mut space.replica);
+}
+
+/// Applies the tail of a checkpoint, or all stored operations.
+pub(super) fn replay(space: &mut Space, cx: &mut Context, tail: Option<Vec<Location>>) {
+    let is_tail = tail.is_some();
+    let locations = tail.unwrap_or_else(|| cx.store.locations(&space.id));
+    note_each(space, cx, locations, |space, operation, facts| {
+        space.apply(operation, space.replica.verdict(facts), None)
+    });
+    if space.replica.count_operations() > 0 {
+        space.signer.unwatched.note_stored(space.replica.recent.newest());
+    }
+    if !space.replica.logs.odd_documents().is_empty() || is_tail && !checkpoint::is_regular(space) {
+        // Verdicts on the operations of an odd log need the whole log. And the effect of an
+        // operation that does not count depends on the order.
+        space.rebuild(cx);
+    } else if space.signer.has_frozen() {
+        space.signer.endorse_soon(cx, &space.replica);
+    }
+    space.replica.eras.dropped.iter().for_each(|(id, behind)| space.tree.pass_over(*id, behind));
+}
+
+/// Notes the stored operations that the replica lacks, and calls `then` for each.
+fn note_each(
+    space: &mut Space,
+    cx: &mut Context,
+    locations: Vec<Location>,
+    then: impl Fn(&mut Space, &Signed<Operation>, &OpFacts),
+) {
+    let mut last: Option<OpFacts> = None;
+    for location in locations {
+        let Some(operation) = cx.store.operation_at(&location) else { continue };
+        if space.replica.operations.contains(operation.id().as_bytes()) {
+            continue;
+        }
+        // An operation that damage has taken may come back after those that name it.
+        space.checkpoints.is_doubtful |= space.replica.first_missing(&operation).is_some();
+        space.note_stored(cx, &operation);
+        let facts = space.replica.replay(cx, &operation, last);
+        then(space, &operation, &facts);
+        last = Some(facts);
+    }
+}
+
+/// Passes a version to the features whose state is not in a checkpoint.
+pub(super) fn note_marks(space: &mut Space, operation: &Signed<Operation>, version: &FileVersion) {
+    let author = space.replica.members.device_of(&operation.author);
+    space.files.groups.note(version, (operation.id(), author, operation.clock));
+    let is_own = space.replica.members.is_own(&operation.author);
+    space.merging.following.dirs.note(version, operation.id(), is_own);
+    if space.files.groups.is_concerned(version)
+        || matches!(version.departure(), Some((Departure::Dir { .. }, _)))
+    {
+        space.checkpoints.reread(operation.document);
     }
 }

@@ -19,6 +19,7 @@ use crate::replica::keys::Keyring;
 use crate::replica::members::LEFT;
 use crate::replica::signer::Signer;
 use crate::space::Space;
+use crate::space::checkpoint;
 use crate::space::spaces::Spaces;
 
 /// The key prefix of the settings of spaces in the store.
@@ -169,6 +170,9 @@ impl Space {
     /// Closes the folder, and forgets what was in it. The new one is not opened yet.
     pub(crate) fn change_folder(&mut self, cx: &mut Context, dir: Option<PathBuf>) {
         cx.outbox.close_folder(self.id);
+        if !self.files.overwrites.is_empty() {
+            checkpoint::spoil(self);
+        }
         self.files = Files::new(self.id, dir);
         self.tree.forget_disk();
         self.projection = Projection::default();

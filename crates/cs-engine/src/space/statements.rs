@@ -118,7 +118,7 @@ impl Space {
         if is_shortened {
             self.replica.clear_index();
             self.links.values_mut().for_each(|link| link.overlap = None);
-            self.note_all_stored(cx, |_, _, _| {});
+            self.note_all_stored(cx);
             cx.store.examine_soon();
         }
         self.keepers.review_hold(cx, &mut self.replica);

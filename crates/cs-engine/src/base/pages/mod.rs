@@ -2,9 +2,10 @@
 //!
 //! A few consecutive values form a *page*. A page is packed into bytes, and *opened* when a value in
 //! it is read or changed. [`Pages::close`] packs the open ones again. A walk through the whole map
-//! should use [`Pages::copies`], which opens none.
+//! should use [`Pages::copies`], which opens none. If the map has a cache, packed pages go there.
 
 pub(crate) mod packing;
+mod saving;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -13,7 +14,9 @@ use std::ops::Bound;
 
 use cs_folder::RelPath;
 
+use crate::base::cache::{Blob, Cache};
 use packing::{Authors, MARKS, Packed, pack, unpack};
+pub(crate) use saving::SavedPages;
 
 /// A page with more values is split. Opening a page takes a few microseconds.
 const VALUES_MAX: usize = if cfg!(test) { 3 } else { 24 };
@@ -33,12 +36,17 @@ pub(crate) struct Pages<V> {
     authors: Authors,
     len: usize,
     reads: Cell<u64>,
+    cache: Option<Cache>,
+    /// How many pages have left the cache or were added, since pages were last written.
+    unsaved: usize,
 }
 
 #[derive(Debug)]
 struct Page<V> {
-    packed: Box<[u8]>,
-    /// Whether `packed` is out of date.
+    packed: Bytes,
+    /// The local parts of the values.
+    local: Box<[u8]>,
+    /// Whether `packed` and `local` may be out of date.
     is_changed: bool,
     open: OnceCell<Vec<Entry<V>>>,
     /// The number of the next page. The last page has 0 here.
@@ -47,9 +55,22 @@ struct Page<V> {
     marked: [bool; MARKS],
 }
 
+#[derive(Debug)]
+enum Bytes {
+    Here(Box<[u8]>),
+    Saved(Blob),
+}
+
 impl<V> Page<V> {
     fn of(entries: Vec<Entry<V>>, next: u32) -> Self {
-        Self { packed: Box::default(), is_changed: true, open: entries.into(), next, marked: [false; MARKS] }
+        Self {
+            packed: Bytes::Here(Box::default()),
+            local: Box::default(),
+            is_changed: true,
+            open: entries.into(),
+            next,
+            marked: [false; MARKS],
+        }
     }
 }
 
@@ -63,6 +84,8 @@ impl<V> Default for Pages<V> {
             authors: Authors::default(),
             len: 0,
             reads: Cell::new(0),
+            cache: None,
+            unsaved: 0,
         }
     }
 }
@@ -150,10 +173,28 @@ impl<V: Packed> Pages<V> {
             let page = &mut self.pages[number];
             let Some(entries) = page.open.take().filter(|_| page.is_changed) else { continue };
             page.is_changed = false;
-            match pack(&mut self.authors, &entries) {
-                // A start changes every page. New allocations would leave the old ones as holes.
-                bytes if bytes.len() == page.packed.len() => page.packed.copy_from_slice(&bytes),
-                bytes => page.packed = bytes.as_slice().into(),
+            let mut local = Vec::new();
+            entries.iter().for_each(|(_, value)| value.pack_local(&mut local));
+            overwrite(&mut page.local, &local);
+            let bytes = pack(&mut self.authors, &entries);
+            match &mut page.packed {
+                Bytes::Here(old) => overwrite(old, &bytes),
+                Bytes::Saved(blob) if blob.address().is_of(&bytes) => {}
+                Bytes::Saved(_) => {
+                    (page.packed, self.unsaved) = (Bytes::Here(bytes.into()), self.unsaved + 1)
+                }
+            }
+        }
+        if self.unsaved > saving::UNSAVED_MAX {
+            self.write_pages();
+        }
+    }
+
+    fn unpack(&self, page: &Page<V>) -> Vec<Entry<V>> {
+        match &page.packed {
+            Bytes::Here(bytes) => unpack(&self.authors, bytes, &page.local),
+            Bytes::Saved(blob) => {
+                blob.read().map(|it| unpack(&self.authors, &it, &page.local)).unwrap_or_default()
             }
         }
     }
@@ -163,13 +204,13 @@ impl<V: Packed> Pages<V> {
         self.reads.update(|reads| reads + 1);
         page.open.get_or_init(|| {
             self.opened.borrow_mut().push(number);
-            unpack(&self.authors, &page.packed)
+            self.unpack(page)
         })
     }
 
     fn copy(&self, number: usize) -> Vec<Entry<V>> {
-        let Page { packed, open, .. } = &self.pages[number];
-        let entries = open.get().map_or_else(|| unpack(&self.authors, packed), Vec::clone);
+        let page = &self.pages[number];
+        let entries = page.open.get().map_or_else(|| self.unpack(page), Vec::clone);
         self.reads.update(|reads| reads + entries.len() as u64);
         entries
     }
@@ -197,6 +238,7 @@ impl<V: Packed> Pages<V> {
         let next = std::mem::replace(&mut self.pages[before].next, number as u32);
         self.starts.insert(entries[0].0.clone(), number);
         self.pages.push(Page::of(entries, next));
+        self.unsaved += 1;
         self.opened.get_mut().push(number);
         self.remark(number);
     }
@@ -216,6 +258,11 @@ impl<V: Packed> Pages<V> {
             }
         }
     }
+}
+
+/// Keeps the allocation if it fits. A start changes every page, and would otherwise leave holes.
+fn overwrite(old: &mut Box<[u8]>, new: &[u8]) {
+    if old.len() == new.len() { old.copy_from_slice(new) } else { *old = new.into() }
 }
 
 /// A map from which values can be removed. Their paths stay, and take a few bytes each.
@@ -274,8 +321,11 @@ pub(crate) mod tests {
 
     /// Checks that pages of these values behave like a `BTreeMap`.
     pub(crate) fn check_map<V: Packed + Default + PartialEq + Debug>(value: impl Strategy<Value = V>) {
-        proptest!(ProptestConfig::with_cases(64), |(steps in some((path(), value, path()), 1..60))| {
-            let (mut pages, mut map) = (Pages::default(), BTreeMap::new());
+        proptest!(ProptestConfig::with_cases(64), |(steps in some((path(), value, path()), 1..60), room in 0..9000u64)| {
+            let disk = cs_store::MemDisk::new();
+            disk.set_capacity(Some(room));
+            let cache = (room % 4 > 0).then(|| crate::base::cache::tests::cache_on(&disk));
+            let (mut pages, mut map) = (Pages::in_cache(cache), BTreeMap::new());
             for (path, value, probe) in steps {
                 pages.edit(&path, |own| *own = value.clone());
                 map.insert(path, value);

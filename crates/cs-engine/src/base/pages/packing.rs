@@ -1,4 +1,4 @@
-//! Pages as bytes. These bytes never leave the memory.
+//! Pages as bytes. Only this build reads them, and a hash guards those in the cache.
 //!
 //! Paths are written without the part that they share with the path before, and authors by their
 //! number.
@@ -19,6 +19,13 @@ pub(crate) trait Packed: Clone {
     fn pack(&self, authors: &mut Authors, out: &mut Vec<u8>);
 
     fn unpack(authors: &Authors, input: &mut &[u8]) -> Option<Self>;
+
+    /// Packs the *local* part of a value, which stays in memory, and is not in a checkpoint.
+    fn pack_local(&self, _: &mut Vec<u8>) {}
+
+    fn unpack_local(&mut self, _: &mut &[u8]) -> Option<()> {
+        Some(())
+    }
 
     /// Returns for which marks [`Pages::marked`](super::Pages::marked) returns this value.
     fn marks(&self) -> [bool; MARKS] {
@@ -42,7 +49,7 @@ impl<T: Packed> Packed for Option<T> {
 
 /// The authors in all pages of a map, by number.
 #[derive(Debug, Default)]
-pub(crate) struct Authors(Vec<NodeId>);
+pub(crate) struct Authors(pub(super) Vec<NodeId>);
 
 impl Authors {
     pub(crate) fn put(&mut self, author: &NodeId, out: &mut Vec<u8>) {
@@ -72,8 +79,14 @@ pub(crate) fn pack<V: Packed>(authors: &mut Authors, entries: &[(RelPath, V)]) -
     out
 }
 
-pub(crate) fn unpack<V: Packed>(authors: &Authors, mut bytes: &[u8]) -> Vec<(RelPath, V)> {
-    take_entries(authors, &mut bytes).expect("`pack` wrote the bytes")
+/// Unpacks a page. If `local` is empty, the local parts have their defaults.
+pub(crate) fn unpack<V: Packed>(authors: &Authors, mut bytes: &[u8], mut local: &[u8]) -> Vec<(RelPath, V)> {
+    let mut entries: Vec<(RelPath, V)> = take_entries(authors, &mut bytes).expect("`pack` wrote the bytes");
+    if !local.is_empty() {
+        let unpacked = entries.iter_mut().try_for_each(|(_, value)| value.unpack_local(&mut local));
+        unpacked.expect("`pack_local` wrote the bytes");
+    }
+    entries
 }
 
 fn take_entries<V: Packed>(authors: &Authors, input: &mut &[u8]) -> Option<Vec<(RelPath, V)>> {

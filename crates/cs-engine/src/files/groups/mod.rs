@@ -161,6 +161,21 @@ impl Groups {
         }
     }
 
+    /// Whether [`Self::note`] may learn something from a version, so that each start must pass it.
+    pub(crate) fn is_concerned(&self, version: &FileVersion) -> bool {
+        let path = &version.path;
+        Mark::of(version).is_some()
+            || Seal::of(version).is_some()
+            || path.components().any(|name| name == kinds::DOT_GIT)
+            || kinds::repository_of_head(path).is_some()
+            || self.roots.find(path).is_some()
+    }
+
+    /// Describes all that does not depend on the order in which versions were noted.
+    pub(crate) fn describe(&self) -> String {
+        format!("{:?}", (&self.ledgers, &self.readings.links))
+    }
+
     /// Forgets all marks and seals, which are about to be noted again.
     pub(crate) fn forget_versions(&mut self) {
         self.ledgers.clear();

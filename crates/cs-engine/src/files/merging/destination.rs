@@ -55,6 +55,10 @@ impl RenamedDirs {
         }
     }
 
+    pub(crate) fn describe(&self) -> String {
+        format!("{:?}", self.dirs.keys())
+    }
+
     pub(crate) fn has_new(&self) -> bool {
         !self.new.is_empty()
     }

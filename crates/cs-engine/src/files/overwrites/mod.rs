@@ -6,10 +6,11 @@
 //!
 //! Overwrites are measured by their operations and by the clock of their author. So it does not
 //! matter how fast the content arrives, or how long this device was away. The store has only the
-//! author and the times of each mass. Its paths come from the history again at each start.
+//! author and the times of each mass. Its paths come from the checkpoint or the history.
 
 mod measure;
 mod report;
+mod saving;
 mod undo;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ use crate::files::deletions::guard::{Amount, QUIET, STEP, WINDOW};
 use crate::files::tree::{Head, Tree};
 use crate::replica::prune_list::LEAST_DAYS;
 use measure::{Overwrite, beginning, masses, ticks};
+pub(crate) use saving::SavedOverwrites;
 
 /// How long the versions before a mass overwrite are spared, in milliseconds.
 const SPARED_MS: u64 = LEAST_DAYS as u64 * 24 * 3600 * 1000;

@@ -10,6 +10,7 @@
 
 mod packing;
 mod parking;
+mod saving;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -24,6 +25,8 @@ use crate::files::reasons::Wait;
 use crate::files::selection::Selection;
 use crate::files::tree::parking::Parking;
 use crate::replica::drafts::{Draft, Edit};
+
+pub(crate) use saving::SavedTree;
 
 /// The marks of nodes in their pages: all unsettled ones, and those that are not parked.
 const UNSETTLED: usize = 0;
@@ -388,6 +391,7 @@ impl Tree {
     pub(crate) fn take_on_disk(&mut self) -> Vec<(RelPath, Vec<OpId>)> {
         let Self { nodes, selection, orphans, conflict_changes, .. } = std::mem::take(self);
         *self = Self { selection, orphans, conflict_changes: conflict_changes + 1, ..Self::default() };
+        self.nodes = Pages::in_cache(nodes.cache());
         let held = nodes.copies(Bound::Unbounded).filter(|(_, node)| !node.on_disk.is_empty());
         held.map(|(path, node)| (path, node.on_disk)).collect()
     }

@@ -1,4 +1,5 @@
 //! Nodes as bytes, for pages that are not in use. A file of one chunk takes about 100 bytes.
+//! The state of the folder is the local part, and usually takes one byte.
 
 use cs_identity::wire::{put_varint, take_array, take_u8};
 
@@ -19,13 +20,6 @@ impl Packed for PathNode {
     const OPEN_MAX: usize = 256;
 
     fn pack(&self, authors: &mut Authors, out: &mut Vec<u8>) {
-        let on_disk = match (&self.on_disk[..], &self.heads[..]) {
-            ([], _) => NOTHING_ON_DISK,
-            ([version], [head, ..]) if *version == head.id => HEAD_ON_DISK,
-            _ => 0,
-        };
-        out.push(self.need as u8 | on_disk | self.reason.map_or(0, |_| HAS_REASON));
-        out.extend(self.reason.map(|wait| wait as u8));
         put_varint(out, self.heads.len() as u64);
         for Head { id, author, clock, content } in &self.heads {
             out.extend_from_slice(id.as_bytes());
@@ -33,18 +27,22 @@ impl Packed for PathNode {
             out.extend_from_slice(&clock.to_le_bytes());
             put_content(content, out);
         }
+    }
+
+    fn pack_local(&self, out: &mut Vec<u8>) {
+        let on_disk = match (&self.on_disk[..], &self.heads[..]) {
+            ([], _) => NOTHING_ON_DISK,
+            ([version], [head, ..]) if *version == head.id => HEAD_ON_DISK,
+            _ => 0,
+        };
+        out.push(self.need as u8 | on_disk | self.reason.map_or(0, |_| HAS_REASON));
+        out.extend(self.reason.map(|wait| wait as u8));
         if on_disk == 0 {
             put_ids(&self.on_disk, out);
         }
     }
 
     fn unpack(authors: &Authors, input: &mut &[u8]) -> Option<Self> {
-        let flags = take_u8(input).ok()?;
-        let need = *Need::ALL.get(usize::from(flags % NOTHING_ON_DISK))?;
-        let reason = match flags & HAS_REASON {
-            0 => None,
-            _ => Some(*Wait::ALL.get(usize::from(take_u8(input).ok()?))?),
-        };
         let heads = take_list(input, |input| {
             Some(Head {
                 id: take_id(input)?,
@@ -53,12 +51,22 @@ impl Packed for PathNode {
                 content: take_content(input)?,
             })
         })?;
-        let on_disk = match flags & (NOTHING_ON_DISK | HEAD_ON_DISK) {
+        Some(Self { heads, ..Self::default() })
+    }
+
+    fn unpack_local(&mut self, input: &mut &[u8]) -> Option<()> {
+        let flags = take_u8(input).ok()?;
+        self.need = *Need::ALL.get(usize::from(flags % NOTHING_ON_DISK))?;
+        self.reason = match flags & HAS_REASON {
+            0 => None,
+            _ => Some(*Wait::ALL.get(usize::from(take_u8(input).ok()?))?),
+        };
+        self.on_disk = match flags & (NOTHING_ON_DISK | HEAD_ON_DISK) {
             NOTHING_ON_DISK => Vec::new(),
-            HEAD_ON_DISK => vec![heads.first()?.id],
+            HEAD_ON_DISK => vec![self.heads.first()?.id],
             _ => take_ids(input)?,
         };
-        Some(Self { heads, on_disk, need, reason })
+        Some(())
     }
 
     /// Returns the marks `UNSETTLED` and `AWAKE`.

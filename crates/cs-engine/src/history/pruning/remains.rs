@@ -79,6 +79,10 @@ pub(crate) fn stating_access(
 }
 
 impl Pruning {
+    pub(crate) fn has_gaps(&self) -> bool {
+        !self.gaps.is_empty()
+    }
+
     /// Forgets the gaps, before all operations are judged again.
     pub(crate) fn forget_gaps(&mut self) {
         self.gaps.clear();

@@ -17,13 +17,23 @@ use crate::base::text::span;
 use crate::base::troubles::{Improved, Of, Trouble};
 use crate::history::pruning;
 use crate::node::health::healing::SHOWN_AFTER;
+use crate::space::checkpoint;
 use crate::space::spaces::Spaces;
 
 /// A log shorter than this, in bytes, is never compacted.
 const LEAST_LOG: u64 = 4 << 20;
 
 /// The most bytes of unwritten index that an idle node keeps in memory.
-const MOST_PENDING: usize = 4 << 20;
+const MOST_PENDING: usize = 1 << 20;
+
+/// Saves the spaces for which that is due.
+pub(crate) fn keep_checkpoints(cx: &mut Context, spaces: &mut Spaces, is_disk_full: bool) {
+    if !is_disk_full {
+        spaces.values_mut().for_each(|space| checkpoint::keep(space, cx));
+        // If this fails, so does the commit before the next output, which handles it.
+        let _ = cx.store.commit();
+    }
+}
 
 /// Compacts the store if most of it is unused, and no folder is busy. The log is read only when
 /// it has doubled since the last check, so the cost is proportional to the bytes written.

@@ -68,7 +68,7 @@ pub(crate) fn enter(space: &mut Space, cx: &mut Context, graph: ControlGraph) ->
 /// Updates everything that depends on the statements, and on which operations there are.
 fn review(space: &mut Space, cx: &mut Context) {
     space.pruning.review(cx, &mut space.replica);
-    space.note_all_stored(cx, |_, _, _| {});
+    space.note_all_stored(cx);
     space.rebuild(cx);
     space.seen.doubt_from(0, &space.id, cx);
     space.keepers.heed_revoked(cx, &space.replica);

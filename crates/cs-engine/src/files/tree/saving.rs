@@ -1,0 +1,85 @@
+//! The versions of the tree in a checkpoint. What the folder holds is left out, since the folder
+//! reports that when it opens.
+
+use cs_folder::{Access, RelPath};
+use minicbor::bytes::ByteVec;
+use minicbor::{Decode, Encode};
+
+use super::Tree;
+use crate::base::cache::{Cache, Held, SavedId, restored_id, saved_id};
+use crate::base::pages::{Pages, SavedPages};
+
+#[derive(Encode, Decode)]
+pub(crate) struct SavedTree {
+    #[n(0)]
+    nodes: SavedPages,
+    /// Each with whether its group may read it.
+    #[n(1)]
+    private: Vec<(SavedId, bool)>,
+    #[n(2)]
+    noticed: Vec<(SavedId, u64)>,
+    #[n(3)]
+    rollbacks: Vec<(ByteVec, SavedId)>,
+}
+
+impl Tree {
+    pub(crate) fn in_cache(cache: &Cache) -> Self {
+        Self { nodes: Pages::in_cache(Some(cache.clone())), ..Self::default() }
+    }
+
+    /// Whether an operation was passed over. A checkpoint cannot hold such a tree.
+    pub(crate) fn has_passed_over(&self) -> bool {
+        !self.transparent.is_empty()
+    }
+
+    pub(crate) fn save(&mut self, held: &mut Held) -> Option<SavedTree> {
+        Some(SavedTree {
+            nodes: self.nodes.save(held)?,
+            private: self.private.iter().map(|(id, it)| (saved_id(id), *it == Access::Group)).collect(),
+            noticed: self.noticed.iter().map(|(id, clock)| (saved_id(id), *clock)).collect(),
+            rollbacks: self
+                .rollbacks
+                .iter()
+                .map(|(path, id)| (path.as_bytes().to_vec().into(), saved_id(id)))
+                .collect(),
+        })
+    }
+
+    /// Returns a saved tree with the selection of this one, and its paths with several heads.
+    pub(crate) fn restored(&self, held: &mut Held, saved: SavedTree) -> Option<(Self, Vec<RelPath>)> {
+        let SavedTree { nodes: (authors, pages), private, noticed, rollbacks } = saved;
+        let access = |has_group| if has_group { Access::Group } else { Access::Owner };
+        let rollback = |(path, id)| Some((RelPath::new(Vec::from(path)).ok()?, restored_id(id)));
+        let mut tree = Self {
+            private: private.into_iter().map(|(id, it)| (restored_id(id), access(it))).collect(),
+            noticed: noticed.into_iter().map(|(id, clock)| (restored_id(id), clock)).collect(),
+            rollbacks: rollbacks.into_iter().map(rollback).collect::<Option<_>>()?,
+            selection: self.selection.clone(),
+            ..Self::in_cache(&held.cache)
+        };
+        tree.nodes.restore_authors(&authors)?;
+        let mut branched = Vec::new();
+        for page in pages {
+            for (path, saved) in tree.nodes.restore_page(held, page)? {
+                branched.extend((saved.heads.len() > 1).then(|| path.clone()));
+                tree.change(&path, |node| node.heads = saved.heads);
+            }
+        }
+        Some((tree, branched))
+    }
+
+    /// Describes all that does not depend on the order in which versions were added.
+    pub(crate) fn describe(&self) -> String {
+        let mut text = format!(
+            "{:?}",
+            (self.totals, self.lacking, self.absent, self.unsettled, &self.conflicts, &self.private)
+        );
+        for (path, mut node) in self.iter().filter(|(_, node)| !node.heads.is_empty()) {
+            node.heads.sort_by_key(|head| head.id);
+            let noticed = Vec::from_iter(node.heads.iter().map(|head| self.noticed.get(&head.id)));
+            let rollback = self.rollbacks.get(&path).filter(|_| node.heads.len() == 1);
+            text += &format!("\n{:?}", (path, node, noticed, rollback));
+        }
+        text
+    }
+}
