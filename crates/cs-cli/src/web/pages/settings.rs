@@ -11,12 +11,13 @@ use crate::web::form::Form;
 use crate::web::widgets::{Tone, button, careful, choice, state};
 
 /// The label of each setting, and an example. The first [`USUAL`] ones are always shown.
-const LABELS: [(&str, &str, &str); 13] = [
+const LABELS: [(&str, &str, &str); 14] = [
     ("node.lan", "Find devices on the local network", ""),
     ("node.port-mapping", "Ask the router for a port", ""),
     ("node.compression", "Compress content between devices", ""),
     ("node.old-versions", "Room for old versions in each folder", "auto, or 20 GB"),
     ("node.role", "Help other devices to connect", ""),
+    ("node.scan-interval", "Time between full scans of each folder", "auto, or 1h"),
     ("node.listen", "Addresses to listen on", "[::]:4040"),
     ("node.external", "Public addresses of this machine", "203.0.113.7"),
     ("node.bootstrap", "Devices to find others through", "ID@HOST:PORT"),
