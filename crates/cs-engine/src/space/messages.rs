@@ -122,10 +122,12 @@ impl Space {
         if is_keeper(before) && !is_keeper(rights) {
             self.with_keepers(cx, |keepers, cx, view, _| keepers.peer_revoked(cx, view, peer));
         }
+        let members = &self.replica.members;
+        // Two devices that are both void would answer each other for ever.
+        if rights.is_empty() && members.is_recovery_void(&peer) && members.is_member(&cx.me) {
+            credentials::tell_revoked(cx, &self.replica, &self.links, peer);
+        }
         if before != rights {
-            if self.replica.members.has_void_grant(&peer) {
-                credentials::tell_revoked(cx, &self.replica, &self.links, peer);
-            }
             self.changed(cx.now);
             self.fetch_again(cx);
         }

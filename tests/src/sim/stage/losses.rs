@@ -129,13 +129,21 @@ impl Stage {
         space: (usize, &str),
         possessions: &[(String, Possession)],
     ) -> Result<Option<String>, Violation> {
-        let keepers = Vec::from_iter((0..self.world.len()).filter(|it| !self.world.vaults(*it).is_empty()));
+        let mut keepers =
+            Vec::from_iter((0..self.world.len()).filter(|it| !self.world.vaults(*it).is_empty()));
         self.world.skew_clock(machine, [-3, 3][self.readings % 2] * YEAR_MS);
         self.world.partition(|node| node == machine);
         let look = |world: &mut World| first_lacking(world, &[machine], space, possessions);
         let mut lacking = None;
         for key in &self.paper_keys {
-            let read = self.world.read_backup(machine, key, &keepers, look)?;
+            let mut read = self.world.read_backup(machine, key, &keepers, look)?;
+            // A user leaves out a disk that the command refuses, such as that of a former keeper.
+            let is_refused =
+                |at: &usize| read.as_ref().is_err_and(|it| it.message.contains(&format!("from /{at}:")));
+            if let Some(at) = (0..keepers.len()).find(is_refused) {
+                keepers.remove(at);
+                read = self.world.read_backup(machine, key, &keepers, look)?;
+            }
             lacking = read.unwrap_or_else(|problem| Some(format!("everything ({})", problem.message)));
             if lacking.is_none() {
                 break;
@@ -161,13 +169,13 @@ impl Stage {
     }
 
     /// Runs `recover` again on the devices whose status asks for that. Returns whether there were any.
-    pub(super) fn repeat_void_recoveries(&mut self) -> Result<bool, Violation> {
+    pub(super) fn repeat_recoveries(&mut self) -> Result<bool, Violation> {
         let mut has_any = false;
         for (space, id) in self.spaces.clone() {
             for node in 0..self.world.len() {
                 let mut problems =
                     self.world.spaces(node).into_iter().filter(|it| it.id == id).flat_map(|it| it.problems);
-                if problems.any(|it| it.why.contains("`cosync recover` here again")) {
+                if problems.any(|it| it.why.contains("Run `cosync recover`")) {
                     self.recover(node, space, &id)?;
                     self.world.run_for(10 * SECOND)?;
                     has_any = true;

@@ -262,7 +262,7 @@ impl Stage {
         let mut converged = self.world.converge(self.limit);
         for _ in 0..ADVICE_ROUNDS {
             if matches!(converged, Err(Violation::Diverged(_)))
-                && (self.repeat_void_recoveries()? || self.world.follow_advice() || self.has_odd_names)
+                && (self.repeat_recoveries()? || self.world.follow_advice() || self.has_odd_names)
             {
                 self.remove_odd_names()?;
                 converged = self.world.converge(self.limit);

@@ -135,7 +135,11 @@ impl GuestShare {
             if View::new(tree, replica).known_as(cx, files, change).is_some() {
                 return true;
             }
-            if let Some(version) = passed_on(cx, replica, tree, change) {
+            // A conflict has brought the other side, which does not follow the one that was here.
+            let side = tree
+                .node(path)
+                .filter(|node| self.stands_by && node.in_conflict() && node.shows(&change.content));
+            if let Some(version) = passed_on(cx, replica, tree, change).or_else(|| Some(side?.winner()?.id)) {
                 files.take_back(path);
                 files.paths.clear_unwritten(path);
                 tree.set_on_disk(path, vec![version]);
