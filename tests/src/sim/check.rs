@@ -443,7 +443,11 @@ impl World {
                 let mut problems = space.problems.iter().filter(|it| !is_due(&it.why));
                 let problem = problems.find(|it| !(may_have_notice && it.path.is_empty()));
                 let problem = problem.map(|it| format!("{}: {}", it.path, it.why));
-                if let Some(what) = unrest(space, &members, is_whole).or(problem) {
+                // Until a guest has joined a part, its other hosts do not list it.
+                let has_hidden_hosts = is_part && members.len() == 1 && space.state == SpaceState::UpToDate;
+                if let Some(what) =
+                    unrest(space, &members, is_whole).filter(|_| !has_hidden_hosts).or(problem)
+                {
                     let pending = self.pending(*node, &id);
                     return Some(format!(
                         "n{node}, {name}: {what}; {pending:?}; {}",

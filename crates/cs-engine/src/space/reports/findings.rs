@@ -9,6 +9,7 @@ use crate::base::text::{counted, show};
 use crate::files::{self, FolderState};
 use crate::replica::logs::FORKED;
 use crate::replica::members::room;
+use crate::replica::replication::summaries::NO_FOLDER;
 use crate::replica::signer::WAITS_FOR_CLOCK;
 use crate::replica::signer::restored::ADVICE;
 use crate::space::reports::{REFUSED, REPLACED, Report};
@@ -263,7 +264,8 @@ impl Report<'_> {
             } else {
                 "has other changes than this device".to_owned()
             };
-            let pending = link.theirs.map_or(0, |theirs| theirs.lacking());
+            let with_folder = link.theirs.filter(|it| it.holding.is_none_or(|it| it.trouble != NO_FOLDER));
+            let pending = with_folder.map_or(0, |theirs| theirs.lacking());
             let files = if pending > 0 {
                 format!(", and waits for the content of {}", counted(pending, "file", "files"))
             } else {
