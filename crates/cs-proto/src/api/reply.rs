@@ -13,6 +13,7 @@ use super::{
 /// This type is frozen: new replies are variants of [`Response`](super::Response).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "reply", rename_all = "kebab-case")]
+#[allow(clippy::large_enum_variant, reason = "the type is frozen, so a reply cannot get a box")]
 pub enum Reply {
     /// Answers `status`.
     Status(Status),
