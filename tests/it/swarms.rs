@@ -119,7 +119,9 @@ fn what_is_called_backed_up_can_be_read_among_damage_revocations_and_recoveries(
     let (seeds, mut readings) = (sample_or_full(12, 200), 0);
     // In 157, two hosts pass on the same edit of a guest. In 200, two recoveries fork the key's log.
     // In 373, a revocation makes the epoch void that has sealed some chunks.
-    for (seed, steps) in (1..=seeds).map(|seed| (seed, 80)).chain([157, 200, 373].map(|seed| (seed, 50))) {
+    // In 468, a conflict changes a guest's file on a host that stands by.
+    for (seed, steps) in (1..=seeds).map(|seed| (seed, 80)).chain([157, 200, 373, 468].map(|seed| (seed, 50)))
+    {
         let outcome = run(&losses(seed, 8, steps), LIMIT, false).unwrap_or_else(|violation| {
             panic!("{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps {steps} --losses --trace")
         });
