@@ -1,6 +1,6 @@
 //! Finds and decrypts the operations and drafts of a replica.
 
-use cs_folder::{Content, RelPath};
+use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::control::Verdict;
 use cs_identity::{BlindPath, OpId, Signed, SpaceId};
 use cs_proto::wire::Fate;
@@ -57,8 +57,13 @@ impl Replica {
         if let Some(Draft { edit: Edit::File(file), .. }) = self.drafts.get(version) {
             return Some(file.content.clone());
         }
+        self.stored_version(cx, version).map(|file| file.content)
+    }
+
+    /// Reads a signed version of a file from the store.
+    pub(crate) fn stored_version(&self, cx: &Context, version: &OpId) -> Option<FileVersion> {
         match self.open_body(&*self.stored_operation(cx, version)?)? {
-            Body::File(file) => Some(file.content),
+            Body::File(file) => Some(file),
             Body::Json { .. } => None,
         }
     }

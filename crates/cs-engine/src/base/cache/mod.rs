@@ -14,9 +14,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
 
+use cs_folder::RelPath;
 use cs_identity::OpId;
 use cs_store::DiskFile;
-use minicbor::bytes::ByteArray;
+use minicbor::bytes::{ByteArray, ByteVec};
 use minicbor::{Decode, Encode};
 
 use room::Room;
@@ -33,6 +34,14 @@ pub(crate) fn saved_id(id: &OpId) -> SavedId {
 
 pub(crate) fn restored_id(id: SavedId) -> OpId {
     OpId::from_bytes(*id)
+}
+
+pub(crate) fn saved_path(path: &RelPath) -> ByteVec {
+    path.as_bytes().to_vec().into()
+}
+
+pub(crate) fn restored_path(bytes: ByteVec) -> Option<RelPath> {
+    RelPath::new(Vec::from(bytes)).ok()
 }
 
 /// Clones refer to the same file.

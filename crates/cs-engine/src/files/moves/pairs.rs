@@ -10,7 +10,7 @@ use crate::files::plan::{Permit, Planner};
 use crate::files::reasons::Intent;
 use crate::files::tree::{PathNode, Tree};
 use crate::files::{View, merging};
-use crate::replica::{Body, Replica};
+use crate::replica::Replica;
 
 /// The most paths that move in one step. A larger directory moves in parts, so that planning it
 /// takes little time and memory.
@@ -55,11 +55,7 @@ pub(super) fn renamed_file(
             Some(Names { from: path.clone(), to }).filter(fits)
         }
         Content::File { .. } => {
-            let read =
-                |id: &OpId| match replica.stored_operation(cx, id).and_then(|it| replica.open_body(&it))? {
-                    Body::File(version) => Some(version),
-                    Body::Json { .. } => None,
-                };
+            let read = |id: &OpId| replica.stored_version(cx, id);
             let before = |version: &FileVersion| read(version.origin()?.parents.first()?);
             let past = std::iter::successors(read(&tree.node(path)?.winner()?.id), before);
             past.skip(1).take(RENAMES_MAX).map(|old| Names { from: old.path, to: path.clone() }).find(fits)

@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_folder::RelPath;
 use cs_identity::{NodeId, OpId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use super::{Facts, Mass, Overwrite, Overwrites, Recent};
-use crate::base::cache::{SavedId, restored_id, saved_id};
+use crate::base::cache::{SavedId, restored_id, restored_path, saved_id, saved_path};
 
 #[derive(Encode, Decode)]
 pub(crate) struct SavedOverwrites {
@@ -34,7 +33,7 @@ impl Overwrites {
     pub(crate) fn save(&self) -> SavedOverwrites {
         let ids = |ids: &BTreeSet<OpId>| ids.iter().map(saved_id).collect();
         let mass = |it: &Mass| {
-            (it.facts, it.paths.iter().map(bytes_of).collect(), [&it.spared, &it.written].map(ids))
+            (it.facts, it.paths.iter().map(saved_path).collect(), [&it.spared, &it.written].map(ids))
         };
         let recent = |(author, all): (&NodeId, _)| ((*author.as_bytes()).into(), self.thinned(author, all));
         SavedOverwrites {
@@ -52,7 +51,7 @@ impl Overwrites {
                 is_open && facts.author == old.author && facts.first <= old.first && old.last <= facts.last
             };
             if let Some(mass) = self.masses.iter_mut().find(has_grown_from) {
-                mass.paths = paths.into_iter().filter_map(path_of).collect();
+                mass.paths = paths.into_iter().filter_map(restored_path).collect();
                 [mass.spared, mass.written] = ids.map(|ids| ids.into_iter().map(restored_id).collect());
             }
         }
@@ -79,7 +78,7 @@ impl Overwrites {
 
 fn saved(it: &Overwrite) -> SavedOverwrite {
     (
-        bytes_of(&it.path),
+        saved_path(&it.path),
         [it.written, it.clock, it.size],
         [it.bytes, it.new].map(|id| id.as_ref().map(saved_id)),
     )
@@ -87,13 +86,14 @@ fn saved(it: &Overwrite) -> SavedOverwrite {
 
 fn restored((path, [written, clock, size], ids): SavedOverwrite) -> Option<Overwrite> {
     let [bytes, new] = ids.map(|id| id.map(restored_id));
-    Some(Overwrite { path: path_of(path)?, written, clock, bytes, size, new, whole: None, has_copy: false })
-}
-
-fn bytes_of(path: &RelPath) -> ByteVec {
-    path.as_bytes().to_vec().into()
-}
-
-fn path_of(bytes: ByteVec) -> Option<RelPath> {
-    RelPath::new(Vec::from(bytes)).ok()
+    Some(Overwrite {
+        path: restored_path(path)?,
+        written,
+        clock,
+        bytes,
+        size,
+        new,
+        whole: None,
+        has_copy: false,
+    })
 }

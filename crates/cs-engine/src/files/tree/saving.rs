@@ -6,7 +6,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use super::Tree;
-use crate::base::cache::{Cache, Held, SavedId, restored_id, saved_id};
+use crate::base::cache::{Cache, Held, SavedId, restored_id, restored_path, saved_id, saved_path};
 use crate::base::pages::{Pages, SavedPages};
 
 #[derive(Encode, Decode)]
@@ -37,11 +37,7 @@ impl Tree {
             nodes: self.nodes.save(held)?,
             private: self.private.iter().map(|(id, it)| (saved_id(id), *it == Access::Group)).collect(),
             noticed: self.noticed.iter().map(|(id, clock)| (saved_id(id), *clock)).collect(),
-            rollbacks: self
-                .rollbacks
-                .iter()
-                .map(|(path, id)| (path.as_bytes().to_vec().into(), saved_id(id)))
-                .collect(),
+            rollbacks: self.rollbacks.iter().map(|(path, id)| (saved_path(path), saved_id(id))).collect(),
         })
     }
 
@@ -49,7 +45,7 @@ impl Tree {
     pub(crate) fn restored(&self, held: &mut Held, saved: SavedTree) -> Option<(Self, Vec<RelPath>)> {
         let SavedTree { nodes: (authors, pages), private, noticed, rollbacks } = saved;
         let access = |has_group| if has_group { Access::Group } else { Access::Owner };
-        let rollback = |(path, id)| Some((RelPath::new(Vec::from(path)).ok()?, restored_id(id)));
+        let rollback = |(path, id)| Some((restored_path(path)?, restored_id(id)));
         let mut tree = Self {
             private: private.into_iter().map(|(id, it)| (restored_id(id), access(it))).collect(),
             noticed: noticed.into_iter().map(|(id, clock)| (restored_id(id), clock)).collect(),

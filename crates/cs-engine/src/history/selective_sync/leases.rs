@@ -19,8 +19,8 @@ use crate::files::serving::may_read;
 use crate::files::tree::Tree;
 use crate::history::selective_sync::Freeing;
 use crate::history::selective_sync::pass::Pass;
+use crate::replica::Replica;
 use crate::replica::replication::link::Links;
-use crate::replica::{Body, Replica};
 
 /// The key prefix of leases. Three IDs follow: of the space, of the device that relies on it, and
 /// of the version.
@@ -165,12 +165,8 @@ impl Leases {
                 let (peer, version) = ids.split_first_chunk::<32>()?;
                 Some((NodeId::from_bytes(peer).ok()?, OpId::from_bytes(version.try_into().ok()?)))
             });
-            let path = lease.and_then(|(_, version)| {
-                match replica.open_body(&*replica.stored_operation(cx, &version)?)? {
-                    Body::File(file) => Some(file.path),
-                    Body::Json { .. } => None,
-                }
-            });
+            let path =
+                lease.and_then(|(_, version)| replica.stored_version(cx, &version).map(|file| file.path));
             match (lease, path) {
                 (Some(lease), Some(path)) => {
                     self.given.insert(lease, Lease { path, until: cx.now + LASTS });
@@ -260,9 +256,7 @@ impl View<'_> {
         if !self.files.is_open() || self.has_left || !may_read(cx, self.replica, peer, version) {
             return None;
         }
-        let Body::File(file) = self.replica.open_body(&*self.replica.stored_operation(cx, version)?)? else {
-            return None;
-        };
+        let file = self.replica.stored_version(cx, version)?;
         let node = self.tree.node(&file.path)?;
         let is_readable = !self.files.is_stuck(&file.path) && !self.files.cannot_reach(&file.path);
         let is_here = !node.on_disk.is_empty() && node.is_settled() && is_readable;
