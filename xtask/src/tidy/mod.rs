@@ -22,9 +22,14 @@ const MANY_FILE_LINES: usize = 600;
 /// `lib.rs` holds attributes, modules and re-exports.
 const MAX_LIB_LINES: usize = 80;
 
-/// The modules that may have `unsafe` code, as parts of their paths: two kernels, and the calls of
-/// Windows.
-const KERNELS: &[&str] = &["cs-erasure/src/kernel", "cs-gossip/src/reconcile/clmul", "/system/windows"];
+/// The modules that may have `unsafe` code, as parts of their paths: two kernels, the calls of
+/// Windows, and one call of glibc.
+const KERNELS: &[&str] = &[
+    "cs-erasure/src/kernel",
+    "cs-gossip/src/reconcile/clmul",
+    "/system/windows",
+    "cs-daemon/src/system/heap",
+];
 
 /// Words that say nothing about the named thing.
 const EMPTY_WORDS: &[&str] = &["manager", "helper", "helpers", "util", "utils", "common"];

@@ -1,4 +1,4 @@
-//! Answers `status` while the core works on a large document, which can take seconds.
+//! Answers `status` while the core works on a large document or folder, which can take seconds.
 //!
 //! Before such work, the driver takes the answers of the core. A client gets them if the work lasts.
 
@@ -10,8 +10,11 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-/// How long the work may delay a client. It is also the longest time for which answers are reused.
+/// How long the work may delay a client.
 const PATIENCE: Duration = Duration::from_millis(80);
+
+/// Answers are reused for [`PATIENCE`], or for this many times as long as it took to get them.
+const REUSE_FACTOR: u32 = 50;
 
 /// The work on a longer value takes more than a few milliseconds.
 const LARGE_BYTES: usize = 64 << 10;
@@ -25,7 +28,7 @@ type Shared = Option<(Instant, Answers)>;
 #[derive(Debug, Default)]
 pub(crate) struct Interim {
     shared: watch::Sender<Shared>,
-    /// The last answers, and when they were taken.
+    /// The last answers, and until when they are reused.
     last: Shared,
 }
 
@@ -42,8 +45,11 @@ impl Interim {
     pub(crate) fn begin(&mut self, take_answers: impl FnOnce() -> Vec<(Call, Response)>) {
         if self.shared.borrow().is_none() {
             let now = Instant::now();
-            self.last.take_if(|(taken_at, _)| *taken_at + PATIENCE <= now);
-            let (_, answers) = self.last.get_or_insert_with(|| (now, take_answers().into()));
+            self.last.take_if(|(until, _)| *until <= now);
+            let (_, answers) = self.last.get_or_insert_with(|| {
+                let answers = take_answers().into();
+                (now + PATIENCE.max(now.elapsed() * REUSE_FACTOR), answers)
+            });
             self.shared.send_replace(Some((now, Arc::clone(answers))));
         }
     }

@@ -1,18 +1,17 @@
 //! A node whose key, store and folders are in memory. It leaves nothing on a disk.
 
 use std::collections::BTreeMap;
-use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cs_engine::{Event, NodeCore};
-use cs_folder::{ChunkKey, Command, Folder, Index, MemVfs, Retention, Worker};
+use cs_folder::{ChunkKey, Folder, Index, MemVfs, Retention, Worker};
 use cs_identity::{SecretKey, SpaceId};
 use cs_store::vault::Vault;
 use cs_store::{MemDisk, OpenOptions, Store};
 
-use super::folders::{Folders, Job, Task, take_upload};
-use super::reports::{Report, Reporter};
+use super::folders::{Folders, Job, LINGER, Task, Work, take_task};
+use super::reports::Report;
 use super::start::Parts;
 use super::{Driver, Handle, Options, StartError, random, unix_ms};
 
@@ -61,16 +60,15 @@ impl Driver {
                 .entry(job.opening.space)
                 .or_default()
                 .clone();
-            serve(&vfs, job);
+            start(vfs, job)
         });
         Ok((parts.into_driver((core, clock, router), None, folders, log), handle))
     }
 }
 
-/// Runs a folder that only this node writes to, and that so needs no watcher.
-fn serve(vfs: &MemVfs, job: &Job) {
-    let mut reporter = Reporter::new(job.opening.space, &job.news);
-    let chunk_key = ChunkKey::new(job.opening.chunk_key);
+/// Opens a folder that only this node writes to, and that so needs no watcher.
+fn start(vfs: MemVfs, Job { opening, mut reporter, .. }: Job) -> Option<Work> {
+    let chunk_key = ChunkKey::new(opening.chunk_key);
     let options = cs_folder::Options { chunk_key, marker: [0; 16], retention: Retention::default() };
     vfs.set_clock(unix_ms());
     let opened =
@@ -78,31 +76,23 @@ fn serve(vfs: &MemVfs, job: &Job) {
     let mut worker = match opened.and_then(|mut folder| folder.keep_bases().map(|()| folder)) {
         Ok(folder) => Worker::new(folder, &mut |event| reporter.report(event)),
         Err(error) => {
-            return reporter.send(Report::Event(cs_folder::Event::Failed { why: error.to_string() }));
+            reporter.send(Report::Event(cs_folder::Event::Failed { why: error.to_string() }));
+            return None;
         }
     };
-    let mut wait = Duration::ZERO;
-    loop {
-        let task = job.tasks.recv_timeout(wait);
-        vfs.set_clock(unix_ms());
-        match task {
-            Ok(Task::Close) | Err(RecvTimeoutError::Disconnected) => return worker.close(),
-            Ok(Task::Command(command)) => worker.command(command),
-            Ok(Task::Upload(piece, client)) => take_upload(&mut worker, &piece, client),
-            Ok(Task::Scan(client)) => {
-                worker.command(Command::Scan { scope: None });
-                reporter.clients.push(client);
-            }
-            Ok(Task::Seen(_)) => {}
-            Err(RecvTimeoutError::Timeout) if wait.is_zero() => {}
-            Err(RecvTimeoutError::Timeout) => {
-                worker.look_again(unix_ms());
+    Some(Box::new(move |first, tasks| {
+        let (mut next, mut has_worked) = (Some(first), false);
+        while has_worked || next.is_some() {
+            vfs.set_clock(unix_ms());
+            if matches!(next, Some(Task::Look)) {
                 worker.expire(unix_ms());
             }
+            next.into_iter().try_for_each(|task| take_task(&mut worker, &mut reporter, task))?;
+            has_worked = worker.step(unix_ms(), &mut |event| reporter.report(event));
+            reporter.flush(&worker);
+            next = tasks.recv_timeout(if has_worked { Duration::ZERO } else { LINGER }).ok();
         }
-        let worked = worker.step(unix_ms(), &mut |event| reporter.report(event));
-        reporter.flush(&worker);
-        let rest = worker.rests_until().map(|at| Duration::from_millis(at.saturating_sub(unix_ms()).max(1)));
-        wait = if worked { Duration::ZERO } else { rest.unwrap_or(EXPIRE_INTERVAL) };
-    }
+        let rest = worker.rests_until().map(|at| Duration::from_millis(at.saturating_sub(unix_ms())));
+        Some(rest.unwrap_or(EXPIRE_INTERVAL))
+    }))
 }

@@ -7,9 +7,9 @@
 //! | Module | What it does |
 //! |---|---|
 //! | `sockets` | binds the sockets, and configures the relay |
-//! | `folders`, `detector` | run each folder on a thread of its own, and detect changes in it |
-//! | `news` | carries the reports of folders to the core |
-//! | `interim` | answers `status` while the core works on a large document |
+//! | `folders` | runs each busy folder on a thread of its own, and detects changes in it |
+//! | `reports` | carries the reports of folders to the core |
+//! | `interim` | answers `status` while the core works on a large document or folder |
 //! | `turns` | lets folders that share files work one after the other |
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router` | ask the local network and the router |
@@ -298,8 +298,9 @@ impl Driver {
             std::mem::take(&mut it.early).into_iter().for_each(|asked| it.on_asked(asked));
         });
         while !self.stopping {
-            let due = self.core.poll_timeout().and_then(|at| self.clock.instant(at)).map(Instant::from_std);
-            let mut wake = due.map_or(self.wall_clock_at, |due| due.min(self.wall_clock_at));
+            let due = self.core.poll_timeout().and_then(|at| self.clock.instant(at));
+            let due = due.into_iter().chain(self.folders.wake(std::time::Instant::now()));
+            let mut wake = due.map(Instant::from_std).fold(self.wall_clock_at, Instant::min);
             if let Some(interval) = self.backlog_interval() {
                 wake = wake.min(Instant::now() + interval);
             }
@@ -352,6 +353,7 @@ impl Driver {
             self.ask_for_conditions();
             self.look_at_network();
             self.input(Input::WallClock { unix_ms: unix_ms() });
+            crate::system::trim_heap();
         }
         self.tell_time();
         self.core.handle_timeout(self.clock.now());
@@ -438,6 +440,7 @@ impl Driver {
             Report::Scanned(answer) => {
                 drop(answer.send(Ok(Reply::Done { message: "The folder was scanned.".into() }.into())))
             }
+            Report::Idle { until } => self.folders.note_idle(space, until),
             Report::Receipt(taken) => drop(taken),
             Report::Notice { text, is_watched } => self.core.set_folder_notice(&space, text, is_watched),
         }

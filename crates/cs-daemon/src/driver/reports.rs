@@ -1,6 +1,7 @@
 //! The reports that the threads of folders send to the core.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Instant;
 
 use cs_identity::SpaceId;
 
@@ -32,12 +33,14 @@ pub(crate) enum Report {
     Scanned(Answer),
     /// A warning for the user, and whether the system reports changes in the folder.
     Notice { text: Option<String>, is_watched: bool },
+    /// The folder has no work before this time.
+    Idle { until: Instant },
 }
 
 /// Sends reports of a folder to the core, in bursts.
-pub(crate) struct Reporter<'a> {
+pub(crate) struct Reporter {
     space: SpaceId,
-    news: &'a ReportSender,
+    news: ReportSender,
     held: Vec<Event>,
     /// The clients that wait for the end of a scan.
     pub(crate) clients: Vec<Answer>,
@@ -45,8 +48,8 @@ pub(crate) struct Reporter<'a> {
     receipt: Option<Receiver<()>>,
 }
 
-impl<'a> Reporter<'a> {
-    pub(crate) fn new(space: SpaceId, news: &'a ReportSender) -> Self {
+impl Reporter {
+    pub(crate) fn new(space: SpaceId, news: ReportSender) -> Self {
         Self { space, news, held: Vec::new(), clients: Vec::new(), receipt: None }
     }
 
@@ -102,7 +105,7 @@ mod tests {
         let (sender, mut news) = tokio::sync::mpsc::channel(1000);
         let paths = vec![(cs_folder::RelPath::new("a").expect("a path"), Vec::new()); LARGE];
         let folder = std::thread::spawn(move || {
-            let mut reporter = Reporter::new(SpaceId::from_bytes([1; 32]), &sender);
+            let mut reporter = Reporter::new(SpaceId::from_bytes([1; 32]), sender);
             (0..50).for_each(|_| reporter.report(Event::Holds { paths: paths.clone() }));
         });
         // Each event is followed by its receipt.

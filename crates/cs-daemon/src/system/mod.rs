@@ -2,6 +2,7 @@
 
 #[cfg(unix)]
 mod battery;
+mod heap;
 #[cfg(unix)]
 mod metered;
 #[cfg(unix)]
@@ -9,6 +10,7 @@ mod unix;
 #[cfg(windows)]
 mod windows;
 
+pub(crate) use heap::trim_heap;
 #[cfg(unix)]
 pub use unix::*;
 #[cfg(windows)]

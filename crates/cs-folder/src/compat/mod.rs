@@ -3,6 +3,7 @@
 //! Its messages cannot grow, so such a driver passes access, freed paths and purges by calls of
 //! their own. It has no releases: an old version may go unless the driver protects it.
 
+mod detector;
 mod messages;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_identity::OpId;
 
 use crate::{Access, Command, Event, Folder, FolderError, RelPath, Vfs, Worker};
+pub use detector::ChangeDetector;
 pub use messages::{FolderCommand, FolderEvent};
 
 /// A [`Worker`] that takes [`FolderCommand`]s and reports [`FolderEvent`]s.

@@ -27,49 +27,42 @@ pub enum Due {
 }
 
 /// Watches the directory of one folder.
-pub struct ChangeDetector<'a> {
+#[non_exhaustive]
+pub struct Detector {
     dir: PathBuf,
     see: Arc<dyn Fn(Dirty) + Send + Sync>,
-    notice: Box<dyn Fn(Option<String>) + 'a>,
+    notices: Vec<Option<String>>,
     watcher: Result<Watcher, WatchError>,
     /// Device and inode of the directory that is watched.
     watched: Option<(u64, u64)>,
     started_at: Instant,
     schedule: Schedule,
-    /// Without [`ChangeDetector::follow`], the folder never counts as unchanged.
-    is_following: bool,
 }
 
-impl std::fmt::Debug for ChangeDetector<'_> {
+impl std::fmt::Debug for Detector {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ChangeDetector").field("dir", &self.dir).finish_non_exhaustive()
+        f.debug_struct("Detector").field("dir", &self.dir).finish_non_exhaustive()
     }
 }
 
-impl<'a> ChangeDetector<'a> {
-    /// Starts to watch. Calls `see` with changes, on another thread. If changes cannot be seen at
-    /// once, calls `notice` with the reason.
-    pub fn over(
-        dir: PathBuf,
-        see: impl Fn(Dirty) + Send + Sync + 'static,
-        notice: impl Fn(Option<String>) + 'a,
-    ) -> Self {
+impl Detector {
+    /// Starts to watch. Calls `see` with changes, on another thread.
+    pub fn over(dir: PathBuf, see: impl Fn(Dirty) + Send + Sync + 'static) -> Self {
         let mut detector = Self {
             dir,
             see: Arc::new(see),
-            notice: Box::new(notice),
+            notices: Vec::new(),
             watcher: Err(WatchError::RootMissing),
             watched: None,
             started_at: Instant::now(),
             schedule: Schedule::default(),
-            is_following: false,
         };
         detector.renew();
         detector
     }
 
     /// Replaces the watcher, for the present directory and everything in it.
-    pub fn renew(&mut self) {
+    pub(crate) fn renew(&mut self) {
         let before = self.watcher.as_ref().err().copied();
         // Dropping the old watcher frees its watches for the new one.
         self.watcher = Err(WatchError::RootMissing);
@@ -79,12 +72,28 @@ impl<'a> ChangeDetector<'a> {
         let now = self.watcher.as_ref().err().copied();
         self.schedule.polls = now.is_some() || is_remote(&self.dir);
         if now != before {
-            (self.notice)(now.and_then(notice));
+            self.notices.push(now.and_then(notice));
         }
     }
 
-    /// Notes that the folder has nothing to do, so the last scan has ended.
-    pub fn is_idle(&mut self) {
+    /// Replaces the watcher if it has lost events or watches. Call this before the scan that
+    /// [`Dirty::Everything`] asks for.
+    pub fn repair(&mut self) {
+        if self.watcher.as_ref().is_ok_and(Watcher::has_lost) {
+            self.renew();
+        }
+    }
+
+    /// Returns the new reasons why changes are not seen at once. `None` means that they are again.
+    pub fn take_notices(&mut self) -> impl Iterator<Item = Option<String>> + use<> {
+        std::mem::take(&mut self.notices).into_iter()
+    }
+
+    pub(crate) fn note_change(&mut self) {
+        self.schedule.changed_at = self.started_at.elapsed();
+    }
+
+    pub(crate) fn end_scan(&mut self) {
         self.schedule.end_scan(self.started_at.elapsed());
     }
 
@@ -97,17 +106,16 @@ impl<'a> ChangeDetector<'a> {
     /// Learns whether the folder has changed, and whether its scan has ended. Call this after each
     /// step of its worker. Checks are then as frequent as the folder needs them.
     pub fn follow(&mut self, worker: &mut Worker<impl Vfs>) {
-        self.is_following = true;
         if std::mem::take(&mut worker.has_changed) {
-            self.schedule.changed_at = self.started_at.elapsed();
+            self.note_change();
         }
         if !worker.is_scanning() {
-            self.is_idle();
+            self.end_scan();
         }
         self.schedule.has_unwatched = worker.has_unwatched;
     }
 
-    /// Returns the time until the next [`ChangeDetector::check`].
+    /// Returns the time until the next [`Detector::check`].
     pub fn wait(&self) -> Duration {
         self.schedule.check_at().saturating_sub(self.started_at.elapsed())
     }
@@ -121,17 +129,15 @@ impl<'a> ChangeDetector<'a> {
     }
 
     fn check_at(&mut self, now: Duration) -> Due {
-        if !self.is_following {
-            self.schedule.changed_at = now;
-        }
-        let is_moved = identity(&self.dir) != self.watched;
-        let is_blind = !is_moved && self.watcher.as_ref().is_ok_and(Watcher::is_blind);
+        let is_stale =
+            identity(&self.dir) != self.watched || self.watcher.as_ref().is_ok_and(Watcher::has_lost);
+        let is_blind = !is_stale && self.watcher.as_ref().is_ok_and(Watcher::is_blind);
         if is_blind {
             self.watcher = Err(WatchError::Unsupported);
-            (self.notice)(notice(WatchError::Unsupported));
+            self.notices.push(notice(WatchError::Unsupported));
         }
-        let due = self.schedule.check(now, is_moved || is_blind);
-        if is_moved || due == Due::Everything && self.watcher.is_err() {
+        let due = self.schedule.check(now, is_stale || is_blind);
+        if is_stale || due == Due::Everything && self.watcher.is_err() {
             self.renew();
         }
         due
@@ -166,11 +172,11 @@ mod tests {
         let root = dir.path().join("shared");
         fs::create_dir(&root).expect("free");
         let (sender, seen) = mpsc::channel();
-        let mut detector = ChangeDetector::over(root.clone(), move |dirty| drop(sender.send(dirty)), |_| {});
+        let mut detector = Detector::over(root.clone(), move |dirty| drop(sender.send(dirty)));
         fs::rename(&root, dir.path().join("away")).expect("free");
         fs::create_dir(&root).expect("free");
         assert_eq!(seen.recv_timeout(Duration::from_secs(30)), Ok(Dirty::Everything));
-        detector.renew();
+        detector.repair();
         fs::write(root.join("x"), b"data").expect("a disk");
         let told = seen.recv_timeout(Duration::from_secs(30)).expect("it is watched");
         assert!(matches!(&told, Dirty::Paths(paths) if paths.len() == 1), "{told:?}");
@@ -183,18 +189,17 @@ mod tests {
         let private = dir.path().join(".cosync");
         fs::create_dir(&private).expect("free");
         fs::write(private.join("folder"), b"marker").expect("a disk");
-        let ((sender, seen), notices) = (mpsc::channel(), std::cell::RefCell::new(Vec::new()));
-        let see = move |dirty| drop(sender.send(dirty));
-        let mut detector =
-            ChangeDetector::over(dir.path().into(), see, |text| notices.borrow_mut().push(text.is_some()));
+        let (sender, seen) = mpsc::channel();
+        let mut detector = Detector::over(dir.path().into(), move |dirty| drop(sender.send(dirty)));
         detector.set_scan_interval(Some(Duration::MAX));
-        let check = |detector: &mut ChangeDetector| detector.check_at(Duration::ZERO);
+        let check = |detector: &mut Detector| detector.check_at(Duration::ZERO);
         assert_eq!(check(&mut detector), Due::Linked);
         fs::write(dir.path().join("x"), b"data").expect("a disk");
         seen.recv_timeout(Duration::from_secs(30)).expect("it is watched");
         detector.watcher.as_mut().expect("it is watched").plant_blindness();
         assert_eq!([check(&mut detector), check(&mut detector)], [Due::Linked, Due::Everything]);
-        assert!(notices.borrow().ends_with(&[true, false]) && detector.watcher.is_ok());
+        let notices = Vec::from_iter(detector.take_notices().map(|text| text.is_some()));
+        assert!(notices.ends_with(&[true, false]) && detector.watcher.is_ok());
     }
 
     #[test]

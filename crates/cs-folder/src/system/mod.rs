@@ -4,11 +4,19 @@
 //! is an open file in it. No call of `Root` follows a link or leaves the directory, whatever other
 //! programs change meanwhile.
 
+#[cfg(target_os = "linux")]
+mod inotify;
+#[cfg(not(target_os = "linux"))]
+mod tree_events;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]
 mod windows;
 
+#[cfg(target_os = "linux")]
+pub(crate) use inotify::EventSource;
+#[cfg(not(target_os = "linux"))]
+pub(crate) use tree_events::EventSource;
 #[cfg(unix)]
 pub use unix::*;
 #[cfg(windows)]

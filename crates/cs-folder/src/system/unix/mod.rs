@@ -41,18 +41,10 @@ pub(crate) use root::Root;
 
 use crate::{Rename, VfsError};
 
-/// Whether the system needs a watch for each directory. FSEvents watches a whole tree.
-pub(crate) const WATCHES_EACH_DIR: bool = cfg!(target_os = "linux");
-
 /// Makes the system report an event for a file, without changing it. Returns false if it cannot.
 pub(crate) fn cause_event(file: &Path) -> bool {
     // Linux reports that a file was closed after it was open for writing.
     cfg!(target_os = "linux") && OpenOptions::new().write(true).open(file).is_ok()
-}
-
-/// Returns whether an event only repeats that an entry of a directory has changed.
-pub(crate) fn is_echo(_: notify::EventKind, _: &Path) -> bool {
-    false
 }
 
 /// Returns the numbers that identify a directory: those of its disk and of its inode.

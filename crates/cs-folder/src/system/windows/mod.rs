@@ -10,8 +10,6 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Component, Path, Prefix};
 
-use notify::EventKind;
-use notify::event::ModifyKind;
 use windows_sys::Win32::Foundation as codes;
 
 pub(crate) use file::File;
@@ -21,18 +19,9 @@ pub use user::User;
 
 use crate::{Names, OpenNames, RelPath, VfsError};
 
-/// Whether the system needs a watch for each directory. Windows watches a whole tree.
-pub(crate) const WATCHES_EACH_DIR: bool = false;
-
 /// Makes the system report an event for a file, without changing it. Returns false if it cannot.
 pub(crate) fn cause_event(_: &Path) -> bool {
     false
-}
-
-/// Returns whether an event only repeats that an entry of a directory has changed. Windows reports
-/// the new time of the directory too. A scan of it would include everything below it.
-pub(crate) fn is_echo(kind: EventKind, path: &Path) -> bool {
-    kind == EventKind::Modify(ModifyKind::Any) && path.symlink_metadata().is_ok_and(|found| found.is_dir())
 }
 
 /// Returns the numbers that identify a directory: those of its volume and of its file.
