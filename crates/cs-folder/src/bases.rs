@@ -12,8 +12,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::content::{ChunkId, ChunkRef, Content, Version};
+use super::content::{ChunkId, ChunkList, ChunkRef, Content, Version};
 use super::kept::list::{append, line};
+use super::kept::thinning::Thinning;
 use super::kept::unless_disk_fails;
 use super::kept::walk::KeptWalk;
 use super::packs::{Batch, Queue, Waiting, can_hold, shrinks};
@@ -57,6 +58,7 @@ pub(crate) struct Bases {
     /// The first key of the index that was not checked; `None` if all were.
     next: Option<Vec<u8>>,
     pub(crate) queue: Queue,
+    pub(crate) thinning: Option<Thinning>,
     /// The starts of the IDs of recent chunks that no text begins with. Their files need not be
     /// read again.
     binary: BTreeSet<[u8; 8]>,
@@ -96,9 +98,9 @@ impl<F: Vfs> Folder<F> {
             self.bases.next = Some(Vec::new());
         }
         let until = self.index.meta(PACKED_UNTIL)?.and_then(|bytes| bytes.try_into().ok());
-        let mut walk = KeptWalk::default();
+        let mut walk = KeptWalk::plain();
         while let Some((source, kept)) = walk.next(&mut self.index)? {
-            if !kept.is_packed() && kept.kept_unix_ms >= until.map_or(0, u64::from_be_bytes) {
+            if kept.kept_unix_ms >= until.map_or(0, u64::from_be_bytes) {
                 self.bases.queue.add(source, &kept, kept.stat.mtime_ns);
             }
         }
@@ -111,6 +113,7 @@ impl<F: Vfs> Folder<F> {
     pub fn copy_bases(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
         Ok(self.bases.is_on
             && (self.copy_some(unix_ms)?
+                || self.thin_some(unix_ms)?
                 || self.pack_some(unix_ms)?
                 || unless_disk_fails(self.packing().tidy())? == Some(true)))
     }
@@ -213,7 +216,10 @@ impl<F: Vfs> Folder<F> {
         unless_disk_fails(self.write_packs(rows.iter())).map(drop)
     }
 
-    fn write_packs<'a>(&mut self, all: impl Iterator<Item = &'a (Kept, Vec<u8>)>) -> Result<(), FolderError> {
+    pub(crate) fn write_packs<'a>(
+        &mut self,
+        all: impl Iterator<Item = &'a (Kept, Vec<u8>)>,
+    ) -> Result<(), FolderError> {
         let (mut packing, mut batch) = (self.packing(), Batch::default());
         for (row, bytes) in all {
             packing.add(&mut batch, row, bytes)?;
@@ -231,6 +237,10 @@ impl<F: Vfs> Folder<F> {
         {
             files += 1;
             let Some(kept) = self.index.kept(waiting.source)? else { continue };
+            if matches!(kept.content, Content::File { chunks: ChunkList::Indirect(_), .. }) {
+                self.bases.thinning = self.plan_thinning(waiting, kept, unix_ms)?;
+                break;
+            }
             let Some(read) = self.read_to_pack(waiting, &kept, unix_ms)? else { continue };
             let row = Kept::packed(
                 kept.path.clone(),
@@ -262,7 +272,7 @@ impl<F: Vfs> Folder<F> {
                 }
             }
         }
-        if files > 0 && self.bases.queue.is_empty() {
+        if files > 0 && self.bases.queue.is_empty() && self.bases.thinning.is_none() {
             self.index.put_meta(PACKED_UNTIL, &unix_ms.to_be_bytes())?;
         }
         Ok(files > 0)
@@ -307,7 +317,12 @@ impl<F: Vfs> Folder<F> {
     /// Returns whether a kept file is a base: a copy of the content that its path still holds.
     pub(crate) fn is_base(&mut self, kept: &Kept) -> Result<bool, FolderError> {
         let is_present = |entry: Entry| entry.content.same_bytes(&kept.content);
-        Ok(self.bases.is_on && self.index.entry(&kept.path)?.is_some_and(is_present))
+        Ok((self.bases.is_on || kept.is_packed()) && self.index.entry(&kept.path)?.is_some_and(is_present))
+    }
+
+    /// Returns whether a kept row is an old version, and so neither a base nor a remainder.
+    pub(crate) fn is_old_version(&mut self, kept: &Kept) -> Result<bool, FolderError> {
+        Ok(!kept.is_remainder() && !self.is_base(kept)?)
     }
 
     /// Turns the copy of a content into an old version, since the path has changed. The age of the

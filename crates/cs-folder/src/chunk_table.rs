@@ -15,7 +15,7 @@ use super::tables::{Range, Tables};
 /// While the first table has fewer rows than this, new rows move to it with each commit.
 const SMALL: u64 = 4_096;
 
-/// Otherwise new rows move when they reach this number, or a quarter of the first table.
+/// Otherwise new rows move when they reach this number, or that of the first table.
 const MOST_NEW: u64 = 131_072;
 
 /// A copy of the second table in memory, ordered by chunk.
@@ -51,7 +51,7 @@ impl ChunkTable {
     /// Returns whether there are enough new rows to move them.
     pub(crate) fn is_due(&self, tables: &Tables<'_>) -> Result<bool, Error> {
         let (new, others) = (self.0.len() as u64, tables.chunks.len()?);
-        Ok(new > 0 && (others < SMALL || new >= (others / 4).min(MOST_NEW)))
+        Ok(new > 0 && (others < SMALL || new >= others.min(MOST_NEW)))
     }
 
     /// Writes all new rows to the first table. The same commit must empty the second one.
@@ -110,7 +110,7 @@ mod tests {
             index.commit().unwrap();
         }
         assert_eq!(sources(), [(1, 30), (2, 30)]);
-        open().close().unwrap();
+        open().close(None).unwrap();
         assert_eq!(sources(), [(1, 30), (2, 30)]);
     }
 }

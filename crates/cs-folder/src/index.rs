@@ -162,9 +162,10 @@ impl Index {
     }
 
     /// Drops what was not committed, and leaves the file in a form that the first release can read:
-    /// it knows only one table of chunks.
-    pub(crate) fn close(mut self) -> Result<(), IndexError> {
+    /// it knows only one table of chunks. A `note` is a last value for [`Self::meta`].
+    pub(crate) fn close(mut self, note: Option<(&str, Vec<u8>)>) -> Result<(), IndexError> {
         self.open = None;
+        note.iter().try_for_each(|(name, value)| self.put_meta(name, value))?;
         self.load_chunks()?;
         self.commit_with_chunks_moved()
     }
@@ -440,12 +441,17 @@ impl Index {
         &mut self,
         after: Bound<SourceId>,
         most: usize,
+        only_plain: bool,
     ) -> Result<Vec<(SourceId, Kept)>, IndexError> {
         self.with(|tables, _| {
             let mut page = Vec::new();
-            for row in tables.kept.range((after, Bound::Unbounded))?.take(most) {
-                let (source, kept) = row?;
-                page.push((source.value(), Kept::from_bytes(kept.value()).map_err(unreadable)?));
+            let mut rows = tables.kept.range((after, Bound::Unbounded))?;
+            while page.len() < most
+                && let Some((source, kept)) = rows.next().transpose()?
+            {
+                if !only_plain || !Kept::is_packed_row(kept.value()).map_err(unreadable)? {
+                    page.push((source.value(), Kept::from_bytes(kept.value()).map_err(unreadable)?));
+                }
             }
             Ok(page)
         })

@@ -141,6 +141,24 @@ impl Kept {
         Self { path, content, versions, kept_unix_ms, stat, becomes: None }
     }
 
+    /// Returns the row for some chunks of this version (see `thinning`). Its stat marks it too.
+    pub(crate) fn remainder(&self, chunks: Content) -> Self {
+        let row = Self::packed(self.path.clone(), chunks, Vec::new(), self.kept_unix_ms);
+        Self { stat: Stat { foreign: true, ..row.stat }, ..row }
+    }
+
+    pub(crate) fn is_remainder(&self) -> bool {
+        self.is_packed() && self.stat.foreign
+    }
+
+    /// Returns [`Self::is_packed`] for an encoded row, without decoding all of it.
+    pub(crate) fn is_packed_row(mut bytes: &[u8]) -> Result<bool, DecodeError> {
+        let input = &mut bytes;
+        take_bytes(input, RelPath::MAX_BYTES)?;
+        take_varint(input)?;
+        Ok(take_stat(input)?.is_some_and(|stat| stat.kind == Kind::Special))
+    }
+
     pub(crate) fn is_packed(&self) -> bool {
         self.stat.kind == Kind::Special
     }

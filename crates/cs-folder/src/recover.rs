@@ -23,11 +23,8 @@ pub(crate) fn recover(vfs: &impl Vfs, index: &mut Index) -> Result<(), FolderErr
     let mut files = KeptFiles::read(vfs).or_else(nothing_if_missing)?;
     index.reserve_sources(files.highest())?;
     let strays = temporary_files(vfs)?;
-    let (mut placed, mut walk) = (Vec::new(), KeptWalk::default());
+    let (mut placed, mut walk) = (Vec::new(), KeptWalk::plain());
     while let Some((source, mut kept)) = walk.next(index)? {
-        if kept.is_packed() {
-            continue;
-        }
         if let Some(stat) = files.take_if(source, |_| true) {
             if kept.becomes.is_some() && stat.may_be_copy(&kept.stat) {
                 note_kept(index, source, &kept, stat)?;

@@ -31,6 +31,9 @@ use crate::{Folder, FolderError, KEPT, RelPath, own, shows_document};
 /// The list is rewritten if more than this many bytes are about files that are gone.
 const MAX_SLACK: u64 = 1 << 20;
 
+/// The key in the index of the list's size and time, if it was complete when the folder was closed.
+const COMPLETE: &str = "complete list";
+
 /// Bytes that one call of [`Folder::adopt_kept`] reads.
 const STEP_BYTES: u64 = 16 << 20;
 
@@ -70,6 +73,22 @@ impl<F: Vfs> Folder<F> {
         appended
     }
 
+    /// Completes the list, unless it is as the last run has closed it.
+    pub(crate) fn open_list(&mut self) -> Result<(), FolderError> {
+        self.room.is_list_behind = self.index.take_meta(COMPLETE)? != Some(self.list_stamp());
+        self.complete_list()
+    }
+
+    /// Returns the note for the index that lets the next run trust the list.
+    pub(crate) fn list_note(&self) -> Option<(&'static str, Vec<u8>)> {
+        (!self.room.is_list_behind && !self.unsynced).then(|| (COMPLETE, self.list_stamp()))
+    }
+
+    fn list_stamp(&self) -> Vec<u8> {
+        let stamp = |stat: Stat| [stat.size.to_le_bytes(), stat.mtime_ns.to_le_bytes()].concat();
+        self.vfs.stat(&kept_list()).map(stamp).unwrap_or_default()
+    }
+
     /// Adds the old versions that the list lacks, if it may lack any.
     pub(crate) fn complete_list(&mut self) -> Result<(), FolderError> {
         if !self.room.is_list_behind || self.vfs.free_bytes() == Some(0) {
@@ -83,7 +102,7 @@ impl<F: Vfs> Folder<F> {
                 true => packed.contains_key(&Name::of(&kept)),
                 false => listed.get(&source).is_some_and(|(_, versions, _)| *versions == kept.versions),
             };
-            if !is_listed && !self.is_base(&kept)? {
+            if !is_listed && self.is_old_version(&kept)? {
                 lacking.extend(line(source, &kept));
             }
         }
@@ -97,9 +116,10 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn shorten_list(&mut self) -> Result<(), FolderError> {
         let Ok(stat) = self.vfs.stat(&kept_list()) else { return Ok(()) };
         // The lines of strays are not in the index, and would be lost.
-        if stat.size <= MAX_SLACK || self.strays.files().next().is_some() {
+        if stat.size <= MAX_SLACK || self.strays.files().next().is_some() || !self.room.has_removed {
             return Ok(());
         }
+        self.room.has_removed = false;
         if stat.size - MAX_SLACK > self.lines()?.len() as u64 {
             // The next call tries again.
             let _ = self.write_list();
@@ -110,7 +130,7 @@ impl<F: Vfs> Folder<F> {
     fn lines(&mut self) -> Result<Vec<u8>, FolderError> {
         let (mut lines, mut walk) = (Vec::new(), KeptWalk::default());
         while let Some((source, kept)) = walk.next(&mut self.index)? {
-            if !kept.is_packed() || !self.is_base(&kept)? {
+            if !kept.is_packed() || self.is_old_version(&kept)? {
                 lines.extend(line(source, &kept));
             }
         }
@@ -137,9 +157,9 @@ impl<F: Vfs> Folder<F> {
     /// dropped. So are the rows of files that are gone.
     pub(crate) fn find_strays(&mut self) -> Result<Vec<Stat>, FolderError> {
         let mut files = KeptFiles::read(&self.vfs).map_err(FolderError::Disk)?;
-        let mut walk = KeptWalk::default();
+        let mut walk = KeptWalk::plain();
         while let Some((source, kept)) = walk.next(&mut self.index)? {
-            if !kept.is_packed() && files.take_if(source, |stat| stat.may_be_copy(&kept.stat)).is_none() {
+            if files.take_if(source, |stat| stat.may_be_copy(&kept.stat)).is_none() {
                 self.forget_row(source, &kept)?;
             }
         }

@@ -4,6 +4,7 @@
 pub(crate) mod list;
 pub(crate) mod releases;
 pub(crate) mod retention;
+pub(crate) mod thinning;
 pub(crate) mod walk;
 
 use std::collections::BTreeSet;
@@ -45,7 +46,7 @@ impl<F: Vfs> Folder<F> {
         let mut old = Vec::new();
         let mut walk = KeptWalk::default();
         while let Some((_, kept)) = walk.next(&mut self.index)? {
-            if !self.is_base(&kept)? {
+            if self.is_old_version(&kept)? {
                 old.push(kept.into_version());
             }
         }
@@ -65,7 +66,7 @@ impl<F: Vfs> Folder<F> {
         found.lost.iter().try_for_each(|(source, kept)| self.forget_row(*source, kept))?;
         found.adopted.iter().for_each(|source| self.releases.add(*source));
         self.forget_replaced(&strays, &found.replaced)?;
-        self.complete_list()
+        self.open_list()
     }
 
     /// Returns the old versions among the next `most` kept files that the core does not know.
@@ -74,7 +75,7 @@ impl<F: Vfs> Folder<F> {
         for _ in 0..most {
             let Some(source) = self.releases.next_unreported() else { break };
             if let Some(kept) = self.index.kept(source)?
-                && !self.is_base(&kept)?
+                && self.is_old_version(&kept)?
             {
                 old.push((source, kept.into_version()));
             }
@@ -136,10 +137,10 @@ impl<F: Vfs> Folder<F> {
     /// Moves an old version back into the folder, next to its former path, if a program changed it.
     /// A program that had a file open while it was replaced goes on writing to the old version.
     fn rescue_late_writes(&mut self) -> Result<(), FolderError> {
-        let mut walk = KeptWalk::default();
+        let mut walk = KeptWalk::plain();
         while let Some((source, kept)) = walk.next(&mut self.index)? {
             let file = kept_path(source);
-            let Some(Ok(now)) = (!kept.is_packed()).then(|| self.vfs.stat(&file)) else { continue };
+            let Ok(now) = self.vfs.stat(&file) else { continue };
             let is_written =
                 now.inode != 0 && now.inode == kept.stat.inode && now.mtime_ns != kept.stat.mtime_ns;
             // If the file has other names (hard links), the new content is still available under
@@ -206,6 +207,7 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn forget_row(&mut self, source: u64, kept: &Kept) -> Result<(), FolderError> {
         self.room.bytes = self.room.bytes.saturating_sub(kept.stat.size);
         self.room.warned.remove(&source);
+        self.room.has_removed = true;
         self.releases.remove(source, kept);
         if kept.is_packed() {
             self.packs.dropped(kept);
@@ -220,7 +222,7 @@ impl<F: Vfs> Folder<F> {
 
     /// Removes old files that the index does not know. Their age counts from their last rename.
     fn remove_orphans(&mut self, unix_ms: u64, age_max: u64) -> Result<usize, FolderError> {
-        let (mut sources, mut walk) = (Vec::new(), KeptWalk::default());
+        let (mut sources, mut walk) = (Vec::new(), KeptWalk::plain());
         while let Some((source, _)) = walk.next(&mut self.index)? {
             sources.push(source);
         }

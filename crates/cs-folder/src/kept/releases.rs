@@ -132,7 +132,7 @@ impl Releases {
         if self.unreported.contains(&source) || self.retained.contains(&(id, source)) {
             return false;
         }
-        let is_allowed = is_base || self.released.get(&source) == Some(&id);
+        let is_allowed = is_base || kept.is_remainder() || self.released.get(&source) == Some(&id);
         if !is_allowed {
             self.add(source);
         }

@@ -82,6 +82,8 @@ pub(crate) struct KeptRoom {
     pub(crate) unix_ms: u64,
     /// Whether the list of old versions may lack lines.
     pub(crate) is_list_behind: bool,
+    /// Whether a version was removed since the length of the list was last checked.
+    pub(crate) has_removed: bool,
     /// The fields of the [`Event::Expired`](crate::Event) that is due.
     pub(crate) expired_ms: Option<u64>,
     pub(crate) is_tight: bool,
@@ -123,7 +125,7 @@ impl Notice {
 impl KeptRoom {
     /// Creates the state for this many bytes of old versions.
     pub(crate) fn of(bytes: u64) -> Self {
-        Self { bytes, is_list_behind: true, ..Self::default() }
+        Self { bytes, ..Self::default() }
     }
 
     /// Ends the warning about a path that has a file again.
@@ -357,6 +359,9 @@ impl<F: Vfs> Folder<F> {
     /// Removes versions that were kept for longer than `age_max`, in milliseconds.
     pub(crate) fn drop_old(&mut self, unix_ms: u64, age_max: u64) -> Result<usize, FolderError> {
         let mut removed = 0;
+        if !self.has_older(unix_ms.saturating_sub(age_max))? {
+            return Ok(removed);
+        }
         for (worth, kept_unix_ms, source) in self.by_worth()? {
             if worth == Worth::Base || unix_ms.saturating_sub(kept_unix_ms) <= age_max {
                 continue;
@@ -371,6 +376,17 @@ impl<F: Vfs> Folder<F> {
             }
         }
         Ok(removed)
+    }
+
+    /// Returns whether a version was kept before this time. Unlike a ranking, this takes no memory.
+    fn has_older(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
+        let mut walk = KeptWalk::default();
+        while let Some((_, kept)) = walk.next(&mut self.index)? {
+            if kept.kept_unix_ms < unix_ms && !self.is_base(&kept)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Checks the limit, even if nothing has changed. Ends warnings about removals that have not

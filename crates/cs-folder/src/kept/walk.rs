@@ -16,13 +16,20 @@ const PAGE: usize = if cfg!(test) { 2 } else { 256 };
 pub(crate) struct KeptWalk {
     page: std::vec::IntoIter<(SourceId, Kept)>,
     last: Option<SourceId>,
+    only_plain: bool,
 }
 
 impl KeptWalk {
+    /// Returns a walk that leaves out the versions in packs.
+    pub(crate) fn plain() -> Self {
+        Self { only_plain: true, ..Self::default() }
+    }
+
     pub(crate) fn next(&mut self, index: &mut Index) -> Result<Option<(SourceId, Kept)>, IndexError> {
         if self.page.as_slice().is_empty() {
-            self.page =
-                index.kept_page(self.last.map_or(Bound::Unbounded, Bound::Excluded), PAGE)?.into_iter();
+            self.page = index
+                .kept_page(self.last.map_or(Bound::Unbounded, Bound::Excluded), PAGE, self.only_plain)?
+                .into_iter();
         }
         Ok(self.page.next().inspect(|(source, _)| self.last = Some(*source)))
     }

@@ -59,6 +59,11 @@ impl Queue {
         self.add_after(unix_ms.saturating_add(AGAIN_MS), file);
     }
 
+    /// Tries a file again when it is twice as old. So one that must stay lets the disk sleep.
+    pub(crate) fn back_off(&mut self, file: Waiting, kept: &Kept, unix_ms: u64) {
+        self.add_after(unix_ms.saturating_add(unix_ms.saturating_sub(kept.kept_unix_ms)), file);
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.due.is_empty()
     }

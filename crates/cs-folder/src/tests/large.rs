@@ -162,3 +162,47 @@ fn a_file_is_served_without_a_second_hash_only_while_it_is_fresh_and_unchanged()
         desk.finish();
     }));
 }
+
+#[test]
+fn a_note_is_found_while_many_paths_wait_to_be_applied() {
+    let mut desk = Desk::with(&[]);
+    (0..2000).for_each(|n| desk.apply(&format!("{n}"), &Content::Dir));
+    desk.save("note", b"new");
+    let log = desk.finish();
+    assert!(log.find("note").unwrap() < log.find("1999").unwrap());
+}
+
+#[test]
+fn a_released_version_of_a_large_file_shrinks_to_its_changes_and_stays_readable() {
+    let mut bytes = noise(1, 24 << 20);
+    let (old, old_chunks) = file(&bytes);
+    assert!(matches!(old, Content::File { chunks: ChunkList::Indirect(_), .. }));
+    let mut desk = Desk::with(&[("disk", &bytes)]);
+    desk.worker.folder.keep_bases().unwrap();
+    [1, 9, 20].into_iter().for_each(|mib| bytes[mib << 20] ^= 1);
+    let (content, chunks) = file(&bytes);
+    desk.apply("disk", &content);
+    while desk.finish() != "disk" {
+        desk.give(&chunks);
+    }
+    let kept_mib = |desk: &mut Desk| {
+        desk.now_ms += 3 * 24 * 3600 * 1000;
+        desk.finish();
+        desk.worker.folder.kept_bytes() >> 20
+    };
+    assert_eq!(kept_mib(&mut desk), 24, "it may be the side of a conflict");
+    let versions = desk.worker.folder.kept().unwrap().iter().map(KeptVersion::id).collect();
+    desk.worker.command(Command::Release { versions });
+    assert_eq!(kept_mib(&mut desk), 0);
+
+    // The packs alone are enough for a new index.
+    let options = desk.worker.folder.options.clone();
+    let mut folder = Folder::open(desk.vfs.clone(), Index::in_memory().unwrap(), options).unwrap();
+    folder.scan(Scope::All, desk.now_ms, &mut drop).unwrap();
+    let is_whole = |folder: &mut Folder<MemVfs>| {
+        old_chunks.iter().all(|(id, bytes)| folder.read_chunk(id).unwrap().as_ref() == Some(bytes))
+    };
+    assert!(is_whole(&mut folder) && folder.kept().unwrap().is_empty() && count_old_files(&desk.vfs) == 0);
+    folder.purge(&path("disk")).unwrap();
+    assert!(!is_whole(&mut folder) && folder.kept_bytes() == 0);
+}

@@ -2,7 +2,7 @@
 
 use cs_identity::{NodeId, OpId};
 
-use super::Worker;
+use super::{PATH_BYTES, Worker};
 use crate::{Applied, Event, FolderError, Placed, RelPath, Update, Vfs, VfsError, Written};
 
 impl<F: Vfs> Worker<F> {
@@ -13,6 +13,7 @@ impl<F: Vfs> Worker<F> {
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
         let Update { path, content, versions, access, replaces, renamed_to } = update;
+        self.transferred += PATH_BYTES;
         if let Some((to, versions)) = renamed_to {
             self.folder.handover().begin(&path, &to, &versions)?;
         }
@@ -127,6 +128,7 @@ impl<F: Vfs> Worker<F> {
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
         let Some(to) = pairs.first().map(|[_, new]| new.path.clone()) else { return Ok(()) };
+        self.transferred += PATH_BYTES * pairs.len() as u64;
         let is_done = self.folder.move_paths(&pairs, unix_ms)?;
         for Update { path, versions, .. } in pairs.into_iter().flatten().filter(|_| is_done) {
             self.together.release(&mut self.folder, &path);

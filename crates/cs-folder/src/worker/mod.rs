@@ -30,6 +30,9 @@ const PAGE: usize = 1024;
 /// After this many bytes of chunks, scans and flushes get one step, even if commands wait.
 const TURN_BYTES: u64 = 16 << 20;
 
+/// A change of a path counts as this many bytes, since the watcher then has it scanned.
+const PATH_BYTES: u64 = TURN_BYTES / 1024;
+
 /// A folder with its pending commands.
 pub struct Worker<F: Vfs> {
     pub(crate) folder: Folder<F>,
@@ -274,7 +277,10 @@ impl<F: Vfs> Worker<F> {
         }
         if self.folder.needs_flush() {
             self.flush(unix_ms, tell)?;
-            return Ok(true);
+            // Commands that wait would come before the scan again, and need the next flush.
+            if !self.has_commands() {
+                return Ok(true);
+            }
         }
         if self.warnings != self.folder.room.warned.len() {
             self.tell_problems(tell);
@@ -401,7 +407,8 @@ impl<F: Vfs> Worker<F> {
 
     /// Closes the folder. Dropping the worker without this call loses no data.
     pub fn close(self) {
-        let _ = self.folder.index.close();
+        let note = self.folder.list_note();
+        let _ = self.folder.index.close(note);
     }
 
     /// Makes versions less often of files that change all the time. The driver must then call
