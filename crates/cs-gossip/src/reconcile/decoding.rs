@@ -152,12 +152,7 @@ impl Differences {
         let shift = cut.width() - width;
         let mut buckets: Vec<u64> = theirs.iter().map(|name| name >> shift).collect();
         buckets.dedup();
-        let ours = if width == 0 {
-            working.select_parts(cut, scope.first..scope.first + scope.parts)
-        } else {
-            working.select(cut, width, &buckets)
-        };
-        let mut visible: Vec<u64> = ours.into_iter().map(|(name, _)| name).collect();
+        let mut visible = working.names(cut, scope.first..scope.first + scope.parts, width, &buckets);
         visible.extend(self.names.iter().filter(|&name| buckets.binary_search(&(name >> shift)).is_ok()));
         let visible = odd_ones(visible);
         let base = base_of(width, cut.level, scope.first);
@@ -298,7 +293,7 @@ mod tests {
         let total = index.fingerprint();
         let mut working = Working::new(index, total);
         let cut = Cut { level: 0, bits: 8, last: true };
-        let all: Vec<Element> = working.remaining(0..=u64::MAX).copied().collect();
+        let all: Vec<Element> = working.remaining(0..=u64::MAX).collect();
         let alike = |name: u64| all.iter().copied().filter(move |element| cut.name(element.hash) == name);
         let name = (0..256).find(|&name| alike(name).count() == 2).unwrap();
         working.exclude(alike(name).collect());

@@ -17,6 +17,10 @@ pub type Id = [u8; 32];
 const LEAF_MAX: usize = 256;
 /// A leaf below this number of ids is merged with a neighbour that has room.
 const LEAF_MIN: usize = 64;
+/// [`Index::spill`] stores a leaf that has this many ids in memory.
+const SPILLED_MIN: usize = 24;
+/// A set of up to this many ids keeps those in memory that a look-up has read.
+const LOADED_MAX: usize = if cfg!(test) { 500 } else { 1 << 18 };
 /// Maximum number of the newest ids that are remembered with their times.
 const RECENT_MAX: usize = 16_384;
 
@@ -53,8 +57,9 @@ struct Recent {
 /// original changes. The first write after a clone copies one leaf and the list of leaves, which
 /// has 60 bytes for about 170 ids.
 ///
-/// **Storage.** After [`Index::store`] and [`Index::unload`], an id takes about 2 bytes of memory,
-/// plus cached sketches. A leaf is read again when it is needed, and stays until the next `unload`.
+/// **Storage.** After [`Index::store`], an id takes about 10 bytes of memory, plus cached sketches.
+/// Only a look-up that finds its id must then read a leaf. After [`Index::unload`] it takes 2 bytes,
+/// until its leaf is next used.
 #[derive(Clone, Debug)]
 pub struct Index {
     /// The leaves, ascending by hash. None is empty. Every element of a slot is below the `first`
@@ -128,11 +133,8 @@ impl Index {
         if self.slots.is_empty() {
             Arc::make_mut(&mut self.slots).push(Slot::of(vec![element]));
         } else {
-            let at = self.slot_of(&element);
-            let Err(within) = self.slots[at].leaf.elements(&self.key).binary_search(&element) else {
-                return false;
-            };
-            self.insert_at_place(at, within, element);
+            let Err(at) = self.find(&element) else { return false };
+            self.insert_in_slot(at, element);
         }
         self.sum.add_hash(hash);
         self.estimator.toggle(element.hash);
@@ -159,14 +161,16 @@ impl Index {
         true
     }
 
-    fn insert_at_place(&mut self, at: usize, within: usize, element: Element) {
+    fn insert_in_slot(&mut self, at: usize, element: Element) {
         let slots = Arc::make_mut(&mut self.slots);
         let slot = &mut slots[at];
         let leaf = Arc::make_mut(&mut slot.leaf);
-        leaf.insert(within, element);
-        slot.first = leaf.elements(&self.key)[0];
-        if leaf.elements(&self.key).len() > LEAF_MAX {
-            let (lower, upper) = leaf.elements(&self.key).split_at(LEAF_MAX / 2);
+        leaf.insert(element);
+        slot.first = slot.first.min(element);
+        if leaf.len(&self.key) > LEAF_MAX {
+            let all = leaf.elements(&self.key);
+            // There are fewer if the stored ids are lost.
+            let Some((lower, upper @ [_, ..])) = all.split_at_checked(LEAF_MAX / 2) else { return };
             let halves = [lower, upper].map(|half| Slot::of(half.to_vec()));
             slots.splice(at..=at, halves);
         }
@@ -177,9 +181,7 @@ impl Index {
     pub fn remove(&mut self, id: &Id) -> bool {
         let hash = hash_of(&self.key, id);
         let element = Element { hash: hash[0], id: *id };
-        let Some((at, within)) = self.place_of(&element) else {
-            return false;
-        };
+        let Ok(at) = self.find(&element) else { return false };
         self.sum.remove_hash(hash);
         self.estimator.toggle(element.hash);
         if let Some(timed) = self.recent.ids.iter().find(|(_, recent)| recent == id).copied() {
@@ -188,7 +190,7 @@ impl Index {
         let slots = Arc::make_mut(&mut self.slots);
         let slot = &mut slots[at];
         let leaf = Arc::make_mut(&mut slot.leaf);
-        leaf.remove(within, &element);
+        leaf.remove(&self.key, &element);
         if leaf.elements(&self.key).is_empty() {
             slots.remove(at);
             return true;
@@ -203,12 +205,12 @@ impl Index {
     /// Whether the id is in the set. Takes `O(log n)` and one hash.
     #[must_use]
     pub fn contains(&self, id: &Id) -> bool {
-        self.place_of(&Element { hash: hash_of(&self.key, id)[0], id: *id }).is_some()
+        self.find(&Element { hash: hash_of(&self.key, id)[0], id: *id }).is_ok()
     }
 
     /// The ids in the order of their hashes, which is the same for equal sets.
     pub fn iter(&self) -> impl Iterator<Item = &Id> {
-        self.slots.iter().flat_map(|slot| slot.leaf.elements(&self.key).iter().map(|element| &element.id))
+        self.slots.iter().flat_map(|slot| slot.leaf.ids(&self.key))
     }
 
     /// The fingerprint of the whole set. Takes `O(1)`.
@@ -221,16 +223,25 @@ impl Index {
     /// copies of all leaves in their order, or `None` as soon as `keep` does.
     pub fn store(
         &mut self,
-        mut keep: impl FnMut(&[Id]) -> Option<Arc<dyn StoredIds>>,
+        keep: impl FnMut(&[Id]) -> Option<Arc<dyn StoredIds>>,
     ) -> Option<Vec<Arc<dyn StoredIds>>> {
-        let stored = |Slot { leaf, .. }: &mut Slot| {
-            if leaf.stored.is_none() {
-                let ids: Vec<Id> = leaf.elements(&self.key).iter().map(|element| element.id).collect();
-                Arc::make_mut(leaf).stored = keep(&ids);
-            }
-            leaf.stored.clone()
-        };
-        Arc::make_mut(&mut self.slots).iter_mut().map(stored).collect()
+        self.store_from(1, keep)?;
+        self.slots.iter().map(|slot| slot.leaf.copy()).collect()
+    }
+
+    /// Stores only the leaves with many new ids. Call this every few thousand insertions, to bound
+    /// the memory of a set that grows. Returns `None` as soon as `keep` does.
+    pub fn spill(&mut self, keep: impl FnMut(&[Id]) -> Option<Arc<dyn StoredIds>>) -> Option<()> {
+        self.store_from(SPILLED_MIN, keep)
+    }
+
+    fn store_from(
+        &mut self,
+        least: usize,
+        mut keep: impl FnMut(&[Id]) -> Option<Arc<dyn StoredIds>>,
+    ) -> Option<()> {
+        let mut due = Arc::make_mut(&mut self.slots).iter_mut().filter(|slot| slot.leaf.unstored() >= least);
+        due.try_for_each(|slot| Arc::make_mut(&mut slot.leaf).store(&self.key, &mut keep))
     }
 
     /// Frees the memory of the ids that are stored. Clones keep theirs.
@@ -280,26 +291,21 @@ impl Index {
     }
 
     /// The elements with these hashes, ascending.
-    pub(crate) fn range(&self, hashes: RangeInclusive<u64>) -> impl Iterator<Item = &Element> {
+    pub(crate) fn range(&self, hashes: RangeInclusive<u64>) -> impl Iterator<Item = Element> {
         let (low, high) = hashes.into_inner();
         let from = self.slot_of(&Element { hash: low, id: [0; 32] });
         let slots = self.slots[from.min(self.slots.len())..].iter();
-        let elements = slots.flat_map(move |slot| {
-            let skip = slot.leaf.elements(&self.key).partition_point(|element| element.hash < low);
-            slot.leaf.elements(&self.key)[skip..].iter()
+        let elements = slots.take_while(move |slot| slot.first.hash <= high).flat_map(move |slot| {
+            let all = slot.leaf.elements(&self.key);
+            (all.partition_point(|element| element.hash < low)..all.len()).map(move |at| all[at])
         });
         elements.take_while(move |element| element.hash <= high)
     }
 
     /// The elements whose last 32 hash bits satisfy `passes`, ascending. Takes a nanosecond for
     /// each element in the set.
-    pub(crate) fn with_tails(&self, passes: impl Fn(u32) -> bool) -> Vec<&Element> {
-        let mut found = Vec::new();
-        for slot in self.slots.iter() {
-            let tails = slot.leaf.tails(&self.key).iter().zip(slot.leaf.elements(&self.key));
-            found.extend(tails.filter(|(tail, _)| passes(**tail)).map(|(_, element)| element));
-        }
-        found
+    pub(crate) fn with_tails(&self, passes: impl Fn(u32) -> bool) -> impl Iterator<Item = Element> {
+        self.slots.iter().flat_map(move |slot| slot.leaf.with_tails(&self.key, &passes))
     }
 
     /// The syndromes of one partition, and the number of multiplications that this took. Cached
@@ -316,18 +322,19 @@ impl Index {
             if has(&slot.first) && (is_followed || slot.leaf.elements(&self.key).last().is_some_and(has)) {
                 return slot.leaf.add_sketch(&self.key, cut, &mut sums);
             }
-            let inside = slot.leaf.elements(&self.key).iter().filter(|element| has(element));
+            let all = slot.leaf.elements(&self.key);
+            let inside = all.iter().filter(|element| has(element));
             (add_powers(cut, &mut sums, inside) * depth) as u64
         });
         let cost = cost.sum();
         (sums, cost)
     }
 
-    /// The slot and position of an element, if it is there.
-    fn place_of(&self, element: &Element) -> Option<(usize, usize)> {
+    /// The slot that has an element, or the one that would have it.
+    fn find(&self, element: &Element) -> Result<usize, usize> {
         let at = self.slot_of(element);
-        let within = self.slots.get(at)?.leaf.elements(&self.key).binary_search(element).ok()?;
-        Some((at, within))
+        let has_it = |slot: &Slot| slot.leaf.contains(&self.key, element, self.len() <= LOADED_MAX);
+        if self.slots.get(at).is_some_and(has_it) { Ok(at) } else { Err(at) }
     }
 
     /// The slot where `element` is or would be.
@@ -376,6 +383,7 @@ mod tests {
         Remove(u16),
         Fill(u16),
         Store,
+        Spill,
         Unload,
         Reopen,
     }
@@ -399,7 +407,7 @@ mod tests {
             (0u16..1500).prop_map(Step::Insert),
             (0u16..1500).prop_map(Step::Remove),
             (0u16..1500).prop_map(Step::Fill),
-            proptest::sample::select(vec![Step::Store, Step::Unload, Step::Reopen]),
+            proptest::sample::select(vec![Step::Store, Step::Spill, Step::Unload, Step::Reopen]),
         ];
         proptest::collection::vec(step, 0..60)
     }
@@ -428,6 +436,7 @@ mod tests {
                     Step::Insert(number) => prop_assert_eq!(index.insert(id(number)), model.insert(id(number))),
                     Step::Remove(number) => prop_assert_eq!(index.remove(&id(number)), model.remove(&id(number))),
                     Step::Store => drop(store(&mut index)),
+                    Step::Spill => index.spill(|ids| Some(Arc::new(ids.to_vec()))).unwrap(),
                     Step::Unload => index.unload(),
                     Step::Reopen => index = Index::from_stored(store(&mut index)).unwrap(),
                     Step::Fill(from) => for number in from..from + 100 {
@@ -446,8 +455,8 @@ mod tests {
             for part in 0..cut.parts() {
                 prop_assert_eq!(index.sketch(cut, part, depth).0, sketch(&model, cut, part, depth));
             }
-            let tails = index.slots.iter().flat_map(|slot| slot.leaf.tails(&index.key).to_vec());
-            prop_assert!(tails.eq(index.range(0..=u64::MAX).map(|element| element.hash as u32)));
+            let rare = rebuilt.range(0..=u64::MAX).filter(|element| element.hash % 128 == 0);
+            prop_assert!(index.with_tails(|tail| tail % 128 == 0).eq(rare) && index.iter().eq(rebuilt.iter()));
             prop_assert!(snapshot.is_empty());
         }
     }
@@ -488,7 +497,20 @@ mod tests {
             written += 1;
             Some(Arc::new(ids.to_vec()))
         });
-        assert_eq!((READS.get(), written), (2, 1), "the changed leaf, and the last one");
+        assert_eq!((READS.get(), written), (3, 1), "the changed leaf twice, and the last one");
+    }
+
+    #[test]
+    fn a_growing_set_that_spills_keeps_few_ids_in_memory_and_reads_none_for_new_ones() {
+        let mut index = Index::new();
+        for from in (0..30_000).step_by(1000) {
+            index.extend((from..from + 1000).map(id));
+            index.spill(|ids| Some(Arc::new(ids.to_vec()))).unwrap();
+            assert!(index.slots.iter().map(|slot| slot.leaf.unstored()).sum::<usize>() < index.len() / 6);
+        }
+        READS.set(0);
+        assert!(!(30_000..31_000).any(|number| index.contains(&id(number))));
+        assert_eq!(READS.get(), 0);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use core::any::Any;
 use core::fmt;
 use core::panic::RefUnwindSafe;
+use std::borrow::{Borrow, Cow};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::reconcile::Id;
@@ -31,15 +32,42 @@ pub trait StoredIds: Any + Send + Sync + RefUnwindSafe {
 
 #[derive(Default)]
 pub(super) struct Leaf {
-    content: OnceLock<Content>,
-    /// A copy of the ids. A change drops it.
-    pub(super) stored: Option<Arc<dyn StoredIds>>,
+    /// The ids that are not stored.
+    own: Content,
+    stored: Option<Stored>,
     /// A sketch for each `Cut` that was requested. It is computed on the first request, and then
     /// follows every change.
     sketches: Mutex<Vec<Cached>>,
 }
 
+/// Ids in the caller's storage. Their hashes stay in memory from the first read to the next `unload`.
 #[derive(Clone)]
+struct Stored {
+    copy: Arc<dyn StoredIds>,
+    hashes: OnceLock<Arc<[u64]>>,
+    /// The ids, if they were asked to stay too.
+    loaded: OnceLock<Arc<[Id]>>,
+}
+
+impl Stored {
+    fn ids(&self) -> Cow<'_, [Id]> {
+        self.loaded.get().map_or_else(|| self.copy.read().into(), |ids| Cow::Borrowed(&**ids))
+    }
+
+    fn load(&self) -> &[Id] {
+        self.loaded.get_or_init(|| self.copy.read().into())
+    }
+
+    fn hashes(&self, key: &Key) -> &[u64] {
+        self.hashes.get().map_or_else(|| self.hashes_of(key, &self.ids()), |hashes| hashes)
+    }
+
+    fn hashes_of(&self, key: &Key, ids: &[Id]) -> &[u64] {
+        self.hashes.get_or_init(|| ids.iter().map(|id| hash_of(key, id)[0]).collect())
+    }
+}
+
+#[derive(Clone, Default)]
 struct Content {
     elements: Vec<Element>,
     /// The last 32 bits of each hash, stored together so that a search reads little memory.
@@ -76,56 +104,111 @@ impl Cached {
 
 impl Leaf {
     pub(super) fn new(elements: Vec<Element>) -> Self {
-        Self { content: Content::new(elements).into(), ..Self::default() }
+        Self { own: Content::new(elements), ..Self::default() }
     }
 
-    pub(super) fn from_stored(stored: Arc<dyn StoredIds>) -> Self {
-        Self { stored: Some(stored), ..Self::default() }
+    pub(super) fn from_stored(copy: Arc<dyn StoredIds>) -> Self {
+        Self {
+            stored: Some(Stored { copy, hashes: OnceLock::new(), loaded: OnceLock::new() }),
+            ..Self::default()
+        }
     }
 
-    pub(super) fn elements(&self, key: &Key) -> &[Element] {
-        &self.content(key).elements
+    pub(super) fn len(&self, key: &Key) -> usize {
+        self.unstored() + self.stored.as_ref().map_or(0, |stored| stored.hashes(key).len())
     }
 
-    pub(super) fn tails(&self, key: &Key) -> &[u32] {
-        &self.content(key).tails
+    pub(super) fn unstored(&self) -> usize {
+        self.own.elements.len()
     }
 
-    pub(super) fn insert(&mut self, at: usize, element: Element) {
-        let Content { elements, tails } = self.change(&element);
+    pub(super) fn copy(&self) -> Option<Arc<dyn StoredIds>> {
+        self.stored.as_ref().map(|stored| Arc::clone(&stored.copy))
+    }
+
+    /// Returns all elements in order. Keeps no stored id in memory.
+    pub(super) fn elements(&self, key: &Key) -> Cow<'_, [Element]> {
+        let Some(stored) = &self.stored else { return Cow::Borrowed(&self.own.elements) };
+        let ids = stored.ids();
+        let old = stored.hashes_of(key, &ids).iter().zip(&*ids).map(|(&hash, &id)| Element { hash, id });
+        let mut all = Vec::from_iter(old.chain(self.own.elements.iter().copied()));
+        // The stable sort merges the two runs.
+        all.sort();
+        all.into()
+    }
+
+    /// Returns all ids in order, and keeps them in memory.
+    pub(super) fn ids(&self, key: &Key) -> impl Iterator<Item = &Id> {
+        let old = self.stored.iter().flat_map(|it| it.hashes_of(key, it.load()).iter().zip(it.load()));
+        let mut all = Vec::from_iter(old.chain(self.own.elements.iter().map(|it| (&it.hash, &it.id))));
+        all.sort();
+        all.into_iter().map(|(_, id)| id)
+    }
+
+    /// Looks for an element. Reads the ids only if its hash is here, and keeps them if `may_load`.
+    pub(super) fn contains(&self, key: &Key, element: &Element, may_load: bool) -> bool {
+        let is_in = |stored: &Stored| {
+            let hashes = stored.hashes(key);
+            let from = hashes.partition_point(|hash| *hash < element.hash);
+            let ids = || if may_load { stored.load().into() } else { stored.ids() };
+            hashes.get(from) == Some(&element.hash) && ids().iter().skip(from).any(|id| *id == element.id)
+        };
+        self.own.elements.binary_search(element).is_ok() || self.stored.as_ref().is_some_and(is_in)
+    }
+
+    /// Returns the elements whose last 32 hash bits satisfy `passes`, in order.
+    pub(super) fn with_tails(&self, key: &Key, passes: impl Fn(u32) -> bool) -> Vec<Element> {
+        if self.stored.as_ref().is_some_and(|it| it.hashes(key).iter().any(|hash| passes(*hash as u32))) {
+            return self.elements(key).iter().filter(|it| passes(it.hash as u32)).copied().collect();
+        }
+        let own = self.own.tails.iter().zip(&self.own.elements);
+        own.filter(|(tail, _)| passes(**tail)).map(|(_, element)| *element).collect()
+    }
+
+    /// Adds an element that is not here.
+    pub(super) fn insert(&mut self, element: Element) {
+        self.toggle_sketches(&element);
+        let Content { elements, tails } = &mut self.own;
         if elements.len() == elements.capacity() {
             elements.reserve_exact(LEAF_GROWTH);
             tails.reserve_exact(LEAF_GROWTH);
         }
+        let at = elements.partition_point(|other| *other < element);
         elements.insert(at, element);
         tails.insert(at, element.hash as u32);
     }
 
-    pub(super) fn remove(&mut self, at: usize, element: &Element) {
-        let Content { elements, tails } = self.change(element);
-        elements.remove(at);
-        tails.remove(at);
-    }
-
-    /// Frees the memory of the ids if they are stored. The sketches stay.
-    pub(super) fn unload(leaf: &mut Arc<Self>) {
-        if leaf.stored.is_some() && leaf.content.get().is_some() {
-            Arc::make_mut(leaf).content.take();
+    pub(super) fn remove(&mut self, key: &Key, element: &Element) {
+        if let Cow::Owned(all) = self.elements(key) {
+            (self.own, self.stored) = (Content::new(all), None);
         }
-    }
-
-    fn content(&self, key: &Key) -> &Content {
-        self.content.get_or_init(|| {
-            let ids = self.stored.as_ref().map(|stored| stored.read()).unwrap_or_default();
-            Content::new(ids.into_iter().map(|id| Element { hash: hash_of(key, &id)[0], id }).collect())
-        })
-    }
-
-    /// Notes that an element comes or goes.
-    fn change(&mut self, element: &Element) -> &mut Content {
+        let Ok(at) = self.own.elements.binary_search(element) else { return };
         self.toggle_sketches(element);
-        self.stored = None;
-        self.content.get_mut().expect("the search for the element's place has read the ids")
+        self.own.elements.remove(at);
+        self.own.tails.remove(at);
+    }
+
+    /// Moves all ids to the copy that `keep` makes of them.
+    pub(super) fn store(
+        &mut self,
+        key: &Key,
+        keep: impl FnOnce(&[Id]) -> Option<Arc<dyn StoredIds>>,
+    ) -> Option<()> {
+        let (hashes, ids): (Vec<u64>, Vec<Id>) = self.elements(key).iter().map(|it| (it.hash, it.id)).unzip();
+        let hashes = OnceLock::from(Arc::from(hashes));
+        self.stored = Some(Stored { copy: keep(&ids)?, hashes, loaded: OnceLock::new() });
+        self.own = Content::default();
+        Some(())
+    }
+
+    /// Frees the memory of the stored ids and of their hashes. The newest sketch stays.
+    pub(super) fn unload(leaf: &mut Arc<Self>) {
+        if leaf.stored.as_ref().is_some_and(|stored| stored.hashes.get().is_some()) {
+            let Self { stored, sketches, .. } = Arc::make_mut(leaf);
+            stored.iter_mut().for_each(|stored| (stored.hashes, stored.loaded) = Default::default());
+            let sketches = sketches.get_mut().unwrap_or_else(PoisonError::into_inner);
+            *sketches = sketches.split_off(sketches.len().saturating_sub(1));
+        }
     }
 
     fn toggle_sketches(&mut self, element: &Element) {
@@ -158,26 +241,24 @@ impl Leaf {
 impl Clone for Leaf {
     fn clone(&self) -> Self {
         let sketches = self.sketches.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        Self { content: self.content.clone(), stored: self.stored.clone(), sketches: Mutex::new(sketches) }
+        Self { own: self.own.clone(), stored: self.stored.clone(), sketches: Mutex::new(sketches) }
     }
 }
 
 impl fmt::Debug for Leaf {
     /// Omits the cache, which is not part of the value.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Leaf")
-            .field("elements", &self.content.get().map(|it| &it.elements))
-            .finish_non_exhaustive()
+        f.debug_struct("Leaf").field("elements", &self.own.elements).finish_non_exhaustive()
     }
 }
 
 /// Adds the odd powers of the short ids to `sums`. Returns the number of elements.
-pub(crate) fn add_powers<'a>(
+pub(crate) fn add_powers(
     cut: Cut,
     sums: &mut [u32],
-    elements: impl Iterator<Item = &'a Element>,
+    elements: impl Iterator<Item = impl Borrow<Element>>,
 ) -> usize {
-    let shorts: Vec<u32> = elements.map(|element| cut.short(element.hash)).collect();
+    let shorts: Vec<u32> = elements.map(|element| cut.short(element.borrow().hash)).collect();
     cut.field().add_odd_powers(sums, &shorts);
     shorts.len()
 }

@@ -157,7 +157,7 @@ impl Shared {
     /// Begins a round with hashes that an attacker could not know in advance. Costs a pass over the
     /// set.
     pub(crate) fn enter_round(&mut self, round: u8, salt: [u8; 8]) {
-        let index = Index::keyed(round_key(salt, round), self.index.iter().copied());
+        let index = Index::keyed(round_key(salt, round), self.index.range(0..=u64::MAX).map(|it| it.id));
         let total = index.fingerprint();
         self.working = Working::new(index, total);
         self.round = round;

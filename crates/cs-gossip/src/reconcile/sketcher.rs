@@ -407,28 +407,19 @@ fn exclude_named(working: &mut Working, cut: Cut, parts: Range<u32>, names: &Nam
     }
     let shift = cut.width() - names.width;
     let base = base_of(names.width, cut.level, parts.start);
-    let ours = if names.width == 0 {
-        working.select_parts(cut, parts)
-    } else {
-        let mut buckets: Vec<u64> = names.list.iter().map(|name| name.bucket + base).collect();
-        buckets.dedup();
-        working.select(cut, names.width, &buckets)
-    };
-    let visible = odd_ones(ours.iter().map(|(name, _)| *name).collect());
-    let mut named: Vec<Element> = Vec::with_capacity(names.list.len());
-    for name in &names.list {
+    let mut buckets: Vec<u64> = names.list.iter().map(|name| name.bucket + base).collect();
+    buckets.dedup();
+    let visible = odd_ones(working.names(cut, parts, names.width, &buckets));
+    let mut found = Vec::from_iter(names.list.iter().filter_map(|name| {
         let start = visible.partition_point(|other| other >> shift < name.bucket + base);
-        let Some(&found) = usize::try_from(name.place).ok().and_then(|place| visible.get(start + place))
-        else {
-            continue;
-        };
-        let from = ours.partition_point(|(other, _)| *other < found);
-        // If three or more ids have this name, only a second sketch can show which one is meant.
-        match ours.get(from..).unwrap_or_default() {
-            [(a, _), (b, _), ..] if *a == found && *b == found => {}
-            [(a, element), ..] if *a == found && found >> shift == name.bucket + base => named.push(*element),
-            _ => {}
-        }
-    }
+        let found = *visible.get(start + usize::try_from(name.place).ok()?)?;
+        (found >> shift == name.bucket + base).then_some(found)
+    }));
+    found.sort_unstable();
+    found.dedup();
+    // If three or more ids have a name, only a second sketch can show which one is meant.
+    let ours = working.select(cut, cut.width(), &found);
+    let single = ours.chunk_by(|a, b| a.0 == b.0).filter(|alike| alike.len() == 1);
+    let named: Vec<Element> = single.flatten().map(|(_, element)| *element).collect();
     working.exclude(named);
 }

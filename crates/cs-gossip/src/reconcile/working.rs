@@ -106,11 +106,11 @@ impl Working {
     }
 
     /// The undecided elements with these hashes, ascending.
-    pub(crate) fn remaining(&self, range: RangeInclusive<u64>) -> impl Iterator<Item = &Element> {
+    pub(crate) fn remaining(&self, range: RangeInclusive<u64>) -> impl Iterator<Item = Element> {
         let mut excluded = self.excluded_in(range.clone()).peekable();
         self.index.range(range).filter(move |element| {
-            while excluded.next_if(|excluded| excluded < element).is_some() {}
-            excluded.peek() != Some(element)
+            while excluded.next_if(|excluded| *excluded < element).is_some() {}
+            excluded.peek() != Some(&element)
         })
     }
 
@@ -137,30 +137,36 @@ impl Working {
     /// name, and `buckets` is ascending. Costs a binary search for each bucket, or a pass over the
     /// set if short ids are the last bits.
     pub(crate) fn select(&mut self, cut: Cut, width: u8, buckets: &[u64]) -> Vec<(u64, Element)> {
-        let shift = cut.width() - width;
-        let named = |element: &Element| (cut.name(element.hash), *element);
-        let mut found: Vec<(u64, Element)> = if cut.last {
-            self.work += self.index.len() as u64 / 4;
-            let near = self.index.with_tails(near(cut, shift, buckets)).into_iter().map(named);
-            near.filter(|(name, element)| {
-                buckets.binary_search(&(name >> shift)).is_ok() && !self.excluded.contains(element)
-            })
-            .collect()
-        } else {
-            let of = |&bucket: &u64| {
-                let inside = self.remaining(cut.bucket(bucket, width)).map(named);
-                inside.filter(move |(name, _)| name >> shift == bucket)
-            };
-            buckets.iter().flat_map(of).collect()
-        };
+        let mut found = Vec::new();
+        self.visit(cut, width, buckets, |name, element| found.push((name, element)));
         found.sort_unstable();
         found
     }
 
-    /// The undecided elements of these partitions, sorted by name.
-    pub(crate) fn select_parts(&mut self, cut: Cut, parts: Range<u32>) -> Vec<(u64, Element)> {
-        let parts: Vec<u64> = parts.map(u64::from).collect();
-        self.select(cut, cut.level, &parts)
+    /// The names of the same elements, in no order. With a `width` of 0, those of all `parts`.
+    pub(crate) fn names(&mut self, cut: Cut, parts: Range<u32>, width: u8, buckets: &[u64]) -> Vec<u64> {
+        let (mut names, parts) = (Vec::new(), Vec::from_iter(parts.map(u64::from)));
+        let (width, buckets) = if width == 0 { (cut.level, &parts[..]) } else { (width, buckets) };
+        self.visit(cut, width, buckets, |name, _| names.push(name));
+        names
+    }
+
+    fn visit(&mut self, cut: Cut, width: u8, buckets: &[u64], mut visit: impl FnMut(u64, Element)) {
+        let shift = cut.width() - width;
+        let named = |element: Element| (cut.name(element.hash), element);
+        if cut.last {
+            self.work += self.index.len() as u64 / 4;
+            for (name, element) in self.index.with_tails(near(cut, shift, buckets)).map(named) {
+                if buckets.binary_search(&(name >> shift)).is_ok() && !self.excluded.contains(&element) {
+                    visit(name, element);
+                }
+            }
+            return;
+        }
+        for &bucket in buckets {
+            let inside = self.remaining(cut.bucket(bucket, width)).map(named);
+            inside.filter(|(name, _)| name >> shift == bucket).for_each(|(name, it)| visit(name, it));
+        }
     }
 
     /// The excluded elements with one of these ascending names, sorted by name.
@@ -195,7 +201,8 @@ impl Working {
         let hashes = bloom::hashes_for(density);
         let range = span(u64::from(slice), u64::from(slice), level);
         let kept = within(&self.kept, range.clone());
-        let elements: Vec<u64> = self.remaining(range).chain(kept).map(|element| element.hash).collect();
+        let elements: Vec<u64> =
+            self.remaining(range).chain(kept.copied()).map(|element| element.hash).collect();
         let mut bits =
             vec![0; packed_len(elements.len() * usize::from(density), 1).div_ceil(4).min(MAX_SLICE)];
         elements.iter().for_each(|hash| bloom::insert(&mut bits, hashes, hash ^ u64::from_le_bytes(salt)));
@@ -209,8 +216,8 @@ impl Working {
         }
         let salt = u64::from_le_bytes(filter.salt);
         let range = span(u64::from(filter.slice), u64::from(filter.slice), filter.level);
-        let absent = |element: &&Element| !bloom::contains(&filter.bits, filter.hashes, element.hash ^ salt);
-        let excluded: Vec<Element> = self.remaining(range).filter(absent).copied().collect();
+        let absent = |element: &Element| !bloom::contains(&filter.bits, filter.hashes, element.hash ^ salt);
+        let excluded: Vec<Element> = self.remaining(range).filter(absent).collect();
         self.exclude(excluded);
     }
 
@@ -236,7 +243,7 @@ impl Working {
     /// lacks, and returns the hashes that this side lacks.
     pub(crate) fn compare(&mut self, above: Option<u64>, up_to: u64, hashes: &[u64]) -> Vec<u64> {
         let from = above.map_or(0, |above| above.saturating_add(1));
-        let own: Vec<Element> = self.remaining(from..=up_to).copied().collect();
+        let own: Vec<Element> = self.remaining(from..=up_to).collect();
         let absent = own.iter().filter(|element| hashes.binary_search(&element.hash).is_err());
         self.exclude(absent.copied().collect());
         let lacking = |hash: &u64| own.binary_search_by_key(hash, |element| element.hash).is_err();
@@ -245,7 +252,7 @@ impl Working {
 
     /// Excludes every element with one of these hashes.
     pub(crate) fn exclude_hashes(&mut self, hashes: &[u64]) {
-        let of = |&hash: &u64| self.remaining(hash..=hash).copied();
+        let of = |&hash: &u64| self.remaining(hash..=hash);
         let found: Vec<Element> = hashes.iter().flat_map(of).collect();
         self.exclude(found);
     }
@@ -301,7 +308,7 @@ mod tests {
             out in proptest::collection::btree_set(0usize..600, 0..200), level in 0u8..4, last: bool,
         ) {
             let mut all = working(0..600);
-            let elements: Vec<Element> = all.remaining(0..=u64::MAX).copied().collect();
+            let elements: Vec<Element> = all.remaining(0..=u64::MAX).collect();
             let (gone, left): (Vec<_>, Vec<_>) = (0..600).partition(|at| out.contains(at));
             all.exclude(gone.iter().map(|&at| elements[at]).collect());
             let index: Index = left.iter().map(|&at| elements[at].id).collect();
@@ -327,7 +334,7 @@ mod tests {
     #[test]
     fn too_many_sketches_are_noticed() {
         let mut all = working(0..100);
-        let half: Vec<Element> = all.remaining(0..=u64::MAX).take(50).copied().collect();
+        let half: Vec<Element> = all.remaining(0..=u64::MAX).take(50).collect();
         all.exclude(half);
         let each = 50 * 96;
         for _ in 0..(WORK_FREE + WORK_EACH * 100) / each {
@@ -358,7 +365,7 @@ mod tests {
     #[test]
     fn a_filter_includes_ids_that_a_sketch_excluded_by_mistake() {
         let (mut ours, mut theirs) = (working(0..100), working(0..100));
-        let mistaken: Vec<Element> = ours.remaining(0..=u64::MAX).take(20).copied().collect();
+        let mistaken: Vec<Element> = ours.remaining(0..=u64::MAX).take(20).collect();
         ours.exclude(mistaken);
         ours.keep();
         theirs.apply(&ours.filter(0, ours.filter_level(40), 40, 0, [9; 8]));
