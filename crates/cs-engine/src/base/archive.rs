@@ -70,7 +70,12 @@ pub(crate) trait AnyStore: Send {
     fn remove_local(&mut self, key: &[u8]) -> Result<(), Refused>;
     fn contains(&self, id: &OpId) -> Result<bool, StoreError>;
     fn operation(&self, id: &OpId) -> Result<Option<Bytes>, StoreError>;
-    fn operations(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<OpId>, StoreError>;
+    fn operations(
+        &self,
+        space: &SpaceId,
+        prefix: &BlindPath,
+        is_wanted: &dyn Fn(&OpId) -> bool,
+    ) -> Result<Vec<OpId>, StoreError>;
     fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Location>, StoreError>;
     fn statements(&self, space: &SpaceId) -> Result<Vec<Bytes>, StoreError>;
     fn local(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
@@ -159,8 +164,13 @@ impl<D: Disk> AnyStore for Store<D> {
         Self::operation(self, id)
     }
 
-    fn operations(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<OpId>, StoreError> {
-        self.operations_under(space, prefix)?.collect()
+    fn operations(
+        &self,
+        space: &SpaceId,
+        prefix: &BlindPath,
+        is_wanted: &dyn Fn(&OpId) -> bool,
+    ) -> Result<Vec<OpId>, StoreError> {
+        self.operations_under(space, prefix)?.filter(|id| id.as_ref().map_or(true, is_wanted)).collect()
     }
 
     fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Location>, StoreError> {
@@ -399,7 +409,12 @@ impl Archive {
 
     /// Returns the IDs of the operations at and below a path, by document and then by clock.
     pub(crate) fn ids_under(&self, space: &SpaceId, prefix: &BlindPath) -> Vec<OpId> {
-        self.read(|store| store.operations(space, prefix)).unwrap_or_default()
+        self.read(|store| store.operations(space, prefix, &|_| true)).unwrap_or_default()
+    }
+
+    /// Returns some IDs of a space, in the order of [`Self::ids_under`].
+    pub(crate) fn ids_where(&self, space: &SpaceId, is_wanted: impl Fn(&OpId) -> bool) -> Vec<OpId> {
+        self.read(|store| store.operations(space, &BlindPath::root(), &is_wanted)).unwrap_or_default()
     }
 
     /// Returns the operations of one document, each after those that it names.

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use cs_folder::{Content, RelPath};
+use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
 use crate::files::groups::GroupWait;
+use crate::files::merging::renamed::is_plain_rename;
 use crate::files::plan::{Permit, Plan, Planner, Surroundings};
 use crate::files::reasons::{Intent, Wait};
 use crate::files::tree::{Head, Tree};
@@ -14,7 +15,7 @@ use crate::files::{Files, FolderState};
 use crate::replica::Replica;
 
 /// The most paths that the folder applies at once. It bounds the memory while many files arrive.
-const MAX_APPLYING: usize = 1024;
+pub(super) const MAX_APPLYING: usize = 1024;
 
 /// The most paths in one `Apply` command. The folder makes them durable as one batch.
 const APPLY_BATCH: usize = 256;
@@ -119,8 +120,9 @@ impl Files {
 
     /// Notes a version that the tree is about to get. It may be part of a mass overwrite, or bring
     /// back content whose deletion is held.
-    pub(crate) fn note_version(&mut self, tree: &Tree, path: &RelPath, deps: &[OpId], new: &Head) {
-        if self.dir.is_some() {
+    pub(crate) fn note_version(&mut self, tree: &Tree, version: &FileVersion, deps: &[OpId], new: &Head) {
+        let path = &version.path;
+        if self.dir.is_some() && !is_plain_rename(tree, version) {
             self.overwrites.note(tree, path, deps, new, !self.is_open());
         }
         self.deletions.note_version(tree, path, new);

@@ -139,10 +139,10 @@ impl<D: Disk> NodeCore<D> {
         self.node.poll_timeout()
     }
 
-    /// Whether the next input may take long, because a space has large documents.
+    /// Whether the next input may take long, because a space has large documents or many files.
     #[must_use]
     pub fn may_take_long(&self) -> bool {
-        crate::node::overview::has_large_documents(&self.node.spaces)
+        crate::node::overview::has_large_space(&self.node.spaces)
     }
 
     /// Returns the answers that a driver can give to the calls of `cosync status` while the next

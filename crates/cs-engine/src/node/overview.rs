@@ -45,7 +45,7 @@ impl Overview {
 pub(crate) fn keep_overview(cx: &mut Context, spaces: &Spaces, discovery: &Discovery, limits: &Limits) {
     let is_long = spaces.values().map(|space| space.replica.count_operations()).sum::<usize>()
         >= OPERATIONS_MIN
-        || has_large_documents(spaces);
+        || has_large_space(spaces);
     let bytes = is_long.then(|| serde_json::to_vec(&overview(cx, spaces, discovery, limits)).ok()).flatten();
     match bytes.filter(|bytes| bytes.len() <= MAX_LOCAL_VALUE) {
         Some(bytes) => cx.store.put_local(OVERVIEW, &bytes),
@@ -83,8 +83,9 @@ fn other_answers(
     ]
 }
 
-pub(crate) fn has_large_documents(spaces: &Spaces) -> bool {
-    spaces.values().any(|space| space.documents.may_be_large())
+pub(crate) fn has_large_space(spaces: &Spaces) -> bool {
+    const LARGE: usize = 5_000;
+    spaces.values().any(|space| space.documents.may_be_large() || space.replica.count_operations() > LARGE)
 }
 
 /// Returns the present answers to the calls of `cosync status`. No space is called up to date.

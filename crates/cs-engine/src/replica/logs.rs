@@ -38,9 +38,9 @@ pub(crate) struct Logs {
 #[derive(Debug, Default, Encode, Decode)]
 pub(super) struct Ends {
     /// For logs of at most [`SHORT`] operations, only the last number. Most files have such a log,
-    /// and the store finds the rest quickly.
+    /// and the store finds the rest quickly. Sorted, since a map would take twice the memory.
     #[n(0)]
-    short: BTreeMap<ByteArray<16>, u8>,
+    short: Vec<(ByteArray<16>, u8)>,
     #[n(1)]
     long: BTreeMap<ByteArray<16>, (u64, SavedId)>,
 }
@@ -49,20 +49,30 @@ pub(super) struct Ends {
 const SHORT: u64 = 4;
 
 impl Ends {
+    fn find_short(&self, document: &ByteArray<16>) -> Result<usize, usize> {
+        self.short.binary_search_by(|(other, _)| other.cmp(document))
+    }
+
     fn last_seq(&self, document: &ByteArray<16>) -> Option<u64> {
-        self.long.get(document).map(|(seq, _)| *seq).or_else(|| Some((*self.short.get(document)?).into()))
+        let short = || Some(self.short[self.find_short(document).ok()?].1.into());
+        self.long.get(document).map(|(seq, _)| *seq).or_else(short)
     }
 
     fn note(&mut self, document: ByteArray<16>, Mark { seq, id }: Mark) {
         let mark = (seq, saved_id(&id));
-        if let Some(end) = self.long.get_mut(&document) {
-            *end = mark.max(*end);
-        } else if seq < SHORT {
-            let last = self.short.entry(document).or_default();
-            *last = (seq as u8).max(*last);
-        } else {
-            self.short.remove(&document);
-            self.long.insert(document, mark);
+        match (self.find_short(&document), self.long.get_mut(&document)) {
+            (_, Some(end)) => *end = mark.max(*end),
+            (Ok(at), None) if seq < SHORT => self.short[at].1 = self.short[at].1.max(seq as u8),
+            (Err(at), None) if seq < SHORT => {
+                if self.short.len() == self.short.capacity() {
+                    self.short.reserve_exact(1 + self.short.len() / 8);
+                }
+                self.short.insert(at, (document, seq as u8));
+            }
+            (found, None) => {
+                found.into_iter().for_each(|at| _ = self.short.remove(at));
+                self.long.insert(document, mark);
+            }
         }
     }
 }
@@ -122,7 +132,7 @@ impl Replica {
         let ends =
             self.logs.ends.get(&document[0]).and_then(|it| it.get().get(&SavedId::from(*author.as_bytes())));
         let Some(ends) = ends else { return Ok(None) };
-        if !ends.short.contains_key(&ByteArray::from(document)) {
+        if ends.find_short(&document.into()).is_err() {
             return Ok(ends
                 .long
                 .get(&ByteArray::from(document))
@@ -137,8 +147,10 @@ impl Replica {
     /// the store cannot be read.
     pub(crate) fn log_ends(&self, cx: &Context, author: NodeId) -> Option<Vec<(DocumentId, Mark)>> {
         let ends = self.logs.ends.values().filter_map(|it| it.get().get(&SavedId::from(*author.as_bytes())));
-        let documents: BTreeSet<&DocumentId> =
-            ends.flat_map(|it| it.short.keys().chain(it.long.keys())).map(|it| &**it).collect();
+        let documents: BTreeSet<&DocumentId> = ends
+            .flat_map(|it| it.short.iter().map(|(document, _)| document).chain(it.long.keys()))
+            .map(|it| &**it)
+            .collect();
         let end = |document: &DocumentId| Some((*document, self.log_end(cx, author, *document).ok()??));
         documents.into_iter().map(end).collect()
     }

@@ -18,6 +18,11 @@ use cs_store::Operation;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::replica::Replica;
+use crate::replica::saving::store_ids;
+
+/// With more operations than this, new IDs go to the cache after each `SPILL_EVERY` of them.
+const SPILL_FROM: usize = 1 << 18;
+const SPILL_EVERY: usize = 1 << 13;
 
 /// The key prefix of `Replica::recovered_until`. The space's ID follows.
 const RECOVERED: &[u8] = b"recovered-until/";
@@ -111,6 +116,11 @@ impl Replica {
     /// Adds a stored operation to the set that is compared with peers, and observes its clock.
     pub(crate) fn index(&mut self, cx: &mut Context, operation: &Signed<Operation>) {
         self.operations.insert(*operation.id().as_bytes());
+        if self.operations.len() > SPILL_FROM && self.operations.len().is_multiple_of(SPILL_EVERY) {
+            let cache = cx.store.cache(self.id);
+            // On a full disk, the IDs stay in memory.
+            let _ = self.operations.spill(|ids| store_ids(&cache, ids));
+        }
         self.recent.note(operation);
         let latest = self.latest.entry(operation.author).or_default();
         *latest = operation.clock.max(*latest);

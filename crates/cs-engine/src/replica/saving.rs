@@ -7,7 +7,7 @@ use cs_gossip::reconcile::{Id, Index, StoredIds};
 use cs_identity::NodeId;
 use minicbor::{Decode, Encode};
 
-use crate::base::cache::{Address, Blob, Cached, Held, SavedId, restored_id, saved_id};
+use crate::base::cache::{Address, Blob, Cache, Cached, Held, SavedId, restored_id, saved_id};
 use crate::base::context::Context;
 use crate::replica::Replica;
 
@@ -31,6 +31,10 @@ impl StoredIds for Blob {
     }
 }
 
+pub(crate) fn store_ids(cache: &Cache, ids: &[Id]) -> Option<Arc<dyn StoredIds>> {
+    Some(Arc::new(cache.put(ids.as_flattened())?))
+}
+
 impl Replica {
     /// Whether each operation was judged alone and for good, and only a keeper could not read some.
     pub(crate) fn is_regular(&self) -> bool {
@@ -39,7 +43,7 @@ impl Replica {
     }
 
     pub(crate) fn save(&mut self, held: &mut Held) -> Option<SavedReplica> {
-        let leaves = self.operations.store(|ids| Some(Arc::new(held.cache.put(ids.as_flattened())?)))?;
+        let leaves = self.operations.store(|ids| store_ids(&held.cache, ids))?;
         let leaves = leaves.iter().map(|leaf| Some(held.hold((&**leaf as &dyn Any).downcast_ref()?)));
         Some(SavedReplica {
             operations: leaves.collect::<Option<_>>()?,

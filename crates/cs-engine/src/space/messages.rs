@@ -181,7 +181,7 @@ impl Space {
 
     /// Plans a new summary after a set changed.
     pub(crate) fn changed(&mut self, now: Duration) {
-        self.summaries.changed(now, self.broadcast.is_flooding(now));
+        self.summaries.changed(now, self.broadcast.is_flooding(now), self.replica.count_operations());
         self.files.deletions.look_again(now);
         self.keepers.store_soon(now);
     }

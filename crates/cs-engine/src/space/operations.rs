@@ -215,13 +215,13 @@ impl Space {
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
                 let author = self.replica.members.device_of(&operation.author);
                 note_marks(self, operation, &version);
-                let FileVersion { path, content, .. } = version;
-                self.projection.make_room_for_file(&self.documents, &self.files, &path);
+                let (path, content) = (&version.path, version.content.clone());
+                self.projection.make_room_for_file(&self.documents, &self.files, path);
                 let head = Head { id: operation.id(), author, clock: operation.clock, content };
-                self.files.note_version(&self.tree, &path, &replaced, &head);
-                self.keepers.note_changed(&path);
-                self.tree.add(&path, &replaced, head);
-                self.merging.following.note_version(&self.tree, &path);
+                self.files.note_version(&self.tree, &version, &replaced, &head);
+                self.keepers.note_changed(path);
+                self.tree.add(path, &replaced, head);
+                self.merging.following.note_version(&self.tree, path);
             }
             Body::Json { path, change } => {
                 self.checkpoints.reread(operation.document);

@@ -193,7 +193,7 @@ impl Space {
     pub(crate) fn follow_renames(&mut self, cx: &mut Context) {
         let deleted = self.moved.take_deleted();
         for dir in deleted.directories() {
-            let has_absent = self.tree.below(dir).any(|(_, node)| !node.is_gone())
+            let has_absent = self.tree.walk(dir).any(|(_, node)| !node.is_gone())
                 || self.absent().documents_in(dir).next().is_some();
             let to = has_absent.then(|| deleted.new_name(cx, &self.tree, dir)).flatten();
             if let Some(to) = to.filter(|to| self.may_follow(cx, dir, to)) {

@@ -126,7 +126,7 @@ impl Space {
                 };
                 let deps = self.replica.drafts.resolve(&draft.deps);
                 self.tree.set_noticed(id, file);
-                self.files.note_version(&self.tree, &file.path, &deps, &head);
+                self.files.note_version(&self.tree, file, &deps, &head);
                 self.keepers.note_changed(&file.path);
                 self.tree.add(&file.path, &deps, head);
                 self.merging.following.note_version(&self.tree, &file.path);

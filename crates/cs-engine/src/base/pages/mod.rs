@@ -10,7 +10,7 @@ mod saving;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::iter::{once, successors};
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use cs_folder::RelPath;
 
@@ -114,14 +114,16 @@ impl<V: Packed> Pages<V> {
 
     /// Returns the values from a path on. Opens their pages.
     pub(crate) fn from(&self, from: Bound<&RelPath>) -> impl Iterator<Item = (&RelPath, &V)> + use<'_, V> {
-        let (page, at) = self.find(from);
+        let page = self.page_at(from);
+        let at = self.open(page).partition_point(|(path, _)| is_before(path, from));
         self.following(page).flat_map(|page| self.open(page)).skip(at).map(|(path, value)| (path, value))
     }
 
-    /// Returns copies of the values from a path on. Opens only the first page.
+    /// Returns copies of the values from a path on. Opens no page.
     pub(crate) fn copies(&self, from: Bound<&RelPath>) -> impl Iterator<Item = Entry<V>> + use<'_, V> {
-        let (page, at) = self.find(from);
-        self.following(page).flat_map(|page| self.copy(page)).skip(at)
+        let (page, from) = (self.page_at(from), from.cloned());
+        let entries = self.following(page).flat_map(|page| self.copy(page));
+        entries.skip_while(move |(path, _)| is_before(path, from.as_ref()))
     }
 
     /// Returns copies of the values with a mark from a path on. Reads only pages that have some.
@@ -152,8 +154,8 @@ impl<V: Packed> Pages<V> {
         });
         edit(&mut entries[at].1);
         if entries.len() > VALUES_MAX {
-            // Paths that are added in order fill their pages.
-            let stay = if at == VALUES_MAX { at } else { entries.len() / 2 };
+            // Paths that are added in order fill their pages, also before other paths.
+            let stay = (at + 1).clamp(entries.len() / 2, VALUES_MAX);
             let rest = entries.split_off(stay);
             self.add_page(number, rest);
         }
@@ -219,12 +221,9 @@ impl<V: Packed> Pages<V> {
         self.starts.range(..=path).next_back().map_or(0, |(_, page)| *page)
     }
 
-    /// Returns the page of a bound, and how many of its values are before the bound.
-    fn find(&self, from: Bound<&RelPath>) -> (usize, usize) {
-        let (Bound::Included(path) | Bound::Excluded(path)) = from else { return (0, 0) };
-        let is_before = |(own, _): &Entry<V>| own < path || Bound::Excluded(own) == from;
-        let page = self.page_of(path);
-        (page, self.open(page).partition_point(is_before))
+    fn page_at(&self, from: Bound<&RelPath>) -> usize {
+        let (Bound::Included(path) | Bound::Excluded(path)) = from else { return 0 };
+        self.page_of(path)
     }
 
     /// Returns a page and those after it.
@@ -258,6 +257,10 @@ impl<V: Packed> Pages<V> {
             }
         }
     }
+}
+
+fn is_before(path: &RelPath, from: Bound<&RelPath>) -> bool {
+    !RangeBounds::<RelPath>::contains(&(from, Bound::Unbounded), path)
 }
 
 /// Keeps the allocation if it fits. A start changes every page, and would otherwise leave holes.

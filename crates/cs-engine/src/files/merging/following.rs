@@ -101,8 +101,8 @@ impl Following {
     /// operations as this device, or `None` without peers.
     pub(crate) fn enter_dirs(&mut self, now: Duration, tree: &Tree, is_level: Option<bool>) {
         for dir in self.dirs.take_complete(is_level == Some(true)) {
-            let left = tree.below(&dir).filter(|(_, node)| !node.is_gone());
-            left.for_each(|(path, _)| self.queue.insert(path.clone(), ()));
+            let left = tree.walk(&dir).filter(|(_, node)| !node.is_gone());
+            left.for_each(|(path, _)| self.queue.insert(path, ()));
         }
         if is_level == Some(false) && self.dirs.has_new() {
             at_the_latest(&mut self.look_at, now + LEVEL_INTERVAL);

@@ -69,12 +69,20 @@ pub(crate) fn departed(tree: &Tree, version: FileVersion, to: &RelPath, content:
     let what = match content {
         Content::Dir => {
             // The folder reports no deletion of a file that it has begun to ignore.
-            let inside = tree.below(&version.path).skip(1).flat_map(|(_, node)| node.sides_on_disk());
-            Departure::Dir { stays_until: inside.map(|head| head.clock).max().unwrap_or(0) }
+            let inside = tree.walk(&version.path).skip(1);
+            let clocks = inside.filter_map(|(_, node)| node.sides_on_disk().map(|head| head.clock).max());
+            Departure::Dir { stays_until: clocks.max().unwrap_or(0) }
         }
         _ => Departure::File { fingerprint: fingerprint(content) },
     };
     version.with_departure(what, to)
+}
+
+/// Whether a version deletes a file that has the same data under a new name.
+pub(crate) fn is_plain_rename(tree: &Tree, version: &FileVersion) -> bool {
+    let Some((Departure::File { fingerprint: moved }, _)) = version.departure() else { return false };
+    let old = tree.node(&version.path).and_then(|node| node.winner());
+    version.content == Content::Deleted && old.is_some_and(|old| fingerprint(&old.content) == moved)
 }
 
 /// Returns [`Content::fingerprint`] as a number.

@@ -21,6 +21,7 @@ use crate::files::deletions::guard::{PATIENCE, QUIET};
 use crate::files::gate::Instruction;
 use crate::files::plan::{Planner, Surroundings};
 use crate::files::tree::Tree;
+use crate::files::updates::MAX_APPLYING;
 use crate::replica::Replica;
 use pairs::Names;
 
@@ -108,8 +109,8 @@ impl Moves {
         if self.leaving.get_mut(&from).is_some_and(|names| names.remove(to) && names.is_empty()) {
             self.leaving.remove(&from);
         }
-        wake(tree, &from);
-        wake(tree, to);
+        tree.wake_unsettled(Some(&from), |_| true);
+        tree.wake_unsettled(Some(to), |_| true);
         Some(stage)
     }
 
@@ -146,7 +147,7 @@ impl Files {
             if (!has_waited || tree.has(&file.from) && names == file) && self.moves.claims.len() < CLAIMS_MAX
             {
                 // The deletion guard need not judge these paths any more.
-                wake(tree, &names.from);
+                tree.wake_unsettled(Some(&names.from), |_| true);
                 self.moves.claim(cx.now, names, Stage::Arriving(Some(cx.now)));
                 break;
             }
@@ -157,7 +158,9 @@ impl Files {
 
     /// Tries the moves again whose versions may be complete, and gives up those that are overdue.
     pub(super) fn retry_moves(&mut self, cx: &Context, tree: &mut Tree, around: &dyn Surroundings) {
-        while let Some(to) = self.moves.due.pop_first() {
+        while self.paths.under_way() < MAX_APPLYING
+            && let Some(to) = self.moves.due.pop_first()
+        {
             let Some(Claim { from, stage: stage @ (Stage::Arriving(_) | Stage::Overdue) }) =
                 self.moves.claims.get(&to)
             else {
@@ -216,17 +219,5 @@ impl Files {
         if !parted.is_empty() && self.paths.under_way() > 0 {
             *look_at = Some(now + LOOK_INTERVAL);
         }
-    }
-}
-
-/// Wakes the paths at and below `top` that must change, and the groups that watch them.
-fn wake(tree: &mut Tree, top: &RelPath) {
-    const PAGE: usize = 256;
-    let mut next = Some(top.clone());
-    while next.is_some() {
-        let paths = tree.unsettled_from(next).map(|(path, _)| path).take_while(|path| top.holds(path));
-        let page = Vec::from_iter(paths.take(PAGE + 1));
-        page.iter().for_each(|path| tree.wake(path));
-        next = page.into_iter().nth(PAGE);
     }
 }

@@ -31,6 +31,9 @@ pub(crate) use saving::SavedOverwrites;
 /// How long the versions before a mass overwrite are spared, in milliseconds.
 const SPARED_MS: u64 = LEAST_DAYS as u64 * 24 * 3600 * 1000;
 
+/// With more recent overwrites of one author, those that add nothing to a mass are forgotten early.
+const RECENT_MAX: usize = 8192;
+
 /// The key prefix of [`Record`] in the store, followed by the space's ID.
 const KEY: &[u8] = b"overwrites/";
 
@@ -260,6 +263,10 @@ impl Overwrites {
         self.deleted.retain(|_, it| stays(it));
         self.recent.values_mut().for_each(|recent| recent.retain(|_, it| stays(it)));
         self.recent.retain(|_, recent| !recent.is_empty());
+        for (author, recent) in self.recent.iter_mut().filter(|(_, recent)| recent.len() > RECENT_MAX) {
+            let mut needed = are_needed(&self.masses, author, recent).into_iter();
+            recent.retain(|_, _| needed.next() == Some(true));
+        }
         self.open_since = self.recent.values().filter_map(|recent| Some(recent.keys().next()?.0)).min();
         self.suspected.clear();
         for recent in self.recent.values() {
@@ -321,6 +328,15 @@ impl Overwrites {
         self.forget_old(cx.now);
         self.store(cx, space);
     }
+}
+
+/// Returns false for each overwrite that a mass already has, except the first and last of a path.
+/// These two show when the mass began, and whether it goes on.
+fn are_needed(masses: &[Mass], author: &NodeId, recent: &Recent) -> Vec<bool> {
+    let mut ends = BTreeMap::new();
+    recent.keys().for_each(|(clock, path)| ends.entry(path).or_insert([*clock; 2])[1] = *clock);
+    let is_in_mass = |clock: u64| masses.iter().any(|mass| mass.overlaps(author, &(clock..=clock)));
+    recent.keys().map(|(clock, path)| ends[path].contains(clock) || !is_in_mass(*clock)).collect()
 }
 
 /// Marks the overwrites whose old bytes are at another path of the space. Reads the whole tree.

@@ -1,12 +1,12 @@
 //! The overwrites in a checkpoint. The record in the store may be newer, and decides which count.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use cs_identity::{NodeId, OpId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
-use super::{Facts, Mass, Overwrite, Overwrites, Recent};
+use super::{Facts, Mass, Overwrite, Overwrites, Recent, are_needed};
 use crate::base::cache::{SavedId, restored_id, restored_path, saved_id, saved_path};
 
 #[derive(Encode, Decode)]
@@ -63,16 +63,9 @@ impl Overwrites {
         self.has_news |= !self.deleted.is_empty();
     }
 
-    /// Leaves out the overwrites that a mass already has, except the first and last of each path.
-    /// These two show when the mass began, and whether it goes on.
     fn thinned(&self, author: &NodeId, recent: &Recent) -> Vec<SavedOverwrite> {
-        let mut ends = BTreeMap::new();
-        recent.keys().for_each(|(clock, path)| ends.entry(path).or_insert([*clock; 2])[1] = *clock);
-        let is_needed = |it: &&Overwrite| {
-            ends[&it.path].contains(&it.clock)
-                || !self.masses.iter().any(|mass| mass.overlaps(author, &(it.clock..=it.clock)))
-        };
-        recent.values().map(|(_, it)| it).filter(is_needed).map(saved).collect()
+        let all = recent.values().zip(are_needed(&self.masses, author, recent));
+        all.filter(|(_, is_needed)| *is_needed).map(|((_, it), _)| saved(it)).collect()
     }
 }
 

@@ -468,6 +468,11 @@ impl Tree {
         self.nodes.from(Bound::Included(path)).take_while(|(below, _)| path.holds(below))
     }
 
+    /// Returns copies of the same paths. Unlike [`Self::below`], it keeps none of them in memory.
+    pub(crate) fn walk(&self, path: &RelPath) -> impl Iterator<Item = (RelPath, PathNode)> {
+        self.nodes.copies(Bound::Included(path)).take_while(|(below, _)| path.holds(below))
+    }
+
     /// Returns copies of the paths after this one in path order, or of all paths.
     pub(crate) fn after(&self, path: Option<&RelPath>) -> impl Iterator<Item = (RelPath, PathNode)> {
         self.nodes.copies(path.map_or(Bound::Unbounded, Bound::Excluded))

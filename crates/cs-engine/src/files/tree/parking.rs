@@ -117,10 +117,25 @@ impl Tree {
     pub(in crate::files) fn wake_below(&mut self, top: Option<&RelPath>) {
         Wait::ALL.into_iter().for_each(|wait| self.wake_for(wait, top));
         if self.parking.count > 0 {
-            let is_below = |(path, _): &(RelPath, PathNode)| top.is_none_or(|top| top.holds(path));
-            let below = self.unsettled_from(top.cloned()).take_while(is_below);
-            let parked = below.filter_map(|(path, node)| node.parked().map(|_| path));
-            Vec::from_iter(parked).iter().for_each(|path| self.wake(path));
+            self.wake_unsettled(top, |node| node.parked().is_some());
+        }
+    }
+
+    /// Wakes some unsettled paths at and below `top`, and the groups that watch them.
+    pub(in crate::files) fn wake_unsettled(
+        &mut self,
+        top: Option<&RelPath>,
+        is_meant: fn(&PathNode) -> bool,
+    ) {
+        const PAGE: usize = 256;
+        let mut next = Some(top.cloned());
+        while let Some(from) = next {
+            let below =
+                self.unsettled_from(from).take_while(|(path, _)| top.is_none_or(|top| top.holds(path)));
+            let paths = below.filter_map(|(path, node)| is_meant(&node).then_some(path));
+            let page = Vec::from_iter(paths.take(PAGE + 1));
+            page.iter().for_each(|path| self.wake(path));
+            next = page.into_iter().nth(PAGE).map(Some);
         }
     }
 

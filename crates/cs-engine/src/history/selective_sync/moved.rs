@@ -192,7 +192,7 @@ fn content_before(cx: &Context, replica: &Replica, version: &OpId) -> Option<Con
 /// directory if all of it was renamed.
 fn new_part(tree: &Tree, path: &RelPath, from: &RelPath) -> RelPath {
     let Some((old, new)) = tree.selection().renamed(path, from) else { return path.clone() };
-    let is_gone = tree.below(&old).all(|(_, node)| node.is_gone());
-    let is_free = !tree.below(&new).any(|(_, node)| node.has_content_here());
+    let is_gone = tree.walk(&old).all(|(_, node)| node.is_gone());
+    let is_free = !tree.walk(&new).any(|(_, node)| node.has_content_here());
     if is_gone && is_free { new } else { path.clone() }
 }

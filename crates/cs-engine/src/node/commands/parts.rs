@@ -38,7 +38,7 @@ pub(crate) fn choose_parts(
         paths.iter().for_each(|path| space.moved.want(path));
     }
     space.select(cx, parts);
-    let has_some = |path: &RelPath| space.tree.below(path).any(|(_, node)| !node.on_disk.is_empty());
+    let has_some = |path: &RelPath| space.tree.walk(path).any(|(_, node)| !node.on_disk.is_empty());
     let is_dir = |path: &RelPath| space.tree.below(path).nth(1).is_some();
     let message = match (is_kept, paths.iter().any(has_some)) {
         (true, _) if paths.is_empty() => "`cosync ls` now lists the whole space.",
@@ -143,7 +143,7 @@ fn existing(
     let space = &spaces[&id];
     let paths: Vec<RelPath> = paths.iter().cloned().map(rel_path).collect::<Result<_, _>>()?;
     for path in &paths {
-        let has_file = space.tree.below(path).any(|(_, node)| !node.is_gone());
+        let has_file = space.tree.walk(path).any(|(_, node)| !node.is_gone());
         let has_document = || space.documents.within(path).any(|(_, entry)| !entry.is_gone());
         if has_file || !is_reserved(path) && has_document() {
             continue;

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use cs_gossip::reconcile;
-use cs_identity::{BlindPath, NodeId, OpId, Rights};
+use cs_identity::{NodeId, OpId, Rights};
 use cs_proto::wire::{MAX_IDS, Message, Set, split_ids};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -151,18 +151,14 @@ pub(super) fn note_missing(
     mut ids: VecDeque<OpId>,
 ) {
     ids.make_contiguous().sort_unstable();
-    let among = |mut all: Vec<OpId>| {
-        all.retain(|id| ids.binary_search(id).is_ok());
-        all.shrink_to_fit();
-        all.into()
-    };
+    let is_missing = |id: &OpId| ids.binary_search(id).is_ok();
     match set {
         Set::Control => {
-            ids = among(replica.members.graph.statements().map(|statement| statement.id()).collect())
+            ids = replica.members.graph.statements().map(|it| it.id()).filter(is_missing).collect()
         }
         // Reading an operation costs as much as listing about twenty IDs.
         Set::Operations if ids.len() * 20 > replica.operations.len() => {
-            ids = among(cx.store.ids_under(&replica.id, &BlindPath::root()))
+            ids = cx.store.ids_where(&replica.id, is_missing).into()
         }
         Set::Operations => ids.make_contiguous().sort_by_cached_key(|id| replica.latest(cx, &[*id])),
     }
@@ -190,6 +186,9 @@ pub(crate) fn on_want(
         let mut missing = link.missing.remove(&set).unwrap_or_default();
         let batch = batch(cx, replica, peer, set, &mut missing);
         let done = missing.is_empty();
+        if missing.len() < missing.capacity() / 2 {
+            missing.shrink_to_fit();
+        }
         if let Some(link) = links.get_mut(&peer) {
             link.missing.insert(set, missing);
             link.serves_until = if done { cx.now } else { cx.now + ANSWER_LIMIT };

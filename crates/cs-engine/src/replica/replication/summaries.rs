@@ -20,6 +20,12 @@ const SUMMARY_AFTER: Duration = Duration::from_millis(50);
 /// summary then begins a reconciliation.
 const FLOOD_SUMMARY_AFTER: Duration = Duration::from_millis(250);
 
+/// That time grows with the operations beyond this number, since such a reconciliation reads all IDs.
+const FLOOD_OPERATIONS: usize = 25_000;
+
+/// It stays below the time for which peers wait for the rest of a rename.
+const FLOOD_SUMMARY_MAX: Duration = Duration::from_millis(1500);
+
 /// The time between summaries while content arrives.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -46,9 +52,10 @@ impl Summaries {
         self.due_at
     }
 
-    /// Plans a summary after a set changed.
-    pub(crate) fn changed(&mut self, now: Duration, is_flooding: bool) {
-        let at = now + if is_flooding { FLOOD_SUMMARY_AFTER } else { SUMMARY_AFTER };
+    /// Plans a summary after a set changed. The space has `count` operations.
+    pub(crate) fn changed(&mut self, now: Duration, is_flooding: bool, count: usize) {
+        let flood_after = FLOOD_SUMMARY_AFTER * (count / FLOOD_OPERATIONS).max(1) as u32;
+        let at = now + if is_flooding { flood_after.min(FLOOD_SUMMARY_MAX) } else { SUMMARY_AFTER };
         self.due_at = self.due_at.min(at);
     }
 

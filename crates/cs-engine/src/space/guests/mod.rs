@@ -247,7 +247,7 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
         let path = RelPath::inside(outer.files.dir.as_deref()?, dir)?;
         let is_gone = outer.tree.node(&path).is_some_and(|node| node.is_gone());
         let is_ready = outer.files.state == FolderState::Ready;
-        (is_gone && is_ready && !outer.tree.below(&path).any(|(_, node)| !node.is_gone())).then(|| {
+        (is_gone && is_ready && !outer.tree.walk(&path).any(|(_, node)| !node.is_gone())).then(|| {
             let (name, outer) = (show(&path), &outer.name);
             PathProblem {
                 path: String::new(),
