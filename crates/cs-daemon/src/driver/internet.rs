@@ -96,11 +96,16 @@ impl Internet {
 
 /// Returns up to `most` addresses of each family for each server, in their order.
 pub(super) async fn addresses(servers: Vec<String>, most: usize) -> Vec<SocketAddr> {
-    let look_up = |server: String| tokio::spawn(timeout(NAMES_LIMIT, tokio::net::lookup_host(server)));
+    let look_up = |server: String| {
+        tokio::spawn(timeout(NAMES_LIMIT, async move {
+            let (host, port) = server.rsplit_once(':')?;
+            cs_transport::net::look_up(host.trim_matches(['[', ']']), port.parse().ok()?).await.ok()
+        }))
+    };
     let mut found = Vec::new();
     for lookup in servers.into_iter().map(look_up).collect::<Vec<_>>() {
-        if let Ok(Ok(Ok(addrs))) = lookup.await {
-            let (v4, v6): (Vec<_>, Vec<_>) = addrs.partition(SocketAddr::is_ipv4);
+        if let Ok(Ok(Some(addrs))) = lookup.await {
+            let (v4, v6): (Vec<_>, Vec<_>) = addrs.into_iter().partition(SocketAddr::is_ipv4);
             found.extend(v4.iter().take(most).chain(v6.iter().take(most)));
         }
     }

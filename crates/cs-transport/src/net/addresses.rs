@@ -1,6 +1,8 @@
 //! Converts addresses to one form, and lists the addresses that a wildcard stands for.
 
-use core::net::{IpAddr, SocketAddr, SocketAddrV6};
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
+
+use socket2::{Domain, Socket, Type};
 
 /// Converts an IPv4-mapped IPv6 address to IPv4. All others stay, and a link-local one keeps its
 /// scope.
@@ -27,6 +29,39 @@ pub(crate) fn mapped_ip(ip: IpAddr) -> IpAddr {
     }
 }
 
+/// Returns a source and a destination in the forms that the socket at `local` takes.
+///
+/// An IPv4 source is never mapped. Windows needs `IP_PKTINFO` for it, also on an IPv6 socket
+/// (Microsoft's "Dual-Stack Sockets for IPv6 Winsock Applications").
+pub(crate) fn for_socket(
+    local: SocketAddr,
+    from: Option<IpAddr>,
+    to: SocketAddr,
+) -> (Option<IpAddr>, SocketAddr) {
+    let to = canonical(to);
+    let from = from.map(|ip| ip.to_canonical()).filter(|ip| ip.is_ipv4() == to.is_ipv4());
+    (from, if local.is_ipv4() { to } else { mapped(to) })
+}
+
+/// Returns the addresses of all interfaces. Android refuses to list them. Then returns the sources
+/// of the default routes, and loopback.
+pub(crate) fn of_machine() -> Vec<IpAddr> {
+    if let Ok(interfaces) = if_addrs::get_if_addrs() {
+        return interfaces.iter().map(if_addrs::Interface::ip).collect();
+    }
+    // No network has the addresses for documentation (RFC 5737, RFC 3849).
+    let distant = [Ipv4Addr::new(192, 0, 2, 1).into(), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into()];
+    distant.into_iter().filter_map(source_toward).chain([Ipv4Addr::LOCALHOST.into()]).collect()
+}
+
+/// Returns the address from which the system would send to `ip`. Sends nothing.
+fn source_toward(ip: IpAddr) -> Option<IpAddr> {
+    let to = SocketAddr::new(ip, 9);
+    let socket = Socket::new(Domain::for_address(to), Type::DGRAM, None).ok()?;
+    socket.connect(&to.into()).ok()?;
+    Some(socket.local_addr().ok()?.as_socket()?.ip())
+}
+
 /// Returns the addresses at which others on the network can reach this one. For a wildcard, these
 /// are the addresses of all interfaces, with loopback last. Link-local IPv6 is left out, because
 /// others do not know its scope.
@@ -34,10 +69,8 @@ pub(crate) fn reachable(bound: SocketAddr) -> Vec<SocketAddr> {
     if !bound.ip().is_unspecified() {
         return vec![bound];
     }
-    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-    let mut found = interfaces
+    let mut found = of_machine()
         .into_iter()
-        .map(|interface| interface.ip())
         .filter(|ip| match ip {
             IpAddr::V4(_) => true,
             IpAddr::V6(v6) => bound.is_ipv6() && !v6.is_unicast_link_local(),
@@ -71,5 +104,14 @@ mod tests {
         );
         assert!(found.contains(&([127, 0, 0, 1], 7).into()), "{found:?}");
         assert_eq!(reachable(([192, 0, 2, 1], 7).into()), [([192, 0, 2, 1], 7).into()]);
+    }
+
+    #[test]
+    fn tp_1_an_ipv4_source_is_plain_on_each_socket() {
+        let (from, to) = (IpAddr::from([192, 0, 2, 1]), SocketAddr::from(([192, 0, 2, 2], 7)));
+        let (v4, dual) = (([0; 4], 7).into(), ([0u16; 8], 7).into());
+        assert_eq!(for_socket(v4, Some(mapped_ip(from)), mapped(to)), (Some(from), to));
+        assert_eq!(for_socket(dual, Some(mapped_ip(from)), to), (Some(from), mapped(to)));
+        assert_eq!(for_socket(dual, Some(Ipv6Addr::LOCALHOST.into()), to), (None, mapped(to)));
     }
 }

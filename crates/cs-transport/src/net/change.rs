@@ -15,6 +15,7 @@ use std::sync::{Arc, Weak};
 use noq::{FourTuple, NetworkChangeHint, PathId};
 use tokio::time::Instant;
 
+use super::addresses::of_machine;
 use super::connection::Link;
 use super::dial;
 use super::endpoint::Shared;
@@ -123,9 +124,7 @@ impl Slept {
 /// 20 µs.
 #[must_use]
 pub fn addresses() -> BTreeSet<IpAddr> {
-    let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-    let ips =
-        interfaces.into_iter().filter(|interface| !interface.is_loopback()).map(|interface| interface.ip());
+    let ips = of_machine().into_iter().filter(|ip| !ip.is_loopback());
     ips.filter(|ip| !matches!(ip, IpAddr::V6(v6) if v6.is_unicast_link_local())).collect()
 }
 

@@ -569,6 +569,12 @@ impl Endpoint {
         self.shared().tally.snapshot()
     }
 
+    /// Returns the sends on the bound sockets that the system has refused.
+    #[must_use]
+    pub fn send_errors(&self) -> Vec<super::SendErrors> {
+        self.shared().outlets.unsent.snapshot()
+    }
+
     /// Restricts the relay to these nodes, in place of
     /// [`RelayConfig::only`](super::RelayConfig::only). It has no effect on an endpoint that was
     /// bound without a relay. To start a relay later, bind it with an empty set, and the relay

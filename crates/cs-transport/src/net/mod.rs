@@ -58,6 +58,7 @@ mod tasks;
 mod tests;
 mod tls;
 mod udp;
+mod unsent;
 mod wakeups;
 mod window;
 
@@ -70,7 +71,7 @@ pub use endpoint::Endpoint;
 pub use event::{DialFault, DialId, Event, Events, RpcToken, SendRefused, SessionEnd, SessionId};
 pub use lan::{LanDiscovery, LanError, LanEvent, lan_event};
 pub use mapping::{MappingConfig, PortMapping};
-pub use names::{Names, Resolved};
+pub use names::{Names, Resolved, look_up};
 pub use pace::Rates;
 pub use relay::{Alternate, RelayConfig};
 pub use report::{
@@ -80,6 +81,7 @@ pub use report::{
 pub use rpc::RpcError;
 pub use servers::TurnServer;
 pub use stream::Stream;
+pub use unsent::SendErrors;
 
 pub use crate::turn::server::ServerCounters as RelayCounters;
 pub use crate::wire::Lane;

@@ -27,6 +27,18 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Time limit of a lookup.
 const LIMIT: Duration = Duration::from_secs(10);
 
+/// Looks up a host once. It also works in a static program under Termux, whose C library finds no
+/// name server.
+///
+/// # Errors
+/// If the name is not known, or no name server answers.
+pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    match super::system::look_up_directly(host).await {
+        Some(found) => Ok(found?.into_iter().map(|ip| SocketAddr::new(ip, port)).collect()),
+        None => tokio::net::lookup_host((host, port)).await.map(Iterator::collect),
+    }
+}
+
 /// Keeps the addresses of host names up to date until it is dropped.
 #[derive(Debug)]
 pub struct Names {
@@ -48,9 +60,7 @@ impl Names {
     /// change. Numeric hosts are ignored. Must run inside a tokio runtime.
     #[must_use]
     pub fn start(hosts: Vec<(String, u16)>) -> (Self, mpsc::Receiver<Resolved>) {
-        Self::start_with(hosts, async |host: String, port| {
-            tokio::net::lookup_host((host, port)).await.map(Iterator::collect)
-        })
+        Self::start_with(hosts, async |host: String, port| look_up(&host, port).await)
     }
 
     fn start_with<F>(

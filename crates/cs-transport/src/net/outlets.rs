@@ -13,6 +13,7 @@ use std::net::UdpSocket;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::udp::{Outlet, Udp};
+use super::unsent::Unsent;
 
 /// A socket and its bound address.
 pub(super) type Way = (SocketAddr, Outlet);
@@ -23,6 +24,7 @@ pub(crate) struct Outlets {
     ready: Mutex<Ready>,
     /// Counts how often the sockets were prepared. Older senders are replaced.
     time: AtomicU64,
+    pub(super) unsent: Arc<Unsent>,
 }
 
 #[derive(Debug)]
@@ -36,7 +38,7 @@ struct Ready {
 impl Outlets {
     pub(crate) fn new(bound: Vec<(SocketAddr, Arc<UdpSocket>)>) -> io::Result<Self> {
         let ready = Mutex::new(Ready { sockets: wrap(&bound)?, bound, here: all_addresses() });
-        Ok(Self { ready, time: AtomicU64::new(0) })
+        Ok(Self { ready, time: AtomicU64::new(0), unsent: Arc::default() })
     }
 
     /// Prepares the sockets again, because addresses and network cards may have changed.
@@ -58,7 +60,7 @@ impl Outlets {
     /// Returns senders, and the count at which they were prepared.
     pub(super) fn senders(&self) -> (u64, Vec<Way>) {
         let ready = self.ready();
-        let senders = ready.sockets.iter().cloned().map(Outlet::new);
+        let senders = ready.sockets.iter().map(|udp| Outlet::new(udp.clone(), self.unsent.clone()));
         (self.time(), ready.bound.iter().map(|(local, _)| *local).zip(senders).collect())
     }
 

@@ -17,7 +17,7 @@ use noq::{AsyncUdpSocket, UdpSender};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::sync::mpsc;
 
-use super::addresses::{canonical, mapped, mapped_ip};
+use super::addresses::{canonical, for_socket, mapped, mapped_ip};
 use super::batches::Joining;
 use super::config::BindError;
 use super::counters::Tally;
@@ -356,13 +356,7 @@ impl UdpSender for SharedSender {
         let Some((local, sender)) = way.filter(|_| transmit.destination.port() != 0) else {
             return Poll::Ready(Ok(()));
         };
-        if local.is_ipv4() {
-            transmit.destination = canonical(transmit.destination);
-            transmit.src_ip = transmit.src_ip.map(|ip| ip.to_canonical()).filter(IpAddr::is_ipv4);
-        } else {
-            transmit.destination = mapped(transmit.destination);
-            transmit.src_ip = transmit.src_ip.map(mapped_ip);
-        }
+        (transmit.src_ip, transmit.destination) = for_socket(*local, transmit.src_ip, transmit.destination);
         Pin::new(sender).poll_send(&transmit, cx)
     }
 
@@ -484,7 +478,7 @@ mod tests {
         let peer = UdpSocket::bind("[::1]:0").expect("the loopback is there");
         let (destination, src_ip) = (peer.local_addr().expect("it is bound"), "2a0e::dead".parse().ok());
         let transmit = Transmit { destination, ecn: None, contents: b"hi", segment_size: None, src_ip };
-        poll_fn(|cx| Pin::new(&mut sender.ways[0].1).poll_send(&transmit, cx)).await.expect("it is lost");
+        poll_fn(|cx| Pin::new(&mut sender.ways[0].1).poll_send(&transmit, cx)).await.expect("it is handled");
         assert!(sender.max_transmit_segments() < segments);
         socket.outlets.renew();
         poll_fn(|cx| Pin::new(&mut sender).poll_send(&transmit, cx)).await.expect("it is sent");
@@ -517,5 +511,19 @@ mod tests {
         assert_eq!(tally.snapshot().overrun, 10);
         let waiting = core::iter::from_fn(|| side.try_recv().ok()).count();
         assert_eq!(waiting, SIDE_QUEUE);
+    }
+
+    /// Only Linux has further loopback addresses.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn tp_1_the_default_socket_sends_ipv4_from_the_chosen_address() {
+        let (socket, _side) = SharedSocket::bind(&[([0u16; 8], 0).into()], Arc::default()).unwrap();
+        let (mut sender, peer) = (socket.sender(), UdpSocket::bind("127.0.0.1:0").unwrap());
+        peer.set_read_timeout(Some(core::time::Duration::from_secs(20))).unwrap();
+        let source = IpAddr::from([127, 0, 0, 9]);
+        let (destination, src_ip) = (mapped(peer.local_addr().unwrap()), Some(mapped_ip(source)));
+        let transmit = Transmit { destination, ecn: None, contents: b"hi", segment_size: None, src_ip };
+        poll_fn(|cx| Pin::new(&mut sender).poll_send(&transmit, cx)).await.unwrap();
+        assert_eq!(peer.recv_from(&mut [0; 8]).unwrap().1.ip(), source);
     }
 }

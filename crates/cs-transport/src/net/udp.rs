@@ -16,7 +16,12 @@ use tokio::io::Interest;
 use tokio::net::UdpSocket as Watched;
 use tokio::time::{Instant, Sleep, sleep_until};
 
+use super::system::{HAS_FINE_TIMERS, want_fine_timers};
+use super::unsent::Unsent;
 use super::wakeups::Inflow;
+
+/// This many bytes in one call are a sign of a transfer. An idle session sends far fewer.
+const BULK_BYTES: usize = 1200;
 
 /// A socket that does not block, and what is known of its abilities.
 #[derive(Debug)]
@@ -35,6 +40,17 @@ impl Udp {
         self.socket.upgrade().ok_or_else(|| ErrorKind::NotConnected.into())
     }
 
+    /// Sends a datagram. If the system refuses its source address, lets the system choose one.
+    fn send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        let sent = self.state.try_send((&*self.socket()?).into(), transmit);
+        match sent.as_ref().map_err(io::Error::kind) {
+            Err(ErrorKind::InvalidInput | ErrorKind::AddrNotAvailable) if transmit.src_ip.is_some() => {
+                self.send(&Transmit { src_ip: None, ..transmit.clone() })
+            }
+            _ => sent,
+        }
+    }
+
     fn watch(&self) -> io::Result<Watched> {
         Watched::from_std(self.socket()?.try_clone()?)
     }
@@ -44,25 +60,29 @@ impl Udp {
 #[derive(Debug)]
 pub(super) struct Outlet {
     udp: Arc<Udp>,
+    unsent: Arc<Unsent>,
     /// `Some` while the socket is full.
     watched: Option<Watched>,
 }
 
 impl Outlet {
-    pub(super) fn new(udp: Arc<Udp>) -> Self {
-        Self { udp, watched: None }
+    pub(super) fn new(udp: Arc<Udp>, unsent: Arc<Unsent>) -> Self {
+        Self { udp, unsent, watched: None }
     }
 }
 
 impl UdpSender for Outlet {
-    /// A datagram that cannot be sent is dropped. QUIC treats it as lost.
+    /// A datagram that cannot be sent is counted and dropped. QUIC treats it as lost.
     fn poll_send(
         self: Pin<&mut Self>,
         transmit: &Transmit<'_>,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { udp, watched } = self.get_mut();
-        let send = || udp.state.try_send((&*udp.socket()?).into(), transmit);
+        let Self { udp, unsent, watched } = self.get_mut();
+        if transmit.contents.len() >= BULK_BYTES {
+            want_fine_timers();
+        }
+        let send = || udp.send(transmit);
         loop {
             let sent = match watched {
                 Some(socket) => {
@@ -70,9 +90,12 @@ impl UdpSender for Outlet {
                 }
                 None => send(),
             };
-            let is_full = sent.is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
+            let is_full = sent.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
             *watched = is_full.then(|| watched.take().or_else(|| udp.watch().ok())).flatten();
             if watched.is_none() {
+                if let Err(error) = sent {
+                    unsent.add(&error, transmit.destination);
+                }
                 return Poll::Ready(Ok(()));
             }
         }
@@ -124,7 +147,11 @@ impl Inlet {
             };
             match received {
                 Ok(count) => {
-                    self.inflow.add(metas.iter().take(count).map(|meta| meta.len).sum());
+                    let bytes = metas.iter().take(count).map(|meta| meta.len).sum();
+                    if bytes >= BULK_BYTES {
+                        want_fine_timers();
+                    }
+                    self.inflow.add(bytes);
                     return Poll::Ready(Ok(count));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.choose_wait(),
@@ -136,7 +163,7 @@ impl Inlet {
     fn choose_wait(&mut self) {
         let now = Instant::now();
         let timer = |pause| Wait::Timer(Box::pin(sleep_until(now + pause)));
-        self.wait = match (self.inflow.pause(now), &self.wait) {
+        self.wait = match (self.inflow.pause(now).filter(|_| HAS_FINE_TIMERS), &self.wait) {
             (Some(pause), _) => timer(pause),
             (None, Wait::Datagram(_)) => return,
             // Without a free descriptor, the timer has to serve.
@@ -172,11 +199,33 @@ mod tests {
         inlet.inflow.add(100_000);
         advance(Duration::from_millis(20)).await;
         inlet.choose_wait();
-        assert!(matches!(inlet.wait, Wait::Timer(_)));
+        assert_eq!(matches!(inlet.wait, Wait::Timer(_)), HAS_FINE_TIMERS);
         assert_eq!(send(1200), read(&mut inlet).await);
 
         assert!(timeout(Duration::from_secs(1), read(&mut inlet)).await.is_err());
         assert!(matches!(inlet.wait, Wait::Datagram(_)));
         assert_eq!(send(50), read(&mut inlet).await);
+    }
+
+    // TP-1
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_refused_source_is_left_out_and_other_errors_are_counted() {
+        let socket = Arc::new(UdpSocket::bind("[::1]:0").unwrap());
+        let mut inlet = Inlet::new(Udp::new(&socket).unwrap()).unwrap();
+        let mut outlet = Outlet::new(Arc::new(Udp::new(&socket).unwrap()), Arc::default());
+        let (own, no_port) = (socket.local_addr().unwrap(), "[::1]:0".parse().unwrap());
+        let lost = "2001:db8::1".parse().ok();
+        for (destination, src_ip, length) in
+            [(no_port, None, 1), (no_port, lost, 2), (own, None, 70_000), (own, lost, 4)]
+        {
+            let contents = &vec![7; length];
+            let transmit = Transmit { destination, ecn: None, contents, segment_size: None, src_ip };
+            poll_fn(|cx| Pin::new(&mut outlet).poll_send(&transmit, cx)).await.unwrap();
+        }
+        let [errors] = outlet.unsent.snapshot()[..] else { panic!("{:?}", outlet.unsent) };
+        let kind = io::Error::from_raw_os_error(errors.code).kind();
+        assert_eq!((kind, errors.count, errors.last_to), (ErrorKind::InvalidInput, 2, no_port));
+        assert_eq!(timeout(Duration::from_secs(20), read(&mut inlet)).await, Ok(4));
     }
 }

@@ -215,10 +215,10 @@ async fn look_up(host: &str, port: u16) -> Result<Vec<SocketAddr>, Problem> {
             "Check the name and the network, or give its numeric address.",
         )
     };
-    let lookup = tokio::net::lookup_host((host, port));
+    let lookup = cs_transport::net::look_up(host, port);
     let found =
         within(LOOKUP_LIMIT, lookup).await.ok_or_else(|| failed("no name server answered".to_owned()))?;
-    let found: Vec<_> = found.map_err(|error| failed(place::plain(&error)))?.collect();
+    let found = found.map_err(|error| failed(place::plain(&error)))?;
     if found.is_empty() { Err(failed("it has no address".to_owned())) } else { Ok(found) }
 }
 

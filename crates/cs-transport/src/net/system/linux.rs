@@ -15,6 +15,7 @@ use tokio::net::{UdpSocket, unix::pipe};
 use tokio::time::sleep;
 
 pub(in crate::net) use super::gateway::default_v4 as gateway_v4;
+pub(in crate::net) use super::termux::look_up_directly;
 use super::{LOOK, SETTLE, gateway};
 use crate::net::change::SLEPT;
 

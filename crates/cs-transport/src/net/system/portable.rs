@@ -1,6 +1,6 @@
 //! What works on every system. `linux.rs` describes what each item is for.
 
-use core::net::SocketAddr;
+use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
 use super::LOOK;
@@ -12,6 +12,10 @@ pub(in crate::net) const LONGEST_WAIT: Duration = LOOK;
 /// Returns the wall clock. If it is set forward, that counts as a sleep, which costs a few datagrams.
 pub(in crate::net) fn time_with_sleep() -> Duration {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default()
+}
+
+pub(in crate::net) async fn look_up_directly(_: &str) -> Option<std::io::Result<Vec<IpAddr>>> {
+    None
 }
 
 pub(in crate::net) fn route_mtu(_: SocketAddr) -> Option<u32> {
