@@ -7,6 +7,7 @@
 //! | Module | What it does |
 //! |---|---|
 //! | `sockets` | binds the sockets, and configures the relay |
+//! | `send_errors` | explains the sends that the system has refused |
 //! | `folders`, `detector` | run each folder on a thread of its own, and detect changes in it |
 //! | `news` | carries the reports of folders to the core |
 //! | `interim` | answers `status` while the core works on a large document |
@@ -32,6 +33,7 @@ mod options;
 mod reports;
 mod requests;
 mod router;
+mod send_errors;
 mod serving;
 mod sockets;
 mod start;

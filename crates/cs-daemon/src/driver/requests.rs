@@ -1,6 +1,6 @@
 //! Hands the requests of clients to the core.
 
-use crate::driver::{Asked, Driver, interim};
+use crate::driver::{Asked, Driver, interim, send_errors};
 use cs_engine::CommandId;
 use cs_proto::api::{Call, Problem, Request, Response};
 
@@ -23,6 +23,8 @@ impl Driver {
         }
         if matches!(call, Call::Request(Request::Net | Request::Health | Request::Doctor { .. })) {
             self.look_at_network();
+            let finding = |errors| send_errors::finding(errors, !self.sessions.is_empty());
+            self.core.set_socket_findings(self.endpoint.send_errors().iter().map(finding).collect());
         }
         let id = self.number();
         self.answers.insert(id, answer);

@@ -288,6 +288,11 @@ impl<D: Disk> NodeCore<D> {
         self.node.parked = sessions;
     }
 
+    /// Sets what the driver has found about its sockets, for `doctor`.
+    pub fn set_socket_findings(&mut self, findings: Vec<cs_proto::api::Finding>) {
+        self.node.socket_findings = findings;
+    }
+
     /// Sets whether the driver announces this node in the local network. The default is `true`.
     pub fn set_on_lan(&mut self, is_on_lan: bool) {
         self.node.discovery.is_on_lan = is_on_lan;

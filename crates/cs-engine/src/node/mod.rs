@@ -118,6 +118,8 @@ pub(crate) struct Node {
     pub(crate) neighbours_at: Option<Duration>,
     /// How many idle sessions the transport has parked (see cs-transport).
     pub(crate) parked: usize,
+    /// What the driver has found about its sockets.
+    socket_findings: Vec<cs_proto::api::Finding>,
     pub(crate) limits: Limits,
     /// The number of control statements plus the number of spaces, when the wanted peers were last
     /// computed. A different sum triggers a new computation.
@@ -175,6 +177,7 @@ impl Node {
             traffic: Traffic::default(),
             neighbours_at: None,
             parked: 0,
+            socket_findings: Vec::new(),
             statements_seen: usize::MAX,
             lost_statements,
             commit_retry_at: None,

@@ -34,6 +34,7 @@ impl Node {
             .extend(sought.filter(|(peer, _)| asked("net") || is_asked(&peer)).map(|(_, finding)| finding));
         if asked("net") {
             findings.push(self.network_finding());
+            findings.extend(self.socket_findings.iter().cloned());
             findings.extend(relays::findings(&self.network.nat.relays));
             findings.extend(self.limits.metered_finding());
             findings.extend(self.parked_finding());
