@@ -1,5 +1,6 @@
 //! A device on Linux syncs with one on Windows (NODE-104, NODE-105).
 
+use crate::groups::{Device, MAIN};
 use crate::stories::{conflicts, file, join_all, path, put};
 use cs_folder::{MemVfs, Rename, Traits, Vfs, VfsFile};
 use cs_proto::api::{Access, Reply, Request, SpaceState};
@@ -141,4 +142,61 @@ fn a_file_that_a_program_holds_open_is_reported_and_replaced_once_it_is_closed()
     world.run_for(35 * SECOND).unwrap();
     assert_eq!(file(&world, WINDOWS, "bin/run").unwrap(), b"two");
     assert!(problems(&mut world).is_empty());
+}
+
+#[test]
+fn placeholders_are_named_once_count_as_no_copy_and_sync_after_their_download() {
+    let mut world = with_program(5);
+    let names = ["bin/run", "edited", "unread"];
+    put(&mut world, LINUX, "edited", b"one");
+    put(&mut world, LINUX, "bin/local", b"local");
+    settle(&mut world);
+    put(&mut world, WINDOWS, "unread", b"new");
+    world.edit(WINDOWS, "/d", &names, |vfs| assert!(names.iter().all(|name| vfs.evict(&path(name)))));
+    world.run_for(100 * SECOND).unwrap();
+    assert_eq!(world.spaces(LINUX)[0].in_sync_with, 0);
+    put(&mut world, LINUX, "edited", b"two");
+    world.run_for(100 * SECOND).unwrap();
+    let space = world.spaces(WINDOWS).remove(0);
+    let [notice] = &space.problems[..] else { panic!("{space:?}") };
+    assert!(notice.why.starts_with("`bin/run` and 2 more are only in the cloud."), "{notice:?}");
+    assert_eq!((space.state, file(&world, LINUX, "unread")), (SpaceState::UpToDate, None));
+
+    rename(&mut world, "bin", "tools");
+    world.run_for(700 * SECOND).unwrap();
+    assert_eq!(file(&world, LINUX, "bin/run").unwrap(), b"one");
+    assert_eq!(file(&world, LINUX, "tools/local").unwrap(), b"local");
+
+    world.edit(WINDOWS, "/d", &["tools/run", "edited", "unread"], MemVfs::clear_faults);
+    settle(&mut world);
+    assert_eq!(
+        ["tools/run", "edited", "unread"].map(|name| file(&world, LINUX, name).unwrap()),
+        [b"one", b"two", b"new"]
+    );
+    assert_eq!((file(&world, LINUX, "bin/run"), problems(&mut world)), (None, Vec::new()));
+}
+
+#[test]
+fn one_open_file_or_placeholder_keeps_a_whole_repository_as_it_was() {
+    for (held, is_open) in [("p/text", true), (MAIN, true), ("p/text", false)] {
+        let mut world = with_program(6);
+        let commit = |world: &mut World, number: u64| {
+            put(world, LINUX, "p/text", number.to_string().as_bytes());
+            Device(world, LINUX).commit(number);
+        };
+        let files = |world: &World, node| ["p/file2", "p/text", MAIN].map(|name| file(world, node, name));
+        put(&mut world, LINUX, "p/.git/HEAD", b"ref: refs/heads/main\n");
+        commit(&mut world, 1);
+        settle(&mut world);
+        let before = files(&world, WINDOWS);
+        let vfs = world.directory(WINDOWS, "/d").unwrap();
+        assert!(if is_open { vfs.hold_open(&path(held), true) } else { vfs.evict(&path(held)) });
+        commit(&mut world, 2);
+        world.run_for(100 * SECOND).unwrap();
+        assert_eq!(files(&world, WINDOWS), before);
+        assert_eq!(problems(&mut world).contains(&held.to_owned()), is_open);
+        world.edit(WINDOWS, "/d", &[], MemVfs::clear_faults);
+        world.run_for(40 * SECOND).unwrap();
+        assert_eq!(files(&world, WINDOWS), files(&world, LINUX));
+    }
 }

@@ -17,6 +17,11 @@ impl FolderError {
             }
             Self::Stignore => "Correct or remove that file. `cosync share DIR` names the cause.",
             Self::Replaced => "It is read again in a moment, and syncing continues.",
+            Self::Disk(VfsError::Protected) => {
+                "Allow cosync in System Settings > Privacy & Security, under Files & Folders or Full Disk Access."
+            }
+            Self::Disk(VfsError::Denied) => "Let cosync read and write the folder. Syncing then continues.",
+            Self::Disk(VfsError::NotLocal) => "Let the cloud's program keep the folder on this device.",
             Self::Disk(_) => "Make room, or check the disk. Syncing then continues.",
             Self::Index(IndexError::Corrupt) => {
                 "It is rebuilt from your files, and syncing continues. No file is lost."
@@ -39,7 +44,12 @@ impl Why {
 
     /// Returns whether the folder cannot read the files at and below the path.
     pub fn is_out_of_reach(self) -> bool {
-        matches!(self, Self::LinkedAway | Self::OtherFileSystem | Self::Disk(VfsError::Denied))
+        matches!(
+            self,
+            Self::LinkedAway
+                | Self::OtherFileSystem
+                | Self::Disk(VfsError::Denied | VfsError::Protected | VfsError::NotLocal)
+        )
     }
 
     /// Returns whether this is only a warning about an old version. The path is still synced.
@@ -94,6 +104,10 @@ impl Why {
             }
             Self::Disk(VfsError::Full) => "the disk is full; make room, and the file is fetched by itself",
             Self::Disk(VfsError::Denied) => "permission denied; let cosync read and write it",
+            Self::Disk(VfsError::Protected) => {
+                "macOS protects it; unlock it in Finder, or allow cosync in System Settings > Privacy & Security"
+            }
+            Self::Disk(VfsError::NotLocal) => "it is only in the cloud; it is synced once you download it",
             Self::Disk(VfsError::ReadOnly) => "the disk is read-only",
             Self::Disk(VfsError::NotFound) => "this disk cannot hold a file of this name; rename the file",
             Self::Disk(VfsError::NameRefused) => {

@@ -66,7 +66,7 @@ impl DirVfs {
     }
 
     /// Notes whether a file has other names, and returns its stat.
-    fn note_links(&self, Found { stat, is_linked }: Found) -> Stat {
+    fn note_links(&self, Found { stat, is_linked, .. }: Found) -> Stat {
         if stat.kind == Kind::File && stat.inode != 0 {
             let mut linked = self.linked.lock().unwrap_or_else(PoisonError::into_inner);
             if is_linked {
@@ -136,6 +136,19 @@ impl Vfs for DirVfs {
         self.root().is_ok_and(|root| search.finds(root, &self.real(path)))
     }
 
+    fn reserve(&self, path: &RelPath) -> Result<Option<DirFile>, VfsError> {
+        let path = self.real(path).into_owned();
+        Ok(self.root()?.reserve(&path)?.map(|file| DirFile {
+            file,
+            path,
+            unsynced: Arc::clone(&self.unsynced),
+        }))
+    }
+
+    fn inode_of_placeholder(&self, path: &RelPath) -> Option<u64> {
+        Some(self.root().ok()?.find(&self.real(path)).ok()?.stat.inode)
+    }
+
     fn has_other_names(&self, stat: &Stat) -> bool {
         let linked = self.linked.lock().unwrap_or_else(PoisonError::into_inner);
         stat.kind == Kind::File && linked.contains(&stat.inode)
@@ -143,7 +156,7 @@ impl Vfs for DirVfs {
 
     fn stat(&self, path: &RelPath) -> Result<Stat, VfsError> {
         let path = &*self.real(path);
-        Ok(self.note_links(self.root()?.find(path)?))
+        Ok(self.note_links(self.root()?.find(path)?.local(path)?))
     }
 
     fn list(&self, dir: Option<&RelPath>) -> Result<Vec<(Vec<u8>, Stat)>, VfsError> {
@@ -164,6 +177,11 @@ impl Vfs for DirVfs {
         mut visit: impl FnMut(&[u8], Result<Stat, VfsError>),
     ) -> Result<(), VfsError> {
         self.root()?.visit(dir.map(|dir| self.real(dir)).as_deref(), |name, found| {
+            let found =
+                found.and_then(|found| match found.is_placeholder.then(|| RelPath::under(dir, name)) {
+                    Some(Ok(path)) => found.local(&path),
+                    _ => Ok(found),
+                });
             visit(name, found.map(|found| self.note_links(found)))
         })
     }

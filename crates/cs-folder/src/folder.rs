@@ -22,6 +22,7 @@ use crate::record::Entry;
 use crate::renames::Renames;
 use crate::renames::handover::Handovers;
 use crate::scan::hashed::Hashed;
+use crate::scan::placeholders::Placeholders;
 use crate::{
     Access, ChunkKey, Content, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath, Version, Vfs,
     VfsError, Why, former, marker, recover,
@@ -133,6 +134,7 @@ pub struct Folder<F: Vfs> {
     pub(crate) overtaken: BTreeSet<RelPath>,
     /// The expected read permissions of files that are being applied, if known.
     pub(crate) expected: BTreeMap<RelPath, Access>,
+    pub(crate) placeholders: Placeholders,
     pub(crate) scan_problems: BTreeMap<RelPath, Why>,
     pub(crate) apply_problems: BTreeMap<RelPath, Why>,
     /// Whether there were renames or changes of the index since the last sync and commit.
@@ -215,6 +217,7 @@ impl<F: Vfs> Folder<F> {
             withdrawn: BTreeSet::new(),
             overtaken: BTreeSet::new(),
             expected: BTreeMap::new(),
+            placeholders: Placeholders::default(),
             scan_problems: BTreeMap::new(),
             apply_problems: BTreeMap::new(),
             unsynced: false,

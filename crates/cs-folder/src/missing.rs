@@ -4,6 +4,7 @@
 //! - The index shows that this folder held it.
 //! - No ignore file names it, or named it during the last scan. All of them can be used.
 //! - The folder could read the directory that had it.
+//! - It is not a placeholder of a cloud, here or at another path.
 //! - The folder is still the same directory, not a copy or a restored backup.
 //!
 //! Other missing paths stay on the other devices, also those that this disk cannot hold (NODE-105).
@@ -13,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::content::{Content, Why};
 use super::ignore::is_reserved;
 use super::record::Entry;
+use super::scan::placeholders::{self, NOT_LOCAL};
 use super::scan::{Scan, Sink};
 use super::spelling::composed;
 use super::vfs::{Kind, Stat, Vfs, VfsError};
@@ -84,7 +86,7 @@ impl<F: Vfs> Folder<F> {
         if self.rules.is_stopped(path) {
             return Absence::Unseen(Why::UnusableRules);
         }
-        match self.vfs.stat(path) {
+        match placeholders::stat(&self.vfs, path) {
             Ok(_) if !self.folds_names || self.is_spelled(path) => return Absence::Present,
             // The disk finds it with another spelling, so it was renamed. The scan reports the new
             // name.
@@ -177,6 +179,9 @@ impl<F: Vfs> Folder<F> {
             let Some(entry) = entry else { continue };
             self.rules.find_git_dir(&self.vfs, &mut self.index, &path);
             match self.absence(&path, &entry) {
+                Absence::Deleted if self.placeholders.has_moved(&self.vfs, &mut self.index, &path)? => {
+                    scan.note(path, NOT_LOCAL)
+                }
                 Absence::Deleted if scan.may_find(&entry.content) => drop(scan.missing.later.insert(path)),
                 Absence::Deleted if self.follow_missing(scan, &path, &entry)? => {
                     // The new path is reported first, as for any rename.

@@ -7,6 +7,7 @@ use super::missing::Absence;
 use super::record::{Entry, Kept, Place};
 use super::recover::forget_base;
 use super::scan::is_racy;
+use super::scan::placeholders::{self, NOT_LOCAL};
 use super::source::{FullList, kept_path};
 use super::together::database;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
@@ -51,6 +52,7 @@ impl<F: Vfs> Folder<F> {
             Found::Edited if self.busy.rests(path, unix_ms) => Found::Refused(Why::Changing),
             Found::Edited if self.rules.is_stopped(path) => Found::Refused(Why::UnusableRules),
             Found::Edited if self.scan_problems.get(path) == Some(&in_use) => Found::Refused(in_use),
+            Found::Edited if self.scan_problems.get(path) == Some(&NOT_LOCAL) => Found::Refused(NOT_LOCAL),
             found => found,
         })
     }
@@ -72,7 +74,7 @@ impl<F: Vfs> Folder<F> {
         if entry.is_some_and(|entry| entry.pending) {
             return Ok(Found::Edited);
         }
-        let stat = match self.vfs.stat(path) {
+        let stat = match placeholders::stat(&self.vfs, path) {
             Ok(stat) => stat,
             Err(VfsError::NotFound | VfsError::NotDirectory) => {
                 let Some(entry) = entry.filter(|entry| entry.is_present()) else {

@@ -21,6 +21,8 @@ pub struct Traits {
     pub exchanges: bool,
     /// It rounds times of modification down to a multiple of this many nanoseconds.
     pub time_step_ns: u32,
+    /// Whether iCloud may put `.NAME.icloud` in the place of a file, as it does before macOS 14.
+    pub has_cloud_stubs: bool,
 }
 
 /// The names that a file system allows.
@@ -58,6 +60,7 @@ impl Traits {
         has_modes: true,
         exchanges: true,
         time_step_ns: 1,
+        has_cloud_stubs: false,
     };
 
     /// NTFS under Windows. Its links are not synced: creating one needs a privilege, and the kind
@@ -70,11 +73,17 @@ impl Traits {
         has_modes: false,
         exchanges: false,
         time_step_ns: 100,
+        has_cloud_stubs: false,
     };
 
     /// APFS, as macOS formats it by default.
-    pub const APFS: Self =
-        Self { names: Names::Text, ignores_case: true, forms: Forms::Ignored, ..Self::LINUX };
+    pub const APFS: Self = Self {
+        names: Names::Text,
+        ignores_case: true,
+        forms: Forms::Ignored,
+        has_cloud_stubs: true,
+        ..Self::LINUX
+    };
 
     /// HFS+, the file system of older Macs (Apple's Technical Note TN1150).
     pub const HFS_PLUS: Self =

@@ -122,6 +122,13 @@ pub enum VfsError {
     /// that. A folder also uses it for an open database, on all systems.
     #[error("in use by another program")]
     InUse,
+    /// It is a placeholder of a cloud, such as OneDrive or iCloud, or is below one. Reading it would
+    /// download it. So [`Vfs::stat`] and [`Vfs::open`] both fail.
+    #[error("only in the cloud")]
+    NotLocal,
+    /// The system forbids it, whatever the permissions are. Only macOS reports that.
+    #[error("not permitted by macOS")]
+    Protected,
 }
 
 /// The files of a directory that programs have open.
@@ -209,6 +216,17 @@ pub trait Vfs {
     /// that cannot show that.
     fn is_in_use(&self, _path: &RelPath) -> bool {
         false
+    }
+
+    /// Checks that a file can be renamed or removed. While the returned handle lives, no program can
+    /// prevent that. Returns no handle by default, for systems on which programs never can.
+    fn reserve(&self, _path: &RelPath) -> Result<Option<Self::File>, VfsError> {
+        Ok(None)
+    }
+
+    /// Returns the inode number of a path for which [`Vfs::stat`] fails with [`VfsError::NotLocal`].
+    fn inode_of_placeholder(&self, _path: &RelPath) -> Option<u64> {
+        None
     }
 
     /// Closes all open files, so that the disk can be unmounted. The next call opens the root

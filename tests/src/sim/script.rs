@@ -98,7 +98,9 @@ pub enum Action {
     WriteOdd { node: usize, space: usize, name: usize },
     /// A program on Windows keeps a file open. If `is_shared`, others may read it.
     HoldOpen { node: usize, space: usize, file: usize, is_shared: bool },
-    /// The programs of a machine close their files.
+    /// A cloud on Windows or macOS leaves only a placeholder of a file.
+    Evict { node: usize, space: usize, file: usize },
+    /// The programs of a machine close their files, and its cloud downloads all placeholders.
     CloseFiles { node: usize },
     /// A user changes a line of a text. If the text is missing, it is created first.
     Type { node: usize, space: usize, text: usize, line: usize },

@@ -292,7 +292,8 @@ pub fn renames(seed: u64, nodes: usize, actions: usize) -> Script {
 }
 
 /// Returns the script of [`swarm`] for machines with Linux, Windows and macOS. Users also write
-/// executable files and names that not all disks can hold, and programs keep files open.
+/// executable files and names that not all disks can hold. Programs keep files open, and clouds
+/// leave placeholders.
 #[must_use]
 pub fn systems(seed: u64, nodes: usize, actions: usize) -> Script {
     let mut chance = Chance::new(seed, "systems");
@@ -310,6 +311,7 @@ pub fn systems(seed: u64, nodes: usize, actions: usize) -> Script {
             9..11 => Action::Write { node, space, file, len: 100 },
             11..14 => Action::HoldOpen { node, space, file, is_shared: chance.one_in(2) },
             14..16 => Action::CloseFiles { node },
+            16..19 => Action::Evict { node, space, file },
             _ => continue,
         };
         steps.push(Step { after_ms: chance.below(2_000), action });

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use cs_folder::{Access, RelPath, VfsError, Why};
 use cs_identity::OpId;
 
+use crate::base::text::show;
 use crate::base::watched::Watched;
 use crate::files::tree::Totals;
 
@@ -66,10 +67,19 @@ impl PathState {
         self.failure.as_ref().and_then(|failure| failure.why).is_some_and(is_it)
     }
 
-    /// Whether the disk cannot hold the path (NODE-105).
+    fn is_placeholder(&self) -> bool {
+        self.fails_by(|why| why == Why::Disk(VfsError::NotLocal))
+    }
+
+    /// Whether the disk cannot hold the path, or has only a placeholder (NODE-105).
     pub(super) fn is_unfit(&self) -> bool {
         use Why::{Disk, NameCollision, NoLinks, TooLarge};
-        self.fails_by(|why| matches!(why, NameCollision | NoLinks | TooLarge | Disk(VfsError::NameRefused)))
+        self.fails_by(|why| {
+            matches!(
+                why,
+                NameCollision | NoLinks | TooLarge | Disk(VfsError::NameRefused | VfsError::NotLocal)
+            )
+        })
     }
 
     fn clear_failure(&mut self) {
@@ -245,9 +255,23 @@ impl Paths {
         self.get(path).is_unfit()
     }
 
-    /// Returns the paths that cannot be synced, each with a text for people.
+    /// Returns the paths that cannot be synced, each with a text for people. Leaves out placeholders.
     pub(crate) fn failures(&self) -> impl Iterator<Item = (&RelPath, &String)> {
-        self.states.iter().filter_map(|(path, state)| Some((path, &state.failure.as_ref()?.text)))
+        let states = self.states.iter().filter(|(_, state)| !state.is_placeholder());
+        states.filter_map(|(path, state)| Some((path, &state.failure.as_ref()?.text)))
+    }
+
+    /// Returns one notice for all placeholders of a cloud, since a folder can have thousands.
+    pub(crate) fn cloud_notice(&self) -> Option<String> {
+        let mut paths = self.with(PathState::is_placeholder);
+        let first = show(paths.next()?);
+        let subject = match paths.count() {
+            0 => format!("`{first}` is"),
+            more => format!("`{first}` and {more} more are"),
+        };
+        Some(format!(
+            "{subject} only in the cloud. cosync syncs such files once you download them; other devices keep theirs."
+        ))
     }
 
     pub(crate) fn failure(&self, path: &RelPath) -> Option<&String> {

@@ -220,7 +220,8 @@ impl TryFrom<Event> for FolderEvent {
 fn reason_of(text: &str) -> Why {
     let of_path =
         [Why::Special, Why::Ignored, Why::LinkedAway, Why::OtherFileSystem, Why::LastCopy, Why::OldVersion];
-    let mut known = of_path.into_iter().chain([VfsError::Denied, VfsError::Full].map(Why::Disk));
+    let of_disk = [VfsError::Denied, VfsError::Full, VfsError::NotLocal, VfsError::Protected];
+    let mut known = of_path.into_iter().chain(of_disk.map(Why::Disk));
     known.find(|why| why.advice() == text).unwrap_or(Why::Disk(VfsError::Io))
 }
 
@@ -232,7 +233,9 @@ mod tests {
     fn a_trouble_keeps_its_meaning_and_its_text_in_the_frozen_event() {
         let meaning =
             |why: Why| (why.may_hide_content(), why.is_out_of_reach(), why.is_warning(), why.is_disk_full());
-        let of_disk = [VfsError::Full, VfsError::Denied, VfsError::ReadOnly].map(Why::Disk);
+        let of_disk =
+            [VfsError::Full, VfsError::Denied, VfsError::ReadOnly, VfsError::NotLocal, VfsError::Protected]
+                .map(Why::Disk);
         let of_path = [Why::Changing, Why::Special, Why::Ignored, Why::LinkedAway, Why::OtherFileSystem];
         for sent in of_disk.into_iter().chain(of_path).chain([Why::LastCopy, Why::OldVersion]) {
             let frozen = FolderEvent::try_from(Event::trouble(RelPath::new("a").unwrap(), sent)).unwrap();

@@ -225,13 +225,20 @@ impl IgnoreRules {
     fn load(&mut self, vfs: &impl Vfs, dir: &[u8], mut stays: impl FnMut() -> bool) -> bool {
         let Some(path) = file_in(dir) else { return false };
         let known = self.now.inner.get(dir);
-        let stat = vfs.stat(&path);
+        let stat = crate::scan::placeholders::stat(vfs, &path);
         let text = match stat {
             Ok(stat) if known.is_some_and(|file| file.read_from == Some(stat)) => return false,
             Ok(stat) if stat.kind != Kind::File => Err(Fault::NotFile),
             Ok(_) => read(vfs, &path).map_err(Fault::from).and_then(|bytes| text_of(&bytes)),
             // Nothing else in the directory can be read either.
-            Err(VfsError::Denied | VfsError::OtherFileSystem) if !vfs.is_listed(&path) => return false,
+            Err(VfsError::Denied | VfsError::Protected | VfsError::OtherFileSystem)
+                if !vfs.is_listed(&path) =>
+            {
+                return false;
+            }
+            Err(VfsError::NotLocal) if path.parent().is_some_and(|dir| vfs.stat(&dir).is_err()) => {
+                return false;
+            }
             Err(VfsError::NotFound | VfsError::NotDirectory | VfsError::NameTooLong) => match known {
                 None => return false,
                 Some(file) if stays() => Ok(file.text.to_string()),

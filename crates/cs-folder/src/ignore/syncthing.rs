@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use super::file::{Fault, MAX_BYTES, read, text_of};
 use super::patterns::{alternatives, split_piece};
 use super::{LOCAL_IGNORE_FILE, Patterns, is_reserved};
+use crate::scan::placeholders;
 use crate::text::decode;
 use crate::{Kind, RelPath, Vfs, VfsError, VfsFile, own};
 
@@ -57,7 +58,7 @@ pub fn take_over_stignore(vfs: &impl Vfs) -> Result<bool, StignoreError> {
     let (Ok(source), Ok(target)) = (RelPath::new(STIGNORE), RelPath::new(LOCAL_IGNORE_FILE)) else {
         return Ok(false);
     };
-    if vfs.stat(&source).is_err() {
+    if placeholders::stat(vfs, &source).is_err_and(|error| error != VfsError::NotLocal) {
         return Ok(false);
     }
     let mut rules = Vec::new();
@@ -220,7 +221,10 @@ fn translate(rules: &[Rule]) -> Vec<String> {
 fn ways_to_exceptions(vfs: &impl Vfs, patterns: &Patterns) -> Vec<String> {
     let (mut dirs, mut ways) = (vec![None], BTreeSet::new());
     while let Some(dir) = dirs.pop() {
-        for (name, stat) in vfs.list(dir.as_ref()).unwrap_or_default() {
+        let mut entries = Vec::new();
+        let _ =
+            vfs.visit_each(dir.as_ref(), |name, stat| entries.extend(stat.map(|stat| (name.to_vec(), stat))));
+        for (name, stat) in entries {
             let Ok(path) = RelPath::under(dir.as_ref(), &name) else { continue };
             if patterns.verdict(path.as_bytes(), stat.kind == Kind::Dir) == Some(false) {
                 ways.extend(

@@ -69,6 +69,8 @@ pub(crate) struct State {
     reports_creation: bool,
     /// The inodes that a program has open, each with whether others may read it meanwhile.
     held: BTreeMap<u64, bool>,
+    /// The inodes that are only in a cloud.
+    placeholders: BTreeSet<u64>,
     /// Whether any file has a second name.
     has_links: bool,
     capacity: Option<u64>,
@@ -154,11 +156,13 @@ impl MemVfs {
         self.lock().faults.contains(fault)
     }
 
-    /// Ends all faults, and closes the files of [`MemVfs::hold_open`].
+    /// Ends all faults, closes the files of [`MemVfs::hold_open`], and downloads those of
+    /// [`MemVfs::evict`].
     pub fn clear_faults(&self) {
         let mut state = self.lock();
         state.faults.clear();
         state.held.clear();
+        state.placeholders.clear();
     }
 
     /// Sets the size of the disk in bytes.
@@ -197,13 +201,19 @@ impl State {
         Ok((number, self.now.inodes.get(&number).ok_or(VfsError::NotFound)?))
     }
 
+    /// Finds a path, unless it is a placeholder.
+    fn find_local(&self, path: &RelPath) -> Result<(u64, &Inode), VfsError> {
+        let (number, inode) = self.find(path)?;
+        if self.placeholders.contains(&number) { Err(VfsError::NotLocal) } else { Ok((number, inode)) }
+    }
+
     /// Returns the stored name of a directory; `None` for the root.
     fn dir(&self, dir: Option<&RelPath>) -> Result<Option<RelPath>, VfsError> {
         if self.faults.contains(&Fault::Gone) {
             return Err(VfsError::NotFound);
         }
         let Some(dir) = dir else { return Ok(None) };
-        let (_, inode) = self.find(dir)?;
+        let (_, inode) = self.find_local(dir)?;
         if inode.kind == Kind::Dir { Ok(self.resolve(dir)) } else { Err(VfsError::NotDirectory) }
     }
 
@@ -381,7 +391,7 @@ impl Vfs for MemVfs {
 
     fn stat(&self, path: &RelPath) -> Result<Stat, VfsError> {
         let state = self.lock();
-        state.find(&self.whole(path)).map(|(number, inode)| state.stat_of(number, inode))
+        state.find_local(&self.whole(path)).map(|(number, inode)| state.stat_of(number, inode))
     }
 
     fn list(&self, dir: Option<&RelPath>) -> Result<Vec<(Vec<u8>, Stat)>, VfsError> {
@@ -402,13 +412,25 @@ impl Vfs for MemVfs {
             .collect())
     }
 
+    fn visit_each(
+        &self,
+        dir: Option<&RelPath>,
+        mut visit: impl FnMut(&[u8], Result<Stat, VfsError>),
+    ) -> Result<(), VfsError> {
+        for (name, stat) in self.list(dir)? {
+            let is_local = !self.lock().placeholders.contains(&stat.inode);
+            visit(&name, if is_local { Ok(stat) } else { Err(VfsError::NotLocal) });
+        }
+        Ok(())
+    }
+
     fn open(&self, path: &RelPath) -> Result<MemFile, VfsError> {
         let path = &self.whole(path);
         let state = self.lock();
         if state.faults.contains(&Fault::Unreadable(path.clone())) {
             return Err(VfsError::Denied);
         }
-        let (number, inode) = state.find(path)?;
+        let (number, inode) = state.find_local(path)?;
         if inode.kind != Kind::File {
             return Err(VfsError::NotFile);
         }
@@ -507,6 +529,14 @@ impl Vfs for MemVfs {
     fn is_in_use(&self, path: &RelPath) -> bool {
         let state = self.lock();
         state.find(&self.whole(path)).is_ok_and(|(number, _)| state.held.contains_key(&number))
+    }
+
+    fn reserve(&self, path: &RelPath) -> Result<Option<MemFile>, VfsError> {
+        if self.is_in_use(path) { Err(VfsError::InUse) } else { Ok(None) }
+    }
+
+    fn inode_of_placeholder(&self, path: &RelPath) -> Option<u64> {
+        self.lock().find(&self.whole(path)).ok().map(|(number, _)| number)
     }
 
     fn created_ns(&self, path: &RelPath) -> Option<i64> {

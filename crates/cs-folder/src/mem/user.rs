@@ -84,6 +84,12 @@ impl MemVfs {
         true
     }
 
+    /// Makes a file or directory a placeholder until [`MemVfs::clear_faults`], as a cloud does to free
+    /// room. Returns false if it is missing.
+    pub fn evict(&self, path: &RelPath) -> bool {
+        self.stat(path).is_ok_and(|stat| self.lock().placeholders.insert(stat.inode))
+    }
+
     /// Creates a link to a directory outside, as a user of Windows can.
     pub fn make_junction(&self, path: &RelPath) {
         let target = b"/elsewhere".to_vec();

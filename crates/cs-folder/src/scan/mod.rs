@@ -1,6 +1,7 @@
 //! Scans: find the edits of users, in steps that the driver can interrupt.
 
 pub(crate) mod hashed;
+pub(crate) mod placeholders;
 mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use super::source::FullList;
 use super::spelling::{Listing, narrow, respell};
 use super::vfs::{Kind, Stat, Vfs, VfsError};
 use super::{Folder, FolderError, RelPath};
+use placeholders::behind_stub;
 use reading::{LARGE, Reading};
 
 /// The part of the folder to scan. Paths that a failed read or a refused apply has marked are
@@ -283,6 +285,7 @@ impl<F: Vfs> Folder<F> {
     fn tops(&mut self, paths: impl Iterator<Item = RelPath>) -> Result<BTreeSet<RelPath>, FolderError> {
         let mut tops: BTreeSet<RelPath> = BTreeSet::new();
         for mut top in paths.filter(|path| !is_reserved(path)) {
+            top = behind_stub(&self.vfs, top.parent().as_ref(), top.name()).unwrap_or(top);
             let above: Vec<RelPath> = top.ancestors().collect();
             for dir in above {
                 let known = self.index.entry(&dir)?;
@@ -317,7 +320,7 @@ impl<F: Vfs> Folder<F> {
     fn probe(&mut self, scan: &mut Scan<F>, path: RelPath) -> Result<(), FolderError> {
         scan.summary.paths += 1;
         self.rules.refresh_above(&self.vfs, &mut self.index, &path);
-        match self.vfs.stat(&path) {
+        match placeholders::stat(&self.vfs, &path) {
             // A disk that ignores case may have found a file with another spelling. Only the
             // listing of the directory shows that.
             Ok(_) if self.folds_names && !self.is_spelled(&path) => {
@@ -327,22 +330,36 @@ impl<F: Vfs> Folder<F> {
             Ok(stat) if self.rules.ignores_at_any_depth(&path, stat.kind == Kind::Dir) => {}
             Ok(stat) => self.compare(scan, path, stat)?,
             Err(VfsError::NotFound | VfsError::NotDirectory) => scan.missing.add(path),
-            Err(error) => self.note_unknown(scan, path, error),
+            Err(error) => self.note_unknown(scan, path, error)?,
         }
         Ok(())
     }
 
     /// Notes a path whose stat cannot be read. It is no problem if the rules ignore it anyway.
-    fn note_unknown(&self, scan: &mut Scan<F>, path: RelPath, error: VfsError) {
+    fn note_unknown(
+        &mut self,
+        scan: &mut Scan<F>,
+        path: RelPath,
+        error: VfsError,
+    ) -> Result<(), FolderError> {
         if !is_reserved(&path) && !self.rules.ignores_at_any_depth(&path, true) {
+            if error == VfsError::NotLocal {
+                self.placeholders.note(&self.vfs, &mut self.index, &path)?;
+            }
             scan.note(path, why_unread(error));
         }
+        Ok(())
     }
 
     /// Lists a directory. Returns `None` if it cannot be read.
     fn list(&mut self, scan: &mut Scan<F>, dir: Option<&RelPath>) -> Result<Option<Listing>, FolderError> {
         let mut listed = Vec::new();
-        if let Err(error) = self.vfs.visit_each(dir, |name, stat| listed.push((name.to_vec(), stat))) {
+        let add = |name: &[u8], stat| match behind_stub(&self.vfs, dir, name) {
+            Some(path) if self.vfs.stat(&path).is_ok() => {}
+            Some(path) => listed.push((path.name().to_vec(), Err(VfsError::NotLocal))),
+            None => listed.push((name.to_vec(), stat)),
+        };
+        if let Err(error) = self.vfs.visit_each(dir, add) {
             scan.note(dir.cloned().ok_or(FolderError::Disk(error))?, why_unread(error));
             return Ok(None);
         }
@@ -355,7 +372,7 @@ impl<F: Vfs> Folder<F> {
                 (Ok(path), Ok(stat)) => drop(found.insert(path, stat)),
                 (Ok(path), Err(error)) => {
                     known.remove(&path);
-                    self.note_unknown(scan, path, error);
+                    self.note_unknown(scan, path, error)?;
                 }
                 // Windows and macOS allow 255 characters, which can be more than 255 bytes.
                 (Err(_), _) => {
@@ -586,6 +603,7 @@ impl<F: Vfs> Folder<F> {
             }
         }
         self.scan_problems.append(&mut scan.problems);
+        self.dirty.extend(self.placeholders.tidy(&self.scan_problems));
     }
 }
 

@@ -14,7 +14,7 @@ pub use unix::*;
 #[cfg(windows)]
 pub use windows::*;
 
-use crate::Stat;
+use crate::{RelPath, Stat, VfsError, is_reserved};
 
 /// A file, link or directory that was found by its name.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +22,16 @@ pub(crate) struct Found {
     pub(crate) stat: Stat,
     /// Whether it has more than one name (hard links).
     pub(crate) is_linked: bool,
+    /// Whether its content, or its list of entries, is only in a cloud.
+    pub(crate) is_placeholder: bool,
+}
+
+impl Found {
+    /// Refuses a placeholder at or above `path`. The cloud may download those in `.cosync`, since a
+    /// folder cannot work without its own files.
+    pub(crate) fn local(self, path: &RelPath) -> Result<Self, VfsError> {
+        if self.is_placeholder && !is_reserved(path) { Err(VfsError::NotLocal) } else { Ok(self) }
+    }
 }
 
 /// How a file is opened.

@@ -12,6 +12,7 @@ mod names;
 mod old_versions;
 mod pacing;
 mod packs;
+mod placeholders;
 mod real;
 mod releases;
 mod renames;

@@ -11,7 +11,7 @@ pub use git_refs::packed_refs;
 
 use super::download::Fetch;
 use super::place::{Found, Staged};
-use super::{Applied, Content, Event, Folder, FolderError, Placed, RelPath, Update, Vfs, Why};
+use super::{Applied, Content, Event, Folder, FolderError, Placed, RelPath, Update, Vfs, VfsError, Why};
 
 /// The most files of one group that are fetched at once. It bounds the memory for their chunk lists.
 const FETCHING_MAX: usize = 256;
@@ -63,6 +63,9 @@ struct Group {
 }
 
 type Tell<'a> = &'a mut dyn FnMut(Event);
+
+/// The handles of [`Vfs::reserve`] for one update.
+type Handles<F> = Vec<<F as Vfs>::File>;
 
 impl Together {
     /// Replaces the changes of a group. Content that they still need is not fetched again.
@@ -247,6 +250,34 @@ impl Together {
         kept.map_err(|(path, error)| tell(Event::trouble(path, Why::Disk(error)))).is_ok()
     }
 
+    /// Reserves the old and the new file of each update, so that no program can stop the group half
+    /// way. Reports the first file that cannot be moved, and returns `None` then.
+    fn reserve<F: Vfs>(
+        &self,
+        folder: &mut Folder<F>,
+        updates: &[Update],
+        tell: Tell<'_>,
+    ) -> Result<Option<Vec<Handles<F>>>, FolderError> {
+        let mut reserved = Vec::new();
+        for Update { path, content, .. } in updates {
+            let is_replaced = |old: &Content| matches!(old, Content::File { .. }) && !old.same_bytes(content);
+            let old = folder.index.entry(path)?.filter(|it| is_replaced(&it.content)).map(|_| path);
+            let mut handles = Vec::new();
+            for file in old.into_iter().chain(self.parked.get(path).map(|new| &new.tmp)) {
+                match folder.vfs.reserve(file) {
+                    Ok(handle) => handles.extend(handle),
+                    Err(VfsError::NotFound | VfsError::NotDirectory) => {}
+                    Err(error) => {
+                        tell(Event::trouble(path.clone(), Why::Disk(error)));
+                        return Ok(None);
+                    }
+                }
+            }
+            reserved.push(handles);
+        }
+        Ok(Some(reserved))
+    }
+
     fn place_all<F: Vfs>(
         &mut self,
         folder: &mut Folder<F>,
@@ -254,7 +285,10 @@ impl Together {
         unix_ms: u64,
         tell: Tell<'_>,
     ) -> Result<bool, FolderError> {
-        for update in updates {
+        let Some(reserved) = self.reserve(folder, updates, tell)? else { return Ok(false) };
+        for (update, handles) in updates.iter().zip(reserved) {
+            // The folder would take its own handles for those of a program.
+            drop(handles);
             let Update { path, content, versions, access, replaces, renamed_to } = update.clone();
             if let Some((to, versions)) = renamed_to {
                 folder.handover().begin(&path, &to, &versions)?;

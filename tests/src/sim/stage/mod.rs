@@ -138,6 +138,7 @@ impl Stage {
             Action::Write { node, space, file, len } => self.write(node % nodes, space, file, len),
             Action::WriteProgram { node, space, file } => self.write_program(node % nodes, space, file),
             Action::WriteOdd { node, space, name } => self.write_odd(node % nodes, space, name),
+            Action::Evict { node, space, file } => self.evict(node % nodes, space, file),
             Action::HoldOpen { node, space, file, is_shared } => {
                 self.hold_open(node % nodes, space, file, is_shared)
             }

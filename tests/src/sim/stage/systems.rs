@@ -77,6 +77,17 @@ impl Stage {
         vfs.zip(RelPath::new(file(number)).ok()).is_some_and(|(vfs, path)| vfs.hold_open(&path, is_shared))
     }
 
+    pub(super) fn evict(&mut self, node: usize, space: usize, number: usize) -> bool {
+        let (name, mut is_evicted) = (file(number), false);
+        let (Ok(path), true) = (RelPath::new(name.as_str()), self.is_member(node, space)) else {
+            return false;
+        };
+        self.world.edit(node, &dir(space), &[&name], |vfs| {
+            is_evicted = vfs.traits() != Traits::LINUX && vfs.evict(&path)
+        });
+        is_evicted
+    }
+
     /// Closes the files that programs hold open on a machine.
     pub(super) fn close_files(&mut self, node: usize) {
         self.world.machines[node].places.values().for_each(|place| place.vfs.clear_faults());

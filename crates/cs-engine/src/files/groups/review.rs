@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::{ChunkRef, Content, RelPath, Terms, Why};
+use cs_folder::{ChunkRef, Content, RelPath, Terms, VfsError, Why};
 use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
@@ -410,8 +410,15 @@ impl Review<'_, '_> {
                 if is_of_state && is_here && self.progress.holds_working && !node.in_conflict() && !is_guarded
                 {
                     self.effects.accepted.extend(is_upkeep.then(|| path.clone()));
-                    let permit = planner.plan_node(intent, &path, &node).permit();
-                    changes.extend(permit.map(|permit| self.change(cx, permit, step)));
+                    // git would take a file that stays behind for an edit that undoes the change.
+                    let is_held = |why| matches!(why, Why::Disk(VfsError::InUse | VfsError::NotLocal));
+                    match planner.plan_node(intent, &path, &node) {
+                        path_plan::Plan::Permit(permit) => changes.push(self.change(cx, permit, step)),
+                        path_plan::Plan::Wait(wait) if planner.files.paths.get(&path).fails_by(is_held) => {
+                            (hold, self.effects.awaited) = (Some(GroupWait::Member(wait)), Some(path));
+                        }
+                        _ => {}
+                    }
                 }
                 continue;
             }

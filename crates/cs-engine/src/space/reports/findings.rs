@@ -39,7 +39,7 @@ impl Report<'_> {
         if let FolderState::Failed(why) = &self.files.state {
             findings.say(Level::Problem, why.clone(), None);
         }
-        if let Some(notice) = &self.files.notice {
+        for notice in self.files.notice.iter().chain(&self.files.paths.cloud_notice()) {
             findings.say(Level::Waiting, notice.clone(), None);
         }
         for (path, why) in self.files.paths.failures().take(20) {

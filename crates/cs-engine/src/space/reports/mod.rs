@@ -179,6 +179,7 @@ impl Report<'_> {
             locked_out,
             folder,
             self.files.notice.clone(),
+            self.files.paths.cloud_notice(),
             self.keepers.stop_notice(),
             self.keepers.disks.damage_notice().filter(|_| self.links.is_empty()),
             self.early_notice(),

@@ -8,7 +8,7 @@ use rustix::fs::{self, AtFlags, CloneFlags, Mode};
 use rustix::io::Result;
 
 pub(super) use super::portable::{
-    cached_id, copy_some, create_whole, default_list, is_mounted, open_below, set_list_of_new, stat_below,
+    cached_id, copy_some, create_whole, default_list, is_mount_root, open_below, set_list_of_new, stat_below,
     sync_disk,
 };
 use crate::Traits;

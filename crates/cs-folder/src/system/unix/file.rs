@@ -126,7 +126,7 @@ pub(super) fn stat_of(stat: &fs::Stat, disk: Disk) -> Stat {
 /// for another owner. The index records what the file has, so a scan does not take that for an edit.
 fn unless_refused(changed: Result<(), Errno>) -> Result<(), VfsError> {
     match changed.map_err(fault) {
-        Err(VfsError::Denied | VfsError::Unsupported) => Ok(()),
+        Err(VfsError::Denied | VfsError::Protected | VfsError::Unsupported) => Ok(()),
         changed => changed,
     }
 }

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use rustix::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use rustix::fs::{self, AtFlags, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
@@ -23,6 +24,12 @@ pub(crate) fn traits(_: &OwnedFd) -> Traits {
 
 /// Opens a path in one call, without following links or leaving the disk.
 pub(crate) fn open_below(root: impl AsFd, path: &[u8], flags: OFlags, mode: Mode) -> Result<OwnedFd> {
+    // The seccomp filter of Android kills a process for this call, and no process can read its filter.
+    static IS_FILTERED: LazyLock<bool> =
+        LazyLock::new(|| own_status("Seccomp:", 10).is_some_and(|mode| mode != 0));
+    if *IS_FILTERED {
+        return Err(Errno::NOSYS);
+    }
     let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
     fs::openat2(root, path, flags, mode, resolve)
 }
@@ -157,15 +164,13 @@ pub(super) fn cached_id(link: &Path) -> Option<FileId> {
     }
 }
 
-/// Returns whether a path is a mount point. Call this if its device number differs from the root's.
-/// Subvolumes of Btrfs and layers of an overlay have their own numbers, but belong to the same
-/// disk.
-pub(crate) fn is_mounted(dir: BorrowedFd<'_>, name: &OsStr) -> bool {
-    let found =
-        fs::statx(dir, name, AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT, StatxFlags::BASIC_STATS);
-    let is_told = |found: &fs::Statx| found.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT);
-    // An older kernel does not report this. Then another device number counts as another disk.
-    found.ok().filter(is_told).is_none_or(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+/// Returns whether a name is a mount point; `None` before Linux 5.8. It asks the mounted disk for
+/// nothing, so a dead one answers too.
+pub(crate) fn is_mount_root(dir: BorrowedFd<'_>, name: &OsStr) -> Option<bool> {
+    let flags = AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT | AtFlags::STATX_DONT_SYNC;
+    let found = fs::statx(dir, name, flags, StatxFlags::empty()).ok()?;
+    let is_told = found.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT);
+    is_told.then(|| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
 /// Returns whether this process ignores `SIGHUP`, by the lowest bit of `SigIgn`

@@ -80,6 +80,10 @@ fn fault(errno: Errno) -> VfsError {
     match errno {
         Errno::NOENT => VfsError::NotFound,
         Errno::EXIST => VfsError::Exists,
+        // The user has not given consent, or has locked the file.
+        Errno::PERM if cfg!(target_vendor = "apple") => VfsError::Protected,
+        // The process may not download a placeholder (Apple's TN3150).
+        Errno::DEADLK if cfg!(target_vendor = "apple") => VfsError::NotLocal,
         Errno::ACCESS | Errno::PERM => VfsError::Denied,
         Errno::NOSPC | Errno::DQUOT => VfsError::Full,
         Errno::ROFS => VfsError::ReadOnly,
@@ -98,6 +102,19 @@ fn fault(errno: Errno) -> VfsError {
 /// `EOPNOTSUPP` are different numbers.
 fn is_unsupported(errno: Errno) -> bool {
     [Errno::NOSYS, Errno::NOTSUP, Errno::OPNOTSUPP].contains(&errno)
+}
+
+/// Returns whether a file or directory is only in a cloud (chflags(2), `SF_DATALESS`).
+#[cfg(target_vendor = "apple")]
+fn is_placeholder(stat: &rustix::fs::Stat) -> bool {
+    const SF_DATALESS: u32 = 0x4000_0000;
+    stat.st_flags & SF_DATALESS != 0
+}
+
+/// Returns false, since these systems do not mark placeholders.
+#[cfg(not(target_vendor = "apple"))]
+fn is_placeholder(_: &rustix::fs::Stat) -> bool {
+    false
 }
 
 /// Renames atomically, and never removes the target (`renameat2`, or `renameatx_np` on macOS).

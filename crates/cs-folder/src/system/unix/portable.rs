@@ -81,9 +81,9 @@ pub(super) fn cached_id(_: &Path) -> Option<FileId> {
     None
 }
 
-/// Counts each other device number as another disk.
-pub(crate) fn is_mounted(_: BorrowedFd<'_>, _: &OsStr) -> bool {
-    true
+/// Returns `None`, so that each other device number counts as another disk.
+pub(crate) fn is_mount_root(_: BorrowedFd<'_>, _: &OsStr) -> Option<bool> {
+    None
 }
 
 /// Returns `None`. On these systems, programs can set the time of creation.

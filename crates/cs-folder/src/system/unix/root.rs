@@ -2,7 +2,7 @@
 //!
 //! On Linux, each call resolves its path from the root with `openat2` (`RESOLVE_BENEATH`, without
 //! symbolic links and other file systems). That is one system call for any depth. If the system
-//! lacks `openat2`, or the path is longer than `PATH_MAX`, each directory is opened with
+//! lacks or may forbid `openat2`, or the path is longer than `PATH_MAX`, each directory is opened with
 //! `openat(O_NOFOLLOW)`. (cap-std also stays in the folder, but needs more calls and memory, and
 //! fails beyond `PATH_MAX`.)
 
@@ -20,7 +20,7 @@ use super::defaults::take_defaults;
 use super::file::{Disk, File, stat_of};
 use super::inherit::inherit;
 use super::open_files::FileId;
-use super::{fault, fault_of_name, is_unsupported, own};
+use super::{fault, fault_of_name, is_placeholder, is_unsupported, own};
 use crate::system::{Found, Open};
 use crate::{Kind, RelPath, Rename, Stat, Traits, VfsError};
 
@@ -106,6 +106,7 @@ impl Root {
             // Opening the parent first shows whether the parent or the file is the cause.
             Err(_) => {
                 let (dir, name) = self.parent(path)?;
+                self.refuse_placeholder(dir.as_fd(), name, path)?;
                 fs::openat(&dir, name, flags, mode).map_err(|errno| match errno {
                     Errno::LOOP | Errno::MLINK | Errno::NXIO | Errno::ISDIR => VfsError::NotFile,
                     other => fault_of_name(other),
@@ -117,7 +118,7 @@ impl Root {
             return Err(VfsError::NotFile);
         }
         let is_away =
-            stat.foreign && self.parent(path).is_ok_and(|(dir, name)| own::is_mounted(dir.as_fd(), name));
+            stat.foreign && self.parent(path).is_ok_and(|(dir, name)| is_mounted(dir.as_fd(), name));
         Ok(File { fd, disk: self.disk, is_away })
     }
 
@@ -162,6 +163,11 @@ impl Root {
             },
             done => done.map_err(fault),
         }
+    }
+
+    /// Returns no handle, since an open file can be renamed and removed.
+    pub(crate) fn reserve(&self, _: &RelPath) -> Result<Option<File>, VfsError> {
+        Ok(None)
     }
 
     /// Passes a file to the drive. It is durable after [`Root::flush_drive`].
@@ -269,13 +275,28 @@ impl Root {
         let mut at: Option<OwnedFd> = None;
         for component in path.components().map(OsStr::from_bytes) {
             let from = at.as_ref().map_or(self.fd.as_fd(), AsFd::as_fd);
+            self.refuse_placeholder(from, component, path)?;
+            let is_mount = own::is_mount_root(from, component);
+            if is_mount == Some(true) {
+                return Err(VfsError::OtherFileSystem);
+            }
             let next = fs::openat(from, component, DIRECTORY, Mode::empty()).map_err(fault_of_name)?;
-            if self.stat_of_open(&next)?.foreign && own::is_mounted(from, component) {
+            if is_mount.is_none() && self.stat_of_open(&next)?.foreign {
                 return Err(VfsError::OtherFileSystem);
             }
             at = Some(next);
         }
         at.ok_or(VfsError::NotFound)
+    }
+
+    /// Checks a name on the way to `path` before it is opened, which could download it.
+    fn refuse_placeholder(&self, dir: BorrowedFd<'_>, name: &OsStr, path: &RelPath) -> Result<(), VfsError> {
+        if cfg!(target_vendor = "apple")
+            && let Ok(found) = self.find_in(dir, name)
+        {
+            found.local(path)?;
+        }
+        Ok(())
     }
 
     fn stat_of_open(&self, fd: impl AsFd) -> Result<Stat, VfsError> {
@@ -284,10 +305,13 @@ impl Root {
 
     fn find_in(&self, dir: BorrowedFd<'_>, name: &OsStr) -> Result<Found, VfsError> {
         match fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
-            Ok(raw) => Ok(self.found(&raw, || own::is_mounted(dir, name))),
+            Ok(raw) => Ok(self.found(&raw, || is_mounted(dir, name))),
             Err(Errno::NOENT) => Err(VfsError::NotFound),
             // A FUSE mount refuses other users, and everybody after its program has ended (fuse(4)).
-            Err(_) if matches!(own::stat_below(dir, name.as_bytes()), Err(Errno::XDEV)) => {
+            Err(_)
+                if own::is_mount_root(dir, name) == Some(true)
+                    || matches!(own::stat_below(dir, name.as_bytes()), Err(Errno::XDEV)) =>
+            {
                 Err(VfsError::OtherFileSystem)
             }
             Err(errno) => Err(fault_of_name(errno)),
@@ -296,7 +320,11 @@ impl Root {
 
     fn found(&self, raw: &fs::Stat, is_mounted: impl Fn() -> bool) -> Found {
         let stat = stat_of(raw, self.disk);
-        Found { stat: Stat { foreign: stat.foreign && is_mounted(), ..stat }, is_linked: raw.st_nlink > 1 }
+        Found {
+            stat: Stat { foreign: stat.foreign && is_mounted(), ..stat },
+            is_linked: raw.st_nlink > 1,
+            is_placeholder: is_placeholder(raw),
+        }
     }
 
     /// Opens a directory, and calls `visit` with it and with the name and inode of each entry.
@@ -329,6 +357,12 @@ impl Root {
             }),
         }
     }
+}
+
+/// Returns whether a name with another device number than the root's is another disk. Subvolumes of
+/// Btrfs and layers of an overlay have their own numbers, but belong to the same disk.
+fn is_mounted(dir: BorrowedFd<'_>, name: &OsStr) -> bool {
+    own::is_mount_root(dir, name).unwrap_or(true)
 }
 
 /// Accepts that a file system cannot sync a handle, as some network file systems cannot sync

@@ -231,17 +231,29 @@ pub(super) fn free_bytes(dir: &Path) -> io::Result<u64> {
     Ok(free)
 }
 
-/// Gives `new` the access list of `old`. The handles need `WRITE_DAC` and `READ_CONTROL`.
-pub(super) fn copy_access_list(new: &File, old: &File) -> io::Result<()> {
-    let (old, what, mut size) = (old.as_raw_handle(), DACL_SECURITY_INFORMATION, 0);
-    // SAFETY: without a buffer, the call only writes the size that it needs.
-    unsafe { security::GetKernelObjectSecurity(old, what, null_mut(), 0, &mut size) };
-    let mut buffer = vec![0_u32; size.div_ceil(4) as usize];
-    let descriptor = buffer.as_mut_ptr().cast();
-    // SAFETY: the buffer is aligned, and has at least the given size.
-    is_done(unsafe { security::GetKernelObjectSecurity(old, what, descriptor, size, &mut size) })?;
-    // SAFETY: the buffer now holds a complete descriptor.
-    is_done(unsafe { security::SetKernelObjectSecurity(new.as_raw_handle(), what, descriptor) })
+/// A complete security descriptor with only an access list.
+#[derive(PartialEq, Eq)]
+pub(super) struct AccessList(Vec<u32>);
+
+impl AccessList {
+    pub(super) fn of(file: &File) -> io::Result<Self> {
+        let file = Opening::with(fs::READ_CONTROL).open(file, &[])?;
+        let (handle, what, mut size) = (file.as_raw_handle(), DACL_SECURITY_INFORMATION, 0);
+        // SAFETY: without a buffer, the call only writes the size that it needs.
+        unsafe { security::GetKernelObjectSecurity(handle, what, null_mut(), 0, &mut size) };
+        let mut buffer = vec![0_u32; size.div_ceil(4) as usize];
+        let descriptor = buffer.as_mut_ptr().cast();
+        // SAFETY: the buffer is aligned, and has at least the given size.
+        is_done(unsafe { security::GetKernelObjectSecurity(handle, what, descriptor, size, &mut size) })?;
+        Ok(Self(buffer))
+    }
+
+    pub(super) fn set(mut self, file: &File) -> io::Result<()> {
+        let file = Opening::with(fs::WRITE_DAC).open(file, &[])?;
+        let (handle, descriptor) = (file.as_raw_handle(), self.0.as_mut_ptr().cast());
+        // SAFETY: the buffer holds a complete descriptor.
+        is_done(unsafe { security::SetKernelObjectSecurity(handle, DACL_SECURITY_INFORMATION, descriptor) })
+    }
 }
 
 /// Returns a path in UTF-16 with a zero at its end.

@@ -4,11 +4,12 @@ use std::fs::File as Handle;
 use std::io;
 use std::os::windows::fs::FileExt;
 
+use windows_sys::Wdk::Storage::FileSystem as nt;
 use windows_sys::Win32::Storage::FileSystem::{
     self as fs, FILE_ATTRIBUTE_TAG_INFO, FILE_BASIC_INFO, FILE_ID_INFO, FILE_STANDARD_INFO,
 };
 
-use super::calls::{Info, Opening, copy_access_list};
+use super::calls::{AccessList, Info, Opening};
 use super::fault;
 use crate::system::{Found, Open};
 use crate::vfs::{Kind, Stat, VfsError, VfsFile, copy_bytes};
@@ -96,15 +97,27 @@ impl VfsFile for File {
 /// Gives `new` the access list of `old`, and the attributes that users set.
 pub(super) fn inherit(new: &Handle, old: &Handle) -> io::Result<()> {
     // FAT has no access lists, and the list of another user's file may be closed to this one.
-    let _ = Opening::with(fs::READ_CONTROL)
-        .open(old, &[])
-        .and_then(|old| copy_access_list(&Opening::with(fs::WRITE_DAC).open(new, &[])?, &old));
+    let _ = AccessList::of(old).and_then(|list| list.set(new));
     let (is, was) = (FILE_BASIC_INFO::of(new)?.FileAttributes, FILE_BASIC_INFO::of(old)?.FileAttributes);
     if was & !is & fs::FILE_ATTRIBUTE_READONLY != 0 {
         // Only a handle that may write can sync a file, and a read-only file has none.
         Opening::with(fs::FILE_APPEND_DATA).open(new, &[])?.sync_all()?;
     }
     change_attributes(new, |is| is & !CHOSEN | was & CHOSEN)
+}
+
+/// Gives a file that was created in `home` the access list of a new file in `dir`. Windows computes
+/// that list only at a creation, so an empty file is there for a moment.
+pub(super) fn take_defaults(file: &Handle, home: &Handle, dir: &Handle) -> io::Result<()> {
+    if AccessList::of(home)? == AccessList::of(dir)? {
+        return Ok(());
+    }
+    // A scanner may still hold the last one, so each has a name of its own.
+    let (_, number) = identity(file).unwrap_or_default();
+    let name = Vec::from_iter(format!("~$cosync-{number:x}.tmp").encode_utf16());
+    let options = nt::FILE_NON_DIRECTORY_FILE | nt::FILE_DELETE_ON_CLOSE;
+    let sample = Opening { disposition: nt::FILE_CREATE, options, ..Opening::with(fs::DELETE) };
+    AccessList::of(&sample.open(dir, &name)?)?.set(file)
 }
 
 pub(super) fn change_attributes(handle: &Handle, change: impl Fn(u32) -> u32) -> io::Result<()> {
@@ -138,7 +151,14 @@ pub(super) fn examine(handle: &Handle, keeps_ids: bool) -> Result<(Found, bool),
         foreign: false,
         mode: 0,
     };
-    Ok((Found { stat, is_linked: standard.NumberOfLinks > 1 }, is_reparsed))
+    let is_placeholder = is_placeholder(basic.FileAttributes);
+    Ok((Found { stat, is_linked: standard.NumberOfLinks > 1, is_placeholder }, is_reparsed))
+}
+
+/// Returns whether a file or directory with these attributes is only in a cloud. Windows hides the
+/// reparse point of a placeholder from most programs (Microsoft's "Build a Cloud Sync Engine").
+pub(super) fn is_placeholder(attributes: u32) -> bool {
+    attributes & fs::FILE_ATTRIBUTE_RECALL_ON_DATA_ACCESS != 0
 }
 
 /// Returns the kind of a file with these attributes and this reparse tag ([MS-FSCC] 2.1.2.1).

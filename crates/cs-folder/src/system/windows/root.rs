@@ -19,7 +19,9 @@ use windows_sys::Win32::Storage::FileSystem::{
 
 use super::calls::{self, Info, Opening};
 use super::fault;
-use super::file::{File, change_attributes, examine, identity, inherit, kind_of, unix_ns};
+use super::file::{
+    File, change_attributes, examine, identity, inherit, is_placeholder, kind_of, take_defaults, unix_ns,
+};
 use crate::system::{Found, Open};
 use crate::{Kind, Names, RESERVED, RelPath, Rename, Stat, Traits, VfsError, is_reserved};
 
@@ -28,6 +30,9 @@ const LOOK: Opening = Opening::with(0);
 
 /// Opens a file or directory for a sync, which needs the right to write.
 const SYNC: Opening = Opening::with(fs::FILE_APPEND_DATA);
+
+/// Opens a name to rename or remove it. Meanwhile, other programs can open it only if they allow that.
+const MOVE: Opening = Opening::with(fs::DELETE);
 
 /// The open directory of a folder. Its methods are those of [`Vfs`](crate::Vfs).
 #[derive(Debug)]
@@ -91,7 +96,7 @@ impl Root {
                 Err(_) => {
                     let (kind, foreign) = (kind_of(attributes, 0), false);
                     let stat = Stat { kind, size: 0, mtime_ns: 0, ctime_ns: 0, inode: 0, foreign, mode: 0 };
-                    Found { stat, is_linked: false }
+                    Found { stat, is_linked: false, is_placeholder: is_placeholder(attributes) }
                 }
             };
             visit(OsString::from_wide(name).as_encoded_bytes(), Ok(found));
@@ -111,7 +116,7 @@ impl Root {
                 ..Opening::with(fs::FILE_READ_DATA | fs::FILE_WRITE_DATA | fs::FILE_WRITE_ATTRIBUTES)
             },
         };
-        let handle = self.place(path)?.open_content(opening, Kind::File)?.ok_or(VfsError::NotFile)?;
+        let handle = self.place(path)?.open_content(opening, Kind::File, path)?.ok_or(VfsError::NotFile)?;
         Ok(File { handle, how, keeps_ids: self.keeps_ids })
     }
 
@@ -152,6 +157,11 @@ impl Root {
         calls::rename(&file, &to.dir, &to.name).map_err(fault)
     }
 
+    pub(crate) fn reserve(&self, path: &RelPath) -> Result<Option<File>, VfsError> {
+        let handle = self.place(path)?.open_patiently(MOVE)?;
+        Ok(Some(File { handle, how: Open::Read, keeps_ids: self.keeps_ids }))
+    }
+
     /// Passes a file to the drive. It is durable after [`Root::flush_drive`].
     pub(crate) fn write_out_file(&self, path: &RelPath) -> Result<(), VfsError> {
         self.write_out(self.place(path).and_then(|place| place.open(SYNC)))
@@ -181,7 +191,11 @@ impl Root {
         Ok(true)
     }
 
-    pub(crate) fn take_defaults(&self, _: &RelPath, _: Option<&RelPath>) -> Result<bool, VfsError> {
+    pub(crate) fn take_defaults(&self, file: &RelPath, dir: Option<&RelPath>) -> Result<bool, VfsError> {
+        let place = self.place(file)?;
+        // FAT has no access lists, and a network disk may refuse to change them.
+        let _ = take_defaults(&place.open(LOOK)?, &place.dir, &self.dir(dir)?);
+        // The file keeps its time, so the caller has nothing to do.
         Ok(false)
     }
 
@@ -216,23 +230,19 @@ impl Root {
     }
 
     fn dir(&self, dir: Option<&RelPath>) -> Result<Handle, VfsError> {
-        let names = dir.into_iter().flat_map(RelPath::components).map(wide).collect::<Result<Vec<_>, _>>()?;
-        names.into_iter().try_fold(self.handle.try_clone().map_err(fault)?, |dir, name| {
-            Place { dir, name }.open_content(LOOK, Kind::Dir)?.ok_or(VfsError::NotDirectory)
+        let root = self.handle.try_clone().map_err(fault)?;
+        let Some(path) = dir else { return Ok(root) };
+        let names = path.components().map(wide).collect::<Result<Vec<_>, _>>()?;
+        names.into_iter().try_fold(root, |dir, name| {
+            Place { dir, name }.open_content(LOOK, Kind::Dir, path)?.ok_or(VfsError::NotDirectory)
         })
     }
 
-    /// Opens a name to rename or remove it. Virus scanners open new files for a moment, so this
-    /// waits up to a quarter of a second for a file of the folder's own.
+    /// Opens a name to rename or remove it. Waits only for a file of the folder's own, since programs
+    /// keep other files open for long.
     fn open_to_move(&self, path: &RelPath) -> Result<Handle, VfsError> {
-        let (place, opening) = (self.place(path)?, Opening::with(fs::DELETE));
-        for step in (0..8).filter(|_| is_reserved(path)) {
-            match place.open(opening) {
-                Err(VfsError::InUse) => std::thread::sleep(Duration::from_millis(1 << step)),
-                done => return done,
-            }
-        }
-        place.open(opening)
+        let place = self.place(path)?;
+        if is_reserved(path) { place.open_patiently(MOVE) } else { place.open(MOVE) }
     }
 
     fn remove(&self, path: &RelPath, check: impl Fn(Kind) -> Result<(), VfsError>) -> Result<(), VfsError> {
@@ -272,10 +282,23 @@ impl Place {
         opening.open(&self.dir, &self.name).map_err(fault)
     }
 
-    /// Opens the content of a file or directory. Returns `None` if the entry is of another kind.
-    fn open_content(&self, opening: Opening, kind: Kind) -> Result<Option<Handle>, VfsError> {
+    /// Waits up to a quarter of a second, since virus scanners open new files for a moment.
+    fn open_patiently(&self, opening: Opening) -> Result<Handle, VfsError> {
+        for step in 0..8 {
+            match self.open(opening) {
+                Err(VfsError::InUse) => std::thread::sleep(Duration::from_millis(1 << step)),
+                done => return done,
+            }
+        }
+        self.open(opening)
+    }
+
+    /// Opens the content of a file or directory on the way to `path`. Returns `None` if the entry is
+    /// of another kind.
+    fn open_content(&self, opening: Opening, kind: Kind, path: &RelPath) -> Result<Option<Handle>, VfsError> {
         let entry = self.open(opening)?;
         let (found, is_reparsed) = examine(&entry, false)?;
+        found.local(path)?;
         if found.stat.kind != kind || !is_reparsed {
             return Ok((found.stat.kind == kind).then_some(entry));
         }
