@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cs_daemon::Home;
-use cs_proto::api::{Problem, ProblemCode, Request};
+use cs_proto::api::{Problem, ProblemCode, Request, Space, SpaceState};
 use quick_xml::escape::escape;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{STARTED_OTHERWISE, Scope, execute, for_user_only, homeless, missing, name_for, unwritten};
 use crate::client::Client;
@@ -39,8 +39,37 @@ pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Pro
             hint,
         ));
     }
-    client.ask(Request::Status).await?;
-    Ok(format!("cosync runs now, and {} starts it at each login.", agent.path.display()))
+    let spaces =
+        live::patiently(client.out, "checking that cosync may read its folders", opened(client)).await?;
+    let warnings: String = spaces.iter().filter_map(warning).collect();
+    Ok(format!("cosync runs now, and {} starts it at each login.{warnings}", agent.path.display()))
+}
+
+/// Returns the spaces once the node has tried each folder, or after [`LIMIT`]. An agent does not
+/// have the permissions of the terminal, so only the node can find out what it may read.
+async fn opened(client: &Client) -> Result<Vec<Space>, Problem> {
+    // This waits for the start. Until then, `status` has the figures of the last run.
+    client.ask(Request::Net).await?;
+    let began = Instant::now();
+    loop {
+        let spaces = client.status().await?.spaces;
+        if spaces.iter().all(|space| space.state != SpaceState::Scanning) || began.elapsed() > LIMIT {
+            return Ok(spaces);
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Returns a line about a folder that the node has not read.
+fn warning(space: &Space) -> Option<String> {
+    let folder = space.folder.as_ref()?;
+    match space.state {
+        SpaceState::Stopped => Some(format!("\n{folder} is not synced: {}", space.problems.first()?.why)),
+        SpaceState::Scanning => {
+            Some(format!("\n{folder} is not read yet. If macOS asks, allow cosync to read it."))
+        }
+        _ => None,
+    }
 }
 
 pub(crate) async fn remove(client: &Client, scope: Scope) -> Result<String, Problem> {
@@ -126,6 +155,8 @@ impl Agent {
 /// Returns the property list of an agent.
 ///
 /// launchd starts the node again after a failure, but not after `cosync down`.
+/// With any other `ProcessType`, it would throttle the processor and the disk. The node opens no
+/// placeholder of the user, but needs its own files back if iCloud has taken them from `.cosync`.
 fn plist(label: &str, program: &Path, home: &Home) -> Result<String, Problem> {
     let (program, log, home) = (text_of(program)?, text_of(&home.log())?, text_of(home.path())?);
     Ok(format!(
@@ -145,6 +176,8 @@ fn plist(label: &str, program: &Path, home: &Home) -> Result<String, Problem> {
   </array>
   <key>RunAtLoad</key><true/>
   <key>KeepAlive</key><dict><key>SuccessfulExit</key><false/></dict>
+  <key>ProcessType</key><string>Interactive</string>
+  <key>MaterializeDatalessFiles</key><true/>
   <key>ThrottleInterval</key><integer>30</integer>
   <key>StandardErrorPath</key><string>{log}</string>
 </dict>
