@@ -28,6 +28,7 @@ mod restored;
 mod secrecy;
 mod shell;
 mod sync;
+mod systems;
 mod tls;
 mod turn;
 mod two_homes;

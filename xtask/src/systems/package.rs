@@ -233,6 +233,9 @@ impl Packer<'_> {
             trial::background(&dir, &packaged, is_windows)?;
             trial::demo(&dir, &packaged)?;
         }
+        if emulator.is_empty() {
+            trial::android(&packaged)?;
+        }
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use super::device::{Device, LONG_PATIENCE, PATIENCE, Program, UP, until};
 use super::{emptied, failure, write};
-use crate::workspace::string;
+use crate::workspace::{cargo, string};
 use crate::{Failure, process};
 
 /// The places in `Trial::devices`.
@@ -91,6 +91,12 @@ pub(super) fn demo(dir: &Path, packaged: &Program) -> Result<(), Failure> {
     Device::new(packaged, dir.join("demo"))?.ask_within(LONG_PATIENCE, &["demo"])?;
     println!("trial: demo: ok");
     Ok(())
+}
+
+/// Runs the test that imitates Android with this program. Without root, it reports that it is skipped.
+pub(super) fn android(packaged: &Program) -> Result<(), Failure> {
+    let test = ["test", "--workspace", "--test", "net", "under_the_limits_of_android"];
+    process::must(cargo().args(test).env("COSYNC_BIN", &packaged.path))
 }
 
 impl Trial<'_> {

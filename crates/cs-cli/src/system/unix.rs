@@ -82,7 +82,8 @@ pub(crate) fn has_styles() -> bool {
 /// Lets a command outlive this process and its terminal.
 pub(crate) fn detach(command: &mut Command) {
     // The new process must not inherit open files: a pipe of the caller would never close.
-    close_fds::set_fds_cloexec(3, &[]);
+    // With unsorted exceptions, the library does without `close_range`, for which Android kills a process.
+    close_fds::set_fds_cloexec(3, &[i32::MAX, i32::MAX - 1]);
     // In a process group of its own, it does not get Ctrl-C from the terminal.
     command.current_dir("/").process_group(0);
 }
