@@ -10,6 +10,7 @@
 //! | `folders` | runs each busy folder on a thread of its own, and detects changes in it |
 //! | `reports` | carries the reports of folders to the core |
 //! | `interim` | answers `status` while the core works on a large document or folder |
+//! | `send_errors` | explains the sends that the system has refused |
 //! | `turns` | lets folders that share files work one after the other |
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router` | ask the local network and the router |
@@ -32,6 +33,7 @@ mod options;
 mod reports;
 mod requests;
 mod router;
+mod send_errors;
 mod serving;
 mod sockets;
 mod start;
