@@ -95,6 +95,10 @@ impl Live {
         if self.bar.is_some() && self.busy { REDRAW } else { REPEAT }
     }
 
+    pub(crate) fn is_busy(&self) -> bool {
+        self.busy
+    }
+
     /// Returns the progress bar, so that log lines can be printed above it.
     pub(crate) fn bar(&self) -> Option<ProgressBar> {
         self.bar.clone()

@@ -59,7 +59,7 @@ impl Stored {
     }
 
     fn hashes(&self, key: &Key) -> &[u64] {
-        self.hashes.get().map_or_else(|| self.hashes_of(key, &self.ids()), |hashes| hashes)
+        self.hashes.get().map_or_else(|| self.hashes_of(key, &self.ids()), AsRef::as_ref)
     }
 
     fn hashes_of(&self, key: &Key, ids: &[Id]) -> &[u64] {

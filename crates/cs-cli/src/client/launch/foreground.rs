@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cs_daemon::{Handle, Starting, http};
 use cs_engine::Event;
-use cs_proto::api::{Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response};
 use cs_store::{Recovery, StoreError};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
@@ -136,7 +136,7 @@ impl Running {
     /// Shows the state of the node until a signal comes or the node ends.
     pub(crate) async fn until_stopped(mut self, client: &Client) -> Result<(), Problem> {
         let is_quiet = client.out.is_json();
-        let mut look_at = Instant::now();
+        let (mut look_at, mut shown) = (Instant::now(), None);
         // Notices wait for the next status, which has the names of the devices.
         let mut notices: Vec<String> = Vec::new();
         loop {
@@ -144,7 +144,11 @@ impl Running {
             // This runs inside the `select`, so that a slow answer does not delay a signal.
             let status = async move {
                 sleep_until(look_at).await;
-                handle.ask(Request::Status).await
+                let revision = match handle.call(Call::Revision { after: shown }).await {
+                    Ok(Response::Revision { last }) => Some(last),
+                    _ => None,
+                };
+                (revision, handle.ask(Request::Status).await)
             };
             tokio::select! {
                 _ = self.signals.next() => return self.stop(client).await,
@@ -162,14 +166,16 @@ impl Running {
                 }
                 Some(event) = self.events.recv() => {
                     notices.extend(trace::notice(&event).filter(|_| !is_quiet));
-                    look_at = Instant::now();
+                    (look_at, shown) = (Instant::now(), None);
                 }
-                status = status, if !is_quiet => {
+                (revision, status) = status, if !is_quiet => {
                     if let Ok(Reply::Status(status)) = status {
                         notices.drain(..).for_each(|notice| self.live.say(&trace::with_names(&notice, &status)));
                         self.live.status(&status);
                     }
                     look_at = Instant::now() + self.live.interval();
+                    // An idle node is asked again only after a change.
+                    shown = revision.filter(|_| !self.live.is_busy());
                 }
             }
         }
