@@ -455,14 +455,19 @@ fn a_member_whose_folder_is_still_being_opened_reports_that_it_has_nothing() {
 
 /// NODE-7.
 #[test]
-fn a_wrong_guess_makes_a_code_invalid() {
+fn a_wrong_guess_makes_a_code_invalid_and_a_slip_does_not() {
     let mut world = World::new(13, 4, Weather::default());
     world.run_for(3 * SECOND).unwrap();
     put(&mut world, 1, "a", b"hello");
     let invited = share(&mut world, 1);
     world.run_for(5 * SECOND).unwrap();
-    let last = if invited.code.ends_with('0') { "1" } else { "0" };
-    let wrong = format!("{}{last}", &invited.code[..invited.code.len() - 1]);
+    let symbols = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
+    let flipped = |at: usize, bits| &symbols[symbols.find(&invited.code[at..=at]).unwrap() ^ bits..][..1];
+    let slip = format!("{}{}", &invited.code[..10], flipped(10, 1));
+    assert!(world.ask(2, join(slip)).unwrap().unwrap_err().message.contains("a character is wrong"));
+    assert!(!world.take_events().iter().any(|(.., event)| matches!(event, Event::CodeBurned { .. })));
+    // These two changes cancel each other in the check.
+    let wrong = format!("{}{}{}", &invited.code[..9], flipped(9, 1), flipped(10, 2));
     let refused = world.ask(2, join(wrong)).unwrap().unwrap_err();
     assert_eq!(refused.code, ProblemCode::BadInvitation);
     let refused = world.ask(3, join(invited.code)).unwrap().unwrap_err();

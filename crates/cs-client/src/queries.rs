@@ -44,6 +44,7 @@ queries! {
     Rewind(api::Rewind) -> Rewound(api::Rewound),
     Serve(api::ServeQuery) -> ServerLine(api::ServerLine),
     Succeed(api::Succeed) -> Successor(Box<api::Successor>),
+    Known(api::KnownQuery) -> Known(api::Known),
     Uses(api::UsesQuery) -> Uses(api::Uses),
 }
 

@@ -38,6 +38,7 @@ pub(crate) fn is_question(call: &Call) -> bool {
                 | Call::LastCopies(_)
                 | Call::Past(_)
                 | Call::Browse(_)
+                | Call::Known(_)
                 | Call::ListPage(_)
                 | Call::Version(_)
                 | Call::Traffic

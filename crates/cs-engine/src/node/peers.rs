@@ -496,6 +496,12 @@ impl Node {
 
     fn on_code_answer(&mut self, peer: NodeId, answer: &[u8]) {
         let Some(&Peer { session, exporter, .. }) = self.peers.get(&peer) else { return };
+        if answer.is_empty() {
+            if let Some(at) = self.joins.iter().position(|join| join.doubts(&peer)) {
+                self.cx.outbox.answer(self.joins.remove(at).command, Err(Joining::slip()));
+            }
+            return;
+        }
         for join in &mut self.joins {
             if let Some(message) = join.answered(peer, &exporter, answer) {
                 self.cx.send(session, Lane::Control, &message);
@@ -509,7 +515,6 @@ impl Node {
             Err(why) => {
                 if why == Refusal::Unknown {
                     self.cx.event(Event::CodeBurned { peer });
-                    self.announce_codes();
                 }
                 self.refuse(peer, why);
             }
@@ -559,6 +564,12 @@ impl Node {
         let Some(at) = self.joins.iter().position(|j| j.concerns(&peer)) else {
             return self.recovery_refused(&peer);
         };
+        if self.joins[at].doubts(&peer)
+            && let Some(known) = self.peers.get(&peer)
+            && let Some(message) = self.joins[at].exchange(&mut self.cx, peer, &known.exporter)
+        {
+            return self.cx.send(known.session, Lane::Control, &message);
+        }
         let mut join = self.joins.remove(at);
         let problem = if has_other_purpose { join.wrong_purpose() } else { join.refused(why) };
         self.cx.outbox.answer(join.command, Err(problem));

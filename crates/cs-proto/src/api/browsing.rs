@@ -110,3 +110,19 @@ pub struct Traffic {
     /// Bytes to it, before compression.
     pub sent: u64,
 }
+
+/// Asks which spaces have, or once had, something at or below these paths.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KnownQuery {
+    /// Paths from the top of a space.
+    pub paths: Vec<String>,
+}
+
+/// The answer to a [`KnownQuery`], from what this device has received so far.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Known {
+    /// By the ID of a space, those of the paths that it knows.
+    pub paths: std::collections::BTreeMap<String, std::collections::BTreeSet<String>>,
+}

@@ -105,6 +105,8 @@ pub enum Call {
     /// Lets an invitation admit several devices, or asks how many each has admitted. A
     /// [`Response::Uses`] answers it.
     Uses(UsesQuery),
+    /// Asks which spaces know some paths. A [`Response::Known`] answers it.
+    Known(super::KnownQuery),
     /// Asks whether spaces are backed up, and how far back. A [`Response::Backups`] answers it.
     Backups(BackupsQuery),
     /// Keeps the state of a moment under a name, or releases it. A [`Reply::Done`] answers it.
@@ -164,8 +166,10 @@ pub enum Response {
     ServerLine(ServerLine),
     /// The server that has accepted this device.
     Attached(Attached),
-    /// The invitations that admit several devices.
+    /// What has become of invitations.
     Uses(Uses),
+    /// The paths that each space knows.
+    Known(super::Known),
     /// The backups of spaces.
     Backups(Backups),
     /// Some entries of a listing.

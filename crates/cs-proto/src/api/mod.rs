@@ -42,7 +42,9 @@ mod waiting;
 
 pub use absent::{Absent, AbsentEntry, Layout};
 pub use backup::{Backup, Backups, BackupsQuery, NameMoment};
-pub use browsing::{BrowsePage, BrowseQuery, BrowseView, ListPage, ListQuery, Traffic, VersionQuery};
+pub use browsing::{
+    BrowsePage, BrowseQuery, BrowseView, Known, KnownQuery, ListPage, ListQuery, Traffic, VersionQuery,
+};
 pub use call::{Call, Response};
 pub use checks::{CheckProgress, CheckQuery, CheckTicket, Checked, HandOverProgress, HandOverQuery};
 pub use choosing::{Candidate, choose_space};

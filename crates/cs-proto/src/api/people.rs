@@ -111,12 +111,19 @@ impl UsesQuery {
     pub const MOST: u32 = 1000;
 }
 
-/// The open invitations that admit several devices.
+/// What has become of invitations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Uses {
-    /// By its code, how many devices each has admitted, and how many it admits in all.
+    /// The open ones that admit several devices. By its code, how many each has admitted, and how many
+    /// it admits in all.
     pub invitations: std::collections::BTreeMap<String, (u32, u32)>,
+    /// The codes that a wrong guess has made void. Their full invitations are still open.
+    #[serde(default)]
+    pub spent: Vec<String>,
+    /// By its code, the name of the device that has used an invitation up. It is listed until it expires.
+    #[serde(default)]
+    pub used_by: std::collections::BTreeMap<String, String>,
 }
 
 /// The choices of an invitation, for [`Request::InviteWith`](super::Request::InviteWith).

@@ -62,7 +62,8 @@ pub enum Request {
     JoinWith {
         /// A short code or a full invitation.
         ticket: String,
-        /// Absolute path of a directory, created if it is missing.
+        /// Absolute path of a directory, created if it is missing. If the text is empty, the space has
+        /// no folder until a [`Request::Move`].
         folder: String,
         /// Seconds until the search for the inviting device ends. `None` means 45, and 3,600 is the
         /// maximum.

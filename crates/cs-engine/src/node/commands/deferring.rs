@@ -10,7 +10,10 @@ use std::time::Duration;
 
 use cs_folder::RelPath;
 use cs_identity::BlindPath;
-use cs_proto::api::{Call, InviteWith, Problem, ProblemCode, Request, Until, Wait, WithText};
+use cs_proto::api::{
+    Call, InviteWith, Known, KnownQuery, Problem, ProblemCode, Request, Until, Wait, WithText,
+};
+use cs_proto::build;
 
 use crate::base::answer::rel_path;
 use crate::base::ports::CommandId;
@@ -18,6 +21,7 @@ use crate::base::text::show;
 use crate::node::commands::bounds;
 use crate::node::{Node, full_disk};
 use crate::space::Space;
+use crate::space::spaces::Spaces;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -92,6 +96,15 @@ fn looks_up(call: &Call) -> Option<(Option<&str>, &[String])> {
         _ => return None,
     };
     Some((space.as_deref(), paths))
+}
+
+/// Returns which of some paths each space knows now.
+pub(super) fn known(spaces: &Spaces, query: &KnownQuery) -> Known {
+    let of = |space: &Space| {
+        let is_known = |path: &&String| rel_path((*path).clone()).is_ok_and(|path| knows(space, Some(&path)));
+        (space.id.to_string(), query.paths.iter().filter(is_known).cloned().collect())
+    };
+    build!(Known { paths: spaces.listed().map(of).collect() })
 }
 
 /// Whether a space has ever had something at or below a path, or at all.

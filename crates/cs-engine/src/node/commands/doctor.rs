@@ -1,7 +1,7 @@
 //! Collects what `doctor` reports: the state of spaces, connections, clocks and the DHT, and why it
 //! is so.
 
-use cs_identity::NodeId;
+use cs_identity::{NodeId, Rights};
 use cs_proto::api::{Finding, Level, Reply};
 
 use crate::base::answer::{Answer, not_found};
@@ -25,6 +25,7 @@ impl Node {
             asked(&peer.to_string()) || self.cx.name_of(peer).is_some_and(is_called)
         };
         let mut peers = self.peers_of_interest();
+        peers.retain(|peer| subject.is_some() || self.peers.contains_key(peer) || !self.is_shut_out(peer));
         peers.extend(self.discovery.distant().iter().filter(|_| subject.is_some()));
         for peer in peers.iter().filter(is_asked) {
             findings.extend(self.ways_to(peer, subject.is_some()));
@@ -72,5 +73,11 @@ impl Node {
         }
         findings.sort_by_key(|f| f.level);
         Ok(Reply::Findings { findings })
+    }
+
+    /// Whether a device was a member of a space, and now is a member of none.
+    fn is_shut_out(&self, device: &NodeId) -> bool {
+        let all = || self.spaces.values().map(|space| &space.replica.members);
+        !all().any(|it| it.is_member(device)) && all().any(|it| it.ever_had(device, Rights::NONE))
     }
 }

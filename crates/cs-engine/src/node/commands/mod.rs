@@ -85,6 +85,7 @@ impl Node {
             }
             Call::Past(query) => past::list(&self.cx, &self.spaces, query).map(Response::Past),
             Call::ListPage(query) => listing::page(&self.cx, &self.spaces, &query).map(Response::ListPage),
+            Call::Known(query) => Ok(Response::Known(deferring::known(&self.spaces, &query))),
             Call::Browse(query) => browsing::browse(&self.cx, &self.spaces, &query).map(Response::Browse),
             Call::Version(query) => {
                 browsing::version(&self.cx, &self.spaces, query).map(|it| Response::Stored(it.into()))
@@ -161,9 +162,13 @@ impl Node {
                 let folder = folder.map(|folder| (folder, Ours::default()));
                 self.join(id, &ticket, folder, (Vec::new(), false), limit_s)
             }
-            Request::JoinWith { ticket, folder, limit_s, ours, only, listed } => {
-                self.join(id, &ticket, Some((folder, ours)), (only, listed), limit_s)
-            }
+            Request::JoinWith { ticket, folder, limit_s, ours, only, listed } => self.join(
+                id,
+                &ticket,
+                (!folder.is_empty()).then_some((folder, ours)),
+                (only, listed),
+                limit_s,
+            ),
             Request::Keep { ticket, room, dir, place, limit_s } => {
                 self.keep(id, build!(KeepWith { ticket, room, dir, place, limit_s }))
             }

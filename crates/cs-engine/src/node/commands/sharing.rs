@@ -259,8 +259,14 @@ impl Node {
             }
             self.announce_codes();
         }
-        let several = self.invitations.open(self.cx.unix_ms()).into_iter().filter(|one| one.uses().1 > 1);
-        Ok(build!(Uses { invitations: several.map(|one| (one.code.clone(), one.uses())).collect() }))
+        let (open, used) =
+            (self.invitations.open(self.cx.unix_ms()), self.invitations.used(self.cx.unix_ms()));
+        let several = open.iter().filter(|one| one.uses().1 > 1);
+        Ok(build!(Uses {
+            invitations: several.map(|one| (one.code.clone(), one.uses())).collect(),
+            spent: open.iter().filter(|one| one.is_spent()).map(|one| one.code.clone()).collect(),
+            used_by: used.map(|(code, by)| (code.to_owned(), self.cx.called(&by))).collect(),
+        }))
     }
 
     /// Withdraws an invitation, for `invitations --withdraw`.

@@ -120,6 +120,9 @@ impl Node {
             space.tree.select(parts);
             space.files.joining.begin(&mut self.cx, &space.id, ours);
             space.files.open(&mut self.cx, &space.replica, true);
+        } else if is_new && key.is_none() {
+            // The choice holds for the folder that it gets later.
+            space.tree.select(parts);
         }
         self.spaces.insert(id, space);
         settings::keep_settings(&mut self.cx, &self.spaces, id);

@@ -16,6 +16,7 @@ use subtle::ConstantTimeEq;
 
 use crate::base::context::Context;
 use crate::node::commands::Terms;
+use crate::node::joining::slips;
 
 const PREFIX: &[u8] = b"invitation/";
 /// Invitations of keepers have their own prefix. Older versions would treat them as ordinary ones.
@@ -127,6 +128,11 @@ impl Invitation {
         (self.earlier.iter().flatten().count() as u32, self.most.unwrap_or(1))
     }
 
+    /// Whether a wrong guess has made its code void. An offer never had a valid code.
+    pub(crate) fn is_spent(&self) -> bool {
+        self.burned && self.recipient.is_none()
+    }
+
     fn is_open(&self, unix_ms: u64) -> bool {
         self.used_by.is_none() && unix_ms < self.expires_unix_ms
     }
@@ -157,7 +163,7 @@ impl Invitations {
     pub(crate) fn make(&mut self, cx: &mut Context, space: SpaceId, terms: Terms) -> ([u8; 16], Code) {
         let mut secret = [0; 16];
         secret.copy_from_slice(&cx.random()[..16]);
-        let code = Code::generate(cx.random());
+        let code = slips::checked_code(cx.random());
         let invitation = Invitation {
             space: *space.as_bytes(),
             secret,
@@ -227,10 +233,14 @@ impl Invitations {
         };
         let invitation = self.all.values().find(meant).ok_or(Refusal::Unknown)?;
         invitation.check(&peer, now)?;
+        let code = invitation.code.parse::<Code>().map_err(|_| Refusal::Unknown)?;
+        if hello.is_empty() {
+            // The peer asks whether the code has a check symbol.
+            return slips::is_checked(&code).then(Vec::new).ok_or(Refusal::Unknown);
+        }
         if self.exchanges.len() >= MAX_EXCHANGES {
             self.exchanges.pop_first();
         }
-        let code = invitation.code.parse::<Code>().map_err(|_| Refusal::Unknown)?;
         let meeting = Meeting { joiner: *peer.as_bytes(), inviter: *cx.me.as_bytes(), binding: *exporter };
         let entropy = cx.random();
         let (exchange, answer) =
@@ -272,6 +282,12 @@ impl Invitations {
         let mut open: Vec<_> = self.all.values().filter(|invitation| invitation.is_open(unix_ms)).collect();
         open.sort_by_key(|invitation| std::cmp::Reverse(invitation.expires_unix_ms));
         open
+    }
+
+    /// Returns the codes that are used up and have not expired, each with the last device that used it.
+    pub(crate) fn used(&self, unix_ms: u64) -> impl Iterator<Item = (&str, NodeId)> {
+        let recent = self.all.values().filter(move |one| unix_ms < one.expires_unix_ms);
+        recent.filter_map(|one| Some((one.code.as_str(), NodeId::from_bytes(&one.used_by?).ok()?)))
     }
 
     /// Returns the open invitation with this code or full text.
@@ -343,10 +359,10 @@ impl Invitations {
 
     /// Returns the rendezvous keys of all usable codes. The code for a keeper is announced until it
     /// expires, even after use. The reason: a user who types it into `join` is told to use `keep`,
-    /// and must then redeem it again.
+    /// and must then redeem it again. A spent code is announced too, so that it is refused at once.
     pub(crate) fn open_codes(&self, unix_ms: u64) -> Vec<[u8; 32]> {
         let is_kept = |i: &Invitation| i.access == KEEPER && unix_ms < i.expires_unix_ms;
-        let open = self.all.values().filter(|i| (i.is_open(unix_ms) || is_kept(i)) && !i.burned);
+        let open = self.all.values().filter(|i| (i.is_open(unix_ms) || is_kept(i)) && i.recipient.is_none());
         open.filter_map(|i| i.code.parse::<Code>().ok()).map(|c| c.rendezvous()).collect()
     }
 }

@@ -15,6 +15,7 @@ pub(crate) mod entering;
 pub(crate) mod invitations;
 pub(crate) mod recovery;
 pub(crate) mod recovery_keys;
+mod slips;
 pub(crate) mod welcoming;
 
 use std::collections::BTreeMap;
@@ -37,6 +38,8 @@ use crate::replica::tag_of;
 
 pub(crate) const FOR_A_DEVICE: &str =
     "This code lets a device read the space. A machine that keeps it for others must not be able to.";
+
+const RETYPE: &str = "Compare it with the code on the other device, and type it again. It is not spent.";
 
 /// The time after which a join has failed, unless the user sets another one.
 const LIMIT: Duration = Duration::from_secs(45);
@@ -69,6 +72,8 @@ enum Stage {
     Dialling(NodeId),
     /// The invitation was sent to this peer.
     Shown(NodeId),
+    /// The code fails its check. This peer was asked whether its own code has one.
+    Doubting(NodeId),
     /// The first message of the key exchange was sent.
     Exchanging(NodeId, Joiner),
     /// The proof of the code was sent.
@@ -141,7 +146,11 @@ impl Joining {
     /// Whether this join is asking a peer, or dialling it.
     pub(crate) fn concerns(&self, peer: &NodeId) -> bool {
         match &self.stage {
-            Stage::Dialling(p) | Stage::Shown(p) | Stage::Exchanging(p, _) | Stage::Proven(p, _) => p == peer,
+            Stage::Dialling(p)
+            | Stage::Shown(p)
+            | Stage::Doubting(p)
+            | Stage::Exchanging(p, _)
+            | Stage::Proven(p, _) => p == peer,
             Stage::Seeking | Stage::Admitted => false,
         }
     }
@@ -170,14 +179,36 @@ impl Joining {
                 self.stage = Stage::Seeking;
                 None
             }
-            Means::Code(code) => {
-                let meeting =
-                    Meeting { joiner: *cx.me.as_bytes(), inviter: *peer.as_bytes(), binding: *exporter };
-                let (joiner, hello) = Joiner::start(code, meeting, cx.random());
-                self.stage = Stage::Exchanging(peer, joiner);
-                Some(Message::Code { rendezvous: code.rendezvous(), hello })
+            Means::Code(code) if !slips::is_checked(code) => {
+                self.stage = Stage::Doubting(peer);
+                Some(Message::Code { rendezvous: code.rendezvous(), hello: Vec::new() })
             }
+            Means::Code(_) => self.exchange(cx, peer, exporter),
         }
+    }
+
+    /// Begins the key exchange for a code, and returns its first message.
+    pub(crate) fn exchange(
+        &mut self,
+        cx: &mut Context,
+        peer: NodeId,
+        exporter: &[u8; 32],
+    ) -> Option<Message> {
+        let Means::Code(code) = &self.means else { return None };
+        let meeting = Meeting { joiner: *cx.me.as_bytes(), inviter: *peer.as_bytes(), binding: *exporter };
+        let (joiner, hello) = Joiner::start(code, meeting, cx.random());
+        self.stage = Stage::Exchanging(peer, joiner);
+        Some(Message::Code { rendezvous: code.rendezvous(), hello })
+    }
+
+    /// Whether a peer was asked if its code has a check symbol. An answer means yes, and a refusal no.
+    pub(crate) fn doubts(&self, peer: &NodeId) -> bool {
+        matches!(&self.stage, Stage::Doubting(asked) if asked == peer)
+    }
+
+    /// Returns why the join failed, if the inviter's code has a check symbol that the typed one lacks.
+    pub(crate) fn slip() -> Problem {
+        Problem::new(ProblemCode::BadInvitation, "The code is mistyped: a character is wrong.", RETYPE)
     }
 
     fn purpose(&self, exporter: &[u8; 32]) -> Option<Purpose> {
@@ -230,6 +261,9 @@ impl Joining {
     pub(crate) fn waits_for(&self) -> String {
         match &self.stage {
             Stage::Seeking if self.proofs.is_empty() => match &self.means {
+                Means::Code(code) if !slips::is_checked(code) => {
+                    "the code is mistyped, unless an older cosync made it; looking for one".to_owned()
+                }
                 Means::Code(_) => "looking for the device that offers the code".to_owned(),
                 Means::Invitation(ticket) => {
                     format!("looking for the inviting device {}", ticket.inviter.short())
@@ -238,7 +272,7 @@ impl Joining {
             Stage::Seeking => "looking for another way to the inviting device".to_owned(),
             // This device learns the name of the other one only after it has joined.
             Stage::Dialling(_) => "connecting to the inviting device".to_owned(),
-            Stage::Shown(_) | Stage::Exchanging(..) | Stage::Proven(..) => {
+            Stage::Shown(_) | Stage::Doubting(_) | Stage::Exchanging(..) | Stage::Proven(..) => {
                 "waiting for the inviting device to admit this one".to_owned()
             }
             Stage::Admitted => "admitted; opening the folder".to_owned(),
@@ -339,7 +373,7 @@ impl Joining {
             ),
             (Some(Refusal::Unknown), Means::Code(_)) => Problem::new(
                 ProblemCode::BadInvitation,
-                "The code is wrong. After one wrong attempt, a code no longer works.",
+                "The code is wrong or spent. After one wrong attempt, a code no longer works.",
                 again,
             ),
             (Some(Refusal::Unknown), Means::Invitation(_)) => Problem::new(
@@ -352,10 +386,15 @@ impl Joining {
                 "The device that offers this code disconnected before it admitted this one.",
                 again,
             ),
+            (None, Means::Code(code)) if !slips::is_checked(code) => Problem::new(
+                ProblemCode::Unreachable,
+                "No device was found that offers this code. It is mistyped, unless an older cosync made it.",
+                RETYPE,
+            ),
             (None, Means::Code(_)) => Problem::new(
                 ProblemCode::Unreachable,
                 "No device was found that offers this code.",
-                "Check the code and that `cosync share` is running there. A code works only in one network, or with \
+                "Check that nobody has used it, and that cosync runs there. A code works only in one network, or with \
                  a common hub. Otherwise use the full invitation. On a server, use `cosync serve`.",
             ),
             (None, Means::Invitation(ticket)) if is_behind_router(ticket) => Problem::new(
