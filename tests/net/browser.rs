@@ -3,6 +3,7 @@
 mod access;
 mod audit;
 mod files;
+mod joining;
 mod managing;
 
 use std::fs;

@@ -104,8 +104,9 @@ fn undoing_damage() {
 #[test]
 fn a_lost_device() {
     at_home(["laptop", "desktop", "nas"], |[laptop, desktop, nas]| {
-        laptop.run(NOTES);
-        share(laptop, desktop, "notes", "--manage");
+        follow(&guide("first-sync"), &[laptop, desktop], |_| {});
+        laptop.run("echo 'a boat' >notes/ideas.md");
+        rest(&[laptop, desktop]);
         let invited = laptop.run("cosync invite --keeper");
         nas.run(&format!("cosync keep {} --room 1GB --detach", invitation_in(&invited).unwrap()));
         desktop.until("cosync who", "nas keeper connected");
@@ -121,6 +122,7 @@ fn a_lost_device() {
 #[test]
 fn a_small_disk() {
     at_home(["desktop", "laptop"], |shells @ [desktop, laptop]| {
+        follow(&guide("first-sync"), &shells, |_| {});
         desktop.run("mkdir -p photos/2025 photos/2026 && echo 1 >photos/2025/snow.jpg");
         desktop.run("echo 2 >photos/2026/beach.jpg && cosync share photos --detach");
         follow(&guide("small-disk"), &shells, |_| {});
@@ -153,13 +155,14 @@ fn git_databases_and_notes() {
 #[test]
 fn coming_from_syncthing() {
     at_home(["laptop", "desktop"], |shells @ [laptop, desktop]| {
+        follow(&guide("first-sync"), &shells, |_| {});
         for shell in shells {
             shell.run("mkdir -p Sync/.stfolder && echo text >Sync/a && echo diary >Sync/.stignore");
         }
         laptop.run("echo private >Sync/diary");
         follow(&guide("syncthing"), &shells, |_| {});
         assert!(!desktop.run("cosync ls").contains("diary"));
-        desktop.until("cosync status --json", "\"bytes_received\":0");
+        desktop.until("cosync status -s Sync --json", "\"bytes_received\":0");
     });
 }
 

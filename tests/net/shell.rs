@@ -30,6 +30,7 @@ impl Shell {
     pub(crate) fn new(lab: &Lab, name: &str, host: &Host) -> Self {
         let bin = lab.folder(&format!("{name}/bin"), &[("systemctl", SYSTEMCTL)]);
         fs::set_permissions(bin.join("systemctl"), fs::Permissions::from_mode(0o700)).unwrap();
+        symlink("systemctl", bin.join("loginctl")).unwrap();
         symlink(cosync(), bin.join("cosync")).unwrap();
         lab.folder(&format!("{name}/units"), &[]);
         Self { name: name.to_owned(), netns: host.netns().name().to_owned(), home: lab.path(name) }
@@ -146,7 +147,7 @@ fn shows(said: &str, lines: &[&str]) -> bool {
 ///
 /// - A sample in a command stands for the last such value that was printed.
 /// - A command with shown output is repeated until it prints that, as a person waits for a sync.
-/// - A question that is shown with the answer `y` gets it, on a terminal.
+/// - A question that is shown with a letter as its answer gets it, on a terminal.
 pub(crate) fn follow(guide: &str, shells: &[&Shell], before: impl Fn(&str)) -> Vec<String> {
     let mut outputs: Vec<String> = Vec::new();
     for Step { machine, command, mut shown } in steps(guide) {
@@ -157,9 +158,14 @@ pub(crate) fn follow(guide: &str, shells: &[&Shell], before: impl Fn(&str)) -> V
             let mut words = outputs.iter().rev().flat_map(|said| said.split([' ', '\t', '\r', '\n', '`']));
             line = line.replace(sample, words.find(|word| is_real(word)).expect(sample));
         }
-        if let Some(question) = shown.iter_mut().find(|line| line.ends_with("[y/N] y")) {
-            *question = question.trim_end_matches(" y");
-            line = format!("echo y | script --quiet --return --command '{line}' /dev/null");
+        let mut answers = String::new();
+        for line in &mut shown {
+            if let Some((question, answer)) = line.rsplit_once("] ").filter(|(_, answer)| answer.len() == 1) {
+                (*line, answers) = (question, answers + answer + "\n");
+            }
+        }
+        if !answers.is_empty() {
+            line = format!("printf '{answers}' | script --quiet --return --command '{line}' /dev/null");
         }
         before(command);
         outputs.push(match shown.is_empty() {

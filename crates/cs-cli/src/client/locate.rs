@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use cs_folder::RESERVED;
 use cs_proto::api::{Problem, ProblemCode, Reply, Request, Space};
 
-use crate::client::Client;
+use crate::client::{Client, names, spaces};
 use crate::system::place::real;
 use crate::system::with_slashes;
 use crate::text::input::values::at_home;
@@ -15,28 +15,63 @@ use crate::text::input::values::at_home;
 pub(crate) struct Subject<'a> {
     pub(crate) space: &'a mut Option<String>,
     pub(crate) paths: Vec<&'a mut String>,
-    /// Whether the command is about all spaces if none is named.
-    pub(crate) is_for_all: bool,
+    pub(crate) effect: Effect,
+    /// Whether the last of two paths may be the ID of a version.
+    pub(crate) may_have_version: bool,
 }
 
-/// Sets the space of the current directory if none is named, and turns places on disk into paths of
-/// the space.
+/// What a command does. The more harm it can do, the less is guessed about its subject.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Effect {
+    /// It is about all spaces unless one is named, in any directory.
+    Global,
+    /// It lists something, and can do so for one space after the other.
+    Lists,
+    Reads,
+    Changes,
+    /// It takes content out of the folder.
+    Replaces,
+    /// It deletes files on all devices, or gives them away.
+    Final,
+}
+
+/// Sets the space that a command means, and turns its names and places on disk into paths of that space.
+/// If a listing means several spaces, returns them.
 ///
 /// # Errors
-/// If a place is not in a shared folder.
-pub(crate) async fn locate(client: &Client, mut subject: Subject<'_>) -> Result<(), Problem> {
+/// If a place is not in a shared folder, or a name can mean two files.
+pub(crate) async fn locate(client: &Client, mut subject: Subject<'_>) -> Result<Vec<Space>, Problem> {
     subject.paths.iter_mut().for_each(|path| **path = with_slashes(path));
     let here = std::env::current_dir().unwrap_or_default();
-    let is_here = subject.space.is_none()
-        && !subject.is_for_all
-        && here.ancestors().any(|dir| dir.join(RESERVED).is_dir());
-    if !is_here && !subject.paths.iter().any(|path| is_place(path)) {
-        return Ok(());
+    let is_named = subject.space.is_some();
+    let is_inside = here.ancestors().any(|dir| dir.join(RESERVED).is_dir());
+    if subject.effect == Effect::Global
+        || is_named && !subject.paths.iter().any(|it| is_inside || is_place(it))
+    {
+        return Ok(Vec::new());
     }
     // The command itself reports that no node runs.
-    let Ok(Reply::Status(status)) = client.ask(Request::Status).await else { return Ok(()) };
+    let Ok(Reply::Status(status)) = client.ask(Request::Status).await else { return Ok(Vec::new()) };
     let folders: Vec<Folder> = status.spaces.iter().filter_map(Folder::of).collect();
-    translate(&folders, &here, &mut subject)
+    let are_names: Vec<bool> = subject.paths.iter().map(|path| !path.is_empty() && !is_place(path)).collect();
+    translate(&folders, &here, &mut subject)?;
+    match spaces::one_of(status.spaces.clone(), subject.space.as_deref()) {
+        Ok(space) => {
+            if let Some((_, dir)) =
+                find(Folder::of(&space).as_slice(), &here).filter(|(_, dir)| !dir.is_empty())
+            {
+                names::Subdirectory { space: &space, dir, is_named }
+                    .read(client, &mut subject, &are_names)
+                    .await?;
+            }
+            Ok(Vec::new())
+        }
+        Err(_) if subject.space.is_none() && status.spaces.len() > 1 => {
+            names::among(client, status.spaces, &mut subject).await
+        }
+        // The command itself reports that there is no such space.
+        Err(_) => Ok(Vec::new()),
+    }
 }
 
 /// A space with its folder on this device.
@@ -67,7 +102,7 @@ fn translate(folders: &[Folder], here: &Path, subject: &mut Subject<'_>) -> Resu
             return Err(Problem::new(
                 ProblemCode::Usage,
                 format!("`{path}` is not in a folder that is shared."),
-                "`cosync status` lists the folders. A path without `./` or `/` before it is relative to the shared folder.",
+                "`cosync status` lists the folders. Outside of them, write a path as `cosync ls` prints it.",
             ));
         };
         if meant.is_some_and(|other| other != folder) {
@@ -80,7 +115,7 @@ fn translate(folders: &[Folder], here: &Path, subject: &mut Subject<'_>) -> Resu
         meant = Some(folder);
         **path = inside;
     }
-    let meant = meant.or(here_in.filter(|_| !subject.is_for_all));
+    let meant = meant.or(here_in);
     if let (Some(folder), true) = (meant, subject.space.is_none()) {
         *subject.space = Some(folder.id.clone());
     }
@@ -88,7 +123,7 @@ fn translate(folders: &[Folder], here: &Path, subject: &mut Subject<'_>) -> Resu
 }
 
 /// Returns whether a path is a *place on disk*, such as `./a`, `~/a`, `/a` or on Windows `C:\a`.
-/// Other paths are relative to the top of the space.
+/// Other paths are *names*.
 pub(crate) fn is_place(path: &str) -> bool {
     let path = Path::new(path);
     path.has_root() || [".", "..", "~"].iter().any(|start| path.starts_with(start))
@@ -143,7 +178,12 @@ mod tests {
     ) -> Result<(Option<String>, Vec<String>), Problem> {
         let mut space = space.map(str::to_owned);
         let mut paths: Vec<String> = paths.iter().map(ToString::to_string).collect();
-        let mut subject = Subject { space: &mut space, paths: paths.iter_mut().collect(), is_for_all: false };
+        let mut subject = Subject {
+            space: &mut space,
+            paths: paths.iter_mut().collect(),
+            effect: Effect::Reads,
+            may_have_version: false,
+        };
         translate(folders, here, &mut subject)?;
         Ok((space, paths))
     }

@@ -1,12 +1,12 @@
 //! How a command reaches the node: over its socket, or directly if this process runs it.
 //!
-//! `launch` starts and stops a node. `locate` and `spaces` find the space and the paths that a command
+//! `launch` starts and stops a node. `locate`, `names` and `spaces` find the space and the paths that a command
 //! means, and `waiting` shows the progress of long requests.
 
 pub(crate) mod launch;
 pub(crate) mod locate;
 pub(crate) mod moved;
-
+pub(crate) mod names;
 pub(crate) mod spaces;
 pub(crate) mod waiting;
 

@@ -1,7 +1,7 @@
 //! `cosync join` with a folder that holds files: shows what happens to them, and asks about files
 //! that differ.
 
-use std::io::{BufRead, IsTerminal, Write};
+use std::io::{BufRead, Write};
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use cs_proto::api::{Comparison, Ours, Problem, ProblemCode, Reply, Request};
 use crate::client::Client;
 use crate::commands::args::Choice;
 use crate::system::Signals;
+use crate::text::input::question;
 use crate::text::live::Live;
 use crate::text::show::comparison::summary;
 
@@ -23,7 +24,7 @@ pub(crate) fn ours(choice: Option<Choice>, yes: bool) -> Ours {
     match choice {
         Some(Choice::Theirs) => Ours::Theirs,
         Some(Choice::Mine) => Ours::Mine,
-        None if !yes && std::io::stdin().is_terminal() && std::io::stderr().is_terminal() => Ours::Ask,
+        None if !yes && question::is_at_terminal() => Ours::Ask,
         None => Ours::Keep,
     }
 }

@@ -4,7 +4,7 @@ use cs_proto::api::{Indicator, Problem, ProblemCode, Reply, Request, Write};
 use cs_proto::build;
 
 use crate::client::Client;
-use crate::commands::args::{Command, ConflictsCommand, DeviceCommand, InSpace, PolicyCommand};
+use crate::commands::args::{Command, ConflictsCommand, DeviceCommand, PolicyCommand};
 use crate::commands::{
     copies, demo, documents, each, ignoring, internet, invited, keeping, listing, lost, moving, overwrites,
     past, purging, recovery, request, resolving, restore, selection, server, service, settings, start,
@@ -33,10 +33,11 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
         Command::Leave { space, delete_files, .. } => {
             moving::leave(client, space.named.space, delete_files).await
         }
+        Command::Succeed(asked) if asked.all_spaces => lost::succeed(client, asked).await,
         Command::Succeed(asked) => succession::succeed(client, asked).await,
         Command::Follow(asked) => succession::follow(client, asked).await,
         Command::Keep(keep) => keeping::keep(client, keep).await,
-        Command::Status { space: InSpace { space: Some(named) } } => status::of_one(client, &named).await,
+        Command::Status { space } => status::run(client, space.space).await,
         Command::Ls { tree: true, space, path, .. } => selection::tree(client, space.space, path).await,
         Command::Ls { space, path, at, deleted, .. } if deleted || at.is_some() => {
             past::ls(client, space.space, path, at).await
@@ -52,8 +53,8 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
         Command::Device { command: Some(DeviceCommand::Recover { person, key, end }) } => {
             lost::recover(client, person, key, end).await
         }
+        Command::Device { command: Some(DeviceCommand::RecoveryKey) } => recovery::make_key(client).await,
         Command::Who { space } => who::run(client, space.space).await,
-        Command::Status { .. } => status::of_all(client).await,
         Command::Up(up) => start::up(client, up).await,
         Command::Down => start::down(client).await,
         Command::Id => settings::id(client),

@@ -11,7 +11,7 @@ use cs_proto::api::{Problem, ProblemCode, Reply};
 
 use crate::client::locate::is_place;
 use crate::client::{Client, spaces};
-use crate::system::{place, with_slashes};
+use crate::system::{place, walk, with_slashes};
 use crate::text::input::values::at_home;
 use crate::text::words;
 
@@ -53,7 +53,41 @@ pub(crate) async fn run(
         true => "cosync syncs the files that match, unless their directory is ignored.",
         false => "cosync no longer syncs files that match a pattern. They stay on each device as they are.",
     };
-    client.out.reply(&Reply::Done { message: format!("{message}{scope}") })
+    let mut lines = vec![format!("{message}{scope}")];
+    lines.extend(matches(&patterns, &folder));
+    let text: String = lines.iter().map(|line| words::safe(line) + "\n").collect();
+    client.out.own("done", serde_json::json!({ "message": lines.join(" ") }), &text)
+}
+
+/// Says for each pattern how many files of the folder it matches.
+fn matches(patterns: &[String], folder: &Path) -> Vec<String> {
+    let mut found: Vec<_> =
+        patterns.iter().map(|it| (it, Patterns::parse([it.trim_start_matches('!')]), 0, None)).collect();
+    for (path, _) in walk::below(folder).filter(|(_, entry)| !walk::is_dir(entry)) {
+        for (_, _, files, first) in found.iter_mut().filter(|(_, pattern, ..)| pattern.covers(&path, false)) {
+            *files += 1;
+            first.get_or_insert_with(|| String::from_utf8_lossy(path.as_bytes()).into_owned());
+        }
+    }
+    let lines = found.into_iter().map(|(typed, _, files, first)| match first {
+        Some(first) => {
+            format!("`{typed}` matches {} here, such as {first}.", words::count(files, "file", "files"))
+        }
+        None => format!("Warning: `{typed}` matches no file here.{}", likely_mistake(typed)),
+    });
+    lines.collect()
+}
+
+fn likely_mistake(pattern: &str) -> &'static str {
+    match pattern {
+        _ if pattern.starts_with("(?") => " Patterns have no `(?i)`. For both cases, write `*.[bB][aA][kK]`.",
+        _ if pattern.contains('[') => " If a bracket is part of the name, write it as `\\[`.",
+        _ if pattern.contains('\\') => " Write `/` between directories.",
+        _ if pattern.trim_end_matches('/').contains('/') => {
+            " A path begins at the top of the folder, unless it has `./`."
+        }
+        _ => "",
+    }
 }
 
 /// Takes over the `.stignore` of a folder that is about to be shared, and reports that.

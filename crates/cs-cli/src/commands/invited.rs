@@ -1,7 +1,9 @@
 //! `cosync invite` and `cosync invitations`: prints an invitation as text and as a QR code, and lists them.
 
 use cs_client::Node;
-use cs_proto::api::{InviteWith, Invited, Problem, ProblemCode, Reply, Request, UsesQuery};
+use cs_proto::api::{
+    Access, InviteWith, Invited, Problem, ProblemCode, Recipient, Reply, Request, UsesQuery,
+};
 use cs_proto::build;
 use cs_proto::ticket::TicketWith;
 use jiff::Timestamp;
@@ -9,13 +11,14 @@ use jiff::tz::TimeZone;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
 
-use crate::client::Client;
-use crate::commands::args::Invite;
+use crate::client::{Client, spaces};
+use crate::commands::args::{Invitation, Invite};
 use crate::commands::{internet, offers};
+use crate::text::input::question;
 use crate::text::{live, show, words};
 
 pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Problem> {
-    let (access, expires_s) = (invite.access.access(), invite.access.expires.as_secs());
+    let expires_s = invite.access.expires.as_secs();
     let (space, history, path, until) =
         (invite.space.space, invite.access.history, invite.path, invite.until);
     let line = client.line();
@@ -27,6 +30,17 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
         internet::check(&line).await?;
     }
     let is_to_keep = invite.keeper || recipient.as_ref().is_some_and(|to| to.is_keeper);
+    let may_be_own = !is_to_keep
+        && path.is_none()
+        && until.is_none()
+        && invite.uses.is_none()
+        && question::is_welcome(client.out)
+        && spaces::find_space(client, space.as_deref()).await?.access == "manage";
+    let access = if may_be_own {
+        access(client, &invite.access, recipient.as_slice()).await
+    } else {
+        invite.access.access()
+    };
     let request = match (&path, until) {
         (None, None) if is_to_keep => Request::InviteKeeper { space, expires_s },
         _ if is_to_keep => {
@@ -72,6 +86,20 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
     }
 }
 
+/// Returns the rights of an invitation. If no option sets them, asks whether the device is the user's own.
+pub(crate) async fn access(client: &Client, options: &Invitation, to: &[Recipient]) -> Access {
+    let names: Vec<String> = to.iter().filter(|it| !it.is_keeper).map(|it| words::safe(&it.name)).collect();
+    let who = match &names[..] {
+        _ if options.write || options.access() != Access::Write => return options.access(),
+        [] if to.is_empty() => "Is the other device".to_owned(),
+        [] => return Access::Write,
+        [name] => format!("Is {name}"),
+        names => format!("Is each of {}", names.join(", ")),
+    };
+    let question = format!("{who} your own? It may then invite and revoke too.");
+    if question::offer(client.out, &question, false).await { Access::Manage } else { Access::Write }
+}
+
 /// Prints an invitation for `uses` devices below `head`. The short code is left out if no device can find it.
 pub(crate) async fn print(
     client: &Client,
@@ -106,12 +134,16 @@ pub(crate) async fn print(
 /// Lists the open invitations, and how many devices each has admitted.
 pub(crate) async fn list(client: &Client, space: Option<String>) -> Result<(), Problem> {
     let reply = client.ask(Request::Invitations { space }).await?;
-    let (Reply::Invitations { invitations }, false) = (&reply, client.out.is_json()) else {
+    let Reply::Invitations { invitations } = &reply else {
         return client.out.reply(&reply);
     };
     // An older node has only invitations for one device.
     let uses = client.line().query(UsesQuery::default()).await.unwrap_or_default();
-    client.out.text(&show::invitations(invitations, &uses, words::now_ms()))
+    let mut object = serde_json::json!({ "invitations": invitations });
+    for (at, one) in invitations.iter().enumerate() {
+        object["invitations"][at]["is_code_spent"] = uses.spent.contains(&one.code).into();
+    }
+    client.out.own("invitations", object, &show::invitations(invitations, &uses, words::now_ms()))
 }
 
 /// Returns whether a new device can find this one by a short code. An older node does not report

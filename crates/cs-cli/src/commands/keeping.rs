@@ -9,6 +9,7 @@ use cs_proto::build;
 use crate::client::launch::serving;
 use crate::client::{Client, waiting};
 use crate::commands::args::Keep;
+use crate::commands::service;
 use crate::system::place;
 use crate::text::input;
 use crate::text::live::Live;
@@ -28,6 +29,7 @@ pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
         &keep.search.node,
         keep.search.wait.no_wait,
         async |line: &Node, live: &mut Live| {
+            let is_first = service::is_first(line).await;
             let reply = waiting::join(live, line, request).await?;
             let Reply::Joined { space, name } = &reply else { return client.out.reply(&reply) };
             let object = serde_json::json!({ "space": space, "name": name });
@@ -36,7 +38,11 @@ pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
                 printable(name),
                 size(keep.terms.room.0)
             );
-            client.out.own("joined", object, &text)
+            client.out.own("joined", object, &text)?;
+            if is_first {
+                service::offer(client).await;
+            }
+            Ok(())
         },
     )
     .await

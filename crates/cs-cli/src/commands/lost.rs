@@ -1,12 +1,15 @@
-//! `cosync revoke`, `device remove` and `device recover`: end the access of a device, and of those
-//! that it has admitted.
+//! `cosync revoke`, `succeed --all-spaces`, `device remove` and `device recover`: end the access of a
+//! device, and of those that it has admitted.
 
 use cs_client::other_version;
-use cs_proto::api::{AccessQuery, AccessReport, Admitted, AdmittedKind, Device, Problem, Reply, Request};
+use cs_proto::api::{
+    AccessQuery, AccessReport, Admitted, AdmittedKind, Device, Problem, ProblemCode, Reply, Request,
+    SpaceAccess, Succeed, Successor,
+};
 use cs_proto::build;
 
 use crate::client::Client;
-use crate::commands::args::{EndAccess, Revoke};
+use crate::commands::args::{self, EndAccess, Revoke};
 use crate::commands::copies::{Haste, check_copies};
 use crate::commands::{offers, succession};
 use crate::text::input;
@@ -18,7 +21,7 @@ pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem
     let (space, haste) = (space.space, Haste { yes, now });
     let query = build!(AccessQuery { space: space.clone(), all_spaces, node });
     let report = client.query(query).await?;
-    let mut ending = Ending { client, haste, said: Vec::new(), failure: None };
+    let mut ending = Ending::new(client, haste);
     if report.spaces.is_empty() && !all_spaces && !admitted {
         // The node explains why it is no member.
         ending.end(space, &report.node).await;
@@ -31,6 +34,56 @@ pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem
         ending.print(None)?;
     }
     ending.failure.map_or(Ok(()), Err)
+}
+
+/// Runs `cosync succeed --all-spaces`. It takes over no space whose root is still there.
+pub(crate) async fn succeed(client: &Client, asked: args::Succeed) -> Result<(), Problem> {
+    let mut lost = Vec::new();
+    for node in asked.without {
+        lost.push(client.query(build!(AccessQuery { all_spaces: true, node })).await?);
+    }
+    let accesses = || lost.iter().flat_map(|device| device.spaces.iter().map(move |it| (device, it)));
+    let query = |space: &String| {
+        let without = accesses().filter(|(_, it)| it.space == *space).map(|(device, _)| device.node.clone());
+        build!(Succeed { space: Some(space.clone()), without: without.collect() })
+    };
+    let queries: Vec<Succeed> =
+        accesses().filter(|(_, it)| it.is_root).map(|(_, it)| query(&it.space)).collect();
+    if queries.is_empty() {
+        let hint = "`cosync revoke DEVICE --all-spaces` on a manager ends its access. `-s NAME` takes over one space.";
+        return Err(Problem::new(ProblemCode::NotFound, "That device is the root of no space here.", hint));
+    }
+    let others =
+        accesses().filter(|(_, it)| queries.iter().all(|query| query.space.as_ref() != Some(&it.space)));
+    let (managed, foreign): (Vec<_>, Vec<_>) = others.partition(|(_, it)| it.is_managed_here);
+    if !asked.yes {
+        let revoked =
+            managed.iter().map(|(device, it)| format!("{} is revoked in `{}`.", device.name, it.space));
+        succession::confirm(client, &queries, revoked.collect()).await?;
+    }
+    let mut ending = Ending::new(client, Haste { yes: true, now: true });
+    for query in queries {
+        let space = query.space.clone().unwrap_or_default();
+        if !ending.take_over(query).await {
+            ending.said.push(format!("`{space}` was not taken over."));
+        }
+    }
+    for (device, it) in managed {
+        ending.end(Some(it.space.clone()), &device.node).await;
+    }
+    ending.said.extend(succession::next_steps(&ending.taken));
+    ending.said.extend(foreign.iter().map(|(device, it)| {
+        format!(
+            "{} still has access to `{}`. Ask a manager of it to revoke the device.",
+            device.name, it.space
+        )
+    }));
+    ending.print(None)?;
+    ending.failure.map_or(Ok(()), Err)
+}
+
+fn without(device: &AccessReport, access: &SpaceAccess) -> Succeed {
+    build!(Succeed { space: Some(access.space.clone()), without: vec![device.node.clone()] })
 }
 
 /// Runs `cosync device remove`.
@@ -69,7 +122,7 @@ async fn offer(client: &Client, reply: Reply, report: &AccessReport, end: EndAcc
     let unprinted =
         if client.out.is_json() { Some(reply) } else { client.out.reply(&reply).map(|()| None)? };
     let haste = Haste { yes: end.revoke, now: false };
-    let mut ending = Ending { client, haste, said: Vec::new(), failure: None };
+    let mut ending = Ending::new(client, haste);
     let names: Vec<String> = report.spaces.iter().map(|it| format!("`{}`", it.space)).collect();
     let has = format!("{} still has access to {}.", report.name, names.join(", "));
     if names.is_empty() || end.revoke || input::confirm(&format!("{} End it?", safe(&has))) == Some(true) {
@@ -90,10 +143,16 @@ struct Ending<'a> {
     haste: Haste,
     /// The lines of the answer.
     said: Vec<String>,
+    /// The successions that `said` does not report yet.
+    taken: Vec<Successor>,
     failure: Option<Problem>,
 }
 
-impl Ending<'_> {
+impl<'a> Ending<'a> {
+    fn new(client: &'a Client, haste: Haste) -> Self {
+        Self { client, haste, said: Vec::new(), taken: Vec::new(), failure: None }
+    }
+
     /// Ends the access of a device in the spaces of a report. Fails only if the user declines.
     async fn run(&mut self, report: &AccessReport, with_admitted: bool) -> Result<(), Problem> {
         for one in report.spaces.iter().filter(|it| it.is_managed_here) {
@@ -110,15 +169,24 @@ impl Ending<'_> {
                 }
             }
         }
+        let may_take_over = self.may_take_over(report).await;
         for one in &report.spaces {
             let has_ended = match one.is_root && one.is_managed_here {
-                true => self.take_over(&one.space, report).await,
+                true => may_take_over && self.take_over(without(report, one)).await,
                 false => self.end(Some(one.space.clone()), &report.node).await,
             };
             if !has_ended && report.spaces.len() > 1 {
                 let why = if one.is_managed_here { "" } else { ", which this device does not manage" };
                 self.said.push(format!("{} still has access to `{}`{why}.", report.name, one.space));
             }
+        }
+        self.said.extend(succession::next_steps(&std::mem::take(&mut self.taken)));
+        if let Some(problem) = &mut self.failure
+            && report.spaces.iter().any(|it| it.is_root && !it.is_managed_here)
+        {
+            let id = short(&report.node);
+            problem.hint =
+                format!("If it is lost, `cosync succeed --all-spaces --without {id}` takes over its spaces.");
         }
         if self.failure.is_none() || !self.said.is_empty() {
             self.said.extend(remaining(report, &stay, false));
@@ -148,12 +216,24 @@ impl Ending<'_> {
     }
 
     /// Does the same for the root of a space, which only a succession shuts out.
-    async fn take_over(&mut self, space: &str, root: &AccessReport) -> bool {
-        let done =
-            succession::revoke_root(self.client, space, (&root.node, &root.name), self.haste.yes).await;
-        done.map(|lines| self.said.extend(lines))
+    async fn take_over(&mut self, query: Succeed) -> bool {
+        let done = succession::take_over(self.client, query).await;
+        done.map(|done| self.taken.push(done))
             .map_err(|problem| _ = self.failure.get_or_insert(problem))
             .is_ok()
+    }
+
+    /// Asks once whether to take over all managed spaces whose root the device is.
+    async fn may_take_over(&mut self, root: &AccessReport) -> bool {
+        let own = || root.spaces.iter().filter(|it| it.is_root && it.is_managed_here);
+        let queries: Vec<Succeed> = own().map(|it| without(root, it)).collect();
+        if self.haste.yes || queries.is_empty() {
+            return true;
+        }
+        let names = Vec::from_iter(own().map(|it| format!("`{}`", it.space))).join(", ");
+        let why = format!("{} created or took over {names}, so no device can revoke it there.", root.name);
+        let agreed = succession::confirm(self.client, &queries, vec![why]).await;
+        agreed.map_err(|problem| _ = self.failure.get_or_insert(problem)).is_ok()
     }
 
     /// Prints the lines. A program gets them in the message of one reply.

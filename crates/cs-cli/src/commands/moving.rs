@@ -8,6 +8,7 @@ use cs_folder::{DirVfs, RESERVED, count_old_files, unpack_old_files};
 use cs_proto::api::{Problem, ProblemCode, Reply, Request};
 
 use crate::client::{Client, moved, spaces, waiting};
+use crate::commands::own_files;
 use crate::system::place;
 use crate::text::live::{self, Live};
 use crate::text::words::count;
@@ -20,7 +21,8 @@ pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) 
     let status = client.status().await?;
     let folders: Vec<(String, PathBuf)> =
         status.spaces.iter().filter_map(|one| Some((one.name.clone(), one.folder.clone()?.into()))).collect();
-    let named = named.or_else(|| Some(moved::space_at(&status, to)?.id.clone()));
+    let recognised = moved::space_at(&status, to).map(|space| space.id.clone());
+    let named = named.or_else(|| recognised.clone());
     let space = spaces::one_of(status.spaces, named.as_deref())?;
     let Some(from) = space.folder.clone().map(PathBuf::from) else {
         let folder = place::to_begin(&client.home, to)?;
@@ -58,6 +60,8 @@ pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) 
             ));
         }
         rename(&from, &to)?;
+    } else if recognised.as_ref() != Some(&space.id) {
+        own_files::confirm(&to)?;
     }
     let folder = to.to_string_lossy().into_owned();
     let reply = client.ask(Request::Move { space: Some(space.id), folder }).await;

@@ -39,14 +39,20 @@ pub(crate) async fn folder(
             "" => proposed.clone(),
             typed => at_home(Path::new(typed)),
         };
-        match place::to_begin(&client.home, &dir) {
-            Ok(folder) => {
-                line.ask(Request::Move { space: Some(space.to_owned()), folder: folder.clone() }).await?;
-                return Ok(Some(folder));
-            }
+        let dir = if dir.is_dir() && !place::is_free(&dir) { free(&dir, name) } else { dir };
+        match begin(client, line, space, &dir).await {
+            Ok(folder) => return Ok(Some(folder)),
             Err(problem) => client.out.problem(&problem),
         }
     }
+}
+
+/// Gives a space its first folder, which must be empty. Returns its absolute path.
+pub(crate) async fn begin(client: &Client, line: &Node, space: &str, dir: &Path) -> Result<String, Problem> {
+    let folder = place::to_begin(&client.home, dir)?;
+    line.ask(Request::Move { space: Some(space.to_owned()), folder: folder.clone() }).await?;
+    client.out.note(&format!("Its folder is {}.", safe(&folder)));
+    Ok(folder)
 }
 
 /// Returns a free directory for a space in the home directory.
@@ -56,8 +62,9 @@ pub(crate) fn at_home_for(name: &str) -> PathBuf {
 
 /// Returns a directory with the name of the space. Appends a number if a directory of that name is
 /// not empty.
-fn free(above: &Path, name: &str) -> PathBuf {
-    let name = place::folder_name(name);
+pub(crate) fn free(above: &Path, name: &str) -> PathBuf {
+    // Another device chose the name. A hidden directory such as `.ssh` would configure other programs.
+    let name = place::folder_name(name.trim_start_matches('.'));
     let numbered = (2..100).map(|number| above.join(format!("{}-{number}", name.display())));
     let first = above.join(&name);
     std::iter::once(first.clone()).chain(numbered).find(|dir| place::is_free(dir)).unwrap_or(first)
@@ -75,6 +82,6 @@ mod tests {
         assert_eq!(free(temp.path(), "notes"), temp.path().join("notes"));
         std::fs::write(temp.path().join("notes/x"), "").unwrap();
         assert_eq!(free(temp.path(), "notes"), temp.path().join("notes-2"));
-        assert_eq!(free(temp.path(), "../etc"), temp.path().join(".._etc"));
+        assert_eq!(free(temp.path(), "../etc"), temp.path().join("_etc"));
     }
 }

@@ -133,9 +133,8 @@ fn device(command: DeviceCommand) -> Request {
         DeviceCommand::List => Request::Devices,
         DeviceCommand::Consent { person } => Request::DeviceConsent { person },
         DeviceCommand::Add { node, consent, label } => Request::DeviceAdd { node, label, consent },
-        DeviceCommand::RecoveryKey => Request::RecoveryKey,
         DeviceCommand::TakeOver => Request::TakeOver,
-        DeviceCommand::Remove { .. } | DeviceCommand::Recover { .. } => {
+        DeviceCommand::RecoveryKey | DeviceCommand::Remove { .. } | DeviceCommand::Recover { .. } => {
             unreachable!("these do more than ask, and are taken before")
         }
     }

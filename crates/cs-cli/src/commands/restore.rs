@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cs_proto::api::{Arrival, Problem, ProblemCode, Reply, Request};
 
-use crate::client::Client;
+use crate::client::{Client, names};
 use crate::commands::past;
 use crate::text::live::Live;
 use crate::text::words::{count, now_ms, safe, size, when};
@@ -23,14 +23,22 @@ pub(crate) async fn run(
     mut paths: Vec<String>,
 ) -> Result<(), Problem> {
     let version = match paths.as_slice() {
-        [_, second] if !is_path(client, &space, second).await => paths.pop(),
+        [_, second] if is_path(client, &space, second).await != Some(true) => paths.pop(),
         _ => None,
     };
     let mut done = Vec::new();
     for path in paths {
         past::check_content(client, space.clone(), &path, version.clone()).await?;
         let request = Request::Restore { space: space.clone(), path: path.clone(), version: version.clone() };
-        let reply = client.ask(request).await?;
+        let reply = match client.ask(request).await {
+            Err(problem)
+                if problem.code == ProblemCode::NotFound
+                    && is_path(client, &space, &path).await == Some(false) =>
+            {
+                return Err(names::unknown(client, space, &path).await);
+            }
+            answer => answer?,
+        };
         let arrival = wait(client, space.clone(), &path, "restoring").await?;
         if arrival.files_missing > 0 {
             return Err(missing(&path, &arrival));
@@ -45,10 +53,10 @@ pub(crate) async fn run(
     if done.is_empty() { Ok(()) } else { client.out.reply(&Reply::Done { message: done.join(" ") }) }
 }
 
-/// Returns whether the space ever had something at the path `text`. If not, `text` is a version.
-async fn is_path(client: &Client, space: &Option<String>, text: &str) -> bool {
+/// Returns whether the space ever had something at the path `text`. `None` if the node cannot say.
+async fn is_path(client: &Client, space: &Option<String>, text: &str) -> Option<bool> {
     let request = Request::Log { space: space.clone(), path: Some(text.to_owned()), limit: 1 };
-    matches!(client.ask(request).await, Ok(Reply::Log { entries }) if !entries.is_empty())
+    Some(matches!(client.ask(request).await.ok()?, Reply::Log { entries } if !entries.is_empty()))
 }
 
 /// Waits until all content is in the folder, or nothing more arrives. `doing` names the action in

@@ -10,7 +10,7 @@ use crate::client::launch::options::Node;
 use crate::client::launch::{background, problems, serving};
 use crate::client::{Client, moved, waiting};
 use crate::commands::args::{Accept, Join, Share, Up};
-use crate::commands::{comparison, ignoring, internet, invited, offers, proposal};
+use crate::commands::{comparison, ignoring, internet, invited, offers, own_files, proposal, service};
 use crate::system::place;
 use crate::text::config::Config;
 use crate::text::input::ticket;
@@ -32,9 +32,7 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
         ));
     }
     ignoring::take_over(client, &folder)?;
-    let (access, expires_s) = (share.access.access(), share.access.expires.as_secs());
-    let history = share.access.history;
-    let request = Request::Share { folder: folder.clone(), name: share.name, access, expires_s, history };
+    let (expires_s, history) = (share.access.expires.as_secs(), share.access.history);
     serving::with_node(
         client,
         &share.node,
@@ -59,10 +57,17 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
             if share.access.internet {
                 internet::check(line).await?;
             }
+            let (access, is_first) =
+                (invited::access(client, &share.access, &recipients).await, service::is_first(line).await);
+            let request =
+                Request::Share { folder: folder.clone(), name: share.name, access, expires_s, history };
             let mut reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
             let Reply::Invited(invited) = &mut reply else { return client.out.reply(&reply) };
             if share.access.internet {
                 internet::choose(line, invited).await?;
+            }
+            if is_first {
+                service::offer(client).await;
             }
             let until = if line.is_embedded() { format!("{UNTIL}\n") } else { String::new() };
             let mut head =
@@ -86,33 +91,33 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
 }
 
 pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
-    let (ticket, dir) = ticket::and_folder(&join.invitation, join.dir, &join.more)?;
-    let folder = dir.as_deref().map(|dir| place::to_join(&client.home, dir)).transpose()?;
-    let limit_s = join.search.limit_s();
-    let is_by_internet = ticket::is_by_internet(&ticket);
-    let wait = !join.search.wait.no_wait;
+    let (ticket, dir) = ticket::and_folder(&join.invitation, join.dir.clone(), &join.more)?;
+    let named = dir.as_deref().map(|dir| place::to_join(&client.home, dir)).transpose()?;
+    let (is_by_internet, wait) = (ticket::is_by_internet(&ticket), !join.search.wait.no_wait);
     let ours = comparison::ours(join.ours, join.yes);
-    let has_files = folder.as_ref().is_some_and(|dir| comparison::holds_files(Path::new(dir)));
-    folder.iter().try_for_each(|folder| ignoring::take_over(client, folder))?;
-    let compares = has_files && (wait || ours == Ours::Ask);
-    let (only, listed) = (join.only, join.listed);
-    // If the folder is compared, the join asks for no choice yet. The choice is sent after the
-    // comparison is shown.
-    let first = match ours {
-        _ if compares => Ours::Ask,
-        Ours::Ask => Ours::Keep,
-        ours => ours,
-    };
-    let is_plain = only.is_empty() && !listed && first == Ours::Keep;
-    let request = match folder.clone() {
-        Some(folder) if !is_plain => Request::JoinWith { ticket, folder, limit_s, ours: first, only, listed },
-        folder => Request::Join { ticket, folder, limit_s },
-    };
     serving::with_node(client, &join.search.node, !wait, async |line: &cs_client::Node, live: &mut Live| {
+        let before = line.status().await?.spaces;
+        // In a folder that is shared already, the node lets only the same space continue.
+        let is_shared = |dir: &Path| before.iter().flat_map(|it| &it.folder).any(|it| dir.starts_with(it));
+        let (folder, above) = match named.as_deref().map(Path::new) {
+            Some(dir) if !join.yes && !is_shared(dir) && own_files::stay_apart(dir).await? => {
+                (None, Some(dir))
+            }
+            _ => (named.clone(), None),
+        };
+        let has_files = folder.as_ref().is_some_and(|dir| comparison::holds_files(Path::new(dir)));
+        folder.iter().try_for_each(|folder| ignoring::take_over(client, folder))?;
+        let compares = has_files && (wait || ours == Ours::Ask);
+        // If the folder is compared, the choice is sent after the comparison is shown.
+        let first = match ours {
+            _ if compares => Ours::Ask,
+            Ours::Ask => Ours::Keep,
+            ours => ours,
+        };
         if is_by_internet && internet::check(line).await.is_ok() {
             client.out.note(internet::MEANING);
         }
-        let reply = waiting::join(live, line, request).await?;
+        let reply = waiting::join(live, line, request(&join, ticket, folder.clone(), first)).await?;
         client.out.reply(&reply)?;
         let Reply::Joined { space, name } = &reply else { return Ok(()) };
         if !is_by_internet && internet::is_on(line, space).await {
@@ -125,15 +130,21 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
             client.out.note(&format!("The files in the folder are shared. Some may differ. {outcome}"));
         }
         if folder.is_none()
-            && let Some(here) = folder_of(line, space).await
+            && let Some(here) = before.iter().find(|one| one.id == *space).and_then(|one| one.folder.as_ref())
         {
-            client.out.note(&format!("Its folder on this device stays {}.", words::safe(&here)));
+            client.out.note(&format!("Its folder on this device stays {}.", words::safe(here)));
             return Ok(());
         }
-        let folder = match folder {
-            None => proposal::folder(client, line, space, name).await?,
-            chosen => chosen,
+        let folder = match (folder, above) {
+            (None, Some(above)) => {
+                Some(proposal::begin(client, line, space, &proposal::free(above, name)).await?)
+            }
+            (None, None) => proposal::folder(client, line, space, name).await?,
+            (chosen, _) => chosen,
         };
+        if before.is_empty() && !join.yes {
+            service::offer(client).await;
+        }
         follow(client, live, line, space, folder.as_deref().filter(|_| wait)).await?;
         if folder.is_none() {
             client.out.note(
@@ -145,10 +156,12 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
     .await
 }
 
-/// Returns the folder that a space has on this device already.
-async fn folder_of(line: &cs_client::Node, space: &str) -> Option<String> {
-    let Ok(Reply::Status(status)) = line.ask(Request::Status).await else { return None };
-    status.spaces.into_iter().find(|one| one.id == space)?.folder
+fn request(join: &Join, ticket: String, folder: Option<String>, ours: Ours) -> Request {
+    let (only, listed, limit_s) = (join.only.clone(), join.listed, join.search.limit_s());
+    if only.is_empty() && !listed && (ours == Ours::Keep || folder.is_none()) {
+        return Request::Join { ticket, folder, limit_s };
+    }
+    Request::JoinWith { ticket, folder: folder.unwrap_or_default(), limit_s, ours, only, listed }
 }
 
 /// Shows the progress of the first sync, or explains how to follow it.
@@ -168,6 +181,8 @@ async fn follow(
             };
             client.out.note(&format!("Everything is in {folder}{end}"));
         }
+        // The page shows the progress itself.
+        (false, _) if client.out.is_json() => {}
         (false, _) => {
             client.out.note("Its content is on its way: `cosync status` shows how far it is.");
         }
@@ -255,10 +270,9 @@ pub(crate) async fn accept(client: &Client, accept: Accept) -> Result<(), Proble
         return client.out.reply(&client.ask(Request::Withdraw { code: offer.invitation.clone() }).await?);
     }
     let dir = accept.dir.unwrap_or_else(|| proposal::at_home_for(&offer.name));
-    client.out.note(&format!(
-        "The files of `{}` are written to {}.",
-        safe(&offer.name),
-        safe(&dir.to_string_lossy())
-    ));
+    if place::is_free(&dir) {
+        let (name, dir) = (safe(&offer.name), safe(&dir.to_string_lossy()));
+        client.out.note(&format!("The files of `{name}` are written to {dir}."));
+    }
     join(client, Join::of(offer.invitation.clone(), dir, accept.ours, accept.yes)).await
 }

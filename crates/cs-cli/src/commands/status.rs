@@ -1,71 +1,89 @@
 //! `cosync status`: the state of the node, with everything that waits for the user.
 
+use std::io::IsTerminal;
+
 use cs_proto::api::{BackupsQuery, Problem, Reply, Request, Space};
+use serde_json::Value;
 
 use crate::client::{Client, moved, spaces};
-use crate::commands::{offers, overwrites};
+use crate::commands::{offers, overwrites, service, succession};
 use crate::text::show;
 use crate::text::show::limits::WAITS;
-use crate::text::words::{now_ms, safe};
+use crate::text::show::status::Details;
+use crate::text::words::{now_ms, safe, wrapped};
 
-/// Shows the state of the node, with the ends of pauses.
-pub(crate) async fn of_all(client: &Client) -> Result<(), Problem> {
-    let reply = client.ask(Request::Status).await?;
-    // An older node does not know this request, and has no such pauses.
-    let Ok(Reply::Pauses { pauses }) = client.ask(Request::Pauses).await else {
-        return client.out.reply(&reply);
+/// Shows the state of one space, or of all. An older node refuses some of the requests, and their lines
+/// are left out.
+pub(crate) async fn run(client: &Client, named: Option<String>) -> Result<(), Problem> {
+    let mut status = client.status().await?;
+    if named.is_some() {
+        status.spaces = vec![spaces::one_of(status.spaces, named.as_deref())?];
+    }
+    let (mut notes, mut object) = (moved::hints(&status), serde_json::json!(Reply::Status(status.clone())));
+    add_pauses(client, &status.spaces, (&mut notes, &mut object)).await;
+    let files_not_backed_up = add_backups(client, &status.spaces, (&mut notes, &mut object)).await;
+    let mut urgent = String::new();
+    overwrites::add_to_status(client, &status.spaces, (&mut urgent, &mut object)).await;
+    if named.is_none() {
+        offers::add_to_status(client, (&mut notes, &mut object)).await;
+    }
+    let starts = service::is_on(&client.home);
+    object["starts_with_machine"] = starts.into();
+    if client.out.is_json() {
+        return client.out.own("status", object, "");
+    }
+    urgent.extend(succession::left_open(client, &status.spaces).await.iter().map(|line| safe(line) + "\n"));
+    if !starts && !status.spaces.is_empty() {
+        notes += service::OFF;
+    }
+    for space in status.spaces.iter_mut().filter(|space| space.held_deletions > 0) {
+        count_only_files(client, space).await;
+    }
+    let name = match client.ask(Request::ThisDevice).await {
+        Ok(Reply::ThisDevice { name, .. }) => name,
+        _ => None,
     };
-    let mut text = match (&reply, client.ask(Request::ThisDevice).await) {
-        (Reply::Status(status), Ok(Reply::ThisDevice { name, .. })) => {
-            show::status(status, name.as_deref(), now_ms()) + &moved::hints(status)
-        }
-        _ => show::reply(&reply, now_ms()),
-    };
-    if !pauses.is_empty() {
-        text.push_str(&format!("\n{}", show::pauses::text(&pauses)));
+    let details =
+        Details { name, needs_user: !urgent.is_empty(), notes: urgent + &notes, files_not_backed_up };
+    let text = show::status::text(&status, &details, now_ms());
+    // In a pipe, each sentence stays in one line, where `grep` finds it.
+    client.out.text(&if std::io::stdout().is_terminal() { wrapped(&text) } else { text })
+}
+
+/// Leaves directories out of the number of held deletions, unless there is nothing else.
+async fn count_only_files(client: &Client, space: &mut Space) {
+    if let Ok(Reply::Deletions { deletions }) =
+        client.ask(Request::HeldDeletions { space: Some(space.id.clone()) }).await
+        && let files @ 1.. = deletions.iter().filter(|it| it.kind != "directory").count()
+    {
+        space.held_deletions = files as u64;
+    }
+}
+
+/// Adds the ends of pauses, and the wait on a metered network.
+async fn add_pauses(client: &Client, spaces: &[Space], (text, object): (&mut String, &mut Value)) {
+    let Ok(Reply::Pauses { pauses }) = client.ask(Request::Pauses).await else { return };
+    for pause in pauses {
+        let Some(at) = spaces.iter().position(|space| space.id == pause.space) else { continue };
+        object["spaces"][at]["paused_until_unix_ms"] = pause.until_unix_ms.into();
+        text.push_str(&show::pauses::text(&[pause]));
     }
     if let Ok(Reply::Limits { waits: true, .. }) = client.ask(Request::Limits).await {
-        text.push_str(&format!("\n{WAITS}"));
+        text.push_str(WAITS);
     }
-    let mut object = serde_json::to_value(&reply).unwrap_or_default();
-    for space in object["spaces"].as_array_mut().into_iter().flatten() {
-        if let Some(pause) = pauses.iter().find(|pause| space["id"] == pause.space) {
-            space["paused_until_unix_ms"] = pause.until_unix_ms.into();
-        }
-    }
-    if let Reply::Status(status) = &reply {
-        add_backups(client, &status.spaces, (&mut text, &mut object)).await;
-        overwrites::add_to_status(client, &status.spaces, (&mut text, &mut object)).await;
-    }
-    offers::add_to_status(client, (&mut text, &mut object)).await;
-    client.out.own("status", object, &text)
 }
 
-/// Runs `cosync status` for one space.
-pub(crate) async fn of_one(client: &Client, named: &str) -> Result<(), Problem> {
-    let mut status = client.status().await?;
-    status.spaces = vec![spaces::one_of(status.spaces, Some(named))?];
-    let (spaces, reply) = (status.spaces.clone(), Reply::Status(status));
-    let mut text = show::reply(&reply, now_ms());
-    let mut object = serde_json::to_value(&reply).unwrap_or_default();
-    add_backups(client, &spaces, (&mut text, &mut object)).await;
-    overwrites::add_to_status(client, &spaces, (&mut text, &mut object)).await;
-    client.out.own("status", object, &text)
-}
-
-/// Adds a line for each space that has keepers or a past.
-async fn add_backups(
-    client: &Client,
-    spaces: &[Space],
-    (text, object): (&mut String, &mut serde_json::Value),
-) {
+/// Adds a line for each space that has keepers or a past. Returns how many files the keepers lack.
+async fn add_backups(client: &Client, spaces: &[Space], (text, object): (&mut String, &mut Value)) -> u64 {
     const DAY_MS: u64 = 24 * 60 * 60 * 1000;
-    // An older node does not know this request.
+    let mut lacking = 0;
     for backup in client.query(BackupsQuery::default()).await.map(|it| it.backups).unwrap_or_default() {
         let Some(at) = spaces.iter().position(|space| space.id == backup.space) else { continue };
         if backup.not_backed_up.is_some() || backup.complete_since_unix_ms + DAY_MS < now_ms() {
             text.push_str(&format!("{}: {}.\n", safe(&spaces[at].name), show::copies::backup(&backup)));
         }
         object["spaces"][at]["backup"] = serde_json::json!(backup);
+        lacking += backup.not_backed_up.unwrap_or(0);
     }
+    lacking
 }

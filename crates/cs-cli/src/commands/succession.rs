@@ -1,8 +1,11 @@
 //! `cosync succeed` and `cosync follow`: one device takes over a space, and the others confirm that.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_proto::api::{Follow, Problem, ProblemCode, Succeed, Successor, SuccessorMember, SuccessorState};
+use cs_proto::api::{
+    Follow, Problem, ProblemCode, Space, Succeed, Successor, SuccessorMember, SuccessorState,
+};
 use cs_proto::build;
 
 use crate::client::Client;
@@ -13,73 +16,117 @@ use crate::text::{input, live};
 /// How long `follow` waits for the statements of the successor.
 const WAIT: Duration = Duration::from_secs(20);
 
-/// Runs `cosync succeed`.
+/// How long after a succession `status` names the spaces that a lost device still has.
+const REMINDER_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+
+/// Runs `cosync succeed` for one space.
 pub(crate) async fn succeed(client: &Client, asked: args::Succeed) -> Result<(), Problem> {
     let query = build!(Succeed { space: asked.space.space, without: asked.without });
-    let done = take_over(client, query, None, asked.yes).await?;
-    let text: String = next_steps(&done).iter().map(|line| format!("{}\n", safe(line))).collect();
+    if !asked.yes {
+        confirm(client, std::slice::from_ref(&query), Vec::new()).await?;
+    }
+    let done = take_over(client, query).await?;
+    let mut lines = next_steps(std::slice::from_ref(&done));
+    lines.extend(left_open(client, &client.status().await?.spaces).await);
+    let text: String = lines.iter().map(|line| format!("{}\n", safe(line))).collect();
     client.out.own("successor", serde_json::json!(done), &text)
 }
 
-/// Shuts out the device that created a space, for `revoke`. Returns the lines of the answer.
-pub(crate) async fn revoke_root(
+/// Explains successions below these lines, and asks once for all. Fails unless the user agrees.
+pub(super) async fn confirm(
     client: &Client,
-    space: &str,
-    (node, name): (&str, &str),
-    yes: bool,
-) -> Result<Vec<String>, Problem> {
-    let why = format!("{name} created `{space}`, or has taken it over, so no device can revoke it.");
-    let query = build!(Succeed { space: Some(space.to_owned()), without: vec![node.to_owned()] });
-    Ok(next_steps(&take_over(client, query, Some(why), yes).await?))
+    queries: &[Succeed],
+    mut lines: Vec<String>,
+) -> Result<(), Problem> {
+    let mut are_others = false;
+    for query in queries {
+        let plan = client.query(query.clone()).await?;
+        lines.push(format!("This device can take over `{}`, with new keys.", plan.space));
+        lines.extend(changes(&plan));
+        are_others |= has_others(&plan);
+    }
+    lines.push("Files, history and settings stay, and nothing is sent again.".to_owned());
+    if are_others {
+        lines.push("Each other device and keeper then stops until you run `cosync follow` there.".to_owned());
+    }
+    let shown: String = lines.iter().map(|line| format!("{}\n", safe(line))).collect();
+    let what = match input::confirm(&format!("{shown}Take over?")) {
+        Some(true) => return Ok(()),
+        Some(false) => "Nothing was changed.".to_owned(),
+        None => format!("{} Nothing was changed, since there is no terminal to ask in.", lines.join(" ")),
+    };
+    Err(Problem::new(ProblemCode::Usage, what, "With `--yes`, this device takes over without a question."))
 }
 
-/// Explains a succession, asks, and makes it.
-async fn take_over(
-    client: &Client,
-    query: Succeed,
-    why: Option<String>,
-    yes: bool,
-) -> Result<Successor, Problem> {
-    let call = async |query: Succeed| client.query(query).await.map(|successor| *successor);
-    if !yes {
-        let plan = call(query.clone()).await?;
-        let mut lines = Vec::from_iter(why);
-        lines.push(format!(
-            "This device can take over `{}`, with new keys. Files, history and settings stay, and nothing is sent again.",
-            plan.space
-        ));
-        lines.extend(changes(&plan));
-        if has_others(&plan) {
-            lines.push(
-                "Each other device and keeper then stops until you run `cosync follow` there.".to_owned(),
-            );
-        }
-        let shown: String = lines.iter().map(|line| format!("{}\n", safe(line))).collect();
-        let hint = "With `--yes`, this device takes over without a question.";
-        match input::confirm(&format!("{shown}Take over?")) {
-            Some(true) => {}
-            Some(false) => return Err(Problem::new(ProblemCode::Usage, "Nothing was changed.", hint)),
-            None => {
-                let what =
-                    format!("{} Nothing was changed, since there is no terminal to ask in.", lines.join(" "));
-                return Err(Problem::new(ProblemCode::Usage, what, hint));
-            }
+pub(super) async fn take_over(client: &Client, query: Succeed) -> Result<Successor, Problem> {
+    Ok(*client.query(build!(Succeed { confirmed: true, ..query })).await?)
+}
+
+/// Returns lines about each device that a succession has shut out, and that still has other spaces.
+pub(super) async fn left_open(client: &Client, spaces: &[Space]) -> Vec<String> {
+    // An older node does not know this request. A node that starts would let it wait.
+    let asked = tokio::time::timeout(Duration::from_secs(1), client.line().query(Follow::default())).await;
+    let mut all = asked.ok().and_then(Result::ok).unwrap_or_default().successors;
+    all.retain(|it| {
+        it.state == SuccessorState::Followed && now_ms() < it.unix_ms.saturating_add(REMINDER_MS)
+    });
+    let mut lines = Vec::new();
+    for lost in united(&all, |it| &it.loses) {
+        let has =
+            spaces.iter().filter(|it| it.keeps.is_none() && it.devices.iter().any(|it| it.node == lost.node));
+        let has: Vec<String> = has.map(|space| format!("`{}`", space.name)).collect();
+        if !has.is_empty() {
+            lines.push(format!("The {} still has access to {}.", named(&lost), has.join(", ")));
+            lines.push(format!(
+                "If it is lost, run `cosync succeed --all-spaces --without {}`.",
+                short(&lost.node)
+            ));
         }
     }
-    call(build!(Succeed { confirmed: true, ..query })).await
+    lines
+}
+
+/// Returns the members in one list of all successions, each once.
+fn united(all: &[Successor], list: fn(&Successor) -> &Vec<SuccessorMember>) -> Vec<SuccessorMember> {
+    let mut seen = BTreeSet::new();
+    all.iter().flat_map(list).filter(|it| seen.insert(&it.node)).cloned().collect()
+}
+
+/// Returns the code for all successions of the same device: 80 bits of a hash of its ID. It cannot depend
+/// on the successions, since another device may have only some of the spaces.
+fn common_code(it: &Successor) -> String {
+    let hash = blake3::derive_key("cosync 2026 code of a new root", it.by.node.as_bytes());
+    let text = data_encoding::BASE32_NOPAD.encode(&hash[..10]).to_lowercase();
+    [&text[..4], &text[4..8], &text[8..12], &text[12..]].join("-")
 }
 
 /// Returns what has happened, and what the user must do now.
-fn next_steps(done: &Successor) -> Vec<String> {
-    let mut lines = vec![format!("This device has taken over `{}`, with new keys.", done.space)];
+pub(super) fn next_steps(all: &[Successor]) -> Vec<String> {
+    let (mut lines, code) = match all {
+        [] => return Vec::new(),
+        [one] => {
+            (vec![format!("This device has taken over `{}`, with new keys.", one.space)], one.code.clone())
+        }
+        [first, ..] => (
+            vec![format!("This device has taken over {} spaces, with new keys.", all.len())],
+            common_code(first),
+        ),
+    };
+    let [loses, gains, stays] =
+        [united(all, |it| &it.loses), united(all, |it| &it.gains), united(all, |it| &it.stays)];
+    let done = &build!(Successor { loses, gains, stays });
     if !done.loses.is_empty() {
         lines.push(format!("These keep what they have, and get no more changes: {}.", listed(&done.loses)));
     }
     if has_others(done) {
         let others = done.stays.iter().chain(&done.gains).filter(|it| !it.is_recovery_key);
         lines.push(format!("Run this soon on each of these: {}.", listed(&Vec::from_iter(others.cloned()))));
-        lines.push(format!("  cosync follow {}", done.code));
+        lines.push(format!("  cosync follow {code}"));
         lines.push("A device that this one has not reached yet still syncs with the former root.".to_owned());
+        if all.len() > 1 {
+            lines.push("Each space also has a code of its own, which an older cosync needs:".to_owned());
+            lines.extend(all.iter().map(|it| format!("  {} for `{}`", it.code, it.space)));
+        }
     }
     let older = Vec::from_iter(done.stays.iter().filter(|it| it.is_older).cloned());
     if !older.is_empty() {
@@ -113,11 +160,26 @@ pub(crate) async fn follow(client: &Client, asked: args::Follow) -> Result<(), P
         }
     };
     let plain = |code: &str| code.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
-    client.query(build!(Follow { code: Some(code.clone()), ..query.clone() })).await?;
+    let is_common = |it: &Successor| plain(&common_code(it)) == plain(&code);
+    let decide = async |code: &str| {
+        client.query(build!(Follow { code: Some(code.to_owned()), ..query.clone() })).await
+    };
+    let mut known = client.query(query.clone()).await?.successors;
+    known.retain(is_common);
+    if known.is_empty() {
+        decide(&code).await?;
+    }
+    for one in known.iter().filter(|it| it.state != SuccessorState::Followed) {
+        decide(&one.code).await?;
+    }
     let followed = live::wait(WAIT, async || {
         let mut all = client.query(query.clone()).await?.successors;
-        all.retain(|it| plain(&it.code) == plain(&code));
-        let waits = all.iter().any(|it| it.state == SuccessorState::Accepted);
+        all.retain(|it| plain(&it.code) == plain(&code) || is_common(it));
+        // The successions of further spaces may have arrived meanwhile.
+        for one in all.iter().filter(|it| it.state == SuccessorState::Open) {
+            decide(&one.code).await?;
+        }
+        let waits = all.iter().any(|it| matches!(it.state, SuccessorState::Open | SuccessorState::Accepted));
         Ok((all, waits.then_some(())))
     });
     let all = live::patiently(client.out, "waiting for a device that follows it already", followed).await?;
@@ -130,11 +192,14 @@ fn choose(all: &[Successor], asked: &args::Follow) -> Result<Option<String>, Pro
     let open: Vec<&Successor> = all.iter().filter(|it| it.state == SuccessorState::Open).collect();
     let is_decided = asked.yes || asked.decline;
     match open[..] {
-        [only] if is_decided => Ok(Some(only.code.clone())),
-        [only] => {
-            let question =
-                format!("{}Did you do that yourself, and does that device show this code?", asking(only));
-            Ok((input::confirm(&question) == Some(true)).then(|| only.code.clone()))
+        [first, ..] if open.iter().all(|it| it.by.node == first.by.node) => {
+            let (code, these) = match open.len() {
+                1 => (first.code.clone(), "this code"),
+                _ => (common_code(first), "these codes"),
+            };
+            let who: String = open.iter().map(|it| asking(it)).collect();
+            let question = format!("{who}Did you do that yourself, and does that device show {these}?");
+            Ok((is_decided || input::confirm(&question) == Some(true)).then_some(code))
         }
         _ if !is_decided => Ok(None),
         [] => Err(Problem::new(

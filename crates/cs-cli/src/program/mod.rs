@@ -9,14 +9,14 @@ mod system;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
 use cs_daemon::Home;
 use cs_proto::api::{Problem, ProblemCode};
 
 use crate::client::{Client, locate};
 use crate::commands::args::{self, Args, Command, complete};
 use crate::commands::dispatch::dispatch;
-use crate::commands::recovery;
+use crate::commands::{every_space, recovery};
 use crate::system::with_large_stack;
 use crate::text::input::values::with_units;
 use crate::text::output::Output;
@@ -35,7 +35,7 @@ fn run_here() -> ExitCode {
         eprint!("{}", overview::OVERVIEW);
         return ExitCode::from(ProblemCode::Usage.exit_code());
     }
-    let args = match Args::try_parse_from(recovery::with_either_command(with_units(std::env::args_os()))) {
+    let args = match arguments() {
         Ok(args) => args,
         Err(error) => return refuse_arguments(error),
     };
@@ -47,6 +47,17 @@ fn run_here() -> ExitCode {
             ExitCode::from(problem.code.exit_code())
         }
     }
+}
+
+/// Reads the arguments of this process.
+fn arguments() -> Result<Args, clap::Error> {
+    let words = recovery::with_either_command(with_units(std::env::args_os()));
+    let is_all = |pair: &[std::ffi::OsString]| pair[0] == "help" && (pair[1] == "--all" || pair[1] == "all");
+    let matches = match Args::command().override_help(overview::HELP).try_get_matches_from(&words) {
+        Err(_) if words.windows(2).any(is_all) => Args::command().try_get_matches_from(["cosync", "--help"]),
+        matches => matches,
+    };
+    Args::from_arg_matches(&matches?)
 }
 
 /// Prints what is wrong with the arguments, as JSON if `--json` is among them. Also prints the help
@@ -105,7 +116,7 @@ async fn act(mut command: Command, mut space: Option<String>, client: &Client) -
     if let Command::Doctor { subject: subject @ None } = &mut command {
         *subject = space.take();
     }
-    match command.subject() {
+    let several = match command.subject() {
         Some(subject) => locate::locate(client, subject).await?,
         None if space.is_some() => {
             return Err(Problem::new(
@@ -114,7 +125,11 @@ async fn act(mut command: Command, mut space: Option<String>, client: &Client) -
                 "Leave `--space` out.",
             ));
         }
-        None => {}
+        None => Vec::new(),
+    };
+    if !several.is_empty() {
+        return every_space::run(client, several, || arguments().expect("they were read before").command)
+            .await;
     }
     match command {
         Command::Web(page) => web::command::run(client, page).await,

@@ -1,5 +1,39 @@
-//! The text that `cosync` alone prints: all commands by purpose, on one screen.
+//! The short lists of commands.
 
+/// The text of `cosync --help`: the commands of every day.
+pub(crate) const HELP: &str = "\
+cosync keeps folders and documents in sync between devices, with no server.
+
+Usage: cosync [--home DIR] [--json] COMMAND
+
+Begin:
+  share      Share a folder, and print a code for the other device
+  join       Join a folder with that code
+  invite     Print a code for one more device
+  web        Show and control cosync in the browser
+
+Look:
+  status     Show whether all is in sync, and what needs you
+  log        Show which device changed what
+  who        List the devices
+  safe       Check that every file has another copy
+  doctor     Explain problems, and what to do about them
+
+Decide and undo:
+  conflicts  Decide about files that two devices changed at once
+  restore    Bring back a deleted file or an earlier version
+  ignore     Leave files out
+  revoke     Shut out a device
+
+Run:
+  up         Start cosync; `cosync down` stops it
+  service    Start cosync with the machine
+
+`cosync help COMMAND` explains a command.
+`cosync help --all` lists all commands, the exit codes and the variables.
+";
+
+/// The text of `cosync` alone: all commands on one screen.
 /// Each line begins with a purpose, and commands follow.
 pub(crate) const OVERVIEW: &str = "\
 cosync keeps folders and documents in sync between devices, with no server.
@@ -17,7 +51,7 @@ cosync keeps folders and documents in sync between devices, with no server.
   Find a fault           doctor  health  logs  net  dht
   See how it works       demo
 
-`cosync help COMMAND` explains a command, `cosync --help` lists everything.
+`cosync help COMMAND` explains a command, `cosync help --all` lists everything.
 
 Begin with a folder on one device, which prints a code for the other:
 

@@ -1,10 +1,12 @@
 //! What the program needs from the operating system: processes, signals, paths and permissions.
 //!
-//! `unix.rs` and `windows.rs` have the same items. `place` checks a folder before it is used.
+//! `unix.rs` and `windows.rs` have the same items. `place` checks a folder before it is used, and
+//! `walk` lists it.
 
 pub(crate) mod place;
 #[cfg(unix)]
 mod unix;
+pub(crate) mod walk;
 #[cfg(windows)]
 mod windows;
 

@@ -106,6 +106,11 @@ pub(crate) fn shell_with(line: &str, variables: &[(&str, PathBuf)]) -> std::proc
     command
 }
 
+/// Whether reading from the terminal would stop this process, as after `&` in a shell.
+pub(crate) fn is_background_job() -> bool {
+    rustix::termios::tcgetpgrp(io::stdin()).is_ok_and(|group| group != rustix::process::getpgrp())
+}
+
 /// A line that runs in the shell. Dropping it kills all its processes.
 pub(crate) struct Job {
     pub(crate) shell: Child,

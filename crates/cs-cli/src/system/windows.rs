@@ -92,6 +92,11 @@ fn windows_dir() -> PathBuf {
     std::env::var_os("SystemRoot").map_or_else(|| r"C:\Windows".into(), PathBuf::from)
 }
 
+/// Whether reading from the console would stop this process. Windows has no such jobs.
+pub(crate) fn is_background_job() -> bool {
+    false
+}
+
 /// Runs `cmd`. A variable may be written as `$NAME` or `%NAME%`, with or without quotes.
 pub(crate) fn shell_with(line: &str, variables: &[(&str, PathBuf)]) -> std::process::Command {
     // `cmd` expands a variable only once, and reads the text between quotes as it is. A path cannot

@@ -14,6 +14,9 @@ use tokio::sync::watch;
 /// A question without an answer after this time counts as declined.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10 * 60);
 
+/// Answers to a question, each as a word and as the label of a button. The first is the default.
+pub(crate) type Choices = &'static [(&'static str, &'static str)];
+
 /// What a command has output so far.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transcript {
@@ -24,7 +27,9 @@ pub(crate) struct Transcript {
     pub(crate) notes: Vec<String>,
     pub(crate) progress: String,
     /// The open question, and where its answer goes.
-    pub(crate) question: Option<(String, mpsc::Sender<bool>)>,
+    pub(crate) question: Option<(String, mpsc::Sender<String>)>,
+    /// The answers that it offers, besides declining.
+    pub(crate) choices: Choices,
     /// Whether the last question was declined.
     pub(crate) is_declined: bool,
     pub(crate) end: Option<Result<(), Problem>>,
@@ -44,12 +49,17 @@ pub(crate) fn record(change: impl FnOnce(&mut Transcript)) -> bool {
     TRANSCRIPT.with(|own| own.get().map(|transcript| transcript.send_modify(change)).is_some())
 }
 
-/// Asks the person at the page, and waits. `None` if this thread has no transcript.
-pub(crate) fn ask(question: &str) -> Option<bool> {
+/// Whether this thread runs a command for the page.
+pub(crate) fn is_open() -> bool {
+    TRANSCRIPT.with(|own| own.get().is_some())
+}
+
+/// Asks the person at the page, and waits. Returns the word of the choice, or `None` if they decline.
+pub(crate) fn ask(question: &str, choices: Choices) -> Option<&'static str> {
     let (sender, answer) = mpsc::channel();
-    record(|it| it.question = Some((question.to_owned(), sender))).then(|| {
-        let is_yes = answer.recv_timeout(ANSWER_LIMIT).unwrap_or(false);
-        record(|it| (it.question, it.is_declined) = (None, !is_yes));
-        is_yes
-    })
+    record(|it| (it.question, it.choices) = (Some((question.to_owned(), sender)), choices));
+    let answer = answer.recv_timeout(ANSWER_LIMIT).unwrap_or_default();
+    let chosen = choices.iter().map(|(word, _)| *word).find(|word| *word == answer);
+    record(|it| (it.question, it.is_declined) = (None, chosen.is_none()));
+    chosen
 }

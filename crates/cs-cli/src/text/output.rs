@@ -1,11 +1,23 @@
 //! Output of commands: replies on standard output, problems and notes on standard error.
 
+use std::cell::RefCell;
 use std::io::{self, IsTerminal, Write};
 
 use cs_proto::api::{API_VERSION, Problem, ProblemCode, Reply};
 use serde_json::Value;
 
 use crate::text::{dialogue, show, words};
+
+thread_local! {
+    /// The output so far, while [`collect`] runs.
+    static COLLECTED: RefCell<Option<Vec<u8>>> = const { RefCell::new(None) };
+}
+
+/// Runs a command that stays on this thread, and returns its standard output instead of printing it.
+pub(crate) async fn collect<T>(command: impl Future<Output = T>) -> (T, Vec<u8>) {
+    COLLECTED.set(Some(Vec::new()));
+    (command.await, COLLECTED.take().unwrap_or_default())
+}
 
 /// The output of a command, as text or JSON.
 #[derive(Clone, Copy, Debug)]
@@ -73,6 +85,9 @@ impl Output {
 
     /// The same as `text`, for bytes that may not be UTF-8.
     pub(crate) fn bytes(self, bytes: &[u8]) -> Result<(), Problem> {
+        if COLLECTED.with_borrow_mut(|all| all.as_mut().map(|all| all.extend_from_slice(bytes))).is_some() {
+            return Ok(());
+        }
         let mut out = io::stdout().lock();
         match out.write_all(bytes).and_then(|()| out.flush()) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Problem::new(

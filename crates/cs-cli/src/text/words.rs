@@ -134,6 +134,33 @@ impl Table {
     }
 }
 
+/// The columns of a usual terminal.
+pub(crate) const WIDTH: usize = 80;
+
+/// Breaks lines that are longer than [`WIDTH`], and indents their rest. A command between backticks stays
+/// in one line, so that it can be copied.
+pub(crate) fn wrapped(text: &str) -> String {
+    let mut all = String::new();
+    for line in text.lines() {
+        let (mut is_code, mut column) = (false, 0);
+        let words = line.split_inclusive(|c| {
+            is_code ^= c == '`';
+            c == ' ' && !is_code
+        });
+        for word in words {
+            if column > 2 && word != " " && column + word.trim_end().chars().count() > WIDTH {
+                all.truncate(all.trim_end_matches(' ').len());
+                all.push_str("\n  ");
+                column = 2;
+            }
+            all.push_str(word);
+            column += word.chars().count();
+        }
+        all.push('\n');
+    }
+    all
+}
+
 /// Returns the name of a device, or the beginning of its ID.
 pub(crate) fn called(name: Option<&str>, node: &str) -> String {
     name.map_or_else(|| short(node).to_owned(), safe)
@@ -179,6 +206,15 @@ mod tests {
         assert_eq!(safe("a\u{1b}[2Jb\n"), "a\\u{1b}[2Jb\\u{a}");
         assert_eq!(safe("exe\u{202e}txt"), "exe\\u{202e}txt");
         assert_eq!(safe("näme \u{1f600}"), "näme \u{1f600}");
+    }
+
+    #[test]
+    fn a_long_line_breaks_between_words_but_not_in_a_command() {
+        let long = "x".repeat(70);
+        assert_eq!(
+            wrapped(&format!("a  b\n{long} run `up -d` now")),
+            format!("a  b\n{long} run\n  `up -d` now\n")
+        );
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::system::place;
 use crate::text::input::values::at_home;
 use crate::web::form::Form;
 use crate::web::jobs::{self, Work};
-use crate::web::pages::{merging, settings};
+use crate::web::pages::{autostart, invitations, merging, settings};
 use crate::web::results::{self, Outcome};
 use crate::web::{Shared, content, picker};
 
@@ -41,6 +41,8 @@ pub(super) async fn carry_out(node: &Arc<Shared>, body: &str, is_async: bool) ->
             Work::Commands(settings::changes(&form).map(|it| jobs::parse(&it)).collect::<Result<_, _>>()?)
         }
         "restart" => Work::Restart,
+        autostart::REQUEST => return autostart::switch(node, &form).await.map(Outcome::Done),
+        invitations::REQUEST => return invitations::news(node, form.text("code")).await.map(Outcome::Done),
         "job" => return follow(node, form.text("job").to_owned(), &form, limit).await,
         "pick" => return picker::dialog(&form).await.map(Outcome::Done),
         "download" => return content::download(node, &form).await.map(Outcome::Done),
@@ -87,8 +89,10 @@ async fn follow(node: &Shared, id: String, form: &Form, limit: Duration) -> Resu
         job.stop();
         return Ok(Outcome::Done(html! {}));
     }
-    if let Some(is_yes) = form.value("answer").as_bool() {
-        job.answer(is_yes);
+    match form.value("answer") {
+        Value::Bool(is_yes) => job.answer(if *is_yes { "yes" } else { "no" }),
+        Value::String(word) => job.answer(word),
+        _ => {}
     }
     let transcript = job.wait(limit).await;
     if transcript.end.is_none() {

@@ -141,8 +141,8 @@ impl Job {
     }
 
     /// Answers the open question, if there is one.
-    pub(super) fn answer(&self, is_yes: bool) {
-        self.transcript.send_modify(|it| _ = it.question.take().map(|(_, to)| to.send(is_yes)));
+    pub(super) fn answer(&self, word: &str) {
+        self.transcript.send_modify(|it| _ = it.question.take().map(|(_, to)| to.send(word.to_owned())));
     }
 
     /// Ends the command, as Ctrl-C would.

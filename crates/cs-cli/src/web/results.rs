@@ -14,6 +14,7 @@ use crate::text::show::{self, ROUNDING_MS, copies};
 use crate::text::words::{now_ms, number, safe, when};
 use crate::web::Shared;
 use crate::web::form::Form;
+use crate::web::pages::invitations;
 use crate::web::widgets::{self, Tone, button, counted, mark, paragraphs, prose};
 
 /// The most paths that the preview of a rewind names.
@@ -37,7 +38,7 @@ pub(super) fn open(form: &Form, transcript: &Transcript) -> Markup {
             h2 { "Please decide" }
         }
         (paragraphs(question))
-        div.buttons { button data-close="no" { "No" } button.primary data-close="yes" { "Yes" } }
+        (widgets::answers(transcript.choices))
     }
 }
 
@@ -92,18 +93,20 @@ fn invitation(invited: &Invited, is_for_keeper: bool, is_found_by_code: bool) ->
     };
     html! {
         h2 { "Invite " (what) " " (safe(&invited.name)) }
-        p {
-            "On the other machine, open cosync and choose " strong { (choice) }
-            ". In a terminal, that is " code { (command) } "."
-        }
-        @if is_found_by_code {
-            p { "In the same network, type this code:" }
-            p.code { (invited.code) }
-            p { "From another network, use the whole invitation:" }
-        }
-        // Capital letters make the QR code smaller, and invitations ignore case.
-        (secret(&invited.invitation, &invited.invitation.to_ascii_uppercase()))
-        p.faint { "It works once, and ends " (when(invited.expires_unix_ms + ROUNDING_MS, now_ms())) "." }
+        (invitations::until_used(invited, html! {
+            p {
+                "On the other machine, open cosync and choose " strong { (choice) }
+                ". In a terminal, that is " code { (command) } "."
+            }
+            @if is_found_by_code {
+                p { "In the same network, type this code:" }
+                p.code { (invited.code) }
+            }
+            p { (invitations::reach(invited, is_for_keeper)) }
+            // Capital letters make the QR code smaller, and invitations ignore case.
+            (secret(&invited.invitation, &invited.invitation.to_ascii_uppercase()))
+            p.faint { "It works once, and ends " (when(invited.expires_unix_ms + ROUNDING_MS, now_ms())) "." }
+        }))
     }
 }
 

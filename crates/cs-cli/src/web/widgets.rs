@@ -73,12 +73,25 @@ pub(super) fn careful(label: &str, sure: &str, request: &dyn Display) -> Markup 
     html! { form data-request=(request.to_string()) data-sure=(sure) { button.danger { (label) } } }
 }
 
+/// Returns the buttons that answer a question. Among several choices, the default has the focus.
+pub(super) fn answers(choices: crate::text::dialogue::Choices) -> Markup {
+    let are_several = choices.len() > 1;
+    html! {
+        div.buttons {
+            button data-close="no" { @if are_several { "Cancel" } @else { "No" } }
+            @for (at, (word, label)) in choices.iter().enumerate().rev() {
+                button.primary[at == 0] autofocus[at == 0 && are_several] data-close=(word) { (label) }
+            }
+        }
+    }
+}
+
 /// Returns a field for a directory, with a button that opens the picker.
 pub(super) fn folder_field(label: &str, name: &str, value: &str) -> Markup {
     html! {
         div.folder {
             label {
-                (label) input name=(name) value=(value) placeholder="~/Documents" spellcheck="false" required;
+                (label) input name=(name) value=(value) placeholder="~/notes" spellcheck="false" required;
             }
             button type="button" data-pick { "Browse…" }
         }

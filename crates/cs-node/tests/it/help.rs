@@ -52,7 +52,7 @@ fn run(args: &[&str]) -> Done {
 
 #[test]
 fn every_command_is_listed_and_explains_itself() {
-    let list = run(&["-h"]);
+    let list = run(&["help", "--all"]);
     assert_eq!(list.code, 0);
     for command in COMMANDS {
         assert!(
@@ -68,8 +68,19 @@ fn every_command_is_listed_and_explains_itself() {
 }
 
 #[test]
-fn the_long_help_lists_exit_codes_and_environment() {
+fn the_help_has_the_commands_of_every_day_and_names_the_way_to_the_rest() {
     let help = run(&["--help"]).out;
+    let listed: Vec<&str> =
+        help.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
+    assert!(listed.len() == 15 && help.contains("cosync help --all"), "{help}");
+    for command in listed {
+        assert!(run(&[command, "--help"]).out.contains(&format!("Usage: cosync {command}")), "{command}");
+    }
+}
+
+#[test]
+fn the_long_help_lists_exit_codes_and_environment() {
+    let help = run(&["help", "--all"]).out;
     for part in ["Exit codes:", "10  state on disk is damaged", "COSYNC_HOME", "COSYNC_LOG"] {
         assert!(help.contains(part), "{part} is missing");
     }

@@ -42,3 +42,14 @@ fn share_and_join_take_over_an_stignore_and_say_so() {
     fs::write(first.join("diary"), "for all").unwrap();
     until_file(&second.join("diary"), "for all");
 }
+
+#[test]
+fn a_new_pattern_counts_its_files_and_warns_if_there_is_none() {
+    let lab = Lab::new();
+    let node = lab.node("a");
+    lab.folder("notes/Scans [2025]", &[("1", ""), ("2", "")]);
+    node.share(&lab.path("notes"), &[]);
+    let said = node.run(&["ignore", "Scans [2025]", r"Scans \[2025]"]).out;
+    assert!(said.contains("Warning: `Scans [2025]` matches no file"), "{said}");
+    assert!(said.contains(r"`Scans \[2025]` matches 2 files"), "{said}");
+}

@@ -18,9 +18,11 @@ mod mistakes;
 #[cfg(feature = "mount")]
 mod mount;
 mod mount_calls;
+mod names;
 mod offers;
 mod parts;
 mod past;
+mod questions;
 mod recovery;
 #[cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
 mod released;

@@ -156,7 +156,7 @@ fn an_invitation_expires() {
 }
 
 #[test]
-fn a_code_finds_its_device_through_a_bootstrap_node_and_a_wrong_guess_voids_it() {
+fn a_code_finds_its_device_through_a_bootstrap_node_and_survives_a_slip_but_no_guess() {
     let lab = Lab::new();
     let (bootstrap, a, b, c) = (lab.node("bootstrap"), lab.node("a"), lab.node("b"), lab.node("c"));
     let started = bootstrap.up(&["--role", "bootstrap"]);
@@ -167,19 +167,26 @@ fn a_code_finds_its_device_through_a_bootstrap_node_and_a_wrong_guess_voids_it()
     c.up(&with);
     let code = a.json(&["invite"])["code"].as_str().unwrap().to_owned();
     let copy = lab.path("copy");
+    let flipped = |code: &str, at: usize, bits: usize| {
+        let symbols = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
+        let other = &symbols[symbols.find(&code[at..=at]).unwrap() ^ bits..][..1];
+        format!("{}{other}{}", &code[..at], &code[at + 1..])
+    };
+    for (at, limit) in [(0, "1s"), (6, "30s"), (10, "30s")] {
+        let slip = b.problem(&["join", &flipped(&code, at, 1), copy.to_str().unwrap(), "--timeout", limit]);
+        assert!(slip["message"].as_str().unwrap().contains("mistyped"), "{slip}");
+    }
     b.json(&["join", &code, copy.to_str().unwrap()]);
     until_file(&copy.join("x"), "x");
     let code = a.json(&["invite"])["code"].as_str().unwrap().to_owned();
-    let last = if code.ends_with('0') { '1' } else { '0' };
-    let wrong = format!("{}{last}", &code[..code.len() - 1]);
+    // These two changes cancel each other in the check.
+    let wrong = flipped(&flipped(&code, 9, 1), 10, 2);
     let third = lab.path("third");
     for (guess, why) in [(&wrong, "a wrong guess"), (&code, "the right code, too late")] {
-        let problem = c.problem(&["join", guess, third.to_str().unwrap(), "--timeout", "10s"]);
-        let exit_code = problem["exit_code"].as_u64().unwrap();
-        // A void code is no longer announced. So the join may also fail to find the device (exit
-        // code 6).
-        assert!(exit_code == 5 || (exit_code == 6 && *guess == code), "{why}: {problem}");
+        let problem = c.problem(&["join", guess, third.to_str().unwrap()]);
+        assert_eq!(problem["exit_code"], 5, "{why}: {problem}");
     }
+    assert!(a.run(&["invitations"]).out.contains(&format!("{code} (spent)")));
 }
 
 #[test]

@@ -296,7 +296,7 @@ fn status_calls_this_device_by_the_name_that_the_user_gave_it() {
     let (a, _b) = pair(&lab, &[]);
     a.json(&["name", a.json(&["status"])["node"].as_str().unwrap(), "attic"]);
     let out = a.run(&["status"]).out;
-    assert!(out.starts_with("device     attic, "), "{out}");
+    assert!(out.contains("\ndevice     attic, "), "{out}");
 }
 
 #[test]

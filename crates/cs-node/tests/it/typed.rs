@@ -88,10 +88,10 @@ fn commands_use_the_space_of_the_current_directory_and_paths_on_disk() {
     let cat = |dir: &str, path: &str| {
         Done::of(a.command(&["cat", path]).current_dir(lab.path(dir)).output().unwrap())
     };
-    assert_eq!(cat("notes/old", "ideas").out, "one");
+    assert_eq!(cat("notes/old", "../ideas").out, "one");
     assert_eq!(cat("notes/old", "./ideas").out, "two");
     assert_eq!(cat("music", lab.path("notes/old/ideas").to_str().unwrap()).out, "two");
-    assert_eq!(cat("", "ideas").code, 2, "more than one space");
+    assert_eq!(cat("", "ideas").out, "one", "only one space has it");
     assert_eq!(a.run(&["-s", "music", "cat", "song"]).out, "la");
     fs::write(lab.path("elsewhere"), "").unwrap();
     assert_eq!(cat("", "./elsewhere").code, 2);
@@ -112,7 +112,7 @@ fn all_commands_choose_a_space_by_one_rule() {
         a.json(&[command, "-s", name]);
     }
     for named in [&["-s", "no such"][..], &["-s", ""], &[]] {
-        assert_eq!(a.problem(&[&["ignore"], named].concat()), a.problem(&[&["ls"], named].concat()));
+        assert_eq!(a.problem(&[&["ignore", "x"], named].concat()), a.problem(&[&["invite"], named].concat()));
     }
 }
 

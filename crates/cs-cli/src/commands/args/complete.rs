@@ -14,7 +14,7 @@ use cs_daemon::Home;
 use cs_proto::api::{Reply, Request, Space};
 
 use crate::client::Client;
-use crate::client::locate::{Subject, is_place, locate};
+use crate::client::locate::{Effect, Subject, is_place, locate};
 use crate::commands::args::Args;
 use crate::text::config::{self, KEYS};
 use crate::text::output::Output;
@@ -170,10 +170,19 @@ fn spaces() -> Vec<Space> {
 /// Returns the paths of the space in and below the directory of an unfinished path, and whether
 /// each is a directory.
 fn entries(begun: &str, has_deleted: bool) -> Vec<(String, bool)> {
-    let prefix = begun.rsplit_once('/').map_or("", |(above, _)| above);
     let found = ask(async |client, mut space| {
-        let subject = Subject { space: &mut space, paths: Vec::new(), is_for_all: false };
-        locate(client, subject).await.ok()?;
+        // Names begin at the current directory, if that is in the folder.
+        let (mut here, is_named) = (".".to_owned(), space.is_some());
+        let subject = Subject {
+            space: &mut space,
+            paths: vec![&mut here],
+            effect: Effect::Reads,
+            may_have_version: false,
+        };
+        let is_below = !is_named && locate(client, subject).await.is_ok() && !here.is_empty();
+        let here = if is_below { here + "/" } else { String::new() };
+        let whole = format!("{here}{begun}");
+        let prefix = whole.rsplit_once('/').map_or("", |(above, _)| above);
         let list = Request::List { space: space.clone(), prefix: prefix.to_owned() };
         let Ok(Reply::Entries { entries }) = client.ask(list).await else { return None };
         let mut paths: Vec<_> =
@@ -185,7 +194,12 @@ fn entries(begun: &str, has_deleted: bool) -> Vec<(String, bool)> {
             let deleted = entries.into_iter().filter(|entry| entry.what.starts_with("deleted"));
             paths.extend(deleted.map(|entry| (entry.path, false)));
         }
-        Some(paths)
+        Some(
+            paths
+                .iter()
+                .filter_map(|(path, is_dir)| Some((path.strip_prefix(&here)?.to_owned(), *is_dir)))
+                .collect(),
+        )
     });
     found.unwrap_or_default()
 }

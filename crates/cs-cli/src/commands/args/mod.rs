@@ -25,7 +25,7 @@ pub(crate) use decisions::{ConflictsCommand, DeletionsCommand, OverwritesCommand
 pub(crate) use limits::{LimitCommand, LimitTo};
 pub(crate) use node::{ConfigCommand, Demo, DhtCommand, ServiceCommand, Watch, Web};
 pub(crate) use past::Restore;
-pub(crate) use people::{DeviceCommand, EndAccess, Invite};
+pub(crate) use people::{DeviceCommand, EndAccess, Invitation, Invite};
 pub(crate) use server::{Accept, Attach, Serve};
 pub(crate) use space::{InSpace, SpaceFirst};
 pub(crate) use start::{Choice, Join, Keep, Mount, Recover, Share, Up};
@@ -146,7 +146,7 @@ pub(crate) enum Command {
     Get {
         #[command(flatten)]
         space: InSpace,
-        /// Path of the document or file, relative to the shared folder
+        /// Path of the document or file
         #[arg(add = complete::paths())]
         path: String,
     },
@@ -154,7 +154,7 @@ pub(crate) enum Command {
     Put {
         #[command(flatten)]
         space: InSpace,
-        /// Path of the document or file, relative to the shared folder
+        /// Path of the document or file
         #[arg(add = complete::paths())]
         path: String,
         /// The value, or `-` to read it from standard input
@@ -179,7 +179,7 @@ pub(crate) enum Command {
     Set {
         #[command(flatten)]
         space: InSpace,
-        /// Path of the document or file, relative to the shared folder
+        /// Path of the document or file
         #[arg(add = complete::paths())]
         path: String,
         /// Which value: keys joined by dots (`todo.0.done`), or a JSON pointer (`/todo/0/done`)
@@ -232,7 +232,7 @@ pub(crate) enum Command {
     Diff {
         #[command(flatten)]
         space: InSpace,
-        /// Path of the file, relative to the shared folder
+        /// Path of the file
         #[arg(add = complete::paths())]
         path: String,
         /// The version to compare from: the beginning of an ID that `log` prints
@@ -276,7 +276,7 @@ pub(crate) enum Command {
     Want {
         #[command(flatten)]
         space: InSpace,
-        /// Paths as `cosync ls` prints them
+        /// Files and directories
         #[arg(required_unless_present = "listed", add = complete::paths())]
         paths: Vec<String>,
         /// After `join --only`: get the names of all other files, without their content
@@ -292,7 +292,7 @@ pub(crate) enum Command {
         /// Has no effect: `ls` always lists skipped files
         #[arg(long)]
         listed: bool,
-        /// Paths as `cosync ls` prints them
+        /// Files and directories
         #[arg(required = true, add = complete::paths())]
         paths: Vec<String>,
     },
@@ -307,7 +307,7 @@ pub(crate) enum Command {
         /// How many other copies each file must have. All keepers together are one copy
         #[arg(long, value_name = "N", default_value_t = 1)]
         copies: u32,
-        /// Paths as `cosync ls` prints them
+        /// Files and directories
         #[arg(required = true, add = complete::paths())]
         paths: Vec<String>,
     },
@@ -315,7 +315,7 @@ pub(crate) enum Command {
     Fetch {
         #[command(flatten)]
         space: InSpace,
-        /// Paths as `cosync ls` prints them
+        /// Files and directories
         #[arg(required = true, add = complete::paths())]
         paths: Vec<String>,
     },
@@ -329,7 +329,7 @@ pub(crate) enum Command {
     Rm {
         #[command(flatten)]
         space: InSpace,
-        /// Paths as `cosync ls` prints them
+        /// Files and directories
         #[arg(required = true, add = complete::paths())]
         paths: Vec<String>,
     },

@@ -14,7 +14,10 @@ pub(crate) struct Invitation {
     /// The invited device may only read
     #[arg(long, conflicts_with = "manage")]
     pub(crate) read_only: bool,
-    /// The invited device may also invite and revoke others
+    /// The invited device may read and write. Without a terminal to ask in, that is the default
+    #[arg(long, conflicts_with_all = ["read_only", "manage"])]
+    pub(crate) write: bool,
+    /// The invited device may also invite and revoke others, as your own devices should
     #[arg(long)]
     pub(crate) manage: bool,
     /// How long the invitation works: 30min, 12h, 7d
@@ -45,7 +48,7 @@ pub(crate) struct Invite {
     pub(crate) until: Option<u64>,
     /// Invite a keeper: a machine that stores the space and cannot read it. Run `cosync keep CODE`
     /// there
-    #[arg(long, conflicts_with_all = ["read_only", "manage", "history"])]
+    #[arg(long, conflicts_with_all = ["read_only", "write", "manage", "history"])]
     pub(crate) keeper: bool,
     /// Offer the space to a device or server that this one knows already, without a code
     #[arg(long, value_name = "DEVICE", add = complete::devices())]

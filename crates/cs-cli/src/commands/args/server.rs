@@ -68,8 +68,8 @@ pub(crate) struct Accept {
     /// Which version to keep of files here that differ from the space's [default: both, as a conflict]
     #[arg(long = "keep", visible_alias = "ours", value_name = "WHICH")]
     pub(crate) ours: Option<Choice>,
-    /// Ask nothing; keep both versions of files that differ
-    #[arg(short, long, conflicts_with = "ours")]
+    /// Ask nothing, and share the files that are in the folder
+    #[arg(short, long)]
     pub(crate) yes: bool,
     /// Decline the offer instead
     #[arg(long, conflicts_with_all = ["dir", "ours", "yes"])]

@@ -6,7 +6,7 @@ use super::{
     Command, ConflictsCommand, DeletionsCommand, Follow, Invite, Mount, PolicyCommand, Restore, Revoke, Safe,
     Succeed,
 };
-use crate::client::locate::Subject;
+use crate::client::locate::{Effect, Subject};
 use crate::commands::args::complete;
 
 #[derive(Debug, ClapArgs)]
@@ -37,16 +37,7 @@ impl SpaceFirst {
 impl Command {
     /// Returns the space and paths that the command is about; `None` if it is not about a space.
     pub(crate) fn subject(&mut self) -> Option<Subject<'_>> {
-        let is_for_all = matches!(
-            self,
-            Self::Status { .. }
-                | Self::Internet { is_on: None, .. }
-                | Self::Invitations { .. }
-                | Self::Trust { .. }
-                | Self::Follow(_)
-                | Self::Pause { .. }
-                | Self::Resume { .. }
-        );
+        let (effect, may_have_version) = (self.effect(), matches!(self, Self::Restore(_)));
         let (space, paths) = match self {
             Self::Ls { space, path, .. }
             | Self::Safe(Safe { space, path, .. })
@@ -92,7 +83,39 @@ impl Command {
             }
             _ => return None,
         };
-        Some(Subject { space: &mut space.space, paths, is_for_all })
+        Some(Subject { space: &mut space.space, paths, effect, may_have_version })
+    }
+
+    fn effect(&self) -> Effect {
+        match self {
+            Self::Status { .. }
+            | Self::Internet { is_on: None, .. }
+            | Self::Invitations { .. }
+            | Self::Trust { .. }
+            | Self::Follow(_)
+            | Self::Pause { .. }
+            | Self::Resume { .. } => Effect::Global,
+            Self::Ls { .. }
+            | Self::Log { .. }
+            | Self::Who { .. }
+            | Self::Safe(_)
+            | Self::Purge { path: None, .. }
+            | Self::Conflicts { command: None | Some(ConflictsCommand::List { .. }), .. }
+            | Self::Deletions { command: None | Some(DeletionsCommand::List), .. }
+            | Self::Policy { command: None | Some(PolicyCommand::List), .. } => Effect::Lists,
+            Self::Ignore { patterns, .. } if patterns.is_empty() => Effect::Lists,
+            Self::Get { .. }
+            | Self::Cat { .. }
+            | Self::Diff { .. }
+            | Self::Conflicts { command: Some(ConflictsCommand::Show { .. }), .. } => Effect::Reads,
+            Self::Restore(_)
+            | Self::Revert { .. }
+            | Self::Free { .. }
+            | Self::Conflicts { .. }
+            | Self::Deletions { .. } => Effect::Replaces,
+            Self::Rm { .. } | Self::Purge { .. } | Self::Invite(_) => Effect::Final,
+            _ => Effect::Changes,
+        }
     }
 }
 

@@ -62,8 +62,8 @@ pub(crate) struct Mount {
 pub(crate) struct Join {
     /// A code (XXXXX-XXXXX) or an invitation (cosync:…)
     pub(crate) invitation: String,
-    /// The folder, which is created if it is missing. If you name none, cosync asks. Without a
-    /// terminal, it then syncs only documents
+    /// The folder, which is created if it is missing. cosync asks before it sends files that are in it.
+    /// If you name none, it asks for one; without a terminal, it then syncs only documents
     #[arg(value_parser = path())]
     pub(crate) dir: Option<PathBuf>,
     /// The rest of a code that was typed with blanks
@@ -78,8 +78,8 @@ pub(crate) struct Join {
     /// Which version to keep of files here that differ from the space's [default: both, as a conflict]
     #[arg(long = "keep", visible_alias = "ours", value_name = "WHICH")]
     pub(crate) ours: Option<Choice>,
-    /// Ask nothing; keep both versions of files that differ
-    #[arg(short, long, conflicts_with = "ours")]
+    /// Ask nothing, and share the files that are in the folder
+    #[arg(short, long)]
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) search: Search,

@@ -12,6 +12,10 @@ pub(crate) struct Succeed {
     /// Shut out this device, with its recovery keys and its orders to purge. May be repeated
     #[arg(long, value_name = "DEVICE", add = complete::devices())]
     pub(crate) without: Vec<String>,
+    /// Take over every space that the lost device has created, and revoke it in the
+    /// others. Your other devices then need one code for all
+    #[arg(long, requires = "without")]
+    pub(crate) all_spaces: bool,
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub(crate) yes: bool,

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use cs_proto::api::{
     Call, CheckProgress, CheckQuery, Checked, CopiesQuery, Problem, ProblemCode, Reply, Request, Response,
-    Safety,
+    Safety, Space,
 };
 use cs_proto::build;
 
 pub(crate) use revoke::{Haste, check_copies};
 
-use crate::client::Client;
+use crate::client::{Client, spaces};
 use crate::commands::args::Safe;
 use crate::text::live::{self, Live};
 use crate::text::words::{self, count, size};
@@ -25,7 +25,7 @@ pub(crate) async fn safe(client: &Client, asked: Safe) -> Result<(), Problem> {
     let _ = live::patiently(client.out, "scanning the folder", client.line().ask(scan)).await;
     let within_s = asked.within.map(|within| within.as_secs());
     let copies = build!(CopiesQuery {
-        space,
+        space: space.clone(),
         path: path.clone(),
         each: asked.each,
         within_s,
@@ -42,7 +42,19 @@ pub(crate) async fn safe(client: &Client, asked: Safe) -> Result<(), Problem> {
     }
     let verdict = if asked.backup { backup_verdict(&safety) } else { Ok(()) }
         .and_then(|()| verdict(&safety, sample_ppm > 0));
-    client.out.reply(&Reply::Safe(safety))?;
+    if safety.files == 0
+        && !client.out.is_json()
+        && let Ok(Space { keeps: Some(keeps), .. }) = spaces::find_space(client, space.as_deref()).await
+    {
+        client.out.text(&format!(
+            "This machine is a keeper. It stores {} of this space, and has room for {}.\n\
+             It cannot read the files. To check them, run `cosync safe --backup` on a device.\n",
+            size(keeps.used),
+            size(keeps.room)
+        ))?;
+    } else {
+        client.out.reply(&Reply::Safe(safety))?;
+    }
     verdict
 }
 

@@ -38,11 +38,17 @@ pub(super) async fn resolve(
         return Ok(NEWEST);
     }
     let backup = backup(client, space, path).await;
+    if let Some(named) = backup.as_ref().ok().and_then(|it| it.moments.get(&at.typed)) {
+        return Ok(*named);
+    }
     let Some(unix_ms) = at.unix_ms else {
-        return backup?.moments.get(&at.typed).copied().ok_or_else(|| {
-            let what = format!("No moment is called `{}`: {EXPECTED}.", at.typed);
-            Problem::new(ProblemCode::Usage, what, "`cosync policy` lists the moments that have a name.")
-        });
+        backup?;
+        let what = format!("No moment is called `{}`: {EXPECTED}.", at.typed);
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            what,
+            "`cosync policy` lists the moments that have a name.",
+        ));
     };
     // An older node does not know the question, and thins nothing out.
     let Some(retention) = backup.ok().and_then(|it| it.retention.parse::<Retention>().ok()) else {

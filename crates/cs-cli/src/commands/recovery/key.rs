@@ -1,12 +1,35 @@
-//! Reads a recovery key from the command line.
+//! Makes a recovery key, and reads one from the command line.
 
 use std::ffi::OsString;
 
-use cs_proto::api::{Problem, ProblemCode};
+use cs_proto::api::{Problem, ProblemCode, Reply, Request};
 use cs_proto::ticket::{PaperKey, RecoveryKey, TypedKey};
 
-use crate::text::input;
+use crate::client::Client;
+use crate::text::input::{self, question};
 use crate::text::output::Output;
+
+/// Runs `cosync device recovery-key`, and offers to check the copy on paper.
+pub(crate) async fn make(client: &Client) -> Result<(), Problem> {
+    let reply = client.ask(Request::RecoveryKey).await?;
+    client.out.reply(&reply)?;
+    let (Reply::RecoveryKey { key, .. }, true) = (&reply, question::is_welcome(client.out)) else {
+        return Ok(());
+    };
+    let made = read(client.out, key)?.0.secret.node_id();
+    let prompt = "\nTo check your paper, type its groups in one line. Enter skips that:";
+    while let Some(typed) = question::line(prompt).await.filter(|typed| !typed.is_empty()) {
+        match typed.parse::<TypedKey>() {
+            Ok(it) if it.key.secret.node_id() != made => client.out.note("That is another key."),
+            Ok(TypedKey { corrected: Some(place), .. }) => {
+                client.out.note(&format!("There is a slip in {place}."))
+            }
+            Ok(_) => return client.out.text("Your copy is right.\n"),
+            Err(why) => client.out.note(&format!("That is not the key: {why}.")),
+        }
+    }
+    Ok(())
+}
 
 /// Joins the groups of a key that was typed without quotes. Turns `device recover KEY DIR` into
 /// `recover KEY DIR`: the other form of `device recover` begins with the ID of a device.

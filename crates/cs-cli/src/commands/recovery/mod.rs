@@ -18,11 +18,12 @@ use crate::client::{Client, waiting};
 use crate::commands::args::Recover;
 use crate::commands::past::copy::{self, Copied, Order};
 use crate::commands::past::moments;
+use crate::commands::{own_files, proposal};
 use crate::system::place::{self, folder_name};
 use crate::text::input::moment::At;
 use crate::text::live::{self, Live};
 use crate::text::words::{count, safe};
-pub(crate) use key::with_either_command;
+pub(crate) use key::{make as make_key, with_either_command};
 
 /// A recovery counts as failed after this time without progress.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -150,7 +151,12 @@ impl Recovery<'_> {
             list(self.live, &reader.as_ref().map_or_else(|| self.line.clone(), Client::line), self.with)
                 .await?;
         spaces.iter_mut().for_each(|space| space.folder = folder_of(&space.space));
-        let (dirs, mut copies) = (folders(&self.asked.dir, &spaces), Vec::new());
+        let (mut dirs, mut copies) = (folders(&self.asked.dir, &spaces), Vec::new());
+        for (space, dir) in spaces.iter().zip(&mut dirs).filter(|(it, _)| it.found && it.folder.is_none()) {
+            if copy::check_free(dir, &At::now().typed).is_err() && own_files::stay_apart(dir).await? {
+                *dir = proposal::free(dir, &space.name);
+            }
+        }
         for (space, dir) in spaces.iter().zip(&dirs) {
             copies.push(match &reader {
                 Some(reader) if space.folder.is_none() => self.read(reader, space, dir).await,

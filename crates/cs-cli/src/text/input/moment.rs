@@ -7,13 +7,16 @@ use jiff::{Timestamp, ZonedDateTime};
 use crate::text::input::values::time;
 
 pub(crate) const EXPECTED: &str =
-    "expected a time such as 2h, 18:00, \"yesterday 18:00\", 2026-12-24 or \"2026-12-24 18:00\"";
+    "expected a time such as 2h, 6pm, monday, \"yesterday 18:00\", 2026-12-24 or \"2026-12-24 18:00\"";
+
+/// Dates as people write them, and as browsers show them on the page.
+const DATES: [&str; 7] = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%b %d %Y", "%d %b %Y", "%B %d %Y", "%d %B %Y"];
 
 /// The value of `--at`: a past time, or the name of a moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct At {
     pub(crate) typed: String,
-    /// `None` for a name.
+    /// `None` for a name that is not also a time, as `monday` is.
     pub(crate) unix_ms: Option<u64>,
 }
 
@@ -29,7 +32,7 @@ impl At {
 
 pub(crate) fn at(typed: &str) -> Result<At, String> {
     let typed = typed.trim().to_owned();
-    Ok(At { unix_ms: (!is_name(&typed)).then(|| moment(&typed)).transpose()?, typed })
+    Ok(At { unix_ms: if is_name(&typed) { moment(&typed).ok() } else { Some(moment(&typed)?) }, typed })
 }
 
 /// The same as [`at`] on a new machine, whose clock may be behind.
@@ -40,7 +43,7 @@ pub(crate) fn at_by_any_clock(typed: &str) -> Result<At, String> {
     })
 }
 
-/// Whether a text cannot be meant as a time.
+/// Whether a moment may have this name.
 pub(crate) fn is_name(typed: &str) -> bool {
     let first = typed.split(' ').next().unwrap_or_default().to_lowercase();
     typed.starts_with(char::is_alphabetic) && !["now", "today", "yesterday"].contains(&first.as_str())
@@ -83,22 +86,49 @@ fn in_zone_of(now: &ZonedDateTime, typed: &str) -> Option<ZonedDateTime> {
     if let Ok(ago) = time(typed.trim_end_matches("ago")) {
         return now.checked_sub(ago).ok();
     }
-    let on = |day: Date, clock: &str| {
-        let mut times = ["%H:%M", "%H:%M:%S"].into_iter().filter_map(|form| Time::strptime(form, clock).ok());
-        times.next().map(|time| day.to_datetime(time))
+    let zoned = |civil: DateTime| civil.to_zoned_datetime(now.time_zone().clone()).ok();
+    if typed.eq_ignore_ascii_case("now") {
+        return Some(now.clone());
+    } else if let Ok(civil) = typed.parse() {
+        return zoned(civil);
+    }
+    let text = typed.to_lowercase().replace(',', " ");
+    let words: Vec<&str> = text.split_whitespace().filter(|word| *word != "at").collect();
+    // The day has up to three words, and the time of day follows.
+    (0..=words.len().min(3)).filter(|_| !words.is_empty()).find_map(|split| {
+        let clock = time_of_day(&words[split..])?;
+        let on = |day: Date| zoned(day.to_datetime(clock));
+        let mut days = std::iter::successors(Some(now.date()), |day| day.yesterday().ok()).take(8);
+        let is_called = |day: &Date, name: &str| {
+            ["%A", "%a"].iter().any(|form| day.strftime(form).to_string().eq_ignore_ascii_case(name))
+        };
+        match words[..split] {
+            [] => days.filter_map(on).find(|at| at <= now),
+            ["today"] => on(now.date()),
+            ["yesterday"] => on(days.nth(1)?),
+            ["last", name] => on(days.skip(1).find(|day| is_called(day, name))?),
+            [name] if name.starts_with(char::is_alphabetic) => {
+                days.filter(|day| is_called(day, name)).filter_map(on).find(|at| at <= now)
+            }
+            ref date => {
+                let mut dates = DATES.iter().filter_map(|form| Date::strptime(form, date.join(" ")).ok());
+                // With a short year, the order of the numbers is a guess.
+                on(dates.find(|date| date.year() >= 1000)?)
+            }
+        }
+    })
+}
+
+/// Reads `18:00`, `6pm` or `6:30:15 pm`. Without words, it returns the beginning of the day.
+fn time_of_day(words: &[&str]) -> Option<Time> {
+    let text = match words {
+        [] => "0:00".to_owned(),
+        [_] | [_, "am" | "pm"] => words.concat(),
+        _ => return None,
     };
-    let (day, clock) = typed.split_once(' ').map_or((typed, "0:00"), |(day, clock)| (day, clock.trim()));
-    let civil = match day.to_lowercase().as_str() {
-        "now" if day == typed => return Some(now.clone()),
-        "today" => on(now.date(), clock),
-        "yesterday" => on(now.date().yesterday().ok()?, clock),
-        _ => typed
-            .parse::<DateTime>()
-            .ok()
-            .or_else(|| on(Date::strptime("%Y-%m-%d", day).ok()?, clock))
-            .or_else(|| on(now.date(), typed)),
-    };
-    civil?.to_zoned_datetime(now.time_zone().clone()).ok()
+    ["%H:%M", "%H:%M:%S", "%I%p", "%I:%M%p", "%I:%M:%S%p"]
+        .iter()
+        .find_map(|form| Time::strptime(form, &text).ok())
 }
 
 #[cfg(test)]
@@ -111,6 +141,14 @@ mod tests {
         for (typed, meant) in [
             ("2h", "24T13:30:00"),
             ("3 days ago", "21T15:30:00"),
+            ("18:00", "23T16:00:00"),
+            ("6pm", "23T16:00:00"),
+            ("12:30 AM", "23T22:30:00"),
+            ("monday", "20T22:00:00"),
+            ("Thu at 6 pm", "17T16:00:00"),
+            ("last thursday 9:00", "17T07:00:00"),
+            ("Dec 20, 2026, 1:30:42\u{202f}PM", "20T11:30:42"),
+            ("20.12.2026, 13:30:42", "20T11:30:42"),
             ("9:05", "24T07:05:00"),
             ("Yesterday 18:00", "23T16:00:00"),
             ("2026-12-20", "19T22:00:00"),
@@ -120,7 +158,9 @@ mod tests {
         ] {
             assert_eq!(exact(moment_from(typed, &now).unwrap()).to_string(), format!("2026-12-{meant}Z"));
         }
-        for typed in ["", "18:00", "2027-01-01", "yesterday 25:00", "2M", "12"] {
+        for typed in
+            ["", "today 18:00", "13pm", "24.12.26", "someday", "2027-01-01", "yesterday 25:00", "2M", "12"]
+        {
             assert!(moment_from(typed, &now).is_err(), "{typed}");
         }
     }

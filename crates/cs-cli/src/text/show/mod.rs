@@ -9,13 +9,14 @@ mod net;
 pub(crate) mod paper_key;
 pub(crate) mod pauses;
 mod purges;
+pub(crate) mod status;
 
 use std::time::Duration;
 
 use cs_proto::api::{
     Builds, Conflict, Device, DeviceHolding, Entry, Event, Finding, Freed, Health, HeldDeletion, Indicator,
     Invitation, Invited, Level, LogEntry, Logs, Member, PathPolicy, RECOVERY_KEY, Reply, Space, SpaceHealth,
-    SpaceState, Status, Uses,
+    SpaceState, Uses,
 };
 
 use crate::text::input::ticket;
@@ -30,7 +31,7 @@ const NAMED: usize = 20;
 /// Returns the whole text of a reply, with its line breaks.
 pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
     match reply {
-        Reply::Status(status) => self::status(status, None, now_ms),
+        Reply::Status(status) => status::text(status, &status::Details::default(), now_ms),
         Reply::Invited(invited) => invitation(invited, now_ms),
         Reply::Joined { name, .. } => format!("Joined `{}`.\n", safe(name)),
         Reply::Comparison(comparison) => comparison::summary(comparison),
@@ -72,59 +73,6 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Changes { events, .. } => events.iter().map(event).collect(),
         Reply::Done { message } => format!("{}\n", safe(message)),
     }
-}
-
-/// Returns the state of a node. Without a `name`, the device is shown by its host name.
-pub(crate) fn status(status: &Status, name: Option<&str>, now_ms: u64) -> String {
-    let listen = if status.listen.is_empty() { "nowhere".to_owned() } else { status.listen.join(", ") };
-    let host = safe(name.unwrap_or(&cs_daemon::host_name()));
-    let mut text = format!("device     {host}, {}\nlistening  {listen}\n", status.node);
-    for join in &status.joining {
-        text.push_str(&format!("joining    {join}\n"));
-    }
-    if status.spaces.is_empty() {
-        text.push_str("\nNo spaces yet: `cosync share DIR` makes one, `cosync join CODE DIR` joins one.\n");
-        return text;
-    }
-    let head = ["SPACE", "STATE", ">FILES", ">SIZE", ">DOCUMENTS", "DEVICES", "FOLDER"];
-    let mut rows = vec![head.map(str::to_owned).to_vec()];
-    rows.extend(status.spaces.iter().map(|space| {
-        vec![
-            safe(&space.name),
-            state(space),
-            match space.files_elsewhere {
-                _ if space.keeps.is_some() => "-".to_owned(),
-                0 => space.files.to_string(),
-                elsewhere => format!("{} ({elsewhere} elsewhere)", space.files),
-            },
-            // A keeper knows what it stores, but not the files.
-            space.keeps.map_or_else(|| size(space.bytes), |keeps| size(keeps.used)),
-            space.documents.to_string(),
-            devices(space),
-            space.folder.as_deref().map_or_else(|| "none".to_owned(), safe),
-        ]
-    }));
-    text.push('\n');
-    text.push_str(&table(&rows));
-    let is_one = status.spaces.len() == 1;
-    let worries: String = status.spaces.iter().map(|space| worries(space, is_one, now_ms)).collect();
-    if !worries.is_empty() {
-        text.push('\n');
-        text.push_str(&worries);
-    }
-    if !status.peers.is_empty() {
-        let mut rows = vec![["DEVICE", "ADDRESS", "SPACES"].map(str::to_owned).to_vec()];
-        rows.extend(status.peers.iter().map(|peer| {
-            vec![
-                called(peer.name.as_deref(), &peer.node),
-                peer.address.clone(),
-                safe(&peer.spaces.join(", ")),
-            ]
-        }));
-        text.push('\n');
-        text.push_str(&table(&rows));
-    }
-    text
 }
 
 /// Returns the state of a space in a word or two.
@@ -197,88 +145,6 @@ pub(crate) fn holding(device: &DeviceHolding, now_ms: u64) -> String {
         _ if device.through_others => text.push_str(", seen by others in the last minute"),
         Some(seen) => text.push_str(&format!(", seen {}", when(seen, now_ms))),
         None => text.push_str(", never connected to this device"),
-    }
-    text
-}
-
-/// Lists the problems and decisions that wait for the user, one line each. The proposed commands
-/// name the space, unless it is the only one (`is_one`).
-fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
-    let name = safe(&space.name);
-    let named = match space.name.contains(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)) {
-        _ if is_one => String::new(),
-        true => format!(" -s {}", short(&space.id)),
-        false => format!(" -s {name}"),
-    };
-    let mut text = String::new();
-    // A revoked device gets no news, so it cannot know what the others have.
-    let is_revoked = space.access == "none";
-    let mut behind: Vec<_> = space.devices.iter().filter(|device| !device.complete && !is_revoked).collect();
-    behind.sort_by_key(|device| !device.needs_help);
-    for device in behind.iter().take(DEVICES_MAX) {
-        let who = called(device.name.as_deref(), &device.node);
-        text.push_str(&format!("{name}: {who} {}.\n", holding(device, now_ms)));
-    }
-    if let more @ 1.. = behind.len().saturating_sub(DEVICES_MAX) {
-        let more = count(more as u64, "more device lacks", "more devices lack");
-        text.push_str(&format!("{name}: {more} something: `cosync who{named}` lists all.\n"));
-    }
-    let mut unvouched = space.devices.iter().filter_map(|device| device.unvouched.as_deref());
-    unvouched
-        .by_ref()
-        .take(LINES_MAX)
-        .for_each(|notice| text.push_str(&format!("{name}: {}\n", safe(notice))));
-    if unvouched.next().is_some() {
-        text.push_str(&format!("{name}: `cosync doctor` names more such members.\n"));
-    }
-    if space.conflicts > 0 {
-        let conflicts = count(space.conflicts, "file was", "files were");
-        let what = if space.conflicts == 1 { "shows it" } else { "lists them" };
-        text.push_str(&format!(
-            "{name}: {conflicts} changed on two devices at once: `cosync conflicts{named}` {what}.\n"
-        ));
-    }
-    if space.held_deletions > 0 {
-        let held = count(space.held_deletions, "deletion by others is", "deletions by others are");
-        text.push_str(&format!(
-            "{name}: {held} held back. `cosync deletions{named}` lists the files, and your choices.\n"
-        ));
-    }
-    text + &problems(space)
-}
-
-/// The core reports at most this many paths with problems for a space.
-const PROBLEMS_MAX: usize = 100;
-
-/// If more paths than this have the same problem, they share one line.
-const LINES_MAX: usize = 3;
-
-/// The most devices that `status` names as lacking something.
-const DEVICES_MAX: usize = 8;
-
-/// Lists what is wrong with single paths. Many paths with the same problem share a line.
-fn problems(space: &Space) -> String {
-    let name = safe(&space.name);
-    let mut by_reason: Vec<(&str, Vec<&str>)> = Vec::new();
-    for problem in &space.problems {
-        match by_reason.iter_mut().find(|(why, _)| *why == problem.why) {
-            Some((_, paths)) => paths.push(&problem.path),
-            None => by_reason.push((problem.why.as_str(), vec![problem.path.as_str()])),
-        }
-    }
-    let mut text = String::new();
-    for (why, paths) in by_reason {
-        if let Some(more) = paths.len().checked_sub(LINES_MAX).filter(|more| *more > 0) {
-            let named: Vec<String> = paths.iter().take(LINES_MAX).map(|path| safe(path)).collect();
-            let least = if space.problems.len() >= PROBLEMS_MAX { "at least " } else { "" };
-            let more = count(more as u64, "other", "others");
-            text.push_str(&format!("{name}: {} and {least}{more}: {}\n", named.join(", "), safe(why)));
-            continue;
-        }
-        for path in paths {
-            let path = if path.is_empty() { String::new() } else { format!("{}: ", safe(path)) };
-            text.push_str(&format!("{name}: {path}{}\n", safe(why)));
-        }
     }
     text
 }
@@ -554,19 +420,21 @@ pub(crate) fn invitations(invitations: &[Invitation], uses: &Uses, now_ms: u64) 
     if invitations.is_empty() {
         return "No invitation is open: `cosync invite` makes one.\n".to_owned();
     }
+    let is_spent = |one: &Invitation| uses.spent.contains(&one.code);
     let mut rows = vec![["CODE", "SPACE", "ACCESS", "USED", "ENDS"].map(str::to_owned).to_vec()];
     rows.extend(invitations.iter().map(|one| {
         let access = if one.access == "relay" { "keeper".to_owned() } else { one.access.clone() };
         let (used, most) = uses.invitations.get(&one.code).unwrap_or(&(0, 1));
         vec![
-            one.code.clone(),
+            one.code.clone() + if is_spent(one) { " (spent)" } else { "" },
             safe(&one.space),
             access,
             format!("{used} of {most}"),
             when(one.expires_unix_ms, now_ms),
         ]
     }));
-    table(&rows)
+    let spent = "\nA wrong guess has spent a code. Its full invitation still works.\n`cosync invite` makes a new code.\n";
+    table(&rows) + if invitations.iter().any(is_spent) { spent } else { "" }
 }
 
 fn policies(policies: &[PathPolicy]) -> String {

@@ -17,12 +17,21 @@ function showDialog(nodes) {
   });
   document.body.append(dialog);
   dialog.showModal();
+  dialog.querySelectorAll("[data-news]").forEach(watch);
   return new Promise((resolve) => {
     dialog.addEventListener("close", () => {
       dialog.remove();
       resolve(dialog.returnValue);
     });
   });
+}
+
+// Replaces a part of a dialog whenever the server has news about it.
+async function watch(part) {
+  if (!part.isConnected) return;
+  const { status, nodes } = await send(JSON.parse(part.dataset.news));
+  if (status === 200 && nodes.textContent && nodes.textContent !== part.textContent) part.replaceChildren(nodes);
+  setTimeout(watch, 1500, part);
 }
 
 function addMessage() {
@@ -53,7 +62,7 @@ async function follow(answer) {
   while (answer.job) {
     const request = { request: "job", job };
     message.hidden = answer.nodes.querySelector("h2") !== null;
-    if (message.hidden) request.answer = (await showDialog(answer.nodes)) === "yes";
+    if (message.hidden) request.answer = await showDialog(answer.nodes);
     else if (message.firstChild.textContent !== answer.nodes.textContent) message.firstChild.replaceChildren(answer.nodes);
     answer = await send(request);
   }

@@ -1,16 +1,16 @@
 //! The pages of devices: the members of each space, and one device with the way to shut it out.
 
-use cs_proto::api::{Invitation, Member, Problem, ProblemCode, RECOVERY_KEY, Reply, Request, Space, Status};
+use cs_proto::api::{Member, Problem, ProblemCode, RECOVERY_KEY, Reply, Request, Space, Status};
 use maud::{Markup, html};
 use serde_json::json;
 
-use crate::text::show::{self, ROUNDING_MS};
+use crate::text::show;
 use crate::text::words::{self, now_ms, safe};
 use crate::web::Shared;
 use crate::web::form::Form;
-use crate::web::pages::start;
+use crate::web::pages::{invitations, start};
 use crate::web::route::Route;
-use crate::web::widgets::{ago, button, careful, icon, prose};
+use crate::web::widgets::{button, careful, icon, prose};
 
 pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     let status = node.status().await?;
@@ -25,7 +25,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
             section.card data-key=(space.id) {
                 h2 { (safe(&space.name)) }
                 ul.items { @for member in members(node, space).await { (row(space, &member)) } }
-                @if space.access == "manage" { (inviting(&status, space, &invitations(node, space).await)) }
+                @if space.access == "manage" { (invitations::open(node, space).await) (inviting(&status, space)) }
             }
         }
         section.card { h2 { "This device" } (naming(&status.node, &name)) }
@@ -80,6 +80,11 @@ fn shutting_out(id: &str, name: &str, shared: &[(Space, Member)], is_certified: 
                 p { "If it has invited others, or has created a folder, you are asked about that next." }
                 (careful("Shut out", &sure, &shut_out))
             }
+            @if unmanaged().count() > 1 {
+                p { "This device can take over all folders that it has created, with one code for your other devices." }
+                @let all = Form::command("succeed --all-spaces").with("title", "This device has taken over");
+                (button("Take over all its folders…", &all.with("--without", id)))
+            }
             @for space in unmanaged() {
                 p {
                     "This device does not manage " (safe(&space.name)) ". Shut it out on one that does. "
@@ -102,13 +107,6 @@ async fn members(node: &Shared, space: &Space) -> Vec<Member> {
             members.sort_by_cached_key(|it| (!it.me, it.access == "none", it.called.clone()));
             members
         }
-        _ => Vec::new(),
-    }
-}
-
-async fn invitations(node: &Shared, space: &Space) -> Vec<Invitation> {
-    match node.ask(Request::Invitations { space: Some(space.id.clone()) }).await {
-        Ok(Reply::Invitations { invitations }) => invitations,
         _ => Vec::new(),
     }
 }
@@ -155,19 +153,13 @@ pub(super) fn removal(space: &Space, id: &str, name: &str) -> Markup {
     careful("Remove", &format!("Remove {name} from {}? It keeps what it has.", safe(&space.name)), &revoke)
 }
 
-fn inviting(status: &Status, space: &Space, open: &[Invitation]) -> Markup {
+fn inviting(status: &Status, space: &Space) -> Markup {
     html! {
-        ul.items { @for invitation in open { li {
-            span.faint {
-                "The invitation " code { (invitation.code) }
-                " is open, and ends " (ago(invitation.expires_unix_ms + ROUNDING_MS)) "."
-            }
-            (button("Withdraw", &json!({ "request": "withdraw", "code": invitation.code })))
-        } } }
         form.fields data-request=(Form::in_space(&space.id, "invite")) {
+            (start::owner())
             details {
-                summary { "Choices for the next invitation" }
-                div.fields { (start::recipients(status, &space.id)) (start::terms()) }
+                summary { "More choices for the next invitation" }
+                div.fields { (start::recipients(status, &space.id)) (start::internet()) }
             }
             div { button.primary { "Invite a device" } }
         }

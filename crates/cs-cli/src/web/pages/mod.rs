@@ -1,11 +1,13 @@
 //! Chooses a page by its address. All pages are made from replies of the node.
 
+pub(super) mod autostart;
 mod backup;
 mod charts;
 mod decisions;
 mod devices;
 mod files;
 mod health;
+pub(super) mod invitations;
 pub(super) mod merging;
 mod network;
 mod notices;

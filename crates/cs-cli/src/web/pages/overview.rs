@@ -88,7 +88,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
                 }
             }
         }
-        div { (notices) }
+        div { (notices) (super::autostart::notice(node)) }
         div.heading {
             h2 { "Folders" }
             a.button href="#/join" { "Join a folder" }

@@ -41,6 +41,7 @@ pub(super) async fn page(node: &Shared, sign_in: &str) -> Result<Markup, Problem
     let config = Config::read(&node.home.config())?;
     Ok(html! {
         h1 { "Settings" }
+        (super::autostart::setting(node))
         div {
             @if let Ok(Reply::Limits { limits, waits, .. }) = node.ask(Request::Limits).await {
                 (self::limits(&limits, waits))

@@ -39,7 +39,8 @@ pub(super) async fn share(node: &Shared) -> Result<Markup, Problem> {
         form.card.fields data-request=(Form::command("share --no-wait")) data-then="#/" {
             (folder_field("Folder", "1", ""))
             (recipients(&status, ""))
-            (terms())
+            (owner())
+            (internet())
             div { button.primary { "Share" } }
         }
     })
@@ -61,12 +62,25 @@ pub(super) fn recipients(status: &Status, space: &str) -> Markup {
     html! { div hidden[known.is_empty()] { label { "With" (choice("--with", &choices, "")) } } }
 }
 
-/// Returns the choices of an invitation.
-pub(super) fn terms() -> Markup {
-    let rights =
-        [("", "read and write"), ("--read-only", "only read"), ("--manage", "read, write and invite others")];
+/// Asks whose the invited device is, which decides its rights.
+pub(super) fn owner() -> Markup {
+    let answers = [
+        ("--manage", "My own. It may also invite and remove devices"),
+        ("", "Another person's. It may read and write"),
+        ("--read-only", "Another person's. It may only read"),
+    ];
     html! {
-        label { "The other device may" (choice("flag-access", &rights, "")) }
+        fieldset {
+            legend { "Whose is the other device?" }
+            @for (flag, text) in answers {
+                label.choice { input type="radio" name="flag-access" value=(flag) checked[flag.is_empty()]; span { (text) } }
+            }
+        }
+    }
+}
+
+pub(super) fn internet() -> Markup {
+    html! {
         label.choice {
             input type="checkbox" name="flag-internet" value="--internet";
             span {
@@ -86,6 +100,7 @@ pub(super) fn join() -> Markup {
         form.card.fields data-request=(Form::command("join --no-wait")) data-then="#/" {
             (ticket("Code or invitation"))
             (folder_field("Put it into this folder", "2", ""))
+            p.faint { "If that folder has files, you are asked before any of them is sent." }
             (differing_files())
             label.choice {
                 input type="checkbox" name="flag" value="--listed";

@@ -21,8 +21,23 @@ const LIMIT: Duration = Duration::from_secs(30);
 
 const POLL: Duration = Duration::from_millis(100);
 
+pub(crate) fn is_on(home: &Home) -> bool {
+    Agent::of(home, Scope::User).is_ok_and(|agent| agent.path.exists())
+}
+
+pub(crate) async fn enable(client: &Client) -> Result<&'static str, Problem> {
+    let agent = Agent::of(&client.home, Scope::User)?;
+    agent.write(client, &std::env::current_exe().map_err(|error| unwritten(&agent.path, &error))?).await?;
+    Ok("at each login. If macOS asks then, allow it to read your folders.")
+}
+
+pub(crate) async fn disable(client: &Client) -> Result<(), Problem> {
+    let agent = Agent::of(&client.home, Scope::User)?;
+    fs::remove_file(&agent.path).map_err(|error| unwritten(&agent.path, &error))
+}
+
 pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Problem> {
-    let agent = Agent::of(client, scope)?;
+    let agent = Agent::of(&client.home, scope)?;
     let program = std::env::current_exe().map_err(|error| unwritten(&agent.path, &error))?;
     agent.load(client, &program).await?;
     // launchd does not report whether the program has started.
@@ -73,7 +88,7 @@ fn warning(space: &Space) -> Option<String> {
 }
 
 pub(crate) async fn remove(client: &Client, scope: Scope) -> Result<String, Problem> {
-    Agent::of(client, scope)?.remove(client).await?;
+    Agent::of(&client.home, scope)?.remove(client).await?;
     Ok("cosync is stopped, and launchd does not start it any more.".to_owned())
 }
 
@@ -87,9 +102,9 @@ struct Agent {
 }
 
 impl Agent {
-    fn of(client: &Client, scope: Scope) -> Result<Self, Problem> {
+    fn of(home: &Home, scope: Scope) -> Result<Self, Problem> {
         for_user_only(scope)?;
-        let label = format!("local.{}", name_for(&place::real(client.home.path())));
+        let label = format!("local.{}", name_for(&place::real(home.path())));
         let agents = etcetera::home_dir().map_err(|_| homeless())?.join("Library/LaunchAgents");
         let domain = format!("gui/{}", rustix::process::getuid().as_raw());
         Ok(Self { path: agents.join(format!("{label}.plist")), label, domain, launchctl: "launchctl".into() })
@@ -101,6 +116,13 @@ impl Agent {
 
     /// Writes the file, and lets launchd run it in place of the running node.
     async fn load(&self, client: &Client, program: &Path) -> Result<(), Problem> {
+        self.write(client, program).await?;
+        self.unload(client).await?;
+        self.launchctl(&["bootstrap", &self.domain, &self.path.to_string_lossy()]).await
+    }
+
+    /// Writes the file, which launchd reads at the next login.
+    async fn write(&self, client: &Client, program: &Path) -> Result<(), Problem> {
         let text = plist(&self.label, program, &client.home)?;
         // Undoes `launchctl disable`. It fails without a session, before anything has changed.
         self.launchctl(&["enable", &self.target()]).await?;
@@ -110,9 +132,7 @@ impl Agent {
             .and_then(|()| fs::write(&self.path, text))
             // launchd refuses a file that others may write.
             .and_then(|()| fs::set_permissions(&self.path, fs::Permissions::from_mode(0o644)));
-        written.map_err(|error| unwritten(&self.path, &error))?;
-        self.unload(client).await?;
-        self.launchctl(&["bootstrap", &self.domain, &self.path.to_string_lossy()]).await
+        written.map_err(|error| unwritten(&self.path, &error))
     }
 
     async fn remove(&self, client: &Client) -> Result<(), Problem> {

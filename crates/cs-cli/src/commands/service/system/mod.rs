@@ -1,6 +1,7 @@
 //! Lets the system start cosync: by systemd, by launchd on macOS, or by the registry of Windows.
 //!
-//! Each has `install` and `remove`, which return a message for the user.
+//! Each has `install` and `remove`, which return a message for the user. `enable` and `disable` do
+//! the same for later starts only, and `enable` returns when those are.
 
 #[cfg(any(target_os = "macos", all(unix, test)))]
 #[cfg_attr(not(target_os = "macos"), allow(dead_code, reason = "other systems only run its tests"))]
@@ -17,11 +18,11 @@ use std::path::Path;
 use cs_proto::api::{Problem, ProblemCode};
 
 #[cfg(target_os = "macos")]
-pub(crate) use launchd::{install, remove};
+pub(crate) use launchd::{disable, enable, install, is_on, remove};
 #[cfg(windows)]
-pub(crate) use registry::{install, remove};
+pub(crate) use registry::{disable, enable, install, is_on, remove};
 #[cfg(all(unix, not(target_os = "macos")))]
-pub(crate) use systemd::{install, remove};
+pub(crate) use systemd::{disable, enable, install, is_on, remove};
 
 /// The hint of [`missing`], if no other service exists either.
 const STARTED_OTHERWISE: &str = "If cosync was started in another way, `cosync down` stops it.";

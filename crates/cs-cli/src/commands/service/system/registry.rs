@@ -6,6 +6,7 @@
 use std::io;
 use std::path::Path;
 
+use cs_daemon::Home;
 use cs_proto::api::{Problem, ProblemCode};
 use winreg::RegKey;
 use winreg::enums::{HKEY_CURRENT_USER, KEY_SET_VALUE};
@@ -26,13 +27,7 @@ const MAX_COMMAND: usize = 260;
 
 pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Problem> {
     for_user_only(scope)?;
-    client.home.create().map_err(|error| problems::home_problem(client, &error))?;
-    let home = place::real(client.home.path());
-    let (name, command) = (name_for(&home), command(&std::env::current_exe().map_err(refused)?, &home)?);
-    let (run, _) = RegKey::predef(HKEY_CURRENT_USER).create_subkey(RUN).map_err(refused)?;
-    run.set_value(&name, &command).map_err(refused)?;
-    // Usually there is no such note.
-    let _ = delete(APPROVED, &name);
+    enable(client).await?;
     // A node that runs may belong to a console window, and would end with it.
     if client.is_running().await {
         background::stop(client).await?;
@@ -43,14 +38,34 @@ pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Pro
 
 pub(crate) async fn remove(client: &Client, scope: Scope) -> Result<String, Problem> {
     for_user_only(scope)?;
-    delete(RUN, &name_for(&place::real(client.home.path()))).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound => missing(client.home.path(), STARTED_OTHERWISE),
-        _ => refused(error),
-    })?;
+    disable(client).await?;
     if client.is_running().await {
         background::stop(client).await?;
     }
     Ok("cosync is stopped, and Windows does not start it any more.".to_owned())
+}
+
+pub(crate) fn is_on(home: &Home) -> bool {
+    let run = RegKey::predef(HKEY_CURRENT_USER).open_subkey(RUN);
+    run.is_ok_and(|run| run.get_raw_value(name_for(&place::real(home.path()))).is_ok())
+}
+
+pub(crate) async fn enable(client: &Client) -> Result<&'static str, Problem> {
+    client.home.create().map_err(|error| problems::home_problem(client, &error))?;
+    let home = place::real(client.home.path());
+    let (name, command) = (name_for(&home), command(&std::env::current_exe().map_err(refused)?, &home)?);
+    let (run, _) = RegKey::predef(HKEY_CURRENT_USER).create_subkey(RUN).map_err(refused)?;
+    run.set_value(&name, &command).map_err(refused)?;
+    // Usually there is no such note.
+    let _ = delete(APPROVED, &name);
+    Ok("at each login.")
+}
+
+pub(crate) async fn disable(client: &Client) -> Result<(), Problem> {
+    delete(RUN, &name_for(&place::real(client.home.path()))).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => missing(client.home.path(), STARTED_OTHERWISE),
+        _ => refused(error),
+    })
 }
 
 /// Returns the command line. A path cannot contain a quotation mark, but a backslash at its end

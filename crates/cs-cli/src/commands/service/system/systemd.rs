@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use cs_daemon::Home;
 use cs_proto::api::{Problem, ProblemCode};
 use etcetera::BaseStrategy;
 
@@ -20,7 +21,32 @@ struct Unit {
     is_system: bool,
 }
 
+pub(crate) fn is_on(home: &Home) -> bool {
+    [false, true]
+        .into_iter()
+        .any(|is_system| Unit::of(home.path(), is_system).is_ok_and(|it| it.path.exists()))
+}
+
 pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Problem> {
+    let (unit, is_new) = register(client, scope).await?;
+    // Only one node can use a state directory. The running node is stopped only after systemd has
+    // accepted the unit.
+    if client.is_running().await {
+        background::stop(client).await?;
+    }
+    // After an earlier `install`, the unit may still count as running. `start` would then do nothing.
+    let verb = if is_new { "start" } else { "restart" };
+    live::patiently(client.out, "waiting for cosync to start", unit.systemctl(&[verb, &unit.name])).await?;
+    Ok(format!("cosync runs now, and {} starts it {}", unit.path.display(), linger(scope).await))
+}
+
+pub(crate) async fn enable(client: &Client) -> Result<&'static str, Problem> {
+    register(client, Scope::User).await?;
+    Ok(linger(Scope::User).await)
+}
+
+/// Writes and enables the unit. Returns it, and whether it is new.
+async fn register(client: &Client, scope: Scope) -> Result<(Unit, bool), Problem> {
     let (home, is_system) = (client.home.path(), scope == Scope::System);
     let unit = Unit::of(home, is_system)?;
     if let Some(other) = Unit::of(home, !is_system).ok().filter(|other| other.path.exists()) {
@@ -48,22 +74,18 @@ pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Pro
         }
         return Err(problem);
     }
-    // Only one node can use a state directory. The running node is stopped only after systemd has
-    // accepted the unit.
-    if client.is_running().await {
-        background::stop(client).await?;
-    }
-    // After an earlier `install`, the unit may still count as running. `start` would then do nothing.
-    let verb = if is_new { "start" } else { "restart" };
-    live::patiently(client.out, "waiting for cosync to start", unit.systemctl(&[verb, &unit.name])).await?;
-    let when = match scope {
+    Ok((unit, is_new))
+}
+
+/// Lets the unit of a user run without a login, if that is wanted and allowed. Returns when it starts.
+async fn linger(scope: Scope) -> &'static str {
+    match scope {
         Scope::Login => "at each login.",
         Scope::User if execute("loginctl", &["--no-ask-password", "enable-linger"]).await.is_err() => {
             "at each login. It ends when you log out, until you run `sudo loginctl enable-linger $USER`."
         }
         Scope::User | Scope::System => "with the machine.",
-    };
-    Ok(format!("cosync runs now, and {} starts it {when}", unit.path.display()))
+    }
 }
 
 /// Returns the user ID of the owner of the state directory.
@@ -85,7 +107,15 @@ fn owner(client: &Client) -> Result<u32, Problem> {
 }
 
 pub(crate) async fn remove(client: &Client, scope: Scope) -> Result<String, Problem> {
-    let is_system = scope == Scope::System;
+    unregister(client, scope == Scope::System, &["disable", "--now"]).await?;
+    Ok("cosync is stopped, and systemd does not start it any more.".to_owned())
+}
+
+pub(crate) async fn disable(client: &Client) -> Result<(), Problem> {
+    unregister(client, false, &["disable"]).await
+}
+
+async fn unregister(client: &Client, is_system: bool, command: &[&str]) -> Result<(), Problem> {
     let (home, exists) = (client.home.path(), |unit: &Unit| unit.path.exists());
     let Some(unit) = Some(Unit::of(home, is_system)?).filter(exists) else {
         let hint = match Unit::of(home, !is_system).ok().filter(exists) {
@@ -94,10 +124,9 @@ pub(crate) async fn remove(client: &Client, scope: Scope) -> Result<String, Prob
         };
         return Err(missing(home, &hint));
     };
-    unit.systemctl(&["disable", "--now", &unit.name]).await?;
+    unit.systemctl(&[command, &[&unit.name]].concat()).await?;
     fs::remove_file(&unit.path).map_err(|error| unit.unwritten(home, &error))?;
-    unit.systemctl(&["daemon-reload"]).await?;
-    Ok("cosync is stopped, and systemd does not start it any more.".to_owned())
+    unit.systemctl(&["daemon-reload"]).await
 }
 
 impl Unit {
