@@ -240,7 +240,7 @@ fn a_running_node_shares_more_folders_and_each_is_asked_for_by_name() {
     let lab = Lab::new();
     let (a, _b) = pair(&lab, &[]);
     a.json(&["share", lab.folder("music", &[("song", "la")]).to_str().unwrap()]);
-    assert_eq!(a.problem(&["ls"])["exit_code"], 2);
+    assert_eq!(a.problem(&["invite"])["exit_code"], 2);
     assert_eq!(a.problem(&["ls", "--space", "films"])["exit_code"], 3);
     until("the scan", || {
         let entries = a.json(&["ls", "-s", "music"])["entries"].clone();
