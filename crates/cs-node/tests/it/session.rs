@@ -240,7 +240,7 @@ fn a_running_node_shares_more_folders_and_each_is_asked_for_by_name() {
     let lab = Lab::new();
     let (a, _b) = pair(&lab, &[]);
     a.json(&["share", lab.folder("music", &[("song", "la")]).to_str().unwrap()]);
-    assert_eq!(a.problem(&["ls"])["exit_code"], 2);
+    assert_eq!(a.problem(&["invite"])["exit_code"], 2);
     assert_eq!(a.problem(&["ls", "--space", "films"])["exit_code"], 3);
     until("the scan", || {
         let entries = a.json(&["ls", "-s", "music"])["entries"].clone();
@@ -296,7 +296,7 @@ fn status_calls_this_device_by_the_name_that_the_user_gave_it() {
     let (a, _b) = pair(&lab, &[]);
     a.json(&["name", a.json(&["status"])["node"].as_str().unwrap(), "attic"]);
     let out = a.run(&["status"]).out;
-    assert!(out.starts_with("device     attic, "), "{out}");
+    assert!(out.contains("\ndevice     attic, "), "{out}");
 }
 
 #[test]
