@@ -191,3 +191,15 @@ fn content_on_no_device_is_reported_also_if_the_devices_that_are_left_keep_only_
     world.run_for(3 * WHILE).unwrap();
     assert!(crate::healing::finding(&mut world, 0, "At least 1 file is on no device").is_some());
 }
+
+#[test]
+fn files_stay_safe_while_a_paper_key_is_made() {
+    let mut world = world_with(3, 1);
+    put(&mut world, 0, "film", &content(1, 9_000));
+    world.run_for(4 * WHILE).unwrap();
+    world.ask_now(0, Request::RecoveryKey).unwrap().unwrap();
+    for _ in 0..500 {
+        assert!(safety(&mut world, None).is_safe());
+        world.run_for(Duration::from_millis(10)).unwrap();
+    }
+}

@@ -125,7 +125,9 @@ impl Seen {
         } else {
             Some(away.max(usual.map_or(0, |usual| usual - usual / 4)))
         };
-        let has_until = before.filter(|before| before.summary() == summary).and_then(|it| it.has_until);
+        // A new statement takes nothing from the member. `doubt_new_readers` handles those with keys.
+        let has_same_content = |before: &&Sighting| Summary { control, ..before.summary() } == summary;
+        let has_until = before.filter(has_same_content).and_then(|it| it.has_until);
         let sighting = Sighting {
             unix_ms,
             control,
