@@ -77,6 +77,8 @@ pub(crate) struct Context {
     pub(crate) receiving: Rates,
     /// Whether content may travel compressed, to and from this device.
     pub(crate) compresses: bool,
+    /// How many seconds local time is ahead of UTC.
+    pub(crate) utc_offset_s: i32,
     /// Opens a keeper's vault. `None` until the driver has set it.
     pub(crate) open_vault: Option<OpenVault>,
     pub(crate) read_vault: Option<ReadVault>,
@@ -128,6 +130,7 @@ impl Context {
             sending: Rates::default(),
             receiving: Rates::default(),
             compresses: true,
+            utc_offset_s: 0,
             open_vault: None,
             read_vault: None,
             entropy,

@@ -110,3 +110,15 @@ pub(crate) fn interim_answers(node: &mut Node) -> Vec<(Call, Response)> {
         .chain([offers])
         .collect()
 }
+
+pub(crate) type Concerns = (Vec<api::Space>, Vec<api::Offer>, Vec<api::MassOverwrite>);
+
+pub(crate) fn concerns(node: &mut Node) -> Concerns {
+    let mut spaces = node.status_of_spaces();
+    for status in spaces.iter_mut().filter(|status| status.conflicts > 0) {
+        let open = node.spaces.find(Some(&status.id)).map_or(0, |id| node.spaces[&id].merging.count_open());
+        status.conflicts = status.conflicts.saturating_sub(open);
+    }
+    let masses = overwrites::answer(&mut node.cx, &mut node.spaces, &OverwritesQuery::default());
+    (spaces, crate::node::introductions::list_offers(node).received, masses.unwrap_or_default().overwrites)
+}

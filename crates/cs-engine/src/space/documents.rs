@@ -13,7 +13,7 @@ use crate::base::fault::Fault;
 use crate::base::text::show;
 use crate::documents::projection::text;
 use crate::documents::{Unsigned, hidden_edits, next_clock, sides};
-use crate::files::merging::beside::beside;
+use crate::files::merging::beside::{Naming, beside};
 use crate::files::merging::renamed::departed;
 use crate::files::merging::rules::Rule;
 use crate::files::tree::PathNode;
@@ -152,21 +152,25 @@ impl Space {
         Ok(())
     }
 
-    /// Decides all conflicts of a document. Returns the ID of the version that stays.
+    /// Decides all conflicts of a document. Returns the name of the device whose side stays.
     pub(crate) fn choose_side(
         &mut self,
         cx: &mut Context,
         path: &RelPath,
         keep: &str,
+        naming: Naming,
     ) -> Result<String, Problem> {
         let sides = self.documents.sides(cx, &self.replica, path);
         let side = sides::choose(&sides, keep).ok_or_else(|| no_such_side(path, keep))?;
         self.may_decide(cx)?;
+        let device = |cx: &Context, id: &str| id.parse().map(|it| cx.called(&it)).unwrap_or_default();
         for other in sides.iter().skip(1).filter(|_| keep == "both") {
-            self.put(cx, &beside(path, &other.id)?, &other.value)?;
+            let origin = (&*device(cx, &other.version.author), other.version.unix_ms);
+            let readable = naming.readable(cx, path, origin, |it| self.is_unused(it));
+            self.put(cx, &readable.map_or_else(|| beside(path, &other.id), Ok)?, &other.value)?;
         }
         self.edit(cx, path, "", |tx, _| side.decide(tx))?;
-        Ok(side.version.id.clone())
+        Ok(device(cx, &side.version.author))
     }
 
     /// Ends all conflicts of a document with a text that the user wrote. Fails if the document has
@@ -212,7 +216,7 @@ impl Space {
         for (path, keep) in self.documents.ruled_conflicts(&self.replica, |path| self.merging.rule(path)) {
             if self.may_sign(cx) && self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
                 // If this fails, the conflict stays for a person.
-                let _ = self.choose_side(cx, &path, keep);
+                let _ = self.choose_side(cx, &path, keep, Naming::ById);
             }
         }
     }

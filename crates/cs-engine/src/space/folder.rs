@@ -274,7 +274,11 @@ impl Space {
         }
         self.ask_second_holders(cx);
         let is_ready = self.files.state == FolderState::Ready;
+        let was_holding = self.files.deletions.is_holding();
         self.files.deletions.handle_timeout(cx, View::new(&self.tree, &self.replica), &self.links, is_ready);
+        if self.files.deletions.is_holding() != was_holding {
+            self.summaries.progressed(cx.now);
+        }
         self.files.look_at_moves(cx.now, &self.tree, || self.links.values().any(|link| link.is_owed()));
         self.files.on_ignore_file_timeout(cx);
         if self.files.joining.is_overdue(cx.now) {

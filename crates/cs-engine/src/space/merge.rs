@@ -10,7 +10,7 @@ use crate::base::fault::Fault;
 use crate::base::text::show;
 use crate::base::work::Worked;
 use crate::files::FolderState;
-use crate::files::merging::beside::{beside, other_sides};
+use crate::files::merging::beside::{Naming, beside, other_sides};
 use crate::files::merging::rules::{self, Rules};
 use crate::files::merging::{Action, Outcome, Question, View, following};
 use crate::files::reasons::Intent;
@@ -81,7 +81,8 @@ impl Space {
             Action::Examine(path) => self.tree.dispute(path),
             Action::Write { version, deps, keeps_others } => {
                 let path = version.path.clone();
-                let is_safe = !keeps_others || self.keep_others(cx, &path, &version.content).is_ok();
+                let is_safe =
+                    !keeps_others || self.keep_others(cx, &path, &version.content, Naming::ById).is_ok();
                 let id = if is_safe { self.write(cx, version.as_merge(), deps.clone()).ok() } else { None };
                 self.merging.note_written(cx.now, path, deps, id);
             }
@@ -175,16 +176,24 @@ impl Space {
 
     /// Gives a file of its own to each side of a conflict that differs from `chosen`. Returns the
     /// names of these files.
-    ///
-    /// Two devices that do this at the same time make the same files.
     pub(crate) fn keep_others(
         &mut self,
         cx: &mut Context,
         path: &RelPath,
         chosen: &Content,
+        naming: Naming,
     ) -> Result<Vec<String>, Fault> {
         let others = other_sides(&self.tree, path, chosen).into_iter();
-        let kept = others.map(|other| self.keep_beside(cx, path, &other.id, other.content));
+        let kept = others.map(|other| {
+            let device = cx.called(&self.replica.members.device_of(&other.author));
+            let is_free = |it: &RelPath| {
+                self.is_unused(it) || self.tree.node(it).is_some_and(|it| it.shows(&other.content))
+            };
+            match naming.readable(cx, path, (&device, other.unix_ms()), is_free) {
+                Some(readable) => self.keep_at(cx, readable, other.content),
+                None => self.keep_beside(cx, path, &other.id, other.content),
+            }
+        });
         kept.map(|path| Ok(format!("`{}`", show(&path?)))).collect()
     }
 
@@ -197,7 +206,15 @@ impl Space {
         version: &OpId,
         content: Content,
     ) -> Result<RelPath, Fault> {
-        let beside = beside(path, version)?;
+        self.keep_at(cx, beside(path, version)?, content)
+    }
+
+    /// Whether no file or document ever had this path.
+    pub(super) fn is_unused(&self, path: &RelPath) -> bool {
+        self.tree.node(path).is_none() && self.documents.entry(path).is_none()
+    }
+
+    fn keep_at(&mut self, cx: &mut Context, beside: RelPath, content: Content) -> Result<RelPath, Fault> {
         let node = self.tree.node(&beside);
         let deps = node.map(|node| node.winning()).unwrap_or_default();
         if !node.is_some_and(|node| node.shows(&content)) {

@@ -9,7 +9,6 @@ use cs_identity::{Rights, SpaceId};
 use cs_proto::api::{Candidate, Problem, ProblemCode, choose_space};
 use cs_proto::wire::MAX_SPACES;
 
-use crate::base::answer::rel_path;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::space::{Space, guests};
@@ -37,7 +36,8 @@ impl Spaces {
     }
 
     pub(crate) fn locate(&self, named: Option<&str>, path: String) -> Result<(SpaceId, RelPath), Problem> {
-        Ok((self.find(named)?, rel_path(path)?))
+        let id = self.find(named)?;
+        Ok((id, self[&id].tree.path_shown_as(path)?))
     }
 
     /// Returns the space with this name, if its folder works.

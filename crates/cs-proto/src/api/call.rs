@@ -85,7 +85,7 @@ pub enum Call {
     Create(Create),
     /// Writes a document. A [`Reply::Done`] answers it, or [`Response::Exists`].
     Write(Box<Write>),
-    /// Adds a piece to a new file in the folder. A [`Reply::Done`] answers it.
+    /// Adds a piece to a new file in the folder. A [`Reply::Done`] or [`Response::Uploaded`] answers it.
     Upload(Upload),
     /// Waits for a state of a space. A [`Response::Reached`] answers it.
     Wait(Wait),
@@ -146,6 +146,8 @@ pub enum Response {
         /// One for each connected device.
         devices: Vec<Traffic>,
     },
+    /// How far an upload is.
+    Uploaded(super::Uploaded),
     /// The result of a rewind.
     Rewound(Rewound),
     /// The mass overwrites whose old versions were kept when the call came.

@@ -73,6 +73,9 @@ pub struct HeldDeletion {
     pub by: Option<String>,
     /// Unix time in milliseconds of the deletion, as its author claims.
     pub deleted_unix_ms: u64,
+    /// Whether keepers have confirmed the content that would be deleted.
+    #[serde(default)]
+    pub is_kept: bool,
 }
 
 /// Concurrent versions of one path.

@@ -35,6 +35,30 @@ pub struct Upload {
     /// path follows from the content. A deletion that is still on its way to the folder then ends.
     #[serde(default)]
     pub replaces: bool,
+    /// Set for a file of a person. Each piece then has the `path`, and an [`Uploaded`] answers it. If
+    /// another file has that path, the new one gets a number in its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<UserFile>,
+}
+
+/// The file that the pieces of an [`Upload`] belong to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UserFile {
+    /// Its size in bytes.
+    pub size: u64,
+    /// Its time of modification.
+    pub modified_unix_ms: u64,
+}
+
+/// How far the upload of a [`UserFile`] is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Uploaded {
+    /// Where the next piece must begin. After the first piece, that is the end of an earlier attempt.
+    pub offset: u64,
+    /// The path of the file, once it is in the folder.
+    pub path: Option<String>,
 }
 
 fn write_base64<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {

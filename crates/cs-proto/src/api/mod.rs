@@ -47,7 +47,7 @@ pub use call::{Call, Response};
 pub use checks::{CheckProgress, CheckQuery, CheckTicket, Checked, HandOverProgress, HandOverQuery};
 pub use choosing::{Candidate, choose_space};
 pub use content::{Conflict, Entry, HeldDeletion, LogEntry, Version};
-pub use creating::{Create, Upload};
+pub use creating::{Create, Upload, Uploaded, UserFile};
 pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
 pub use documents::{Cursor, Present, Show, ShowStep, Write};
 pub use events::Event;

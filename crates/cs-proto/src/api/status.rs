@@ -133,6 +133,9 @@ pub struct DeviceHolding {
     /// Whether a person must fix that trouble, as with a full disk.
     #[serde(default)]
     pub needs_help: bool,
+    /// Whether it holds back deletions until a person decides there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub holds_deletions: bool,
     /// Unix time in milliseconds at which it was last connected, directly or through others; `None` if
     /// it never was.
     #[serde(default)]

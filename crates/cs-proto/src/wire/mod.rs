@@ -511,7 +511,8 @@ pub struct Holding {
     pub known: u64,
     /// Why it does not have the rest. 0 means no trouble, 1 a full disk, 2 a folder that cannot be
     /// used, 3 no folder, 4 an interest in only some paths (NODE-40), and 5 paths whose content it
-    /// does not keep (NODE-24). Later versions may use other values.
+    /// does not keep (NODE-24). 6 takes the place of 0, 4 and 5 while it holds back deletions.
+    /// Later versions may use other values.
     #[n(2)]
     pub trouble: u8,
 }

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::{Content, RelPath};
-use cs_identity::{NodeId, SpaceId};
+use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::{api, build};
 
 use crate::base::context::{Context, at_the_latest};
@@ -66,6 +66,8 @@ pub(crate) struct Deletions {
     /// look small.
     present: Option<Amount>,
     guard: Guard,
+    /// The number of paths that the last decision held back.
+    held_count: usize,
     /// The guard's accounts as last written to the store, to avoid writing them again unchanged.
     stored: Vec<u8>,
 }
@@ -197,6 +199,11 @@ impl Deletions {
         at_the_latest(&mut self.decide_at, at);
     }
 
+    /// Whether the last decision held back deletions.
+    pub(crate) fn is_holding(&self) -> bool {
+        self.held_count > 0
+    }
+
     /// Returns the deletions that wait for a person.
     pub(crate) fn held(&self, tree: &Tree) -> impl Iterator<Item = &RelPath> {
         let is_held =
@@ -296,6 +303,7 @@ impl Deletions {
             pending.remove(&path);
             consents.insert(path, Consent::Given);
         }
+        self.held_count = count;
         self.grounds = Some(Grounds::of(&self.pending));
         if let Some(at) = look_at {
             self.look_at(at);
@@ -306,7 +314,7 @@ impl Deletions {
     }
 
     /// Returns the deletions that are held back, for `deletions list`.
-    pub(crate) fn list_held(&self, tree: &Tree) -> Vec<api::HeldDeletion> {
+    pub(crate) fn list_held(&self, tree: &Tree, is_kept: impl Fn(&OpId) -> bool) -> Vec<api::HeldDeletion> {
         let pending = |path: &RelPath| {
             let entry = self.pending.get(path)?;
             let kind = match &entry.content {
@@ -321,6 +329,7 @@ impl Deletions {
                 author: entry.author.to_string(),
                 by: None,
                 deleted_unix_ms: entry.clock >> 16,
+                is_kept: tree.node(path).is_some_and(|node| node.on_disk.iter().any(&is_kept)),
             }))
         };
         self.held(tree).filter_map(pending).collect()

@@ -1,8 +1,11 @@
 //! Keeps all sides of a conflict, by giving each its own file.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use cs_folder::{Content, RelPath};
 use cs_identity::OpId;
 
+use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::files::tree::{Head, Tree};
 
@@ -23,6 +26,38 @@ pub(crate) fn other_sides(tree: &Tree, path: &RelPath, chosen: &Content) -> Vec<
 /// `notes/plan (version 1a2b3c4d5e).md`.
 pub(crate) fn beside(path: &RelPath, version: &OpId) -> Result<RelPath, Fault> {
     path.labelled(&format!("version {}", version.short())).map_err(|_| Fault::TooLarge)
+}
+
+/// How the file for a side gets its name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Naming {
+    /// As by [`beside`]. Rules need this: all devices apply them, and must make the same files.
+    ById,
+    /// `plan (version from laptop, 2026-12-30).md`, for the decision of a person.
+    ByDevice,
+}
+
+impl Naming {
+    /// Returns a path with the device and the day of a side. `None` means that [`beside`] names it.
+    pub(crate) fn readable(
+        self,
+        cx: &Context,
+        path: &RelPath,
+        (device, unix_ms): (&str, u64),
+        is_free: impl Fn(&RelPath) -> bool,
+    ) -> Option<RelPath> {
+        if self == Self::ById {
+            return None;
+        }
+        // Every system must allow the name.
+        let device: String =
+            device.chars().take(32).map(|c| if c.is_alphanumeric() { c } else { '-' }).collect();
+        let local_s = (unix_ms.min(cx.unix_ms()) / 1000).saturating_add_signed(cx.utc_offset_s.into());
+        let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(local_s)).to_string();
+        let label = format!("version from {device}, {time:.10}");
+        let labels = [label.clone()].into_iter().chain((2..100).map(|number| format!("{label}, {number}")));
+        labels.map_while(|label| path.labelled(&label).ok()).find(is_free)
+    }
 }
 
 #[cfg(test)]

@@ -228,6 +228,11 @@ impl Merging {
         cases.chain(self.look_at).chain(self.following.timeout()).min()
     }
 
+    /// Returns the number of conflicts that may still merge.
+    pub(crate) fn count_open(&self) -> u64 {
+        self.cases.values().count() as u64
+    }
+
     /// Returns the rule by which a path is merged.
     pub(crate) fn rule(&self, path: &RelPath) -> Rule {
         self.rules.of(path)

@@ -11,6 +11,7 @@
 mod packing;
 mod parking;
 mod saving;
+mod shown;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -82,6 +82,7 @@ impl View<'_> {
         let may_be_behind = notices.is_empty() && steady >= TO_CATCH_UP && self.keepers.is_search_over();
         if may_be_behind
             && !self.keepers.connected(self.links).is_empty()
+            && cache.rough(cx, self).flatten().is_none_or(|it| it.has_old)
             && self.lag(cx, cache).is_some_and(|it| it.has_old)
         {
             let text = "The backup is behind: keepers lack files that are older than an hour, and are not getting \

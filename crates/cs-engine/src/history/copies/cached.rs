@@ -16,6 +16,9 @@ pub(super) const HOUR_MS: u64 = 60 * 60 * 1000;
 /// hundredth of the time.
 const PATHS_FOR_SECOND: u64 = 5_000;
 
+/// For a rough answer, a figure is used this many times as long: an hour with a million paths.
+const ROUGH: u32 = 18;
+
 /// A figure, the state for which it holds, and the earliest time of the next walk.
 #[derive(Default)]
 pub(crate) struct Cached<T>(Cell<Option<(T, State, Duration)>>);
@@ -45,11 +48,22 @@ impl<T: Clone> Cached<T> {
             tight_keepers: view.tight_keepers(),
             hour: view.replica.members.all_keepers().first().map(|_| cx.unix_ms() / HOUR_MS),
         };
-        let rest = Duration::from_secs(view.tree.len() as u64 / PATHS_FOR_SECOND);
         let known = self.0.take().filter(|(_, then, until)| cx.now < *until || *then == state());
-        let known = known.unwrap_or_else(|| (walk(), state(), cx.now + rest));
+        let known = known.unwrap_or_else(|| (walk(), state(), cx.now + rest(view)));
         let figure = known.0.clone();
         self.0.set(Some(known));
         figure
     }
+
+    /// Returns the last figure, if it is new enough for a rough answer.
+    pub(super) fn rough(&self, cx: &Context, view: &View<'_>) -> Option<T> {
+        let known = self.0.take()?;
+        let figure = (cx.now < known.2 + rest(view) * (ROUGH - 1)).then(|| known.0.clone());
+        self.0.set(Some(known));
+        figure
+    }
+}
+
+fn rest(view: &View<'_>) -> Duration {
+    Duration::from_secs(view.tree.len() as u64 / PATHS_FOR_SECOND)
 }

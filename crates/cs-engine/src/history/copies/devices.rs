@@ -17,7 +17,7 @@ use crate::replica::members::access_name;
 use crate::replica::replication::Summary;
 use crate::replica::replication::link::Link;
 use crate::replica::replication::summaries::{
-    FOLDER_FAILED, FULL_DISK, NO_FOLDER, ONLY_A_PART, SKIPS_PATHS, trouble,
+    FOLDER_FAILED, FULL_DISK, HOLDS_DELETIONS, NO_FOLDER, ONLY_A_PART, SKIPS_PATHS, trouble,
 };
 
 impl View<'_> {
@@ -50,9 +50,11 @@ impl View<'_> {
         let disproved = self.checks.disproved_of(self.tree, *node).count() as u64;
         let said = said.or(guess).map(|it| Holding { files: it.files.saturating_sub(disproved), ..it });
         // A device counts only the files that it lists and can read.
-        let holding = said.map(|holding| match lacks_keys || holding.trouble == ONLY_A_PART {
-            true => Holding { known: holding.known.max(self.tree.totals().files), ..holding },
-            false => holding,
+        let holding = said.map(|holding| {
+            match lacks_keys || matches!(holding.trouble, ONLY_A_PART | HOLDS_DELETIONS) {
+                true => Holding { known: holding.known.max(self.tree.totals().files), ..holding },
+                false => holding,
+            }
         });
         build!(api::DeviceHolding {
             node: node.to_string(),
@@ -68,6 +70,7 @@ impl View<'_> {
                 .or((disproved > 0).then_some("failed `cosync safe --verify`"))
                 .map(str::to_owned),
             needs_help: holding.is_some_and(|holding| matches!(holding.trouble, FULL_DISK | FOLDER_FAILED)),
+            holds_deletions: holding.is_some_and(|holding| holding.trouble == HOLDS_DELETIONS),
             seen_unix_ms: if link.is_some() { Some(cx.unix_ms()) } else { last.map(|(_, unix_ms)| unix_ms) },
         })
     }

@@ -8,7 +8,6 @@ use cs_proto::build;
 use data_encoding::BASE64;
 use unicode_normalization::UnicodeNormalization;
 
-use crate::base::answer::rel_path;
 use crate::base::context::Context;
 use crate::base::text::show;
 use crate::documents::State;
@@ -37,7 +36,7 @@ pub(super) fn browse(cx: &Context, spaces: &Spaces, query: &BrowseQuery) -> Resu
         cx,
         space,
         view: query.view,
-        top: top.map(rel_path).transpose()?,
+        top: top.map(|it| space.tree.path_shown_as(it)).transpose()?,
         words: folded(query.search.as_bytes()).split_whitespace().map(str::to_owned).collect(),
         page: BrowsePage::default(),
         work: 0,

@@ -5,10 +5,11 @@ use cs_identity::OpId;
 use cs_proto::api::{Difference, FileContent, Problem, ProblemCode, Reply};
 use data_encoding::BASE64;
 
-use crate::base::answer::{Answer, done, no_such_side, not_found, rel_path, written};
+use crate::base::answer::{Answer, done, no_such_side, not_found, written};
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
 use crate::base::text::show;
+use crate::files::merging::beside::Naming;
 use crate::files::merging::rules;
 use crate::files::merging::{Question, Rule, View, compared, single_version};
 use crate::files::tree::Head;
@@ -159,14 +160,10 @@ pub(crate) fn resolve(
     let me = cx.me;
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
     if space.documents.in_conflict.contains(&path) {
-        let kept = space.choose_side(cx, &path, keep)?;
+        let kept = space.choose_side(cx, &path, keep, Naming::ByDevice)?;
         let others = if keep == "both" { " The other versions are documents next to it." } else { "" };
         space.settle(cx);
-        return done(format!(
-            "`{}` has the values of version {} now, on all devices.{others}",
-            show(&path),
-            kept.get(..12).unwrap_or(&kept)
-        ));
+        return done(format!("`{}` has the values from {kept} now, on all devices.{others}", show(&path)));
     }
     if let Some(root) = space.files.groups.conflict_at(&path).cloned() {
         return groups::decide(space, cx, &root, (keep, seen)).and_then(done);
@@ -187,18 +184,20 @@ pub(crate) fn resolve(
     };
     let chosen = chosen.ok_or_else(|| no_such_side(&path, keep))?;
     let (content, kept) = (chosen.content.clone(), chosen.id);
+    let device = cx.called(&space.replica.members.device_of(&chosen.author));
     let mut deps = decided(node.heads(), seen);
     if !deps.contains(&kept) {
         deps.push(kept);
     }
-    let others = if keep == "both" { space.keep_others(cx, &path, &content)? } else { Vec::new() };
+    let others =
+        if keep == "both" { space.keep_others(cx, &path, &content, Naming::ByDevice)? } else { Vec::new() };
     space.repeat(cx, FileVersion::new(path.clone(), content), deps)?;
     space.settle(cx);
     let beside = match others.as_slice() {
         [] => String::new(),
         others => format!(" The other versions are in {} now.", others.join(" and ")),
     };
-    done(format!("`{}` gets version {} on all devices.{beside}", show(&path), kept.short()))
+    done(format!("`{}` gets the version from {device} on all devices.{beside}", show(&path)))
 }
 
 pub(crate) fn restore(
@@ -208,8 +207,7 @@ pub(crate) fn restore(
     path: String,
     version: Option<&str>,
 ) -> Answer {
-    let id = spaces.find(named)?;
-    let path = rel_path(path)?;
+    let (id, path) = spaces.locate(named, path)?;
     if version == Some("") {
         // An empty prefix matches every ID. So the newest version would be found, and nothing
         // would change.
@@ -235,8 +233,7 @@ pub(crate) fn restore(
 }
 
 pub(crate) fn revert(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, path: String) -> Answer {
-    let id = spaces.find(named)?;
-    let path = rel_path(path)?;
+    let (id, path) = spaces.locate(named, path)?;
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
     match space.revert(cx, &path) {
         0 => Err(not_found(

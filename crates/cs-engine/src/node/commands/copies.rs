@@ -9,7 +9,7 @@ use cs_proto::api::{
 use cs_proto::build;
 
 use crate::backup::RECENT;
-use crate::base::answer::{Answer, not_found, rel_path};
+use crate::base::answer::{Answer, not_found};
 use crate::base::context::Context;
 use crate::history::copies::{Channels, Check};
 use crate::node::people::trust;
@@ -33,7 +33,7 @@ fn report(
     let mut copies = space.copies();
     (copies.check, copies.within) =
         (check, check.map_or(within(query), |it| it.within(cx.now, within(query))));
-    let path = query.path.clone().map(rel_path).transpose()?;
+    let path = query.path.clone().map(|it| space.tree.path_shown_as(it)).transpose()?;
     let mut safety = copies.safety(cx, path.as_ref());
     if query.each {
         safety.each = copies.safety_of_each(cx, path.as_ref());
@@ -62,7 +62,7 @@ pub(super) fn check(
     }
     let id = spaces.find(query.space.as_deref())?;
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-    let path = query.path.clone().map(rel_path).transpose()?;
+    let path = query.path.clone().map(|it| space.tree.path_shown_as(it)).transpose()?;
     let mut copies = space.copies();
     copies.within = within(&query);
     let share = f64::from(sample_ppm) / f64::from(CheckQuery::ALL);

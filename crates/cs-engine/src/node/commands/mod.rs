@@ -262,7 +262,7 @@ impl Node {
             Request::Layout { space, path } => absent::layout(spaces, space.as_deref(), path),
             Request::Log { space, path, limit } => {
                 let id = spaces.find(space.as_deref())?;
-                let path = path.map(rel_path).transpose()?;
+                let path = path.map(|it| spaces[&id].tree.path_shown_as(it)).transpose()?;
                 Ok(Reply::Log {
                     entries: entries::newest(
                         cx,
@@ -282,12 +282,12 @@ impl Node {
             }
             Request::Revert { space, path } => conflicts::revert(cx, spaces, space.as_deref(), path),
             Request::Arrival { space, path } => {
-                let id = spaces.find(space.as_deref())?;
-                Ok(Reply::Arrival(spaces[&id].arrival(&rel_path(path)?)))
+                let (id, path) = spaces.locate(space.as_deref(), path)?;
+                Ok(Reply::Arrival(spaces[&id].arrival(&path)))
             }
             Request::Conflicts { space, path } => {
                 let id = spaces.find(space.as_deref())?;
-                let path = path.map(rel_path).transpose()?;
+                let path = path.map(|it| spaces[&id].tree.path_shown_as(it)).transpose()?;
                 Ok(Reply::Conflicts { conflicts: spaces[&id].listing().conflicts(cx, path.as_ref()) })
             }
             Request::Resolve { space, path, keep } => {
@@ -303,7 +303,9 @@ impl Node {
             Request::HeldDeletions { space } => {
                 let id = spaces.find(space.as_deref())?;
                 let space = &spaces[&id];
-                Ok(Reply::Deletions { deletions: space.files.deletions.list_held(&space.tree) })
+                let deletions =
+                    space.files.deletions.list_held(&space.tree, |it| space.keepers.record(it).is_some());
+                Ok(Reply::Deletions { deletions })
             }
             other => self.answer_about_devices(other),
         }
@@ -391,6 +393,23 @@ impl Node {
                 .map(|s| s.name.clone())
                 .collect(),
         });
+        Status {
+            version: API_VERSION,
+            node: self.cx.me.to_string(),
+            listen: self.discovery.addrs.iter().map(ToString::to_string).collect(),
+            peers: peers.collect(),
+            spaces: self.status_of_spaces(),
+            dht_contacts: self.discovery.dht.contacts().len(),
+            joining: self
+                .joins
+                .iter()
+                .map(Joining::waits_for)
+                .chain(self.recoveries.iter().map(Recovery::waits_for))
+                .collect(),
+        }
+    }
+
+    pub(crate) fn status_of_spaces(&self) -> Vec<cs_proto::api::Space> {
         let status = |space: &Space| {
             let mut status = space.report().status(&self.cx);
             status.problems.extend(too_old(&self.cx, &self.peers, &space.replica.members));
@@ -403,20 +422,7 @@ impl Node {
         let mut spaces: Vec<_> = self.spaces.listed().map(status).collect();
         spaces.sort_by(|a, b| a.name.cmp(&b.name));
         trust::name_devices(&self.cx, spaces.iter_mut().flat_map(|space| &mut space.devices));
-        Status {
-            version: API_VERSION,
-            node: self.cx.me.to_string(),
-            listen: self.discovery.addrs.iter().map(ToString::to_string).collect(),
-            peers: peers.collect(),
-            spaces,
-            dht_contacts: self.discovery.dht.contacts().len(),
-            joining: self
-                .joins
-                .iter()
-                .map(Joining::waits_for)
-                .chain(self.recoveries.iter().map(Recovery::waits_for))
-                .collect(),
-        }
+        spaces
     }
 
     fn join(

@@ -5,7 +5,7 @@ use cs_folder::{RelPath, is_reserved};
 use cs_identity::SpaceId;
 use cs_proto::api::{Problem, ProblemCode};
 
-use crate::base::answer::{Answer, done, not_found, rel_path};
+use crate::base::answer::{Answer, done, not_found};
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
 use crate::base::text::{counted, show};
@@ -141,7 +141,8 @@ fn existing(
 ) -> Result<(SpaceId, Vec<RelPath>), Problem> {
     let id = spaces.find(named)?;
     let space = &spaces[&id];
-    let paths: Vec<RelPath> = paths.iter().cloned().map(rel_path).collect::<Result<_, _>>()?;
+    let paths: Vec<RelPath> =
+        paths.iter().cloned().map(|it| space.tree.path_shown_as(it)).collect::<Result<_, _>>()?;
     for path in &paths {
         let has_file = space.tree.walk(path).any(|(_, node)| !node.is_gone());
         let has_document = || space.documents.within(path).any(|(_, entry)| !entry.is_gone());

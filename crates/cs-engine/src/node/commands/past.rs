@@ -11,7 +11,6 @@ use cs_proto::api::{
 use cs_proto::build;
 use data_encoding::BASE64;
 
-use crate::base::answer::rel_path;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::text::show;
@@ -31,7 +30,7 @@ const PAGE_BYTES: usize = 4 << 20;
 
 pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<PastPage, Problem> {
     let space = &spaces[&spaces.find(query.space.as_deref())?];
-    let top = query.path.clone().map(rel_path).transpose()?;
+    let top = query.path.clone().map(|it| space.tree.path_shown_as(it)).transpose()?;
     let after = query.after.as_deref().map(decoded).transpose()?;
     if matches!(query.select, PastSelection::Changed | PastSelection::Overwritten | PastSelection::Revoked) {
         check_may_rewind(cx, space, top.as_ref())?;

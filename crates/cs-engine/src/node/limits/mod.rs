@@ -35,8 +35,6 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 #[derive(Debug, Default)]
 pub(crate) struct Limits {
     rules: Rules,
-    /// How many seconds local time is ahead of UTC.
-    utc_offset_s: i32,
     pub(crate) is_metered: bool,
     /// When the next limit begins or ends.
     pub(crate) renew_at: Option<Duration>,
@@ -58,7 +56,7 @@ impl Limits {
 
     fn ms_of_day(&self, cx: &Context) -> u64 {
         let unix_ms = i64::try_from(cx.unix_ms()).unwrap_or(i64::MAX - DAY_MS);
-        let local = unix_ms.saturating_add(i64::from(self.utc_offset_s) * 1000);
+        let local = unix_ms.saturating_add(i64::from(cx.utc_offset_s) * 1000);
         local.rem_euclid(DAY_MS).unsigned_abs()
     }
 
@@ -69,7 +67,7 @@ impl Limits {
 
 impl Limits {
     pub(crate) fn set_utc_offset(&mut self, cx: &mut Context, spaces: &mut Spaces, seconds: i32) {
-        self.utc_offset_s = seconds;
+        cx.utc_offset_s = seconds;
         self.renew(cx, spaces);
     }
 

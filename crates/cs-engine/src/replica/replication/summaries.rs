@@ -148,6 +148,8 @@ pub(crate) const ONLY_A_PART: u8 = 4;
 
 pub(crate) const SKIPS_PATHS: u8 = 5;
 
+pub(crate) const HOLDS_DELETIONS: u8 = 6;
+
 pub(crate) fn trouble(code: u8) -> Option<&'static str> {
     match code {
         0 => None,
@@ -155,6 +157,7 @@ pub(crate) fn trouble(code: u8) -> Option<&'static str> {
         FOLDER_FAILED => Some("its folder cannot be used"),
         NO_FOLDER => Some("keeps no folder"),
         ONLY_A_PART | SKIPS_PATHS => Some("keeps only a part"),
+        HOLDS_DELETIONS => Some("holds back deletions"),
         _ => Some("in trouble: `cosync doctor` there says more"),
     }
 }

@@ -13,7 +13,9 @@ use crate::files::tree::{PathNode, Tree};
 use crate::files::versions::version;
 use crate::files::{Files, FolderState, View};
 use crate::replica::Replica;
-use crate::replica::replication::summaries::{FOLDER_FAILED, FULL_DISK, NO_FOLDER, ONLY_A_PART, SKIPS_PATHS};
+use crate::replica::replication::summaries::{
+    FOLDER_FAILED, FULL_DISK, HOLDS_DELETIONS, NO_FOLDER, ONLY_A_PART, SKIPS_PATHS,
+};
 
 /// The content of a space, as this device knows it.
 pub(crate) struct Listing<'a> {
@@ -143,6 +145,7 @@ impl Listing<'_> {
             FolderState::None => NO_FOLDER,
             FolderState::Failed(_) => FOLDER_FAILED,
             _ if lacking > 0 && is_full() => FULL_DISK,
+            _ if self.files.deletions.is_holding() => HOLDS_DELETIONS,
             _ if !self.replica.scope.wanted.is_whole() => ONLY_A_PART,
             _ if *self.tree.selection() != Selection::default() => SKIPS_PATHS,
             _ => 0,
