@@ -10,6 +10,7 @@
 //! | `folders` | runs each busy folder on a thread of its own, and detects changes in it |
 //! | `reports` | carries the reports of folders to the core |
 //! | `interim` | answers `status` while the core works on a large document or folder |
+//! | `lookout` | looks for what a person must be notified of |
 //! | `send_errors` | explains the sends that the system has refused |
 //! | `turns` | lets folders that share files work one after the other |
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
@@ -28,6 +29,7 @@ mod folders;
 mod interim;
 mod internet;
 mod lan;
+mod lookout;
 mod memory;
 mod options;
 mod reports;
@@ -189,6 +191,7 @@ pub struct Driver {
     sending: Rates,
     compression: compression::Compression,
     interim: Interim,
+    lookout: lookout::Lookout,
     /// When the core next gets the time of the wall clock.
     wall_clock_at: Instant,
     lan: Option<lan::Link>,
@@ -302,7 +305,8 @@ impl Driver {
         while !self.stopping {
             let due = self.core.poll_timeout().and_then(|at| self.clock.instant(at));
             let due = due.into_iter().chain(self.folders.wake(std::time::Instant::now()));
-            let mut wake = due.map(Instant::from_std).fold(self.wall_clock_at, Instant::min);
+            let due = due.map(Instant::from_std).chain(self.lookout.look_at(Instant::now()));
+            let mut wake = due.fold(self.wall_clock_at, Instant::min);
             if let Some(interval) = self.backlog_interval() {
                 wake = wake.min(Instant::now() + interval);
             }
@@ -361,6 +365,7 @@ impl Driver {
         self.core.handle_timeout(self.clock.now());
         self.read_for_those_who_caught_up();
         self.carry_out();
+        self.look_for_alerts();
     }
 
     /// Ends sessions, folders and store at the same time. Requests that still wait get the answer
@@ -431,12 +436,15 @@ impl Driver {
     }
 
     fn input(&mut self, input: Input<'_>) {
+        // The wall clock comes each minute, and covers what only timers change.
+        self.lookout.has_news |= matches!(input, Input::Message { .. } | Input::WallClock { .. });
         self.tell_time();
         // If a person should know of the fault, the core has reported it as an event.
         let _ = self.core.handle_input(self.clock.now(), input);
     }
 
     fn on_report(&mut self, space: cs_identity::SpaceId, news: Report) {
+        self.lookout.has_news |= !matches!(news, Report::Idle { .. });
         match news {
             Report::Event(event) => self.core.handle_folder(self.clock.now(), space, event),
             Report::Scanned(answer) => {
@@ -462,7 +470,10 @@ impl Driver {
             Arrived::Lan(lan::Heard { peer, addrs, codes }) => {
                 self.input(Input::LanPeer { peer, addrs, codes })
             }
-            Arrived::Worked(worked) => self.core.handle_worked(self.clock.now(), worked),
+            Arrived::Worked(worked) => {
+                self.lookout.has_news = true;
+                self.core.handle_worked(self.clock.now(), worked);
+            }
             Arrived::Internet(meeting, news) => self.core.handle_internet(self.clock.now(), meeting, news),
             Arrived::Conditions { is_metered, is_on_battery } => {
                 self.core.set_metered(is_metered);
@@ -620,7 +631,10 @@ impl Driver {
             Output::Folder { space, command } => self.tell_folder(space, command.into()),
             Output::CloseFolder { space } => self.folders.close(&space),
             Output::Answer { id, result } => self.answer(id, result.map(Response::from)),
-            Output::Event(event) => (self.log)(&event),
+            Output::Event(event) => {
+                self.lookout.has_news = true;
+                (self.log)(&event);
+            }
             Output::Stop => self.stopping = true,
         }
     }

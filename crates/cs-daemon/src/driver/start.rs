@@ -194,6 +194,7 @@ impl Parts {
             sending: Rates::default(),
             compression: Default::default(),
             interim,
+            lookout: Default::default(),
             wall_clock_at: Instant::now() + super::WALL_CLOCK_INTERVAL,
             lan,
             internet: Default::default(),

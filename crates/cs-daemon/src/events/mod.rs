@@ -11,6 +11,7 @@
 //! | `device-connected`, `device-gone` | another device is connected, or is not any more |
 //! | `device-away` | a device has not been seen for a week |
 //! | `device-trouble` | another device stopped syncing: its disk is full, or its folder is gone |
+//! | `device-holds-deletions` | another device holds back deletions until a person decides there |
 //! | `new-member` | a device has joined, and nobody whom the user trusts has admitted it or vouches for it |
 //! | `conflict`, `held-deletions` | more conflicts or deletions wait for a decision |
 //! | `mass-overwrite` | a device has overwritten many files; the text has the command that undoes it |
@@ -19,6 +20,7 @@
 //! | `missed` | there were more events than these: ask for the present state |
 //! | `node-ended`, `node-started` | the node has ended, or runs again (only in `cosync watch`) |
 
+pub(crate) mod alerts;
 mod reader;
 pub(crate) mod stream;
 
@@ -69,13 +71,17 @@ impl Watcher {
         let mut events = self.changes(node).await?;
         events.extend(self.compare_all(status.spaces, unix_ms()));
         if let Response::Offers(offers) = offers {
-            let is_new = |new: &&Offer| {
-                self.offers.iter().all(|old| (&old.space, &old.node) != (&new.space, &new.node))
-            };
-            events.extend(offers.received.iter().filter(is_new).map(|offer| offered(offer, self.unix_ms)));
-            self.offers = offers.received;
+            events.extend(self.compare_offers(offers.received));
         }
         Ok(events)
+    }
+
+    /// Stores the present offers, and returns the events for the new ones.
+    fn compare_offers(&mut self, offers: Vec<Offer>) -> Vec<Event> {
+        let before = std::mem::replace(&mut self.offers, offers);
+        let is_new =
+            |new: &&Offer| before.iter().all(|old| (&old.space, &old.node) != (&new.space, &new.node));
+        self.offers.iter().filter(is_new).map(|offer| offered(offer, self.unix_ms)).collect()
     }
 
     /// Returns the events on which the user still has to act, as the first look does.
@@ -98,7 +104,7 @@ impl Watcher {
 /// Returns what is new in a space since the last look, except changes of files.
 fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> {
     let grown = |read: fn(&Space) -> u64| read(now) > before.map_or(0, read);
-    let mut events = Vec::new();
+    let (mut events, mut of_paths) = (Vec::new(), Vec::new());
     let mut report = |event, needs_you, text| {
         let event = Event::new(time.end, event, needs_you, text);
         events.push(build!(Event { space: Some(now.name.clone()), ..event }));
@@ -118,7 +124,11 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
             "" if now.state != SpaceState::Stopped => report("problem", true, problem.why.clone()),
             "" if before.is_some_and(|before| before.state == SpaceState::Stopped) => {}
             "" => report("stopped", true, problem.why.clone()),
-            path => report("problem", true, format!("{path}: {}", problem.why)),
+            path => of_paths.push(build!(Event {
+                space: Some(now.name.clone()),
+                path: Some(path.to_owned()),
+                ..Event::new(time.end, "problem", true, format!("{path}: {}", problem.why))
+            })),
         }
     }
     let earlier: BTreeMap<_, _> = before.iter().flat_map(|it| &it.devices).map(|it| (&it.node, it)).collect();
@@ -136,6 +146,11 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
         {
             report("device-trouble", true, format!("{name} does not sync: {trouble}."));
         }
+        if device.holds_deletions && now.held_deletions == 0 && !was.is_some_and(|was| was.holds_deletions) {
+            let text =
+                format!("{name} holds back the deletion of many files. Decide there: `cosync deletions`.");
+            report("device-holds-deletions", true, text);
+        }
         if let Some(notice) =
             device.unvouched.as_ref().filter(|_| was.is_none_or(|was| was.unvouched.is_none()))
         {
@@ -152,7 +167,7 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
         let gaps = if has_gaps { ", except what `cosync status` names" } else { "" };
         report("up-to-date", false, format!("Everything is here{gaps}."));
     }
-    events
+    [of_paths, events].concat()
 }
 
 fn offered(Offer { name, device, .. }: &Offer, unix_ms: u64) -> Event {
@@ -179,7 +194,7 @@ fn short(id: &str) -> &str {
 mod tests {
     use super::*;
 
-    fn space(conflicts: u64, seen: Option<u64>) -> Space {
+    pub(super) fn space(conflicts: u64, seen: Option<u64>) -> Space {
         let devices = serde_json::json!([{
             "node": "abcdefghijklmnop", "connected": seen.is_none(), "complete": true, "seen_unix_ms": seen
         }]);

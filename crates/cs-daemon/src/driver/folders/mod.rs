@@ -203,9 +203,15 @@ pub(crate) fn take_task(worker: &mut Worker<impl Vfs>, reporter: &mut Reporter, 
 }
 
 fn take_upload(worker: &mut Worker<impl Vfs>, piece: &Upload, client: Answer) {
-    let written = uploads::write(worker.folder().vfs(), piece).map(|path| {
+    let vfs = worker.folder().vfs();
+    let written = match piece.file {
+        Some(file) => uploads::resumable::write(vfs, piece, file),
+        None => uploads::write(vfs, piece)
+            .map(|path| (path, Reply::Done { message: "The piece is written.".into() }.into())),
+    };
+    let written = written.map(|(path, response)| {
         path.into_iter().for_each(|path| worker.command(Command::Scan { scope: Some(path) }));
-        Reply::Done { message: "The piece is written.".into() }.into()
+        response
     });
     // The client may have gone.
     let _ = client.send(written);

@@ -1,40 +1,53 @@
 //! Writes a new file into a folder for a client, piece by piece. The folder then finds it like any
 //! file of its user.
 
+pub(crate) mod resumable;
+
 use cs_folder::{RESERVED, RelPath, Rename, Vfs, VfsError, VfsFile, is_reserved};
 use cs_proto::api::{Problem, ProblemCode, Upload};
 
 use crate::driver::unix_ms;
 
 /// The pieces of a file that got no other for this long are removed, when another upload begins.
-const ABANDONED_MS: i64 = 60 * 60 * 1000;
+const ABANDONED_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// Adds a piece. Returns the path of the file after the last one.
 pub(crate) fn write(vfs: &impl Vfs, piece: &Upload) -> Result<Option<RelPath>, Problem> {
-    let usage = |what: String| Problem::new(ProblemCode::Usage, what, "Begin again, at offset 0.");
-    let parse = |path: &String| {
-        let parsed = RelPath::new(path.as_str()).ok().filter(|path| !is_reserved(path));
-        parsed.ok_or_else(|| usage(format!("`{path}` is not a path inside a space.")))
-    };
-    let path = piece.path.as_ref().map(parse).transpose()?;
-    let dir = RelPath::new(format!("{RESERVED}/uploads")).expect("it is a plain path");
-    let partial = RelPath::new(format!("{dir}/{:016x}", piece.upload)).expect("it is a plain path");
+    let (path, partial) = (piece.path.as_deref().map(parse).transpose()?, partial(piece));
     if piece.offset == 0 {
-        remove_abandoned(vfs, &dir);
+        remove_abandoned(vfs, &partial);
     } else if !vfs.stat(&partial).is_ok_and(|stat| stat.size == piece.offset) {
-        return Err(usage(format!("The earlier pieces do not have {} bytes.", piece.offset)));
+        let what = format!("The earlier pieces do not have {} bytes.", piece.offset);
+        return Err(Problem::new(ProblemCode::Usage, what, "Begin again, at offset 0."));
     }
     let written = append(vfs, &partial, piece)
         .and_then(|()| path.iter().try_for_each(|it| place(vfs, &partial, it, piece.replaces)));
-    written.map(|()| path).map_err(|error| {
-        let _ = vfs.remove_file(&partial);
-        let code = if error == VfsError::Full { ProblemCode::Disk } else { ProblemCode::Folder };
+    written.map(|()| path).map_err(|error| give_up(vfs, &partial, error))
+}
+
+fn parse(path: &str) -> Result<RelPath, Problem> {
+    RelPath::new(path).ok().filter(|path| !is_reserved(path)).ok_or_else(|| {
         Problem::new(
-            code,
-            format!("The file cannot be written: {error}."),
-            "Check the disk of the folder, and try again.",
+            ProblemCode::Usage,
+            format!("`{path}` is not a path inside a space."),
+            "Choose another name.",
         )
     })
+}
+
+/// Returns the file that collects the pieces.
+fn partial(piece: &Upload) -> RelPath {
+    RelPath::new(format!("{RESERVED}/uploads/{:016x}", piece.upload)).expect("it is a plain path")
+}
+
+fn give_up(vfs: &impl Vfs, partial: &RelPath, error: VfsError) -> Problem {
+    let _ = vfs.remove_file(partial);
+    let code = if error == VfsError::Full { ProblemCode::Disk } else { ProblemCode::Folder };
+    Problem::new(
+        code,
+        format!("The file cannot be written: {error}."),
+        "Check the disk of the folder, and try again.",
+    )
 }
 
 fn append(vfs: &impl Vfs, partial: &RelPath, piece: &Upload) -> Result<(), VfsError> {
@@ -69,7 +82,8 @@ fn make_parents(vfs: &impl Vfs, path: &RelPath) -> Result<(), VfsError> {
     })
 }
 
-fn remove_abandoned(vfs: &impl Vfs, dir: &RelPath) {
+fn remove_abandoned(vfs: &impl Vfs, partial: &RelPath) {
+    let dir = &partial.parent().expect("it is in the directory of uploads");
     let is_old = |mtime_ns: i64| unix_ms().cast_signed() - mtime_ns / 1_000_000 > ABANDONED_MS;
     for (name, _) in vfs.list(Some(dir)).into_iter().flatten().filter(|(_, stat)| is_old(stat.mtime_ns)) {
         // The next upload tries again.
