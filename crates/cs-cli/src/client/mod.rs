@@ -1,12 +1,12 @@
 //! How a command reaches the node: over its socket, or directly if this process runs it.
 //!
 //! `launch` starts and stops a node. `locate` and `spaces` find the space and the paths that a command
-//! means, and `waiting` shows the progress of long requests.
+//! means, and `waiting` shows the progress of long requests. `notify` tells a person what the node needs.
 
 pub(crate) mod launch;
 pub(crate) mod locate;
 pub(crate) mod moved;
-
+pub(crate) mod notify;
 pub(crate) mod spaces;
 pub(crate) mod waiting;
 

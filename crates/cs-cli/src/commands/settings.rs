@@ -82,7 +82,7 @@ async fn change(client: &Client, path: &Path, key: &str, values: Option<&[String
         .create()
         .and_then(|()| replace(path, &changed))
         .map_err(|error| problems::home_problem(client, &error))?;
-    let done = if client.is_running().await {
+    let done = if !key.starts_with("node.notify-") && client.is_running().await {
         "It applies after a restart: `cosync down`, then `cosync up`."
     } else {
         ""

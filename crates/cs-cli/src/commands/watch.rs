@@ -4,16 +4,15 @@ use std::env;
 use std::ffi::OsStr;
 use std::fmt::Display;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 use cs_daemon::events::Reader;
 use cs_proto::api::{Event, Problem, ProblemCode};
-use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::client::Client;
+use crate::client::notify::Notice;
 use crate::commands::args::Watch;
 use crate::system::is_program;
 use crate::text::show;
@@ -21,9 +20,6 @@ use crate::text::words::now_ms;
 
 /// The time between attempts to reach a node that has ended.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How long the program of `--notify` may take.
-const NOTIFY_LIMIT: Duration = Duration::from_secs(30);
 
 /// Prints events until it is interrupted.
 pub(crate) async fn run(client: &Client, watch: Watch) -> Result<(), Problem> {
@@ -60,26 +56,13 @@ async fn report(client: &Client, watch: &Watch, event: &Event) -> Result<(), Pro
     let object = serde_json::to_value(event).expect("it has text and numbers alone");
     client.out.own("event", object, &show::event(event))?;
     match &watch.notify {
-        Some(program) if event.needs_you => notify(program, event).await,
+        Some(program) if event.needs_you => {
+            let notice = Notice::new(&client.line(), event.clone()).await;
+            // Its exit code does not matter, but it must exist.
+            notice.run(Command::new(program)).await.map(drop).map_err(|error| cannot_run(program, &error))
+        }
         _ => Ok(()),
     }
-}
-
-/// Runs the program without a shell. Its exit code does not matter, but it must exist.
-async fn notify(program: &OsStr, event: &Event) -> Result<(), Problem> {
-    let mut command = Command::new(program);
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).kill_on_drop(true);
-    let mut child = command.spawn().map_err(|error| cannot_run(program, &error))?;
-    let text = serde_json::to_string(event).expect("it has text and numbers alone") + "\n";
-    let told = async {
-        if let Some(mut input) = child.stdin.take() {
-            // The program may end without reading.
-            let _ = input.write_all(text.as_bytes()).await;
-        }
-        let _ = child.wait().await;
-    };
-    let _ = timeout(NOTIFY_LIMIT, told).await;
-    Ok(())
 }
 
 /// Checks that the program exists, so that a wrong name fails now, and not at the first conflict.

@@ -1,7 +1,9 @@
 //! What the program needs from the operating system: processes, signals, paths and permissions.
 //!
-//! `unix.rs` and `windows.rs` have the same items. `place` checks a folder before it is used.
+//! `unix.rs` and `windows.rs` have the same items. `place` checks a folder before it is used, and
+//! `desktop` shows notifications.
 
+pub(crate) mod desktop;
 pub(crate) mod place;
 #[cfg(unix)]
 mod unix;

@@ -18,6 +18,8 @@ mod mistakes;
 #[cfg(feature = "mount")]
 mod mount;
 mod mount_calls;
+#[cfg(target_os = "linux")]
+mod notifications;
 mod offers;
 mod parts;
 mod past;

@@ -13,9 +13,9 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::client::Client;
 use crate::client::launch::options::{self, Node};
 use crate::client::launch::{problems, relays, trace};
+use crate::client::{Client, notify};
 use crate::system;
 use crate::system::{Signal, place};
 use crate::text::config::{Config, Listen, Role};
@@ -99,6 +99,7 @@ impl Running {
         driver.set_external(external.iter().map(|ip| ip.0).collect());
         driver.set_internet_servers(internet);
         driver.serve_members(options::role(client, node)? == Role::Auto);
+        driver.on_alert(notify::sender(client.home.clone()));
         tell_recovery(client, &recovery);
         // For a node in the background, the command that started it does this.
         if way == Way::Foreground {

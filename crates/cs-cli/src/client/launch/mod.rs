@@ -9,4 +9,4 @@ pub(crate) mod reader;
 mod relays;
 pub(crate) mod restart;
 pub(crate) mod serving;
-mod trace;
+pub(super) mod trace;

@@ -86,6 +86,7 @@ impl Actor {
             .args(["--json", "up", "--listen", "127.0.0.1:0", "--no-lan", "--home"])
             .arg(self.home.path())
             .args(options)
+            .env(crate::system::desktop::OFF_VARIABLE, "1")
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)

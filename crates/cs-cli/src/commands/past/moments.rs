@@ -20,7 +20,7 @@ use crate::text::words::{count, now_ms};
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Later than each change, whatever the clocks said.
-pub(super) const NEWEST: u64 = (1 << 48) - 2;
+pub(crate) const NEWEST: u64 = (1 << 48) - 2;
 
 /// Formats a time that [`resolve`] has returned.
 pub(super) fn called(unix_ms: u64) -> String {

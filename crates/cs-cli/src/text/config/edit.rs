@@ -77,7 +77,7 @@ fn value_of(name: &str, values: &[String]) -> Result<Value, Refused> {
             | "stun-servers",
             several,
         ) => Value::Array(several.iter().map(String::as_str).collect::<Array>()),
-        ("lan" | "port-mapping" | "compression", [one]) => {
+        ("lan" | "port-mapping" | "compression" | "notify-desktop", [one]) => {
             Value::from(truth(one).ok_or(Refused::Unfit("expected `true` or `false`"))?)
         }
         (_, [one]) => Value::from(one.as_str()),

@@ -1,6 +1,7 @@
 //! The configuration file. The options of a start change it.
 
 pub(crate) mod edit;
+pub(crate) mod notify;
 pub(crate) mod page;
 mod values;
 
@@ -23,7 +24,7 @@ pub(crate) use values::{
 };
 
 /// The names of all settings.
-pub(crate) const KEYS: [&str; 14] = [
+pub(crate) const KEYS: [&str; 17] = [
     "node.listen",
     "node.bootstrap",
     "node.relays",
@@ -38,6 +39,9 @@ pub(crate) const KEYS: [&str; 14] = [
     "node.metrics",
     "node.internet-bootstrap",
     "node.stun-servers",
+    "node.notify-desktop",
+    "node.notify-command",
+    "node.notify-url",
 ];
 
 /// The text of a new file.
@@ -60,6 +64,9 @@ pub(crate) const TEMPLATE: &str = "\
 # metrics = [\"127.0.0.1:9464\"]           # where Prometheus gets metrics; default: nowhere
 # internet-bootstrap = [\"host.example:6881\"]   # first nodes of the BitTorrent DHT, for `--internet`
 # stun-servers = [\"host.example:3478\"]         # STUN servers, for `--internet`
+# notify-desktop = true                  # show a notification when something needs you
+# notify-command = \"logger $COSYNC_TEXT\"       # also run this command then
+# notify-url = \"https://host.example/topic\"    # also post the text there, as ntfy takes it
 ";
 
 /// The settings of the node.
@@ -91,6 +98,7 @@ pub(crate) struct Config {
     pub(crate) metrics: Vec<Listen>,
     /// The servers through which devices meet, for spaces with `--internet`.
     pub(crate) internet: InternetServers,
+    pub(crate) notify: notify::Notify,
 }
 
 impl Default for Config {
@@ -113,6 +121,7 @@ impl Default for Config {
             external: Vec::new(),
             metrics: Vec::new(),
             internet: InternetServers::default(),
+            notify: notify::Notify::default(),
         }
     }
 }
@@ -172,6 +181,9 @@ impl Config {
             Some("node.internet-bootstrap") => self.internet.bootstrap = setting.servers()?,
             Some("node.stun-servers") => self.internet.stun = setting.servers()?,
             Some("node.scan-interval") => self.scan_interval = setting.one(setting.value)?,
+            Some("node.notify-desktop") => self.notify.desktop = setting.truth()?,
+            Some("node.notify-command") => self.notify.command = setting.one(setting.value)?,
+            Some("node.notify-url") => self.notify.url = setting.one(setting.value)?,
             Some("node.role") => self.role = setting.one(setting.value)?,
             Some("node.old-versions") => self.old_versions = setting.one(setting.value)?,
             _ => {
@@ -201,6 +213,11 @@ impl Config {
             "node.metrics" => list(self.metrics.iter().map(ToString::to_string).collect()),
             "node.internet-bootstrap" => list(self.internet.bootstrap.clone()),
             "node.stun-servers" => list(self.internet.stun.clone()),
+            "node.notify-desktop" => self.notify.desktop.into(),
+            "node.notify-command" => self.notify.command.0.as_str().into(),
+            "node.notify-url" => {
+                self.notify.url.0.as_ref().map(ToString::to_string).unwrap_or_default().into()
+            }
             _ => return None,
         })
     }
@@ -208,13 +225,14 @@ impl Config {
     /// Lists the role and the settings of the network, as far as they are not the defaults.
     pub(crate) fn of_network(&self) -> Option<String> {
         let Self { old_versions, scan_interval, compression, .. } = *self;
-        self.changes_from(&Self { old_versions, scan_interval, compression, ..Self::default() })
+        let notify = self.notify.clone();
+        self.changes_from(&Self { old_versions, scan_interval, compression, notify, ..Self::default() })
     }
 
     /// Lists the settings that differ from `before`. Those with passwords are only named.
     pub(crate) fn changes_from(&self, before: &Self) -> Option<String> {
         let show = |key: &str| match (key.trim_start_matches("node."), self.get(key).unwrap_or_default()) {
-            (name @ ("relays" | "relay-command"), _) => name.to_owned(),
+            (name @ ("relays" | "relay-command" | "notify-command" | "notify-url"), _) => name.to_owned(),
             (name, value) => format!("{name} = {value}"),
         };
         let changed: Vec<String> =
@@ -416,6 +434,8 @@ mod tests {
             ("[node]\nrole =\n", 2, "no value"),
             ("[node]\nrole hub\n", 2, "`name = value`"),
             ("lan = true\n", 1, "must be below a line `[node]`"),
+            ("[node]\nnotify-url = 'host.example/topic'\n", 2, "such as https://"),
+            ("[node]\nnotify-url = 'http://host.example:99999/'\n", 2, "such as https://"),
             ("node = 1\n", 1, "write `[node]`"),
             ("[node]\nport-mapping = true\nport_mapping = false\n", 3, "set twice"),
             ("[node]\nrole = true\n", 2, "double quotes"),
