@@ -4,6 +4,7 @@ mod access;
 mod audit;
 mod files;
 mod managing;
+mod phone;
 
 use std::fs;
 
@@ -39,7 +40,7 @@ fn open(lab: &Lab, setup: &Setup) -> Option<Page> {
 /// Follows a link, and waits for the page with this heading.
 fn go(page: &mut Page, link: &str, heading: &str) {
     page.press(link);
-    page.wait(&format!("document.title === {}", json!(format!("{heading} – cosync"))));
+    page.wait(&format!("document.title.startsWith({})", json!(format!("{heading} – cosync on "))));
 }
 
 /// Opens the first space, and then one of its tabs.
@@ -85,6 +86,7 @@ fn a_click_settles_a_conflict_on_both_devices() {
     disagree(&pair, "plan.txt", ["from a", "from b"]);
     let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
     go(&mut page, "//nav//a[.='Decide']", "What needs you");
+    page.click("//summary");
     // The version of the other device.
     page.click("//p[not(contains(., 'This device'))]/following-sibling::form/button[.='Keep this one']");
     page.shows("Nothing needs you");
@@ -105,11 +107,11 @@ fn clicks_choose_a_side_for_each_part_of_a_conflict() {
     disagree(&pair, "plan.txt", [&plan(["Friday", "rice", "town"]), &plan(["Sunday", "fish", "bed"])]);
     let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
     go(&mut page, "//nav//a[.='Decide']", "What needs you");
-    page.click("//summary[.='Choose for each part']");
     for word in ["Friday", "fish"] {
         page.click(&format!("//fieldset//pre[contains(., '{word}')]/preceding-sibling::label"));
     }
-    page.click("//button[.='Merge']");
+    page.wait("[...document.querySelectorAll('.merged mark')].map((it) => it.innerText).join() === 'Friday,fish,bed'");
+    page.click("//button[.='Keep the merged text']");
     page.shows("Nothing needs you");
     for folder in &pair.folders {
         arrives(&folder.join("plan.txt"), &plan(["Friday", "fish", "bed"]));
@@ -203,7 +205,7 @@ fn pages_ask_no_other_host_and_show_names_as_text() {
         ("//a[strong='folder-a']", "folder-a", SCRIPT),
         (&file, &versions, "Restore this version"),
         ("//nav//a[.='Decide']", "What needs you", SCRIPT),
-        ("//summary", "What needs you", "Both"),
+        ("//summary", "What needs you", "Keep both"),
         ("//nav//a[.='Health']", "Health", "Logs"),
         ("//nav//a[.='Network']", "Network", "Addresses of this device"),
         ("//nav//a[.='Overview']", "1 thing needs you", "Share a folder"),

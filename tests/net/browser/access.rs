@@ -81,7 +81,7 @@ fn a_sign_in_through_a_tunnel_or_proxy_serves_all_tabs_outlasts_a_restart_and_ca
     page.visit(printed["url"].as_str().filter(|url| url.starts_with(&named)).unwrap());
     page.shows("This page uses plain HTTP");
     go(&mut page, "//nav//a[.='Settings']", "Settings");
-    page.press("//button[.='Sign in another browser']");
+    page.press("//button[.='Sign in a phone or another browser']");
     assert!(secret(&mut page).starts_with(&named));
     super::escape(&mut page);
     page.press("//li[span='Used in the last hour']//button[.='Sign out']");

@@ -27,7 +27,7 @@ fn settings_rules_and_limits_change_and_the_device_frees_fetches_and_leaves() {
     page.key("Enter");
     page.says("no longer syncs");
     arrives(&pair.folders[1].join(".cosyncignore"), "*.log\n");
-    page.fill("Keepers that are needed + that may fail", "2+1");
+    page.fill("Keepers (with 4+2, any 2 of 6 may fail)", "2+1");
     page.key("Enter");
     page.says("2+1");
     assert_eq!(run(&lab, setup, &["policy"])["policies"][0]["value"], "2+1");

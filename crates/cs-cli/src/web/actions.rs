@@ -9,6 +9,7 @@ use cs_proto::api::{Problem, ProblemCode, Reply, Request};
 use maud::html;
 use serde_json::Value;
 
+use crate::client::notify;
 use crate::commands::versions;
 use crate::system::place;
 use crate::text::input::values::at_home;
@@ -16,7 +17,7 @@ use crate::web::form::Form;
 use crate::web::jobs::{self, Work};
 use crate::web::pages::{merging, settings};
 use crate::web::results::{self, Outcome};
-use crate::web::{Shared, content, picker};
+use crate::web::{Shared, archive, content, phones, picker};
 
 /// The commands that a form may name. Others would need a terminal, or never end.
 const COMMANDS: &str = "accept attach device follow free ignore internet invite join keep leave limit move \
@@ -45,10 +46,13 @@ pub(super) async fn carry_out(node: &Arc<Shared>, body: &str, is_async: bool) ->
         "pick" => return picker::dialog(&form).await.map(Outcome::Done),
         "download" => return content::download(node, &form).await.map(Outcome::Done),
         "preview" => return content::preview(node, &form).await.map(Outcome::Done),
-        "sign-in-link" => {
-            let token = node.sign_ins.new_token().map_err(unstored)?;
-            return Ok(Outcome::Done(results::sign_in_link(&format!("{}#{token}", form.text("page")))));
+        "zip" => return archive::download(node, &form).await.map(Outcome::Done),
+        "sign-in-link" => return phones::dialog(node, &form).map(Outcome::Done).map_err(unstored),
+        "notify-test" => {
+            let ways = notify::test(&node.home).await?.join(" and ");
+            return Ok(Outcome::Done(html! { "A test was sent to " (ways) "." }));
         }
+        merging::PREVIEW => return merging::preview(node, &form).map(Outcome::Done),
         "sign-out" => {
             match form.text("id") {
                 "" => node.sign_ins.end_all(),

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::client::Client;
 use crate::client::launch::options::Node;
-use crate::client::launch::page::{CHOSEN, chosen, failed, file, link};
+use crate::client::launch::page::{CHOSEN, chosen, failed, file, link, resume};
 use crate::client::launch::{background, problems};
 use crate::commands::args::Web;
 use crate::system;
@@ -22,7 +22,7 @@ use crate::system::place;
 use crate::text::config::page::Address;
 use crate::text::output;
 use crate::web::sign_ins::SignIns;
-use crate::web::{Shared, lock, server};
+use crate::web::{Shared, lock, phones, server};
 
 /// A server without a fixed address ends after this time without a visitor.
 const IDLE_LIMIT: Duration = Duration::from_secs(30 * 60);
@@ -73,6 +73,11 @@ pub(crate) async fn run(client: &Client, web: Web) -> Result<(), Problem> {
     explain(client, &address);
     let warning = address.is_open().then_some(PLAIN_HTTP);
     client.out.own("web", json!({ "url": url, "warning": warning }), &format!("{url}\n"))?;
+    if client.out.is_live()
+        && let Some(code) = phones::for_terminal(&client.home, &address)
+    {
+        client.out.note(&format!("A phone signs in with this code:\n{code}"));
+    }
     if !client.out.is_json() && !web.no_browser {
         open(client, &url).await;
     }
@@ -158,8 +163,9 @@ async fn serve(client: &Client) -> Result<(), Problem> {
         }
         tokio::time::sleep(POLL).await;
     }
-    let shared = Arc::new(Shared::new(home.clone(), chosen(home)));
-    let (listener, bound) = bind(shared.address.listen.unwrap_or((Ipv4Addr::LOCALHOST, 0).into())).await?;
+    let address = chosen(home);
+    let (listener, bound) = bind(address.listen.unwrap_or((Ipv4Addr::LOCALHOST, 0).into())).await?;
+    let shared = Arc::new(Shared::new(home.clone(), address, bound));
     if shared.address.listen.is_none() {
         // Another user may have the port of an earlier server now, and get the keys of its browsers.
         shared.sign_ins.end_all().map_err(failed)?;
@@ -174,6 +180,10 @@ async fn serve(client: &Client) -> Result<(), Problem> {
     };
     shared.sign_ins.remove_openers();
     let _ = fs::remove_file(file(home, SERVING));
+    if let Some(next) = lock(&shared.next_address).take() {
+        next.write(&file(home, CHOSEN)).map_err(failed)?;
+        resume(client);
+    }
     served.map_err(failed)
 }
 
@@ -186,7 +196,8 @@ async fn upkeep(shared: &Shared) {
         shared.jobs.sweep();
         let is_idle = lock(&shared.visited_at).elapsed() > IDLE_LIMIT && !shared.jobs.is_busy();
         let has_node = shared.jobs.is_restarting() || http::is_running(&shared.home.socket()).await;
-        if !has_node || is_idle && shared.address.listen.is_none() || chosen(&shared.home) != shared.address {
+        let is_moved = chosen(&shared.home) != shared.address || lock(&shared.next_address).is_some();
+        if !has_node || is_idle && shared.address.listen.is_none() || is_moved {
             return;
         }
     }

@@ -29,7 +29,7 @@ use crate::web::{Shared, lock, secret};
 
 /// How long a link waits for its browser, and how many links wait. Each holds some chunks.
 const LINK_LIMIT: Duration = Duration::from_secs(60);
-const LINKS: usize = 16;
+const LINKS: usize = 32;
 
 /// The most bytes of a text, and of a picture, that a preview shows.
 const TEXT_BYTES: usize = 64 << 10;
@@ -74,14 +74,14 @@ impl Downloads {
 
     pub(super) fn take(&self, id: &str) -> Option<Response> {
         let Link { kind, name, content, .. } = lock(&self.0).remove(id)?;
-        // With the length, a browser notices a download that breaks off.
+        // With the length or with chunks, a browser notices a download that breaks off.
+        let length = content.size.map(|size| [(header::CONTENT_LENGTH, size)]);
         let headers = [
             (header::CONTENT_TYPE, kind.to_owned()),
-            (header::CONTENT_LENGTH, content.size.to_string()),
             (header::CONTENT_DISPOSITION, format!("attachment; filename*=UTF-8''{}", encoded(&name))),
             (header::CONTENT_SECURITY_POLICY, POLICY.to_owned()),
         ];
-        Some((headers, axum::body::Body::new(content)).into_response())
+        Some((headers, length, axum::body::Body::new(content)).into_response())
     }
 
     pub(super) fn sweep(&self) {
@@ -96,17 +96,26 @@ impl Downloads {
 /// Returns a link that the script follows at once.
 pub(super) async fn download(node: &Arc<Shared>, form: &Form) -> Result<Markup, Problem> {
     let (content, name) = (Content::open(node, form).await?, last_name(form.text("path")));
-    let size = size(content.size);
-    let link = node.downloads.add("application/octet-stream", &name, content);
-    Ok(html! { "Downloading " (name) ", " (size) "." a hidden data-save href=(link) download=(name) {} })
+    Ok(save(node, &name, content))
+}
+
+pub(super) fn save(node: &Shared, name: &str, content: Content) -> Markup {
+    let size = content.size.map(|bytes| format!(", {}", size(bytes))).unwrap_or_default();
+    let link = node.downloads.add("application/octet-stream", name, content);
+    html! { "Downloading " (name) (size) "." a hidden data-save href=(link) download=(name) {} }
+}
+
+/// Returns the type of a picture by its name.
+pub(super) fn picture_type(name: &str) -> Option<&'static str> {
+    let (_, ending) = name.rsplit_once('.')?;
+    PICTURES.iter().find(|(own, _)| own.eq_ignore_ascii_case(ending)).map(|(_, kind)| *kind)
 }
 
 /// Shows a picture, or the beginning of a text.
 pub(super) async fn preview(node: &Arc<Shared>, form: &Form) -> Result<Markup, Problem> {
     let (mut content, name) = (Content::open(node, form).await?, last_name(form.text("path")));
-    let ending = name.rsplit_once('.').map(|(_, ending)| ending.to_lowercase());
-    let picture = PICTURES.iter().find(|(own, _)| Some(*own) == ending.as_deref());
-    if let Some((_, kind)) = picture.filter(|_| (1..=PICTURE_BYTES).contains(&content.size)) {
+    let length = content.size.unwrap_or_default();
+    if let Some(kind) = picture_type(&name).filter(|_| (1..=PICTURE_BYTES).contains(&length)) {
         return Ok(
             html! { img src=(node.downloads.add(kind, &name, content)) alt=(format!("Preview of {name}")); },
         );
@@ -117,7 +126,7 @@ pub(super) async fn preview(node: &Arc<Shared>, form: &Form) -> Result<Markup, P
     {
         bytes.extend(piece?);
     }
-    let is_cut = content.size > TEXT_BYTES as u64;
+    let is_cut = length > TEXT_BYTES as u64;
     bytes.truncate(TEXT_BYTES);
     // The cut may be inside a character.
     let ends = (0..if is_cut { 4 } else { 1 }).map(|less| bytes.len().saturating_sub(less));
@@ -128,7 +137,7 @@ pub(super) async fn preview(node: &Arc<Shared>, form: &Form) -> Result<Markup, P
             Some(text) if text.is_empty() => p.faint { "This file is empty." },
             Some(text) => {
                 pre tabindex="0" { (text.lines().map(|line| plain(line) + "\n").collect::<String>()) }
-                @if is_cut { p.faint { "This is the beginning of " (size(content.size)) "." } }
+                @if is_cut { p.faint { "This is the beginning of " (size(length)) "." } }
             },
             None => p.faint { "There is no preview for this file." },
         }
@@ -136,13 +145,18 @@ pub(super) async fn preview(node: &Arc<Shared>, form: &Form) -> Result<Markup, P
 }
 
 /// The bytes of a version, as they come from the node. Reading ends when this is dropped.
-struct Content {
-    size: u64,
+pub(super) struct Content {
+    size: Option<u64>,
     first: Option<Bytes>,
     rest: mpsc::Receiver<Result<Bytes, Problem>>,
 }
 
 impl Content {
+    /// Takes bytes whose number is not known yet.
+    pub(super) fn flowing(rest: mpsc::Receiver<Result<Bytes, Problem>>) -> Self {
+        Self { size: None, first: None, rest }
+    }
+
     /// Waits for the first bytes, so that the page can report content that no device has.
     async fn open(node: &Arc<Shared>, form: &Form) -> Result<Self, Problem> {
         let entry = find(node, form).await?;
@@ -161,7 +175,7 @@ impl Content {
         });
         let first = rest.recv().await.transpose()?;
         // A document comes in one piece, and has no layout.
-        Ok(Self { size: size.max(first.as_ref().map_or(0, |it| it.len() as u64)), first, rest })
+        Ok(Self { size: Some(size.max(first.as_ref().map_or(0, |it| it.len() as u64))), first, rest })
     }
 }
 

@@ -38,6 +38,11 @@ impl Form {
         self.with("says", sentence)
     }
 
+    /// The same as [`Self::says`], for a sentence that ends with a time.
+    pub(super) fn says_with_time(self, beginning: &str, unix_ms: u64) -> Self {
+        self.says(beginning).with("then", unix_ms)
+    }
+
     pub(super) fn value(&self, field: &str) -> &Value {
         self.0.get(field).unwrap_or(&Value::Null)
     }

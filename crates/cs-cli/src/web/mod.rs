@@ -13,21 +13,27 @@
 //! | `form`, `actions` | what a form asks for. Most forms are a command line |
 //! | `jobs`, `results` | runs such a line as a terminal would, and shows its output |
 //! | `content`, `picker` | downloads and previews; the choice of a directory |
+//! | `archive`, `uploads` | a directory as a zip; files from the browser |
+//! | `phones` | the link and the address by which another device signs in |
 
 pub(crate) mod actions;
 pub(crate) mod address;
+mod archive;
 pub(crate) mod command;
 mod content;
 mod form;
 mod jobs;
 mod pages;
+mod phones;
 mod picker;
 mod results;
 pub(crate) mod route;
 mod server;
 mod sign_ins;
+mod uploads;
 mod widgets;
 
+use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -42,6 +48,9 @@ use sign_ins::SignIns;
 struct Shared {
     home: Home,
     address: Address,
+    bound: SocketAddr,
+    /// The address that a page has chosen for the next server.
+    next_address: Mutex<Option<Address>>,
     sign_ins: SignIns,
     jobs: jobs::Jobs,
     downloads: content::Downloads,
@@ -50,11 +59,13 @@ struct Shared {
 }
 
 impl Shared {
-    fn new(home: Home, address: Address) -> Self {
+    fn new(home: Home, address: Address, bound: SocketAddr) -> Self {
         Self {
             sign_ins: SignIns::of(&home),
             home,
             address,
+            bound,
+            next_address: Mutex::default(),
             jobs: jobs::Jobs::default(),
             downloads: content::Downloads::default(),
             caches: pages::Caches::default(),

@@ -60,7 +60,10 @@ pub(super) async fn ended(node: &Shared, form: &Form, transcript: &Transcript) -
             let said = Some(form.text("says")).filter(|said| !said.is_empty());
             html! {
                 @if !form.text("title").is_empty() { h2 { (form.text("title")) } }
-                (paragraphs(said.unwrap_or(text)))
+                @match said.zip(form.value("then").as_u64()) {
+                    Some((said, unix_ms)) => p { (safe(said)) " " (widgets::moment(unix_ms)) "." },
+                    None => (paragraphs(said.unwrap_or(text))),
+                }
                 (remarks(notes))
             }
         }
@@ -128,16 +131,8 @@ fn paper_key(spaces: u64, key: &str) -> Markup {
     }
 }
 
-pub(super) fn sign_in_link(url: &str) -> Markup {
-    html! {
-        h2 { "Sign in another browser" }
-        p { "Open this link there. It works once, within an hour." }
-        (secret(url, url))
-    }
-}
-
 /// Shows a text to copy, next to its QR code.
-fn secret(text: &str, scanned: &str) -> Markup {
+pub(super) fn secret(text: &str, scanned: &str) -> Markup {
     let code = QrCode::with_error_correction_level(scanned, EcLevel::L);
     let picture = code.map(|code| code.render::<svg::Color<'_>>().build()).unwrap_or_default();
     html! {

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use axum::Router;
+use axum::body::{Body, to_bytes};
 use axum::extract::{DefaultBodyLimit, Path, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
+use axum::{Json, Router};
 use cs_proto::api::ProblemCode;
 
 use crate::web::results::Outcome;
-use crate::web::{Shared, actions, address, pages, sign_ins, widgets};
+use crate::web::{Shared, actions, address, pages, sign_ins, uploads, widgets};
 
 /// Longest body of a request in bytes.
 const MAX_BODY: usize = 256 << 10;
@@ -38,12 +39,13 @@ const HEADERS: [(HeaderName, &str); 5] = [
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The path, the type and the text of each fixed file.
-const ASSETS: [(&str, &str, &str); 7] = [
+const ASSETS: [(&str, &str, &str); 8] = [
     ("/", "text/html; charset=utf-8", include_str!("assets/index.html")),
     ("/app.js", SCRIPT, include_str!("assets/app.js")),
     ("/forms.js", SCRIPT, include_str!("assets/forms.js")),
     ("/server.js", SCRIPT, include_str!("assets/server.js")),
     ("/update.js", SCRIPT, include_str!("assets/update.js")),
+    ("/uploads.js", SCRIPT, include_str!("assets/uploads.js")),
     ("/style.css", "text/css; charset=utf-8", include_str!("assets/style.css")),
     ("/icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
 ];
@@ -58,6 +60,7 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/session", post(session))
         .route("/view", post(view))
         .route("/do", post(carry_out))
+        .route("/upload", post(upload))
         .route("/file/{link}", get(file))
         .fallback(async || (StatusCode::NOT_FOUND, "There is nothing at this address."))
         .layer(DefaultBodyLimit::max(MAX_BODY))
@@ -123,6 +126,23 @@ async fn carry_out(State(shared): Node, headers: HeaderMap, body: String) -> Res
         Err(problem) => (StatusCode::CONFLICT, widgets::problem(&problem)),
     };
     (status, Html(markup.into_string())).into_response()
+}
+
+/// Takes a piece of a file. The script sends it again after a status above 501.
+async fn upload(State(shared): Node, headers: HeaderMap, body: Body) -> Response {
+    let Some(sign_in) = signed_in(&shared, &headers) else { return signed_out() };
+    let Ok(bytes) = to_bytes(body, uploads::PIECE_BYTES).await else {
+        return (StatusCode::PAYLOAD_TOO_LARGE, "A piece has at most 1 MiB.").into_response();
+    };
+    match uploads::take(&shared, &sign_in, text(&headers, uploads::PIECE), bytes.into()).await {
+        Ok(uploaded) => Json(uploaded).into_response(),
+        Err(problem) if problem.code == ProblemCode::NotRunning => {
+            StatusCode::SERVICE_UNAVAILABLE.into_response()
+        }
+        Err(problem) => {
+            (StatusCode::CONFLICT, Html(widgets::problem(&problem).into_string())).into_response()
+        }
+    }
 }
 
 /// Sends the content that a signed-in page has just asked for.

@@ -31,10 +31,10 @@ async fn send(host: &str, method: &str, path: &str, headers: &[(&str, &str)], bo
 /// Serves the page of a state directory without a node. Returns its address and a token.
 async fn server() -> (tempfile::TempDir, String, String) {
     let dir = tempfile::tempdir().unwrap();
-    let shared = Shared::new(Home::find(Some(dir.path().into())).unwrap(), Address::default());
-    let (token, listener) =
-        (shared.sign_ins.new_token().unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let host = listener.local_addr().unwrap().to_string();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let bound = listener.local_addr().unwrap();
+    let shared = Shared::new(Home::find(Some(dir.path().into())).unwrap(), Address::default(), bound);
+    let (token, host) = (shared.sign_ins.new_token().unwrap(), bound.to_string());
     tokio::spawn(axum::serve(listener, server::router(shared.into())).into_future());
     (dir, host, token)
 }
@@ -61,6 +61,7 @@ async fn nothing_is_done_without_a_key_or_outside_the_commands_of_the_page() {
     let setting = r#"{"request":"settings","was":{"node.lan":true}}"#;
     assert_eq!(send(&host, "POST", "/do", &own, setting).await.status, StatusCode::FORBIDDEN);
     assert_eq!(send(&host, "GET", "/file/0", &own, "").await.status, StatusCode::FORBIDDEN);
+    assert_eq!(send(&host, "POST", "/upload", &own, "x").await.status, StatusCode::FORBIDDEN);
     assert!(!dir.path().join("config.toml").exists());
     let key = send(&host, "POST", "/session", &own, &token).await.body;
     let with_key = [("host", host.as_str()), (KEY, key.as_str())];

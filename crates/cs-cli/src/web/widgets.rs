@@ -9,10 +9,11 @@ use crate::text::input::moment::{exact, local};
 use crate::text::words::{now_ms, number, safe, when};
 
 /// The page that does the work of a command which a message names.
-const PAGES: [(&str, &str); 12] = [
+const PAGES: [(&str, &str); 13] = [
     ("status", "#/"),
     ("resume", "#/"),
     ("ls", "#/files"),
+    ("log", "#/files"),
     ("fetch", "#/files"),
     ("conflicts", "#/decide"),
     ("deletions", "#/decide"),
@@ -145,13 +146,26 @@ pub(super) fn prose(text: &str) -> Markup {
     if !text.matches('`').count().is_multiple_of(2) {
         return html! { (text) };
     }
+    let parts: Vec<&str> = text.split('`').collect();
+    // A command that is only named as the place to look gives way to its page.
+    let is_place = |at: usize| {
+        parts[at - 1].ends_with("see ")
+            || [" shows", " lists", " says", " names"].iter().any(|it| parts[at + 1].starts_with(it))
+    };
     html! {
-        @for (place, part) in text.split('`').enumerate() {
+        @for (place, part) in parts.iter().copied().enumerate() {
             @if place % 2 == 0 { (part) }
+            @else if let Some(page) = page(part).filter(|_| is_place(place)) { a href=(page) { (title(page)) } }
             @else if let Some(page) = page(part) { a href=(page) { code { (part) } } }
             @else { code { (part) } }
         }
     }
+}
+
+/// Returns the name that the menu has for a page.
+fn title(page: &str) -> String {
+    let name = page.trim_start_matches("#/").split_at_checked(1);
+    name.map_or("Overview".to_owned(), |(first, rest)| first.to_uppercase() + rest)
 }
 
 /// Returns the last part of a path.
@@ -174,6 +188,7 @@ mod tests {
             prose("`<img>` is full: `cosync invite --keeper`.").into_string(),
             "<code>&lt;img&gt;</code> is full: <a href=\"#/backup\"><code>cosync invite --keeper</code></a>."
         );
+        assert_eq!(prose("`cosync status` shows it.").into_string(), "<a href=\"#/\">Overview</a> shows it.");
         assert_eq!(prose("a`b <i>").into_string(), "a`b &lt;i&gt;");
     }
 }

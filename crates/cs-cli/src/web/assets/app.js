@@ -1,8 +1,9 @@
 // Shows the page that the address names, and keeps it up to date.
 
 import { fieldsOf, followEarlierJobs, showAnswer, submit } from "./forms.js";
-import { post, signIn } from "./server.js";
+import { post, send, signIn } from "./server.js";
 import { updateChildren } from "./update.js";
+import "./uploads.js";
 
 const main = document.querySelector("main");
 const place = () => (location.hash.startsWith("#/") ? location.hash.slice(1) : "/");
@@ -25,6 +26,7 @@ async function show() {
 }
 
 function render(path, nodes) {
+  const { device, waiting = 0 } = nodes.querySelector("[data-device]")?.dataset ?? {};
   const [back, next] = ["prev", "next"].map((way) => nodes.querySelector(`[rel=${way}]`));
   if (next) pageBefore.set(next.getAttribute("href"), `#${path}`);
   if (back && pageBefore.has(`#${path}`)) back.setAttribute("href", pageBefore.get(`#${path}`));
@@ -36,8 +38,11 @@ function render(path, nodes) {
     scrollTo(0, 0);
   }
   shown = path;
-  main.querySelectorAll("[data-load]").forEach(load);
-  document.title = `${main.querySelector("h1")?.textContent ?? ""} – cosync`;
+  main.querySelectorAll("[data-load]").forEach((part) => part.turn || inSight.observe(part));
+  const where = device ? ` on ${device}` : "";
+  document.getElementById("device").textContent = where;
+  document.querySelector("header [href='#/decide']").dataset.count = waiting;
+  document.title = `${main.querySelector("h1")?.textContent ?? ""} – cosync${where}`;
   const page = path.split(/[/?]/)[1];
   for (const link of document.querySelectorAll("header nav a")) {
     const isHere = link.hash === `#/${page}` || link.dataset.also?.split(" ").includes(page);
@@ -45,12 +50,18 @@ function render(path, nodes) {
   }
 }
 
-// Fills a part that is fetched only once, such as a preview.
+// Fills a part such as a preview: when it comes into sight, and when a field of its form changes.
 async function load(part) {
-  if (part.isLoaded) return;
-  part.isLoaded = true;
-  part.replaceChildren((await post("do", part.dataset.load)).nodes);
+  inSight.unobserve(part);
+  const [form, turn] = [part.closest("form"), (part.turn = Symbol())];
+  const { nodes } = await send({ ...JSON.parse(part.dataset.load), ...(form && fieldsOf(form)) });
+  if (turn === part.turn) part.replaceChildren(nodes);
 }
+
+const inSight = new IntersectionObserver((parts) => parts.forEach((it) => it.isIntersecting && load(it.target)), {
+  rootMargin: "600px",
+});
+addEventListener("change", ({ target }) => target.form?.querySelectorAll("[data-load]").forEach(load));
 
 // Returns the place in `data-go`, with the fields of the form as its query.
 function target(form) {

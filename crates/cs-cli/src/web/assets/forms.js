@@ -25,7 +25,7 @@ function showDialog(nodes) {
   });
 }
 
-function addMessage() {
+export function addMessage() {
   const message = copyOf("message").firstElementChild;
   message.querySelector("button").onclick = () => message.remove();
   document.getElementById("said").append(message);

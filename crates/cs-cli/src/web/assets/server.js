@@ -4,10 +4,10 @@
 const KEY = `key ${location.pathname}`;
 
 // Returns the status, the body as nodes, and the ID of a job that goes on. Status 0 means no answer.
-export async function post(path, body) {
+export async function post(path, body, more = {}) {
   const template = document.createElement("template");
   try {
-    const headers = { "x-cosync-key": localStorage.getItem(KEY) ?? "", prefer: "respond-async" };
+    const headers = { "x-cosync-key": localStorage.getItem(KEY) ?? "", prefer: "respond-async", ...more };
     const response = await fetch(path, { method: "POST", headers, body, signal: AbortSignal.timeout(120_000) });
     const text = await response.text();
     // Only our own server's HTML is shown as such. A proxy that fails sends its own.

@@ -13,10 +13,11 @@ use tokio::time::timeout;
 
 use crate::commands::sides::author;
 use crate::text::words::{self, count, now_ms, safe, size, when};
+use crate::web::form::Form;
 use crate::web::pages::merging::{self, COMPARED, LINES};
 use crate::web::pages::notices;
 use crate::web::widgets::{button, careful, plain, prose};
-use crate::web::{Shared, lock};
+use crate::web::{Shared, content, lock};
 
 /// Most conflicts of a space that are listed.
 const LISTED: usize = 100;
@@ -123,33 +124,51 @@ fn conflict(node: &Shared, space: &Space, conflict: &Conflict) -> Markup {
     // The first version is shown with its differences from the second one.
     let sides = differences.first().map(|first| (first, '-')).into_iter();
     let mut sides = sides.chain(differences.iter().map(|difference| (difference, '+')));
+    let versions = html! {
+        div.versions { @for version in &conflict.versions {
+            @let file = |request| Form::new(request).with("space", &**id).with("path", &**path).with("version", &*version.id);
+            div {
+                (caption(version))
+                @if file_size(version).is_some() && content::picture_type(path).is_some() {
+                    div.preview data-load=(file("preview")) { p.faint { "Loading…" } }
+                } @else if let Some((Some(difference), own)) = sides.next() { (side(difference, own)) }
+                (button("Keep this one", &keep(&version.id)))
+                @if file_size(version).is_some() { (button("Download", &file("download"))) }
+            }
+        } }
+        (button("Keep both", &keep("both")))
+    };
     html! {
         section.card data-key=(seen.join(" ")) {
             h2 { (safe(&space.name)) ": " (safe(&conflict.path)) }
-            p {
-                "Changed on two devices at the same time. "
-                "The first version is in the folder; the others are kept."
-            }
-            div.versions { @for version in &conflict.versions {
-                div {
-                    (caption(version))
-                    @if let Some((Some(difference), own)) = sides.next() { (side(difference, own)) }
-                    (button("Keep this one", &keep(&version.id)))
+            @if let Some(form) = merging::form(node, conflict).filter(|_| content::picture_type(path).is_none()) {
+                (form)
+                details { summary { "Keep one whole version, or both" } (versions) }
+            } @else {
+                p {
+                    "Changed on two devices at the same time. "
+                    "The first version is in the folder; the others are kept."
                 }
-            } }
-            (button("Keep both", &keep("both")))
-            @if let Some(form) = merging::form(node, conflict) { (form) }
+                (versions)
+            }
         }
     }
 }
 
+/// Returns how many things in a space need a person.
+pub(super) fn waiting(space: &Space) -> u64 {
+    space.conflicts + space.held_deletions + space.problems.len() as u64
+}
+
+/// Returns the bytes of a version, if it is a file.
+fn file_size(version: &Version) -> Option<u64> {
+    version.what.trim_start_matches("executable ").strip_prefix("file, ")?.split(' ').next()?.parse().ok()
+}
+
 /// Shows who wrote a version, when, and what it is.
 pub(super) fn caption(version: &Version) -> Markup {
-    html! {
-        p {
-            (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (crate::text::show::side(&version.what)) }
-        }
-    }
+    let what = file_size(version).map_or_else(|| crate::text::show::side(&version.what), size);
+    html! { p { (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (what) } } }
 }
 
 /// Shows one side of a difference. `own` is the sign of its lines in the unified diff: `-` or `+`.
@@ -181,12 +200,20 @@ pub(super) fn side(difference: &Difference, own: char) -> Markup {
 
 fn held(space: &Space, deletions: &[HeldDeletion]) -> Markup {
     let decide = |accept: bool| json!({ "request": "deletions", "space": space.id, "accept": accept });
+    let files = deletions.iter().filter(|it| it.size > 0);
+    let (kept, files) = (files.clone().filter(|it| it.is_kept).count(), files.count());
     html! {
         section.card {
             h2 {
                 (safe(&space.name)) ": " (count(deletions.len() as u64, "deletion", "deletions")) " by others"
             }
-            p { "They are held back because they may be a mistake, and no other copy of these files exists." }
+            p {
+                "They are held back because they may be a mistake. "
+                @if kept == 0 { "No keeper is known to have these files." }
+                @else {
+                    "The keepers have " @if kept < files { (kept) " of " } "these files, for as long as old versions stay."
+                }
+            }
             ul { @for one in deletions.iter().take(20) {
                 li {
                     (safe(&one.path)) " "

@@ -8,11 +8,11 @@ use cs_proto::build;
 use maud::{Markup, html};
 
 use crate::text::words::{self, safe, size};
-use crate::web::Shared;
 use crate::web::form::Form;
 use crate::web::pages::safety;
 use crate::web::route::Route;
 use crate::web::widgets::{self, Tone, actions_heading, ago, button, counted, icon, last_name, state};
+use crate::web::{Shared, uploads};
 
 /// The most rows of a page.
 const ROWS: usize = 100;
@@ -50,7 +50,12 @@ pub(super) async fn directory(node: &Shared, route: &Route) -> Result<Markup, Pr
         if space.files <= COUNTED_FILES { safety::of_path(node, &space, &route.path).await } else { None };
     Ok(html! {
         (header(&space, route))
-        div.tools { (search(route)) @if !route.path.is_empty() { (keeping(&space, &route.path, &page)) } }
+        div.tools {
+            (search(route))
+            (uploads::buttons(&space, &route.path))
+            (button("Download as zip", &Form::new("zip").with("space", &*space.id).with("path", &*route.path)))
+            @if !route.path.is_empty() { (keeping(&space, &route.path, &page)) }
+        }
         (table(route, &page, "Changed", html! { th { "State" } }, presence))
         @if let Some(safety) = safety.filter(|it| it.files > 0) {
             p.facts { (safety::verdict(Some(&safety))) span.faint { (safety::reason(&safety)) } }
@@ -61,8 +66,10 @@ pub(super) async fn directory(node: &Shared, route: &Route) -> Result<Markup, Pr
 pub(super) async fn deleted(node: &Shared, route: &Route) -> Result<Markup, Problem> {
     let space = node.space(&route.id).await?;
     let page = browse(node, route, BrowseView::Deleted).await?;
-    let restore =
-        |entry: &Entry| button("Restore", &Form::in_space(&space.id, "restore").with("1", &*entry.path));
+    let restore = |entry: &Entry| {
+        let form = Form::in_space(&space.id, "restore").with("1", &*entry.path);
+        button("Restore", &form.says(&format!("{} is back.", last_name(&entry.path))))
+    };
     Ok(html! {
         (header(&space, route))
         div.tools { (search(route)) }

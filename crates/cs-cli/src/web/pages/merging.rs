@@ -1,6 +1,6 @@
-//! The form with a choice for each part of a conflict, and the request that follows from it.
+//! The merged text of a conflict, with a choice for each part that both sides changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crdt::three_way::{Keep, Merged, Place};
 use cs_proto::api::{Conflict, Problem, ProblemCode, Request};
@@ -15,6 +15,12 @@ use crate::web::{Shared, lock};
 
 /// The name of the form's request, which the server handles itself.
 pub(crate) const REQUEST: &str = "merge-parts";
+
+/// The name of the request for the merged text.
+pub(crate) const PREVIEW: &str = "merge-preview";
+
+/// A merged text with at most this many lines is shown whole.
+const SHORT: usize = 20;
 
 /// A conflict with more parts gets no form.
 const PARTS: usize = 100;
@@ -57,28 +63,26 @@ pub(super) fn form(node: &Shared, conflict: &Conflict) -> Option<Markup> {
     let merges = lock(&node.caches.merges);
     let (_, merged) = merges.get(&ids)?.as_ref().filter(|(_, merged)| merged.conflicts().count() <= PARTS)?;
     Some(html! {
-        details {
-            summary { "Choose for each part" }
-            form data-request=(json!({ "request": REQUEST, "ids": ids })) {
-                p.faint { "Everything that only one device changed is taken as it is." }
-                @for (number, part) in merged.conflicts().enumerate() {
-                    fieldset {
-                        legend.sentence { (safe(&part.place.to_string())) }
-                        div.versions {
-                            div { (choice(number, "left", &author(here))) (text(&part.left)) }
-                            div { (choice(number, "right", &author(other))) (text(&part.right)) }
-                        }
-                        @if matches!(part.place, Place::Lines { .. }) { (choice(number, "both", "Both")) }
+        form data-request=(json!({ "request": REQUEST, "ids": ids })) {
+            p { "Changed on two devices at the same time. This text has the changes of both:" }
+            div.merged data-load=(Form::new(PREVIEW).with("ids", &*ids)) { p.faint { "Loading…" } }
+            @for (number, part) in merged.conflicts().enumerate() {
+                fieldset {
+                    legend { "Both changed " (safe(&part.place.to_string())) }
+                    div.versions {
+                        div { (choice(number, "left", &author(here))) (text(&part.left)) }
+                        div { (choice(number, "right", &author(other))) (text(&part.right)) }
                     }
+                    @if matches!(part.place, Place::Lines { .. }) { (choice(number, "both", "Both")) }
                 }
-                button { "Merge" }
             }
+            button.primary { "Keep the merged text" }
         }
     })
 }
 
 fn choice(part: usize, value: &str, label: &str) -> Markup {
-    html! { label.choice { input type="radio" name=(part) value=(value) required; " " (label) } }
+    html! { label.choice { input type="radio" name=(part) value=(value) checked[value == "left"]; " " (label) } }
 }
 
 fn text(text: &str) -> Markup {
@@ -88,8 +92,40 @@ fn text(text: &str) -> Markup {
     }
 }
 
+/// Shows the text that follows from the choices of a form. Its new lines are marked. Of a long text,
+/// only these are shown, with their neighbours.
+pub(in crate::web) fn preview(node: &Shared, form: &Form) -> Result<Markup, Problem> {
+    let decode = |bytes: &[u8]| {
+        cs_folder::text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into())
+    };
+    let (base, text) = with_result(node, form, |sides, text| (decode(&sides.texts[0]), decode(text)))?;
+    let (old, lines) = (BTreeSet::from_iter(base.lines()), Vec::from_iter(text.lines()));
+    let is_new = |line: &&str| !old.contains(line);
+    let is_whole = lines.len() <= SHORT || !lines.iter().any(is_new);
+    let is_shown =
+        |at: usize| is_whole || lines[at.saturating_sub(2)..lines.len().min(at + 3)].iter().any(is_new);
+    let shown: Vec<usize> = (0..lines.len()).filter(|at| is_shown(*at)).take(LINES).collect();
+    Ok(html! {
+        pre tabindex="0" {
+            @for &at in &shown {
+                @if at > 0 && !is_shown(at - 1) { span.faint { "…\n" } }
+                @if is_new(&lines[at]) { mark { (plain(lines[at])) } } @else { (plain(lines[at])) }
+                "\n"
+            }
+            @if shown.last().is_some_and(|last| last + 1 < lines.len()) { span.faint { "…" } }
+        }
+    })
+}
+
 /// Returns the request that ends a conflict with the choices of a form.
 pub(in crate::web) fn request(node: &Shared, form: &Form) -> Result<Request, Problem> {
+    let request = with_result(node, form, Sides::settle);
+    lock(&node.caches.merges).remove(form.text("ids"));
+    request
+}
+
+/// Passes the text that follows from the choices of a form to `take`.
+fn with_result<T>(node: &Shared, form: &Form, take: impl FnOnce(&Sides, &[u8]) -> T) -> Result<T, Problem> {
     let keep = |part: usize| match form.text(&part.to_string()) {
         "left" => Some(Keep::Left),
         "right" => Some(Keep::Right),
@@ -97,9 +133,10 @@ pub(in crate::web) fn request(node: &Shared, form: &Form) -> Result<Request, Pro
         _ => None,
     };
     let settle = || {
-        let (sides, merged) = lock(&node.caches.merges).remove(form.text("ids"))??;
+        let merges = lock(&node.caches.merges);
+        let (sides, merged) = merges.get(form.text("ids"))?.as_ref()?;
         let mut kept: Vec<Keep> = (0..merged.conflicts().count()).rev().map(keep).collect::<Option<_>>()?;
-        Some(sides.settle(&merged.settle(|_| kept.pop().unwrap_or(Keep::Left)).ok()?))
+        Some(take(sides, &merged.settle(|_| kept.pop().unwrap_or(Keep::Left)).ok()?))
     };
     settle().ok_or_else(|| Problem::new(ProblemCode::Usage, "The form is out of date.", "Choose again."))
 }

@@ -24,6 +24,7 @@ use std::sync::{Arc, Mutex};
 use cs_proto::api::ProblemCode;
 use maud::{Markup, html};
 
+use crate::client::notify::device_name;
 use crate::web::Shared;
 use crate::web::form::Form;
 use crate::web::route::Route;
@@ -65,7 +66,7 @@ pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &str) -> Ma
         "network" => network::page(node).await,
         _ => Ok(html! { h1 { "There is no such page" } p { a href="#/" { "Go to the overview" } } }),
     };
-    made.unwrap_or_else(|fault| {
+    let page = made.unwrap_or_else(|fault| {
         html! {
             h1 { "This page cannot be shown" }
             p.bad { (problem(&fault)) }
@@ -73,5 +74,8 @@ pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &str) -> Ma
                 (button("Start cosync", &Form::new("restart").says("cosync runs.")))
             }
         }
-    })
+    });
+    let waiting: u64 = node.status().await.iter().flat_map(|it| &it.spaces).map(decisions::waiting).sum();
+    // The script moves these facts into the head.
+    html! { (page) template data-device=(device_name(&node.line()).await) data-waiting=(waiting) {} }
 }

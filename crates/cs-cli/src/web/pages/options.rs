@@ -124,7 +124,7 @@ async fn policies(node: &Shared, space: &Space) -> Result<Markup, Problem> {
                 }
                 form.line data-request=(set("redundancy")) {
                     label {
-                        "Keepers that are needed + that may fail"
+                        "Keepers (with 4+2, any 2 of 6 may fail)"
                         input name="2" value=(now("redundancy", "")) placeholder="4+2" required;
                     }
                     (in_directory()) button { "Save" }

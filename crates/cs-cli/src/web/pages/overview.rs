@@ -11,9 +11,9 @@ use serde_json::json;
 use crate::text::show;
 use crate::text::words::{self, number, safe, size, span};
 use crate::web::pages::rates::Rate;
-use crate::web::pages::{notices, safety, start};
+use crate::web::pages::{decisions, notices, safety, start};
 use crate::web::route::Route;
-use crate::web::widgets::{Tone, actions_heading, ago, button, counted, icon, prose, state};
+use crate::web::widgets::{Tone, actions_heading, ago, button, counted, icon, mark, prose, state};
 use crate::web::{Shared, lock};
 
 /// Most devices in the overview. Those that need help or lack something are first.
@@ -121,8 +121,7 @@ fn head(first: &str, last: Markup) -> Markup {
 /// Returns the most urgent fact about all spaces, and what follows from it.
 fn verdict(folders: &[Folder<'_>]) -> (Tone, String, Markup) {
     let sum = |of: fn(&Folder<'_>) -> u64| folders.iter().map(of).sum::<u64>();
-    let waits =
-        sum(|Folder { space, .. }| space.conflicts + space.held_deletions + space.problems.len() as u64);
+    let waits = sum(|it| decisions::waiting(it.space));
     let stuck = folders.iter().flat_map(|it| &it.space.devices).find(|device| device.needs_help);
     let paused = sum(|it| u64::from(it.space.state == SpaceState::Paused));
     let only_here = sum(|it| it.safety.as_ref().map_or(0, |it| it.only_here + it.unaccounted));
@@ -198,7 +197,12 @@ fn folder_row(Folder { space, rate, safety, arriving }: &Folder<'_>) -> Markup {
                     @if let Some(folder) = &space.folder { small.path title=(safe(folder)) { (shortened(folder)) } }
                 }
             }
-            td { (state(tone, &show::state(space))) }
+            td {
+                @if space.conflicts == 0 || space.state != SpaceState::UpToDate { div { (state(tone, &show::state(space))) } }
+                @if space.conflicts > 0 {
+                    a href="#/decide" { (state(Tone::Bad, &counted(space.conflicts, "conflict", "conflicts"))) }
+                }
+            }
             td {
                 (progress(space, rate.received))
                 @for file in arriving.iter().take(1) { small.path { (safe(&file.path)) } }
@@ -208,6 +212,9 @@ fn folder_row(Folder { space, rate, safety, arriving }: &Folder<'_>) -> Markup {
             td {
                 @if space.keeps.is_some() {
                     span.faint { "A backup" }
+                } @else if safety.as_ref().is_some_and(|it| (1..=space.conflicts).contains(&(it.only_here + it.unaccounted))) {
+                    // The side that is not in the folder may be only on the device that wrote it.
+                    a.bare href="#/decide" { (mark(Tone::Warn, "Undecided")) }
                 } @else {
                     a.bare href="#/backup" { (safety::verdict(safety.as_ref())) }
                 }
@@ -272,7 +279,7 @@ async fn devices(node: &Shared, folders: &[Folder<'_>]) -> Vec<(String, Device)>
         });
         let devices = space.devices.iter().map(|it| {
             let (files, known) = (it.files.unwrap_or(0), it.known.unwrap_or(0).max(space.files));
-            let trouble = it.trouble.clone().filter(|_| it.needs_help);
+            let trouble = it.trouble.clone().filter(|_| it.needs_help || it.holds_deletions);
             let row = Device { lacks_something: !it.complete, trouble, files, known, ..Device::default() };
             (&it.node, &it.name, it.connected || it.through_others, it.seen_unix_ms, row)
         });

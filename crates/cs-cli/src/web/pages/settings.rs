@@ -11,12 +11,15 @@ use crate::web::form::Form;
 use crate::web::widgets::{Tone, button, careful, choice, state};
 
 /// The label of each setting, and an example. The first [`USUAL`] ones are always shown.
-const LABELS: [(&str, &str, &str); 14] = [
+const LABELS: [(&str, &str, &str); 17] = [
     ("node.lan", "Find devices on the local network", ""),
     ("node.port-mapping", "Ask the router for a port", ""),
     ("node.compression", "Compress content between devices", ""),
     ("node.old-versions", "Room for old versions in each folder", "auto, or 20 GB"),
     ("node.role", "Help other devices to connect", ""),
+    ("node.notify-desktop", "Notify me on this desktop when something needs me", ""),
+    ("node.notify-url", "Also post notifications to this address", "https://ntfy.example.org/topic"),
+    ("node.notify-command", "Also run this command for them", "logger $COSYNC_TEXT"),
     ("node.scan-interval", "Time between full scans of each folder", "auto, or 1h"),
     ("node.listen", "Addresses to listen on", "[::]:4040"),
     ("node.external", "Public addresses of this machine", "203.0.113.7"),
@@ -27,7 +30,7 @@ const LABELS: [(&str, &str, &str); 14] = [
     ("node.internet-bootstrap", "First nodes of the BitTorrent DHT", "HOST:PORT"),
     ("node.stun-servers", "STUN servers", "HOST:PORT"),
 ];
-const USUAL: usize = 5;
+const USUAL: usize = 8;
 
 const ROLES: [(&str, &str); 4] = [
     ("auto", "those of my folders, if they can reach this one"),
@@ -113,6 +116,7 @@ fn file(config: &Config) -> Markup {
                 }
                 div { button.primary { "Save settings" } }
             }
+            div.buttons.start { (button("Send a test notification", &Form::new("notify-test"))) }
             div.aside { (button("Restart cosync", &Form::new("restart").says("cosync has restarted."))) }
         }
     }
@@ -172,7 +176,7 @@ fn browsers(node: &Shared, own: &str) -> Markup {
             } } }
             div.buttons.start {
                 form data-request=(Form::new("sign-in-link")) {
-                    input type="hidden" name="page"; button { "Sign in another browser" }
+                    input type="hidden" name="page"; button { "Sign in a phone or another browser" }
                 }
                 (careful("Sign out all", "Sign out all browsers, this one too?", &Form::new("sign-out")))
             }

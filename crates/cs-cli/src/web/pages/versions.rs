@@ -83,6 +83,7 @@ fn has_content(entry: &LogEntry) -> bool {
 
 fn version(route: &Route, entry: &LogEntry, is_newest: bool, before: Option<&LogEntry>) -> Markup {
     let restore = Form::in_space(&route.id, "restore").with("1", &*route.path).with("2", &*entry.id);
+    let restore = restore.says_with_time(&format!("{} is back as it was on", route.path), entry.unix_ms);
     html! {
         li data-key=(entry.id) {
             div {
