@@ -28,3 +28,8 @@ pub(crate) enum Signal {
     /// The terminal was closed.
     Hangup,
 }
+
+/// Returns a text as the value of a variable for [`shell_with`]. `cmd` would run what follows a quote.
+pub(crate) fn fit_variable(text: &str) -> String {
+    if cfg!(windows) { text.replace('"', "'") } else { text.to_owned() }
+}

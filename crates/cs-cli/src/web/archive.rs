@@ -93,7 +93,7 @@ impl Archive {
     /// Returns the reason if an entry is left out.
     fn add(&mut self, name: &str, entry: &PastEntry) -> Result<Option<String>, Failure> {
         // On Windows, these characters would lead out of the directory.
-        let name = name.replace(['\\', ':'], "_");
+        let name = name.replace('\\', "%5C").replace(':', "%3A");
         match (entry.kind.as_deref(), entry.obstacle) {
             (_, Some(why)) => return Ok(Some(why.to_string())),
             (Some("link"), _) => return Ok(Some("it is a link".to_owned())),

@@ -166,7 +166,7 @@ impl Space {
         let device = |cx: &Context, id: &str| id.parse().map(|it| cx.called(&it)).unwrap_or_default();
         for other in sides.iter().skip(1).filter(|_| keep == "both") {
             let origin = (&*device(cx, &other.version.author), other.version.unix_ms);
-            let readable = naming.readable(cx, path, origin, |it| self.is_unused(it));
+            let readable = naming.readable(cx, path, origin, |it| super::merge::is_unused(self, it));
             self.put(cx, &readable.map_or_else(|| beside(path, &other.id), Ok)?, &other.value)?;
         }
         self.edit(cx, path, "", |tx, _| side.decide(tx))?;

@@ -187,10 +187,10 @@ impl Space {
         let kept = others.map(|other| {
             let device = cx.called(&self.replica.members.device_of(&other.author));
             let is_free = |it: &RelPath| {
-                self.is_unused(it) || self.tree.node(it).is_some_and(|it| it.shows(&other.content))
+                is_unused(self, it) || self.tree.node(it).is_some_and(|it| it.shows(&other.content))
             };
             match naming.readable(cx, path, (&device, other.unix_ms()), is_free) {
-                Some(readable) => self.keep_at(cx, readable, other.content),
+                Some(readable) => keep_at(self, cx, readable, other.content),
                 None => self.keep_beside(cx, path, &other.id, other.content),
             }
         });
@@ -206,21 +206,7 @@ impl Space {
         version: &OpId,
         content: Content,
     ) -> Result<RelPath, Fault> {
-        self.keep_at(cx, beside(path, version)?, content)
-    }
-
-    /// Whether no file or document ever had this path.
-    pub(super) fn is_unused(&self, path: &RelPath) -> bool {
-        self.tree.node(path).is_none() && self.documents.entry(path).is_none()
-    }
-
-    fn keep_at(&mut self, cx: &mut Context, beside: RelPath, content: Content) -> Result<RelPath, Fault> {
-        let node = self.tree.node(&beside);
-        let deps = node.map(|node| node.winning()).unwrap_or_default();
-        if !node.is_some_and(|node| node.shows(&content)) {
-            self.repeat(cx, FileVersion::new(beside.clone(), content), deps)?;
-        }
-        Ok(beside)
+        keep_at(self, cx, beside(path, version)?, content)
     }
 
     /// Edits the document with the merge rules and the named moments. Returns `false` if nothing changed.
@@ -258,4 +244,18 @@ impl Space {
         self.merging.set_rules(&mut self.tree, Rules::read(&value.unwrap_or_default(), clock));
         self.files.old_versions.age_max = None;
     }
+}
+
+/// Whether no file or document ever had this path.
+pub(super) fn is_unused(space: &Space, path: &RelPath) -> bool {
+    space.tree.node(path).is_none() && space.documents.entry(path).is_none()
+}
+
+fn keep_at(space: &mut Space, cx: &mut Context, beside: RelPath, content: Content) -> Result<RelPath, Fault> {
+    let node = space.tree.node(&beside);
+    let deps = node.map(|node| node.winning()).unwrap_or_default();
+    if !node.is_some_and(|node| node.shows(&content)) {
+        space.repeat(cx, FileVersion::new(beside.clone(), content), deps)?;
+    }
+    Ok(beside)
 }

@@ -115,9 +115,10 @@ impl Notice {
     }
 
     fn variables(&self) -> [(&'static str, String); 2] {
-        // `cmd` would read what follows a quote as a command.
-        let fit = |text: &str| if cfg!(windows) { text.replace('"', "'") } else { text.to_owned() };
-        [("COSYNC_TITLE", fit(&self.title)), ("COSYNC_TEXT", fit(&self.text))]
+        [
+            ("COSYNC_TITLE", system::fit_variable(&self.title)),
+            ("COSYNC_TEXT", system::fit_variable(&self.text)),
+        ]
     }
 
     /// Runs a program with the event as JSON on its standard input, and with the words in variables.
