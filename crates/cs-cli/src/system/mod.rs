@@ -1,8 +1,9 @@
 //! What the program needs from the operating system: processes, signals, paths and permissions.
 //!
 //! `unix.rs` and `windows.rs` have the same items. `place` checks a folder before it is used, and
-//! `walk` lists it.
+//! `walk` lists it. `desktop` shows notifications.
 
+pub(crate) mod desktop;
 pub(crate) mod place;
 #[cfg(unix)]
 mod unix;
@@ -27,4 +28,9 @@ pub(crate) enum Signal {
     Terminate,
     /// The terminal was closed.
     Hangup,
+}
+
+/// Returns a text as the value of a variable for [`shell_with`]. `cmd` would run what follows a quote.
+pub(crate) fn fit_variable(text: &str) -> String {
+    if cfg!(windows) { text.replace('"', "'") } else { text.to_owned() }
 }

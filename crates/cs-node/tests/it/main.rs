@@ -19,6 +19,8 @@ mod mistakes;
 mod mount;
 mod mount_calls;
 mod names;
+#[cfg(target_os = "linux")]
+mod notifications;
 mod offers;
 mod parts;
 mod past;

@@ -34,7 +34,7 @@ async function watch(part) {
   setTimeout(watch, 1500, part);
 }
 
-function addMessage() {
+export function addMessage() {
   const message = copyOf("message").firstElementChild;
   message.querySelector("button").onclick = () => message.remove();
   document.getElementById("said").append(message);
