@@ -20,8 +20,9 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("cs-shard", &["cs-identity"]),
     ("cs-merge", &["cs-crdt"]),
     ("cs-folder", &["cs-identity", "cs-crypto"]),
-    ("cs-proto", &["cs-identity", "cs-store"]),
-    ("cs-keeper", &["cs-identity", "cs-store", "cs-erasure", "cs-shard", "cs-proto"]),
+    ("cs-objects", &[]),
+    ("cs-proto", &["cs-identity", "cs-store", "cs-objects"]),
+    ("cs-keeper", &["cs-identity", "cs-store", "cs-erasure", "cs-shard", "cs-objects", "cs-proto"]),
     (
         "cs-engine",
         &[
@@ -36,6 +37,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cs-shard",
             "cs-merge",
             "cs-folder",
+            "cs-objects",
             "cs-proto",
             "cs-keeper",
         ],
@@ -49,6 +51,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cs-dht",
             "cs-store",
             "cs-folder",
+            "cs-objects",
             "cs-proto",
             "cs-engine",
         ],

@@ -1,0 +1,27 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+#[cfg(feature = "client")]
+mod bucket;
+#[cfg(feature = "client")]
+mod client;
+#[cfg(feature = "client")]
+mod directory;
+mod failure;
+#[cfg(feature = "client")]
+mod pace;
+mod place;
+mod request;
+#[cfg(feature = "client")]
+mod system;
+
+#[cfg(feature = "client")]
+#[doc(hidden)]
+pub use bucket::xml::Document;
+#[cfg(feature = "client")]
+pub use client::Client;
+pub use failure::Failure;
+#[cfg(feature = "client")]
+pub use pace::Pace;
+pub use place::{Credentials, Place};
+pub use request::{Entry, Reply, Request};
