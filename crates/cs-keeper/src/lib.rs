@@ -18,6 +18,7 @@ mod repair;
 mod roster;
 mod scrub;
 mod segments;
+pub mod stand_in;
 mod storage;
 mod vault;
 

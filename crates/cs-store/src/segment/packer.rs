@@ -10,8 +10,10 @@ const FULL: usize = 8 << 20;
 
 /// Packs sealed chunks into segments, in the order of their arrival. It has one segment in memory,
 /// which is 8 MiB and the last chunk.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Packer {
+    /// The length at which a segment is complete.
+    full: usize,
     segment: Segment,
     names: BTreeSet<[u8; 32]>,
 }
@@ -44,7 +46,19 @@ pub struct CodedSegment {
     parity: Vec<Vec<u8>>,
 }
 
+impl Default for Packer {
+    fn default() -> Self {
+        Self { full: FULL, segment: Segment::default(), names: BTreeSet::new() }
+    }
+}
+
 impl Packer {
+    /// Makes a packer whose segments have 15 MiB, for storage that charges for each object.
+    #[must_use]
+    pub fn large() -> Self {
+        Self { full: super::MAX_SEGMENT - MAX_CHUNK, ..Self::default() }
+    }
+
     /// Adds a sealed chunk. Returns a segment if it is now complete. Skips a chunk that the segment
     /// already has.
     ///
@@ -60,11 +74,11 @@ impl Packer {
         let body = &mut self.segment.body;
         if body.len() >= MAX_CHUNK {
             // The segment will probably get full. Its vector then never moves, even for padding.
-            body.reserve_exact(FULL + MAX_CHUNK + MAX_SHARDS - body.len());
+            body.reserve_exact(self.full + MAX_CHUNK + MAX_SHARDS - body.len());
         }
         body.extend_from_slice(bytes);
         self.segment.chunks.push(ChunkEntry { name, length: bytes.len() as u32 });
-        let is_full = self.segment.body.len() >= FULL || self.segment.chunks.len() == MAX_CHUNKS;
+        let is_full = self.segment.body.len() >= self.full || self.segment.chunks.len() == MAX_CHUNKS;
         Ok(if is_full { self.finish() } else { None })
     }
 
