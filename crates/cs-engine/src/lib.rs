@@ -25,7 +25,7 @@ pub use base::config::Config;
 pub use base::connectivity::Network;
 pub use base::context::Entropy;
 pub use base::event::{Event, Severity};
-pub use base::ports::{CommandId, Effect, Input, InternetStep, Moved, Output, SessionId};
+pub use base::ports::{CommandId, Effect, Input, InternetStep, Moved, Output, SessionId, StoreRequest};
 pub use base::work::{Work, Worked};
 pub use cs_folder::{FolderCommand, FolderEvent};
 pub use cs_merge::json::rounded;

@@ -14,6 +14,7 @@
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router` | ask the local network and the router |
 //! | `internet`, `bittorrent` | ask STUN servers and the BitTorrent DHT |
+//! | `objects` | asks disks and buckets |
 //! | `uploads` | writes a new file into a folder for a client |
 //! | `start`, `store`, `memory` | start the node, on a state directory or in memory |
 //! | `aside` | runs long work on a thread of its own |
@@ -28,6 +29,7 @@ mod interim;
 mod internet;
 mod lan;
 mod memory;
+mod objects;
 mod options;
 mod reports;
 mod requests;
@@ -191,6 +193,7 @@ pub struct Driver {
     wall_clock_at: Instant,
     lan: Option<lan::Link>,
     internet: internet::Internet,
+    objects: objects::Objects,
     /// The public addresses that the user has named.
     external: Vec<IpAddr>,
     router: Router,
@@ -214,6 +217,7 @@ enum Arrived {
         is_on_battery: bool,
     },
     Worked(cs_engine::Worked),
+    Store(u64, Result<cs_objects::Reply, cs_objects::Failure>),
     Internet(u64, cs_engine::InternetNews),
 }
 
@@ -457,6 +461,10 @@ impl Driver {
             Arrived::Lan(lan::Heard { peer, addrs, codes }) => {
                 self.input(Input::LanPeer { peer, addrs, codes })
             }
+            Arrived::Store(number, result) => {
+                self.tell_time();
+                self.core.handle_store(self.clock.now(), number, result);
+            }
             Arrived::Worked(worked) => self.core.handle_worked(self.clock.now(), worked),
             Arrived::Internet(meeting, news) => self.core.handle_internet(self.clock.now(), meeting, news),
             Arrived::Conditions { is_metered, is_on_battery } => {
@@ -558,6 +566,10 @@ impl Driver {
                 Effect::SendCompressible { session, bytes } => {
                     let bytes = self.compression.compress(bytes);
                     self.carry_out_one(Output::Send { session, lane: Lane::Bulk, bytes });
+                }
+                Effect::Store(asked) => {
+                    let (task, inbox) = (self.objects.begin(*asked), self.inbox_sender.clone());
+                    self.tasks.spawn(async move { drop(inbox.send(task.await)) });
                 }
                 Effect::Internet(step) => self.internet.carry_out(step, &self.endpoint, &self.inbox_sender),
                 Effect::Response { id, result } => self.answer(id, result),

@@ -23,6 +23,8 @@ impl Driver {
     pub(crate) fn obey_limits(&mut self) {
         if let Some((sending, receiving)) = self.core.take_rates() {
             self.sending = sending.clone();
+            self.objects.sending.set(sending.all);
+            self.objects.receiving.set(receiving.all);
             self.endpoint.limit_bulk(sending, receiving);
         }
     }

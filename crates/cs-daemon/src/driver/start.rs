@@ -197,6 +197,7 @@ impl Parts {
             wall_clock_at: Instant::now() + super::WALL_CLOCK_INTERVAL,
             lan,
             internet: Default::default(),
+            objects: Default::default(),
             external: Vec::new(),
             router,
             names: Followed::default(),

@@ -78,7 +78,7 @@ pub(super) fn sound_key(space: &SpaceId, segment: &[u8]) -> Vec<u8> {
 }
 
 /// Whether this device has made or sampled a segment.
-pub(super) fn is_sound(cx: &Context, space: &SpaceId, segment: &Segment) -> bool {
+pub(crate) fn is_sound(cx: &Context, space: &SpaceId, segment: &Segment) -> bool {
     cx.store.local(&sound_key(space, segment)).is_some()
 }
 

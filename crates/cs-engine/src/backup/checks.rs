@@ -70,6 +70,7 @@ struct Search {
 
 impl Keepers {
     pub(crate) fn begin_check(&mut self, cx: &mut Context, view: &View<'_>, number: u64, plan: CheckPlan) {
+        self.stores.wants_survey = true;
         let mut search = Search::new(cx, &self.uploads);
         if plan.must_confirm {
             self.confirm_again(cx, view);
@@ -97,7 +98,8 @@ impl Keepers {
     ) -> (Vec<(NodeId, Findings)>, bool) {
         let Some(check) = self.checks.0.get_mut(&number) else { return (Vec::new(), true) };
         while check.advance(cx, view, &mut self.client, &mut self.uploads) {}
-        (check.findings.clone(), matches!(check.step, Step::Over))
+        let awaits_store = self.stores.any(|it| self.stores.wants_survey || it.is_surveying || it.is_opening);
+        (check.findings.clone(), matches!(check.step, Step::Over) && !awaits_store)
     }
 
     /// Ends a check. Returns the versions that it could not read, each with a missing chunk.

@@ -126,6 +126,7 @@ impl Keepers {
     /// Begins to remove the chunks of a purged path from keepers. The folder is asked for the chunk
     /// lists of large files before it removes these files.
     pub(crate) fn clear(&mut self, cx: &mut Context, view: &View<'_>, order: Order) {
+        self.stores.wants_survey = true;
         let versions = purged_versions(cx, view.replica, &order);
         let named = versions.iter().flat_map(|(_, content)| content.refs()).map(|chunk| chunk.id);
         keep_purged_chunks(cx, &view.id, &order.id, named.collect());

@@ -15,7 +15,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_erasure::AnyCode;
 use cs_folder::RelPath;
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::wire::Listed;
@@ -23,6 +22,7 @@ use cs_proto::wire::Listed;
 use crate::backup::View;
 use crate::backup::answers::Margin;
 use crate::backup::client::Client;
+use crate::backup::sender::default_code;
 use crate::base::context::{Context, at_the_latest};
 use crate::replica::Replica;
 
@@ -268,7 +268,7 @@ pub(super) fn rely_only_on(cx: &mut Context, space: &SpaceId, keepers: &[NodeId]
 /// Returns how many keepers may fail without a loss, with the default code.
 pub(crate) fn possible_spare(replica: &Replica) -> usize {
     let keepers = replica.members.all_keepers().len();
-    AnyCode::for_nodes(keepers).losses_survived().min(keepers.saturating_sub(1))
+    default_code(&replica.members, keepers).losses_survived().min(keepers.saturating_sub(1))
 }
 
 fn record_key(space: &SpaceId, version: u64) -> Vec<u8> {

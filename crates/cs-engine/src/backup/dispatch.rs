@@ -26,7 +26,7 @@ impl Keepers {
         let of_device =
             [self.uploads.timeout(), self.downloads.timeout(), self.renewal.timeout(), self.clearing.at];
         let of_machines = [self.client.roster.poll_timeout(), self.store.poll_timeout()];
-        let of_disks = [self.vault.timeout(), self.disks.timeout()];
+        let of_disks = [self.vault.timeout(), self.disks.timeout(), self.mending.timeout()];
         of_device.into_iter().chain(of_machines).chain(of_disks).flatten().min()
     }
 
@@ -78,6 +78,7 @@ impl Keepers {
                 self.downloads.read_more(cx, &mut Route { view, client: &mut self.client, holders });
             }
             Keeping::Stored { object, outcome } if !self.store.is_open() => {
+                self.mending.take_outcome(cx, view, &mut self.client, (from, object.0), outcome);
                 if self.uploads.sender.on_stored(cx, view, &mut self.client, from, object.0, outcome) {
                     self.uploads.store_more(cx, view, &mut self.client);
                 }
@@ -199,6 +200,9 @@ impl Keepers {
     /// Ends an input: does the tasks that it has left, and returns what the space must do.
     pub(crate) fn finish(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders) -> Vec<Action> {
         self.run_tasks(cx, view, holders);
+        if self.mending.advance(cx, view, &mut self.client, !self.uploads.sender.is_idle()) {
+            self.uploads.look_again(cx.now);
+        }
         std::mem::take(&mut self.client.actions)
     }
 
@@ -210,7 +214,12 @@ impl Keepers {
                 Task::Sample(segment, pair) => {
                     downloads.read_sample(cx, &mut Route { view, client, holders }, segment, pair);
                 }
-                Task::Sampled { segment, is_sound } => uploads.sampled(cx, view, client, segment, is_sound),
+                Task::Sampled { segment, is_sound } => {
+                    if is_sound {
+                        self.mending.note_new(cx.now, view, segment);
+                    }
+                    uploads.sampled(cx, view, client, segment, is_sound);
+                }
                 Task::ReadBack(pairs) => {
                     downloads.read_back(cx, &mut Route { view, client, holders }, &pairs)
                 }
@@ -233,6 +242,7 @@ impl Keepers {
                     // Records that are still doubted belong to versions that were replaced.
                     uploads.confirmed.forget_doubted(cx, &view.id);
                     renewal::renew(cx, view, client, &in_use);
+                    self.mending.plan(view, cx.now);
                     uploads.store_more(cx, view, client);
                 }
             }
@@ -247,6 +257,7 @@ impl Keepers {
                 self.on_offer(cx, view, from, offer, before, number);
             }
             Event::Gone(keeper) => {
+                self.store_came_or_went(cx.now, view, &keeper);
                 self.downloads.read_more(cx, &mut Route { view, client: &mut self.client, holders });
                 self.uploads.on_reserved(cx, view, &mut self.client, keeper, None);
                 if self.uploads.sender.stop_sending_to(&keeper) {
@@ -267,6 +278,7 @@ impl Keepers {
     fn on_answer(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders, answer: Answer) {
         self.checks.take_answer(cx, view, &mut self.client, &answer);
         self.clearing.take_answer(cx.now, &mut self.client, &answer);
+        self.mending.take_answer(cx, view, &mut self.client, &answer);
         let Answer { from, number, found, data, is_busy, .. } = answer;
         let Self { client, uploads, downloads, .. } = self;
         let Some(question) = client.take(from, number) else { return };
@@ -326,6 +338,19 @@ impl Keepers {
         uploads.store_soon(cx.now, client);
         if before.is_none_or(|before| offer.room > before.room || offer.losses != before.losses) {
             self.clearing.try_again(cx.now);
+        }
+        if before.is_none_or(|before| offer.free / 2 > before.free || offer.losses != before.losses) {
+            self.mending.plan(view, cx.now);
+        }
+        if before.is_none() {
+            self.store_came_or_went(cx.now, view, &from);
+        }
+    }
+
+    /// Asks about all files again. Disks take turns, so the records must name those that are here.
+    fn store_came_or_went(&mut self, now: Duration, view: &View<'_>, keeper: &NodeId) {
+        if view.replica.members.is_store(keeper) && view.replica.members.all_keepers().len() > 1 {
+            self.uploads.look_again(now);
         }
     }
 

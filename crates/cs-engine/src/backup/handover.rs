@@ -30,16 +30,54 @@ impl Keepers {
     ) -> HandOverProgress {
         let may_revoke = view.replica.members.rights_of(cx, &cx.me).contains(Rights::MANAGE);
         let is_running = may_revoke && self.connected(view.links).contains(&keeper);
+        let members = &view.replica.members;
+        if is_running && members.has_stores() {
+            let progress = self.mend_without(cx, view, keeper, number);
+            if !progress.over
+                || members.is_store(&keeper)
+                || members.all_keepers().iter().all(|it| *it == keeper || members.is_store(it))
+            {
+                return progress;
+            }
+        }
         if !is_running || !view.links[&keeper].can(ABILITY_HANDOVER) {
             return build!(HandOverProgress { over: true, unable: is_running });
         }
-        let others =
-            self.client.roster.trusted(view.links).iter().filter(|other| **other != keeper).count() as u32;
+        let others = self
+            .client
+            .roster
+            .trusted(view.links)
+            .iter()
+            .filter(|other| **other != keeper && !members.is_store(other))
+            .count() as u32;
         let what = HandOver::Ask { number, others };
         view.links.send_frame(cx, keeper, &Frame::HandOver { space: view.id.into(), what });
         self.handover.take_if(|it| (it.keeper, it.number) != (keeper, number));
         let new = Handover { keeper, number, progress: HandOverProgress::default(), stranded: 0 };
         self.handover.get_or_insert(new).progress.clone()
+    }
+
+    /// Does the handover on this device, since keepers and stores cannot reach each other (NODE-145).
+    fn mend_without(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        keeper: NodeId,
+        number: u64,
+    ) -> HandOverProgress {
+        let mending = &mut self.mending;
+        self.handover.take_if(|it| (it.keeper, it.number) != (keeper, number));
+        let handover = self.handover.get_or_insert_with(|| {
+            (mending.leaving, mending.progress) = (Some((keeper, Default::default())), (0, 0));
+            mending.plan(view, cx.now);
+            mending.advance(cx, view, &mut self.client, false);
+            Handover { keeper, number, progress: HandOverProgress::default(), stranded: 0 }
+        });
+        let (over, (bytes, compared)) = (mending.leaving.is_none() || !mending.is_busy(), mending.progress);
+        if let Some((_, stranded)) = mending.leaving.take_if(|_| over) {
+            handover.stranded = stranded.len() as u64;
+        }
+        build!(HandOverProgress { bytes, compared, over })
     }
 
     pub(crate) fn on_handover(&mut self, cx: &mut Context, view: &View<'_>, from: NodeId, what: HandOver) {

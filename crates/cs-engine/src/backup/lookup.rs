@@ -130,6 +130,7 @@ pub(super) struct Found {
     /// The intact shards.
     pub(super) claims: Claims,
     pub(super) enough: u8,
+    pub(super) total: u8,
 }
 
 impl Found {
@@ -154,6 +155,7 @@ impl Lookup {
                 found.names.insert(chunk.name.0);
                 found.claims.insert(answer.from, chunk.shards);
                 found.enough = found.enough.max(chunk.enough);
+                found.total = found.total.max(chunk.total.unwrap_or(0));
             }
         }
     }

@@ -23,6 +23,9 @@
 //! | `vault` | opens its vault, and stops while the disk is missing |
 //! | `history` | copies statements and operations into the vault |
 //! | `disks` | reads such vaults for a recovery |
+//! | `stores` | knows where the disks and buckets are that count as keepers |
+//! | `mending` | copies shards to and from them |
+//! | `whole_shards` | reads shards for that, and for `repacking` |
 //! | `search` | chooses the files about which keepers are asked next |
 //! | `batch` | has these files, and their chunks page by page |
 //! | `uploads` | finds the contents that keepers lack |
@@ -64,6 +67,7 @@ mod guesses;
 mod handover;
 mod history;
 mod lookup;
+mod mending;
 mod packing;
 pub(crate) mod purged_segments;
 pub(crate) mod recoverable;
@@ -73,12 +77,14 @@ mod reservations;
 mod search;
 mod sender;
 mod sources;
+pub(crate) mod stores;
 mod sweep;
 mod terms;
 mod uploads;
 mod vault;
 mod verifying;
 mod view;
+mod whole_shards;
 
 use std::time::Duration;
 
@@ -101,6 +107,7 @@ use reservations::Reservations;
 use uploads::Uploads;
 use vault::VaultState;
 
+pub(crate) use answers::is_sound;
 pub(crate) use checks::CheckPlan;
 pub(crate) use clearing::Order;
 pub(crate) use confirmed::{RECENT, Record, possible_spare};
@@ -120,6 +127,8 @@ pub(crate) struct Keepers {
     uploads: Uploads,
     downloads: Downloads,
     pub(crate) disks: Disks,
+    pub(crate) stores: stores::StoreNews,
+    mending: mending::Mending,
     renewal: Renewal,
     clearing: Clearing,
     checks: Checks,
@@ -210,6 +219,11 @@ impl Keepers {
         self.uploads.is_search_over()
     }
 
+    /// Whether content is on its way to keepers.
+    pub(crate) fn is_sending(&self) -> bool {
+        !self.uploads.sender.is_idle() || self.mending.is_busy()
+    }
+
     /// Plans a search after a change. There may be contents that keepers lack.
     pub(crate) fn store_soon(&mut self, now: Duration) {
         self.uploads.store_soon(now, &self.client);
@@ -217,6 +231,7 @@ impl Keepers {
 
     /// Asks the keepers about all files again, without a delay.
     pub(crate) fn confirm_again(&mut self, cx: &mut Context, view: &View<'_>) {
+        self.stores.wants_survey = true;
         self.uploads.confirm_again(cx, view, &mut self.client);
     }
 

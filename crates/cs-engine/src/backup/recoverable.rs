@@ -26,7 +26,7 @@ pub(crate) fn why_unusable(cx: &Context, replica: &Replica, keepers: &[NodeId]) 
     let (what, why) = match cx.store.local(&[NAMED, replica.id.as_bytes()].concat()) {
         _ if replica.members.valid_recovery_keys().is_empty() => (alone, "there is no recovery key"),
         Some(named) if named.is_empty() => (alone, "the recovery key is older than this space"),
-        Some(named) if !names_one(&named) => {
+        Some(named) if !names_one(&named) && !keepers.iter().any(|it| replica.members.is_store(it)) => {
             ("A recovery may not find the keepers", "the recovery key names none of them")
         }
         _ => return None,

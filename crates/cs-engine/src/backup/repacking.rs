@@ -3,23 +3,21 @@
 //! The sealed chunks are read from the keepers, and are not decrypted. So old versions and freed
 //! files survive a purge, although this device does not have them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_crypto::sealed::SealedChunk;
 use cs_identity::NodeId;
 use cs_keeper::{Answer, Claims, Query, Segment, info_of, time_to_send};
-use cs_proto::wire::MAX_PART;
-use cs_store::segment::{Piece, SegmentInfo};
+use cs_store::segment::SegmentInfo;
 
 use crate::backup::View;
 use crate::backup::answers::is_sound;
 use crate::backup::client::Client;
-use crate::backup::flow::Flow;
 use crate::backup::lookup::Lookup;
 use crate::backup::packing::has_packed;
 use crate::backup::sender::Sender;
-use crate::backup::sources::ShardRead;
+use crate::backup::whole_shards::WholeShards;
 use crate::base::context::Context;
 
 /// The longest wait for the next answer of a keeper.
@@ -50,11 +48,8 @@ enum Step {
         lookup: Lookup,
         then: Then,
     },
-    /// Reads the data shards. Each question has its part, its source and its range.
-    Reading {
-        parts: Vec<ShardRead>,
-        open: BTreeMap<(NodeId, u32), (usize, usize, Piece)>,
-    },
+    /// Reads the data shards.
+    Reading(WholeShards),
     Sending {
         ask_at: Duration,
     },
@@ -101,21 +96,11 @@ impl Repacking {
                 (*asked, self.info) = (None, info_of(&self.segment, answer.data.clone()));
             }
             Step::Finding { lookup, .. } => lookup.take(answer),
-            Step::Reading { parts, open } => {
-                let Some((part, source, piece)) = open.remove(&question) else { return };
-                let is_right = |data: &&Vec<u8>| {
-                    data.len() == piece.length as usize
-                        && self
-                            .info
-                            .as_ref()
-                            .is_some_and(|info| info.is_intact(piece.shard, piece.offset, data))
-                };
-                self.until = now + PATIENCE;
-                parts[part].sources[source].bytes = answer.data.as_ref().filter(is_right).cloned();
-                if parts[part].sources[source].bytes.is_none() {
-                    // The audit makes the keeper drop its claim, so the next attempt avoids it.
-                    client.roster.suspect(now, answer.from, self.segment, Some(piece));
-                    self.step = Step::Failed;
+            Step::Reading(shards) => {
+                match self.info.as_ref().and_then(|it| shards.take(now, client, it, answer)) {
+                    Some(true) => self.until = now + PATIENCE,
+                    Some(false) => self.step = Step::Failed,
+                    None => {}
                 }
             }
             _ => {}
@@ -161,20 +146,16 @@ impl Repacking {
                     match then {
                         _ if self.wanted.is_empty() => return Some(Outcome::Emptied),
                         Then::Read if sender.keepers_have_room(view, client, self.wanted_bytes(info)) => {
-                            self.read(cx, view, client, info).unwrap_or(Step::Failed)
+                            let (of, data) = ((self.segment, info), 0..info.coding.data());
+                            WholeShards::ask(cx, view, client, of, &self.claims, data)
+                                .map_or(Step::Failed, Step::Reading)
                         }
                         Then::Wait => Step::Sending { ask_at: cx.now + ASK_EVERY },
                         Then::Read | Then::GiveUp => Step::Failed,
                     }
                 }
-                (Step::Reading { open, .. }, _) if !open.is_empty() => return None,
-                (Step::Reading { parts, .. }, Some(info)) => {
-                    let bytes = parts
-                        .iter()
-                        .map(ShardRead::bytes)
-                        .collect::<Option<Vec<_>>>()
-                        .unwrap_or_default()
-                        .concat();
+                (Step::Reading(shards), Some(info)) => {
+                    let bytes = shards.bytes()?;
                     self.until = cx.now + PATIENCE + time_to_send(2 * bytes.len());
                     queue(sender, info, &bytes, &self.wanted, has_packed(view.replica, info));
                     sender.send_segments(cx, view, client);
@@ -201,34 +182,6 @@ impl Repacking {
 
     fn wanted_bytes(&self, info: &SegmentInfo) -> u64 {
         info.chunks.iter().filter(|it| self.wanted.contains(&it.name)).map(|it| u64::from(it.length)).sum()
-    }
-
-    /// Asks for all data shards, or for what they are computed from. `None` if too few shards are left.
-    fn read(
-        &self,
-        cx: &mut Context,
-        view: &View<'_>,
-        client: &mut Client,
-        info: &SegmentInfo,
-    ) -> Option<Step> {
-        let (length, speed) = (info.shard_length(), |_: &NodeId| Flow::default().speed(Duration::ZERO));
-        let pieces = |shard| {
-            let piece = move |offset| Piece { shard, offset, length: (length - offset).min(MAX_PART as u32) };
-            (0..length).step_by(MAX_PART).map(piece)
-        };
-        let part = |piece| ShardRead::plan(info, &self.claims, &piece, true, speed);
-        let parts: Vec<ShardRead> =
-            (0..info.coding.data()).flat_map(pieces).map(part).collect::<Option<_>>()?;
-        let mut open = BTreeMap::new();
-        for (part, sources) in parts.iter().map(|part| &part.sources).enumerate() {
-            for (source, places) in sources.iter().map(|source| &source.places).enumerate() {
-                let (keeper, piece) =
-                    *places.iter().min_by_key(|(keeper, _)| client.roster.distrusts(keeper))?;
-                let question = client.ask_directly(cx, view, keeper, Query::Piece(self.segment, piece));
-                open.insert(question, (part, source, piece));
-            }
-        }
-        Some(Step::Reading { parts, open })
     }
 }
 

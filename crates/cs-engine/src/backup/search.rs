@@ -24,6 +24,10 @@ pub(super) const SEARCH_AFTER: Duration = Duration::from_millis(200);
 /// The head start of the author of a version, who has its content first.
 const HEAD_START: Duration = Duration::from_secs(2);
 
+/// A bucket takes no reservations. There the head start lasts until its first segments show, and for as
+/// long as further ones follow.
+const BUCKET_HEAD_START: Duration = Duration::from_secs(20);
+
 /// An author that cannot reserve chunks also gets the time to send the file at this many bytes a
 /// second, up to a limit.
 const SLOW_RATE: u64 = 100_000;
@@ -236,6 +240,9 @@ fn head_start_left(cx: &Context, view: &View<'_>, head: &Head) -> Duration {
         return Duration::ZERO;
     }
     let age = Duration::from_millis(cx.unix_ms().abs_diff(head.unix_ms()));
+    if let Some(author) = author.filter(|_| view.has_bucket() && !reservations::is_offered(view)) {
+        return BUCKET_HEAD_START.saturating_sub(age).max(author.uploads_until.saturating_sub(cx.now));
+    }
     if age >= MOST_HEAD_START {
         return Duration::ZERO;
     }

@@ -37,6 +37,9 @@ const GRACE: Duration = Duration::from_secs(10);
 /// Two segments are sent at once if the last one took fewer than this many round trips.
 const ROUND_TRIPS: u32 = 30;
 
+/// The time that a bucket is assumed to need for an answer. Its stand-in takes an info at once.
+const BUCKET_ROUND_TRIP: Duration = Duration::from_millis(150);
+
 /// The most bytes that a chunk takes at a keeper besides its content: its tag and salt, its frame, and
 /// its entry in the info.
 pub(super) const CHUNK_OVERHEAD: u64 = 140;
@@ -56,6 +59,8 @@ pub(super) struct Sender {
     flights: VecDeque<Flight>,
     /// Whether the last segment took few [`ROUND_TRIPS`].
     is_link_long: bool,
+    /// Whether a bucket is connected. It charges for each object, so segments are larger.
+    has_bucket: bool,
     /// The keepers that have not answered about an earlier segment.
     late: BTreeSet<NodeId>,
     /// Until this time, this device sends no chunks to keepers. It only asks what they have.
@@ -91,18 +96,24 @@ struct Flight {
 
 impl Sender {
     pub(super) fn push(&mut self, wanted: Wanted, chunk: &SealedChunk, is_packed: bool) {
-        let (packer, load) = self.filling.entry(wanted).or_default();
+        let (packer, load) = self.filling(wanted);
         load.bytes += chunk.bytes.len() as u64 + CHUNK_OVERHEAD;
         load.has_packed |= is_packed;
         // This cannot fail: a sealed chunk is never empty, and always fits into a segment.
         if let Ok(Some(segment)) = packer.push(chunk.name, &chunk.bytes) {
-            self.full.push_back((wanted, Some(segment), std::mem::take(load)));
+            let load = std::mem::take(load);
+            self.full.push_back((wanted, Some(segment), load));
         }
+    }
+
+    fn filling(&mut self, wanted: Wanted) -> &mut (Packer, Load) {
+        let packer = if self.has_bucket { Packer::large } else { Packer::default };
+        self.filling.entry(wanted).or_insert_with(|| (packer(), Load::default()))
     }
 
     /// Notes that all missing chunks of a file were pushed.
     pub(super) fn end_file(&mut self, wanted: Wanted, path: RelPath, version: OpId) {
-        self.filling.entry(wanted).or_default().1.files.push((path, version));
+        self.filling(wanted).1.files.push((path, version));
     }
 
     /// Queues the segments that are being filled for sending, even if they are small. Returns whether
@@ -137,12 +148,15 @@ impl Sender {
     /// Ends the segments whose keepers have all answered, or whose time is up. Then sends the next
     /// ones.
     pub(super) fn send_segments(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
+        self.has_bucket = view.has_bucket();
         loop {
             while let Some(flight) =
                 self.flights.pop_front_if(|it| it.waiting.is_empty() || it.until <= cx.now)
             {
-                self.is_link_long =
-                    flight.round_trip.is_some_and(|it| cx.now - flight.began_at < it * ROUND_TRIPS);
+                self.is_link_long = flight
+                    .round_trip
+                    .max(self.has_bucket.then_some(BUCKET_ROUND_TRIP))
+                    .is_some_and(|it| cx.now - flight.began_at < it * ROUND_TRIPS);
                 self.sent.extend(flight.load.files);
                 if flight.lacking == 0 {
                     self.late.extend(flight.waiting.into_keys());
@@ -193,8 +207,15 @@ impl Sender {
         note_sound(cx, &view.id, &object_name(&id, Some(0)));
         let nowhere = vec![Vec::new(); coding.total()];
         let is_ready = |keeper: &NodeId| !self.late.contains(keeper);
-        let offers = client.roster.trusted_offers(view.links);
-        let placed = place_shards(offers, &info, &object_name(&id, Some(0)), &nowhere, is_ready);
+        // Every store gets a copy, so that it is a whole backup by itself (NODE-145).
+        let (stores, others): (Vec<_>, Vec<_>) = client
+            .roster
+            .trusted_offers(view.links)
+            .partition(|(it, _)| coding.is_copies() && view.links[it].is_store);
+        let mut placed =
+            place_shards(others.into_iter(), &info, &object_name(&id, Some(0)), &nowhere, is_ready);
+        let with_room = stores.into_iter().filter(|(_, offer)| offer.free > info.shard_length().into());
+        placed.extend(with_room.map(|(store, _)| (0, store)));
         for (_, keeper) in &placed {
             let name = object_name(&id, None);
             client.run(cx, view, |cx, _| cx.send_object(*keeper, name, info.bytes()));
@@ -244,7 +265,10 @@ impl Sender {
             }
             _ if object != info_name && object != shard_name => return false,
             Outcome::Kept => {
-                if flight.lacking == 1 {
+                // No other keeper would send a slow store what it has missed.
+                if flight.lacking == 1
+                    && flight.waiting.keys().all(|it| *it == from || !view.replica.members.is_store(it))
+                {
                     flight.until = cx.now + (cx.now - flight.began_at) + GRACE;
                 }
                 flight.lacking = flight.lacking.saturating_sub(1);
@@ -269,7 +293,12 @@ impl Sender {
 pub(super) fn code_of_policy(members: &Members, wanted: Wanted) -> AnyCode {
     let keepers = members.all_keepers().len();
     let wanted = wanted.and_then(|(data, parity)| AnyCode::new(data.into(), 0, parity.into()).ok());
-    wanted.filter(|code| code.total_shards() <= keepers).unwrap_or_else(|| AnyCode::for_nodes(keepers))
+    wanted.filter(|code| code.total_shards() <= keepers).unwrap_or_else(|| default_code(members, keepers))
+}
+
+/// Returns the default code for this many keepers. Stores do not raise it, since they should have copies.
+pub(super) fn default_code(members: &Members, keepers: usize) -> AnyCode {
+    AnyCode::for_nodes(keepers.min(members.all_keepers().iter().filter(|it| !members.is_store(it)).count()))
 }
 
 /// Returns the code for a segment. If too few connected keepers have room for the shards of the
@@ -280,7 +309,7 @@ fn code_for(view: &View<'_>, client: &Client, wanted: Wanted, bytes: u64) -> Any
     if able + code.losses_survived() >= code.total_shards() {
         code
     } else {
-        AnyCode::for_nodes(keepers_with_room(view, client, bytes))
+        default_code(&view.replica.members, keepers_with_room(view, client, bytes))
     }
 }
 

@@ -82,6 +82,11 @@ impl Uploads {
         self.doubt_at = Some(now + PATIENCE);
     }
 
+    /// Asks about all files again, once the present search is over.
+    pub(super) fn look_again(&mut self, now: Duration) {
+        self.doubt_at = Some(now + Duration::from_millis(1));
+    }
+
     /// Whether this device may rely on a segment.
     fn counts(&self, segment: &Segment) -> bool {
         self.is_readable(segment) && self.sweep.as_ref().is_none_or(|it| !it.emptied.contains(segment))

@@ -123,6 +123,7 @@ impl Keepers {
     /// Notes a statement or operation that the store has taken.
     pub(crate) fn note_stored(&mut self, now: Duration, id: OpId) {
         self.vault.history.iter_mut().for_each(|history| history.note(now, id));
+        self.stores.stored.iter_mut().for_each(|stored| stored.push(id));
     }
 
     /// Whether the directory lacks a part of the history.

@@ -64,6 +64,10 @@ impl View<'_> {
             && self.replica.has_opened_all()
     }
 
+    pub(super) fn has_bucket(&self) -> bool {
+        self.replica.members.has_stores() && self.links.values().any(|link| link.is_bucket)
+    }
+
     pub(super) fn has_all_keepers(&self, roster: &Roster) -> bool {
         roster.connected(self.links).len() >= self.replica.members.all_keepers().len()
     }

@@ -256,6 +256,23 @@ pub enum Effect {
     /// A step by which two devices meet. It comes only after
     /// [`NodeCore::set_internet`](crate::NodeCore::set_internet).
     Internet(InternetStep),
+    /// A request to a disk or a bucket. Pass its result to
+    /// [`NodeCore::handle_store`](crate::NodeCore::handle_store), also if it fails or takes too long.
+    Store(Box<StoreRequest>),
+}
+
+/// The fields of [`Effect::Store`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct StoreRequest {
+    /// Repeated with the result.
+    pub number: u64,
+    /// The disk or the bucket.
+    pub place: cs_objects::Place,
+    /// What it is asked.
+    pub request: cs_objects::Request,
+    /// The most bytes a second, together with all other requests that have a rate in that direction.
+    pub rate: Option<u64>,
 }
 
 /// A host name has new addresses.

@@ -26,6 +26,7 @@ pub(crate) enum Trouble {
     Answers,
     Shards,
     Copies,
+    Store,
     Garbage,
 }
 
@@ -46,7 +47,7 @@ pub(crate) struct Healing {
     pub(crate) limit: &'static str,
 }
 
-pub(crate) static LIST: [Healing; 13] = [
+pub(crate) static LIST: [Healing; 14] = [
     // cs-folder/src/detector/mod.rs
     Healing {
         trouble: Trouble::Watcher,
@@ -155,6 +156,15 @@ pub(crate) static LIST: [Healing; 13] = [
         remedy: "keepers are asked about every file, and get what they lack",
         check: "they confirm every file",
         limit: "within 10 minutes of a loss, and then less and less often",
+    },
+    // node/stores/mod.rs, NODE-140
+    Healing {
+        trouble: Trouble::Store,
+        found: "A disk or a bucket could not be used",
+        detector: "a request to it fails, after four attempts if that may help",
+        remedy: "it is listed again, and gets what it lacks",
+        check: "it can be read and written",
+        limit: "after 5 s, and later every few minutes",
     },
     // health/upkeep.rs
     Healing {

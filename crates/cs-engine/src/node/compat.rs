@@ -39,7 +39,7 @@ impl<D: Disk> NodeCore<D> {
                 Some(Output::Send { session, lane: Lane::Bulk, bytes })
             }
             // Such a driver makes no calls.
-            Effect::Response { .. } | Effect::Work(_) | Effect::Internet(_) => None,
+            Effect::Response { .. } | Effect::Work(_) | Effect::Internet(_) | Effect::Store(_) => None,
         })
     }
 

@@ -41,6 +41,7 @@ pub(crate) fn is_question(call: &Call) -> bool {
                 | Call::ListPage(_)
                 | Call::Version(_)
                 | Call::Traffic
+                | Call::Stores
                 | Call::Wait(_)
                 | Call::Watch(_)
                 | Call::Present(_)
@@ -126,7 +127,7 @@ impl Node {
                     Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop
                 )
             }
-            Effect::Internet(_) | Effect::Folder { .. } | Effect::Work(_) => false,
+            Effect::Internet(_) | Effect::Folder { .. } | Effect::Work(_) | Effect::Store(_) => false,
             Effect::Response { .. } => true,
         };
         Some(match self.cx.outbox.pop_where(leaves)? {

@@ -95,6 +95,18 @@ impl<D: Disk> NodeCore<D> {
         self.node.handle_worked(now, worked);
     }
 
+    /// Handles the result of an [`Effect::Store`].
+    pub fn handle_store(
+        &mut self,
+        now: Duration,
+        number: u64,
+        result: Result<cs_objects::Reply, cs_objects::Failure>,
+    ) {
+        self.node.cx.now = self.node.cx.now.max(now);
+        super::stores::on_reply(&mut self.node, number, result);
+        self.node.after();
+    }
+
     /// Handles the result of an [`Effect::Internet`].
     pub fn handle_internet(&mut self, now: Duration, meeting: u64, news: InternetNews) {
         introductions::on_news(&mut self.node, now, meeting, news);

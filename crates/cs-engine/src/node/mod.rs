@@ -11,6 +11,7 @@
 //! | `peers` | has the sessions with other devices, and passes on their messages |
 //! | `commands` | answers the requests of people and programs |
 //! | `joining`, `introductions` | admit devices, join spaces, attach servers, and meet on the internet |
+//! | `stores` | answers for the disks and buckets that keep a space |
 //! | `succession` | tells members about the successor of a space |
 //! | `people` | knows which devices belong to which person, and who trusts whom |
 //! | `serving`, `sparing` | make this node a hub for members, and end sessions that nobody needs |
@@ -40,6 +41,7 @@ mod reading;
 mod restored;
 mod serving;
 mod sparing;
+mod stores;
 mod succession;
 mod traffic;
 
@@ -133,6 +135,7 @@ pub(crate) struct Node {
     pub(crate) gatherings: Gatherings,
     pub(crate) copying: Copying,
     hosting: Hosting,
+    stores: stores::Stores,
     /// The deadline for the shutdown, once this node was asked to stop.
     pub(crate) leave_until: Option<Duration>,
     /// Whether the node has stopped.
@@ -185,6 +188,7 @@ impl Node {
             gatherings: Gatherings::default(),
             copying: Copying::default(),
             hosting: Hosting::default(),
+            stores: stores::Stores::default(),
             leave_until: None,
             stopped: false,
         };
@@ -417,6 +421,9 @@ impl Node {
         if self.cx.outbox.is_empty() {
             let due = self.spaces.values_mut().filter(|space| space.files.transfers.is_ask_due());
             due.for_each(|space| space.ask_for_chunks(&mut self.cx));
+            if self.cx.outbox.has_inner() {
+                stores::tend(self);
+            }
         }
         if self.cx.store.check_caches().is_err() {
             self.stop_if_broken();
@@ -467,6 +474,7 @@ impl Node {
             .chain(self.commit_retry_at)
             .chain(self.leave_until)
             .chain(self.copying.timeout())
+            .chain(self.stores.timeout())
             .chain(self.health.keep_at)
             .chain(self.health_totals.timeout())
             .chain(self.neighbours_at)
@@ -509,6 +517,7 @@ impl Node {
         for space in self.spaces.values_mut().filter(|space| space.freeing.is_leaving()) {
             space.free_on(&mut self.cx);
         }
+        stores::tend(self);
         let statements =
             self.spaces.values().map(|s| s.replica.members.graph.len()).sum::<usize>() + self.spaces.len();
         if statements != self.statements_seen {
@@ -519,6 +528,7 @@ impl Node {
             let circle = |space: &Space| -> BTreeSet<NodeId> {
                 let on_paper = space.replica.members.recovery_keys();
                 let members = space.replica.members.members_without_spare_keys().map(|(who, _)| who);
+                let members = members.filter(|who| !space.replica.members.is_store(who));
                 members.filter(|who| *who != me && !on_paper.contains(who) && space.is_source(who)).collect()
             };
             let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();

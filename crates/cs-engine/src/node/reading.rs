@@ -3,6 +3,7 @@
 //! It never counts as caught up, so it signs no statement and no operation. It passes nothing on, and its
 //! clock dates nothing. All its effects pass [`only_reading`], so no other module can break that.
 
+use cs_objects::Request;
 use cs_proto::wire::{Frame, Keeping, Message};
 
 use crate::base::ports::{Effect, Output};
@@ -12,6 +13,11 @@ pub(super) fn only_reading(effect: Effect) -> Option<Effect> {
     let (session, lane, bytes) = match effect {
         Effect::Output(Output::Send { session, lane, bytes }) => (session, lane, bytes),
         Effect::SendCompressible { .. } | Effect::Folder { .. } => return None,
+        Effect::Store(asked)
+            if !matches!(asked.request, Request::Folders | Request::List { .. } | Request::Get { .. }) =>
+        {
+            return None;
+        }
         other => return Some(other),
     };
     let Ok(Frame::Message(mut message)) = Frame::from_bytes(&bytes) else { return None };

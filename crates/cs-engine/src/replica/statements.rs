@@ -18,6 +18,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::replica::Replica;
 use crate::replica::eras::dropped::Dropped;
+use crate::replica::members::STORE;
 
 /// What statements can do to the verdicts on stored operations.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,7 +98,7 @@ impl Replica {
         let effect = |statement: &Signed<Statement>| match statement.action {
             _ if forked.contains(&statement.author) => Effect::Any,
             Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
-            Action::Extension { kind: SHORTENING | BUNDLE | PART, .. } => Effect::None,
+            Action::Extension { kind: SHORTENING | BUNDLE | PART | STORE, .. } => Effect::None,
             Action::Endorse { .. } => Effect::Adds,
             _ => Effect::Any,
         };

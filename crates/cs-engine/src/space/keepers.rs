@@ -143,7 +143,7 @@ impl Space {
     }
 
     /// Takes statements and operations from a disk. They are checked like those of a peer.
-    fn take_history(&mut self, cx: &mut Context, Items { statements, mut operations }: Items) {
+    pub(crate) fn take_history(&mut self, cx: &mut Context, Items { statements, mut operations }: Items) {
         // An item that is refused does not stop the others.
         let _ = self.take_statements(cx, &statements);
         let graph = &self.replica.members.graph;

@@ -206,7 +206,7 @@ impl Space {
 
     /// Takes the summary of a peer. If the peer has more than before, chunks that were refused are
     /// asked for again.
-    fn on_summary(&mut self, cx: &mut Context, peer: NodeId, summary: Summary) {
+    pub(crate) fn on_summary(&mut self, cx: &mut Context, peer: NodeId, summary: Summary) {
         if let Some(link) = self.links.get_mut(&peer) {
             if !link.rights.is_empty() {
                 self.seen.note(cx, peer, summary, link);
@@ -265,7 +265,9 @@ impl Space {
     /// device that has admitted this one does not.
     fn may_be_joining(&self, cx: &Context, peer: &NodeId) -> bool {
         let theirs = self.links.get(peer).and_then(|link| link.theirs);
-        theirs.is_none_or(|it| it.scanning) && !self.replica.members.granters_of(&cx.me).contains(peer)
+        theirs.is_none_or(|it| it.scanning)
+            && !self.replica.members.is_store(peer)
+            && !self.replica.members.granters_of(&cx.me).contains(peer)
     }
 
     /// Begins the work that has waited until this device had the history.

@@ -7,6 +7,7 @@ use cs_identity::{Area, NodeId, OpId, Rights, Signed};
 use cs_proto::api::Access;
 use minicbor::bytes::ByteVec;
 
+use crate::backup::stores;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::key::Key;
@@ -171,7 +172,11 @@ impl Space {
             None => admission::admit_keeper(cx, &self.replica, who)?,
         };
         actions.first().map_or(Ok(()), |_| self.signer.check_not_restored())?;
-        self.state_all(cx, &cx.key.clone(), actions.into_iter())
+        let is_new_reader = access.is_some() && !actions.is_empty();
+        self.state_all(cx, &cx.key.clone(), actions.into_iter())?;
+        let of_stores =
+            if is_new_reader { stores::inform_newcomer(cx, &self.replica, who) } else { Vec::new() };
+        of_stores.into_iter().try_for_each(|action| self.state(cx, action))
     }
 
     /// Revokes all rights of a device, and begins an epoch whose key it does not get.

@@ -111,6 +111,10 @@ pub enum Call {
     NameMoment(NameMoment),
     /// Lists one page of what [`Request::List`] lists at once. A [`Response::ListPage`] answers it.
     ListPage(ListQuery),
+    /// Has a disk or a bucket keep a space. A [`Response::Stores`] with that store answers it.
+    AttachStore(Box<super::AttachStore>),
+    /// Lists the disks and buckets of all spaces. A [`Response::Stores`] answers it.
+    Stores,
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -188,5 +192,10 @@ pub enum Response {
         last: u64,
         /// Sorted by ID.
         devices: Vec<Present>,
+    },
+    /// Disks and buckets.
+    Stores {
+        /// One for each store in each space.
+        stores: Vec<super::Store>,
     },
 }

@@ -19,6 +19,9 @@ pub struct RecoverWith {
     /// The absolute paths of directories of keepers, which are read instead of running keepers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<String>,
+    /// Disks and buckets to read. They count like `from`, and a device that recovers goes on using them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub stores: Vec<super::Place>,
     /// The time limit of the search for keepers, in seconds.
     pub limit_s: Option<u64>,
 }

@@ -182,6 +182,9 @@ pub struct Keeper {
     /// Whether it is connected, and has too little room for what it should store.
     #[serde(default)]
     pub full: bool,
+    /// Whether it is a disk or a bucket. A bucket has no `room` and no `free`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_store: bool,
 }
 
 /// The options of [`Call::KeepWith`](crate::api::Call::KeepWith).

@@ -54,9 +54,11 @@ impl View<'_> {
             doubt = doubt.or(copies.kept.and_then(|kept| kept.doubt));
         }
         let away = keepers.iter().find(|keeper| !self.links.contains_key(keeper));
+        let complaint = self.store_notices(cx).next();
         lag.why =
             (lag.files > 0).then(|| match (recoverable::why_unusable(cx, self.replica, &keepers), away) {
                 (Some(why), _) => why,
+                _ if complaint.is_some() => complaint.unwrap_or_default(),
                 (_, Some(keeper)) => format!("The keeper {} is not connected.", cx.called(keeper)),
                 _ if doubt == Some(Doubt::NoReader) => {
                     "The recovery key cannot read all of them. Make a new one: `cosync device recovery-key`."
@@ -100,9 +102,21 @@ impl View<'_> {
         notices.into_iter().chain(tight).collect()
     }
 
+    /// Says what is wrong with each disk and bucket, without a delay.
+    pub(crate) fn store_notices(&self, cx: &Context) -> impl Iterator<Item = String> {
+        let stores = &self.keepers.stores;
+        stores
+            .states
+            .keys()
+            .filter_map(move |it| Some(format!("The keeper {} {}.", cx.called(it), stores.complaint(it)?)))
+    }
+
     fn why_gone(&self, cx: &Context, keeper: &NodeId) -> Option<String> {
+        let at_risk = |what: &str| format!("The backup is at risk: the keeper {} {what}.", cx.called(keeper));
         let what = if self.keepers.distrusts(keeper) {
             "fails checks. Check its disk".to_owned()
+        } else if let Some(complaint) = self.keepers.stores.complaint(keeper) {
+            complaint
         } else if self.links.contains_key(keeper) {
             self.keepers
                 .offer_of(keeper)
@@ -110,6 +124,10 @@ impl View<'_> {
                 .then(|| "stores nothing. Run `cosync doctor` there".to_owned())?
         } else {
             let seen = self.seen.of(keeper).filter(|_| !self.neighbours.distant.contains(keeper))?;
+            if self.replica.members.is_store(keeper) {
+                let text = "has been away for more than a week. Plug it in, or revoke it";
+                return (!self.is_within(cx, seen.unix_ms)).then(|| at_risk(text));
+            }
             // With no connection at all, this device may be the one that is away.
             let hours = (patience_ms(seen.usual_absence_ms()) / HOUR_MS).max(if self.links.is_empty() {
                 24
@@ -124,6 +142,6 @@ impl View<'_> {
                 )
             })?
         };
-        Some(format!("The backup is at risk: the keeper {} {what}.", cx.called(keeper)))
+        Some(at_risk(&what))
     }
 }

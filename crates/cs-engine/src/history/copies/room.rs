@@ -21,6 +21,8 @@ pub(crate) struct Room {
     pub(crate) full: Vec<NodeId>,
     /// The largest file that keepers lack, if all of them are full.
     homeless: Option<RelPath>,
+    /// Whether all the full ones are disks or buckets.
+    are_stores: bool,
 }
 
 impl View<'_> {
@@ -43,7 +45,11 @@ impl View<'_> {
         let full: Vec<NodeId> =
             tight.into_iter().filter(|(_, free)| *free < LEAST).map(|(id, _)| id).collect();
         let are_all_full = full.len() == self.keepers.connected(self.links).len();
-        Room { homeless: largest.filter(|_| are_all_full).map(|(_, path)| path), full }
+        Room {
+            are_stores: full.iter().all(|it| self.replica.members.is_store(it)),
+            homeless: largest.filter(|_| are_all_full).map(|(_, path)| path),
+            full,
+        }
     }
 
     /// Returns the connected keepers that have no room for a whole segment, with their free bytes.
@@ -67,6 +73,10 @@ impl Room {
         };
         let file =
             self.homeless.as_ref().map(|path| format!("No connected keeper has room for `{}`. ", show(path)));
+        if self.are_stores {
+            let advice = "Make room there, or add a larger one: `cosync attach`.";
+            return Some(format!("{}{keepers} full. {advice}", file.unwrap_or_default()));
+        }
         Some(format!(
             "{}{keepers} full or too small. `cosync doctor` there shows whether the disk refuses data. If not, add a \
              keeper, or run `cosync keep` again with a larger `--room`. Both begin with `cosync invite --keeper`.",

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cs_folder::{IGNORE_FILE, RelPath};
 use cs_identity::NodeId;
+use cs_keeper::stand_in::UNLIMITED;
 use cs_proto::api::{FileSafety, Keeper, Safety};
 use cs_proto::build;
 
@@ -241,7 +242,13 @@ impl View<'_> {
     }
 
     fn keeper(&self, id: &NodeId, of_all: &Room) -> Keeper {
-        let (room, free) = self.keepers.offer_of(id).map(|offer| (offer.room, offer.free)).unzip();
+        let is_store = self.replica.members.is_store(id);
+        let (room, free) = self
+            .keepers
+            .offer_of(id)
+            .filter(|offer| !is_store || offer.room < UNLIMITED)
+            .map(|offer| (offer.room, offer.free))
+            .unzip();
         let (connected, seen_unix_ms) =
             (self.links.contains_key(id), self.seen.of(id).map(|seen| seen.unix_ms));
         let (distrusted, full) = (self.keepers.distrusts(id), of_all.full.contains(id));
@@ -253,7 +260,8 @@ impl View<'_> {
             free,
             seen_unix_ms,
             distrusted,
-            full
+            full,
+            is_store
         })
     }
 }
@@ -292,9 +300,9 @@ fn is_here(cx: &Context, item: &Item, copies: &Copies) -> bool {
 /// Returns what the user must do about a doubt. A missing operation arrives by itself.
 fn explain(doubt: Doubt) -> Option<&'static str> {
     match doubt {
-        Doubt::TooFewPieces => {
-            Some("Too few keepers are connected to restore the files. Start those that are away.")
-        }
+        Doubt::TooFewPieces => Some(
+            "Too few keepers are connected to restore the files. Start those that are away, or plug them in.",
+        ),
         Doubt::TooOld => {
             Some("The keepers have not confirmed the files lately. Solve what `cosync doctor` reports.")
         }

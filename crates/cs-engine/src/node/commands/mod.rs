@@ -54,6 +54,7 @@ use crate::node::joining::entering::Entry;
 use crate::node::joining::recovery::Recovery;
 use crate::node::joining::{Joining, Means, recovery_keys};
 use crate::node::people::{builds, devices, trust, vouching};
+use crate::node::stores::{attaching, seeking};
 use crate::node::succession::too_old;
 use crate::node::{Node, clocks, introductions, pausing, restored};
 use crate::space::{Space, guests};
@@ -101,7 +102,13 @@ impl Node {
                 Some(Err(problem)) => Err(problem),
                 _ => return,
             },
-            Call::RecoverWith(asked) => match self.recover_space(id, asked) {
+            Call::AttachStore(asked) => match attaching::begin(self, id, *asked) {
+                Ok(()) => return,
+                Err(problem) => Err(problem),
+            },
+            Call::Stores => Ok(attaching::list(&self.cx, None)),
+            Call::RecoverWith(asked) if !asked.stores.is_empty() => return seeking::begin(self, id, asked),
+            Call::RecoverWith(asked) => match self.recover_space(id, asked, Vec::new()) {
                 Ok(()) => return,
                 Err(problem) => Err(problem),
             },
@@ -169,10 +176,10 @@ impl Node {
             }
             Request::Recover { key, space, folder, limit_s } => {
                 let asked = build!(RecoverWith { key, space, folder: Some(folder), limit_s });
-                self.recover_space(id, asked).err().map(Err)
+                self.recover_space(id, asked, Vec::new()).err().map(Err)
             }
             Request::Recoverable { key, limit_s } => {
-                self.begin_recovery(id, &key, None, Vec::new(), limit_s).err().map(Err)
+                self.begin_recovery(id, &key, None, Default::default(), limit_s).err().map(Err)
             }
             Request::Dht(ask) => {
                 let device = |name: &str| trust::find_device(cx, spaces, None, name, &cx.petnames()).ok();

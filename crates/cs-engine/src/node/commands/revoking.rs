@@ -4,6 +4,7 @@ use cs_identity::{NodeId, Rights, SpaceId};
 use cs_proto::api::{AccessQuery, AccessReport, Admitted, AdmittedKind, Problem, ProblemCode, SpaceAccess};
 use cs_proto::build;
 
+use crate::backup::stores;
 use crate::base::answer::{Answer, done, not_found};
 use crate::base::context::Context;
 use crate::node::people::{devices, trust};
@@ -129,6 +130,7 @@ fn end_access(cx: &mut Context, space: &mut Space, who: NodeId) -> Answer {
     if !keys.is_empty() {
         message += " If that was yours, make a new one: `cosync device recovery-key`.";
     }
+    message += &stores::credentials_notice(cx, &space.replica, &who);
     if let Some(loss) = loss {
         message += &format!(" {loss} Do not erase it yet: it can be invited again.");
     }

@@ -19,6 +19,7 @@ use crate::files::selection::Selection;
 use crate::node::Node;
 use crate::node::commands::folder_problem;
 use crate::node::joining::FOR_A_DEVICE;
+use crate::node::stores::seeking::{self, FoundStore};
 use crate::node::succession::{era_in, verified};
 use crate::replica::eras::{Eras, is_in_era};
 use crate::replica::keys::Keyring;
@@ -42,6 +43,7 @@ pub(crate) struct Entry {
     pub(crate) key: Option<Key>,
     /// The directories of keepers from which it recovers the space.
     pub(crate) disks: Vec<KeeperDisk>,
+    pub(crate) stores: Vec<FoundStore>,
     /// The keepers that serve it only because of their hold, and for how long (NODE-78).
     pub(crate) served: Vec<(NodeId, Duration)>,
     /// On a reader of backups, the peers from which it reads.
@@ -70,7 +72,7 @@ impl Node {
         statements: &[ByteVec],
         entry: Entry,
     ) -> Result<bool, Problem> {
-        let Entry { name, folder, keeps, parts, only, key, disks, served, sources } = entry;
+        let Entry { name, folder, keeps, parts, only, key, disks, stores: found, served, sources } = entry;
         if self.spaces.get(&id).is_some_and(|space| space.ends_at.is_some()) {
             self.end_space(id);
         }
@@ -107,6 +109,8 @@ impl Node {
                 space.replica.begin_recovery(&mut self.cx);
             }
         }
+        seeking::adopt(&mut self.cx, &mut space, key.as_ref(), found);
+        self.stores.is_review_due = true;
         if !disks.is_empty() {
             space.recover_from(&mut self.cx, disks, is_new);
         }

@@ -37,6 +37,7 @@ use crate::node::joining::entering::Entry;
 use crate::node::joining::recovery_keys::{meeting_point, read_label};
 use crate::node::joining::{MAX_WELCOME, time_limit};
 use crate::node::peers::Peer;
+use crate::node::stores::seeking::FoundStore;
 use crate::node::succession::verified;
 use crate::replica::eras::{era_of, is_in_era, last_in};
 use crate::space::guests;
@@ -57,6 +58,7 @@ pub(crate) struct Recovery {
     parts: BTreeMap<(SessionId, SpaceId), Vec<ByteVec>>,
     spaces: BTreeMap<SpaceId, Merged>,
     disks: Vec<KeeperDisk>,
+    stores: Vec<FoundStore>,
     /// The succession that this device follows in each of its spaces.
     here: BTreeMap<SpaceId, Option<OpId>>,
     /// For how long keepers serve the key although it or they were revoked (NODE-78).
@@ -219,6 +221,18 @@ impl Recovery {
         }
     }
 
+    fn take_stores(&mut self, cx: &Context, stores: Vec<FoundStore>) {
+        // The secret alone learns its spaces from the label in any of them, so all are merged twice.
+        stores.iter().chain(&stores).for_each(|it| _ = self.merge(None, it.area.space, &it.statements));
+        self.is_refused |= stores.iter().any(|it| !self.has_found(cx, &it.area.space));
+        if !stores.is_empty()
+            && self.keepers().iter().any(|keeper| stores.iter().all(|it| it.area.keeper() != *keeper))
+        {
+            self.quiet_at = cx.now + QUIET;
+        }
+        self.stores = stores;
+    }
+
     /// Returns the keepers that the key or the statements name.
     fn keepers(&self) -> BTreeSet<NodeId> {
         let members = self.spaces.values().flat_map(|space| space.graph.members());
@@ -265,7 +279,8 @@ impl Recovery {
         let served = served.map(|((_, keeper), left)| (*keeper, *left)).collect();
         let disks = self.disks.extract_if(.., |disk| disk.space == *id).collect();
         let statements = graph.statements().map(|it| it.bytes().to_vec().into()).collect();
-        (statements, Entry { name: self.name_of(id), served, disks, ..entry })
+        let stores = self.stores.extract_if(.., |store| store.area.space == *id).collect();
+        (statements, Entry { name: self.name_of(id), served, disks, stores, ..entry })
     }
 
     /// Returns the peers from which a reader takes a space. Devices stand in only if no keeper is there,
@@ -293,7 +308,7 @@ impl Recovery {
         Problem::new(
             ProblemCode::Unreachable,
             "None of the machines that keep the space can be reached.",
-            "Start one of them, or name it with `--bootstrap ID@HOST:PORT`, or its disk with `--from DIR`. Then try \
+            "Start one of them, or name it with `--bootstrap ID@HOST:PORT`, or a disk or bucket with `--from`. Then try \
              again: the key remains valid.",
         )
     }
@@ -301,11 +316,16 @@ impl Recovery {
 
 impl Node {
     /// Begins to restore a space, or to list the spaces of a key.
-    pub(crate) fn recover_space(&mut self, command: CommandId, asked: RecoverWith) -> Result<(), Problem> {
+    pub(crate) fn recover_space(
+        &mut self,
+        command: CommandId,
+        asked: RecoverWith,
+        stores: Vec<FoundStore>,
+    ) -> Result<(), Problem> {
         let disks = asked.from.iter().map(|dir| KeeperDisk::open(&mut self.cx, Path::new(dir)));
         let disks: Vec<KeeperDisk> = disks.collect::<Result<_, _>>()?;
-        if asked.space.is_empty() && !disks.is_empty() {
-            return self.begin_recovery(command, &asked.key, None, disks, asked.limit_s);
+        if asked.space.is_empty() && disks.len() + stores.len() > 0 {
+            return self.begin_recovery(command, &asked.key, None, (disks, stores), asked.limit_s);
         }
         let id: SpaceId = asked.space.parse().map_err(|_| {
             let hint = "The request `recoverable` lists the spaces of a key.";
@@ -319,7 +339,7 @@ impl Node {
         let only: Vec<RelPath> = asked.only.into_iter().map(rel_path).collect::<Result<_, _>>()?;
         let parts = if only.is_empty() { Selection::default() } else { Selection::only(&only) };
         let entry = Entry { folder: folder.map(|dir| (dir, Ours::default())), parts, ..Entry::default() };
-        self.begin_recovery(command, &asked.key, Some((id, entry)), disks, asked.limit_s)
+        self.begin_recovery(command, &asked.key, Some((id, entry)), (disks, stores), asked.limit_s)
     }
 
     /// Begins to look for the keepers of a key.
@@ -328,7 +348,7 @@ impl Node {
         command: CommandId,
         key: &str,
         wanted: Option<(SpaceId, Entry)>,
-        disks: Vec<KeeperDisk>,
+        (disks, stores): (Vec<KeeperDisk>, Vec<FoundStore>),
         limit_s: Option<u64>,
     ) -> Result<(), Problem> {
         let TypedKey { key, .. } = key.parse().map_err(|error| {
@@ -343,6 +363,7 @@ impl Node {
             parts: BTreeMap::new(),
             spaces: BTreeMap::new(),
             disks: Vec::new(),
+            stores: Vec::new(),
             here: self.spaces.values().map(|it| (it.id, it.replica.eras.followed())).collect(),
             served: BTreeMap::new(),
             is_refused: false,
@@ -351,6 +372,7 @@ impl Node {
             deadline: self.cx.now + time_limit(limit_s),
         };
         disks.into_iter().for_each(|disk| recovery.take_disk(&self.cx, disk));
+        recovery.take_stores(&self.cx, stores);
         self.recoveries.push(recovery);
         self.discovery.codes_changed(self.cx.now);
         self.dial_keepers();

@@ -55,16 +55,19 @@ pub(crate) fn make_recovery_key(
     let managed = spaces_for_recovery_key(cx, spaces)?;
     let keepers: BTreeSet<NodeId> =
         managed.iter().flat_map(|id| spaces[id].replica.members.all_keepers()).collect();
+    let is_store = |it: &&NodeId| managed.iter().any(|id| spaces[id].replica.members.is_store(it));
+    let stores = Vec::from_iter(keepers.iter().filter(is_store).copied());
     let addr = |keeper: NodeId| Some((keeper, peers.get(&keeper)?.addr));
     let keepers: Vec<_> = keepers.into_iter().filter_map(addr).take(MAX_ADDRS).collect();
-    if keepers.is_empty() {
+    if keepers.is_empty() && stores.is_empty() {
         return Err(Problem::new(
             ProblemCode::NotFound,
             "No connected machine keeps a space that this device manages, so there is nothing to recover from.",
-            "Have one keep it first: `cosync invite --keeper`.",
+            "Have one keep it first: `cosync invite --keeper`, or `cosync attach` for a disk or a bucket.",
         ));
     }
-    let named: Vec<u8> = keepers.iter().flat_map(|(keeper, _)| *keeper.as_bytes()).collect();
+    let named: Vec<u8> =
+        keepers.iter().map(|(keeper, _)| keeper).chain(&stores).flat_map(|it| *it.as_bytes()).collect();
     let opened = managed.iter().map(|id| (*id, spaces[id].name.clone())).collect();
     let key = RecoveryKey {
         secret,

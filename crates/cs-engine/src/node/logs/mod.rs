@@ -235,8 +235,12 @@ fn count_missing(cx: &Context, spaces: &Spaces, peers: &Peers, only: Option<Node
     let mut devices = BTreeSet::new();
     for members in spaces.values().map(|space| &space.replica.members) {
         let keys = members.recovery_keys();
-        devices
-            .extend(members.members_without_spare_keys().map(|(id, _)| id).filter(|id| !keys.contains(id)));
+        devices.extend(
+            members
+                .members_without_spare_keys()
+                .map(|(id, _)| id)
+                .filter(|id| !keys.contains(id) && !members.is_store(id)),
+        );
     }
     let asked: BTreeSet<NodeId> = into.waiting.iter().map(|(peer, _)| *peer).collect();
     let is_own = is_of_same_person(cx, spaces);

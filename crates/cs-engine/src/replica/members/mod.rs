@@ -22,12 +22,13 @@ use crate::base::fault::Fault;
 use crate::replica::members::ending::Ending;
 
 pub(crate) use rights::access_name;
-pub(crate) use roles::{KEY_LABEL, LEFT, RECOVERY_KEY, SPARE_KEY};
+pub(crate) use roles::{KEY_LABEL, LEFT, RECOVERY_KEY, SPARE_KEY, STORE};
 
 /// All members of a graph, and the keepers among them. Many events need these lists.
 struct Lists {
     all: Vec<(NodeId, Rights)>,
     keepers: Vec<NodeId>,
+    stores: BTreeSet<NodeId>,
     marked_keys: Vec<(NodeId, NodeId)>,
 }
 
@@ -70,7 +71,7 @@ impl Members {
         self.lists.get_or_init(|| {
             let all = self.graph.members();
             let keepers = all.iter().filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| *who).collect();
-            Lists { all, keepers, marked_keys: self.read_marks().collect() }
+            Lists { all, keepers, stores: self.read_stores(), marked_keys: self.read_marks().collect() }
         })
     }
 

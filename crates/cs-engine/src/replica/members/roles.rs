@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::control::{Action, Statement};
 use cs_identity::{NodeId, OpId, Rights, Signed};
+use cs_keeper::stand_in::Area;
 
 use crate::base::context::Context;
 use crate::replica::members::Members;
@@ -23,6 +24,10 @@ pub(crate) const KEY_LABEL: u8 = 142;
 /// key, then that of the device.
 pub(crate) const SPARE_KEY: u8 = 132;
 
+/// The kind of extension statement about a disk or a bucket. Its body is the seed of that store, and then
+/// its terms in boxes.
+pub(crate) const STORE: u8 = 150;
+
 impl Members {
     /// Returns the other members that hold content. Keepers and recovery keys do not.
     pub(crate) fn other_devices(&self) -> impl Iterator<Item = NodeId> {
@@ -34,6 +39,27 @@ impl Members {
     /// Returns all members that store the space.
     pub(crate) fn all_keepers(&self) -> Vec<NodeId> {
         self.lists().keepers.clone()
+    }
+
+    /// Whether an ID is that of a disk or a bucket, which may be revoked.
+    pub(crate) fn is_store(&self, member: &NodeId) -> bool {
+        self.lists().stores.contains(member)
+    }
+
+    pub(crate) fn has_stores(&self) -> bool {
+        self.lists().keepers.iter().any(|keeper| self.is_store(keeper))
+    }
+
+    /// The author does not matter, since no seed gives the ID of a machine.
+    pub(super) fn read_stores(&self) -> BTreeSet<NodeId> {
+        let seeds = self.graph.statements().filter_map(|statement| match &statement.action {
+            Action::Extension { kind: STORE, body } => body.first_chunk().copied(),
+            _ => None,
+        });
+        BTreeSet::from_iter(seeds)
+            .into_iter()
+            .map(|seed| Area::new(self.graph.space(), seed).keeper())
+            .collect()
     }
 
     /// Returns the members that managers or former roots name as recovery keys.

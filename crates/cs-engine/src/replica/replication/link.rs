@@ -129,6 +129,11 @@ pub(crate) struct Link {
     pub(crate) is_near: bool,
     /// Whether the transport parks the session if it is idle, as that of a hub for strangers does.
     pub(crate) is_parked_if_idle: bool,
+    /// Whether the peer is a disk or a bucket, for which this node answers itself.
+    pub(crate) is_store: bool,
+    pub(crate) is_bucket: bool,
+    /// Until when the peer counts as sending its files to a store.
+    pub(crate) uploads_until: Duration,
 }
 
 /// This node's side of a running reconciliation.
@@ -177,6 +182,9 @@ impl Link {
             lacks: BTreeSet::new(),
             is_near: false,
             is_parked_if_idle: false,
+            is_store: false,
+            is_bucket: false,
+            uploads_until: now,
         }
     }
 

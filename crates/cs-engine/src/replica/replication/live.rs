@@ -194,7 +194,7 @@ impl Broadcast {
         peer: NodeId,
     ) {
         let Some(link) = links.get_mut(&peer) else { return };
-        let may = link.rights.contains(Rights::RELAY) && link.overlap.is_none();
+        let may = link.rights.contains(Rights::RELAY) && link.overlap.is_none() && !link.is_store;
         if may != link.gossiping {
             link.gossiping = may;
             let input = if may { GossipInput::PeerUp { peer } } else { GossipInput::PeerDown { peer } };

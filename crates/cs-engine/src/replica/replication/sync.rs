@@ -99,7 +99,7 @@ impl Reconciler {
         if is_late {
             link.differs_since = Some(cx.now);
         }
-        if is_due && !busy && link.rights.contains(Rights::RELAY) {
+        if is_due && !busy && !link.is_store && link.rights.contains(Rights::RELAY) {
             (link.differs_since, link.compared_with) = (Some(cx.now), Some(fingerprint));
             self.begin(cx, replica, links, peer, set);
         }

@@ -233,7 +233,14 @@ impl Report<'_> {
                           `cosync invite --keeper`.";
             findings.say(Level::Problem, finding, Some(advice));
         }
-        for notice in self.copies.room().notice(cx).into_iter().chain(self.copies.disproved_notice(cx)) {
+        for notice in self
+            .copies
+            .room()
+            .notice(cx)
+            .into_iter()
+            .chain(self.copies.disproved_notice(cx))
+            .chain(self.copies.store_notices(cx))
+        {
             findings.say(Level::Problem, notice, None);
         }
         let summary = self.copies.summary;

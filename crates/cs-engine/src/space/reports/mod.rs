@@ -23,6 +23,7 @@ use crate::replica::Replica;
 use crate::replica::members::{access_name, room};
 use crate::replica::replication::Links;
 use crate::replica::replication::link::Link;
+use crate::replica::replication::summaries::for_link;
 use crate::replica::signer::Signer;
 use crate::replica::signer::restored::ADVICE;
 
@@ -147,7 +148,13 @@ impl Report<'_> {
 
     fn state_now(&self, cx: &Context) -> SpaceState {
         let more_to_come = |l: &Link| l.theirs.is_none_or(|theirs| theirs.scanning);
-        let catching_up = self.links.members().any(|l| match cx.is_reader {
+        let stores = &self.keepers.stores;
+        let mut members = self.links.iter().filter(|(_, link)| link.rights.contains(Rights::RELAY));
+        let catching_up = members.any(|(peer, l)| match cx.is_reader {
+            _ if stores.states.get(peer).is_some_and(|store| !store.is_written) => false,
+            false if l.is_store => {
+                !l.is_complete(&for_link(self.copies.summary, l)) || self.keepers.is_sending()
+            }
             true => !l.read.contains(&Set::Operations),
             false => l.is_owed() || l.differs_since.is_some() || more_to_come(l),
         });
@@ -158,7 +165,7 @@ impl Report<'_> {
             _ if self.lost_access(cx).is_some() || self.keepers.stop_notice().is_some() => {
                 SpaceState::Stopped
             }
-            _ if self.files.is_scanning() => SpaceState::Scanning,
+            _ if self.files.is_scanning() || stores.any(|store| store.is_opening) => SpaceState::Scanning,
             _ if self.is_unsettled() || catching_up => SpaceState::Syncing,
             _ if self.links.members().next().is_none() && !self.keepers.disks.have_history() => {
                 SpaceState::Alone

@@ -1,0 +1,226 @@
+//! Where the *stores* of a space are, and how members learn that (NODE-144). A store is a disk or a bucket.
+//!
+//! A manager states the terms of a store in a box for each reader. Only the boxes of writers have the
+//! credentials. Each device keeps what it has learned in a local record, with the choice of its user.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_crypto::epoch::{self, EpochRoot, PathKey};
+use cs_identity::control::{Action, Statement};
+use cs_identity::{NodeId, OpId, Rights, Signed, SpaceId};
+use cs_keeper::stand_in::Area;
+use cs_objects::{Failure, Place};
+use cs_proto::wire::Key32;
+use minicbor::bytes::ByteVec;
+use serde::{Deserialize, Serialize};
+
+use crate::base::context::Context;
+use crate::base::key::Key;
+use crate::replica::Replica;
+use crate::replica::members::STORE;
+
+/// The key prefix of the records. The space's ID and the store's seed follow.
+const RECORD: &[u8] = b"store/";
+
+/// The most bytes of the terms of a store. A session token has a few thousand.
+pub(crate) const MAX_TERMS: usize = 16 << 10;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StoreTerms {
+    pub(crate) place: Place,
+    pub(crate) hold_s: u64,
+}
+
+impl StoreTerms {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("all keys are strings")
+    }
+}
+
+/// What this device knows of a store.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StoreRecord {
+    pub(crate) terms: StoreTerms,
+    pub(crate) is_agreed: bool,
+    /// The statement whose box was taken last.
+    pub(crate) statement: Option<[u8; 32]>,
+}
+
+/// What passes between a space and the stand-ins of its stores, besides messages.
+#[derive(Default)]
+pub(crate) struct StoreNews {
+    /// The statements and operations that were stored here since the stand-ins last ran. `None` while none runs.
+    pub(crate) stored: Option<Vec<OpId>>,
+    /// Whether the stand-ins must list all objects again.
+    pub(crate) wants_survey: bool,
+    pub(crate) states: BTreeMap<NodeId, StoreState>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StoreState {
+    /// Why it cannot be read or written.
+    pub(crate) failure: Option<Failure>,
+    /// The address of a bucket that the user has not agreed to use.
+    pub(crate) offered: Option<String>,
+    pub(crate) is_opening: bool,
+    pub(crate) is_surveying: bool,
+    /// Whether it gets what it lacks from this device.
+    pub(crate) is_written: bool,
+    /// Whether it has a later succession than this device follows.
+    pub(crate) has_successor: bool,
+    /// On a reader, the damaged pages of its history.
+    pub(crate) unreadable: usize,
+}
+
+impl StoreNews {
+    pub(crate) fn any(&self, is_so: impl Fn(&StoreState) -> bool) -> bool {
+        self.states.values().any(is_so)
+    }
+
+    /// Returns what is wrong with a store and what to do, as the rest of a sentence about it.
+    pub(crate) fn complaint(&self, store: &NodeId) -> Option<String> {
+        let state = self.states.get(store)?;
+        Some(match (state.failure.filter(|failure| *failure != Failure::Absent), &state.offered) {
+            (_, Some(address)) => {
+                format!("is not used by this device. To agree to it, run `cosync attach {address}`")
+            }
+            (Some(failure @ (Failure::Credentials | Failure::Denied)), _) => {
+                format!("fails: {failure}. Run `cosync attach` for it again, with valid ones")
+            }
+            (Some(failure), _) => format!("fails: {failure}. {}", failure.advice().trim_end_matches('.')),
+            _ if state.has_successor => {
+                "is used by a device that has taken the space over. Connect the two, and run `cosync follow`"
+                    .to_owned()
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// Returns the records of one space, or of all.
+pub(crate) fn records(cx: &Context, space: Option<&SpaceId>) -> BTreeMap<Area, StoreRecord> {
+    let record = |(key, bytes): (Vec<u8>, Vec<u8>)| {
+        let (rest, seed) = key.split_last_chunk()?;
+        Some((
+            Area::new(SpaceId::from_bytes(*rest.last_chunk()?), *seed),
+            serde_json::from_slice(&bytes).ok()?,
+        ))
+    };
+    let prefix = [RECORD, space.map_or(&[][..], |space| space.as_bytes())].concat();
+    cx.store.local_prefix(&prefix).into_iter().filter_map(record).collect()
+}
+
+/// Stores a record, or removes it.
+pub(crate) fn keep(cx: &mut Context, area: &Area, record: Option<&StoreRecord>) {
+    let key = [RECORD, area.space.as_bytes(), &area.seed].concat();
+    match record {
+        Some(record) => cx.store.put_local(&key, &serde_json::to_vec(record).expect("all keys are strings")),
+        None => cx.store.remove_local(&key),
+    }
+}
+
+/// Takes the last box of each store for the owner of `key`. The user counts as agreeing to a store of a
+/// manager that `is_own`.
+pub(crate) fn learn(
+    cx: &mut Context,
+    replica: &Replica,
+    key: &Key,
+    is_own: impl Fn(&Context, &NodeId) -> bool,
+) {
+    let (me, mut last) = (Key32(*key.node_id().as_bytes()), BTreeMap::new());
+    for (area, statement, boxes) in statements(replica) {
+        last.extend(
+            boxes
+                .into_iter()
+                .find(|(reader, _)| *reader == me)
+                .map(|(_, sealed)| (area, (statement, sealed))),
+        );
+    }
+    for (area, (statement, sealed)) in
+        last.into_iter().filter(|(it, _)| replica.members.is_member(&it.keeper()))
+    {
+        let (known, id) =
+            (records(cx, Some(&replica.id)).remove(&area).unwrap_or_default(), *statement.id().as_bytes());
+        if known.statement != Some(id)
+            && let Some(box_key) = box_key(key, &statement.author)
+            && let Ok(plain) = epoch::open_operation(&box_key, area.to_string().as_bytes(), &sealed)
+            && let Ok(mut terms) = serde_json::from_slice::<StoreTerms>(&plain)
+        {
+            if known.is_agreed {
+                // No statement sends a device to another directory or server than its user has agreed to.
+                let stated = std::mem::replace(&mut terms.place, known.terms.place).credentials;
+                terms.place.credentials = stated.or(terms.place.credentials);
+            }
+            let is_agreed = known.is_agreed || is_own(cx, &statement.author);
+            keep(cx, &area, Some(&StoreRecord { terms, is_agreed, statement: Some(id) }));
+        }
+    }
+}
+
+/// Returns the readers that have never got a box of a store.
+pub(crate) fn uninformed(replica: &Replica, area: &Area) -> Vec<NodeId> {
+    let boxes = statements(replica).filter(|(its, ..)| its == area).flat_map(|(.., boxes)| boxes);
+    let informed = BTreeSet::from_iter(boxes.map(|(reader, _)| reader.0));
+    replica.members.readers().into_iter().filter(|reader| !informed.contains(reader.as_bytes())).collect()
+}
+
+/// Returns the statements that give the terms of a store to some readers.
+pub(crate) fn inform(
+    cx: &Context,
+    replica: &Replica,
+    area: &Area,
+    terms: &StoreTerms,
+    readers: &[NodeId],
+) -> Vec<Action> {
+    let mut bare = terms.clone();
+    bare.place.credentials = None;
+    let seal = |reader: &NodeId| {
+        let terms = if replica.members.rights_of(cx, reader).contains(Rights::WRITE) { terms } else { &bare };
+        let sealed =
+            epoch::seal_operation(&box_key(&cx.key, reader)?, area.to_string().as_bytes(), &terms.to_bytes());
+        Some((Key32(*reader.as_bytes()), ByteVec::from(sealed)))
+    };
+    let action = |some: &[NodeId]| {
+        let boxes = minicbor::to_vec(Boxes::from_iter(some.iter().filter_map(seal)));
+        Action::Extension {
+            kind: STORE,
+            body: [&area.seed[..], &boxes.expect("writing to a vector cannot fail")].concat(),
+        }
+    };
+    readers.chunks(1 + MAX_TERMS / terms.to_bytes().len()).map(action).collect()
+}
+
+/// Returns the statements that give all stores to a device that was just admitted.
+pub(crate) fn inform_newcomer(cx: &Context, replica: &Replica, who: NodeId) -> Vec<Action> {
+    let all =
+        records(cx, Some(&replica.id)).into_iter().filter(|(it, _)| replica.members.is_member(&it.keeper()));
+    all.flat_map(|(area, record)| inform(cx, replica, &area, &record.terms, &[who])).collect()
+}
+
+/// Says which credentials a revoked member knows. Empty if there are none.
+pub(crate) fn credentials_notice(cx: &Context, replica: &Replica, who: &NodeId) -> String {
+    let all = records(cx, Some(&replica.id)).into_values().map(|record| record.terms.place);
+    let known = all.filter(|place| place.bucket().is_some() && replica.members.ever_had(who, Rights::WRITE));
+    let notice = |Place { address, .. }| {
+        format!(
+            " It knows the credentials of {address}, so they must be changed: make a new key at the provider, run \
+             `cosync attach {address}` with it, and delete the old key."
+        )
+    };
+    known.map(notice).collect()
+}
+
+type Boxes = Vec<(Key32, ByteVec)>;
+
+fn statements(replica: &Replica) -> impl Iterator<Item = (Area, &Signed<Statement>, Boxes)> {
+    replica.members.graph.extensions(STORE, Rights::MANAGE).filter_map(|statement| {
+        let Action::Extension { body, .. } = &statement.action else { return None };
+        let (seed, boxes) = body.split_first_chunk()?;
+        Some((Area::new(replica.id, *seed), statement, minicbor::decode(boxes).ok()?))
+    })
+}
+
+fn box_key(key: &Key, other: &NodeId) -> Option<PathKey> {
+    let secret = blake3::derive_key("cosync 2026 box with the terms of a store", &*key.shared_with(other)?);
+    Some(EpochRoot::generate(secret).root_key())
+}

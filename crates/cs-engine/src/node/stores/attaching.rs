@@ -1,0 +1,201 @@
+//! `cosync attach` for a disk or a bucket (NODE-144).
+//!
+//! The top folders of the place show whether it is a store of the space already. The place is then tried,
+//! and only after that is anything signed or remembered.
+
+use std::collections::BTreeSet;
+
+use cs_identity::{Rights, SpaceId};
+use cs_keeper::stand_in::Area;
+use cs_objects::{Failure, Place, Reply, Request};
+use cs_proto::api::{self, AttachStore, KeepWith, Problem, ProblemCode, Response};
+use cs_proto::build;
+
+use crate::backup::stores::{self, MAX_TERMS, StoreRecord, StoreTerms};
+use crate::base::context::Context;
+use crate::base::ports::CommandId;
+use crate::node::Node;
+use crate::node::stores::{Asker, areas_in};
+
+pub(super) struct Attaching {
+    command: CommandId,
+    space: SpaceId,
+    asked: AttachStore,
+    /// The store that this device knows at the address.
+    known: Option<Area>,
+    /// The store that is being tried.
+    chosen: Option<(Area, StoreTerms)>,
+}
+
+/// Begins to attach a store. The command is answered later.
+pub(crate) fn begin(node: &mut Node, command: CommandId, mut asked: AttachStore) -> Result<(), Problem> {
+    let (space, place) = (node.spaces.find(asked.space.as_deref())?, &mut asked.place);
+    let refuse = |what: &str, hint: &str| Err(Problem::new(ProblemCode::Usage, what, hint));
+    if asked.hold_s > Some(KeepWith::MAX_HOLD_S) {
+        return refuse("A hold is at most a year.", "For example: `--hold 14d`.");
+    } else if asked.hold_s > Some(0) && place.bucket().is_none() {
+        return refuse(
+            "A disk cannot lock what it stores.",
+            "Leave `--hold` out, and unplug the disk between backups.",
+        );
+    } else if (StoreTerms { place: place.clone(), hold_s: u64::MAX }).to_bytes().len() > MAX_TERMS {
+        return refuse("The address or the credentials are too long.", "Check what you have pasted.");
+    } else if place.bucket().is_none()
+        && node
+            .spaces
+            .values()
+            .flat_map(|it| &it.files.dir)
+            .any(|it| std::path::Path::new(&place.address).starts_with(it))
+    {
+        return refuse("A backup cannot be inside a synced folder.", "Choose a directory on another disk.");
+    }
+    let is_it = |known: &Place| {
+        known.address == place.address && place.endpoint.iter().all(|it| known.endpoint.as_ref() == Some(it))
+    };
+    // The credentials of another space may be those of another person.
+    let known =
+        stores::records(&node.cx, Some(&space)).into_iter().find(|(_, record)| is_it(&record.terms.place));
+    if let Some((_, StoreRecord { terms: StoreTerms { place: known, .. }, .. })) = known.clone() {
+        (place.endpoint, place.plain_http) = (known.endpoint, place.plain_http || known.plain_http);
+        place.region = place.region.take().or(known.region);
+        place.credentials = place.credentials.take().or(known.credentials);
+    }
+    let attaching = Attaching { command, space, asked, known: known.map(|(area, _)| area), chosen: None };
+    Box::new(attaching).ask(node, Request::Folders);
+    Ok(())
+}
+
+/// Lists the stores of all spaces, or one of them.
+pub(crate) fn list(cx: &Context, only: Option<Area>) -> Response {
+    let shown = |(area, StoreRecord { terms, is_agreed, .. }): (Area, _)| {
+        let StoreTerms { mut place, hold_s } = terms;
+        let (space, node) = (area.space.to_string(), area.keeper().to_string());
+        let has_credentials = place.credentials.take().is_some();
+        build!(api::Store { space, node, place, has_credentials, is_agreed, hold_s })
+    };
+    let all = stores::records(cx, None).into_iter();
+    Response::Stores {
+        stores: all.filter(|(area, _)| only.is_none_or(|only| only == *area)).map(shown).collect(),
+    }
+}
+
+impl Attaching {
+    fn ask(self: Box<Self>, node: &mut Node, request: Request) {
+        node.stores.requests.ask(
+            &mut node.cx,
+            self.asked.place.clone(),
+            request,
+            None,
+            Asker::Attaching(self),
+        );
+    }
+
+    pub(super) fn take_reply(mut self: Box<Self>, node: &mut Node, result: Result<Reply, Failure>) {
+        match self.step(node, result) {
+            Ok(Some(request)) => self.ask(node, request),
+            Ok(None) => node.cx.respond(self.command, Ok(list(&node.cx, self.chosen.map(|(area, _)| area)))),
+            Err(problem) => node.cx.respond(self.command, Err(problem)),
+        }
+    }
+
+    /// Returns the next request. `None` if the store is attached.
+    fn step(&mut self, node: &mut Node, result: Result<Reply, Failure>) -> Result<Option<Request>, Problem> {
+        node.spaces.find(Some(&self.space.to_string()))?;
+        let failed = |failure| problem(&self.asked.place, failure);
+        if let Some((area, terms)) = self.chosen.clone() {
+            result.map_err(failed)?;
+            return finish(node, area, terms).map(|()| None);
+        }
+        let area = self.choose(node, &areas_in(result).map_err(failed)?)?;
+        let (cx, members) = (&node.cx, &node.spaces[&self.space].replica.members);
+        let before_s =
+            stores::records(cx, Some(&self.space)).get(&area).map_or(0, |record| record.terms.hold_s);
+        let hold_s = self.asked.hold_s.unwrap_or(before_s);
+        if (hold_s != before_s || !members.is_member(&area.keeper())) && members.may_invite(cx).is_err() {
+            let what = "Only a device that manages the space can add a store, or change its hold.";
+            return Err(Problem::new(
+                ProblemCode::Forbidden,
+                what,
+                "`cosync who` lists the managers and the stores.",
+            ));
+        }
+        self.chosen = Some((area, StoreTerms { place: self.asked.place.clone(), hold_s }));
+        match members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+            true => Ok(Some(Request::Prepare { folder: area.to_string(), tries_lock: hold_s > 0 })),
+            false => self.step(node, Ok(Reply::Done)),
+        }
+    }
+
+    fn choose(&self, node: &mut Node, found: &BTreeSet<Area>) -> Result<Area, Problem> {
+        let (members, place) = (&node.spaces[&self.space].replica.members, &self.asked.place);
+        let own = found.iter().filter(|area| area.space == self.space);
+        match (own.max_by_key(|area| members.is_member(&area.keeper())), self.known) {
+            (Some(area), _) => return Ok(*area),
+            (None, Some(area)) if place.bucket().is_some() => return Ok(area),
+            _ => {}
+        }
+        let others = stores::records(&node.cx, None).into_iter();
+        let others = Vec::from_iter(others.filter(|(_, it)| it.terms.place == *place).map(|(area, _)| area));
+        if place.bucket().is_none() && found.is_empty() && !others.is_empty() && !self.asked.is_new {
+            let what = format!(
+                "{} does not have the backup that was there, so its disk may not be mounted.",
+                place.address
+            );
+            return Err(Problem::new(
+                ProblemCode::Folder,
+                what,
+                "Mount the disk. If this is another one, add `--new`.",
+            ));
+        }
+        // A place is the same keeper in all its spaces.
+        let sibling = found.first().or(others.first().filter(|_| place.bucket().is_some()));
+        let seed =
+            sibling.map_or_else(|| *node.cx.random().first_chunk().expect("32 bytes"), |area| area.seed);
+        Ok(Area::new(self.space, seed))
+    }
+}
+
+/// Remembers a store that works. A manager admits it, and gives the members what is new to them.
+fn finish(node: &mut Node, area: Area, terms: StoreTerms) -> Result<(), Problem> {
+    let (cx, space) = (&mut node.cx, node.spaces.get_mut(&area.space).expect("the caller has found it"));
+    let before = stores::records(cx, Some(&area.space)).remove(&area).unwrap_or_default();
+    let members = &space.replica.members;
+    if members.may_invite(cx).is_ok() {
+        let is_same = (&before.terms.place.credentials, before.terms.hold_s)
+            == (&terms.place.credentials, terms.hold_s);
+        let readers = match is_same && members.is_member(&area.keeper()) {
+            true => stores::uninformed(&space.replica, &area),
+            false => members.readers(),
+        };
+        stores::inform(cx, &space.replica, &area, &terms, &readers)
+            .into_iter()
+            .try_for_each(|it| space.state(cx, it))?;
+        space.admit(cx, area.keeper(), None, None, None)?;
+    }
+    stores::keep(cx, &area, Some(&StoreRecord { terms, is_agreed: true, ..before }));
+    (node.stores.is_review_due, space.keepers.stores.wants_survey) = (true, true);
+    Ok(())
+}
+
+/// Describes to the user why a place cannot be used.
+pub(super) fn problem(place: &Place, failure: Failure) -> Problem {
+    let code = match failure {
+        Failure::Absent => ProblemCode::Folder,
+        Failure::Full | Failure::Disk(_) => ProblemCode::Disk,
+        Failure::Address | Failure::PlainHttp | Failure::NoLock => ProblemCode::Usage,
+        Failure::Credentials | Failure::Denied => ProblemCode::Forbidden,
+        Failure::NoBucket => ProblemCode::NotFound,
+        _ => ProblemCode::Unreachable,
+    };
+    let option = match failure {
+        Failure::PlainHttp => " `--plain-http` does that.",
+        Failure::NoLock => " Or leave `--hold` out.",
+        Failure::Region => " `--region` and `--endpoint` take them.",
+        _ => "",
+    };
+    Problem::new(
+        code,
+        format!("{} cannot be used: {failure}.", place.address),
+        [failure.advice(), option].concat(),
+    )
+}
