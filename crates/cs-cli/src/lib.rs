@@ -10,6 +10,7 @@ mod text;
 mod web;
 
 pub use program::run;
+pub use text::input::credentials::credentials_in;
 pub use text::input::moment::moment_twice;
 pub use web::actions::form_words;
 pub use web::address::page_allows;

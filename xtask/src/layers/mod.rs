@@ -67,6 +67,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cs-store",
             "cs-folder",
             "cs-proto",
+            "cs-keeper",
             "cs-engine",
             "cs-daemon",
             "cs-client",

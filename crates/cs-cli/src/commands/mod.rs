@@ -36,6 +36,7 @@ mod settings;
 pub(crate) mod sides;
 mod start;
 mod status;
+mod stores;
 mod succession;
 pub(crate) mod versions;
 mod watch;

@@ -16,7 +16,7 @@ use crate::client::Client;
 use crate::client::launch::options::Node;
 use crate::client::launch::serving;
 use crate::commands::args::{Attach, Serve};
-use crate::commands::{keeping, offers};
+use crate::commands::{keeping, offers, stores};
 use crate::system::place;
 use crate::text::config::{Config, Listen, Role};
 use crate::text::input;
@@ -128,6 +128,9 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
     if let Some(server) = attach.forget {
         let reply = client.call(Call::ForgetServer { server }).await?.into_reply();
         return client.out.reply(&reply.ok_or_else(other_version)?);
+    }
+    if stores::is_meant(&attach) {
+        return stores::attach(client, attach).await;
     }
     let pasted = input::ticket::of_server(&attach.line);
     let query = build!(AttachQuery { line: pasted, limit_s: attach.search.limit_s() });

@@ -162,6 +162,11 @@ pub(crate) fn canonical(path: &Path) -> io::Result<PathBuf> {
     path.canonicalize()
 }
 
+/// Whether two absolute paths exist, and are in one file system.
+pub(crate) fn is_same_disk(a: &Path, b: &Path) -> bool {
+    matches!((a.metadata(), b.metadata()), (Ok(a), Ok(b)) if a.dev() == b.dev())
+}
+
 /// Returns a name that a file can have on this system, and that is similar to `name`.
 pub(crate) fn fit_name(name: &str) -> String {
     name.replace('/', "_")

@@ -158,6 +158,11 @@ pub(crate) fn as_meant(typed: PathBuf) -> PathBuf {
     typed.to_str().and_then(|text| text.strip_suffix('"')).map(PathBuf::from).unwrap_or(typed)
 }
 
+/// Compares the drives.
+pub(crate) fn is_same_disk(a: &Path, b: &Path) -> bool {
+    a.components().next() == b.components().next()
+}
+
 /// Leaves out the prefix `\\?\`, unless the path needs it. The standard library adds it again to
 /// long paths.
 pub(crate) fn canonical(path: &Path) -> io::Result<PathBuf> {

@@ -14,7 +14,7 @@ use crate::system::place;
 use crate::text::input::values::at_home;
 use crate::web::form::Form;
 use crate::web::jobs::{self, Work};
-use crate::web::pages::{merging, settings};
+use crate::web::pages::{merging, settings, stores};
 use crate::web::results::{self, Outcome};
 use crate::web::{Shared, content, picker};
 
@@ -35,7 +35,7 @@ pub(super) async fn carry_out(node: &Arc<Shared>, body: &str, is_async: bool) ->
             if COMMANDS.split(' ').all(|name| name != words[0]) {
                 return Err(invalid(format!("it cannot run `{}`", words[0])));
             }
-            Work::Commands(vec![jobs::parse(&words)?])
+            Work::Commands(vec![stores::with_credentials(jobs::parse(&words)?, &form)])
         }
         "settings" => {
             Work::Commands(settings::changes(&form).map(|it| jobs::parse(&it)).collect::<Result<_, _>>()?)

@@ -10,6 +10,7 @@ mod people;
 mod server;
 mod space;
 mod start;
+mod stores;
 mod succession;
 
 use std::path::PathBuf;
@@ -29,6 +30,7 @@ pub(crate) use people::{DeviceCommand, EndAccess, Invite};
 pub(crate) use server::{Accept, Attach, Serve};
 pub(crate) use space::{InSpace, SpaceFirst};
 pub(crate) use start::{Choice, Join, Keep, Mount, Recover, Share, Up};
+pub(crate) use stores::{Bucket, StoreOptions};
 pub(crate) use succession::{Follow, Succeed};
 
 /// Keeps folders and documents in sync between devices, without a server.
@@ -99,9 +101,10 @@ pub(crate) enum Command {
     ///
     /// Names the ports to open, and prints a line to paste on your devices.
     Serve(Serve),
-    /// Use your server, by the line that `cosync serve` printed there
+    /// Keep an encrypted backup on a disk, in an S3 bucket, or on your server
     ///
-    /// The server helps this device to connect, and keeps all spaces that this device manages.
+    /// It keeps all spaces that this device manages. A server also helps this device to connect. For a
+    /// bucket that is attached already, this changes the credentials on all devices.
     Attach(Attach),
     /// Make this machine a keeper, which stores a space and cannot read it
     ///

@@ -44,8 +44,8 @@ pub(crate) struct Serve {
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Attach {
-    /// The text that `cosync serve` printed (cosync:…)
-    #[arg(required_unless_present = "forget")]
+    /// A directory, `s3://BUCKET/PREFIX`, or the text that `cosync serve` printed (cosync:…)
+    #[arg(value_name = "WHERE", required_unless_present = "forget")]
     pub(crate) line: Vec<String>,
     /// Send no space to the server; it only helps devices to connect
     #[arg(long)]
@@ -53,6 +53,8 @@ pub(crate) struct Attach {
     /// Stop using this server as a hub
     #[arg(long, value_name = "SERVER", conflicts_with_all = ["line", "hub_only"])]
     pub(crate) forget: Option<String>,
+    #[command(flatten)]
+    pub(crate) store: super::StoreOptions,
     #[command(flatten)]
     pub(crate) search: Search,
 }

@@ -122,9 +122,9 @@ pub(crate) struct Recover {
     /// Where the files go. If there are several spaces, each gets a subdirectory
     #[arg(value_parser = path())]
     pub(crate) dir: PathBuf,
-    /// Read the `--dir` of a keeper that no longer runs, such as its disk in this machine. May be
-    /// repeated
-    #[arg(long, value_name = "KEEPER_DIR", value_parser = path())]
+    /// Read a directory or bucket of `cosync attach`, or the `--dir` of a keeper that no longer runs. May
+    /// be repeated
+    #[arg(long, value_name = "WHERE", value_parser = path())]
     pub(crate) from: Vec<PathBuf>,
     /// Bring back only this file or directory; `cosync fetch` gets others later. May be repeated
     #[arg(long, value_name = "PATH", value_parser = inner_path())]
@@ -133,6 +133,8 @@ pub(crate) struct Recover {
     /// named moment. This device does not become a member
     #[arg(long, value_name = "TIME", value_parser = at_by_any_clock)]
     pub(crate) at: Option<At>,
+    #[command(flatten)]
+    pub(crate) bucket: super::Bucket,
     #[command(flatten)]
     pub(crate) search: Search,
 }

@@ -127,9 +127,10 @@ fn backup_verdict(safety: &Safety) -> Result<(), Problem> {
             format!("{} not backed up.", count(files, "file is", "files are")),
             safety.why_not_backed_up.clone().unwrap_or_default(),
         ),
-        None if safety.keepers.is_empty() => {
-            ("This space has no backup.".to_owned(), "`cosync invite --keeper` adds a keeper.".to_owned())
-        }
+        None if safety.keepers.is_empty() => (
+            "This space has no backup.".to_owned(),
+            "`cosync attach` adds a disk or a bucket, and `cosync invite --keeper` adds a keeper.".to_owned(),
+        ),
         None => return Err(cs_client::other_version()),
     };
     Err(Problem::new(ProblemCode::Failed, what, hint))

@@ -44,9 +44,9 @@ pub(crate) async fn recover(client: &Client, asked: Recover) -> Result<(), Probl
         _ => _ = place::to_join(&client.home, &asked.dir)?,
     }
     let search = &asked.search;
-    let from: Vec<String> = asked.from.iter().map(|dir| place::to_read(dir)).collect::<Result<_, _>>()?;
-    let limit_s = search.limit_s().or((!from.is_empty()).then_some(SEARCH_WITH_DISKS_S));
-    let with = build!(RecoverWith { key: text, only: asked.only.clone(), from, limit_s });
+    let (from, stores) = super::stores::sources(&asked.from, &asked.bucket)?;
+    let limit_s = search.limit_s().or((!asked.from.is_empty()).then_some(SEARCH_WITH_DISKS_S));
+    let with = build!(RecoverWith { key: text, only: asked.only.clone(), from, stores, limit_s });
     if let Some(at) = &asked.at {
         let reader = reader::start(client, &search.node, key.secret).await?;
         let copied = copy_all(&reader, &asked, &with, at).await;
@@ -94,7 +94,7 @@ async fn check_all_read(reader: &Client, space: &Space) -> Result<(), Problem> {
 
 /// Returns the spaces of the key. A reader begins to read them.
 async fn list(live: &mut Live, line: &Node, with: &RecoverWith) -> Result<Vec<Recoverable>, Problem> {
-    let request = match with.from.is_empty() {
+    let request = match with.from.is_empty() && with.stores.is_empty() {
         true => Request::Recoverable { key: with.key.clone(), limit_s: with.limit_s }.into(),
         false => Call::RecoverWith(with.clone()),
     };

@@ -1,5 +1,6 @@
 //! Readers for everything that people type, paste and save.
 
+pub(crate) mod credentials;
 pub(crate) mod json;
 pub(crate) mod moment;
 pub(crate) mod size;

@@ -152,7 +152,9 @@ fn keepers_table(keepers: &[Keeper]) -> String {
             match keeper.seen_unix_ms {
                 _ if keeper.distrusted => "fails checks".to_owned(),
                 _ if keeper.full => "full".to_owned(),
-                _ if keeper.connected && keeper.room.is_none() => "offers no storage".to_owned(),
+                _ if keeper.connected && keeper.room.is_none() && !keeper.is_store => {
+                    "offers no storage".to_owned()
+                }
                 _ if keeper.connected => "connected".to_owned(),
                 Some(seen) => format!("seen {}", when(seen, words::now_ms())),
                 None => "away".to_owned(),

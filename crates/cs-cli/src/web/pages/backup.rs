@@ -8,7 +8,7 @@ use crate::text::show;
 use crate::text::words::{self, count, safe, size};
 use crate::web::Shared;
 use crate::web::form::Form;
-use crate::web::pages::{devices, safety};
+use crate::web::pages::{devices, safety, stores};
 use crate::web::widgets::{Tone, ago, button, careful, icon, prose, state};
 
 pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
@@ -18,13 +18,14 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     Ok(html! {
         h1 { "Backup" }
         p.faint {
-            "A keeper is a machine that stores a folder and cannot read it, "
+            "A keeper stores a folder and cannot read it. It is a disk, a bucket, or a machine "
             "such as a NAS or the computer of a friend."
         }
         @for space in status.spaces.iter().filter(|space| space.keeps.is_none()) {
             @let backup = backups.iter().find(|it| it.space == space.id);
             (copies(space, safety::of_space(node, space).await.as_ref(), backup, &servers))
         }
+        (stores::card(node).await)
         section.card {
             h2 { "Paper key" }
             p {

@@ -15,6 +15,7 @@ mod rates;
 mod safety;
 pub(super) mod settings;
 mod start;
+pub(super) mod stores;
 mod timeline;
 mod versions;
 

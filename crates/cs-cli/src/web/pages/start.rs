@@ -133,11 +133,12 @@ pub(super) fn recover() -> Markup {
     html! {
         h1 { "Recover with a paper key" }
         p.faint {
-            "This gets your folders back from keepers when all devices are gone. The keepers must be running."
+            "This gets your folders back when all devices are gone: from running keepers, a disk or a bucket."
         }
         form.card.fields data-request=(Form::command("recover --no-wait")) data-then="#/" {
             (ticket("Paper key"))
             (folder_field("Put the files into this folder", "2", ""))
+            (super::stores::source_fields())
             div { button.primary { "Recover" } }
         }
     }

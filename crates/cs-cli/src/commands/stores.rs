@@ -1,0 +1,226 @@
+//! Disks and buckets: `cosync attach` for them, and their part of `cosync recover --from`.
+
+use std::path::{Path, PathBuf};
+
+use cs_client::{Node, other_version};
+use cs_keeper::stand_in::Area;
+use cs_proto::api::{AttachStore, Call, Credentials, Place, Problem, ProblemCode, Response, Space, Store};
+use cs_proto::build;
+use serde_json::json;
+
+use crate::client::launch::serving;
+use crate::client::{Client, spaces};
+use crate::commands::args::{Attach, Bucket, StoreOptions};
+use crate::commands::keeping;
+use crate::system::{self, place};
+use crate::text::input::credentials::{self, variable};
+use crate::text::input::values::at_home;
+use crate::text::live::{self, Live};
+use crate::text::words::safe;
+
+/// The directories in which systems mount removable disks.
+const MOUNTS: [&str; 4] = ["/media", "/run/media", "/mnt", "/Volumes"];
+
+/// Whether `attach` is about a disk or a bucket, and not about a server.
+pub(crate) fn is_meant(attach: &Attach) -> bool {
+    let is_place = |word: &String| word.contains(['/', '\\']) || Path::new(word).is_dir();
+    attach.store != StoreOptions::default()
+        || attach.line.first().is_some_and(is_place) && !has_server_line(attach)
+}
+
+fn has_server_line(attach: &Attach) -> bool {
+    attach.line.iter().any(|word| word.to_lowercase().contains("cosync:"))
+}
+
+pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Problem> {
+    let (options, search) = (&attach.store, &attach.search);
+    let ([typed], false) = (&attach.line[..], attach.hub_only || has_server_line(&attach)) else {
+        let hint =
+            "Put a path with spaces in quotes. A server takes none of the options for disks and buckets.";
+        return Err(usage("This names neither one directory nor one bucket.", hint));
+    };
+    let mut place = match bucket(typed, &options.bucket)? {
+        Some(place) => place,
+        None => disk(&at_home(&system::as_meant(typed.into())), options)?,
+    };
+    // A node in this process would stand still during a prompt, and take its Ctrl-C.
+    let known =
+        if client.is_running().await { Some(stores(&client.line(), Call::Stores).await?) } else { None };
+    if place.bucket().is_some() {
+        let known = Vec::from_iter(
+            known.iter().flatten().filter(|it| it.place.address == place.address && it.has_credentials),
+        );
+        // The variables of a user who only agrees are likely to be those of another account.
+        let only_agrees = known.iter().any(|it| !it.is_agreed);
+        place.credentials = given_credentials(&options.bucket)?
+            .or_else(|| (!only_agrees).then(|| found_credentials(!known.is_empty()))?);
+    }
+    let work = async |line: &Node, _: &mut Live| attach_all(client, line, place, options).await;
+    serving::with_node(client, &search.node, search.wait.no_wait, work).await
+}
+
+async fn attach_all(
+    client: &Client,
+    line: &Node,
+    mut place: Place,
+    options: &StoreOptions,
+) -> Result<(), Problem> {
+    let all = stores(line, Call::Stores).await?;
+    let known = Vec::from_iter(all.iter().filter(|it| it.place.address == place.address));
+    if place.bucket().is_some() && known.is_empty() {
+        complete(&mut place)?;
+    }
+    let mut spaces = line.status().await?.spaces;
+    // A bucket that another person has set gets no further spaces by the command that agrees to it.
+    let only_agrees = known.iter().any(|it| !it.is_agreed);
+    let has_it = |space: &Space| {
+        known.iter().any(|it| it.space == space.id)
+            || has_areas(&place.address)
+                && all.iter().any(|it| it.space == space.id && it.place.bucket().is_none())
+    };
+    match &options.space {
+        Some(named) => spaces = vec![spaces::one_of(spaces, Some(named))?],
+        None => {
+            spaces.retain(|it| it.keeps.is_none() && (has_it(it) || it.access == "manage" && !only_agrees))
+        }
+    }
+    if spaces.is_empty() {
+        let what =
+            "Only a device that manages a space can add a disk or a bucket to it, and this one manages none.";
+        return Err(Problem::new(ProblemCode::Forbidden, what, "`cosync share DIR` makes a folder a space."));
+    }
+    let (mut attached, mut text, name) = (Vec::new(), String::new(), safe(&place.address));
+    for space in &spaces {
+        let asked = build!(AttachStore {
+            space: Some(space.id.clone()),
+            place: place.clone(),
+            hold_s: options.hold,
+            is_new: options.new
+        });
+        let answer =
+            live::patiently(client.out, "trying the store", stores(line, Call::AttachStore(asked.into())))
+                .await;
+        let store = answer
+            .inspect_err(|_| text.lines().for_each(|done| client.out.note(done)))?
+            .pop()
+            .ok_or_else(other_version)?;
+        let server =
+            store.place.endpoint.as_ref().map(|url| format!(" at {}", safe(url))).unwrap_or_default();
+        text +=
+            &format!("{name}{server} keeps `{}`.{}\n", safe(&space.name), keeping::held(Some(store.hold_s)));
+        attached.push(store);
+    }
+    if known.is_empty() {
+        text += "`cosync status` shows the progress. After you share another folder, run this command again.\n\
+                 Without a device, only the key from `cosync device recovery-key` can read the backup.\n";
+    }
+    client.out.own("stores", json!({ "stores": attached }), &text)?;
+    if spaces
+        .iter()
+        .flat_map(|it| &it.folder)
+        .any(|it| system::is_same_disk(it.as_ref(), place.address.as_ref()))
+    {
+        client.out.note(&format!(
+            "warning: {name} is on the same disk as your files, and would be lost with them."
+        ));
+    }
+    Ok(())
+}
+
+async fn stores(line: &Node, call: Call) -> Result<Vec<Store>, Problem> {
+    match line.call(call).await? {
+        Response::Stores { stores } => Ok(stores),
+        _ => Err(other_version()),
+    }
+}
+
+/// Divides the values of `--from` into the directories of keepers, and stores.
+pub(crate) fn sources(from: &[PathBuf], options: &Bucket) -> Result<(Vec<String>, Vec<Place>), Problem> {
+    let (mut keepers, mut stores) = (Vec::new(), Vec::new());
+    for typed in from {
+        if let Some(mut place) = bucket(&typed.to_string_lossy(), options)? {
+            place.credentials = given_credentials(options)?.or_else(|| found_credentials(false));
+            complete(&mut place)?;
+            stores.push(place);
+            continue;
+        }
+        match place::to_read(typed)? {
+            dir if has_areas(&dir) => stores.push(Place::new(dir)),
+            dir if is_area(dir.as_ref()) => stores.push(Place::new(place::to_read(&typed.join(".."))?)),
+            dir => keepers.push(dir),
+        }
+    }
+    Ok((keepers, stores))
+}
+
+fn has_areas(dir: &str) -> bool {
+    std::fs::read_dir(dir).into_iter().flatten().flatten().any(|entry| is_area(&entry.path()))
+}
+
+fn is_area(dir: &Path) -> bool {
+    dir.file_name().and_then(|name| name.to_str()).and_then(Area::parse).is_some()
+}
+
+/// Reads the address of a bucket. `None` if it is a path.
+fn bucket(typed: &str, options: &Bucket) -> Result<Option<Place>, Problem> {
+    let rest = match typed.trim().split_once("://") {
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("s3") && !rest.contains('@') => rest,
+        None if !typed.starts_with("s3:") => return Ok(None),
+        _ => {
+            let hint = "Write it as `s3://BUCKET/PREFIX --endpoint https://SERVER`, without credentials.";
+            return Err(usage("This is not the address of a bucket.", hint));
+        }
+    };
+    let (endpoint, region) = (options.endpoint.as_deref().map(url), options.region.clone());
+    let address = format!("s3://{}", rest.trim_end_matches('/'));
+    Ok(Some(build!(Place { address, endpoint, region, plain_http: options.plain_http })))
+}
+
+/// Providers show their endpoints without a scheme.
+fn url(typed: &str) -> String {
+    format!("{}{}", if typed.contains("://") { "" } else { "https://" }, typed.trim().trim_end_matches('/'))
+}
+
+/// Adds what the environment says about a bucket that is new to this device.
+fn complete(place: &mut Place) -> Result<(), Problem> {
+    let first = |names: [&str; 2]| names.into_iter().find_map(variable);
+    place.endpoint = place
+        .endpoint
+        .take()
+        .or_else(|| first(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]).as_deref().map(url));
+    place.region = place.region.take().or_else(|| first(["AWS_REGION", "AWS_DEFAULT_REGION"]));
+    let hint = "Type them at a terminal, use `--credentials FILE`, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.";
+    place.credentials.as_ref().map(drop).ok_or_else(|| usage("A bucket needs credentials.", hint))
+}
+
+fn given_credentials(options: &Bucket) -> Result<Option<Credentials>, Problem> {
+    Ok(options.credentials.as_deref().map(credentials::of_file).transpose()?.or(options.entered.clone()))
+}
+
+fn found_credentials(are_known: bool) -> Option<Credentials> {
+    credentials::of_variables().or_else(|| credentials::of_prompt(are_known))
+}
+
+/// Checks the directory of a disk, and writes nothing.
+fn disk(typed: &Path, options: &StoreOptions) -> Result<Place, Problem> {
+    if options.bucket != Bucket::default() {
+        return Err(usage("These options are for a bucket.", "Write its address as `s3://BUCKET/PREFIX`."));
+    }
+    let dir = place::real(&std::path::absolute(typed).unwrap_or_else(|_| typed.to_owned()));
+    let existing = place::to_read(dir.parent().filter(|_| !dir.exists()).unwrap_or(&dir))?;
+    let address = dir.to_string_lossy();
+    let mut mounts =
+        MOUNTS.iter().filter(|top| dir.starts_with(top)).filter_map(|top| Path::new(top).parent());
+    if mounts.any(|above| system::is_same_disk(above, existing.as_ref()))
+        && !options.new
+        && !has_areas(&address)
+    {
+        let hint = "Mount the disk. To use this directory as it is, add `--new`.";
+        return Err(Problem::new(ProblemCode::Folder, format!("No disk is mounted at {existing}."), hint));
+    }
+    Ok(Place::new(address))
+}
+
+fn usage(what: &str, hint: &str) -> Problem {
+    Problem::new(ProblemCode::Usage, what, hint)
+}
