@@ -1,10 +1,10 @@
 //! Runs a random script in a simulated world, and repeats it exactly:
 //! `sim --seed N --nodes N --steps N [--restores | --rewinds | --backups | --renames |
-//! --losses | --successions | --systems] [--trace]`.
+//! --losses | --stores | --successions | --systems] [--trace]`.
 //! `--seeds N` runs that many scripts, with one seed after the other.
 
 use cs_tests::sim::{
-    Script, backups, losses, renames, restores, rewinds, run, shrink, successions, swarm, systems,
+    Script, backups, losses, renames, restores, rewinds, run, shrink, stores, successions, swarm, systems,
 };
 use data_encoding::HEXLOWER;
 use std::process::ExitCode;
@@ -35,6 +35,7 @@ fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
             "--steps" => parsed.steps = args.next()?.parse().ok()?,
             "--restores" => parsed.kind = (restores, " --restores"),
             "--losses" => parsed.kind = (losses, " --losses"),
+            "--stores" => parsed.kind = (stores, " --stores"),
             "--successions" => parsed.kind = (successions, " --successions"),
             "--systems" => parsed.kind = (systems, " --systems"),
             "--rewinds" => parsed.kind = (rewinds, " --rewinds"),
@@ -55,7 +56,7 @@ fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
         eprintln!(
             "usage: sim [--seed N] [--seeds N] [--nodes N] [--steps N] [--restores | --rewinds | --backups | \
-                 --losses | --successions | --systems | \
+                 --losses | --stores | --successions | --systems | \
              --renames] [--trace] [--shrink]"
         );
         return ExitCode::from(2);

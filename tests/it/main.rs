@@ -73,6 +73,7 @@ mod shard_machines;
 mod shortening;
 mod snapshots;
 mod spreading;
+mod stores;
 mod stories;
 mod succession;
 mod swarms;

@@ -1,7 +1,9 @@
 //! Random worlds. A failure prints its seed, and `cargo xtask sim` repeats it.
 
 use cs_tests::sample_or_full;
-use cs_tests::sim::{Outcome, backups, losses, renames, restores, rewinds, run, successions, swarm, systems};
+use cs_tests::sim::{
+    Outcome, backups, losses, renames, restores, rewinds, run, stores, successions, swarm, systems,
+};
 use std::time::Duration;
 
 /// Time limit for all members to become equal after the last fault.
@@ -124,6 +126,18 @@ fn what_is_called_backed_up_can_be_read_among_damage_revocations_and_recoveries(
     {
         let outcome = run(&losses(seed, 8, steps), LIMIT, false).unwrap_or_else(|violation| {
             panic!("{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps {steps} --losses --trace")
+        });
+        readings += outcome.readings as u64;
+    }
+    assert!(readings >= seeds / 6, "{readings} readings");
+}
+
+#[test]
+fn safe_means_recoverable_with_stores_that_are_slow_fail_and_lose_objects() {
+    let (seeds, mut readings) = (sample_or_full(12, 200), 0);
+    for seed in 1..=seeds {
+        let outcome = run(&stores(seed, 6, 60), LIMIT, false).unwrap_or_else(|violation| {
+            panic!("{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 6 --steps 60 --stores --trace")
         });
         readings += outcome.readings as u64;
     }

@@ -358,6 +358,7 @@ impl World {
     /// Ends all faults: of the network, the disks and the clocks. Starts and wakes all machines.
     pub fn heal_everything(&mut self) {
         self.heal();
+        self.stores.values_mut().for_each(|store| store.fault = super::StoreFault::None);
         for node in 0..self.len() {
             self.fill_disk(node, false);
             self.wake(node);
@@ -445,8 +446,9 @@ impl World {
                 let problem = problem.map(|it| format!("{}: {}", it.path, it.why));
                 // Until a guest has joined a part, its other hosts do not list it.
                 let has_hidden_hosts = is_part && members.len() == 1 && space.state == SpaceState::UpToDate;
-                if let Some(what) =
-                    unrest(space, &members, is_whole).filter(|_| !has_hidden_hosts).or(problem)
+                if let Some(what) = unrest(space, &members, is_whole, !is_part && !self.places().is_empty())
+                    .filter(|_| !has_hidden_hosts)
+                    .or(problem)
                 {
                     let pending = self.pending(*node, &id);
                     return Some(format!(
@@ -550,8 +552,13 @@ impl World {
 
 /// Returns why a space is not in sync with all of its members, if it is not. `is_whole` says
 /// whether all devices keep all files.
-fn unrest(space: &api::Space, members: &[(usize, api::Space)], is_whole: bool) -> Option<String> {
-    let resting = if members.len() > 1 { SpaceState::UpToDate } else { SpaceState::Alone };
+fn unrest(
+    space: &api::Space,
+    members: &[(usize, api::Space)],
+    is_whole: bool,
+    has_store: bool,
+) -> Option<String> {
+    let resting = if members.len() > 1 || has_store { SpaceState::UpToDate } else { SpaceState::Alone };
     if space.state != resting {
         return Some(format!("{:?}, {} files wanted", space.state, space.files_wanted));
     }

@@ -47,6 +47,10 @@ pub(crate) enum Happening {
     Watched { life: u32, space: SpaceId, path: RelPath },
     /// A full scan is due.
     Rescan { life: u32, space: SpaceId },
+    /// A request reaches a disk or a bucket.
+    StoreAsked { from_life: u32, asked: Box<cs_engine::StoreRequest> },
+    /// Its result arrives.
+    StoreAnswered { life: u32, number: u64, result: Result<cs_objects::Reply, cs_objects::Failure> },
 }
 
 impl Happening {
@@ -70,6 +74,8 @@ impl Happening {
             Self::News { .. } => 14,
             Self::Watched { .. } => 15,
             Self::Rescan { .. } => 16,
+            Self::StoreAsked { .. } => 17,
+            Self::StoreAnswered { .. } => 18,
         }
     }
 
@@ -88,6 +94,7 @@ impl Happening {
             | Self::Deliver { .. }
             | Self::Flush { .. }
             | Self::Idle { .. }
+            | Self::StoreAsked { .. }
             | Self::Request { .. } => None,
             Self::Turn { life }
             | Self::WallClock { life }
@@ -100,6 +107,7 @@ impl Happening {
             | Self::FolderStep { life, .. }
             | Self::News { life, .. }
             | Self::Watched { life, .. }
+            | Self::StoreAnswered { life, .. }
             | Self::Rescan { life, .. } => Some(*life),
         }
     }

@@ -28,6 +28,7 @@ mod reading;
 mod rewind;
 mod script;
 mod stage;
+mod stores;
 mod swarm;
 mod world;
 
@@ -38,5 +39,6 @@ pub use network::Weather;
 pub use rewind::Preview;
 pub use script::{Action, Means, Outcome, Script, Step, run, shrink};
 pub use stage::{LINES, blank_text};
-pub use swarm::{backups, losses, renames, restores, rewinds, successions, swarm, systems};
+pub use stores::{BUCKET, DISK, ObjectStore, StoreFault, StoredObject};
+pub use swarm::{backups, losses, renames, restores, rewinds, stores, successions, swarm, systems};
 pub use world::{Summary, World};

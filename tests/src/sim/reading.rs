@@ -14,7 +14,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 impl World {
     /// Runs a reader in place of the node of a machine, and calls `look` when it has read the history.
-    /// It reads the disks of these keepers, and asks those that run.
+    /// It reads the disks of these keepers and all stores, and asks those that run.
     ///
     /// # Errors
     /// The first violation that the world's checks find. The inner error is that of the reader.
@@ -29,9 +29,12 @@ impl World {
         let disks = Vec::from_iter(keepers.iter().flat_map(|keeper| self.vaults(*keeper)));
         let from = Vec::from_iter((0..disks.len()).map(|at| format!("/{at}")));
         let own = self.run_as(node, (secret, MemDisk::new()), Some(disks))?;
-        let list = match from.is_empty() {
+        let stores = self.places();
+        let list = match from.is_empty() && stores.is_empty() {
             true => Request::Recoverable { key: key.to_owned(), limit_s: None }.into(),
-            false => Call::RecoverWith(build!(RecoverWith { key: key.to_owned(), from, limit_s: Some(3) })),
+            false => {
+                Call::RecoverWith(build!(RecoverWith { key: key.to_owned(), from, stores, limit_s: Some(3) }))
+            }
         };
         let listed = self.call(node, list)?;
         let end = self.now() + 120 * SECOND;

@@ -84,6 +84,12 @@ pub enum Action {
     Recover { space: usize },
     /// One bit of one file on the disk of a keeper changes.
     DamageKeeper { node: usize, file: usize, bit: u64 },
+    /// A manager adds a disk or a bucket, or a user agrees to it.
+    Attach { node: usize, space: usize, store: &'static str },
+    /// A fault of a store begins or ends.
+    Disturb { store: &'static str, fault: super::StoreFault },
+    /// One bit of an object changes. Without `bit`, the object is lost.
+    DamageStore { store: &'static str, object: usize, bit: Option<usize> },
     /// A user undoes the last mass overwrite.
     UndoOverwrite { node: usize, space: usize },
     /// A user accepts the changes that revoked devices have left behind.

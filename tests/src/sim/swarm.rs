@@ -5,6 +5,7 @@ use cs_folder::Traits;
 use crate::sim::Chance;
 use crate::sim::script::{Action, Means, Script, Step};
 use crate::sim::stage::{FILES, LINES, ODD_NAMES, OF_GUESTS};
+use crate::sim::{BUCKET, DISK, StoreFault};
 
 /// Maximum number of spaces in a script.
 const SPACES: usize = 3;
@@ -234,6 +235,38 @@ pub fn losses(seed: u64, nodes: usize, actions: usize) -> Script {
         }
         script.steps.push(step);
         script.steps.extend(added.map(|action| Step { after_ms: chance.below(8_000), action }));
+    }
+    script
+}
+
+/// Returns the script of [`losses`] with a disk, a bucket or both, which are slow, fail and lose objects.
+/// With an odd seed, they take the place of the other keepers.
+#[must_use]
+pub fn stores(seed: u64, nodes: usize, actions: usize) -> Script {
+    let (mut chance, mut script) = (Chance::new(seed, "stores"), losses(seed, nodes, actions));
+    let all = [&[DISK][..], &[BUCKET], &[DISK, BUCKET]][chance.index(3)];
+    script.steps.retain(|step| seed.is_multiple_of(2) || !matches!(step.action, Action::Keep { .. }));
+    let rest = script.steps.split_off(2);
+    script.steps.push(Step { after_ms: 500, action: Action::Attach { node: 1, space: 0, store: all[0] } });
+    for step in rest {
+        script.steps.push(step);
+        let (node, store) = (chance.index(nodes) | 1, all[chance.index(all.len())]);
+        let faults = [
+            StoreFault::Slow,
+            StoreFault::Flaky,
+            StoreFault::Full,
+            StoreFault::Away,
+            StoreFault::OnlyAt(node),
+        ];
+        let (object, bit) = (chance.index(1_000), chance.index(1 << 30));
+        let action = match chance.below(100) {
+            0..5 => Action::Attach { node, space: 0, store },
+            5..13 => Action::Disturb { store, fault: faults[chance.index(faults.len())] },
+            13..20 => Action::Disturb { store, fault: StoreFault::None },
+            20..22 => Action::DamageStore { store, object, bit: chance.one_in(2).then_some(bit) },
+            _ => continue,
+        };
+        script.steps.push(Step { after_ms: chance.below(4_000), action });
     }
     script
 }

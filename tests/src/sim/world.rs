@@ -5,6 +5,7 @@ use crate::sim::check::{Ledger, Violation};
 use crate::sim::happening::{Agenda, Happening};
 use crate::sim::network::{Network, Weather};
 use crate::sim::node::Machine;
+use crate::sim::stores::ObjectStore;
 use cs_dht::Contact;
 use cs_engine::{CommandId, Effect, Event, Input, Output};
 use cs_identity::{NodeId, SecretKey, SpaceId};
@@ -37,6 +38,7 @@ pub struct World {
     pub(crate) chance: Chance,
     pub(crate) network: Network,
     pub(crate) machines: Vec<Machine>,
+    pub(crate) stores: BTreeMap<String, ObjectStore>,
     pub(crate) addresses: BTreeMap<SocketAddr, usize>,
     answers: BTreeMap<(usize, CommandId), Result<Reply, Problem>>,
     responses: BTreeMap<(usize, CommandId), Result<Response, Problem>>,
@@ -81,6 +83,7 @@ impl World {
             network: Network::new(seed, weather),
             addresses: machines.iter().enumerate().map(|(place, machine)| (machine.addr, place)).collect(),
             machines,
+            stores: BTreeMap::new(),
             answers: BTreeMap::new(),
             responses: BTreeMap::new(),
             unanswered: BTreeMap::new(),
@@ -285,6 +288,8 @@ impl World {
     fn happen(&mut self, node: usize, what: Happening) {
         match what {
             Happening::Boot => self.boot(node),
+            Happening::StoreAsked { from_life, asked } => self.run_store(node, from_life, *asked),
+            Happening::StoreAnswered { number, result, .. } => self.store_answered(node, number, result),
             Happening::Turn { .. } => self.turn(node),
             Happening::WallClock { life } => {
                 self.report_paths(node);
@@ -380,7 +385,7 @@ impl World {
         self.turn_at(node, at);
     }
 
-    fn turn_at(&mut self, node: usize, at: Duration) {
+    pub(crate) fn turn_at(&mut self, node: usize, at: Duration) {
         let machine = &mut self.machines[node];
         let life = machine.life;
         let Some(process) = &mut machine.process else { return };
@@ -437,6 +442,7 @@ impl World {
                 }
                 Some(Effect::Response { id, result }) => _ = self.responses.insert((node, id), result),
                 Some(Effect::Work(work)) => process.core.handle_worked(Duration::ZERO, work.run()),
+                Some(Effect::Store(asked)) => self.ask_store(node, asked),
                 Some(other) => unreachable!("the simulator does not know {other:?}"),
                 None => return,
             }

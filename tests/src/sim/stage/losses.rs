@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Call, CheckQuery, CopiesQuery, LogEntry, Reply, Request, Response, Safety};
+use cs_proto::api::{Call, CheckQuery, CopiesQuery, LogEntry, RecoverWith, Reply, Request, Response, Safety};
 use cs_proto::build;
 use cs_store::Disk;
 
@@ -211,8 +211,14 @@ impl Stage {
     /// Restores the space on a new machine, if keepers accept a key.
     fn recover(&mut self, node: usize, space: usize, id: &str) -> Result<(), Violation> {
         for key in self.paper_keys.clone() {
-            let recover = Request::Recover { key, space: id.to_owned(), folder: dir(space), limit_s: None };
-            if self.world.ask(node, recover)?.is_ok() {
+            let (id, folder, stores) = (id.to_owned(), dir(space), self.world.places());
+            let is_back = if stores.is_empty() {
+                self.world.ask(node, Request::Recover { key, space: id, folder, limit_s: None })?.is_ok()
+            } else {
+                let asked = build!(RecoverWith { key, space: id, folder: Some(folder), stores });
+                self.world.call(node, Call::RecoverWith(asked))?.is_ok()
+            };
+            if is_back {
                 self.roles.insert((node, space), Role::Device);
                 break;
             }

@@ -4,6 +4,7 @@ mod backup;
 mod edits;
 mod losses;
 mod members;
+mod stores;
 mod succession;
 mod systems;
 
@@ -132,6 +133,8 @@ impl Stage {
             Action::Lose { node, space, by } => self.destroy(node % nodes, space, Some(by % nodes))?,
             Action::Recover { space } => self.recover_again(space)?,
             Action::DamageKeeper { node, file, bit } => self.damage_keeper(node % nodes, file, bit),
+            Action::Attach { node, space, store } => self.attach(node % nodes, space, store)?,
+            Action::DamageStore { store, object, bit } => self.damage_store(store, object, bit),
             Action::UndoOverwrite { node, space } => self.undo_overwrite(node % nodes, space)?,
             Action::AcceptRevoked { node, space } => self.accept_revoked(node % nodes, space)?,
             Action::NameMoment { node, space } => self.name_moment(node % nodes, space)?,
@@ -208,6 +211,7 @@ impl Stage {
             Action::DropSession { a, b } => _ = world.drop_session(a % nodes, b % nodes),
             Action::Cut { from, to } => world.cut(from % nodes, to % nodes),
             Action::Partition { sides } => world.partition(|node| sides >> (node % 64) & 1 == 1),
+            Action::Disturb { store, fault } => world.store(store).fault = fault,
             Action::Heal => world.heal(),
             _ => {}
         }
@@ -251,6 +255,7 @@ impl Stage {
             self.world.run_for(Duration::from_secs(1))?;
             self.collect();
         }
+        self.agree_to_stores()?;
         self.pending.first().map_or(Ok(()), |(node, ..)| Err(Violation::NoAnswer { node: *node }))
     }
 
@@ -262,7 +267,10 @@ impl Stage {
         let mut converged = self.world.converge(self.limit);
         for _ in 0..ADVICE_ROUNDS {
             if matches!(converged, Err(Violation::Diverged(_)))
-                && (self.repeat_recoveries()? || self.world.follow_advice() || self.has_odd_names)
+                && (self.agree_to_stores()?
+                    || self.repeat_recoveries()?
+                    || self.world.follow_advice()
+                    || self.has_odd_names)
             {
                 self.remove_odd_names()?;
                 converged = self.world.converge(self.limit);
