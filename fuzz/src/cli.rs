@@ -3,6 +3,7 @@
 use crate::Target;
 
 pub(crate) const TARGETS: &[Target] = &[
+    Target::new("cli_credentials", credentials, credentials_seeds),
     Target::new("cli_moment", moment, moment_seeds),
     Target::new("cli_page_address", page_address, page_address_seeds),
     Target::new("cli_page_form", page_form, page_form_seeds),
@@ -57,4 +58,16 @@ pub fn page_origin(bytes: &[u8]) -> bool {
 /// Requests of the page itself.
 pub fn page_origin_seeds() -> Vec<Vec<u8>> {
     ["localhost:9\nhttp://localhost:9", "127.0.0.1:9"].map(Vec::from).into()
+}
+
+/// Reads a file with the keys of a bucket. Neither may be empty.
+pub fn credentials(bytes: &[u8]) -> bool {
+    cs_cli::credentials_in(bytes, "default")
+        .inspect(|it| assert!(!it.key.is_empty() && !it.secret.is_empty()))
+        .is_ok()
+}
+
+/// A profile.
+pub fn credentials_seeds() -> Vec<Vec<u8>> {
+    vec![b"[default]\naws_access_key_id = a\nexport AWS_SECRET_ACCESS_KEY='b'".into()]
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cs_erasure::AnyCode;
 use cs_identity::{NodeId, Rights, Signed, SpaceId};
+use cs_keeper::stand_in::Page;
 use cs_keeper::{Context, Links, Members, Output, Records, Roster, ShardStore};
 use cs_proto::wire::{FoundChunk, Frame, HandOver, Hold, Keeping, Key32, Message, Storing, split_ids};
 use cs_store::MemDisk;
@@ -17,7 +18,8 @@ use crate::Target;
 use crate::identity::{key, node, unverified};
 use crate::laws::{join, split};
 
-pub(crate) const TARGETS: &[Target] = &[Target::new("keeper_machine", machine, machine_seeds)];
+pub(crate) const TARGETS: &[Target] =
+    &[Target::new("keeper_machine", machine, machine_seeds), Target::new("keeper_page", page, page_seeds)];
 
 /// The members 0 and 1 are the keepers that run. Member 5 is a stranger.
 const RUNNING: usize = 2;
@@ -38,6 +40,18 @@ const TRUTH: u8 = 9;
 
 const SPACE: [u8; 32] = [9; 32];
 const CHUNK: [u8; 32] = [1; 32];
+
+/// Decodes a page of a store. Its encoding must decode to the same.
+pub fn page(bytes: &[u8]) -> bool {
+    let again = |bytes: &[u8]| Page::from_bytes(bytes).map(|page| page.to_bytes());
+    again(bytes).inspect(|bytes| assert_eq!(again(bytes).as_ref(), Some(bytes))).is_some()
+}
+
+/// A page with a condemned segment and an operation.
+pub fn page_seeds() -> Vec<Vec<u8>> {
+    let key = [&[0x58, 32][..], &[7; 32]].concat();
+    vec![[&b"cosync page 1\n\x82\x84"[..], &key, &key, b"\x01\x81", &key, b"\x81\x82\x01\x41x"].concat()]
+}
 
 /// Runs steps, after each keeper has stored a shard. A keeper must never store other bytes under
 /// the name of a shard.

@@ -25,6 +25,8 @@ pub mod laws;
 pub mod merge;
 #[cfg(feature = "net")]
 pub mod net;
+#[cfg(feature = "objects")]
+pub mod objects;
 #[cfg(feature = "proto")]
 pub mod proto;
 #[cfg(feature = "shard")]
@@ -80,6 +82,8 @@ pub fn targets() -> impl Iterator<Item = &'static Target> {
         merge::TARGETS,
         #[cfg(feature = "net")]
         net::TARGETS,
+        #[cfg(feature = "objects")]
+        objects::TARGETS,
         #[cfg(feature = "proto")]
         proto::TARGETS,
         #[cfg(feature = "shard")]

@@ -71,14 +71,15 @@ fn first_sync() {
 
 #[test]
 fn backup_and_recovery_drill() {
-    at_home(["laptop", "nas", "spare"], |shells @ [laptop, _, spare]| {
+    at_home(["laptop", "nas", "spare"], |shells @ [laptop, nas, spare]| {
         laptop.run(&format!("{NOTES} && cosync share notes --detach"));
-        follow(&guide("backup"), &shells, |command| {
-            if command.contains("recovery-key") {
+        let disk = laptop.run("mkdir usb && realpath usb");
+        follow(&guide("backup").replace("/media/usb", disk.trim()), &shells, |command| {
+            if command.contains("recovery-key") && nas.home.join("backup").exists() {
                 laptop.until("cosync who", "nas keeper connected");
             }
         });
-        assert_eq!(spare.run("cat drill/ideas.md"), "a boat\n");
+        assert_eq!(spare.run("cat drill/ideas.md second-drill/ideas.md"), "a boat\na boat\n");
         assert!(!laptop.run("cosync who").contains("spare"));
         laptop.until("cosync who", "recovery key manage on paper");
     });

@@ -4,6 +4,7 @@ mod applications;
 mod bad;
 mod browser;
 mod btrfs;
+mod buckets;
 #[path = "../../crates/cs-transport/tests/it/caller.rs"]
 mod caller;
 mod chaos;

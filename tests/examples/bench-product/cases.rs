@@ -12,12 +12,12 @@ use crate::cosync::Cosync;
 use crate::inputs::Input;
 use crate::keepers::{Group, Upload, restic};
 use crate::pair::{Site, System, arrives, connect, edit};
-use crate::{documents, growth, hub, scale, sources, transfers};
+use crate::{bucket, documents, growth, hub, scale, sources, transfers};
 
 type Case = fn(&Bench) -> Result<(), Failure>;
 
 /// All cases by name.
-pub(crate) const CASES: [(&str, Case); 20] = [
+pub(crate) const CASES: [(&str, Case); 21] = [
     ("first-sync", begin),
     ("lossy", transfers::lossy),
     ("far", transfers::far),
@@ -31,6 +31,7 @@ pub(crate) const CASES: [(&str, Case); 20] = [
     ("hub", hub::with_leaves),
     ("keepers", keepers),
     ("repair", repair),
+    ("bucket", bucket::beside_restic),
     ("sources", sources::slow_and_fast),
     ("documents", documents::beside_files),
     ("tree", growth::tree),
@@ -50,7 +51,7 @@ const COMMANDS_OF_SYNCTHING: f64 = 13.0;
 pub(crate) struct Bench {
     temp: TempDir,
     pub(crate) is_quick: bool,
-    is_alone: bool,
+    pub(crate) is_alone: bool,
     /// How often each transfer is repeated, if the user chose that.
     pub(crate) runs: Option<u64>,
     size: Option<u64>,

@@ -4,6 +4,7 @@
 //! Everything runs on loopback or in network namespaces. Files are in a directory on a real disk,
 //! which is removed at the end.
 
+mod bucket;
 mod cases;
 mod cosync;
 mod documents;
