@@ -151,10 +151,10 @@ impl<D: Disk> NodeCore<D> {
         self.node.poll_timeout()
     }
 
-    /// Whether the next input may take long, because a space has large documents.
+    /// Whether the next input may take long, because a space has large documents or many files.
     #[must_use]
     pub fn may_take_long(&self) -> bool {
-        crate::node::overview::has_large_documents(&self.node.spaces)
+        crate::node::overview::has_large_space(&self.node.spaces)
     }
 
     /// Returns the answers that a driver can give to the calls of `cosync status` while the next
@@ -298,6 +298,11 @@ impl<D: Disk> NodeCore<D> {
     /// Sets how many idle sessions the transport has parked to save memory, for `doctor`.
     pub fn set_parked(&mut self, sessions: usize) {
         self.node.parked = sessions;
+    }
+
+    /// Sets what the driver has found about its sockets, for `doctor`.
+    pub fn set_socket_findings(&mut self, findings: Vec<cs_proto::api::Finding>) {
+        self.node.socket_findings = findings;
     }
 
     /// Sets whether the driver announces this node in the local network. The default is `true`.

@@ -41,18 +41,10 @@ pub(crate) use root::Root;
 
 use crate::{Rename, VfsError};
 
-/// Whether the system needs a watch for each directory. FSEvents watches a whole tree.
-pub(crate) const WATCHES_EACH_DIR: bool = cfg!(target_os = "linux");
-
 /// Makes the system report an event for a file, without changing it. Returns false if it cannot.
 pub(crate) fn cause_event(file: &Path) -> bool {
     // Linux reports that a file was closed after it was open for writing.
     cfg!(target_os = "linux") && OpenOptions::new().write(true).open(file).is_ok()
-}
-
-/// Returns whether an event only repeats that an entry of a directory has changed.
-pub(crate) fn is_echo(_: notify::EventKind, _: &Path) -> bool {
-    false
 }
 
 /// Returns the numbers that identify a directory: those of its disk and of its inode.
@@ -80,6 +72,10 @@ fn fault(errno: Errno) -> VfsError {
     match errno {
         Errno::NOENT => VfsError::NotFound,
         Errno::EXIST => VfsError::Exists,
+        // The user has not given consent, or has locked the file.
+        Errno::PERM if cfg!(target_vendor = "apple") => VfsError::Protected,
+        // The process may not download a placeholder (Apple's TN3150).
+        Errno::DEADLK if cfg!(target_vendor = "apple") => VfsError::NotLocal,
         Errno::ACCESS | Errno::PERM => VfsError::Denied,
         Errno::NOSPC | Errno::DQUOT => VfsError::Full,
         Errno::ROFS => VfsError::ReadOnly,
@@ -98,6 +94,19 @@ fn fault(errno: Errno) -> VfsError {
 /// `EOPNOTSUPP` are different numbers.
 fn is_unsupported(errno: Errno) -> bool {
     [Errno::NOSYS, Errno::NOTSUP, Errno::OPNOTSUPP].contains(&errno)
+}
+
+/// Returns whether a file or directory is only in a cloud (chflags(2), `SF_DATALESS`).
+#[cfg(target_vendor = "apple")]
+fn is_placeholder(stat: &rustix::fs::Stat) -> bool {
+    const SF_DATALESS: u32 = 0x4000_0000;
+    stat.st_flags & SF_DATALESS != 0
+}
+
+/// Returns false, since these systems do not mark placeholders.
+#[cfg(not(target_vendor = "apple"))]
+fn is_placeholder(_: &rustix::fs::Stat) -> bool {
+    false
 }
 
 /// Renames atomically, and never removes the target (`renameat2`, or `renameatx_np` on macOS).
