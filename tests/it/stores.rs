@@ -286,3 +286,29 @@ fn a_disk_that_was_away_raises_a_notice_and_then_gets_freed_files_too() {
     world.store(BUCKET).fault = StoreFault::Away;
     assert!(backup.recovered("film") == Some(content(2, SIZE)));
 }
+
+#[test]
+fn a_check_waits_for_a_disk_that_was_just_plugged_in() {
+    let world = &mut Backup::new(7512, DISK, &[]).world;
+    for sample_ppm in [0, CheckQuery::ALL] {
+        world.store(DISK).fault = StoreFault::Away;
+        put(world, 0, "new", &sample_ppm.to_le_bytes());
+        world.run_for(MINUTE).unwrap();
+        world.store(DISK).fault = StoreFault::None;
+        assert!(check(world, None, sample_ppm).is_backed_up());
+    }
+}
+
+#[test]
+fn a_bucket_that_cannot_be_reached_is_logged_once_and_raises_a_notice_after_an_hour() {
+    let world = &mut Backup::new(7513, BUCKET, &[]).world;
+    world.store(BUCKET).fault = StoreFault::Away;
+    for is_long in [false, true] {
+        world.run_for(35 * MINUTE).unwrap();
+        assert_eq!(notices(world, 0).contains("cannot be reached"), is_long);
+    }
+    assert_eq!(
+        world.take_events().iter().filter(|(.., it)| it.to_string().contains("cannot be reached")).count(),
+        1
+    );
+}

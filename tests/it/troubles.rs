@@ -169,7 +169,7 @@ fn the_list_names_each_trouble_once() {
         panic!("no findings")
     };
     let different: BTreeSet<&str> = findings.iter().map(|it| it.finding.as_str()).collect();
-    assert_eq!((findings.len(), different.len()), (13, 13));
+    assert_eq!((findings.len(), different.len()), (14, 14));
 }
 
 #[test]

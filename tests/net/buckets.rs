@@ -97,6 +97,10 @@ fn carries_changes_and_recovers(lab: &Lab, host: &Host, hold: &str, between: fn(
         reader.run("cosync up --detach");
         reader.until("cat notes/ideas.md", text);
     }
+    let again = "cosync attach 's3://tests/a b+ü' --credentials ../keys";
+    assert!(
+        laptop.run(&format!("mkdir more && cosync share more && {again}")).contains("does not keep `more`")
+    );
     laptop.run("cosync down");
     assert!(S3Server::KEYS.iter().all(|(_, secret)| !said.contains(secret)));
     host.netns().enter(between);

@@ -47,13 +47,13 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
     let known =
         if client.is_running().await { Some(stores(&client.line(), Call::Stores).await?) } else { None };
     if place.bucket().is_some() {
-        let known = Vec::from_iter(
-            known.iter().flatten().filter(|it| it.place.address == place.address && it.has_credentials),
-        );
+        let known =
+            Vec::from_iter(known.iter().flatten().filter(|it| is_at(it, &place) && it.has_credentials));
         // The variables of a user who only agrees are likely to be those of another account.
         let only_agrees = known.iter().any(|it| !it.is_agreed);
-        place.credentials = given_credentials(&options.bucket)?
-            .or_else(|| (!only_agrees).then(|| found_credentials(!known.is_empty()))?);
+        place.credentials = given_credentials(&options.bucket)?.or_else(|| {
+            (!only_agrees).then(|| found_credentials(!known.is_empty() && options.space.is_none()))?
+        });
     }
     let work = async |line: &Node, _: &mut Live| attach_all(client, line, place, options).await;
     serving::with_node(client, &search.node, search.wait.no_wait, work).await
@@ -66,23 +66,24 @@ async fn attach_all(
     options: &StoreOptions,
 ) -> Result<(), Problem> {
     let all = stores(line, Call::Stores).await?;
-    let known = Vec::from_iter(all.iter().filter(|it| it.place.address == place.address));
-    if place.bucket().is_some() && known.is_empty() {
-        complete(&mut place)?;
-    }
-    let mut spaces = line.status().await?.spaces;
-    // A bucket that another person has set gets no further spaces by the command that agrees to it.
-    let only_agrees = known.iter().any(|it| !it.is_agreed);
+    let known = Vec::from_iter(all.iter().filter(|it| is_at(it, &place)));
     let has_it = |space: &Space| {
         known.iter().any(|it| it.space == space.id)
-            || has_areas(&place.address)
-                && all.iter().any(|it| it.space == space.id && it.place.bucket().is_none())
+            || areas(place.address.as_ref()).any(|it| it.space.to_string() == space.id)
     };
+    let mut spaces = line.status().await?.spaces;
     match &options.space {
         Some(named) => spaces = vec![spaces::one_of(spaces, Some(named))?],
-        None => {
-            spaces.retain(|it| it.keeps.is_none() && (has_it(it) || it.access == "manage" && !only_agrees))
+        None => spaces.retain(|it| it.keeps.is_none() && (has_it(it) || it.access == "manage")),
+    }
+    // The writers of a space get the credentials. So a command that renews them, or agrees, adds no space.
+    let adds_none = place.bucket().is_some() && !known.is_empty() && options.space.is_none();
+    let left_out = Vec::from_iter(spaces.extract_if(.., |it| adds_none && !has_it(it)));
+    if place.bucket().is_some() && !spaces.iter().all(has_it) {
+        if let Some(Store { place: used, .. }) = known.iter().find(|it| it.is_agreed) {
+            place = build!(Place { credentials: place.credentials, ..used.clone() });
         }
+        complete(&mut place)?;
     }
     if spaces.is_empty() {
         let what =
@@ -110,8 +111,11 @@ async fn attach_all(
             &format!("{name}{server} keeps `{}`.{}\n", safe(&space.name), keeping::held(Some(store.hold_s)));
         attached.push(store);
     }
+    for space in left_out.iter().map(|it| safe(&it.name)) {
+        text += &format!("It does not keep `{space}`. To add that space, name it with `--space`.\n");
+    }
     if known.is_empty() {
-        text += "`cosync status` shows the progress. After you share another folder, run this command again.\n\
+        text += "`cosync status` shows the progress. For a folder that you share later, run this command with `--space`.\n\
                  Without a device, only the key from `cosync device recovery-key` can read the backup.\n";
     }
     client.out.own("stores", json!({ "stores": attached }), &text)?;
@@ -144,21 +148,33 @@ pub(crate) fn sources(from: &[PathBuf], options: &Bucket) -> Result<(Vec<String>
             stores.push(place);
             continue;
         }
-        match place::to_read(typed)? {
-            dir if has_areas(&dir) => stores.push(Place::new(dir)),
-            dir if is_area(dir.as_ref()) => stores.push(Place::new(place::to_read(&typed.join(".."))?)),
-            dir => keepers.push(dir),
-        }
+        // People also name the whole disk, or the folder of one space.
+        let dir = PathBuf::from(place::to_read(typed)?);
+        let top = dir.parent().filter(|_| area(&dir).is_some()).unwrap_or(&dir);
+        let found =
+            Vec::from_iter(entries(top).chain([top.to_owned()]).filter(|it| areas(it).next().is_some()));
+        keepers.extend(found.is_empty().then(|| dir.display().to_string()));
+        stores.extend(found.iter().map(|it| Place::new(it.to_string_lossy())));
     }
     Ok((keepers, stores))
 }
 
-fn has_areas(dir: &str) -> bool {
-    std::fs::read_dir(dir).into_iter().flatten().flatten().any(|entry| is_area(&entry.path()))
+fn is_at(store: &Store, place: &Place) -> bool {
+    store.place.address == place.address
+        && (place.endpoint.is_none() || place.endpoint == store.place.endpoint)
 }
 
-fn is_area(dir: &Path) -> bool {
-    dir.file_name().and_then(|name| name.to_str()).and_then(Area::parse).is_some()
+fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+/// Returns the folders of spaces in the directory of a store.
+fn areas(dir: &Path) -> impl Iterator<Item = Area> + use<> {
+    entries(dir).filter_map(|entry| area(&entry))
+}
+
+fn area(dir: &Path) -> Option<Area> {
+    Area::parse(dir.file_name()?.to_str()?)
 }
 
 /// Reads the address of a bucket. `None` if it is a path.
@@ -213,7 +229,7 @@ fn disk(typed: &Path, options: &StoreOptions) -> Result<Place, Problem> {
         MOUNTS.iter().filter(|top| dir.starts_with(top)).filter_map(|top| Path::new(top).parent());
     if mounts.any(|above| system::is_same_disk(above, existing.as_ref()))
         && !options.new
-        && !has_areas(&address)
+        && areas(&dir).next().is_none()
     {
         let hint = "Mount the disk. To use this directory as it is, add `--new`.";
         return Err(Problem::new(ProblemCode::Folder, format!("No disk is mounted at {existing}."), hint));

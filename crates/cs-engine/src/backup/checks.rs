@@ -41,6 +41,8 @@ struct Check {
     number: u64,
     plan: CheckPlan,
     step: Step,
+    /// Until when disks and buckets may take what they lack. `None` while they are being listed.
+    writes_until: Option<Duration>,
     /// What [`Verifying`] could not read.
     lacking: BTreeMap<OpId, ChunkId>,
     findings: Vec<(NodeId, Findings)>,
@@ -83,6 +85,7 @@ impl Keepers {
                 number,
                 plan,
                 step: Step::Confirming(search),
+                writes_until: None,
                 lacking: BTreeMap::new(),
                 findings: Vec::new(),
             },
@@ -97,8 +100,17 @@ impl Keepers {
         number: u64,
     ) -> (Vec<(NodeId, Findings)>, bool) {
         let Some(check) = self.checks.0.get_mut(&number) else { return (Vec::new(), true) };
+        let awaits_store = self.stores.any(|it| self.stores.wants_survey || it.is_surveying);
+        check.writes_until = check.writes_until.or((!awaits_store).then_some(cx.now + PATIENCE));
+        // People plug in a disk, check it, and unplug it.
+        let is_writing =
+            self.stores.any(|it| it.is_written && (it.is_behind || self.uploads.is_busy(cx.now)));
+        if matches!(check.step, Step::Confirming(_))
+            && check.writes_until.is_none_or(|until| is_writing && cx.now < until)
+        {
+            return (Vec::new(), false);
+        }
         while check.advance(cx, view, &mut self.client, &mut self.uploads) {}
-        let awaits_store = self.stores.any(|it| self.stores.wants_survey || it.is_surveying || it.is_opening);
         (check.findings.clone(), matches!(check.step, Step::Over) && !awaits_store)
     }
 

@@ -44,7 +44,7 @@ impl KeeperDisk {
         let vault = opened.map_err(|error| match error {
             VaultError::Failed(ErrorKind::NotFound) => refused(
                 "it is not the directory of a keeper",
-                "Mount the disk, and name the directory that `cosync keep --dir` was given.",
+                "Mount the disk, and name the directory that `cosync attach` or `cosync keep --dir` was given.",
             ),
             VaultError::Failed(kind) => refused(&kind.to_string(), "Check that this user may read it."),
             other => refused(&other.to_string(), "Check the disk."),

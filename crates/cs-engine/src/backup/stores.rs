@@ -64,6 +64,8 @@ pub(crate) struct StoreState {
     pub(crate) offered: Option<String>,
     pub(crate) is_opening: bool,
     pub(crate) is_surveying: bool,
+    /// Whether it lacks a part of the history.
+    pub(crate) is_behind: bool,
     /// Whether it gets what it lacks from this device.
     pub(crate) is_written: bool,
     /// Whether it has a later succession than this device follows.
@@ -75,6 +77,15 @@ pub(crate) struct StoreState {
 impl StoreNews {
     pub(crate) fn any(&self, is_so: impl Fn(&StoreState) -> bool) -> bool {
         self.states.values().any(is_so)
+    }
+
+    /// Whether a store fails as it would if this device had no network.
+    pub(crate) fn is_out_of_reach(&self, store: &NodeId) -> bool {
+        let failure = self.states.get(store).and_then(|state| state.failure);
+        matches!(
+            failure,
+            Some(Failure::UnknownHost | Failure::Unreachable | Failure::TimedOut | Failure::Cut)
+        )
     }
 
     /// Returns what is wrong with a store and what to do, as the rest of a sentence about it.

@@ -72,6 +72,11 @@ impl Uploads {
         self.search.is_over()
     }
 
+    /// Whether a search runs, or is about to begin.
+    pub(super) fn is_busy(&self, now: Duration) -> bool {
+        !self.search.is_over() || self.search.timeout().is_some_and(|at| at <= now + SEARCH_AFTER)
+    }
+
     /// Sends no further chunks before this time.
     pub(super) fn rest(&mut self, until: Duration) {
         self.sender.rests_until = until;

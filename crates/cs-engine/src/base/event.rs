@@ -95,6 +95,15 @@ pub enum Event {
         /// The reason and what to do, for a person.
         why: String,
     },
+    /// A disk or a bucket cannot be used. It is tried again.
+    KeeperFailed {
+        /// The space that it keeps.
+        space: SpaceId,
+        /// Its ID among the keepers.
+        keeper: NodeId,
+        /// The cause.
+        why: cs_objects::Failure,
+    },
     /// An indicator of `health` has been above its target for a minute.
     TargetMissed {
         /// The name of the indicator.
@@ -142,6 +151,7 @@ impl Event {
             | Self::SuccessorAsks { space, .. }
             | Self::DeletionsHeld { space, .. }
             | Self::KeeperStopped { space, .. }
+            | Self::KeeperFailed { space, .. }
             | Self::MassOverwrite { space, .. }
             | Self::FolderFailed { space, .. } => Some(*space),
             Self::Healed { space, .. } => *space,
@@ -193,6 +203,7 @@ impl fmt::Display for Event {
             }
             Self::FolderFailed { why, .. } => write!(f, "the folder cannot be used: {why}"),
             Self::KeeperStopped { why, .. } => f.write_str(why),
+            Self::KeeperFailed { keeper, why, .. } => write!(f, "the keeper {} fails: {why}", keeper.short()),
             Self::TargetMissed { name, value, target } => {
                 write!(f, "`{name}` is {value}, above its target of {target}: see `cosync health`")
             }

@@ -32,7 +32,7 @@ pub(crate) struct Bucket {
 /// The options of `attach` for a disk or a bucket.
 #[derive(Debug, Default, PartialEq, ClapArgs)]
 pub(crate) struct StoreOptions {
-    /// Have the disk or bucket keep only this space [default: all]
+    /// The space that the disk or bucket keeps [default: all, or those that a bucket has already]
     #[arg(short, long, value_name = "NAME", add = complete::names_of_spaces())]
     pub(crate) space: Option<String>,
     /// Lock the objects of a bucket for this time, such as 14d, so that a stolen device cannot destroy the

@@ -25,7 +25,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
             @let backup = backups.iter().find(|it| it.space == space.id);
             (copies(space, safety::of_space(node, space).await.as_ref(), backup, &servers))
         }
-        (stores::card(node).await)
+        (stores::card(node, &status.spaces).await)
         section.card {
             h2 { "Paper key" }
             p {

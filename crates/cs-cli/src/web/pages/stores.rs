@@ -1,6 +1,6 @@
 //! The forms for disks and buckets.
 
-use cs_proto::api::{Call, Credentials, Response};
+use cs_proto::api::{Call, Credentials, Response, Space};
 use maud::{Markup, html};
 
 use crate::commands::args::Command;
@@ -9,7 +9,9 @@ use crate::web::Shared;
 use crate::web::form::Form;
 use crate::web::widgets::{button, choice, folder_field};
 
-pub(super) async fn card(node: &Shared) -> Markup {
+pub(super) async fn card(node: &Shared, spaces: &[Space]) -> Markup {
+    let managed = spaces.iter().filter(|it| it.access == "manage").map(|it| (&*it.id, &*it.name));
+    let folders = Vec::from_iter([("", "all, or those that it has already")].into_iter().chain(managed));
     let attach = Form::command("attach --no-wait");
     let stores = match node.line().call(Call::Stores).await {
         Ok(Response::Stores { stores }) => stores,
@@ -39,6 +41,7 @@ pub(super) async fn card(node: &Shared) -> Markup {
                 form.fields data-request=(attach) {
                     label { "Bucket" input name="1" placeholder="s3://bucket/prefix" required; }
                     (bucket_fields())
+                    label { "Folders to keep" (choice("--space", &folders, "")) }
                     label {
                         "Lock it against deletion"
                         (choice("--hold", &[("", "no change"), ("14d", "14 days"), ("90d", "90 days")], ""))

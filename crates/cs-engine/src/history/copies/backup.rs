@@ -59,6 +59,9 @@ impl View<'_> {
             (lag.files > 0).then(|| match (recoverable::why_unusable(cx, self.replica, &keepers), away) {
                 (Some(why), _) => why,
                 _ if complaint.is_some() => complaint.unwrap_or_default(),
+                (_, Some(keeper)) if self.replica.members.is_store(keeper) => {
+                    format!("{} is away, and its copies count again when it is back.", cx.called(keeper))
+                }
                 (_, Some(keeper)) => format!("The keeper {} is not connected.", cx.called(keeper)),
                 _ if doubt == Some(Doubt::NoReader) => {
                     "The recovery key cannot read all of them. Make a new one: `cosync device recovery-key`."
@@ -116,7 +119,12 @@ impl View<'_> {
         let what = if self.keepers.distrusts(keeper) {
             "fails checks. Check its disk".to_owned()
         } else if let Some(complaint) = self.keepers.stores.complaint(keeper) {
-            complaint
+            let was_just_here =
+                self.seen.of(keeper).is_some_and(|seen| cx.unix_ms() < seen.unix_ms + HOUR_MS);
+            let may_be_offline = was_just_here
+                && !self.links.contains_key(keeper)
+                && self.keepers.stores.is_out_of_reach(keeper);
+            (!may_be_offline).then_some(complaint)?
         } else if self.links.contains_key(keeper) {
             self.keepers
                 .offer_of(keeper)

@@ -41,6 +41,8 @@ pub(crate) fn note(cx: &mut Context, spaces: &Spaces, peer: &NodeId, name: &str)
 pub(crate) fn list(cx: &Context, spaces: &Spaces, named: Option<&str>) -> Result<Builds, Problem> {
     let space = &spaces[&spaces.find(named)?];
     let build_of = |member: &NodeId| match space.seen.of(member)?.abilities? {
+        _ if space.replica.members.is_store(member) => None,
+
         // Releases that do not name their build differ in their abilities.
         0 => Some("400f26a".to_owned()),
         abilities if abilities & ABILITY_BUILD == 0 => Some("6e7381d or later".to_owned()),

@@ -39,6 +39,10 @@ pub(crate) fn who(cx: &Context, spaces: &Spaces, claims: &Claims, named: Option<
                     .why
                     .replace(UNCONFIRMED, &format!("admitted by {}, whom you trust", cx.called(by)));
             }
+            if spaces[&id].replica.members.is_store(&node) {
+                // It signs nothing, so it needs no trust.
+                member.why.clear();
+            }
             let is_key = keys.contains(&node);
             member.called = cx.name_of(&node).or_else(|| is_key.then(|| RECOVERY_KEY.to_owned()));
             let warning = warnings.get(&node).map(|&warning| warning.to_owned());

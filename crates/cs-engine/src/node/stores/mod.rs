@@ -27,6 +27,7 @@ use cs_proto::wire::MAX_NAME;
 
 use crate::backup::stores::{self, StoreRecord, StoreState};
 use crate::base::context::Context;
+use crate::base::event::Event;
 
 use crate::base::ports::{CommandId, SessionId, StoreRequest};
 use crate::base::troubles::{Of, Trouble};
@@ -337,7 +338,13 @@ impl Slot {
             None | Some(Failure::Absent) => cx.healed(Trouble::Store, of),
             Some(_) => cx.trouble(Trouble::Store, of),
         }
-        space.keepers.stores.states.insert(self.keeper, StoreState { failure, offered, ..state });
+        let before =
+            space.keepers.stores.states.insert(self.keeper, StoreState { failure, offered, ..state });
+        if let Some(why) =
+            failure.filter(|it| *it != Failure::Absent && before.and_then(|state| state.failure) != failure)
+        {
+            cx.event(Event::KeeperFailed { space: space.id, keeper: self.keeper, why });
+        }
     }
 }
 
