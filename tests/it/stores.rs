@@ -12,7 +12,7 @@ use crate::freeing::free;
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, safety, until_kept};
 use crate::stories::{file, path, put, world_of};
-use crate::succession::paper_key;
+use crate::succession::{paper_key, revoke, succeed};
 use crate::verifying::check;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -41,11 +41,15 @@ impl Backup {
     }
 
     /// Destroys all machines, and returns a file as a new one gets it from the store.
-    fn recovered(mut self, name: &str) -> Option<Vec<u8>> {
+    fn recovered(&mut self, name: &str) -> Option<Vec<u8>> {
         (0..self.world.len()).for_each(|node| self.world.destroy(node));
         let (node, stores) = (add_machine(&mut self.world), vec![self.world.place_of(self.address)]);
-        let asked =
-            build!(RecoverWith { key: self.key, space: self.space, folder: Some("/d".into()), stores });
+        let asked = build!(RecoverWith {
+            key: self.key.clone(),
+            space: self.space.clone(),
+            folder: Some("/d".into()),
+            stores
+        });
         self.world.call(node, Call::RecoverWith(asked)).unwrap().unwrap();
         self.world.run_for(MINUTE).unwrap();
         file(&self.world, node, name)
@@ -311,4 +315,26 @@ fn a_bucket_that_cannot_be_reached_is_logged_once_and_raises_a_notice_after_an_h
         world.take_events().iter().filter(|(.., it)| it.to_string().contains("cannot be reached")).count(),
         1
     );
+}
+
+#[test]
+fn a_locked_bucket_gives_back_what_a_thief_has_purged_and_revoked() {
+    let mut backup = Backup::new(7514, BUCKET, &[]);
+    let world = &mut backup.world;
+    attach(world, 0, BUCKET, Some(14 * DAY)).unwrap();
+    world.run_for(MINUTE).unwrap();
+    world.ask(0, Request::Purge { space: None, path: "work".into() }).unwrap().unwrap();
+    world.run_for(5 * MINUTE).unwrap();
+    revoke(world, 0, BUCKET.into());
+    assert_eq!(backup.recovered("work"), None);
+    let (world, owner) = (&mut backup.world, 1);
+    succeed(world, owner, &[0]);
+    attach(world, owner, BUCKET, None).unwrap();
+    world.run_for(MINUTE).unwrap();
+    world.ask(owner, Request::Restore { space: None, path: "work".into(), version: None }).unwrap().unwrap();
+    world.run_for(MINUTE).unwrap();
+    assert!(file(world, owner, "work") == Some(work()));
+    backup.key = paper_key(world, owner);
+    (0..6).for_each(|_| days_later(world, 10));
+    assert!(backup.recovered("work") == Some(work()));
 }

@@ -4,6 +4,7 @@ mod access;
 mod audit;
 mod files;
 mod managing;
+mod stores;
 
 use std::fs;
 

@@ -11,7 +11,7 @@ use cs_proto::wire::Key32;
 use cs_store::segment::MAX_SEGMENT;
 
 use super::layout::{DATA, FULL_PAGE, LOG, Page, PageId, ShardName, page_id, page_in, segment_prefix};
-use super::log::{Contents, segment_of};
+use super::pages::{Contents, segment_of};
 use super::shelf::{accepted_info, info_here};
 use super::site::{AT_ONCE, Purpose};
 use super::{Device, Kind, Output, State};

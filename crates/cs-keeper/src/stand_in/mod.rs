@@ -9,13 +9,13 @@
 //! | `layout` | names the objects, and encodes pages |
 //! | `site` | knows which objects there are, and makes all requests |
 //! | `look` | finds what other devices have written, and what is lost |
-//! | `log` | writes the history as pages, and merges them |
+//! | `pages` | writes the history as pages, and merges them |
 //! | `shelf` | finds chunks, and frees segments |
 //! | `reading`, `writing` | read and write shards |
 
 mod layout;
-mod log;
 mod look;
+mod pages;
 mod ports;
 mod reading;
 mod shelf;
@@ -37,8 +37,8 @@ use crate::segments::shard_name;
 pub use layout::Page;
 pub use layout::{Area, Kind};
 use layout::{ShardName, page_prefix};
-use log::Log;
 use look::{Look, Plan, Stage, bytes_in};
+use pages::Log;
 use ports::DAY_MS;
 pub use ports::{Device, Id, Output, Settings};
 use reading::{Read, Reading};
