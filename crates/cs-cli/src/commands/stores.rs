@@ -119,6 +119,12 @@ async fn attach_all(
                  Without a device, only the key from `cosync device recovery-key` can read the backup.\n";
     }
     client.out.own("stores", json!({ "stores": attached }), &text)?;
+    warn_of_same_disk(client, &spaces, &place);
+    Ok(())
+}
+
+fn warn_of_same_disk(client: &Client, spaces: &[Space], place: &Place) {
+    let name = safe(&place.address);
     if spaces
         .iter()
         .flat_map(|it| &it.folder)
@@ -128,7 +134,6 @@ async fn attach_all(
             "warning: {name} is on the same disk as your files, and would be lost with them."
         ));
     }
-    Ok(())
 }
 
 async fn stores(line: &Node, call: Call) -> Result<Vec<Store>, Problem> {
