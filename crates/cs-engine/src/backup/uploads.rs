@@ -175,6 +175,8 @@ impl Uploads {
             // The search begins again when a keeper connects, or when sending is allowed again.
             (self.sweep, self.doubt_at) = (None, None);
             self.search.stop();
+            // A check of an upload that was cut would fail, and pause that search.
+            self.sender.sent.clear();
             self.drop_batches(client);
             return self.reserver.keep_up(cx, view, client, false);
         }
