@@ -6,6 +6,7 @@ mod files;
 mod joining;
 mod managing;
 mod phone;
+mod stores;
 
 use std::fs;
 

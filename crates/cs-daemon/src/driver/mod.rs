@@ -16,6 +16,7 @@
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router` | ask the local network and the router |
 //! | `internet`, `bittorrent` | ask STUN servers and the BitTorrent DHT |
+//! | `objects` | asks disks and buckets |
 //! | `uploads` | writes a new file into a folder for a client |
 //! | `start`, `store`, `memory` | start the node, on a state directory or in memory |
 //! | `aside` | runs long work on a thread of its own |
@@ -31,6 +32,7 @@ mod internet;
 mod lan;
 mod lookout;
 mod memory;
+mod objects;
 mod options;
 mod reports;
 mod requests;
@@ -196,6 +198,7 @@ pub struct Driver {
     wall_clock_at: Instant,
     lan: Option<lan::Link>,
     internet: internet::Internet,
+    objects: objects::Objects,
     /// The public addresses that the user has named.
     external: Vec<IpAddr>,
     router: Router,
@@ -219,6 +222,7 @@ enum Arrived {
         is_on_battery: bool,
     },
     Worked(cs_engine::Worked),
+    Store(u64, Result<cs_objects::Reply, cs_objects::Failure>),
     Internet(u64, cs_engine::InternetNews),
 }
 
@@ -470,6 +474,11 @@ impl Driver {
             Arrived::Lan(lan::Heard { peer, addrs, codes }) => {
                 self.input(Input::LanPeer { peer, addrs, codes })
             }
+            Arrived::Store(number, result) => {
+                self.tell_time();
+self.lookout.has_news = true;
+                self.core.handle_store(self.clock.now(), number, result);
+            }
             Arrived::Worked(worked) => {
                 self.lookout.has_news = true;
                 self.core.handle_worked(self.clock.now(), worked);
@@ -574,6 +583,10 @@ impl Driver {
                 Effect::SendCompressible { session, bytes } => {
                     let bytes = self.compression.compress(bytes);
                     self.carry_out_one(Output::Send { session, lane: Lane::Bulk, bytes });
+                }
+                Effect::Store(asked) => {
+                    let (task, inbox) = (self.objects.begin(*asked), self.inbox_sender.clone());
+                    self.tasks.spawn(async move { drop(inbox.send(task.await)) });
                 }
                 Effect::Internet(step) => self.internet.carry_out(step, &self.endpoint, &self.inbox_sender),
                 Effect::Response { id, result } => self.answer(id, result),

@@ -72,6 +72,11 @@ impl Uploads {
         self.search.is_over()
     }
 
+    /// Whether a search runs, or is about to begin.
+    pub(super) fn is_busy(&self, now: Duration) -> bool {
+        !self.search.is_over() || self.search.timeout().is_some_and(|at| at <= now + SEARCH_AFTER)
+    }
+
     /// Sends no further chunks before this time.
     pub(super) fn rest(&mut self, until: Duration) {
         self.sender.rests_until = until;
@@ -80,6 +85,11 @@ impl Uploads {
     /// Notes that a keeper has removed something. Other keepers may have these chunks now.
     pub(super) fn keeper_has_less(&mut self, now: Duration) {
         self.doubt_at = Some(now + PATIENCE);
+    }
+
+    /// Asks about all files again, once the present search is over.
+    pub(super) fn look_again(&mut self, now: Duration) {
+        self.doubt_at = Some(now + Duration::from_millis(1));
     }
 
     /// Whether this device may rely on a segment.
@@ -165,6 +175,8 @@ impl Uploads {
             // The search begins again when a keeper connects, or when sending is allowed again.
             (self.sweep, self.doubt_at) = (None, None);
             self.search.stop();
+            // A check of an upload that was cut would fail, and pause that search.
+            self.sender.sent.clear();
             self.drop_batches(client);
             return self.reserver.keep_up(cx, view, client, false);
         }
