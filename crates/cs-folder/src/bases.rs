@@ -58,7 +58,7 @@ pub(crate) struct Bases {
     /// The first key of the index that was not checked; `None` if all were.
     next: Option<Vec<u8>>,
     pub(crate) queue: Queue,
-    pub(crate) thinning: Option<Thinning>,
+    thinning: Option<Thinning>,
     /// The starts of the IDs of recent chunks that no text begins with. Their files need not be
     /// read again.
     binary: BTreeSet<[u8; 8]>,
@@ -111,9 +111,12 @@ impl<F: Vfs> Folder<F> {
     /// there is nothing to do. Call this when nothing else is to be done. A call usually takes as
     /// long as compressing 4 MiB.
     pub fn copy_bases(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
+        if let Some(thinning) = self.bases.thinning.take_if(|_| self.bases.changed.is_empty()) {
+            self.bases.thinning = unless_disk_fails(thinning.step(self, unix_ms))?.flatten();
+            return Ok(true);
+        }
         Ok(self.bases.is_on
             && (self.copy_some(unix_ms)?
-                || self.thin_some(unix_ms)?
                 || self.pack_some(unix_ms)?
                 || unless_disk_fails(self.packing().tidy())? == Some(true)))
     }
@@ -238,7 +241,7 @@ impl<F: Vfs> Folder<F> {
             files += 1;
             let Some(kept) = self.index.kept(waiting.source)? else { continue };
             if matches!(kept.content, Content::File { chunks: ChunkList::Indirect(_), .. }) {
-                self.bases.thinning = self.plan_thinning(waiting, kept, unix_ms)?;
+                self.bases.thinning = Thinning::plan(self, waiting, kept, unix_ms)?;
                 break;
             }
             let Some(read) = self.read_to_pack(waiting, &kept, unix_ms)? else { continue };

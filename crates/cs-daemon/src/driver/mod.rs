@@ -476,7 +476,7 @@ impl Driver {
             }
             Arrived::Store(number, result) => {
                 self.tell_time();
-self.lookout.has_news = true;
+                self.lookout.has_news = true;
                 self.core.handle_store(self.clock.now(), number, result);
             }
             Arrived::Worked(worked) => {

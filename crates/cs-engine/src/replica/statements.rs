@@ -98,9 +98,9 @@ impl Replica {
         let effect = |statement: &Signed<Statement>| match statement.action {
             _ if forked.contains(&statement.author) => Effect::Any,
             Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
-            Action::Extension { kind: SHORTENING | BUNDLE | PART | STORE | RECOVERY_KEY | KEY_LABEL, .. } => {
-                Effect::None
-            }
+            Action::Extension {
+                kind: SHORTENING | BUNDLE | PART | STORE | RECOVERY_KEY | KEY_LABEL, ..
+            } => Effect::None,
             Action::Endorse { .. } => Effect::Adds,
             _ => Effect::Any,
         };

@@ -8,7 +8,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::kept::unless_disk_fails;
 use crate::packs::Waiting;
 use crate::record::{Entry, Kept};
 use crate::source::{FullList, kept_path};
@@ -28,16 +27,16 @@ pub(crate) struct Thinning {
     left: Vec<ChunkRef>,
 }
 
-impl<F: Vfs> Folder<F> {
+impl Thinning {
     /// Plans to thin a plain old version, if its path still has at least half of it.
-    pub(crate) fn plan_thinning(
-        &mut self,
+    pub(crate) fn plan(
+        folder: &mut Folder<impl Vfs>,
         waiting: Waiting,
         kept: Kept,
         unix_ms: u64,
-    ) -> Result<Option<Thinning>, FolderError> {
-        let Some(present) = self.index.entry(&kept.path)? else { return Ok(None) };
-        let (Some(old), Some(new)) = (self.full_list(&kept.content)?, self.full_list(&present.content)?)
+    ) -> Result<Option<Self>, FolderError> {
+        let Some(present) = folder.index.entry(&kept.path)? else { return Ok(None) };
+        let (Some(old), Some(new)) = (folder.full_list(&kept.content)?, folder.full_list(&present.content)?)
         else {
             return Ok(None);
         };
@@ -48,51 +47,52 @@ impl<F: Vfs> Folder<F> {
         if kept.versions.is_empty() || size_of(&left) > kept.content.size() / 2 {
             return Ok(None);
         }
-        let thinning = Thinning { waiting, kept, present, left };
+        let thinning = Self { waiting, kept, present, left };
         let is_due =
-            self.may_thin(&thinning, unix_ms)? && self.bases.queue.is_closed(&self.vfs, waiting, unix_ms);
+            thinning.is_due(folder, unix_ms)? && folder.bases.queue.is_closed(&folder.vfs, waiting, unix_ms);
         Ok(is_due.then_some(thinning))
     }
 
-    /// Writes the next remainder, or removes the file after the last. Returns false without such work.
-    pub(crate) fn thin_some(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
-        let Some(mut thinning) = self.bases.thinning.take() else { return Ok(false) };
-        if !self.may_thin(&thinning, unix_ms)? {
-            return Ok(true);
+    /// Writes the next remainder, or removes the file after the last. Returns the work that is left.
+    pub(crate) fn step(
+        mut self,
+        folder: &mut Folder<impl Vfs>,
+        unix_ms: u64,
+    ) -> Result<Option<Self>, FolderError> {
+        if !self.is_due(folder, unix_ms)? {
+            return Ok(None);
         }
-        let Thinning { waiting, kept, left, .. } = &mut thinning;
+        let Self { waiting, kept, left, .. } = &mut self;
         if left.is_empty() {
-            self.vfs.sync().map_err(FolderError::Disk)?;
-            return self.forget_kept(waiting.source, kept).map(|()| true);
+            folder.vfs.sync().map_err(FolderError::Disk)?;
+            return folder.forget_kept(waiting.source, kept).map(|()| None);
         }
         let (chunks, mut bytes) = (left.split_off(left.len().saturating_sub(STEP_CHUNKS)), Vec::new());
         for chunk in &chunks {
-            let Some(read) = self.read_chunk(&chunk.id)? else { return Ok(true) };
+            let Some(read) = folder.read_chunk(&chunk.id)? else { return Ok(None) };
             bytes.extend(read);
         }
         let (size, chunks) = (size_of(&chunks), ChunkList::Inline(chunks));
         let remainder = (kept.remainder(Content::File { size, exec: false, mtime_ns: 0, chunks }), bytes);
-        if unless_disk_fails(self.write_packs([&remainder].into_iter()))?.is_some() {
-            let source = self.index.new_source()?;
-            self.index.put_packed(source, &remainder.0)?;
-            self.bases.thinning = Some(thinning);
-        }
-        Ok(true)
+        folder.write_packs([&remainder].into_iter())?;
+        let source = folder.index.new_source()?;
+        folder.index.put_packed(source, &remainder.0)?;
+        Ok(Some(self))
     }
 
     /// Returns whether both files are unchanged, and the version may be removed. If that can still
     /// come, queues the version again.
-    fn may_thin(&mut self, thinning: &Thinning, unix_ms: u64) -> Result<bool, FolderError> {
-        let Thinning { waiting: waiting @ Waiting { source, .. }, kept, present, .. } = thinning;
-        let is_intact = || self.vfs.stat(&kept_path(*source)).is_ok_and(|now| now.may_be_copy(&kept.stat));
-        if kept.becomes.is_some() || self.index.kept(*source)?.as_ref() != Some(kept) || !is_intact() {
+    fn is_due(&self, folder: &mut Folder<impl Vfs>, unix_ms: u64) -> Result<bool, FolderError> {
+        let Self { waiting: waiting @ Waiting { source, .. }, kept, present, .. } = self;
+        let is_intact = || folder.vfs.stat(&kept_path(*source)).is_ok_and(|now| now.may_be_copy(&kept.stat));
+        if kept.becomes.is_some() || folder.index.kept(*source)?.as_ref() != Some(kept) || !is_intact() {
             return Ok(false);
         }
-        let is_due = self.releases.allow(*source, kept, false)
+        let is_due = folder.releases.allow(*source, kept, false)
             && !present.pending
-            && self.vfs.stat(&kept.path).is_ok_and(|now| present.still_has(&now));
+            && folder.vfs.stat(&kept.path).is_ok_and(|now| present.still_has(&now));
         if !is_due {
-            self.bases.queue.back_off(*waiting, kept, unix_ms);
+            folder.bases.queue.back_off(*waiting, kept, unix_ms);
         }
         Ok(is_due)
     }

@@ -119,7 +119,8 @@ fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
     let mut text = String::new();
     // A revoked device gets no news, so it cannot know what the others have.
     let is_revoked = space.access == "none";
-    let mut behind: Vec<_> = space.devices.iter().filter(|it| (!it.complete || it.holds_deletions) && !is_revoked).collect();
+    let mut behind: Vec<_> =
+        space.devices.iter().filter(|it| (!it.complete || it.holds_deletions) && !is_revoked).collect();
     behind.sort_by_key(|device| !device.needs_help);
     for device in behind.iter().take(DEVICES_MAX) {
         let who = called(device.name.as_deref(), &device.node);
