@@ -473,6 +473,23 @@ fn a_database_is_not_paired_with_the_log_of_another_device() {
 }
 
 #[test]
+fn work_while_cosync_was_stopped_conflicts_with_that_of_a_running_device() {
+    for seed in 0..6 {
+        let mut world = devices(seed, &[Access::Write]);
+        world.kill(1);
+        for node in [0, 1] {
+            Device(&mut world, node).checkpoint(2 + node as u64);
+            Device(&mut world, node).commit(2 + node as u64);
+            world.run_for(5 * SECOND).unwrap();
+        }
+        world.start_after(1, SECOND);
+        world.run_for(60 * SECOND).unwrap();
+        assert_eq!([0, 1].map(|node| Device(&mut world, node).database("db").0), [2, 3], "seed {seed}");
+        assert_eq!(Device(&mut world, 1).conflicts().len(), 2, "seed {seed}");
+    }
+}
+
+#[test]
 fn a_log_that_both_sides_removed_does_not_come_back() {
     let mut world = devices(15, &[Access::Write]);
     Device(&mut world, 0).log(2);

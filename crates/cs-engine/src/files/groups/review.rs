@@ -277,6 +277,15 @@ impl Review<'_, '_> {
 
     /// Takes the next step towards the newest versions. Returns whether the folder has them.
     fn apply(&mut self, cx: &Context, tip: Option<&Sealed>, is_calm: bool, may_write: bool) -> bool {
+        let is_here =
+            |tip: &Sealed| self.progress.here().is_some_and(|it| it.changes.includes(&tip.state().changes));
+        if tip.is_some_and(|tip| tip.author != cx.me && !is_here(tip))
+            && self.reader.read(cx, Fact::HasDrafts)
+        {
+            // The ledger does not know drafts. One that wins at its path would pass for this state.
+            self.wait(cx, GroupWait::OwnChange);
+            return false;
+        }
         let is_overruled = may_write && self.rescue_label(cx, tip).is_some();
         if self.spare_unsaved(cx, is_overruled) {
             self.progress.has_news = true;
