@@ -22,6 +22,17 @@ function report(status, lines) {
   showAnswer({ status, nodes });
 }
 
+// Tells files apart that have the same name, size and time. `crypto.subtle` would need HTTPS.
+async function checksum(file) {
+  let sum = 0;
+  for (let offset = 0; offset < file.size; offset += PIECE) {
+    const bytes = new Uint8Array(await file.slice(offset, offset + PIECE).arrayBuffer());
+    // FNV-1a
+    for (let at = 0; at < bytes.length; at++) sum = Math.imul(sum ^ bytes[at], 0x01000193);
+  }
+  return sum >>> 0;
+}
+
 // The files of one choice, each with its path below the directory `place`.
 class Batch {
   sent = 0;
@@ -50,11 +61,14 @@ class Batch {
     this.message.remove();
     const all = counted(this.files.length);
     if (this.done === this.files.length) return report(200, [`Uploaded ${all}.`, ...firstOf(this.renames)]);
-    report(0, [`Uploaded ${this.done} of ${all}. To go on, choose the same files again.`, ...firstOf(this.failures)]);
+    const details = [...firstOf(this.failures), ...firstOf(this.renames)];
+    report(0, [`Uploaded ${this.done} of ${all}. To go on, choose the same files again.`, ...details]);
   }
 
   async send(path, file) {
-    const about = `${this.place}/${encodeURIComponent(path)}?size=${file.size}&modified=${Math.max(0, file.lastModified)}`;
+    if (this.isStopped) return;
+    const facts = `size=${file.size}&modified=${Math.max(0, file.lastModified)}&sum=${await checksum(file)}`;
+    const about = `${this.place}/${encodeURIComponent(path)}?${facts}`;
     for (let [offset, tries] = [0, 0]; !this.isStopped; ) {
       // This fails if the file has changed since it was chosen.
       const piece = await file.slice(offset, offset + PIECE).arrayBuffer();
