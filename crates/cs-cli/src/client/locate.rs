@@ -44,6 +44,16 @@ pub(crate) async fn locate(client: &Client, mut subject: Subject<'_>) -> Result<
     subject.paths.iter_mut().for_each(|path| **path = with_slashes(path));
     let here = std::env::current_dir().unwrap_or_default();
     let is_named = subject.space.is_some();
+    let is_relative = |path: &&mut String| !Path::new(path.as_str()).has_root();
+    if !here.exists() && !is_named && subject.effect > Effect::Reads && subject.paths.iter().any(is_relative)
+    {
+        let what = "The current directory is gone, so it is not clear which file you mean.";
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            what,
+            "Go to the top of the folder, or write the whole path.",
+        ));
+    }
     let is_inside = here.ancestors().any(|dir| dir.join(RESERVED).is_dir());
     if subject.effect == Effect::Global
         || is_named && !subject.paths.iter().any(|it| is_inside || is_place(it))

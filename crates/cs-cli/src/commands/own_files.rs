@@ -24,14 +24,15 @@ const NAMED: usize = 8;
 
 /// Returns whether the space must go into a new subdirectory. Without a person to ask, it uses `dir`.
 pub(super) async fn stay_apart(dir: &Path) -> Result<bool, Problem> {
-    let Some(preview) = preview(dir) else { return Ok(false) };
+    let Some(preview) = question_about(dir)? else { return Ok(false) };
     let chosen = question::choose(&format!("{preview}Where should the shared folder be?"), CHOICES).await;
     chosen.map(|word| word == "new").ok_or_else(cancelled)
 }
 
 /// The same where a subdirectory is no choice. Fails if the person declines.
 pub(super) fn confirm(dir: &Path) -> Result<(), Problem> {
-    match preview(dir).and_then(|preview| question::confirm(&format!("{preview}Share these files?"))) {
+    match question_about(dir)?.and_then(|preview| question::confirm(&format!("{preview}Share these files?")))
+    {
         Some(false) => Err(cancelled()),
         _ => Ok(()),
     }
@@ -42,9 +43,19 @@ fn cancelled() -> Problem {
     Problem::new(ProblemCode::Usage, "Cancelled. Nothing was sent.", hint)
 }
 
-/// Describes what could leave this device. `None` if that is nothing, or if nobody would read it.
+/// Returns the preview, if a person would read it. Fails if one types here, and cannot see a question.
+fn question_about(dir: &Path) -> Result<Option<String>, Problem> {
+    if question::is_hidden() && preview(dir).is_some() {
+        let what = format!("{} has files, and the question about them would be redirected.", dir.display());
+        let hint = "Run it without `2>`, or with an empty folder. If its input is redirected too, it shares the files.";
+        return Err(Problem::new(ProblemCode::Usage, what, hint));
+    }
+    Ok(question::is_possible().then(|| preview(dir)).flatten())
+}
+
+/// Describes what could leave this device. `None` if that is nothing.
 fn preview(dir: &Path) -> Option<String> {
-    let unsynced = question::is_possible().then(|| Patterns::parse(DEFAULT_LIST.lines()))?;
+    let unsynced = Patterns::parse(DEFAULT_LIST.lines());
     let (mut entries, mut names, mut files, mut bytes) = (walk::below(dir), BTreeSet::new(), 0, 0);
     for (path, entry) in entries.by_ref().take(COUNTED) {
         let is_dir = walk::is_dir(&entry);

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cs_proto::api::{Problem, ProblemCode, Reply, Request};
 
-use crate::client::Client;
+use crate::client::{Client, spaces};
 use crate::text::input;
 use crate::text::live::Live;
 use crate::text::words::{count, safe};
@@ -23,7 +23,8 @@ pub(crate) async fn run(
         return client.out.reply(&client.ask(Request::Purges { space }).await?);
     };
     if !yes {
-        confirm(&path)?;
+        let of = spaces::one_of(client.status().await?.spaces, space.as_deref())?;
+        confirm(&format!("{}/{}", of.folder.unwrap_or(of.name), path.trim_start_matches('/')))?;
     }
     let mut reply = client.ask(Request::Purge { space: space.clone(), path: path.clone() }).await?;
     let (begun, mut live) = (Instant::now(), Live::new(client.out));

@@ -77,3 +77,20 @@ fn status_begins_with_its_verdict_and_fits_80_columns() {
     // Only a path may be longer.
     assert!(status.lines().all(|line| line.len() <= 80 || line.starts_with("  /")), "{status}");
 }
+
+#[cfg(unix)]
+#[test]
+fn a_name_in_a_directory_that_is_gone_does_not_mean_the_top() {
+    let lab = Lab::new();
+    let node = lab.node("a");
+    node.share(&lab.folder("notes", &[("both", "outer")]), &[]);
+    until("the scan", || (node.json(&["status"])["spaces"][0]["files"] == 1).then_some(()));
+    let (rm, mut shell) = (node.command(&["rm", "both"]), std::process::Command::new("sh"));
+    shell.args(["-c", "mkdir trip && cd trip && rmdir ../trip && exec \"$@\"", "sh"]);
+    shell
+        .arg(rm.get_program())
+        .args(rm.get_args())
+        .envs(rm.get_envs().filter_map(|(name, it)| Some((name, it?))));
+    let done = Done::run(shell.current_dir(lab.path("notes")));
+    assert!(done.code == 2 && done.err.contains("current directory is gone"), "{done:?}");
+}
