@@ -158,6 +158,9 @@ impl<'a> Ending<'a> {
         for one in report.spaces.iter().filter(|it| it.is_managed_here) {
             check_copies(self.client, &one.space, &report.node, self.haste).await?;
         }
+        let may_take_over = self.may_take_over(report).await;
+        // A script cannot decline, and still ends the access in the other spaces.
+        self.failure.take_if(|_| !may_take_over && input::question::is_possible()).map_or(Ok(()), Err)?;
         let mut stay: Vec<&Admitted> = report.admitted.iter().filter(|it| !it.is_revoked_with_it).collect();
         if stay.iter().any(|it| may_end(it))
             && (with_admitted || !self.haste.yes && wants_to_end_admitted(report))
@@ -169,7 +172,6 @@ impl<'a> Ending<'a> {
                 }
             }
         }
-        let may_take_over = self.may_take_over(report).await;
         for one in &report.spaces {
             let has_ended = match one.is_root && one.is_managed_here {
                 true => may_take_over && self.take_over(without(report, one)).await,

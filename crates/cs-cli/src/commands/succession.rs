@@ -164,7 +164,12 @@ pub(crate) async fn follow(client: &Client, asked: args::Follow) -> Result<(), P
     let decide = async |code: &str| {
         client.query(build!(Follow { code: Some(code.to_owned()), ..query.clone() })).await
     };
-    let mut known = client.query(query.clone()).await?.successors;
+    let arrived = live::wait(WAIT / 2, async || {
+        let all = client.query(query.clone()).await?.successors;
+        let is_known = all.iter().any(|it| plain(&it.code) == plain(&code) || is_common(it));
+        Ok((all, (!is_known).then_some(())))
+    });
+    let mut known = live::patiently(client.out, "waiting for the device that took over", arrived).await?;
     known.retain(is_common);
     if known.is_empty() {
         decide(&code).await?;

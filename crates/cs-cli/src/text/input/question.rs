@@ -16,6 +16,11 @@ pub(crate) fn is_possible() -> bool {
     dialogue::is_open() || is_at_terminal()
 }
 
+/// Whether a person is at the terminal, and would not see a question.
+pub(crate) fn is_hidden() -> bool {
+    !is_possible() && stdin().is_terminal() && !system::is_background_job()
+}
+
 /// Whether to ask what a command can do without. That is not so if a program takes its output.
 pub(crate) fn is_welcome(out: Output) -> bool {
     !out.is_json() && is_at_terminal() && stdout().is_terminal() && !system::is_background_job()
