@@ -42,6 +42,8 @@ impl Thinning {
         };
         let chunks = |FullList { list, blobs }| blobs.into_iter().map(|(chunk, _)| chunk).chain(list);
         let mut there = BTreeSet::from_iter(chunks(new).map(|chunk| chunk.id));
+        // Many programs write a header or a trailer with each save, so no device may keep these.
+        old.list.first().into_iter().chain(old.list.last()).for_each(|chunk| _ = there.remove(&chunk.id));
         let left = Vec::from_iter(chunks(old).filter(|chunk| there.insert(chunk.id)));
         // An edit that never became a version is found only through its own row.
         if kept.versions.is_empty() || size_of(&left) > kept.content.size() / 2 {

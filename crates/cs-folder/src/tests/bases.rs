@@ -107,7 +107,7 @@ fn copies_take_at_most_half_of_the_room_and_make_room_for_old_versions() {
     }
     peer.scan().expect("no fuse");
     copy(&mut peer);
-    let rows = peer.folder().expect("no fuse").index.kept_page(std::ops::Bound::Unbounded, 9);
+    let rows = peer.folder().expect("no fuse").index.kept_page(std::ops::Bound::Unbounded, 9, false);
     assert_eq!(rows.map(|rows| rows.len()), Ok(3), "they fit, since they shrink");
     assert!(peer.folder().expect("no fuse").kept_bytes() <= 500);
     // Three old versions of another file need the room.

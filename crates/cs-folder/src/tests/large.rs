@@ -195,7 +195,9 @@ fn a_released_version_of_a_large_file_shrinks_to_its_changes_and_stays_readable(
     desk.worker.command(Command::Release { versions });
     assert_eq!(kept_mib(&mut desk), 0);
 
-    // The packs alone are enough for a new index.
+    // The packs alone are enough for a new index, also after an edit of the header.
+    bytes[0] ^= 1;
+    desk.vfs.put(&path("disk"), &bytes);
     let options = desk.worker.folder.options.clone();
     let mut folder = Folder::open(desk.vfs.clone(), Index::in_memory().unwrap(), options).unwrap();
     folder.scan(Scope::All, desk.now_ms, &mut drop).unwrap();
