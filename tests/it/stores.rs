@@ -10,7 +10,7 @@ use cs_tests::sim::{BUCKET, DISK, StoreFault, World};
 
 use crate::freeing::free;
 use crate::keeper_faults::add_machine;
-use crate::keeping::{content, safety, until_kept};
+use crate::keeping::{content, keep, safety, until_kept};
 use crate::stories::{file, path, put, world_of};
 use crate::succession::{paper_key, revoke, succeed};
 use crate::verifying::check;
@@ -298,6 +298,11 @@ fn a_check_waits_for_a_disk_that_was_just_plugged_in() {
         world.store(DISK).fault = StoreFault::Away;
         put(world, 0, "new", &sample_ppm.to_le_bytes());
         world.run_for(MINUTE).unwrap();
+        let away = check(world, None, sample_ppm);
+        assert!(
+            away.on_unplugged_disk > 0 && away.not_backed_up == Some(away.on_unplugged_disk + 1),
+            "{away:?}"
+        );
         world.store(DISK).fault = StoreFault::None;
         assert!(check(world, None, sample_ppm).is_backed_up());
     }
@@ -337,4 +342,23 @@ fn a_locked_bucket_gives_back_what_a_thief_has_purged_and_revoked() {
     backup.key = paper_key(world, owner);
     (0..6).for_each(|_| days_later(world, 10));
     assert!(backup.recovered("work") == Some(work()));
+}
+
+#[test]
+fn a_disk_stays_a_whole_backup_next_to_machines_that_share_shards() {
+    for fault in [StoreFault::None, StoreFault::Away] {
+        let mut backup = Backup::new(7513, DISK, &[]);
+        let world = &mut backup.world;
+        for _ in 0..3 {
+            let node = add_machine(world);
+            keep(world, node);
+        }
+        world.store(DISK).fault = fault;
+        world.run_for(MINUTE).unwrap();
+        put(world, 0, "film", &content(2, SIZE));
+        world.run_for(MINUTE).unwrap();
+        world.store(DISK).fault = StoreFault::None;
+        world.run_for(MINUTE).unwrap();
+        assert!(backup.recovered("film") == Some(content(2, SIZE)));
+    }
 }

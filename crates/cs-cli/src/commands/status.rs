@@ -83,7 +83,7 @@ async fn add_backups(client: &Client, spaces: &[Space], (text, object): (&mut St
             text.push_str(&format!("{}: {}.\n", safe(&spaces[at].name), show::copies::backup(&backup)));
         }
         object["spaces"][at]["backup"] = serde_json::json!(backup);
-        lacking += backup.not_backed_up.unwrap_or(0);
+        lacking += backup.not_backed_up.unwrap_or(0) - backup.on_unplugged_disk;
     }
     lacking
 }

@@ -200,6 +200,7 @@ impl Keepers {
     /// Ends an input: does the tasks that it has left, and returns what the space must do.
     pub(crate) fn finish(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders) -> Vec<Action> {
         self.run_tasks(cx, view, holders);
+        self.uploads.sender.coded.drain(..).for_each(|segment| self.mending.note_new(cx.now, view, segment));
         if self.mending.advance(cx, view, &mut self.client, !self.uploads.sender.is_idle()) {
             self.uploads.look_again(cx.now);
         }

@@ -16,6 +16,7 @@ use crate::backup::View;
 use crate::backup::answers::sound_segments;
 use crate::backup::client::Client;
 use crate::backup::lookup::{Found, Lookup};
+use crate::backup::sender::machines;
 use crate::backup::whole_shards::WholeShards;
 use crate::base::context::{Context, at_the_latest};
 
@@ -37,8 +38,8 @@ pub(super) struct Mending {
     left: Vec<Segment>,
     incomplete: VecDeque<Segment>,
     step: Option<(Step, Duration)>,
-    /// The keepers that were sent a segment in this round, or had no room for it.
-    tried: BTreeSet<(NodeId, Segment)>,
+    /// The keepers that were sent a shard in this round, or had no room for it.
+    tried: BTreeSet<(NodeId, Segment, usize)>,
     has_copied: bool,
     /// The bytes that were copied, and the segments that were asked about.
     pub(super) progress: (u64, u64),
@@ -242,9 +243,9 @@ impl Mending {
         self.step = next.map(|step| (step, until));
     }
 
-    /// Sends a keeper nothing more of a segment in this round. Another keeper may still lack it.
+    /// Sends a keeper this shard no more in this round. Another keeper may still lack it.
     fn end_job(&mut self, job: &Job) -> Option<Step> {
-        self.tried.insert((job.to, job.segment));
+        self.tried.insert((job.to, job.segment, job.shard));
         self.incomplete.push_front(job.segment);
         None
     }
@@ -269,9 +270,15 @@ impl Mending {
             // The shard that seems to be missing may be on a keeper that is away.
             let missing =
                 (0..total.min(64).into()).find(|shard| staying & 1 << shard == 0).filter(|_| are_all_here);
-            let shard = if enough == 1 { 0 } else { missing? };
-            let lacks = |it: &&NodeId| !claims.contains_key(it) && !self.tried.contains(&(**it, segment));
-            let to = *lookup.keepers.iter().filter(lacks).find(|it| is_store(it) || !suffice(of_machines))?;
+            let is_whole = machines(&view.replica.members) >= total.into();
+            let needed_by = |it: &NodeId| match claims.get(it).copied().unwrap_or(0) {
+                has if suffice(has) => None,
+                has if is_store(it) && is_whole => Some(has.trailing_ones() as usize),
+                0 if is_store(it) || !suffice(of_machines) => (enough == 1).then_some(0).or(missing),
+                _ => None,
+            };
+            let mut needs = lookup.keepers.iter().filter_map(|it| Some((*it, needed_by(it)?)));
+            let (to, shard) = needs.find(|(it, shard)| !self.tried.contains(&(*it, segment, *shard)))?;
             Some(Job { segment, shard, to, claims })
         };
         lookup.found.into_iter().filter_map(job).collect()

@@ -65,6 +65,8 @@ pub(super) struct Sender {
     late: BTreeSet<NodeId>,
     /// Until this time, this device sends no chunks to keepers. It only asks what they have.
     pub(super) rests_until: Duration,
+    /// The coded segments that were sent. Stores need more of them.
+    pub(super) coded: Vec<[u8; 32]>,
     /// The files of which all chunks were sent.
     pub(super) sent: VecDeque<(RelPath, OpId)>,
 }
@@ -207,11 +209,12 @@ impl Sender {
         note_sound(cx, &view.id, &object_name(&id, Some(0)));
         let nowhere = vec![Vec::new(); coding.total()];
         let is_ready = |keeper: &NodeId| !self.late.contains(keeper);
-        // Every store gets a copy, so that it is a whole backup by itself (NODE-145).
-        let (stores, others): (Vec<_>, Vec<_>) = client
-            .roster
-            .trusted_offers(view.links)
-            .partition(|(it, _)| coding.is_copies() && view.links[it].is_store);
+        // Every store gets a copy, so that it is a whole backup by itself (NODE-145). Of a coded segment it
+        // gets the first shard here, and `mending` adds the others.
+        let is_whole = coding.is_copies() || machines(&view.replica.members) >= coding.total();
+        self.coded.extend((!coding.is_copies()).then(|| object_name(&id, Some(0))));
+        let (stores, others): (Vec<_>, Vec<_>) =
+            client.roster.trusted_offers(view.links).partition(|(it, _)| is_whole && view.links[it].is_store);
         let mut placed =
             place_shards(others.into_iter(), &info, &object_name(&id, Some(0)), &nowhere, is_ready);
         let with_room = stores.into_iter().filter(|(_, offer)| offer.free > info.shard_length().into());
@@ -298,7 +301,12 @@ pub(super) fn code_of_policy(members: &Members, wanted: Wanted) -> AnyCode {
 
 /// Returns the default code for this many keepers. Stores do not raise it, since they should have copies.
 pub(super) fn default_code(members: &Members, keepers: usize) -> AnyCode {
-    AnyCode::for_nodes(keepers.min(members.all_keepers().iter().filter(|it| !members.is_store(it)).count()))
+    AnyCode::for_nodes(keepers.min(machines(members)))
+}
+
+/// Returns the number of keepers that are no stores.
+pub(super) fn machines(members: &Members) -> usize {
+    members.all_keepers().iter().filter(|it| !members.is_store(it)).count()
 }
 
 /// Returns the code for a segment. If too few connected keepers have room for the shards of the

@@ -10,6 +10,7 @@ use cs_identity::control::{Action, Statement};
 use cs_identity::{NodeId, OpId, Rights, Signed, SpaceId};
 use cs_keeper::stand_in::Area;
 use cs_objects::{Failure, Place};
+use cs_proto::api::{Problem, ProblemCode};
 use cs_proto::wire::Key32;
 use minicbor::bytes::ByteVec;
 use serde::{Deserialize, Serialize};
@@ -88,6 +89,10 @@ impl StoreNews {
         )
     }
 
+    pub(crate) fn unplugged(&self) -> impl Iterator<Item = NodeId> {
+        self.states.iter().filter(|(_, state)| state.failure == Some(Failure::Absent)).map(|(id, _)| *id)
+    }
+
     /// Returns what is wrong with a store and what to do, as the rest of a sentence about it.
     pub(crate) fn complaint(&self, store: &NodeId) -> Option<String> {
         let state = self.states.get(store)?;
@@ -106,6 +111,14 @@ impl StoreNews {
             _ => return None,
         })
     }
+}
+
+/// Returns a problem if a store is inside a directory. A folder there would back up its own backup.
+pub(crate) fn inside(cx: &Context, dir: &std::path::Path) -> Option<Problem> {
+    let mut addresses = records(cx, None).into_values().map(|record| record.terms.place.address);
+    let store = addresses.find(|address| std::path::Path::new(address).starts_with(dir))?;
+    let what = format!("The backup {store} is inside {}.", dir.display());
+    Some(Problem::new(ProblemCode::Usage, what, "Choose a folder that does not contain it."))
 }
 
 /// Returns the records of one space, or of all.

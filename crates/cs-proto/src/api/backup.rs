@@ -34,6 +34,8 @@ pub struct Backup {
     pub space: String,
     /// The number of files that a recovery would not bring back now. `None` without keepers.
     pub not_backed_up: Option<u64>,
+    /// How many of these were on a disk when it was last plugged in, within the last week.
+    pub on_unplugged_disk: u64,
     /// Why not, and what to do.
     pub why: Option<String>,
     /// The policy, as the text of a [`Retention`](crate::api::Retention).

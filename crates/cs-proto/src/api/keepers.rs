@@ -104,6 +104,9 @@ pub struct Safety {
     /// without keepers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_backed_up: Option<u64>,
+    /// How many of these were on a disk when it was last plugged in, within the last week.
+    #[serde(default)]
+    pub on_unplugged_disk: u64,
     /// Why not, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why_not_backed_up: Option<String>,

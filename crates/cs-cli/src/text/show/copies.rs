@@ -77,8 +77,9 @@ fn verdicts(safety: &Safety) -> String {
 
 /// Says whether a space is backed up, and how far back it can be restored.
 pub(crate) fn backup(backup: &Backup) -> String {
-    let state = match backup.not_backed_up {
+    let state = match backup.not_backed_up.map(|files| files - backup.on_unplugged_disk) {
         None => "no backup".to_owned(),
+        Some(0) if backup.on_unplugged_disk > 0 => "on a disk that is unplugged".to_owned(),
         Some(0) => "backed up".to_owned(),
         Some(files) => format!("{} not backed up yet", count(files, "file is", "files are")),
     };
@@ -99,7 +100,7 @@ pub(crate) fn checked(member: &Checked) -> Option<String> {
             format!("This device cannot read {files} as synced, such as {examples}.\n")
         }
         Checked { damaged: true, is_keeper: true, .. } => {
-            format!("{who} had lost or damaged pieces. Their repair has begun.\n")
+            format!("{who} had lost or damaged pieces. Those that have another copy are being repaired.\n")
         }
         Checked { damaged: true, .. } => format!("{who} could not prove {files}, such as {examples}.\n"),
         Checked { incomplete: true, .. } => format!("{who} stopped answering during the check.\n"),

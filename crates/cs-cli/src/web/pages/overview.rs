@@ -128,7 +128,8 @@ fn verdict(folders: &[Folder<'_>]) -> (Tone, String, Markup) {
     let unchecked =
         sum(|it| it.safety.as_ref().map_or(it.space.keeps.is_none(), |it| it.unchecked.is_some()).into());
     let wanted = sum(|it| it.space.files_wanted);
-    let unkept = sum(|it| it.safety.as_ref().and_then(|it| it.not_backed_up).unwrap_or(0));
+    let unkept =
+        sum(|it| it.safety.as_ref().map_or(0, |it| it.not_backed_up.unwrap_or(0) - it.on_unplugged_disk));
     if waits > 0 {
         let advice = html! { a href="#/decide" { "See what waits for you." } };
         (Tone::Bad, counted(waits, "thing needs you", "things need you"), advice)

@@ -87,15 +87,15 @@ pub(super) enum Doubt {
 impl Account {
     /// Returns the account for the case that the member `lost` is gone. That may be this device.
     pub(super) fn without(cx: &Context, view: &View<'_>, lost: Option<NodeId>) -> Self {
-        Self::new(cx, view, lost, true)
+        Self::new(cx, view, lost, true, &[])
     }
 
-    /// Returns the account for the case that all devices are gone.
-    pub(super) fn of_keepers(cx: &Context, view: &View<'_>) -> Self {
-        Self::new(cx, view, Some(cx.me), false)
+    /// Returns the account for the case that all devices are gone, and some disks are `back`.
+    pub(super) fn of_keepers(cx: &Context, view: &View<'_>, back: &[NodeId]) -> Self {
+        Self::new(cx, view, Some(cx.me), false, back)
     }
 
-    fn new(cx: &Context, view: &View<'_>, lost: Option<NodeId>, has_devices: bool) -> Self {
+    fn new(cx: &Context, view: &View<'_>, lost: Option<NodeId>, has_devices: bool, back: &[NodeId]) -> Self {
         let View { replica, links, .. } = view;
         let is_left = |id: &NodeId| Some(*id) != lost;
         let has_answered = |id: &NodeId| is_left(id) && !view.check.is_some_and(|check| check.leaves_out(id));
@@ -103,7 +103,9 @@ impl Account {
         let devices: Vec<NodeId> =
             in_sight.filter(|id| has_devices && has_answered(id) && view.is_recent(cx, id)).collect();
         let connected = view.keepers.connected(links);
-        let counts = |id: &NodeId| has_answered(id) && connected.contains(id) && !view.keepers.distrusts(id);
+        let counts = |id: &NodeId| {
+            has_answered(id) && (connected.contains(id) || back.contains(id)) && !view.keepers.distrusts(id)
+        };
         let (keepers, unreachable): (Vec<_>, _) = replica.members.all_keepers().into_iter().partition(counts);
 
         let mut readers = [&devices[..], &[cx.me]].concat();

@@ -24,6 +24,7 @@ const TO_CATCH_UP: Duration = Duration::from_secs(10 * 60);
 #[derive(Clone, Default)]
 pub(crate) struct Lag {
     pub(crate) files: u64,
+    pub(crate) on_unplugged_disk: u64,
     pub(crate) why: Option<String>,
     /// Whether keepers lack a file of this device that is older than an hour.
     has_old: bool,
@@ -44,13 +45,17 @@ impl View<'_> {
         if keepers.is_empty() || self.keepers.is_keeper() {
             return None;
         }
-        let (account, mut lag, mut doubt) = (Account::of_keepers(cx, self), Lag::default(), None);
+        let (account, mut lag, mut doubt) = (Account::of_keepers(cx, self, &[]), Lag::default(), None);
+        let disks = Vec::from_iter(self.keepers.stores.unplugged().filter(|disk| self.is_recent(cx, disk)));
+        let with_disks = disks.first().map(|_| Account::of_keepers(cx, self, &disks));
         for item in self.items(only) {
             let copies = account.copies(cx, self, &item);
             let is_unsent =
                 item.size > 0 && item.version.is_some_and(|it| self.keepers.record(&it).is_none());
             lag.has_old |= is_unsent && item.is_here && (item.clock >> 16) + HOUR_MS < cx.unix_ms();
             lag.files += u64::from(!copies.exist());
+            let is_unplugged = |it: &Account| !copies.exist() && it.copies(cx, self, &item).exist();
+            lag.on_unplugged_disk += u64::from(with_disks.as_ref().is_some_and(is_unplugged));
             doubt = doubt.or(copies.kept.and_then(|kept| kept.doubt));
         }
         let away = keepers.iter().find(|keeper| !self.links.contains_key(keeper));

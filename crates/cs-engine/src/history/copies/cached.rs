@@ -31,6 +31,7 @@ struct State {
     unshared: usize,
     answers: u64,
     disproved: usize,
+    unplugged: usize,
     tight_keepers: Vec<(NodeId, u64)>,
     /// The age of files and confirmations matters only with keepers.
     hour: Option<u64>,
@@ -45,6 +46,7 @@ impl<T: Clone> Cached<T> {
             unshared: view.unshared().len(),
             answers: view.keepers.confirmation_changes(),
             disproved: view.checks.count_disproved(),
+            unplugged: view.keepers.stores.unplugged().count(),
             tight_keepers: view.tight_keepers(),
             hour: view.replica.members.all_keepers().first().map(|_| cx.unix_ms() / HOUR_MS),
         };

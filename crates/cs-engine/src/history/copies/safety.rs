@@ -47,6 +47,7 @@ impl View<'_> {
         (safety.only_here, safety.unaccounted) = (here.at_most(&account), elsewhere.at_most(&account));
         safety.examples = here.examples;
         if let Some(lag) = self.lag_at(cx, only) {
+            safety.on_unplugged_disk = lag.on_unplugged_disk;
             (safety.not_backed_up, safety.why_not_backed_up) = (Some(lag.files), lag.why);
         }
         safety.whole_on = whole_on.iter().map(NodeId::to_string).collect();

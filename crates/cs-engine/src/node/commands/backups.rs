@@ -39,6 +39,7 @@ pub(crate) fn list(cx: &Context, spaces: &mut Spaces, query: &BackupsQuery) -> R
         backups.push(build!(Backup {
             space: space.id.to_string(),
             not_backed_up: lag.as_ref().map(|lag| lag.files),
+            on_unplugged_disk: lag.as_ref().map_or(0, |lag| lag.on_unplugged_disk),
             why: lag.and_then(|lag| lag.why),
             retention: retention.to_string(),
             complete_since_unix_ms: lost_until.max(created_ms(space)).max(kept_since),

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use cs_identity::{NodeId, SpaceId};
 use cs_proto::api::{Problem, ProblemCode};
 
+use crate::backup::stores;
 use crate::base::answer::{Answer, done};
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
@@ -47,7 +48,7 @@ pub(crate) fn move_folder(
     dir: PathBuf,
 ) -> Answer {
     let id = spaces.find(named)?;
-    if let Some(problem) = guests::cannot_move(spaces, id, &dir) {
+    if let Some(problem) = guests::cannot_move(spaces, id, &dir).or_else(|| stores::inside(cx, &dir)) {
         return Err(problem);
     }
     let shown = dir.display().to_string();

@@ -10,6 +10,7 @@ use cs_proto::api::{
 };
 use cs_proto::build;
 
+use crate::backup::stores;
 use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
@@ -124,6 +125,7 @@ impl Node {
         parts: Selection,
     ) -> Result<(), Problem> {
         self.spaces.check_room()?;
+        stores::inside(&self.cx, &dir).map_or(Ok(()), Err)?;
         let name = name.map(|name| places::own_name(&self.spaces, &name, None)).transpose()?;
         let name = name.unwrap_or_else(|| self.spaces.free_name(&dir));
         let genesis = settings::genesis(&mut self.cx);

@@ -32,6 +32,7 @@ use cs_folder::{Content, Lodging, RelPath};
 use cs_identity::{NodeId, Rights, SpaceId};
 use cs_proto::api::{PathProblem, Problem, ProblemCode};
 
+use crate::backup::stores;
 use crate::base::answer::not_found;
 use crate::base::context::Context;
 use crate::base::text::show;
@@ -131,6 +132,9 @@ pub(crate) fn with_parts(spaces: &Spaces, id: SpaceId) -> Vec<&Space> {
 /// space. A folder that has failed, or in whose space this device may not write, may be used
 /// again: the invitation may give it more rights there.
 pub(crate) fn overlap(cx: &Context, spaces: &Spaces, dir: &Path) -> Option<Problem> {
+    if let Some(problem) = stores::inside(cx, dir) {
+        return Some(problem);
+    }
     let is_taken = |space: &&Space| {
         let theirs = space.files.dir.as_deref();
         let may_write = space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
