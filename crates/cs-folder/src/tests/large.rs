@@ -185,15 +185,15 @@ fn a_released_version_of_a_large_file_shrinks_to_its_changes_and_stays_readable(
     while desk.finish() != "disk" {
         desk.give(&chunks);
     }
-    let kept_mib = |desk: &mut Desk| {
-        desk.now_ms += 3 * 24 * 3600 * 1000;
+    let kept_mib_after = |desk: &mut Desk, days: u64| {
+        desk.now_ms += days * 24 * 3600 * 1000;
         desk.finish();
         desk.worker.folder.kept_bytes() >> 20
     };
-    assert_eq!(kept_mib(&mut desk), 24, "it may be the side of a conflict");
+    assert_eq!(kept_mib_after(&mut desk, 2), 24, "it may be the side of a conflict");
     let versions = desk.worker.folder.kept().unwrap().iter().map(KeptVersion::id).collect();
     desk.worker.command(Command::Release { versions });
-    assert_eq!(kept_mib(&mut desk), 0);
+    assert_eq!(kept_mib_after(&mut desk, 3), 0, "it is more than twice as old");
 
     // The packs alone are enough for a new index, also after an edit of the header.
     bytes[0] ^= 1;
