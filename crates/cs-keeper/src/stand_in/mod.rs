@@ -99,6 +99,8 @@ pub struct StandIn {
     reviewed: Vec<(u64, bool)>,
     /// The free room and the losses in the last offer.
     offered: Option<(u64, u64)>,
+    /// The pages that the last look could not read.
+    unreadable: usize,
     arrivals: Arrivals,
     reading: Reading,
     writing: Writing,
@@ -123,6 +125,7 @@ impl StandIn {
             in_use: BTreeSet::new(),
             reviewed: Vec::new(),
             offered: None,
+            unreadable: 0,
             arrivals: Arrivals::default(),
             reading: Reading::default(),
             writing: Writing::default(),
@@ -307,7 +310,7 @@ impl StandIn {
 
     /// Counts the pages of the history that are damaged, and that this device has never read.
     pub fn count_unreadable(&self) -> usize {
-        self.state.log.count_unreadable(&self.state.site)
+        self.unreadable
     }
 
     fn send(&mut self, what: Keeping) {
@@ -366,6 +369,7 @@ impl StandIn {
         notes.retain(|note| log.keep_note(device, site, note).is_some());
         look.read.iter().for_each(|(id, contents)| log.keep_page(device, site, shelf, *id, contents));
         log.review(device, site, shelf, &Vec::from_iter(look.read.keys().copied()), look.plan.is_survey);
+        self.unreadable = log.count_unreadable(site);
         let listed = condemned(log, site);
         if listed.difference(&shelf.condemned).any(|segment| device.relies_on(segment)) {
             shelf.note_loss(device, site);
