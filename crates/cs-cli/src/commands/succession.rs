@@ -71,7 +71,7 @@ pub(super) async fn left_open(client: &Client, spaces: &[Space]) -> Vec<String> 
         it.state == SuccessorState::Followed && now_ms() < it.unix_ms.saturating_add(REMINDER_MS)
     });
     let mut lines = Vec::new();
-    for lost in united(&all, |it| &it.loses) {
+    for lost in united(&all, |it| &it.shut_out) {
         let has =
             spaces.iter().filter(|it| it.keeps.is_none() && it.devices.iter().any(|it| it.node == lost.node));
         let has: Vec<String> = has.map(|space| format!("`{}`", space.name)).collect();

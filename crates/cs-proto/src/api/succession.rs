@@ -62,6 +62,9 @@ pub struct Successor {
     pub stays: Vec<SuccessorMember>,
     /// How many changes of other devices no longer count.
     pub undone: u64,
+    /// For a succession that this device follows, the former members that it has left without access.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shut_out: Vec<SuccessorMember>,
 }
 
 /// A member of a space, as a [`Successor`] names it.

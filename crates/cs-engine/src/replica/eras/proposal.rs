@@ -124,7 +124,7 @@ pub(crate) fn followed(cx: &Context, members: &Members, space: &str) -> Option<S
     let lost = super::shut_out(&members.graph).filter(|who| !members.is_member(who));
     Some(build!(Successor {
         space: space.to_owned(),
-        loses: lost.map(|who| described(cx, *who, &[], &BTreeSet::new())).collect(),
+        shut_out: lost.map(|who| described(cx, *who, &[], &BTreeSet::new())).collect(),
         code: code_of(succession.id()),
         by: described(cx, succession.author, &[], &BTreeSet::new()),
         unix_ms: succession.unix_ms,
