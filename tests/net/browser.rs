@@ -45,6 +45,12 @@ fn go(page: &mut Page, link: &str, heading: &str) {
     page.wait(&format!("document.title.startsWith({})", json!(format!("{heading} – cosync on "))));
 }
 
+/// Opens Decide, and waits for the merged text. It loads last, and moves what is below it.
+fn go_to_merged_text(page: &mut Page) {
+    go(page, "//nav//a[.='Decide']", "What needs you");
+    page.wait("document.querySelector('.merged mark') !== null");
+}
+
 /// Opens the first space, and then one of its tabs.
 fn go_to_tab(page: &mut Page, tab: &str) {
     go(page, "//header//a[.='Files']", "Files");
@@ -87,7 +93,7 @@ fn a_click_settles_a_conflict_on_both_devices() {
     let pair = Pair::in_sync(&lab, &[("plan.txt", "before")]);
     disagree(&pair, "plan.txt", ["from a", "from b"]);
     let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
-    go(&mut page, "//nav//a[.='Decide']", "What needs you");
+    go_to_merged_text(&mut page);
     page.click("//summary");
     // The version of the other device.
     page.click("//p[not(contains(., 'This device'))]/following-sibling::form/button[.='Keep this one']");
@@ -108,7 +114,7 @@ fn clicks_choose_a_side_for_each_part_of_a_conflict() {
     let pair = Pair::in_sync(&lab, &[("plan.txt", &plan(["Monday", "soup", "town"]))]);
     disagree(&pair, "plan.txt", [&plan(["Friday", "rice", "town"]), &plan(["Sunday", "fish", "bed"])]);
     let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
-    go(&mut page, "//nav//a[.='Decide']", "What needs you");
+    go_to_merged_text(&mut page);
     for word in ["Friday", "fish"] {
         page.click(&format!("//fieldset//pre[contains(., '{word}')]/preceding-sibling::label"));
     }
