@@ -225,6 +225,7 @@ pub enum Output {
 /// Something to be done outside: the successor of [`Output`], which cannot grow.
 #[derive(Debug)]
 #[non_exhaustive]
+#[allow(clippy::large_enum_variant, reason = "it has the size of the frozen `Output`, its usual variant")]
 pub enum Effect {
     /// Any output except [`Output::Folder`].
     Output(Output),
