@@ -294,15 +294,13 @@ fn a_disk_that_was_away_raises_a_notice_and_then_gets_freed_files_too() {
 #[test]
 fn a_check_waits_for_a_disk_that_was_just_plugged_in() {
     let world = &mut Backup::new(7512, DISK, &[]).world;
-    for sample_ppm in [0, CheckQuery::ALL] {
+    // A check that reads content counts no earlier confirmation.
+    for (sample_ppm, on_disk) in [(0, 2), (CheckQuery::ALL, 0)] {
         world.store(DISK).fault = StoreFault::Away;
         put(world, 0, "new", &sample_ppm.to_le_bytes());
         world.run_for(MINUTE).unwrap();
         let away = check(world, None, sample_ppm);
-        assert!(
-            away.on_unplugged_disk > 0 && away.not_backed_up == Some(away.on_unplugged_disk + 1),
-            "{away:?}"
-        );
+        assert_eq!((away.not_backed_up, away.on_unplugged_disk), (Some(3), on_disk));
         world.store(DISK).fault = StoreFault::None;
         assert!(check(world, None, sample_ppm).is_backed_up());
     }
