@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Limits how fast objects travel to or from buckets. Clones share the limit. The default is none.
+/// A rate limit for transfers to or from buckets. Clones share it. By default, the rate is unlimited.
 #[derive(Clone, Debug, Default)]
 pub struct Pace(Arc<Mutex<Option<Limit>>>);
 

@@ -49,7 +49,7 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
     if place.bucket().is_some() {
         let known =
             Vec::from_iter(known.iter().flatten().filter(|it| is_at(it, &place) && it.has_credentials));
-        // The variables of a user who only agrees are likely to be those of another account.
+        // If the user agrees to another person's bucket, their own `AWS_` variables probably do not fit it.
         let only_agrees = known.iter().any(|it| !it.is_agreed);
         place.credentials = given_credentials(&options.bucket)?.or_else(|| {
             (!only_agrees).then(|| found_credentials(!known.is_empty() && options.space.is_none()))?

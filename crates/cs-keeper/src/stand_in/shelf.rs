@@ -71,7 +71,7 @@ impl Shelf {
         site.save(device, Table::Facts, LOSSES, &self.losses);
     }
 
-    /// Returns who has purged a segment. The order of a device that no longer manages the space is void.
+    /// Returns the device that purged a segment, if that device still manages the space.
     fn purger(&self, device: &dyn Device, segment: &Segment) -> Option<NodeId> {
         self.purged.get(segment).copied().filter(|by| device.manages(by))
     }

@@ -1,4 +1,4 @@
-//! The state of invitations: how far one reaches, whether its code is spent, and who has used it.
+//! Shows from which networks an invitation works, whether its code is spent, and who has used it.
 
 use cs_proto::api::{Invited, Problem, Reply, Request, Space, UsesQuery};
 use cs_proto::ticket::TicketWith;
