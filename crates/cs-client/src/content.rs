@@ -6,7 +6,7 @@ use std::{fmt, io};
 
 use cs_folder::ChunkRef;
 use cs_folder::wire::decode_list;
-use cs_proto::api::{Layout, ProblemCode, Reply, Request};
+use cs_proto::api::{Call, Layout, ProblemCode, Reply, Response};
 use data_encoding::BASE64;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -31,7 +31,13 @@ impl Space {
     /// # Errors
     /// As for [`Self::chunk`].
     pub async fn content(&self, layout: &Layout) -> Result<Content, Error> {
-        let chunks = self.read(&layout.version, self.chunks(layout).await?);
+        self.content_ahead(layout, AT_ONCE).await
+    }
+
+    /// The same as [`Self::content`], with this many chunks under way.
+    #[doc(hidden)]
+    pub async fn content_ahead(&self, layout: &Layout, at_once: usize) -> Result<Content, Error> {
+        let chunks = self.read(&layout.version, self.chunks(layout).await?, at_once);
         Ok(Content { size: layout.size, chunks, chunk: io::Cursor::default() })
     }
 
@@ -46,7 +52,7 @@ impl Space {
         if !layout.is_list {
             return Ok(named);
         }
-        let list: Vec<u8> = self.read(&layout.version, named).try_concat().await?;
+        let list: Vec<u8> = self.read(&layout.version, named, AT_ONCE).try_concat().await?;
         decode_list(&list, layout.size)
             .map_err(|_| Error::new(ProblemCode::Unreachable, "This version is damaged.".into()))
     }
@@ -58,20 +64,24 @@ impl Space {
     pub async fn chunk(&self, version: &str, chunk: ChunkRef) -> Result<Vec<u8>, Error> {
         let mut encoded = Vec::new();
         chunk.encode(&mut encoded);
-        let request =
-            |space| Request::Chunk { space, version: version.to_owned(), chunk: BASE64.encode(&encoded) };
-        let Reply::Chunk { base64 } = self.ask(request).await? else { return Err(other_version().into()) };
-        let bytes = BASE64.decode(base64.as_bytes()).ok().filter(|bytes| bytes.len() == chunk.len as usize);
-        Ok(bytes.ok_or_else(other_version)?)
+        let call = Call::Chunk { space: self.name.clone(), version: version.to_owned(), chunk: BASE64.encode(&encoded) };
+        let bytes = match self.node.call(call).await? {
+            Response::Bytes(bytes) => Some(bytes),
+            other => match other.into_reply() {
+                Some(Reply::Chunk { base64 }) => BASE64.decode(base64.as_bytes()).ok(),
+                _ => None,
+            },
+        };
+        Ok(bytes.filter(|bytes| bytes.len() == chunk.len as usize).ok_or_else(other_version)?)
     }
 
-    fn read(&self, version: &str, chunks: Vec<ChunkRef>) -> BoxStream<'static, Result<Vec<u8>, Error>> {
+    fn read(&self, version: &str, chunks: Vec<ChunkRef>, at_once: usize) -> BoxStream<'static, Result<Vec<u8>, Error>> {
         let (space, version) = (self.clone(), version.to_owned());
         let read = move |chunk| {
             let (space, version) = (space.clone(), version.clone());
             async move { space.chunk(&version, chunk).await }
         };
-        stream::iter(chunks).map(read).buffered(AT_ONCE).boxed()
+        stream::iter(chunks).map(read).buffered(at_once.max(1)).boxed()
     }
 }
 

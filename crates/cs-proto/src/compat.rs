@@ -1,6 +1,7 @@
 //! Converts between the frozen types and their successors. A frozen value has the same bytes inside
 //! its successor as alone, so older programs and nodes see no difference.
 
+use data_encoding::BASE64;
 use serde::Deserialize;
 use serde::de::value::MapDeserializer;
 use serde::de::{self, DeserializeOwned};
@@ -57,6 +58,7 @@ impl Response {
         let json = match self {
             Self::Reply(reply) => serde_json::to_vec(reply),
             Self::Text(reply) => reply.to_json(),
+            Self::Bytes(bytes) => serde_json::to_vec(&Reply::Chunk { base64: BASE64.encode(bytes) }),
             later => serde_json::to_vec(later),
         };
         json.expect("all keys are strings")
@@ -121,6 +123,15 @@ impl de::Error for Probe {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_chunk_as_bytes_has_the_json_of_the_frozen_request_and_reply() {
+        let call = Call::Chunk { space: None, version: "v".into(), chunk: "c".into() };
+        let request = Request::Chunk { space: None, version: "v".into(), chunk: "c".into() };
+        assert_eq!(Call::from_json(&call.to_json()).unwrap(), request.into());
+        let reply = Response::from_json(&Response::Bytes(b"abc".to_vec()).to_json()).unwrap();
+        assert_eq!(reply, Reply::Chunk { base64: "YWJj".into() }.into());
+    }
 
     #[test]
     fn frozen_values_keep_their_bytes() {

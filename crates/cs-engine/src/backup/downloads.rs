@@ -19,7 +19,7 @@ use cs_folder::ChunkId;
 use cs_identity::{NodeId, OpId, SecretKey};
 use cs_keeper::{Claims, Query, Segment, info_of, union};
 use cs_proto::wire::{FoundChunk, MAX_NAMES};
-use cs_store::segment::SegmentInfo;
+use cs_store::segment::{MAX_SEGMENT, SegmentInfo};
 
 use crate::backup::client::{Client, Question, Task};
 use crate::backup::flow::{Flow, Speed};
@@ -27,7 +27,8 @@ use crate::backup::sources::{ShardRead, Source};
 use crate::backup::{Action, View, packing};
 use crate::base::context::Context;
 use crate::base::holders::{Holders, Need};
-use crate::files::fetch::PATIENCE;
+use crate::files::fetch::{PATIENCE, WINDOW};
+use crate::replica::replication::Links;
 
 /// Maximum number of cached `SegmentInfo` values. Neighbouring chunks are mostly in the same
 /// segment.
@@ -142,6 +143,13 @@ impl Downloads {
 
     fn speed(&self, now: Duration, keeper: &NodeId) -> Speed {
         self.flows.get(keeper).unwrap_or(&Flow::default()).speed(now)
+    }
+
+    /// Returns for how many bytes all keepers together may be asked. A fast store gets more than a segment,
+    /// so that it can fetch the next one meanwhile.
+    pub(super) fn window(&self, links: &Links) -> u64 {
+        let of_stores = self.flows.iter().filter(|(keeper, _)| links.get(*keeper).is_some_and(|it| it.is_store));
+        of_stores.map(|(_, flow)| flow.window()).sum::<u64>().clamp(WINDOW, 3 * MAX_SEGMENT as u64 / 2)
     }
 
     /// Notes that a keeper has answered a read with this many bytes.
@@ -508,7 +516,10 @@ impl Downloads {
         let Some(sought) = self.chunks.get_mut(&chunk) else { return };
         let Step::Pieces { place: (name, segment), parts, .. } = &sought.step else { return };
         let open = || {
-            let sealed = parts.iter().map(ShardRead::bytes).collect::<Option<Vec<_>>>()?.concat();
+            let sealed = match &parts[..] {
+ [only] => only.bytes()?,
+ _ => parts.iter().map(ShardRead::bytes).collect::<Option<Vec<_>>>()?.concat().into(),
+};
             packing::open(sought.secrets.get(name)?, &route.view.replica.keys.storage()?.1, &chunk, &sealed)
         };
         if let Some(data) = open() {

@@ -60,6 +60,11 @@ impl Flow {
         if self.open.is_empty() { Duration::ZERO } else { now - self.since }
     }
 
+    /// Returns how many bytes the keeper sends in [`WINDOW`], but no more than it has sent lately.
+    pub(super) fn window(&self) -> u64 {
+        (self.received as f64 * WINDOW.div_duration_f64(self.took.max(WINDOW))) as u64
+    }
+
     pub(super) fn speed(&self, now: Duration) -> Speed {
         let time = self.took + self.silence(now);
         let time_of = |bytes: u64| time.mul_f64(bytes as f64 / self.received.max(LEAST_WINDOW) as f64);

@@ -175,10 +175,10 @@ impl Keepers {
         self.client.roster.connected(links)
     }
 
-    /// Returns [`KEEPERS`] if a keeper is connected, or its disk is being read.
-    pub(crate) fn as_peer(&self, replica: &Replica, links: &Links) -> Option<NodeId> {
+    /// Returns [`KEEPERS`] and its window if a keeper is connected, or its disk is being read.
+    pub(crate) fn as_peer(&self, replica: &Replica, links: &Links) -> Option<(NodeId, u64)> {
         let has_any = !self.connected(links).is_empty() || !self.disks.is_empty();
-        (has_any && replica.keys.storage().is_some()).then_some(*KEEPERS)
+        (has_any && replica.keys.storage().is_some()).then(|| (*KEEPERS, self.downloads.window(links)))
     }
 
     /// Whether a keeper has failed audits, so that its shards do not count.

@@ -3,6 +3,7 @@
 //! Reading its own shard is cheapest. Computing it from others takes up to k times as many bytes. So
 //! that is done only if the shard is missing, or if its keeper is much slower and has enough to do.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use cs_erasure::Repair;
@@ -67,14 +68,14 @@ impl ShardRead {
         Some(part(Some(repair), sources))
     }
 
-    pub(super) fn bytes(&self) -> Option<Vec<u8>> {
+    pub(super) fn bytes(&self) -> Option<Cow<'_, [u8]>> {
         let sources = self.sources.iter().map(|source| source.bytes.as_ref()?.get(self.range.clone()));
         let sources: Vec<&[u8]> = sources.collect::<Option<_>>()?;
-        let Some(repair) = &self.repair else { return sources.first().map(|bytes| bytes.to_vec()) };
+        let Some(repair) = &self.repair else { return sources.first().copied().map(Cow::Borrowed) };
         let mut rebuilt = [vec![0; self.range.len()]];
         repair.run(&sources, &mut rebuilt).ok()?;
         let [bytes] = rebuilt;
-        Some(bytes)
+        Some(bytes.into())
     }
 }
 

@@ -34,7 +34,7 @@ use window::Window;
 
 pub(crate) use window::allowed as allowed_window;
 
-/// The window of the keepers, and of the content that the core itself hands to the folder. Like the
+/// The least window of the keepers, and that of content that the core hands to the folder. Like the
 /// measured window of a device, it also counts received bytes that are not on disk yet.
 pub(crate) const WINDOW: u64 = 4 << 20;
 

@@ -9,7 +9,7 @@ use cs_identity::{NodeId, OpId, Rights};
 
 use crate::base::context::Context;
 use crate::base::event::Event;
-use crate::files::fetch::{Asks, Fetch, WINDOW, allowed_window};
+use crate::files::fetch::{Asks, Fetch, allowed_window};
 use crate::files::paths::{Flag, Paths};
 use crate::files::serving::swarms;
 use crate::files::tree::Tree;
@@ -33,7 +33,7 @@ impl Transfers {
         &mut self,
         cx: &mut Context,
         links: &Links,
-        keepers: Option<NodeId>,
+        keepers: Option<(NodeId, u64)>,
     ) -> Option<Asks> {
         self.is_ask_due = false;
         if cx.receiving.all == Some(0) {
@@ -43,13 +43,16 @@ impl Transfers {
             link.rights.contains(Rights::READ) && !self.distrusted.contains(*peer)
         };
         let peers: Vec<NodeId> =
-            links.iter().filter(may_serve).map(|(peer, _)| *peer).chain(keepers).collect();
+            links.iter().filter(may_serve).map(|(peer, _)| *peer).chain(keepers.map(|(all, _)| all)).collect();
         self.fetch.holders.seed_with(|| cx.random());
         self.fetch.near = links.iter().filter(|(_, link)| link.is_near).map(|(peer, _)| *peer).collect();
         let elders = self.fetch.near.range(..cx.me).filter(|peer| swarms(&links[*peer]));
         self.fetch.elders = elders.copied().collect();
         // Keepers answer in bursts, which say little about the paths to them.
-        let needed = |peer: &NodeId| if Some(*peer) == keepers { WINDOW } else { self.fetch.window_of(peer) };
+        let needed = |peer: &NodeId| match keepers {
+Some((all, window)) if all == *peer => window,
+_ => self.fetch.window_of(peer),
+};
         let windows: BTreeMap<NodeId, u64> = peers
             .iter()
             .map(|peer| (*peer, needed(peer).min(allowed_window(&cx.receiving, peer, peers.len()))))

@@ -37,6 +37,7 @@ pub(crate) fn is_question(call: &Call) -> bool {
                 | Call::ContinueCheck(_)
                 | Call::LastCopies(_)
                 | Call::Past(_)
+| Call::Chunk { .. }
                 | Call::Browse(_)
                 | Call::Known(_)
                 | Call::ListPage(_)

@@ -423,7 +423,10 @@ impl Node {
     pub(crate) fn poll_effect(&mut self) -> Option<Effect> {
         if self.cx.outbox.is_empty() {
             let due = self.spaces.values_mut().filter(|space| space.files.transfers.is_ask_due());
-            due.for_each(|space| space.ask_for_chunks(&mut self.cx));
+            for space in due {
+ space.ask_for_chunks(&mut self.cx);
+ space.review_chunk_reads(&mut self.cx);
+}
             if self.cx.outbox.has_inner() {
                 stores::tend(self);
             }

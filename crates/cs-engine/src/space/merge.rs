@@ -11,6 +11,7 @@ use crate::base::text::show;
 use crate::base::work::Worked;
 use crate::files::FolderState;
 use crate::files::merging::beside::{Naming, beside, other_sides};
+use crate::files::merging::questions::patience;
 use crate::files::merging::rules::{self, Rules};
 use crate::files::merging::{Action, Outcome, Question, View, following};
 use crate::files::reasons::Intent;
@@ -100,6 +101,9 @@ impl Space {
     /// Takes a chunk that was read here or came from another device. `None` means that it was not
     /// found.
     pub(crate) fn take_read_chunk(&mut self, cx: &mut Context, id: &ChunkId, data: Option<&[u8]>) {
+        if self.questions.chunks.take(cx, &mut self.files.transfers.fetch, id, data) {
+            self.files.transfers.offer_soon();
+        }
         let (mut wanted, ready) = self.merging.take_chunk(id, data);
         wanted.extend(self.questions.take_chunk(id, data));
         wanted.extend(self.files.groups.take_chunk(id, data));
@@ -136,7 +140,7 @@ impl Space {
         self.read_for_questions(cx, self.questions.sought().collect());
     }
 
-    fn read_for_questions(&mut self, cx: &mut Context, ids: Vec<ChunkId>) {
+    pub(crate) fn read_for_questions(&mut self, cx: &mut Context, ids: Vec<ChunkId>) {
         match self.files.state {
             _ if ids.is_empty() => self.answer_questions(cx),
             FolderState::Opening => {}
@@ -148,9 +152,19 @@ impl Space {
         }
     }
 
+    /// Refuses the chunks that clients wait for in vain.
+    pub(crate) fn review_chunk_reads(&mut self, cx: &mut Context) {
+        let fetch = self.has_source().then_some(&self.files.transfers.fetch);
+        self.questions.chunks.review(cx, fetch, || patience(&self.links, &self.neighbours));
+    }
+
+    fn has_source(&self) -> bool {
+        !self.links.is_empty() || !self.keepers.disks.is_empty()
+    }
+
     fn answer_questions(&mut self, cx: &mut Context) {
-        let has_source = !self.links.is_empty() || !self.keepers.disks.is_empty();
-        let fetch = Some(&self.files.transfers.fetch).filter(|_| has_source);
+        self.review_chunk_reads(cx);
+        let fetch = self.has_source().then_some(&self.files.transfers.fetch);
         for (id, outcome) in self.questions.take_ended(cx.now, &self.links, &self.neighbours, fetch) {
             match outcome {
                 Outcome::Answer(result) => cx.outbox.answer(id, *result),

@@ -117,6 +117,17 @@ pub enum Call {
     AttachStore(Box<super::AttachStore>),
     /// Lists the disks and buckets of all spaces. A [`Response::Stores`] answers it.
     Stores,
+    /// The same as [`Request::Chunk`], also in JSON. A node in the same program answers it with
+    /// [`Response::Bytes`], which saves the Base64.
+    #[serde(skip_deserializing)]
+    Chunk {
+        /// The name or ID of the space.
+        space: Option<String>,
+        /// The version in a [`Layout`](super::Layout).
+        version: String,
+        /// One of its chunks.
+        chunk: String,
+    },
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -204,4 +215,7 @@ pub enum Response {
         /// One for each store in each space.
         stores: Vec<super::Store>,
     },
+    /// The bytes of a chunk. In JSON, this is a [`Reply::Chunk`].
+    #[serde(skip)]
+    Bytes(Vec<u8>),
 }

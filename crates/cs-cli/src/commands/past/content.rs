@@ -6,9 +6,22 @@ use cs_client::{Space, other_version};
 use cs_proto::api::{Obstacle, PastEntry, Problem, ProblemCode};
 use data_encoding::BASE64;
 
-/// The most chunks that are under way, and the most of one file. Each takes one of the node's 64 connections.
-const AT_ONCE: usize = 36;
-const OF_ONE_FILE: usize = 16;
+/// How many chunks are under way.
+pub(super) struct Ahead {
+    all: usize,
+    pub(super) of_one_file: usize,
+}
+
+impl Ahead {
+    pub(super) fn of(source: &Space) -> Self {
+        match source.node().is_embedded() {
+            // This is more than a segment, so a store sends the next one while the last is written.
+            true => Self { all: 320, of_one_file: 320 },
+            // Each takes one of the node's 64 connections.
+            false => Self { all: 36, of_one_file: 16 },
+        }
+    }
+}
 
 /// Passes the bytes of a file, document or link to `take`, in order.
 pub(crate) async fn read(
@@ -28,19 +41,21 @@ pub(crate) async fn read(
 
 /// Runs a job for each entry, several at once, and passes their results to `take` in order.
 pub(super) async fn in_order<T: Send + 'static, J: Future<Output = Result<T, Problem>> + Send + 'static>(
+    source: &Space,
     entries: Vec<PastEntry>,
-    mut job: impl FnMut(PastEntry) -> J,
+    mut job: impl FnMut(Space, PastEntry) -> J,
     mut take: impl FnMut(T) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
     let (mut entries, mut running, mut load) = (entries.into_iter(), VecDeque::new(), 0);
+    let Ahead { all, of_one_file } = Ahead::of(source);
     loop {
-        while load < AT_ONCE
+        while load < all
             && let Some(entry) = entries.next()
         {
             let layout = &entry.layout;
-            let chunks = if layout.is_list { OF_ONE_FILE } else { layout.chunks.len().clamp(1, OF_ONE_FILE) };
+            let chunks = if layout.is_list { of_one_file } else { layout.chunks.len().clamp(1, of_one_file) };
             load += chunks;
-            running.push_back((chunks, tokio::spawn(job(entry))));
+            running.push_back((chunks, tokio::spawn(job(source.clone(), entry))));
         }
         let Some((chunks, first)) = running.pop_front() else { return Ok(()) };
         load -= chunks;

@@ -69,8 +69,7 @@ pub(crate) async fn check_content(
     while let Ok(Some(page)) = pages.next(client).await {
         let source = pages.source(client);
         content::in_order(
-            page,
-            |entry| rewind::checked(source.clone(), entry),
+            &source, page, rewind::checked,
             |entry| {
                 let Some(why) = entry.obstacle.filter(|why| *why != Obstacle::NotKept) else { return Ok(()) };
                 let (whole, part) = (safe(entry.group.as_deref().unwrap_or(path)), safe(&entry.path));

@@ -92,9 +92,8 @@ async fn nearest_stored(
         while is_whole && let Some(mut page) = pages.next(client).await? {
             // A version that has lasted for a year is in a state of each kind.
             page.retain(|entry| entry.changed_unix_ms + 366 * DAY_MS > *state);
-            let read = in_order(
-                page,
-                |entry| checked(pages.source(client), entry),
+            let source = pages.source(client);
+let read = in_order(&source, page, checked,
                 |entry| {
                     is_whole &= entry.obstacle != Some(Obstacle::Unavailable);
                     Ok(())

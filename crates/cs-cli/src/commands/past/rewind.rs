@@ -134,8 +134,7 @@ async fn read_changed(client: &Client, pages: &mut Pages, reads: bool) -> Result
             continue;
         }
         in_order(
-            page,
-            |entry| checked(source.clone(), entry),
+            &source, page, checked,
             |entry| {
                 bytes += entry.layout.size;
                 // Text without a terminal would get a line for each path.

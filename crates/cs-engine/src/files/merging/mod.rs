@@ -33,10 +33,12 @@
 //! | `renamed` | marks the versions with which this device renames a file |
 //! | `following`, `destination` | move a version to the new name of its file or directory |
 //! | `questions` | shows people what versions hold, and how they differ |
+//! | `chunk_reads` | gives clients single chunks |
 //! | `settling` | ends conflicts that do not merge, where no person has to choose |
 //! | `beside` | gives both sides of a conflict files of their own |
 
 pub(crate) mod beside;
+pub(crate) mod chunk_reads;
 mod destination;
 pub(crate) mod following;
 mod history;

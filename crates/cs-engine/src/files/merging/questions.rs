@@ -4,13 +4,12 @@
 use std::time::Duration;
 
 use cs_crdt::three_way;
-use cs_folder::{ChunkId, ChunkList, ChunkRef, Content, RelPath};
+use cs_folder::{ChunkId, ChunkRef, Content, RelPath};
 use cs_identity::OpId;
 use cs_merge::json;
 use cs_proto::api::{
     COMMON_VERSION, Difference, DifferentPlace, FileContent, Problem, ProblemCode, Reply, Version,
 };
-use data_encoding::BASE64;
 
 use crate::base::answer::{Answer, not_found};
 use crate::base::context::Context;
@@ -18,6 +17,7 @@ use crate::base::ports::CommandId;
 use crate::base::text::show;
 use crate::files::fetch::Fetch;
 use crate::files::merging::View;
+use crate::files::merging::chunk_reads::ChunkReads;
 use crate::files::merging::reading::Reading;
 use crate::files::merging::rules::Rule;
 use crate::files::tree::{Head, Tree};
@@ -37,7 +37,10 @@ const SEARCH: Duration = Duration::from_secs(15);
 
 /// The questions that wait for contents.
 #[derive(Debug, Default)]
-pub(crate) struct Questions(Vec<Question>);
+pub(crate) struct Questions {
+    open: Vec<Question>,
+    pub(crate) chunks: ChunkReads,
+}
 
 /// The end of a question.
 pub(crate) enum Outcome {
@@ -63,8 +66,6 @@ enum What {
     Content(FileContent),
     /// The difference between two versions, and the merge rule of their path.
     Difference(Box<Difference>, Rule),
-    /// A single chunk of a file.
-    Chunk,
     /// A command about the value of a JSON file. The present content is the last one that is read.
     Json(Box<Asked>),
 }
@@ -73,39 +74,40 @@ impl Questions {
     /// Adds a question. Returns the chunks that it needs.
     pub(crate) fn push(&mut self, question: Question) -> Vec<ChunkId> {
         let ids = question.reading.ids().collect();
-        self.0.push(question);
+        self.open.push(question);
         ids
     }
 
     /// Returns the chunks about which the folder has not answered.
     pub(crate) fn sought(&self) -> impl Iterator<Item = ChunkId> {
-        self.0.iter().flat_map(|question| question.reading.ids())
+        self.open.iter().flat_map(|question| question.reading.ids()).chain(self.chunks.sought())
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        self.0.iter().map(Question::until).min()
+        self.open.iter().map(Question::until).chain(self.chunks.timeout()).min()
     }
 
     pub(crate) fn wait_for(&self, id: &ChunkId) -> bool {
-        self.0.iter().any(|question| question.reading.waits_for(id))
+        self.chunks.wait_for(id) || self.open.iter().any(|question| question.reading.waits_for(id))
     }
 
     /// Returns the chunks that questions wait for and that no connected device has, with their versions.
     pub(crate) fn lost(&self) -> impl Iterator<Item = (OpId, ChunkId)> {
-        let lost = self.0.iter().filter(|question| question.lost_at.is_some());
-        lost.flat_map(|question| question.reading.asked()).map(|(version, chunk)| (version, chunk.id))
+        let lost = self.open.iter().filter(|question| question.lost_at.is_some());
+        let lost = lost.flat_map(|question| question.reading.asked()).chain(self.chunks.lost());
+lost.map(|(version, chunk)| (version, chunk.id))
     }
 
     /// Takes a chunk. `None` means that it was not found. Returns the chunks to fetch from other
     /// devices.
     pub(crate) fn take_chunk(&mut self, id: &ChunkId, data: Option<&[u8]>) -> Vec<(OpId, ChunkRef)> {
-        self.0.iter_mut().for_each(|question| question.reading.take(id, data));
-        self.0.iter_mut().flat_map(|question| question.reading.take_absent()).collect()
+        self.open.iter_mut().for_each(|question| question.reading.take(id, data));
+        self.open.iter_mut().flat_map(|question| question.reading.take_absent()).collect()
     }
 
     /// Asks again for the chunks that other devices have not sent.
     pub(crate) fn retry(&self, fetch: &mut Fetch) {
-        for (version, chunk) in self.0.iter().flat_map(|question| question.reading.asked()) {
+        for (version, chunk) in self.open.iter().flat_map(|it| it.reading.asked()).chain(self.chunks.asked()) {
             fetch.want(version, &[chunk]);
         }
     }
@@ -119,14 +121,7 @@ impl Questions {
         neighbours: &Neighbours,
         fetch: Option<&Fetch>,
     ) -> Vec<(CommandId, Outcome)> {
-        if self.0.iter().any(|it| matches!(it.what, What::Chunk) && it.reading.is_complete()) {
-            // On a slow link, the other chunks of a copy are behind this one.
-            self.0
-                .iter_mut()
-                .filter(|it| matches!(it.what, What::Chunk))
-                .for_each(|it| it.reading.prolong(now));
-        }
-        let ended = self.0.extract_if(.., |question| {
+        let ended = self.open.extract_if(.., |question| {
             let is_lost =
                 question.reading.asked().any(|(_, chunk)| fetch.is_none_or(|it| !it.is_coming(&chunk.id)));
             question.lost_at = is_lost.then(|| question.lost_at.unwrap_or(now + patience(links, neighbours)));
@@ -137,7 +132,7 @@ impl Questions {
 }
 
 /// Returns how long a question waits for content that no connected device has.
-fn patience(links: &Links, neighbours: &Neighbours) -> Duration {
+pub(crate) fn patience(links: &Links, neighbours: &Neighbours) -> Duration {
     // Another device may be receiving the content just now.
     let receives = |link: &Link| link.theirs.is_some_and(|theirs| theirs.pending > 0);
     if neighbours.is_large() {
@@ -196,13 +191,6 @@ impl Question {
         Ok(Self::new(cx, command, what, versions))
     }
 
-    /// Asks for one chunk of a version.
-    pub(crate) fn chunk(cx: &Context, command: CommandId, version: OpId, chunk: ChunkRef) -> Self {
-        let (size, chunks) = (chunk.len.into(), ChunkList::Inline(vec![chunk]));
-        let part = Content::File { size, exec: false, mtime_ns: 0, chunks };
-        Self::new(cx, command, What::Chunk, vec![(version, part)])
-    }
-
     /// Asks for the texts that a command needs to read or change the value of a JSON file.
     pub(crate) fn json(
         cx: &Context,
@@ -238,27 +226,26 @@ impl Question {
         let reply = match (self.what, contents.as_slice()) {
             (What::Json(asked), _) => return Some(Outcome::Json(asked, contents)),
             (What::Content(asked), [bytes]) => Reply::Content(FileContent::new(asked.path, asked.at, bytes)),
-            (What::Chunk, [bytes]) => Reply::Chunk { base64: BASE64.encode(bytes) },
             (What::Difference(difference, rule), [from, to]) => compared(*difference, rule, from, to),
             _ => return None,
         };
         Some(Outcome::Answer(Box::new(Ok(reply))))
     }
 
-    /// Explains that no connected device has the content.
     fn refusal(&self) -> Problem {
-        let what = match &self.what {
-            What::Content(content) => format!("this content of `{}`", content.path),
-            What::Difference(difference, _) => format!("this content of `{}`", difference.path),
-            What::Json(asked) => format!("this content of `{}`", show(&asked.path)),
-            What::Chunk => "this part of the file".to_owned(),
+        let path = match &self.what {
+            What::Content(content) => &content.path,
+            What::Difference(difference, _) => &difference.path,
+            What::Json(asked) => &show(&asked.path),
         };
-        Problem::new(
-            ProblemCode::Unreachable,
-            format!("No connected device has {what}."),
-            "Try again when another device is connected: `cosync who` lists them.",
-        )
+        nowhere(&format!("this content of `{path}`"))
     }
+}
+
+/// Explains that no connected device has some content.
+pub(super) fn nowhere(what: &str) -> Problem {
+    let hint = "Try again when another device is connected: `cosync who` lists them.";
+    Problem::new(ProblemCode::Unreachable, format!("No connected device has {what}."), hint)
 }
 
 /// Compares two texts line by line, and also value by value if they merge as JSON.

@@ -12,7 +12,7 @@ use crate::files::fetch::Fetch;
 use crate::replica::replication::Links;
 
 /// The longest time that contents are waited for.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The bytes of contents, by their chunks.
 pub(crate) type Texts = BTreeMap<Vec<ChunkRef>, Vec<u8>>;
@@ -41,10 +41,6 @@ impl Reading {
         let refs = versions.iter().flat_map(|(_, content)| content.refs());
         let chunks = refs.map(|chunk| (chunk.id, Chunk::Sought)).collect();
         Self { versions, chunks, until: now + PATIENCE }
-    }
-
-    pub(super) fn prolong(&mut self, now: Duration) {
-        self.until = now + PATIENCE;
     }
 
     /// Returns the chunks that the folder must be asked for.

@@ -9,9 +9,9 @@ use data_encoding::BASE64;
 
 use crate::base::answer::{Answer, done, rel_path};
 use crate::base::context::Context;
-use crate::base::ports::CommandId;
 use crate::base::text::show;
-use crate::files::merging::{Question, present_version};
+use crate::files::merging::chunk_reads::Asker;
+use crate::files::merging::present_version;
 use crate::files::tree::Head;
 use crate::space::spaces::Spaces;
 
@@ -80,15 +80,8 @@ pub(crate) fn relocate(
     }
 }
 
-/// Handles the request `Chunk`. `None` means that the answer follows.
-pub(crate) fn chunk(
-    cx: &mut Context,
-    spaces: &mut Spaces,
-    command: CommandId,
-    named: Option<&str>,
-    version: &str,
-    chunk: &str,
-) -> Option<Answer> {
+/// Handles the request `Chunk`, and answers it now or later.
+pub(crate) fn chunk(cx: &mut Context, spaces: &mut Spaces, asker: Asker, named: Option<&str>, version: &str, chunk: &str) {
     let asked = spaces.find(named).and_then(|id| {
         let (Ok(version), Some(chunk)) = (version.parse::<OpId>(), read(chunk)) else {
             return Err(Problem::new(
@@ -98,10 +91,11 @@ pub(crate) fn chunk(
             ));
         };
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-        space.ask_question(cx, Question::chunk(cx, command, version, chunk));
+        space.questions.chunks.push(cx.now, asker, version, chunk);
+space.read_for_questions(cx, vec![chunk.id]);
         Ok(())
     });
-    asked.err().map(Err)
+    asked.unwrap_or_else(|problem| asker.answer(cx, Err(problem)));
 }
 
 fn written(chunk: &ChunkRef) -> String {

@@ -48,6 +48,7 @@ use crate::backup::{self, KeeperTerms};
 use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::changes;
 use crate::base::ports::CommandId;
+use crate::files::merging::chunk_reads::Asker;
 use crate::files::selection::Selection;
 use crate::history::entries;
 use crate::node::joining::entering::Entry;
@@ -141,6 +142,9 @@ impl Node {
         match call {
             Call::Write(asked) => return applications::write(cx, spaces, id, *asked),
             Call::Show(asked) => return applications::show(cx, spaces, asked).map(|it| Some(it.into())),
+            Call::Chunk { space, version, chunk } => {
+                absent::chunk(cx, spaces, Asker::Bytes(id), space.as_deref(), &version, &chunk);
+            }
             Call::Create(asked) => self.create_space(id, asked)?,
             Call::Wait(asked) => waits.wait(cx, spaces, id, asked)?,
             Call::Watch(asked) => waits.watch(cx, spaces, id, asked)?,
@@ -200,7 +204,7 @@ impl Node {
                 conflicts::content(cx, spaces, id, space.as_deref(), path, version.as_deref())
             }
             Request::Chunk { space, version, chunk } => {
-                absent::chunk(cx, spaces, id, space.as_deref(), &version, &chunk)
+                return absent::chunk(cx, spaces, Asker::Base64(id), space.as_deref(), &version, &chunk);
             }
             Request::Free { space, paths, copies } => {
                 parts::free(cx, spaces, id, space.as_deref(), &paths, copies)

@@ -6,14 +6,16 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cs_client::Space;
+use cs_folder::{DirVfs, RelPath, Vfs};
 use cs_proto::api::{Layout, Obstacle, PastEntry, Problem, ProblemCode};
 use data_encoding::BASE64;
 
-use crate::commands::past::content::{decoded, obstacle_of};
+use crate::commands::past::content::{Ahead, decoded, obstacle_of};
 use crate::system;
 
-/// A file that was interrupted loses at most this many bytes.
+/// A copy that was interrupted loses about this many bytes, or this many files.
 const CHECKPOINT: u64 = 64 << 20;
+const CHECKPOINT_FILES: usize = 4096;
 
 /// How far an entry is.
 pub(super) enum Step {
@@ -56,34 +58,72 @@ impl Part {
 
     async fn fill(&self, source: &Space, entry: &PastEntry) -> Result<(), Problem> {
         let failed = |error| unwritable(&self.place, &error);
-        // This file has the length up to which the content is safely written.
-        let mark = self.temporary.with_extension("length");
-        let safe = fs::read_to_string(&mark).ok().and_then(|text| text.parse().ok());
-        let (mut file, mut length) = self.open(entry.mode, safe).map_err(failed)?;
+        let (mut file, mut length) = self.open(entry.mode).map_err(failed)?;
         if entry.layout.chunks.is_empty() {
             file.write_all(&decoded(&entry.base64)?).map_err(failed)?;
         } else {
-            let mut content = source.content(&rest(source, &entry.layout, length).await?).await?;
+            let rest = rest(source, &entry.layout, length).await?;
+            let mut content = source.content_ahead(&rest, Ahead::of(source).of_one_file).await?;
+            let mut ends_in_hole = false;
             while let Some(bytes) = content.next_chunk().await? {
                 write_sparsely(&mut file, length, &bytes).map_err(failed)?;
-                length += bytes.len() as u64;
+                (length, ends_in_hole) = (length + bytes.len() as u64, bytes.ends_with(&[0]));
                 if length % CHECKPOINT < bytes.len() as u64 {
                     file = synced(file).await.map_err(failed)?;
-                    fs::write(&mark, length.to_string()).map_err(failed)?;
+                    fs::write(self.mark(), length.to_string()).map_err(failed)?;
                 }
             }
-            file.set_len(length).map_err(failed)?;
+            if ends_in_hole {
+                file.set_len(length).map_err(failed)?;
+            }
         }
-        file.set_modified(modified(entry)).map_err(failed)?;
-        synced(file).await.map(drop).map_err(failed)
+        file.set_modified(modified(entry)).map_err(failed)
+    }
+
+    /// Returns the file that has the length up to which the content is safely written.
+    fn mark(&self) -> PathBuf {
+        self.temporary.with_extension("length")
     }
 
     /// Returns the file, and the length from which it continues.
-    fn open(&self, mode: u32, safe: Option<u64>) -> io::Result<(File, u64)> {
-        match File::options().write(true).open(&self.temporary) {
-            Ok(file) => file.set_len(safe.unwrap_or(0)).map(|()| (file, safe.unwrap_or(0))),
-            Err(_) => system::create_file(&self.temporary, mode).map(|file| (file, 0)),
+    fn open(&self, mode: u32) -> io::Result<(File, u64)> {
+        match system::create_file(&self.temporary, mode) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            created => return created.map(|file| (file, 0)),
         }
+        let safe = fs::read_to_string(self.mark()).ok().and_then(|text| text.parse().ok()).unwrap_or(0);
+        let file = File::options().write(true).open(&self.temporary)?;
+        file.set_len(safe).map(|()| (file, safe))
+    }
+}
+
+/// Entries that wait for their real names. One sync of the disk serves all of them.
+#[derive(Default)]
+pub(super) struct Filled {
+    entries: Vec<(Step, PastEntry)>,
+    bytes: u64,
+}
+
+impl Filled {
+    /// Adds an entry. Returns whether it is time for [`Self::take_durable`].
+    pub(super) fn add(&mut self, step: Step, entry: PastEntry) -> bool {
+        self.bytes += entry.layout.size + entry.base64.len() as u64;
+        self.entries.push((step, entry));
+        self.bytes >= CHECKPOINT || self.entries.len() >= CHECKPOINT_FILES
+    }
+
+    /// Returns the entries, after their files in the directory `work` are on the disk.
+    pub(super) fn take_durable(&mut self, work: &Path) -> Result<Vec<(Step, PastEntry)>, Problem> {
+        let entries = std::mem::take(self).entries;
+        let name = |(step, _): &(Step, _)| match step {
+            Step::File(part) => RelPath::new(part.temporary.file_name()?.as_encoded_bytes()).ok(),
+            _ => None,
+        };
+        let synced = DirVfs::open(work).and_then(|dir| {
+            entries.iter().filter_map(name).for_each(|file| dir.must_last(&file));
+            dir.sync()
+        });
+        synced.map(|()| entries).map_err(|error| unwritable(work, &io::Error::other(error)))
     }
 }
 

@@ -17,6 +17,7 @@ use crate::commands::past::{Pages, Skipped, moments};
 use crate::text::input::moment::{At, local};
 use crate::text::live::Live;
 use crate::text::words::{count, safe, size};
+use file::Filled;
 use target::{Stage, Target};
 pub(crate) use target::{check_free, forget};
 
@@ -74,7 +75,7 @@ pub(crate) async fn make(client: &Client, order: &Order<'_>) -> Result<Copied, P
     let unix_ms = moments::resolve(client, space, paths.first(), at).await?;
     let (target, live) = (Target::open(dir, &at.typed, unix_ms)?, Live::new(client.out));
     let copied = Copied { unix_ms: target.unix_ms, ..Copied::default() };
-    let mut copier = Copier { client, space, target, live, bytes: 0, copied };
+    let mut copier = Copier { client, space, target, live, progress: (0, 0), copied };
     let done = copier.copy(paths).await;
     copier.live.clear();
     let Copier { target, copied, .. } = copier;
@@ -119,17 +120,43 @@ struct Copier<'a> {
     space: &'a Option<String>,
     target: Target,
     live: Live,
-    bytes: u64,
+    /// The paths and bytes so far.
+    progress: (u64, u64),
     copied: Copied,
 }
 
 /// One attempt to write some files and groups.
 struct Round {
     stage: Stage,
+    filled: Filled,
     written: u64,
     failed: Vec<(String, Obstacle)>,
     /// For each file or group that lacks content, the time of the first version that does.
     lacking: BTreeMap<String, u64>,
+}
+
+impl Round {
+    /// Gives the files that are complete their real names.
+    fn place_filled(&mut self) -> Result<(), Problem> {
+        for (step, entry) in self.filled.take_durable(&self.stage.places.work())? {
+            let obstacle = step.place()?;
+            self.stage.note(&entry, obstacle.is_some());
+            if obstacle == Some(Obstacle::Unavailable) {
+                let since = self.lacking.entry(unit(&entry).clone()).or_insert(u64::MAX);
+                *since = entry.changed_unix_ms.min(*since);
+            }
+            match obstacle {
+                Some(why) => self.failed.push((entry.path, why)),
+                None => self.written += 1,
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Result<(), Problem> {
+        self.place_filled()?;
+        self.stage.place_whole()
+    }
 }
 
 impl Copier<'_> {
@@ -146,7 +173,7 @@ impl Copier<'_> {
             }
             nothing = nothing.or(is_empty.then(|| pages.nothing()));
         }
-        round.stage.place_whole()?;
+        round.finish()?;
         (self.copied.paths, self.copied.skipped) = (round.written, Skipped(round.failed));
         let mut lacking = round.lacking;
         for number in 1..=TRIES {
@@ -190,7 +217,7 @@ impl Copier<'_> {
             }
         }
         self.write(&mut round, batch).await?;
-        round.stage.place_whole()?;
+        round.finish()?;
         older.retain(|root, _| !round.stage.is_torn(root));
         self.copied.paths += older.len() as u64;
         self.copied.older.append(&mut older);
@@ -200,36 +227,25 @@ impl Copier<'_> {
     async fn write(&mut self, round: &mut Round, entries: Vec<PastEntry>) -> Result<(), Problem> {
         let (source, places) = (self.client.space(self.space.clone()), round.stage.places.clone());
         // Jobs begin in order, so a directory gets its mode before it gets content.
-        let job = |entry: PastEntry| {
-            let (source, begun) = (source.clone(), places.begin(&entry));
+        let job = |source, entry: PastEntry| {
+            let begun = places.begin(&entry);
             async move { Ok((begun?.fill(&source, &entry).await?, entry)) }
         };
-        in_order(entries, job, |(filled, entry)| {
-            let obstacle = filled.place()?;
-            round.stage.note(&entry, obstacle.is_some());
-            self.bytes += entry.layout.size;
-            if obstacle == Some(Obstacle::Unavailable) {
-                let since = round.lacking.entry(unit(&entry).clone()).or_insert(u64::MAX);
-                *since = entry.changed_unix_ms.min(*since);
-            }
-            match obstacle {
-                Some(why) => round.failed.push((entry.path, why)),
-                None => round.written += 1,
-            }
+        let written = in_order(&source, entries, job, |(step, entry)| {
+            let (paths, bytes) = &mut self.progress;
+            (*paths, *bytes) = (*paths + 1, *bytes + entry.layout.size);
             if self.client.out.is_live() || self.client.out.is_json() {
-                self.live.show(&format!(
-                    "copied {}, {}",
-                    count(round.written, "path", "paths"),
-                    size(self.bytes)
-                ));
+                self.live.show(&format!("copied {}, {}", count(*paths, "path", "paths"), size(*bytes)));
             }
-            Ok(())
-        })
-        .await
+            if round.filled.add(step, entry) { round.place_filled() } else { Ok(()) }
+        });
+        // What came before a failure stays.
+        written.await.inspect_err(|_| _ = round.place_filled())
     }
 
     fn round(&self, number: usize) -> Round {
-        Round { stage: self.target.stage(number), written: 0, failed: Vec::new(), lacking: BTreeMap::new() }
+        let (filled, written, failed, lacking) = Default::default();
+        Round { stage: self.target.stage(number), filled, written, failed, lacking }
     }
 
     fn pages(&self, top: Option<String>, unix_ms: u64) -> Pages {

@@ -100,6 +100,10 @@ pub(super) struct Places {
 }
 
 impl Places {
+    pub(super) fn work(&self) -> PathBuf {
+ work_in(&self.dir)
+}
+
     /// Creates a directory or link, or finds the place for a file.
     pub(super) fn begin(&self, entry: &PastEntry) -> Result<Step, Problem> {
         let path = RelPath::new(entry.step.path()).map_err(|_| other_version())?;
@@ -124,7 +128,7 @@ impl Places {
         let created = match entry.kind.as_deref() {
             Some("directory") => system::create_dir(&place, entry.mode),
             Some("link") => system::create_link(&decoded(&entry.base64)?, &place),
-            _ => return Ok(Step::File(Part::new(&work_in(&self.dir), entry, place))),
+            _ => return Ok(Step::File(Part::new(&self.work(), entry, place))),
         };
         match created {
             Err(error) if error.kind() == ErrorKind::Unsupported => Ok(Step::Skipped(Obstacle::Unsupported)),
