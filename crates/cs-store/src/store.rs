@@ -330,6 +330,14 @@ impl<D: Disk> Store<D> {
         Ok(Ids { scan: self.catalog.operations(space, prefix)? })
     }
 
+    /// Returns the clock and the ID of each operation at and under a path, in the same order. Reads only the index.
+    ///
+    /// # Errors
+    /// [`StoreError::IndexDamaged`].
+    pub fn clocks_under(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<(u64, OpId)>, StoreError> {
+        self.collect_under(space, prefix, |key, _| keys::order_clock(key))
+    }
+
     /// Returns the locations of all operations of a space, in the order of [`Store::operations`].
     /// With them, [`Store::operation_at`] reads a whole space without further look-ups in the
     /// index.
@@ -337,12 +345,19 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// [`StoreError::IndexDamaged`].
     pub fn locations(&self, space: &SpaceId) -> Result<Vec<Location>, StoreError> {
-        let Some(mut scan) = self.catalog.operations(space, &BlindPath::root())? else {
-            return Ok(Vec::new());
-        };
-        let location =
-            |key: &[u8], value: &[u8]| Some(Location(keys::order_id(key)?, keys::decode_place(value)?));
-        std::iter::from_fn(|| scan.next_with(location))
+        self.collect_under(space, &BlindPath::root(), |key, value| {
+            Some(Location(keys::order_id(key)?, keys::decode_place(value)?))
+        })
+    }
+
+    fn collect_under<T>(
+        &self,
+        space: &SpaceId,
+        prefix: &BlindPath,
+        parse: fn(&[u8], &[u8]) -> Option<T>,
+    ) -> Result<Vec<T>, StoreError> {
+        let Some(mut scan) = self.catalog.operations(space, prefix)? else { return Ok(Vec::new()) };
+        std::iter::from_fn(|| scan.next_with(parse))
             .map(|found| found?.ok_or(StoreError::IndexDamaged))
             .collect()
     }

@@ -141,7 +141,7 @@ impl Index {
     }
 
     fn is_certainly_unstored(&self, key: &[u8]) -> bool {
-        self.runs().is_ok_and(|runs| matches!(runs.find(key), Ok(None)))
+        self.runs().is_ok_and(|runs| !runs.may_have(key))
     }
 
     pub(crate) fn drop_staged(&mut self) {

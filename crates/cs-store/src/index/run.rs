@@ -19,8 +19,15 @@ const ROW: usize = 4084;
 /// look-ups have read about as much as the filters have.
 const BYTES_PER_LOOK_UP: u64 = 256 << 10;
 
-/// The last key that a filter covers, and the filter.
-type Section = (Box<[u8]>, Box<[u8]>);
+/// The [`head`] of the last key that a filter covers, that key, and the filter.
+type Section = (u128, Box<[u8]>, Box<[u8]>);
+
+/// Returns the first bytes of a key as a number of the same order. A search by these follows few pointers.
+fn head(key: &[u8]) -> u128 {
+    let mut bytes = [0; 16];
+    bytes.iter_mut().zip(key).for_each(|(byte, of_key)| *byte = *of_key);
+    u128::from_be_bytes(bytes)
+}
 
 #[derive(Default)]
 pub(super) struct Run {
@@ -70,15 +77,17 @@ impl Run {
             }
             None => {
                 let [_, filters] = self.tables.as_ref().ok_or(IndexFault::Damaged)?;
-                let rows =
-                    filters.iter()?.map(|row| row.map(|it| (it.0.value().into(), it.1.value().into())));
+                let rows = filters
+                    .iter()?
+                    .map(|row| row.map(|it| (head(it.0.value()), it.0.value().into(), it.1.value().into())));
                 let sections = rows.collect::<Result<_, _>>()?;
                 self.sections.get_or_init(|| sections)
             }
         };
         let from = from.max(&self.floor);
-        let section = sections.get(sections.partition_point(|(last, _)| **last < *from));
-        Ok(section.is_some_and(|(_, filter)| filter::passes(filter, hash)))
+        let sought = (head(from), from);
+        let section = sections.get(sections.partition_point(|(head, last, _)| (*head, &**last) < sought));
+        Ok(section.is_some_and(|(.., filter)| filter::passes(filter, hash)))
     }
 
     /// Returns a cursor at the first entry whose key is not below `from`.
@@ -99,7 +108,7 @@ impl Run {
             transaction.open_table(table(&name))?.retain_in(..floor, |_, _| false)?;
         }
         if let Some(sections) = self.sections.get_mut() {
-            sections.retain(|(last, _)| **last >= *floor);
+            sections.retain(|(_, last, _)| **last >= *floor);
         }
         self.floor = floor.to_vec();
         Ok(())
@@ -191,7 +200,7 @@ impl<'a> Writer<'a> {
         let filter = filter::of(&core::mem::take(&mut self.hashes));
         self.filters.insert(self.last.as_slice(), filter.as_slice())?;
         if let Some(sections) = self.run.sections.get_mut() {
-            sections.push((self.last.as_slice().into(), filter.into()));
+            sections.push((head(&self.last), self.last.as_slice().into(), filter.into()));
         }
         Ok(())
     }

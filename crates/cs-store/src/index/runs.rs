@@ -73,6 +73,12 @@ impl Runs {
         cursors.find(|cursor| cursor.as_ref().map_or(true, |it| it.key() == Some(key))).transpose()
     }
 
+    /// Returns `false` only if no run has this key. Reads no entry.
+    pub(super) fn may_have(&self, key: &[u8]) -> bool {
+        let hash = keys::stem(key).map(filter::hash);
+        self.all.iter().any(|run| hash.is_none_or(|hash| run.may_have(key, hash) != Ok(false)))
+    }
+
     /// Returns a cursor for each run, the oldest first. If the wanted keys have one `stem`, most
     /// runs without it are left out.
     pub(super) fn seek<'a>(
