@@ -86,30 +86,30 @@ impl Index {
 
     /// Creates a set whose hashes have another key. Costs one hash for each id, and a sort.
     pub(crate) fn keyed(key: [u8; 32], ids: impl IntoIterator<Item = Id>) -> Self {
-        let ids: Vec<Id> = ids.into_iter().collect();
         let (mut sum, mut estimator) = (Fingerprint::default(), Estimator::default());
-        let hashed = ids.iter().zip(0..).map(|(id, at)| {
-            let hash = hash_of(&key, id);
+        let mut all = Vec::from_iter(ids.into_iter().map(|id| {
+            let hash = hash_of(&key, &id);
             sum.add_hash(hash);
             estimator.toggle(hash[0]);
-            (hash[0], at)
-        });
-        // Sorting short keys is faster than sorting the elements.
-        let mut order: Vec<(u64, usize)> = hashed.collect();
-        order.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| ids[a.1].cmp(&ids[b.1])));
-        order.dedup_by(|again, element| {
-            let same = again.0 == element.0 && ids[again.1] == ids[element.1];
-            if same {
-                sum.remove_hash(hash_of(&key, &ids[again.1]));
-                estimator.toggle(again.0);
+            Element { hash: hash[0], id }
+        }));
+        all.sort_unstable();
+        all.dedup_by(|again, element| {
+            if again == element {
+                sum.remove_hash(hash_of(&key, &again.id));
+                estimator.toggle(again.hash);
             }
-            same
+            again == element
         });
-        let mut slots = Vec::with_capacity(order.len() / (LEAF_MAX / 2));
-        for chunk in order.chunks(LEAF_MAX * 2 / 3) {
-            let elements = chunk.iter().map(|&(hash, at)| Element { hash, id: ids[at] });
-            slots.push(Slot::of(elements.collect()));
-        }
+        // From the end, so that the memory never holds the set twice.
+        let starts = (0..all.len()).step_by(LEAF_MAX * 2 / 3).rev();
+        let mut slots = Vec::from_iter(starts.map(|start| {
+            if all.len() < all.capacity() / 8 * 7 {
+                all.shrink_to_fit();
+            }
+            Slot::of(all.drain(start..).collect())
+        }));
+        slots.reverse();
         let recent = Arc::new(Recent { ids: BTreeSet::new(), floor: 1 });
         Self { slots: Arc::new(slots), sum, estimator, key, recent }
     }

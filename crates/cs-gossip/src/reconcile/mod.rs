@@ -48,6 +48,7 @@ mod decoder;
 mod decoding;
 mod delivery;
 mod element;
+mod excluded;
 mod field;
 mod fingerprint;
 mod index;

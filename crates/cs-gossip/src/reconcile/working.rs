@@ -2,12 +2,12 @@
 //! All other ids of the snapshot are *undecided*.
 
 use core::ops::{Range, RangeInclusive};
-use std::collections::BTreeSet;
 
 use crate::reconcile::Id;
 use crate::reconcile::bits::packed_len;
 use crate::reconcile::bloom;
 use crate::reconcile::element::{Cut, Element, Estimator, span};
+use crate::reconcile::excluded::Excluded;
 use crate::reconcile::fingerprint::Fingerprint;
 use crate::reconcile::index::Index;
 use crate::reconcile::leaf::add_powers;
@@ -28,11 +28,11 @@ pub(crate) struct Working {
     /// `index` is only a part of that set.
     total: Fingerprint,
     /// The ids that the peer lacks, as far as is known.
-    excluded: BTreeSet<Element>,
-    /// The ids that were excluded before this attempt. If a check fails, `excluded` is reset to
-    /// these. A sketch may have excluded them by mistake, so this side's filters still include
-    /// them. Otherwise both sides could report a common id as missing.
-    kept: BTreeSet<Element>,
+    ///
+    /// Those from before this attempt are *kept*. If a check fails, only they stay excluded. A
+    /// sketch may have excluded them by mistake, so this side's filters still include them.
+    /// Otherwise both sides could report a common id as missing.
+    excluded: Excluded,
     work: u64,
 }
 
@@ -55,36 +55,34 @@ impl Working {
 
     /// Whether no id is excluded.
     pub(crate) fn is_whole(&self) -> bool {
-        self.excluded.is_empty()
+        self.excluded.len() == 0
     }
 
     /// The ids that the peer lacks, in no order.
     pub(crate) fn found(&self) -> Vec<Id> {
-        self.excluded.iter().map(|element| element.id).collect()
+        let mut ids = Vec::with_capacity(self.excluded.len());
+        ids.extend(self.excluded.iter().map(|element| element.id));
+        ids
     }
 
     pub(crate) fn exclude(&mut self, elements: Vec<Element>) {
-        if elements.len() > self.excluded.len() / 8 {
-            self.excluded.append(&mut elements.into_iter().collect());
-        } else {
-            self.excluded.extend(elements);
-        }
+        elements.into_iter().for_each(|element| self.excluded.set(element, true));
     }
 
     /// Removes ids from the excluded ones, because the peer has them after all.
     pub(crate) fn readmit(&mut self, elements: &[Element]) {
         for element in elements {
-            self.excluded.remove(element);
+            self.excluded.set(*element, false);
         }
     }
 
     /// Remembers which ids are excluded now. [`Self::roll_back`] restores this state.
     pub(crate) fn keep(&mut self) {
-        self.kept.clone_from(&self.excluded);
+        self.excluded.keep();
     }
 
     pub(crate) fn roll_back(&mut self) {
-        self.excluded.clone_from(&self.kept);
+        self.excluded.roll_back();
     }
 
     /// Whether the session has cost more than an honest one can.
@@ -107,15 +105,11 @@ impl Working {
 
     /// The undecided elements with these hashes, ascending.
     pub(crate) fn remaining(&self, range: RangeInclusive<u64>) -> impl Iterator<Item = Element> {
-        let mut excluded = self.excluded_in(range.clone()).peekable();
+        let mut excluded = self.excluded.within(range.clone()).peekable();
         self.index.range(range).filter(move |element| {
             while excluded.next_if(|excluded| *excluded < element).is_some() {}
             excluded.peek() != Some(&element)
         })
-    }
-
-    fn excluded_in(&self, range: RangeInclusive<u64>) -> impl Iterator<Item = &Element> {
-        within(&self.excluded, range)
     }
 
     /// The syndromes of one partition, without excluded ids.
@@ -128,7 +122,7 @@ impl Working {
             return sums;
         }
         let (mut sums, cost) = self.index.sketch(cut, part, depth);
-        let count = add_powers(cut, &mut sums, self.excluded_in(cut.part(part)));
+        let count = add_powers(cut, &mut sums, self.excluded.within(cut.part(part)));
         self.work += cost + (count * depth) as u64;
         sums
     }
@@ -176,7 +170,7 @@ impl Working {
             let all = self.excluded.iter().map(named);
             all.filter(|(name, _)| names.binary_search(name).is_ok()).collect()
         } else {
-            let of = |&name: &u64| self.excluded_in(cut.bucket(name, cut.width())).map(named);
+            let of = |&name: &u64| self.excluded.within(cut.bucket(name, cut.width())).map(named);
             names.iter().flat_map(|name| of(name).filter(move |(other, _)| other == name)).collect()
         };
         found.sort_unstable();
@@ -185,7 +179,7 @@ impl Working {
 
     /// The level of a filter with this density, which has `2^level` slices.
     pub(crate) fn filter_level(&self, density: u8) -> u8 {
-        let members = self.len() + self.kept.len() as u64;
+        let members = self.len() + self.excluded.kept_len() as u64;
         let bytes = (members * u64::from(density)).div_ceil(32);
         // Slices have different sizes. They are half full on average, so that all of them fit.
         let slices = bytes.div_ceil(MAX_SLICE as u64 / 2).max(1).next_power_of_two();
@@ -200,7 +194,7 @@ impl Working {
         }
         let hashes = bloom::hashes_for(density);
         let range = span(u64::from(slice), u64::from(slice), level);
-        let kept = within(&self.kept, range.clone());
+        let kept = self.excluded.kept_within(range.clone());
         let elements: Vec<u64> =
             self.remaining(range).chain(kept.copied()).map(|element| element.hash).collect();
         let mut bits =
@@ -256,12 +250,6 @@ impl Working {
         let found: Vec<Element> = hashes.iter().flat_map(of).collect();
         self.exclude(found);
     }
-}
-
-/// The elements with these hashes.
-fn within(elements: &BTreeSet<Element>, range: RangeInclusive<u64>) -> impl Iterator<Item = &Element> {
-    let (low, high) = range.into_inner();
-    elements.range(Element { hash: low, id: [0; 32] }..=Element { hash: high, id: [0xff; 32] })
 }
 
 /// Returns a fast test on the last bits of a hash. It passes all elements in `buckets`, and rejects
