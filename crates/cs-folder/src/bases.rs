@@ -27,7 +27,7 @@ use super::{ChunkKey, Folder, FolderError, RelPath};
 pub(crate) const MAX_BYTES: u64 = 4 << 20;
 
 /// A step ends after this many files or bytes.
-const STEP_FILES: usize = 512;
+const STEP_FILES: usize = 2048;
 const STEP_BYTES: u64 = 4 << 20;
 
 /// Maximum number of changed paths that are remembered. With more, the whole index is searched.
@@ -84,6 +84,11 @@ impl Bases {
             .is_some_and(|id| self.binary.contains(id))
     }
 
+    /// Returns the plain files that wait to be packed or thinned.
+    pub(crate) fn unpacked(&self) -> impl Iterator<Item = u64> {
+        self.queue.files().chain(self.thinning.as_ref().map(|it| it.waiting)).map(|it| it.source)
+    }
+
     fn is_complete(&self) -> bool {
         self.changed.is_empty() && self.next.is_none()
     }
@@ -96,6 +101,15 @@ impl<F: Vfs> Folder<F> {
         self.bases.is_on = true;
         if self.index.meta(ALL_COPIED)?.as_deref() != Some(&[1]) {
             self.bases.next = Some(Vec::new());
+        }
+        if let Some(noted) = self.dormancy.unpacked.take() {
+            for source in noted {
+                self.index
+                    .kept(source)?
+                    .iter()
+                    .for_each(|it| self.bases.queue.add(source, it, it.stat.mtime_ns));
+            }
+            return Ok(());
         }
         let until = self.index.meta(PACKED_UNTIL)?.and_then(|bytes| bytes.try_into().ok());
         let mut walk = KeptWalk::plain();

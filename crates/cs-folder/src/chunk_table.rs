@@ -110,7 +110,7 @@ mod tests {
             index.commit().unwrap();
         }
         assert_eq!(sources(), [(1, 30), (2, 30)]);
-        open().close(None).unwrap();
+        open().close(Vec::new()).unwrap();
         assert_eq!(sources(), [(1, 30), (2, 30)]);
     }
 }

@@ -10,10 +10,10 @@ use crate::download::Downloads;
 use crate::ignore::unshared::Unshared;
 use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::SourceId;
+use crate::kept::dormancy::{Dormancy, Note};
 use crate::kept::list::Strays;
 use crate::kept::releases::Releases;
 use crate::kept::retention::KeptRoom;
-use crate::kept::walk::KeptWalk;
 use crate::pacing::Pacing;
 use crate::packs::{self, Packs};
 use crate::place::Staged;
@@ -141,6 +141,7 @@ pub struct Folder<F: Vfs> {
     pub(crate) unsynced: bool,
     pub(crate) room: KeptRoom,
     pub(crate) releases: Releases,
+    pub(crate) dormancy: Dormancy,
     pub(crate) bases: Bases,
     pub(crate) packs: Packs,
     pub(crate) hashed: Hashed,
@@ -176,16 +177,13 @@ impl<F: Vfs> Folder<F> {
         let marker = claim(&vfs, &mut index, &options, is_vouched_for)?;
         // Without room for that, the packs stay until the next start.
         let _ = packs::unpack_foreign(&vfs, &options.chunk_key);
-        recover::recover(&vfs, &mut index)?;
-        index.commit()?;
         let is_replaced = marker::is_replaced(&vfs, &mut index)?;
         let ran_until = marker::ran_until(&vfs, &mut index)?;
-        let (mut bytes, mut walk, mut releases) = (0, KeptWalk::default(), Releases::default());
-        while let Some((source, kept)) = walk.next(&mut index)? {
-            releases.add(source);
-            bytes += kept.stat.size;
+        let note = Note::take(&vfs, &mut index)?.filter(|_| !is_replaced && ran_until.is_none());
+        if note.is_none() {
+            recover::recover(&vfs, &mut index)?;
         }
-        let room = KeptRoom::of(bytes);
+        index.commit()?;
         let rules = IgnoreRules::open(&vfs, &mut index)?;
         // A scan finds edits again, but not removals, since no directory lists them.
         let is_removal = |entry: &Entry| entry.pending && !entry.is_present();
@@ -221,8 +219,9 @@ impl<F: Vfs> Folder<F> {
             scan_problems: BTreeMap::new(),
             apply_problems: BTreeMap::new(),
             unsynced: false,
-            room,
-            releases,
+            room: KeptRoom::default(),
+            releases: Releases::default(),
+            dormancy: Dormancy::default(),
             bases: Bases::default(),
             packs: Packs::default(),
             hashed: Hashed::default(),
@@ -232,7 +231,7 @@ impl<F: Vfs> Folder<F> {
             strays: Strays::default(),
             freed: Vec::new(),
         };
-        folder.open_kept()?;
+        folder.open_kept(note)?;
         Ok(folder)
     }
 

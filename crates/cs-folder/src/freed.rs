@@ -1,5 +1,7 @@
 //! Frees content: removes it from this device while it stays in the space. Unlike replaced and
-//! deleted files, it does not go to the old versions.
+//! deleted files, it does not go to the old versions, unless thinned ones need its chunks.
+
+use std::collections::BTreeSet;
 
 use super::content::{Content, Version};
 use super::index::SourceId;
@@ -42,10 +44,19 @@ impl<F: Vfs> Folder<F> {
     /// was still writing to the file, which is now back in its place.
     pub fn finish_freeing(&mut self) -> Result<Vec<(RelPath, Placed)>, FolderError> {
         let freed = core::mem::take(&mut self.freed);
-        freed.into_iter().map(|(path, source)| Ok((path.clone(), self.delete_freed(path, source)?))).collect()
+        let needed = self.completing_remainders(freed.iter().filter_map(|(_, source)| *source))?;
+        freed
+            .into_iter()
+            .map(|(path, source)| Ok((path.clone(), self.delete_freed(path, source, &needed)?)))
+            .collect()
     }
 
-    fn delete_freed(&mut self, path: RelPath, source: Option<SourceId>) -> Result<Placed, FolderError> {
+    fn delete_freed(
+        &mut self,
+        path: RelPath,
+        source: Option<SourceId>,
+        needed: &BTreeSet<SourceId>,
+    ) -> Result<Placed, FolderError> {
         let Some(source) = source else { return Ok(Placed::Done) };
         let Some(kept) = self.index.kept(source)? else { return Ok(Placed::Done) };
         let is_written = self.vfs.stat(&kept_path(source)).is_ok_and(|stat| stat != kept.stat);
@@ -60,7 +71,9 @@ impl<F: Vfs> Folder<F> {
             // A new file of this name is not based on the freed one.
             self.index.remove_entry(&path)?;
         }
-        self.forget_kept(source, &kept)?;
+        if is_written || !needed.contains(&source) {
+            self.forget_kept(source, &kept)?;
+        }
         Ok(if is_written { Placed::Edited } else { Placed::Done })
     }
 }

@@ -13,6 +13,7 @@ use redb::{Database, Error, ReadableTable, StorageBackend};
 
 use super::chunk_table::ChunkTable;
 use super::content::{ChunkId, ChunkRef, Content, Version};
+use super::index_file::IndexFile;
 use super::path::RelPath;
 use super::record::{Entry, Kept, Place};
 use super::renames::inodes;
@@ -49,6 +50,8 @@ pub enum IndexError {
 /// The persistent index of a folder.
 pub struct Index {
     database: Database,
+    /// `None` for another backend.
+    file: Option<IndexFile>,
     open: Option<Transaction>,
     chunks: ChunkTable,
     removals: u64,
@@ -66,13 +69,12 @@ impl core::fmt::Debug for Index {
 impl Index {
     /// Opens or creates the index in this file, which must be outside the folder.
     ///
-    /// Reads the whole file, since redb checks its pages only on request. A damaged page could
-    /// otherwise look like missing files.
+    /// Reads and checks the whole file, unless a [`Worker`](crate::Worker) has closed it within a week of that.
     pub fn open(path: &Path) -> Result<Self, IndexError> {
         let open = || {
-            let mut database = Database::builder().set_cache_size(CACHE_BYTES).create(path).map_err(fault)?;
-            database.check_integrity().map_err(fault)?;
-            Self::start(database)
+            let (database, file) =
+                IndexFile::open(Database::builder().set_cache_size(CACHE_BYTES), path).map_err(fault)?;
+            Ok(Self { file: Some(file), ..Self::start(database)? })
         };
         // redb panics on some damaged pages.
         std::panic::catch_unwind(open).unwrap_or(Err(IndexError::Corrupt))
@@ -111,6 +113,7 @@ impl Index {
     fn start(database: Database) -> Result<Self, IndexError> {
         let mut index = Self {
             database,
+            file: None,
             open: None,
             chunks: ChunkTable::default(),
             removals: 0,
@@ -148,7 +151,9 @@ impl Index {
 
     /// Makes all changes durable, with one fsync of the file.
     pub(crate) fn commit(&mut self) -> Result<(), IndexError> {
-        if self.open.is_some() && self.with(|tables, chunks| chunks.is_due(tables))? {
+        if self.open.is_some()
+            && self.with(|tables, chunks| inodes::remove_left(tables).and_then(|()| chunks.is_due(tables)))?
+        {
             return self.commit_with_chunks_moved();
         }
         self.open.take().map_or(Ok(()), Transaction::commit).map_err(fault)
@@ -162,10 +167,13 @@ impl Index {
     }
 
     /// Drops what was not committed, and leaves the file in a form that the first release can read:
-    /// it knows only one table of chunks. A `note` is a last value for [`Self::meta`].
-    pub(crate) fn close(mut self, note: Option<(&str, Vec<u8>)>) -> Result<(), IndexError> {
+    /// it knows only one table of chunks. `notes` are last values for [`Self::meta`].
+    pub(crate) fn close(mut self, notes: Vec<(&str, Vec<u8>)>) -> Result<(), IndexError> {
+        if let Some(file) = self.file.take() {
+            return file.close(|note| self.close([notes, vec![note]].concat()));
+        }
         self.open = None;
-        note.iter().try_for_each(|(name, value)| self.put_meta(name, value))?;
+        notes.iter().try_for_each(|(name, value)| self.put_meta(name, value))?;
         self.load_chunks()?;
         self.commit_with_chunks_moved()
     }

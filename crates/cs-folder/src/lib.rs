@@ -18,6 +18,7 @@ mod freed;
 mod holes;
 pub mod ignore;
 mod index;
+mod index_file;
 mod kept;
 mod lodging;
 mod marker;

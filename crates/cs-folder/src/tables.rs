@@ -2,6 +2,8 @@
 //!
 //! Opening a table takes about as long as reading a row, and each file needs a dozen rows.
 
+use std::collections::BTreeSet;
+
 use redb::{Database, Error, Table, TableDefinition, WriteTransaction};
 
 use super::content::ChunkId;
@@ -18,6 +20,8 @@ pub(crate) struct Tables<'a> {
     pub(crate) sources: Table<'a, SourceId, Bytes>,
     /// The source of the file with each inode. A row is only a hint: earlier releases leave it as it is.
     pub(crate) inodes: Table<'a, u64, SourceId>,
+    /// The rows of `inodes` that the commit removes. A rename gives its row back before that, and writes no page.
+    pub(crate) left_inodes: BTreeSet<(u64, SourceId)>,
     pub(crate) blobs: Table<'a, Bytes, Bytes>,
     pub(crate) kept: Table<'a, SourceId, Bytes>,
     pub(crate) chunks: Table<'a, Bytes, Range>,
@@ -26,6 +30,7 @@ pub(crate) struct Tables<'a> {
     pub(crate) packs: Table<'a, SourceId, (Bytes, u64, u64)>,
 }
 
+pub(crate) const META: TableDefinition<'_, &str, Bytes> = TableDefinition::new("meta");
 const NEW_CHUNKS: TableDefinition<'_, (SourceId, ChunkId), Range> = TableDefinition::new("new chunks");
 
 self_cell::self_cell!(
@@ -41,10 +46,11 @@ impl Transaction {
     pub(crate) fn begin(database: &Database) -> Result<Self, Error> {
         Self::try_new(database.begin_write()?, |transaction| {
             Ok(Tables {
-                meta: transaction.open_table(TableDefinition::new("meta"))?,
+                meta: transaction.open_table(META)?,
                 entries: transaction.open_table(TableDefinition::new("entries"))?,
                 sources: transaction.open_table(TableDefinition::new("sources"))?,
                 inodes: transaction.open_table(TableDefinition::new("inodes"))?,
+                left_inodes: BTreeSet::new(),
                 blobs: transaction.open_table(TableDefinition::new("blobs"))?,
                 kept: transaction.open_table(TableDefinition::new("kept"))?,
                 chunks: transaction.open_table(TableDefinition::new("chunks"))?,

@@ -64,6 +64,9 @@ impl Strays {
 impl<F: Vfs> Folder<F> {
     /// Adds a file to the list, before it is moved among the old versions.
     pub(crate) fn list_kept(&mut self, source: SourceId, kept: &Kept) -> Result<(), VfsError> {
+        if !kept.is_packed() {
+            self.dormancy.note_kept(source);
+        }
         self.append(&line(source, kept))
     }
 
@@ -75,18 +78,13 @@ impl<F: Vfs> Folder<F> {
 
     /// Completes the list, unless it is as the last run has closed it.
     pub(crate) fn open_list(&mut self) -> Result<(), FolderError> {
-        self.room.is_list_behind = self.index.take_meta(COMPLETE)? != Some(self.list_stamp());
+        self.room.is_list_behind = self.index.take_meta(COMPLETE)? != Some(list_stamp(&self.vfs));
         self.complete_list()
     }
 
     /// Returns the note for the index that lets the next run trust the list.
     pub(crate) fn list_note(&self) -> Option<(&'static str, Vec<u8>)> {
-        (!self.room.is_list_behind && !self.unsynced).then(|| (COMPLETE, self.list_stamp()))
-    }
-
-    fn list_stamp(&self) -> Vec<u8> {
-        let stamp = |stat: Stat| [stat.size.to_le_bytes(), stat.mtime_ns.to_le_bytes()].concat();
-        self.vfs.stat(&kept_list()).map(stamp).unwrap_or_default()
+        (!self.room.is_list_behind && !self.unsynced).then(|| (COMPLETE, list_stamp(&self.vfs)))
     }
 
     /// Adds the old versions that the list lacks, if it may lack any.
@@ -283,6 +281,12 @@ pub(crate) fn packed_lines(vfs: &impl Vfs) -> BTreeMap<Name, u64> {
 pub(crate) fn plain_names(vfs: &impl Vfs) -> impl Iterator<Item = Name> {
     let plain = read_list(vfs).into_iter().filter(|(source, _)| vfs.stat(&kept_path(*source)).is_ok());
     plain.map(|(_, (_, versions, path))| Name(path, versions))
+}
+
+/// Returns the size and the time of the list.
+pub(crate) fn list_stamp(vfs: &impl Vfs) -> Vec<u8> {
+    let stamp = |stat: Stat| [stat.size.to_le_bytes(), stat.mtime_ns.to_le_bytes()].concat();
+    vfs.stat(&kept_list()).map(stamp).unwrap_or_default()
 }
 
 pub(crate) fn append(vfs: &impl Vfs, lines: &[u8]) -> Result<(), VfsError> {

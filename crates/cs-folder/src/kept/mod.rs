@@ -1,6 +1,7 @@
 //! Old versions: files that were replaced or removed. They provide chunks and can be restored for a
 //! while.
 
+pub(crate) mod dormancy;
 pub(crate) mod list;
 pub(crate) mod releases;
 pub(crate) mod retention;
@@ -16,6 +17,7 @@ use super::record::{Kept, Place};
 use super::source::kept_path;
 use super::vfs::{Rename, Stat, Vfs, VfsError};
 use super::{Folder, FolderError, KEPT, RelPath, TMP, own};
+use dormancy::Note;
 use list::kept_list;
 use retention::KeptLimit;
 use walk::{KeptWalk, number};
@@ -60,8 +62,14 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Makes the index agree with the files and packs in `kept/`.
-    pub(crate) fn open_kept(&mut self) -> Result<(), FolderError> {
-        let strays = self.find_strays()?;
+    pub(crate) fn open_kept(&mut self, note: Option<Note>) -> Result<(), FolderError> {
+        let strays = match note {
+            Some(Note { bytes, dormancy }) => {
+                (self.room.bytes, self.dormancy) = (bytes, dormancy);
+                Vec::new()
+            }
+            None => self.count_old_versions().and_then(|()| self.find_strays())?,
+        };
         let found = self.packing().open()?;
         found.lost.iter().try_for_each(|(source, kept)| self.forget_row(*source, kept))?;
         found.adopted.iter().for_each(|source| self.releases.add(*source));
@@ -86,7 +94,11 @@ impl<F: Vfs> Folder<F> {
 
     /// Takes back the release of the old versions with these bytes, or of all.
     pub(crate) fn retain(&mut self, contents: Option<&[Content]>) {
-        let Some(contents) = contents else { return self.releases.retain_all() };
+        let Some(contents) = contents else {
+            // The next step reports an error of the index.
+            let _ = self.wake_old_versions();
+            return self.releases.retain_all();
+        };
         for content in contents {
             let Ok(found) = self.index.kept_like(content) else { return self.releases.retain_all() };
             found.iter().for_each(|(source, _)| self.releases.add(*source));
@@ -118,7 +130,10 @@ impl<F: Vfs> Folder<F> {
     /// number of removed files. Call this every few minutes. It checks each kept file.
     pub fn expire(&mut self, unix_ms: u64) -> Result<usize, FolderError> {
         self.room.unix_ms = unix_ms;
-        self.rescue_late_writes()?;
+        let mut walk = KeptWalk::plain();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            self.rescue_late_write(source, &kept)?;
+        }
         let age_max = u64::try_from(self.options.retention.age_max.as_millis()).unwrap_or(u64::MAX);
         let mut removed = match self.room.limit {
             KeptLimit::Retention => self.drop_oldest(unix_ms, age_max)?,
@@ -136,29 +151,22 @@ impl<F: Vfs> Folder<F> {
 
     /// Moves an old version back into the folder, next to its former path, if a program changed it.
     /// A program that had a file open while it was replaced goes on writing to the old version.
-    fn rescue_late_writes(&mut self) -> Result<(), FolderError> {
-        let mut walk = KeptWalk::plain();
-        while let Some((source, kept)) = walk.next(&mut self.index)? {
-            let file = kept_path(source);
-            let Ok(now) = self.vfs.stat(&file) else { continue };
-            let is_written =
-                now.inode != 0 && now.inode == kept.stat.inode && now.mtime_ns != kept.stat.mtime_ns;
-            // If the file has other names (hard links), the new content is still available under
-            // them.
-            if !is_written
-                || self.vfs.has_other_names(&now)
-                || self.has_content(&file, &now, &kept.content)?
-            {
-                continue;
-            }
-            let Ok(near) = kept.path.labelled(&format!("still open {source}")) else { continue };
-            // If its former directory is gone, the file goes to the top of the folder.
-            let mut places = [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten();
-            if let Some(place) = places.find(|to| self.vfs.rename(&file, to, Rename::NoReplace).is_ok()) {
-                self.unsynced = true;
-                self.forget_row(source, &kept)?;
-                self.dirty.insert(place);
-            }
+    fn rescue_late_write(&mut self, source: SourceId, kept: &Kept) -> Result<(), FolderError> {
+        let file = kept_path(source);
+        let Ok(now) = self.vfs.stat(&file) else { return Ok(()) };
+        let is_written = now.inode != 0 && now.inode == kept.stat.inode && now.mtime_ns != kept.stat.mtime_ns;
+        // If the file has other names (hard links), the new content is still available under
+        // them.
+        if !is_written || self.vfs.has_other_names(&now) || self.has_content(&file, &now, &kept.content)? {
+            return Ok(());
+        }
+        let Ok(near) = kept.path.labelled(&format!("still open {source}")) else { return Ok(()) };
+        // If its former directory is gone, the file goes to the top of the folder.
+        let mut places = [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten();
+        if let Some(place) = places.find(|to| self.vfs.rename(&file, to, Rename::NoReplace).is_ok()) {
+            self.unsynced = true;
+            self.forget_row(source, kept)?;
+            self.dirty.insert(place);
         }
         Ok(())
     }

@@ -122,6 +122,15 @@ impl Releases {
         self.are_required && (self.unanswered > 0 || !self.has_reported_all())
     }
 
+    /// Whether releases are required, and the core has judged all that was reported.
+    pub(crate) fn are_settled(&self) -> bool {
+        self.are_required && !self.are_coming()
+    }
+
+    pub(crate) fn forget_released(&mut self) {
+        self.released.clear();
+    }
+
     /// Whether a kept file may be removed. A base needs no release, since its path has the same
     /// bytes. If the core does not know an old version as it is now, it is reported.
     pub(crate) fn allow(&mut self, source: SourceId, kept: &Kept, is_base: bool) -> bool {

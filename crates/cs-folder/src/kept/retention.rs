@@ -123,11 +123,6 @@ impl Notice {
 }
 
 impl KeptRoom {
-    /// Creates the state for this many bytes of old versions.
-    pub(crate) fn of(bytes: u64) -> Self {
-        Self { bytes, ..Self::default() }
-    }
-
     /// Ends the warning about a path that has a file again.
     pub(crate) fn is_back(&mut self, path: &RelPath) {
         self.warned.retain(|_, warning| warning.path != *path);
@@ -213,6 +208,9 @@ impl<F: Vfs> Folder<F> {
             return Ok(0);
         }
         let most = self.kept_bytes_max();
+        if kept > most && self.wake_old_versions()? && self.releases.are_coming() {
+            return Ok(0);
+        }
         let removable = if kept > most { self.with_gains()? } else { Vec::new() };
         let removed = match removable.iter().map(|(.., gain)| gain).sum::<u64>().checked_sub(most) {
             // Removes a little more than needed, so that the next edit does not repeat this work.
@@ -297,6 +295,7 @@ impl<F: Vfs> Folder<F> {
         &mut self,
         mut visit: impl FnMut(SourceId, Kept, bool),
     ) -> Result<(), FolderError> {
+        self.wake_old_versions()?;
         let leaving: BTreeSet<SourceId> = self.staged.values().filter_map(|staged| staged.source).collect();
         let mut walk = KeptWalk::default();
         while let Some((source, kept)) = walk.next(&mut self.index)? {

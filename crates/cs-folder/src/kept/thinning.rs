@@ -6,8 +6,10 @@
 //! An edit in place on this device can then take a chunk away. So only a version that may be removed
 //! is thinned. The devices that receive that edit keep the chunk in their own remainder.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::index::SourceId;
+use crate::kept::walk::KeptWalk;
 use crate::packs::Waiting;
 use crate::record::{Entry, Kept};
 use crate::source::{FullList, kept_path};
@@ -19,7 +21,7 @@ const STEP_CHUNKS: usize = if cfg!(test) { 2 } else { 64 };
 /// An old version that is being thinned.
 #[derive(Debug)]
 pub(crate) struct Thinning {
-    waiting: Waiting,
+    pub(crate) waiting: Waiting,
     kept: Kept,
     /// The file that has the other chunks.
     present: Entry,
@@ -97,6 +99,29 @@ impl Thinning {
             folder.bases.queue.back_off(*waiting, kept, unix_ms);
         }
         Ok(is_due)
+    }
+}
+
+impl<F: Vfs> Folder<F> {
+    /// Returns those of these kept files whose paths have remainders.
+    pub(crate) fn completing_remainders(
+        &mut self,
+        files: impl Iterator<Item = SourceId>,
+    ) -> Result<BTreeSet<SourceId>, FolderError> {
+        let (mut large, mut found, mut walk) = (BTreeMap::new(), BTreeSet::new(), KeptWalk::default());
+        for source in files {
+            let is_large =
+                |it: &Kept| matches!(it.content, Content::File { chunks: ChunkList::Indirect(_), .. });
+            large.extend(self.index.kept(source)?.filter(is_large).map(|kept| (kept.path, source)));
+        }
+        while !large.is_empty()
+            && let Some((_, kept)) = walk.next(&mut self.index)?
+        {
+            if kept.is_remainder() {
+                found.extend(large.remove(&kept.path));
+            }
+        }
+        Ok(found)
     }
 }
 

@@ -64,6 +64,10 @@ impl Queue {
         self.add_after(unix_ms.saturating_add(unix_ms.saturating_sub(kept.kept_unix_ms)), file);
     }
 
+    pub(crate) fn files(&self) -> impl Iterator<Item = Waiting> {
+        self.due.iter().map(|(_, file)| *file)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.due.is_empty()
     }

@@ -93,13 +93,26 @@ pub(crate) fn replace(tables: &mut Tables<'_>, before: Row, after: Row) -> Resul
     if before == after {
         return Ok(());
     }
-    if let Some((inode, source)) = before
-        && tables.inodes.get(inode)?.is_some_and(|row| row.value() == source)
-    {
-        tables.inodes.remove(inode)?;
-    }
-    if let Some((inode, source)) = after {
-        tables.inodes.insert(inode, source)?;
+    tables.left_inodes.extend(before);
+    if let Some(row @ (inode, source)) = after {
+        tables.left_inodes.remove(&row);
+        if !has(tables, row)? {
+            tables.inodes.insert(inode, source)?;
+        }
     }
     Ok(())
+}
+
+/// Removes the rows that no entry has any more. Call this before a commit.
+pub(crate) fn remove_left(tables: &mut Tables<'_>) -> Result<(), Error> {
+    for row @ (inode, _) in std::mem::take(&mut tables.left_inodes) {
+        if has(tables, row)? {
+            tables.inodes.remove(inode)?;
+        }
+    }
+    Ok(())
+}
+
+fn has(tables: &Tables<'_>, (inode, source): (u64, SourceId)) -> Result<bool, Error> {
+    Ok(tables.inodes.get(inode)?.is_some_and(|row| row.value() == source))
 }

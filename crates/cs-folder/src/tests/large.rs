@@ -201,10 +201,15 @@ fn a_released_version_of_a_large_file_shrinks_to_its_changes_and_stays_readable(
     let options = desk.worker.folder.options.clone();
     let mut folder = Folder::open(desk.vfs.clone(), Index::in_memory().unwrap(), options).unwrap();
     folder.scan(Scope::All, desk.now_ms, &mut drop).unwrap();
+    let edit = folder.unconfirmed().unwrap().remove(0);
+    folder.confirm(&edit.path, &edit.content, &[version(3)]).unwrap();
     let is_whole = |folder: &mut Folder<MemVfs>| {
         old_chunks.iter().all(|(id, bytes)| folder.read_chunk(id).unwrap().as_ref() == Some(bytes))
     };
     assert!(is_whole(&mut folder) && folder.kept().unwrap().is_empty() && count_old_files(&desk.vfs) == 0);
+    assert_eq!(folder.free(&path("disk"), &[version(3)], desk.now_ms), Ok(Placed::Done));
+    folder.flush(desk.now_ms).and_then(|_| folder.finish_freeing()).unwrap();
+    assert!(is_whole(&mut folder), "the freed file had most of its chunks");
     folder.purge(&path("disk")).unwrap();
     assert!(!is_whole(&mut folder) && folder.kept_bytes() == 0);
 }

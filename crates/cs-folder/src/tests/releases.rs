@@ -68,3 +68,40 @@ fn released_versions_do_not_pile_up_between_two_expiries() {
         assert_eq!(worker.folder().kept_bytes(), 2, "the new one, and the one that has a warning");
     }
 }
+
+/// Returns a worker that has started with 99 old versions, and how many of them it has reported.
+fn restarted(stop: fn(Worker<MemVfs>, &MemVfs)) -> (Worker<MemVfs>, usize) {
+    let mut peer = Peer::new(0);
+    let mut worker = Worker::new(peer.folder.take().expect("open"), &mut drop);
+    for n in 0..100 {
+        let versions = write(&mut worker, n);
+        worker.command(Command::Release { versions });
+    }
+    run(&mut worker);
+    stop(worker, &peer.vfs);
+    peer.restart();
+    let mut worker = Worker::new(peer.folder.take().expect("open"), &mut drop);
+    let reported = run(&mut worker).len();
+    (worker, reported)
+}
+
+#[test]
+fn a_start_reads_many_old_versions_only_after_a_kill_or_a_change() {
+    assert_eq!(restarted(|worker, _| worker.close()).1, 0);
+    assert_eq!(restarted(|worker, _| drop(worker)).1, 99);
+    let lose_list = |worker: Worker<MemVfs>, vfs: &MemVfs| {
+        worker.close();
+        vfs.remove_all(&kept::list::kept_list());
+    };
+    assert_eq!(restarted(lose_list).1, 99);
+}
+
+#[test]
+fn dormant_versions_wake_when_they_must_go_and_need_a_new_release() {
+    let (mut worker, _) = restarted(|worker, _| worker.close());
+    assert_eq!(bytes_after_years(&mut worker), 99);
+    let versions = run(&mut worker);
+    assert_eq!(versions.len(), 99);
+    worker.command(Command::Release { versions });
+    assert_eq!(bytes_after_years(&mut worker), 0);
+}

@@ -68,6 +68,11 @@ type Tell<'a> = &'a mut dyn FnMut(Event);
 type Handles<F> = Vec<<F as Vfs>::File>;
 
 impl Together {
+    /// Whether complete files wait for their group.
+    pub(crate) fn has_files(&self) -> bool {
+        !self.parked.is_empty()
+    }
+
     /// Replaces the changes of a group. Content that they still need is not fetched again.
     pub(crate) fn stage<F: Vfs>(
         &mut self,

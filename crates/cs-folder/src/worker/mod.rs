@@ -19,7 +19,7 @@ use super::{
 use scans::{Survey, Wanted};
 
 /// Maximum number of complete files that wait for a flush. One sync of the disk serves all of them.
-const MAX_STAGED: usize = 256;
+const MAX_STAGED: usize = 512;
 
 /// Maximum number of paths with hard links that `Worker::scan_linked` checks between full scans.
 const LINKED_MAX: usize = 10_000;
@@ -114,6 +114,9 @@ impl<F: Vfs> Worker<F> {
     }
 
     fn inventory(&mut self, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {
+        if !self.folder.releases.are_settled() {
+            self.folder.wake_old_versions()?;
+        }
         let mut after: Option<RelPath> = None;
         loop {
             let page = self.folder.materialised_after(after.as_ref(), PAGE)?;
@@ -406,9 +409,10 @@ impl<F: Vfs> Worker<F> {
     }
 
     /// Closes the folder. Dropping the worker without this call loses no data.
-    pub fn close(self) {
-        let note = self.folder.list_note();
-        let _ = self.folder.index.close(note);
+    pub fn close(mut self) {
+        let notes =
+            [self.folder.list_note(), self.folder.dormancy_note().filter(|_| !self.together.has_files())];
+        let _ = self.folder.index.close(notes.into_iter().flatten().collect());
     }
 
     /// Makes versions less often of files that change all the time. The driver must then call
@@ -455,7 +459,7 @@ impl<F: Vfs> Worker<F> {
             self.folder.renames.forget_old(unix_ms);
         }
         // Versions that cannot be removed now are tried again next time.
-        let _ = self.folder.check_root().and_then(|()| self.folder.expire(unix_ms));
+        let _ = self.folder.check_root().and_then(|()| self.folder.expire_if_due(unix_ms));
     }
 
     /// Returns the folder for inspection.

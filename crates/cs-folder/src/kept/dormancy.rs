@@ -1,0 +1,130 @@
+//! Keeps the cost of many old versions out of a start, and out of the memory.
+//!
+//! They are *dormant* while the core has not been told of them, and none is released. They wake when one may
+//! have to go, or when the core asks for them. A *sweep* goes through all of them, and the more they are, the rarer
+//! it is. A folder that closes in order leaves a note, so that its next start reads none of them.
+
+use std::collections::VecDeque;
+
+use redb::ReadableTableMetadata;
+
+use crate::index::SourceId;
+use crate::kept::list::list_stamp;
+use crate::kept::walk::KeptWalk;
+use crate::{Folder, FolderError, Index, IndexError, Vfs};
+
+/// Fewer old versions and bases than this take a few milliseconds, and are never dormant.
+const MANY: u64 = if cfg!(test) { 64 } else { 2048 };
+
+/// The time between two sweeps in milliseconds: for each old version or base, and at most.
+const SWEEP_MS: (u64, u64) = (500, 24 * 3600 * 1000);
+
+/// The key of the [`Note`] in the index.
+const NOTE: &str = "old versions at the end";
+
+#[derive(Debug, Default)]
+pub(crate) struct Dormancy {
+    is_dormant: bool,
+    /// The Unix time in milliseconds of the last sweep.
+    swept_ms: u64,
+    /// The files that were kept last. Programs may still write to them.
+    newest: VecDeque<SourceId>,
+    /// From the note: the files that were waiting to be packed.
+    pub(crate) unpacked: Option<Vec<SourceId>>,
+}
+
+/// What the last run knew of the old versions.
+pub(crate) struct Note {
+    /// The size of the plain files.
+    pub(crate) bytes: u64,
+    pub(crate) dormancy: Dormancy,
+}
+
+impl Note {
+    /// Takes the note out of the index. `None` unless the list of old versions is as it was then.
+    pub(crate) fn take(vfs: &impl Vfs, index: &mut Index) -> Result<Option<Self>, IndexError> {
+        Ok(index.take_meta(NOTE)?.and_then(|note| {
+            let (stamp, rest) = note.split_first_chunk::<32>()?;
+            let mut numbers = rest.as_chunks().0.iter().copied().map(u64::from_le_bytes);
+            let (bytes, swept_ms, count) = (numbers.next()?, numbers.next()?, numbers.next()?);
+            let newest = numbers.by_ref().take(count as usize).collect();
+            let dormancy = Dormancy { is_dormant: true, swept_ms, newest, unpacked: Some(numbers.collect()) };
+            (blake3::hash(&list_stamp(vfs)) == *stamp).then_some(Self { bytes, dormancy })
+        }))
+    }
+}
+
+impl Dormancy {
+    pub(crate) fn note_kept(&mut self, source: SourceId) {
+        self.newest.push_front(source);
+        self.newest.truncate(MANY as usize / 2);
+    }
+}
+
+impl<F: Vfs> Folder<F> {
+    /// Returns the [`Note`] with its key, unless the next start has something to repair or to report.
+    pub(crate) fn dormancy_note(&mut self) -> Option<(&'static str, Vec<u8>)> {
+        let is_in_order =
+            self.list_note().is_some() && self.staged.is_empty() && self.strays.files().next().is_none();
+        if !is_in_order || !self.may_be_dormant().ok()? {
+            return None;
+        }
+        let Dormancy { swept_ms, newest, .. } = &self.dormancy;
+        let numbers =
+            [self.room.bytes, *swept_ms, newest.len() as u64].into_iter().chain(newest.iter().copied());
+        let mut note = blake3::hash(&list_stamp(&self.vfs)).as_bytes().to_vec();
+        note.extend(numbers.chain(self.bases.unpacked()).flat_map(u64::to_le_bytes));
+        Some((NOTE, note))
+    }
+
+    /// Has the dormant versions reported. Returns whether there were any.
+    pub(crate) fn wake_old_versions(&mut self) -> Result<bool, FolderError> {
+        if self.dormancy.is_dormant {
+            self.count_old_versions()?;
+        }
+        Ok(std::mem::take(&mut self.dormancy.is_dormant))
+    }
+
+    /// Measures all old versions, and has them reported.
+    pub(crate) fn count_old_versions(&mut self) -> Result<(), FolderError> {
+        let (mut bytes, mut walk) = (0, KeptWalk::default());
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            self.releases.add(source);
+            bytes += kept.stat.size;
+        }
+        self.room.bytes = bytes;
+        Ok(())
+    }
+
+    /// Does [`Folder::expire`] if a sweep is due, and else only what cannot wait.
+    pub(crate) fn expire_if_due(&mut self, unix_ms: u64) -> Result<(), FolderError> {
+        let pause_ms = SWEEP_MS.1.min(SWEEP_MS.0 * self.index.count_kept()?);
+        if self.may_be_dormant()? && unix_ms.abs_diff(self.dormancy.swept_ms) < pause_ms {
+            self.room.unix_ms = unix_ms;
+            for source in self.dormancy.newest.clone() {
+                let plain = self.index.kept(source)?.filter(|kept| !kept.is_packed());
+                plain.map_or(Ok(()), |kept| self.rescue_late_write(source, &kept))?;
+            }
+            self.review_limit(unix_ms)?;
+        } else {
+            self.expire(unix_ms)?;
+            // If the sweep has woken them, the next one has their releases.
+            self.dormancy.swept_ms = if self.releases.are_coming() { 0 } else { unix_ms };
+        }
+        if self.may_be_dormant()? && !self.room.is_tight {
+            self.dormancy.is_dormant = true;
+            self.releases.forget_released();
+        }
+        Ok(())
+    }
+
+    fn may_be_dormant(&mut self) -> Result<bool, IndexError> {
+        Ok(self.releases.are_settled() && self.room.warned.is_empty() && self.index.count_kept()? >= MANY)
+    }
+}
+
+impl Index {
+    fn count_kept(&mut self) -> Result<u64, IndexError> {
+        self.with(|tables, _| Ok(tables.kept.len()?))
+    }
+}
