@@ -89,7 +89,7 @@ impl Reading {
                 self.spans.push_back(span);
             } else if let Some(fetch) = self.open.values_mut().find(|it| has(it)) {
                 fetch.reads.push(read);
-            } else if self.open.len() < AT_ONCE && device.receiving_rate() != Some(0) {
+            } else if self.may_ask() && device.receiving_rate() != Some(0) {
                 let span = self.span_for(device, site, &read);
                 self.debt += span.as_ref().map_or(0, |span| span.end - span.start);
                 let (name, span_at) = (read.name.clone(), span.as_ref().map(|_| device.now()));
@@ -103,6 +103,12 @@ impl Reading {
                 return self.waiting.push_front(read);
             }
         }
+    }
+
+    /// A span that is under way may pay the debt, and the first one shows how long the next may be.
+    fn may_ask(&self) -> bool {
+        let awaits_span = self.debt >= MEMORY || self.span.is_none();
+        self.open.len() < AT_ONCE && !(awaits_span && self.open.values().any(|it| it.span_at.is_some()))
     }
 
     fn span_for(&self, device: &dyn Device, site: &Site, read: &Read) -> Option<Range<u64>> {
