@@ -1,6 +1,6 @@
 //! Decides which chunk to ask of which peer (NODE-5).
 //!
-//! Wanted chunks wait in a queue, and those of small edits are asked for first. A peer *owes* the
+//! Wanted chunks wait in queues, and those of smaller edits are asked for first. A peer *owes* the
 //! chunks that it was asked for and has not sent. Its window limits these bytes.
 //! [`Fetch::assign_within`] fills the windows. Among the peers with room, [`Holders`] chooses the
 //! one that answers best. If a chunk is unusually late, a second peer is asked for it too. A chunk
@@ -16,10 +16,11 @@
 
 mod choosing;
 mod owing;
+mod queues;
 mod swarm;
 mod window;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::ChunkRef;
@@ -29,6 +30,7 @@ use cs_proto::wire::MAX_IDS;
 use crate::base::context::at_the_latest;
 use crate::base::holders::{Holders, Need};
 use owing::Owing;
+use queues::{Queues, Size};
 use swarm::{Lead, Others};
 use window::Window;
 
@@ -47,9 +49,6 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A chunk that a peer has owed for this time is late. Other peers may then be asked for it too.
 const LATE: Duration = Duration::from_secs(1);
-
-/// An edit that needs no more bytes than this is small. It does not wait for large files.
-const SMALL: u64 = ChunkRef::MAX_LEN as u64;
 
 /// How long a chunk is parked at first. The time then grows fourfold, up to [`LONGEST_REST`].
 const FIRST_REST: Duration = Duration::from_secs(2);
@@ -73,8 +72,8 @@ struct Wanted {
     /// Whether a peer was too busy to send the chunk. The next peer must not refuse it for that
     /// reason.
     is_urgent: bool,
-    /// Whether it belongs to a small edit.
-    is_small: bool,
+    /// That of the smallest edit that needs it.
+    size: Size,
     swarm: Others,
     rounds: u32,
     /// How long the chunk was last parked. Zero if there was a reason to ask again since then.
@@ -106,9 +105,7 @@ pub(crate) type Asks = Vec<(NodeId, Vec<(OpId, [u8; 32])>, bool)>;
 #[derive(Debug, Default)]
 pub(crate) struct Fetch {
     wanted: BTreeMap<[u8; 32], Wanted>,
-    queue: VecDeque<[u8; 32]>,
-    /// Queued chunks of small edits. They go before all others.
-    small: VecDeque<[u8; 32]>,
+    queues: Queues,
     /// The chunks that peers owe. Some may have returned to the queue since.
     asked: BTreeSet<[u8; 32]>,
     /// Chunks of small edits whose peer has stopped sending.
@@ -143,7 +140,11 @@ impl Wanted {
 
     /// Whether a peer that is asked may not leave the chunk to others.
     fn must_come_from(&self, peer: &NodeId) -> bool {
-        self.is_small || self.swarm.passed_by.contains(peer) || self.swarm.offered_by.contains(peer)
+        self.is_small() || self.swarm.passed_by.contains(peer) || self.swarm.offered_by.contains(peer)
+    }
+
+    fn is_small(&self) -> bool {
+        self.size == Size::SMALL
     }
 
     fn is_parked(&self) -> bool {
@@ -176,20 +177,17 @@ impl Fetch {
     /// Adds the chunks that `version` needs. A chunk that was parked is asked for again, since a
     /// peer that has this version may have it.
     pub(crate) fn want(&mut self, version: OpId, chunks: &[ChunkRef]) {
-        let bytes: u64 = chunks.iter().map(|chunk| u64::from(chunk.len)).sum();
+        let size = Size::of(chunks);
         for chunk in chunks {
             if let Some(wanted) = self.wanted.get_mut(&chunk.id) {
                 if wanted.version != version && !wanted.others.contains(&version) {
                     wanted.others.push(version);
                 }
                 let was_parked = wanted.unpark();
-                wanted.is_small |= bytes <= SMALL;
-                if bytes <= SMALL && wanted.state == State::Queued {
-                    // The chunk may be in both queues now. The second entry is skipped, since the
-                    // chunk is requested by then.
-                    self.small.push_back(chunk.id);
-                } else if was_parked {
-                    self.queue.push_back(chunk.id);
+                let is_smaller = size < wanted.size;
+                wanted.size = wanted.size.min(size);
+                if was_parked || is_smaller && wanted.state == State::Queued {
+                    self.queues.of(wanted.size).push_back(chunk.id);
                 }
                 continue;
             }
@@ -202,14 +200,13 @@ impl Fetch {
                 second: None,
                 refused,
                 is_urgent: false,
-                is_small: bytes <= SMALL,
+                size,
                 swarm: Others::default(),
                 rounds: 0,
                 rest: Duration::ZERO,
             };
             self.wanted.insert(chunk.id, wanted);
-            let queue = if bytes <= SMALL { &mut self.small } else { &mut self.queue };
-            queue.push_back(chunk.id);
+            self.queues.of(size).push_back(chunk.id);
             self.bytes += u64::from(chunk.len);
         }
     }
@@ -259,7 +256,7 @@ impl Fetch {
     /// a window is filled again only when a quarter of it is free. Small edits do not wait for that.
     pub(crate) fn is_worth_asking(&self) -> bool {
         let is_full = |peer: &Owing| peer.bytes + self.unwritten > peer.window.bytes() / 4 * 3;
-        !self.small.is_empty() || self.peers.is_empty() || !self.peers.values().all(is_full)
+        self.queues.has_small() || self.peers.is_empty() || !self.peers.values().all(is_full)
     }
 
     /// Notes that the folder has written these bytes, or needed none of them.
@@ -277,7 +274,7 @@ impl Fetch {
         let Some(wanted) = self.wanted.get_mut(id) else { return };
         wanted.refused.insert(by);
         wanted.swarm.forget(&by);
-        if wanted.swarm.lead == Lead::Unknown && !wanted.is_small && self.elders.contains(&by) {
+        if wanted.swarm.lead == Lead::Unknown && !wanted.is_small() && self.elders.contains(&by) {
             wanted.swarm.lead = Lead::Doubtful(now + LATE);
         }
         self.peers.entry(by).and_modify(|owing| owing.is_silent = false);
@@ -303,7 +300,7 @@ impl Fetch {
             Some(of) => wanted.state = State::Asked { of, at },
             None => {
                 wanted.state = State::Queued;
-                if wanted.is_small { &mut self.small } else { &mut self.queue }.push_back(*id);
+                self.queues.of(wanted.size).push_back(*id);
             }
         }
         self.release(by, len);
@@ -362,13 +359,13 @@ impl Fetch {
             if due_at > now {
                 at_the_latest(&mut self.expire_at, due_at.max(now + SEARCH_INTERVAL));
                 is_under_way |= !wanted.is_parked();
-                if let (State::Asked { of, at }, true) = (wanted.state, wanted.is_small) {
+                if let (State::Asked { of, at }, true) = (wanted.state, wanted.is_small()) {
                     at_the_latest(&mut self.expire_at, now + SEARCH_INTERVAL);
                     self.late.extend((at.max(self.peers[&of].heard_at) + LATE <= now).then_some(*id));
                 }
                 continue;
             }
-            self.queue.push_back(*id);
+            self.queues.of(wanted.size).push_back(*id);
             match std::mem::replace(&mut wanted.state, State::Queued) {
                 State::Asked { of, .. } => {
                     self.peers.entry(of).or_default().is_silent = true;
@@ -466,7 +463,7 @@ impl Fetch {
     pub(crate) fn retry(&mut self) {
         for (id, wanted) in &mut self.wanted {
             if wanted.unpark() {
-                self.queue.push_back(*id);
+                self.queues.of(wanted.size).push_back(*id);
             }
         }
     }

@@ -11,7 +11,7 @@ use cs_identity::{NodeId, OpId};
 use cs_proto::wire::MAX_IDS;
 
 use super::swarm::Lead;
-use super::{Asks, Fetch, LATE, MAX_OWED, PATIENCE, State, Wanted};
+use super::{Asks, Fetch, LATE, MAX_OWED, PATIENCE, Size, State, Wanted};
 use crate::base::context::at_the_latest;
 use crate::base::holders::Need;
 
@@ -54,9 +54,9 @@ impl Fetch {
         peers.iter().for_each(|peer| _ = self.peers.entry(*peer).or_default());
         let mut round = Round { now, peers, window: &window, asks: BTreeMap::new() };
         self.ask_around_silent(&mut round);
-        if self.ask_queued(&mut round, true) {
+        if self.ask_queued(&mut round, Size::SMALL) {
             peers.iter().for_each(|peer| self.ask_offered(&mut round, peer));
-            if self.ask_queued(&mut round, false) {
+            if Size::larger().all(|size| self.ask_queued(&mut round, size)) {
                 self.take_over(&mut round);
             }
         }
@@ -68,10 +68,10 @@ impl Fetch {
     }
 
     /// Asks for the chunks of one queue. Returns `false` if the windows are full before its end.
-    fn ask_queued(&mut self, round: &mut Round<'_>, is_small: bool) -> bool {
-        while let Some(id) = if is_small { &mut self.small } else { &mut self.queue }.pop_front() {
+    fn ask_queued(&mut self, round: &mut Round<'_>, size: Size) -> bool {
+        while let Some(id) = self.queues.of(size).pop_front() {
             if !self.ask(round, id) {
-                if is_small { &mut self.small } else { &mut self.queue }.push_front(id);
+                self.queues.of(size).push_front(id);
                 return false;
             }
         }
@@ -82,12 +82,12 @@ impl Fetch {
     fn ask_offered(&mut self, round: &mut Round<'_>, peer: &NodeId) {
         while let Some(id) = self.peers.get_mut(peer).and_then(|owing| owing.offers.pop_first()) {
             let Some(wanted) = self.wanted.get_mut(&id) else { continue };
-            let was_awaited = matches!(wanted.state, State::Awaited { .. });
+            let (was_awaited, size) = (matches!(wanted.state, State::Awaited { .. }), wanted.size);
             if was_awaited {
                 wanted.state = State::Queued;
             }
             if !self.ask(round, id) && was_awaited {
-                self.queue.push_back(id);
+                self.queues.of(size).push_back(id);
             }
             if self.peers[peer].offers.contains(&id) {
                 return;
@@ -129,12 +129,12 @@ impl Fetch {
             self.asked.insert(id);
             wanted.state = State::Asked { of, at: now };
             round.add(of, id, wanted, has_others);
-            at_the_latest(&mut self.expire_at, now + if wanted.is_small { LATE } else { PATIENCE });
+            at_the_latest(&mut self.expire_at, now + if wanted.is_small() { LATE } else { PATIENCE });
             return true;
         }
         let offering: Vec<NodeId> =
             able.iter().filter(|it| wanted.swarm.offered_by.contains(it)).copied().collect();
-        if !able.is_empty() && (offering.is_empty() || wanted.is_small) {
+        if !able.is_empty() && (offering.is_empty() || wanted.is_small()) {
             return false;
         }
         offering.into_iter().for_each(|peer| _ = self.peers.entry(peer).or_default().offers.insert(id));

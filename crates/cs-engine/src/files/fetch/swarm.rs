@@ -60,7 +60,7 @@ impl Fetch {
     pub(crate) fn promised(&mut self, now: Duration, by: NodeId, id: &ChunkId) {
         if let Some(wanted) = self.wanted.get_mut(id) {
             wanted.swarm.is_promised = !wanted.is_urgent;
-            if self.elders.contains(&by) && !wanted.is_urgent && !wanted.is_small {
+            if self.elders.contains(&by) && !wanted.is_urgent && !wanted.is_small() {
                 wanted.swarm.lead = Lead::Promised(now + HEAD_START);
             }
         }
@@ -88,9 +88,9 @@ impl Fetch {
         wanted.refused.remove(&by);
         wanted.swarm.forget(&by);
         wanted.swarm.offered_by.push(by);
-        if wanted.is_parked() || wanted.is_small && matches!(wanted.state, State::Awaited { .. }) {
+        if wanted.is_parked() || wanted.is_small() && matches!(wanted.state, State::Awaited { .. }) {
             wanted.state = State::Queued;
-            if wanted.is_small { &mut self.small } else { &mut self.queue }.push_back(*id);
+            self.queues.of(wanted.size).push_back(*id);
         }
         self.peers.entry(by).or_default().offers.insert(*id);
     }
@@ -112,7 +112,7 @@ impl Fetch {
         for (id, wanted) in &mut self.wanted {
             if matches!(wanted.state, State::Awaited { .. }) {
                 wanted.state = State::Queued;
-                self.queue.push_back(*id);
+                self.queues.of(wanted.size).push_back(*id);
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Which peer is asked for which chunk (NODE-5, NODE-35).
 
+use std::collections::VecDeque;
+
 use cs_identity::SecretKey;
 
 use super::choosing::ROUNDS;
@@ -8,7 +10,7 @@ use super::*;
 const NOW: Duration = Duration::from_secs(1);
 
 /// With a chunk of this length, an edit is not small.
-const LARGE: u32 = SMALL as u32 + 1;
+const LARGE: u32 = ChunkRef::MAX_LEN + 1;
 
 impl Fetch {
     fn assign(&mut self, now: Duration, peers: &[NodeId]) -> Asks {
@@ -62,6 +64,14 @@ fn a_small_edit_does_not_wait_for_a_large_file() {
     fetch.written(200 << 10);
     let expected = [(small, [200; 32]), (small, [201; 32])];
     assert_eq!(fetch.assign(NOW, &[peer(1)])[0].1[..2], expected);
+}
+
+#[test]
+fn a_photo_does_not_wait_for_a_film() {
+    let (mut fetch, photo) = (Fetch::default(), OpId::from_bytes([8; 32]));
+    fetch.want(version(), &Vec::from_iter((0..100).map(|n| chunk(n, 200 << 10))));
+    fetch.want(photo, &Vec::from_iter((100..110).map(|n| chunk(n, 200 << 10))));
+    assert_eq!(fetch.assign(NOW, &[peer(1)])[0].1[9..11], [(photo, [109; 32]), (version(), [0; 32])]);
 }
 
 #[test]
