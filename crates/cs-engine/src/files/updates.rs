@@ -126,7 +126,7 @@ impl Files {
             self.overwrites.note(tree, path, deps, new, !self.is_open());
         }
         self.deletions.note_version(tree, path, new);
-        self.moves.note_version(path, &new.content);
+        self.moves.note_version(version);
         self.doubt_altered(path);
     }
 

@@ -13,7 +13,7 @@ mod pairs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{Content, RelPath};
+use cs_folder::{Content, FileVersion, RelPath};
 
 use crate::base::context::{Context, at_the_latest};
 use crate::files::Files;
@@ -31,6 +31,13 @@ const CLAIMS_MAX: usize = 1 << 15;
 /// The time between two looks at all claims.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
+/// A claim waits this much longer for each of its versions, since a large rename arrives with longer pauses.
+const PATIENCE_PER_PATH: Duration = Duration::from_micros(100);
+const PATIENCE_MORE_MAX: Duration = Duration::from_secs(30);
+
+/// How many parted names are checked for each interval.
+const PARTED_PER_LOOK: usize = 256;
+
 /// The renames that are arriving.
 #[derive(Debug, Default)]
 pub(crate) struct Moves {
@@ -44,6 +51,8 @@ pub(crate) struct Moves {
     due: BTreeSet<RelPath>,
     /// The new names that cannot move whole, for as long as the folder works there.
     parted: BTreeSet<RelPath>,
+    /// `parted` is not checked before this time.
+    parted_until: Duration,
     pub(super) look_at: Option<Duration>,
     /// The moves that were begun, and not sent.
     begun: Vec<Instruction>,
@@ -53,11 +62,13 @@ pub(crate) struct Moves {
 struct Claim {
     from: RelPath,
     stage: Stage,
+    /// How many of its versions have arrived.
+    arrived: u32,
 }
 
 #[derive(Debug)]
 enum Stage {
-    /// Versions are missing. Has the time of the first look since a deletion arrived.
+    /// Versions are missing. Has the time of the first look since one arrived.
     Arriving(Option<Duration>),
     /// No more versions are expected.
     Overdue,
@@ -74,17 +85,22 @@ impl Moves {
     }
 
     /// Notes a version that the tree is about to get.
-    pub(super) fn note_version(&mut self, path: &RelPath, content: &Content) {
-        if self.claims.is_empty() || *content != Content::Deleted {
+    pub(super) fn note_version(&mut self, version: &FileVersion) {
+        let (path, is_old_name) = (&version.path, version.content == Content::Deleted);
+        if self.claims.is_empty() || !is_old_name && version.origin().is_none() {
             return;
         }
-        // The deletion of a directory is written last.
-        self.due.extend(self.leaving.get(path).into_iter().flatten().cloned());
-        for to in path.ancestors().filter_map(|dir| self.leaving.get(&dir)).flatten() {
-            if let Some(Claim { stage: Stage::Arriving(last_at), .. }) = self.claims.get_mut(to) {
-                *last_at = None;
+        for dir in path.ancestors() {
+            let of_old = self.leaving.get(&dir).filter(|_| is_old_name).into_iter().flatten();
+            for to in of_old.chain((!is_old_name).then_some(&dir)) {
+                if let Some(Claim { stage: Stage::Arriving(last_at), arrived, .. }) = self.claims.get_mut(to)
+                {
+                    (*last_at, *arrived) = (None, arrived.saturating_add(1));
+                }
             }
         }
+        // The deletion of a directory is written last.
+        self.due.extend(self.leaving.get(path).filter(|_| is_old_name).into_iter().flatten().cloned());
     }
 
     /// Returns the instructions for the moves that were begun since the last call.
@@ -99,13 +115,13 @@ impl Moves {
 
     fn claim(&mut self, now: Duration, Names { from, to }: Names, stage: Stage) {
         self.leaving.entry(from.clone()).or_default().insert(to.clone());
-        self.claims.insert(to, Claim { from, stage });
+        self.claims.insert(to, Claim { from, stage, arrived: 0 });
         at_the_latest(&mut self.look_at, now + LOOK_INTERVAL);
     }
 
     /// Ends a claim, and wakes the paths that waited for it.
     fn release(&mut self, tree: &mut Tree, to: &RelPath) -> Option<Stage> {
-        let Claim { from, stage } = self.claims.remove(to)?;
+        let Claim { from, stage, .. } = self.claims.remove(to)?;
         if self.leaving.get_mut(&from).is_some_and(|names| names.remove(to) && names.is_empty()) {
             self.leaving.remove(&from);
         }
@@ -161,7 +177,7 @@ impl Files {
         while self.paths.under_way() < MAX_APPLYING
             && let Some(to) = self.moves.due.pop_first()
         {
-            let Some(Claim { from, stage: stage @ (Stage::Arriving(_) | Stage::Overdue) }) =
+            let Some(Claim { from, stage: stage @ (Stage::Arriving(_) | Stage::Overdue), .. }) =
                 self.moves.claims.get(&to)
             else {
                 continue;
@@ -197,12 +213,13 @@ impl Files {
 
     /// Finds the claims that are overdue. `is_owed` is whether operations are on their way.
     pub(crate) fn look_at_moves(&mut self, now: Duration, tree: &Tree, is_owed: impl FnOnce() -> bool) {
-        let Moves { claims, due, parted, look_at, .. } = &mut self.moves;
+        let Moves { claims, due, parted, parted_until, look_at, .. } = &mut self.moves;
         if look_at.take_if(|at| *at <= now).is_none() {
             return;
         }
         let patience = if is_owed() { PATIENCE } else { QUIET };
         for (to, claim) in claims {
+            let patience = patience + PATIENCE_MORE_MAX.min(PATIENCE_PER_PATH * claim.arrived);
             match claim.stage {
                 Stage::Arriving(Some(last_at)) if last_at + patience <= now => {
                     claim.stage = Stage::Overdue;
@@ -215,7 +232,11 @@ impl Files {
                 Stage::Overdue | Stage::Moving(_) => {}
             }
         }
+        if now < *parted_until {
+            return at_the_latest(look_at, *parted_until);
+        }
         parted.retain(|to| tree.has_unsettled_in(to));
+        *parted_until = now + LOOK_INTERVAL * (parted.len() / PARTED_PER_LOOK) as u32;
         if !parted.is_empty() && self.paths.under_way() > 0 {
             *look_at = Some(now + LOOK_INTERVAL);
         }
