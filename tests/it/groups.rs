@@ -401,6 +401,42 @@ fn work_on_a_repository_and_a_database_follows_their_rename() {
 }
 
 #[test]
+fn edits_that_are_found_after_the_rename_of_their_repository_has_arrived_follow_it() {
+    let (mut world, names) =
+        (devices(25, &[Access::Write]), Vec::from_iter((0..8).map(|n| format!("note{n}"))));
+    names.iter().for_each(|name| Device(&mut world, 0).put(&format!("p/{name}"), name));
+    converge(&mut world);
+    world.kill(1);
+    rename(&mut Device(&mut world, 0));
+    names.iter().for_each(|name| Device(&mut world, 1).put(&format!("p/{name}"), "edited"));
+    Device(&mut world, 1).commit(2);
+    world.slow_opening(1, 5 * SECOND);
+    world.start_after(1, 20 * SECOND);
+    world.run_for(90 * SECOND).unwrap();
+    let device = Device(&mut world, 0);
+    assert_eq!(
+        Vec::from_iter(names.iter().filter_map(|name| device.text(&format!("q/{name}")))),
+        ["edited"; 8]
+    );
+}
+
+#[test]
+fn work_follows_a_rename_again_while_a_program_has_the_database_open() {
+    let mut world = devices(26, &[Access::Write]);
+    assert!(world.directory(1, "/d").unwrap().hold_open(&path("db"), true));
+    apart(&mut world, rename, |device| device.log(2));
+    Device(&mut world, 1).log(3);
+    world.run_for(90 * SECOND).unwrap();
+    world.directory(1, "/d").unwrap().clear_faults();
+    converge(&mut world);
+    let mut device = Device(&mut world, 0);
+    assert_eq!(
+        (device.conflicts().len(), device.database("base"), device.text("db")),
+        (0, (1, Some(3)), None)
+    );
+}
+
+#[test]
 fn a_side_that_loses_against_a_deletion_or_a_changed_rename_gets_a_name_of_its_own() {
     let remove = |device: &mut Device<'_>| ["p", "db"].iter().for_each(|it| device.remove(it));
     let renamed_first = |device: &mut Device<'_>| {

@@ -131,7 +131,12 @@ impl View<'_> {
 
     /// Returns what the folder holds at a path.
     pub(crate) fn content_on_disk(&self, cx: &Context, path: &RelPath) -> Option<Content> {
-        let version = self.tree.node(path)?.on_disk.first()?;
-        self.replica.content_of(cx, version)
+        self.content_held(cx, self.tree.node(path)?)
+    }
+
+    /// The same for a node. Its versions on disk include the deletions that an edit has survived.
+    pub(crate) fn content_held(&self, cx: &Context, node: &PathNode) -> Option<Content> {
+        let held = node.on_disk.iter().filter_map(|version| self.replica.content_of(cx, version));
+        held.min_by_key(|content| *content == Content::Deleted)
     }
 }

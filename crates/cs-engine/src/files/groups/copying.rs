@@ -10,6 +10,7 @@ use crate::files::groups::sides::{Write, content, data, has_same_data, ids};
 use crate::files::groups::{Members, with_mark};
 use crate::files::merging::beside::beside;
 use crate::files::tree::Head;
+use crate::files::versions::file_versions;
 use crate::replica::Body;
 
 /// The most renames in a row that a change follows.
@@ -53,17 +54,24 @@ impl Members<'_> {
             let versions = self.compare(cx, &sides, &path, node);
             let (own, base) = (content(&versions.sides()[0]), content(versions.base(0, 1)));
             let heads = tree.node(&new).map(|node| node.heads()).unwrap_or_default();
-            let there =
-                tree.node(&new).and_then(|node| node.winner()).map_or(&Content::Deleted, |it| &it.content);
+            let winner = tree.node(&new).and_then(|node| node.winner());
+            let there = winner.map_or(&Content::Deleted, |it| &it.content);
+            // A program that has the group open goes on under the old name, after its first changes have followed.
+            let has_followed = winner.is_some_and(|it| it.author == sides[0].author)
+                && file_versions(cx, self.view.replica, tree, &path)
+                    .iter()
+                    .any(|it| it.author == sides[0].author && it.content == *there);
             // The first side may have removed a journal itself, and taken the other side's deletion for its own.
             let before = || {
                 let deletion = self.view.replica.stored_operation(cx, &versions.sides()[1].as_ref()?.id)?;
                 self.view.replica.content_of(cx, deletion.deps.first()?).filter(|_| *base == Content::Deleted)
             };
             is_same &= role != Role::State
+                || has_followed
                 || has_same_data(Some(base), Some(there))
                 || before().is_some_and(|it| it.same_data(there));
-            let is_edited = matches!(role, Role::Working | Role::Setting) && !there.same_data(base);
+            let is_edited =
+                matches!(role, Role::Working | Role::Setting) && !there.same_data(base) && !has_followed;
             if !(own.same_data(base) && role != Role::State
                 || own.same_data(there)
                 || is_edited && *own == Content::Deleted)
