@@ -82,9 +82,13 @@ fn carries_changes_and_recovers(lab: &Lab, host: &Host, hold: &str, between: fn(
     std::fs::write(lab.path("keys"), S3Server::KEYS.map(|(name, it)| format!("{name}={it}\r\n")).concat())
         .unwrap();
     let bucket = format!("'s3://tests/a b+ü' --endpoint {} --credentials ../keys", S3Server::ENDPOINT);
-    let shared = laptop.run(&format!("{NOTES} && cosync share notes --detach"));
+    let shared = laptop.run(&format!("{NOTES} && mkdir notes/guests && cosync share notes --detach"));
     assert!(laptop.try_run(&format!("cosync attach {bucket}")).unwrap_err().contains("--plain-http"));
+    laptop.until("cosync ls", "guests");
+    laptop.run("cosync invite --path guests --write");
     let mut said = laptop.run(&format!("cosync --json attach {bucket} --plain-http {hold}"));
+    assert_eq!(said.matches("hold_s").count(), 1, "guests must not get the credentials: {said}");
+    laptop.run("cosync leave guests && rm -r notes/guests/.cosync");
     let key = recovery_key(&laptop);
     desktop.run(&format!("cosync join {} notes --detach", invitation_in(&shared).unwrap()));
     desktop.until("cosync status", "cosync attach");

@@ -79,6 +79,7 @@ async fn attach_all(
     // The writers of a space get the credentials. So a command that renews them, or agrees, adds no space.
     let adds_none = place.bucket().is_some() && !known.is_empty() && options.space.is_none();
     let left_out = Vec::from_iter(spaces.extract_if(.., |it| adds_none && !has_it(it)));
+    let inner = take_inner(&mut spaces, |it| place.bucket().is_some() && !has_it(it));
     if place.bucket().is_some() && !spaces.iter().all(has_it) {
         if let Some(Store { place: used, .. }) = known.iter().find(|it| it.is_agreed) {
             place = build!(Place { credentials: place.credentials, ..used.clone() });
@@ -114,6 +115,11 @@ async fn attach_all(
     for space in left_out.iter().map(|it| safe(&it.name)) {
         text += &format!("It does not keep `{space}`. To add that space, name it with `--space`.\n");
     }
+    for space in inner.iter().map(|it| safe(&it.name)) {
+        text += &format!(
+            "`{space}` is kept as a part of the folder around it, so that its guests get no credentials.\n"
+        );
+    }
     if known.is_empty() {
         text += "`cosync status` shows the progress. For a folder that you share later, run this command with `--space`.\n\
                  Without a device, only the key from `cosync device recovery-key` can read the backup.\n";
@@ -121,6 +127,14 @@ async fn attach_all(
     client.out.own("stores", json!({ "stores": attached }), &text)?;
     warn_of_same_disk(client, &spaces, &place);
     Ok(())
+}
+
+/// Takes out the spaces whose folders lie inside those of the others.
+fn take_inner(spaces: &mut Vec<Space>, is_meant: impl Fn(&Space) -> bool) -> Vec<Space> {
+    let folders = Vec::from_iter(spaces.iter().flat_map(|it| &it.folder).map(PathBuf::from));
+    let is_inner =
+        |dir: &String| Path::new(dir).ancestors().skip(1).any(|above| folders.iter().any(|it| it == above));
+    spaces.extract_if(.., |it| is_meant(it) && it.folder.iter().any(is_inner)).collect()
 }
 
 fn warn_of_same_disk(client: &Client, spaces: &[Space], place: &Place) {

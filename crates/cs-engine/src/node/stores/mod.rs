@@ -168,13 +168,16 @@ impl Stores {
                     .take_if(|_| records.keys().all(|other| other.space != area.space));
             }
         }
+        let addresses =
+            Vec::from_iter(records.iter().map(|(area, it)| (area.space, it.terms.place.address.clone())));
         for (area, record) in records {
             let slot = self.slots.entry(area).or_insert_with(|| Slot::new(&area, record.clone()));
-            let address = &record.terms.place.address;
-            cx.hear_name(
-                &slot.keeper,
-                &address[address.ceil_char_boundary(address.len().saturating_sub(MAX_NAME))..],
-            );
+            let mut name = record.terms.place.address.clone();
+            // Disks may take turns at one mount point.
+            if addresses.iter().filter(|(space, at)| *space == area.space && *at == name).count() > 1 {
+                name += &format!(" #{}", slot.keeper.short());
+            }
+            cx.hear_name(&slot.keeper, &name[name.ceil_char_boundary(name.len().saturating_sub(MAX_NAME))..]);
             if !slot.is_sought
                 && std::mem::replace(&mut slot.record, record).terms.place != slot.record.terms.place
             {
