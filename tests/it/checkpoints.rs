@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use cs_engine::Event;
-use cs_proto::api::{Access, Call, OverwritesQuery, Response};
+use cs_proto::api::{Access, Call, OverwritesQuery, Request, Response};
 use cs_proto::build;
 use cs_store::{Disk, MemDisk, OpenOptions, Store};
 use cs_tests::sim::World;
@@ -117,6 +117,23 @@ fn another_build_a_compaction_a_lost_cache_and_a_new_statement_cause_a_replay() 
 }
 
 #[test]
+fn an_edit_that_a_revocation_has_undone_causes_no_replay() {
+    let (mut world, _) = world_of(5, &[Access::Write, Access::Write]);
+    (0..3).for_each(|round| write(&mut world, round, FILES));
+    let before = file(&world, 1, "f1");
+    world.partition(|node| node == 0);
+    world.ask(0, Request::Revoke { space: None, node: world.id(2).to_string() }).unwrap().unwrap();
+    put(&mut world, 2, "f1", b"too late");
+    world.run_for(60 * SECOND).unwrap();
+    assert_ne!(file(&world, 1, "f1"), before);
+    world.kill(2);
+    world.heal();
+    world.run_for(200 * SECOND).unwrap();
+    assert!(!replays(&mut world, |_| {}));
+    assert_eq!(file(&world, 1, "f1"), before);
+}
+
+#[test]
 fn power_cuts_and_flipped_bits_in_the_cache_lose_nothing() {
     let mut world = saved(3);
     for round in 0..16 {
@@ -146,4 +163,16 @@ fn a_node_whose_cache_goes_bad_stops_before_it_acts() {
     check_sync(&mut world, "later");
     assert_eq!(file(&world, 0, "f7"), Some(b"edited".to_vec()));
     assert_eq!(world.spaces(0)[0].operations, before + 3);
+}
+
+#[test]
+fn idle_devices_let_their_disks_sleep() {
+    let mut world = saved(6);
+    let mut log_after_hours = |hours: u32| {
+        world.run_for(hours * 3600 * SECOND).unwrap();
+        [0, 1].map(|node| world.disk(node).content(LOG).unwrap())
+    };
+    for (before, after) in log_after_hours(2).into_iter().zip(log_after_hours(8)) {
+        assert_eq!(after[before.len()..].escape_ascii().to_string(), "");
+    }
 }

@@ -2,7 +2,8 @@
 //! decide, unless the content is elsewhere.
 
 use crate::stories::{file, path, put, world_of};
-use cs_proto::api::{Access, HeldDeletion, Reply, Request};
+use cs_proto::api::{Access, Call, HeldDeletion, HeldQuery, Reply, Request, Response};
+use cs_proto::build;
 use cs_tests::sim::World;
 
 use cs_folder::{Vfs, VfsFile};
@@ -53,6 +54,21 @@ fn a_slow_removal_deletes_no_more_elsewhere_than_a_fast_one() {
     let held = held(&mut world, 1);
     assert_eq!(held.len(), left);
     assert!(held.iter().all(|deletion| deletion.author == world.id(0).to_string()));
+}
+
+#[test]
+fn pages_list_each_held_deletion_once() {
+    let mut world = pair(39, &names("dir/", 1_100));
+    remove(&mut world, 0, "dir");
+    world.run_for(30 * SECOND).unwrap();
+    let mut page = |after| match world.call_now(1, Call::HeldPage(build!(HeldQuery { after }))) {
+        Some(Ok(Response::HeldPage(page))) => page,
+        other => panic!("{other:?}"),
+    };
+    let first = page(None);
+    let last = page(first.next);
+    assert_eq!((first.files, first.deletions.len(), last.next), (1_100, 1_000, None));
+    assert_eq!([first.deletions, last.deletions].concat(), held(&mut world, 1));
 }
 
 #[test]

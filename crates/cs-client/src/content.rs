@@ -64,7 +64,11 @@ impl Space {
     pub async fn chunk(&self, version: &str, chunk: ChunkRef) -> Result<Vec<u8>, Error> {
         let mut encoded = Vec::new();
         chunk.encode(&mut encoded);
-        let call = Call::Chunk { space: self.name.clone(), version: version.to_owned(), chunk: BASE64.encode(&encoded) };
+        let call = Call::Chunk {
+            space: self.name.clone(),
+            version: version.to_owned(),
+            chunk: BASE64.encode(&encoded),
+        };
         let bytes = match self.node.call(call).await? {
             Response::Bytes(bytes) => Some(bytes),
             other => match other.into_reply() {
@@ -75,7 +79,12 @@ impl Space {
         Ok(bytes.filter(|bytes| bytes.len() == chunk.len as usize).ok_or_else(other_version)?)
     }
 
-    fn read(&self, version: &str, chunks: Vec<ChunkRef>, at_once: usize) -> BoxStream<'static, Result<Vec<u8>, Error>> {
+    fn read(
+        &self,
+        version: &str,
+        chunks: Vec<ChunkRef>,
+        at_once: usize,
+    ) -> BoxStream<'static, Result<Vec<u8>, Error>> {
         let (space, version) = (self.clone(), version.to_owned());
         let read = move |chunk| {
             let (space, version) = (space.clone(), version.clone());

@@ -36,6 +36,7 @@ queries! {
     Backups(api::BackupsQuery) -> Backups(api::Backups),
     Browse(api::BrowseQuery) -> Browse(api::BrowsePage),
     Follow(api::Follow) -> Successors(api::Successors),
+    HeldPage(api::HeldQuery) -> HeldPage(api::HeldPage),
     Internet(api::InternetQuery) -> Internet(api::InternetUse),
     ListPage(api::ListQuery) -> ListPage(api::ListPage),
     Offer(api::OfferQuery) -> Recipient(api::Recipient),

@@ -4,7 +4,7 @@ use cs_proto::api::{Indicator, Problem, ProblemCode, Reply, Request, Write};
 use cs_proto::build;
 
 use crate::client::Client;
-use crate::commands::args::{Command, ConflictsCommand, DeviceCommand, PolicyCommand};
+use crate::commands::args::{Command, ConflictsCommand, DeletionsCommand, DeviceCommand, PolicyCommand};
 use crate::commands::{
     copies, demo, documents, each, ignoring, internet, invited, keeping, listing, lost, moving, overwrites,
     past, purging, recovery, request, resolving, restore, selection, server, service, settings, start,
@@ -43,6 +43,9 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
             past::ls(client, space.space, path, at).await
         }
         Command::Ls { space, path, .. } => listing::ls(client, space.space, path).await,
+        Command::Deletions { space, command: None | Some(DeletionsCommand::List) } => {
+            listing::held(client, space.space).await
+        }
         Command::Free { space, copies, paths } => selection::free(client, space.space, copies, paths).await,
         Command::Fetch { space, paths } => selection::fetch(client, space.space, paths).await,
         Command::Safe(asked) => copies::safe(client, asked).await,

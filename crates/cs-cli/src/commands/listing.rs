@@ -1,6 +1,7 @@
-//! `cosync ls`: prints each page of a listing as it arrives, so that no process holds all of them.
+//! `cosync ls` and `cosync deletions`: print each page as it arrives, so that no process holds all of them.
 
-use cs_proto::api::{API_VERSION, Entry, ListQuery, Problem, ProblemCode, Reply, Request};
+use cs_client::other_version;
+use cs_proto::api::{API_VERSION, Entry, HeldQuery, ListQuery, Problem, ProblemCode, Reply, Request};
 use cs_proto::build;
 
 use crate::client::Client;
@@ -12,6 +13,33 @@ pub(super) async fn ls(client: &Client, space: Option<String>, path: Option<Stri
     let mut printer = Printer::new(client.out);
     each_page(client, space, path, |entries| printer.add(entries)).await?;
     printer.finish()
+}
+
+/// Lists the deletions that are held back.
+pub(super) async fn held(client: &Client, space: Option<String>) -> Result<(), Problem> {
+    let (mut query, mut deletions, mut table) = (build!(HeldQuery { space }), Vec::new(), Table::default());
+    loop {
+        let page = match client.query(query.clone()).await {
+            Err(problem) if problem == other_version() => {
+                return client.out.reply(&client.ask(Request::HeldDeletions { space: query.space }).await?);
+            }
+            page => page?,
+        };
+        if client.out.is_json() {
+            deletions.extend(page.deletions);
+        } else {
+            let ends = [query.after.is_none(), page.next.is_none()];
+            client.out.text(&show::deletions(&mut table, &page.deletions, ends, now_ms()))?;
+        }
+        query.after = page.next;
+        if query.after.is_none() {
+            return if client.out.is_json() {
+                client.out.reply(&Reply::Deletions { deletions })
+            } else {
+                Ok(())
+            };
+        }
+    }
 }
 
 /// Passes on the entries at and below a path. Fails if a path is named, and has nothing.
@@ -26,7 +54,7 @@ pub(super) async fn each_page(
         let entries;
         (entries, query.after) = match client.query(query.clone()).await {
             // A node that was not restarted after an upgrade does not know pages.
-            Err(problem) if problem.code == ProblemCode::Usage && query.after.is_none() => {
+            Err(problem) if problem == other_version() => {
                 let all = Request::List { space: query.space.clone(), prefix: query.path.clone() };
                 let Reply::Entries { entries } = client.ask(all).await? else { return Err(problem) };
                 (entries, None)

@@ -2,7 +2,8 @@
 
 use std::io::IsTerminal;
 
-use cs_proto::api::{BackupsQuery, Problem, Reply, Request, Space};
+use cs_proto::api::{BackupsQuery, HeldPage, HeldQuery, Problem, Reply, Request, Space};
+use cs_proto::build;
 use serde_json::Value;
 
 use crate::client::{Client, moved, spaces};
@@ -52,11 +53,10 @@ pub(crate) async fn run(client: &Client, named: Option<String>) -> Result<(), Pr
 
 /// Leaves directories out of the number of held deletions, unless there is nothing else.
 async fn count_only_files(client: &Client, space: &mut Space) {
-    if let Ok(Reply::Deletions { deletions }) =
-        client.ask(Request::HeldDeletions { space: Some(space.id.clone()) }).await
-        && let files @ 1.. = deletions.iter().filter(|it| it.kind != "directory").count()
+    if let Ok(HeldPage { files: files @ 1.., .. }) =
+        client.query(build!(HeldQuery { space: Some(space.id.clone()) })).await
     {
-        space.held_deletions = files as u64;
+        space.held_deletions = files;
     }
 }
 

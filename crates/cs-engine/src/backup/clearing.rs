@@ -422,7 +422,7 @@ fn can_purge(view: &View<'_>, keeper: &NodeId) -> bool {
 
 /// Returns the versions of files that an order purges.
 fn purged_versions(cx: &Context, replica: &Replica, order: &Order) -> Vec<(OpId, Content)> {
-    let under = cx.store.operations_under(&replica.id, &order.path).into_iter();
+    let under = cx.store.operations_under(&replica.id, &order.path);
     let file = |operation: Signed<Operation>| match replica.open_body(&operation)? {
         Body::File(file) => Some((operation.id(), file.content)),
         Body::Json { .. } => None,

@@ -148,7 +148,8 @@ impl Downloads {
     /// Returns for how many bytes all keepers together may be asked. A fast store gets more than a segment,
     /// so that it can fetch the next one meanwhile.
     pub(super) fn window(&self, links: &Links) -> u64 {
-        let of_stores = self.flows.iter().filter(|(keeper, _)| links.get(*keeper).is_some_and(|it| it.is_store));
+        let of_stores =
+            self.flows.iter().filter(|(keeper, _)| links.get(*keeper).is_some_and(|it| it.is_store));
         of_stores.map(|(_, flow)| flow.window()).sum::<u64>().clamp(WINDOW, 3 * MAX_SEGMENT as u64 / 2)
     }
 
@@ -517,9 +518,9 @@ impl Downloads {
         let Step::Pieces { place: (name, segment), parts, .. } = &sought.step else { return };
         let open = || {
             let sealed = match &parts[..] {
- [only] => only.bytes()?,
- _ => parts.iter().map(ShardRead::bytes).collect::<Option<Vec<_>>>()?.concat().into(),
-};
+                [only] => only.bytes()?,
+                _ => parts.iter().map(ShardRead::bytes).collect::<Option<Vec<_>>>()?.concat().into(),
+            };
             packing::open(sought.secrets.get(name)?, &route.view.replica.keys.storage()?.1, &chunk, &sealed)
         };
         if let Some(data) = open() {

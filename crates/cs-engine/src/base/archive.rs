@@ -33,6 +33,9 @@ pub(crate) const PROGRAM: &[u8] = b"upkeep/program";
 /// The most index repairs in one run of the node. If more are needed, the disk itself is failing.
 const MAX_REPAIRS: u32 = 3;
 
+/// The most operations in `Archive::recent`, and the most bytes of each.
+const RECENT: (usize, usize) = (1024, 1024);
+
 /// Returns whether a compaction may delete an operation of a space.
 pub(crate) type IsObsolete<'a> = &'a dyn Fn(&SpaceId, &OpId) -> bool;
 
@@ -74,8 +77,9 @@ pub(crate) trait AnyStore: Send {
         &self,
         space: &SpaceId,
         prefix: &BlindPath,
-        is_wanted: &dyn Fn(&OpId) -> bool,
-    ) -> Result<Vec<OpId>, StoreError>;
+        visit: &mut dyn FnMut(OpId),
+    ) -> Result<(), StoreError>;
+    fn clocks(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<(u64, OpId)>, StoreError>;
     fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Location>, StoreError>;
     fn statements(&self, space: &SpaceId) -> Result<Vec<Bytes>, StoreError>;
     fn local(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
@@ -168,9 +172,13 @@ impl<D: Disk> AnyStore for Store<D> {
         &self,
         space: &SpaceId,
         prefix: &BlindPath,
-        is_wanted: &dyn Fn(&OpId) -> bool,
-    ) -> Result<Vec<OpId>, StoreError> {
-        self.operations_under(space, prefix)?.filter(|id| id.as_ref().map_or(true, is_wanted)).collect()
+        visit: &mut dyn FnMut(OpId),
+    ) -> Result<(), StoreError> {
+        self.operations_under(space, prefix)?.try_for_each(|id| id.map(&mut *visit))
+    }
+
+    fn clocks(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<(u64, OpId)>, StoreError> {
+        self.clocks_under(space, prefix)
     }
 
     fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Location>, StoreError> {
@@ -190,13 +198,25 @@ impl<D: Disk> AnyStore for Store<D> {
     }
 }
 
+/// What waits for a commit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Staged {
+    Nothing,
+    /// See [`Archive::jot_local`].
+    Jottings,
+    Changes,
+}
+
 /// The store, and the first error while reading it.
 pub(crate) struct Archive {
     store: RefCell<Box<dyn AnyStore>>,
     broken: Cell<Option<StoreError>>,
     repairs: Cell<u32>,
+    staged: Staged,
     /// The author of the operation that was decoded last.
     author: Cell<Option<NodeId>>,
+    /// Small operations that were read since the last commit. One edit reads the version before it many times.
+    recent: RefCell<BTreeMap<OpId, Signed<Operation>>>,
     /// How many repairs [`Archive::take_repaired`] has reported.
     reported: u32,
     /// The operations that were removed from the history of each space (NODE-44). Until a compaction
@@ -214,7 +234,9 @@ impl Archive {
             store: RefCell::new(Box::new(store)),
             broken: Cell::new(None),
             repairs: Cell::new(0),
+            staged: Staged::Changes,
             author: Cell::new(None),
+            recent: RefCell::default(),
             reported: 0,
             hidden: BTreeMap::new(),
             dropped: BTreeMap::new(),
@@ -306,7 +328,12 @@ impl Archive {
     /// Makes the staged changes durable. Costs nothing if there are none.
     pub(crate) fn commit(&mut self) -> Result<(), StoreError> {
         self.check_caches()?;
-        self.store.get_mut().commit()
+        self.recent.take();
+        if self.staged != Staged::Jottings {
+            self.store.get_mut().commit()?;
+            self.staged = Staged::Nothing;
+        }
+        Ok(())
     }
 
     /// Writes out the index, so that the next start has nothing to replay.
@@ -348,6 +375,7 @@ impl Archive {
     /// Rewrites the log without outdated local facts and obsolete operations. Returns whether that
     /// succeeded.
     pub(crate) fn compact(&mut self, is_obsolete: IsObsolete<'_>) -> bool {
+        self.recent.take();
         let result = self.store.get_mut().compact(is_obsolete);
         if let Err(error @ StoreError::Failed(_)) = result {
             self.broken.set(Some(error));
@@ -357,11 +385,20 @@ impl Archive {
 
     /// Returns an operation, if it is here. Its signature was checked before it was stored.
     pub(crate) fn operation(&self, id: &OpId) -> Option<Signed<Operation>> {
-        self.decode(&self.read(|store| store.operation(id))??)
+        let mut recent = self.recent.borrow_mut();
+        if let Some(known) = recent.get(id) {
+            return Some(known.clone());
+        }
+        let operation = self.decode(&self.read(|store| store.operation(id))??)?;
+        if recent.len() == RECENT.0 {
+            recent.clear();
+        }
+        recent.extend((operation.bytes().len() <= RECENT.1).then(|| (*id, operation.clone())));
+        Some(operation)
     }
 
     pub(crate) fn has(&self, id: &OpId) -> bool {
-        self.read(|store| store.contains(id)).unwrap_or(false)
+        self.recent.borrow().contains_key(id) || self.read(|store| store.contains(id)).unwrap_or(false)
     }
 
     /// Decodes an operation. This is fastest if the previous operation had the same author.
@@ -395,26 +432,34 @@ impl Archive {
         self.decode(&self.read(|store| store.operation_at(location))?)
     }
 
-    /// Returns the operations at and below a path, by clock.
-    pub(crate) fn operations_under(&self, space: &SpaceId, prefix: &BlindPath) -> Vec<Signed<Operation>> {
-        let mut all: Vec<_> = self
-            .ids_under(space, prefix)
-            .iter()
-            .filter_map(|id| self.operation(id))
-            .filter(|it| self.is_listed(it))
-            .collect();
-        all.sort_by_key(|operation| (operation.clock, operation.id()));
-        all
+    /// Returns the operations at and below a path, by clock. Reads one at a time.
+    pub(crate) fn operations_under(
+        &self,
+        space: &SpaceId,
+        prefix: &BlindPath,
+    ) -> impl DoubleEndedIterator<Item = Signed<Operation>> + use<'_> {
+        let mut all = self.read(|store| store.clocks(space, prefix)).unwrap_or_default();
+        all.sort_unstable();
+        all.into_iter().filter_map(|(_, id)| self.operation(&id)).filter(|it| self.is_listed(it))
     }
 
     /// Returns the IDs of the operations at and below a path, by document and then by clock.
     pub(crate) fn ids_under(&self, space: &SpaceId, prefix: &BlindPath) -> Vec<OpId> {
-        self.read(|store| store.operations(space, prefix, &|_| true)).unwrap_or_default()
+        self.gather_ids(space, prefix, Vec::push)
     }
 
-    /// Returns some IDs of a space, in the order of [`Self::ids_under`].
-    pub(crate) fn ids_where(&self, space: &SpaceId, is_wanted: impl Fn(&OpId) -> bool) -> Vec<OpId> {
-        self.read(|store| store.operations(space, &BlindPath::root(), &is_wanted)).unwrap_or_default()
+    /// Adds each of these IDs to a new collection.
+    pub(crate) fn gather_ids<T: Default>(
+        &self,
+        space: &SpaceId,
+        prefix: &BlindPath,
+        add: impl Fn(&mut T, OpId),
+    ) -> T {
+        let gather = |store: &dyn AnyStore| {
+            let mut all = T::default();
+            store.operations(space, prefix, &mut |id| add(&mut all, id)).map(|()| all)
+        };
+        self.read(gather).unwrap_or_default()
     }
 
     /// Returns the operations of one document, each after those that it names.
@@ -454,6 +499,7 @@ impl Archive {
         &mut self,
         mut stage: impl FnMut(&mut dyn AnyStore) -> Result<(), Refused>,
     ) -> Result<(), Fault> {
+        self.staged = Staged::Changes;
         match stage(&mut **self.store.get_mut()) {
             Err(Refused::BatchFull) => self.commit().map_err(|_| Fault::Disk)?,
             Err(Refused::IndexDamaged) => self.repair().map_err(|_| Fault::Disk)?,
@@ -485,12 +531,30 @@ impl Archive {
     /// Stores a local fact. If it is longer than the store allows, nothing is stored. That would be
     /// a bug in this program.
     pub(crate) fn put_local(&mut self, key: &[u8], value: &[u8]) {
+        if self.staged != Staged::Changes && self.local(key).as_deref() == Some(value) {
+            return;
+        }
         let kept = self.stage(|store| store.put_local(key, value));
         debug_assert!(kept.is_ok(), "a local fact was refused");
     }
 
+    /// Stores a local fact that a crash may lose. It waits for the next other change, so that an idle disk sleeps.
+    pub(crate) fn jot_local(&mut self, key: &[u8], value: &[u8]) {
+        let before = self.staged;
+        self.put_local(key, value);
+        self.staged = before.max(Staged::Jottings);
+    }
+
+    /// Has the next commit write what was only jotted.
+    pub(crate) fn keep_jottings(&mut self) {
+        self.staged = Staged::Changes;
+    }
+
     /// Removes a local fact.
     pub(crate) fn remove_local(&mut self, key: &[u8]) {
+        if self.staged != Staged::Changes && self.local(key).is_none() {
+            return;
+        }
         let gone = self.stage(|store| store.remove_local(key));
         debug_assert!(gone.is_ok(), "the removal of a local fact was refused");
     }

@@ -46,7 +46,7 @@ const MAX_AHEAD_MS: u64 = 24 * 60 * 60 * 1000;
 /// The key under which the store has [`Context::agreed_ms`].
 const AGREED: &[u8] = b"clock/agreed";
 
-/// The time between two updates of [`Context::agreed_ms`]. Each update is a write to the store.
+/// The time between two updates of [`Context::agreed_ms`].
 const AGREED_INTERVAL_MS: u64 = 60 * 60 * 1000;
 
 /// The key prefix of the names that members give themselves, followed by the device's ID.
@@ -210,7 +210,7 @@ impl Context {
         let unix_ms = self.unix_ms();
         if unix_ms >= self.agreed_ms.saturating_add(AGREED_INTERVAL_MS) {
             self.agreed_ms = unix_ms;
-            self.store.put_local(AGREED, &unix_ms.to_le_bytes());
+            self.store.jot_local(AGREED, &unix_ms.to_le_bytes());
         }
     }
 

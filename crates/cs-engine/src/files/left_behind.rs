@@ -73,7 +73,7 @@ impl LeftBehind {
     }
 
     /// Notes that a version names others. Its author has seen those, and has replaced them.
-    pub(super) fn note_replaced(&mut self, path: &RelPath, deps: &[OpId]) {
+    pub(crate) fn note_replaced(&mut self, path: &RelPath, deps: &[OpId]) {
         let Some(left) = self.paths.get_mut(path) else { return };
         left.versions.retain(|(id, _)| !deps.contains(id));
         if left.versions.is_empty() && left.chain.is_empty() {

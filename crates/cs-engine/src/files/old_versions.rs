@@ -353,7 +353,7 @@ impl OldVersions {
     }
 
     /// Takes back all releases, and has the folder report all old versions again.
-    pub(super) fn doubt(&mut self) {
+    pub(crate) fn doubt(&mut self) {
         self.is_in_doubt = true;
         self.elsewhere.clear();
     }

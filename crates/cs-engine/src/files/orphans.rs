@@ -11,13 +11,16 @@
 use std::collections::BTreeMap;
 
 use cs_folder::{KeptVersion, RelPath, shows_document};
-use cs_identity::OpId;
+use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::tree::{Head, Tree};
 use crate::files::versions::file_versions;
 use crate::replica::Replica;
 use crate::replica::prune_list::is_expired;
+
+/// The key prefix of the note that there have been orphans. The space's ID follows.
+const HAS_ORPHANS: &[u8] = b"has-orphans/";
 
 /// The versions whose operations are lost, by path, the oldest first.
 #[derive(Debug, Default)]
@@ -39,9 +42,19 @@ impl Orphans {
     }
 }
 
+/// Returns whether there have been orphans. They are found again only if the folder reports all old versions.
+pub(crate) fn were_there(cx: &Context, space: &SpaceId) -> bool {
+    cx.store.local(&[HAS_ORPHANS, space.as_bytes()].concat()).is_some()
+}
+
 /// Looks up an old version with an unknown ID, and returns the known versions with its bytes. If no
 /// version has them, it becomes an orphan.
-pub(crate) fn identify(cx: &Context, tree: &mut Tree, replica: &Replica, kept: &KeptVersion) -> Vec<Head> {
+pub(crate) fn identify(
+    cx: &mut Context,
+    tree: &mut Tree,
+    replica: &Replica,
+    kept: &KeptVersion,
+) -> Vec<Head> {
     let KeptVersion { path, content, versions, kept_unix_ms } = kept;
     // The content belongs to one of the versions. The others may be deletions that lost against
     // it, and their operations say nothing about the content.
@@ -55,6 +68,7 @@ pub(crate) fn identify(cx: &Context, tree: &mut Tree, replica: &Replica, kept: &
     equal.retain(|head| head.content.same_bytes(content));
     if equal.is_empty() {
         let id = content.any_version().filter(|_| unknown.len() > 1).unwrap_or(first);
+        cx.store.put_local(&[HAS_ORPHANS, replica.id.as_bytes()].concat(), &[]);
         let of_path = tree.orphans.0.entry(path.clone()).or_default();
         of_path.push(Head { id, author: cx.me, clock: kept_unix_ms << 16, content: content.clone() });
         of_path.sort_by_key(|orphan| orphan.clock);

@@ -10,7 +10,8 @@
 //! | any | `Tree::change`, through which all versions change; opening the folder |
 //! | of the whole space | nothing: no path is planned or parked meanwhile |
 //! | its transfer, edit or failure | `Paths::edit` |
-//! | a claim of a feature, or the deletion guard | the `Watched` map that has it |
+//! | a claim of a feature | the `Watched` map that has it |
+//! | the deletion guard | `Pending`, which has all consents |
 //! | `Move` | the end of its claim in `moves` |
 //! | `Endorsement`, `Operation` | a new verdict, or a change of who may endorse |
 //! | `Group` | a new group; the group itself plans the path, and is parked by `groups::parking` |
@@ -43,6 +44,7 @@ impl Files {
             }
             _ => self.groups.watch_anchor(tree, path, wait),
         }
+        self.deletions.limit_memory();
         tree.park(now, path, wait);
     }
 
@@ -63,7 +65,8 @@ impl Files {
     ) -> BTreeSet<RelPath> {
         let changed = self.paths.take_changed();
         changed.iter().for_each(|path| tree.wake(path));
-        claimed.chain(self.deletions.take_changed()).for_each(|path| tree.wake(&path));
+        claimed.for_each(|path| tree.wake(&path));
+        self.deletions.wake_changed(tree);
         let has_other_writers =
             std::mem::replace(&mut self.may_be_endorsed, may_be_endorsed) != may_be_endorsed;
         if tree.take_verdicts() || has_other_writers && !tree.forked().is_empty() {

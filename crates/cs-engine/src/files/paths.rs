@@ -216,6 +216,10 @@ impl Paths {
         self.flagged(Flag::Applying).iter()
     }
 
+    pub(crate) fn has_download(&self, path: &RelPath) -> bool {
+        self.get(path).has_download()
+    }
+
     pub(crate) fn is_applying(&self, path: &RelPath) -> bool {
         self.get(path).transfer.is_some()
     }

@@ -42,17 +42,21 @@ impl Transfers {
         let may_serve = |(peer, link): &(&NodeId, &Link)| {
             link.rights.contains(Rights::READ) && !self.distrusted.contains(*peer)
         };
-        let peers: Vec<NodeId> =
-            links.iter().filter(may_serve).map(|(peer, _)| *peer).chain(keepers.map(|(all, _)| all)).collect();
+        let peers: Vec<NodeId> = links
+            .iter()
+            .filter(may_serve)
+            .map(|(peer, _)| *peer)
+            .chain(keepers.map(|(all, _)| all))
+            .collect();
         self.fetch.holders.seed_with(|| cx.random());
         self.fetch.near = links.iter().filter(|(_, link)| link.is_near).map(|(peer, _)| *peer).collect();
         let elders = self.fetch.near.range(..cx.me).filter(|peer| swarms(&links[*peer]));
         self.fetch.elders = elders.copied().collect();
         // Keepers answer in bursts, which say little about the paths to them.
         let needed = |peer: &NodeId| match keepers {
-Some((all, window)) if all == *peer => window,
-_ => self.fetch.window_of(peer),
-};
+            Some((all, window)) if all == *peer => window,
+            _ => self.fetch.window_of(peer),
+        };
         let windows: BTreeMap<NodeId, u64> = peers
             .iter()
             .map(|peer| (*peer, needed(peer).min(allowed_window(&cx.receiving, peer, peers.len()))))

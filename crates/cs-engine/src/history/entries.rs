@@ -64,8 +64,8 @@ fn signed_lines(
         }
     }
     let prefix = only.map_or(Some(BlindPath::root()), |path| replica.keys.blind(path)?.ok());
-    let all = prefix.map(|prefix| cx.store.operations_under(&replica.id, &prefix)).unwrap_or_default();
-    whole_edits(all.into_iter().rev().filter_map(line)).take(limit).collect()
+    let all = prefix.iter().flat_map(|prefix| cx.store.operations_under(&replica.id, prefix));
+    whole_edits(all.rev().filter_map(line)).take(limit).collect()
 }
 
 /// Returns the log entry of an operation, without its time, and its position within an edit of

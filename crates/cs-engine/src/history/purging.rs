@@ -150,7 +150,7 @@ impl Purging {
             _ => None,
         };
         let own = cx.store.operations_under(&view.replica.id, &view.replica.prefix_of(path));
-        let purged: BTreeMap<_, _> = own.into_iter().filter_map(file).collect();
+        let purged: BTreeMap<_, _> = own.filter_map(file).collect();
         let all =
             cx.store.locations(&view.replica.id).into_iter().filter_map(|at| cx.store.operation_at(&at));
         let others = all.filter(|it| !self.covers(&it.path, it.clock)).filter_map(file);

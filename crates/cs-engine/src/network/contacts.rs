@@ -69,7 +69,7 @@ pub(crate) fn save(cx: &mut Context, contacts: Vec<Contact>) {
     let contacts: Vec<(ByteArray<32>, Vec<SocketAddr>)> =
         contacts.into_iter().map(|contact| ((*contact.id.as_bytes()).into(), contact.addrs)).collect();
     if !contacts.is_empty() {
-        cx.store.put_local(CONTACTS, &minicbor::to_vec(&contacts).expect("writing to a vector cannot fail"));
+        cx.store.jot_local(CONTACTS, &minicbor::to_vec(&contacts).expect("writing to a vector cannot fail"));
     }
 }
 

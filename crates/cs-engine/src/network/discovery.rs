@@ -497,6 +497,7 @@ impl Discovery {
                 cx.healed(Trouble::Table, Of::Me);
                 self.redial_all();
                 self.save(cx);
+                cx.store.keep_jottings();
                 if self.codes_at.is_some() {
                     self.codes_at = Some(cx.now);
                 }

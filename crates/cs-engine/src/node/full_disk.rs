@@ -37,7 +37,8 @@ pub(crate) fn is_question(call: &Call) -> bool {
                 | Call::ContinueCheck(_)
                 | Call::LastCopies(_)
                 | Call::Past(_)
-| Call::Chunk { .. }
+                | Call::HeldPage(_)
+                | Call::Chunk { .. }
                 | Call::Browse(_)
                 | Call::Known(_)
                 | Call::ListPage(_)

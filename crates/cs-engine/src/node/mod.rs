@@ -424,9 +424,9 @@ impl Node {
         if self.cx.outbox.is_empty() {
             let due = self.spaces.values_mut().filter(|space| space.files.transfers.is_ask_due());
             for space in due {
- space.ask_for_chunks(&mut self.cx);
- space.review_chunk_reads(&mut self.cx);
-}
+                space.ask_for_chunks(&mut self.cx);
+                space.review_chunk_reads(&mut self.cx);
+            }
             if self.cx.outbox.has_inner() {
                 stores::tend(self);
             }
@@ -458,6 +458,7 @@ impl Node {
     }
 
     pub(crate) fn close(mut self) {
+        self.cx.store.keep_jottings();
         self.cx.journal.save(&mut self.cx.store);
         overview::keep_overview(&mut self.cx, &self.spaces, &self.discovery, &self.limits);
         for space in self.spaces.values_mut() {

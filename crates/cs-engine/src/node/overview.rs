@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::context::Context;
 use crate::network::discovery::Discovery;
-use crate::node::commands::{backups, overwrites, sharing};
+use crate::node::commands::{backups, held, overwrites, sharing};
 use crate::node::limits::Limits;
 use crate::node::{Node, pausing};
 use crate::space::spaces::Spaces;
@@ -103,11 +103,17 @@ pub(crate) fn interim_answers(node: &mut Node) -> Vec<(Call, Response)> {
     let query = BackupsQuery::default();
     let backups = backups::list(&node.cx, &mut node.spaces, &query);
     let backups = backups.map(|backups| (Call::Backups(query), Response::Backups(backups)));
+    let held = node.spaces.values().filter(|it| it.files.deletions.is_holding()).filter_map(|space| {
+        let query = cs_proto::build!(api::HeldQuery { space: Some(space.id.to_string()) });
+        let page = held::page(&node.cx, &node.spaces, &query).ok()?;
+        Some((Call::HeldPage(query), Response::HeldPage(page)))
+    });
     frozen
         .map(|(request, reply)| (request.into(), reply.into()))
         .chain(masses)
         .chain(backups)
         .chain([offers])
+        .chain(held)
         .collect()
 }
 

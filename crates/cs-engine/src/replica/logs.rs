@@ -129,6 +129,16 @@ impl Replica {
         author: NodeId,
         document: DocumentId,
     ) -> Result<Option<Mark>, Fault> {
+        self.log_end_near(cx, (author, document), &[])
+    }
+
+    /// The same as [`Self::log_end`]. If one of the `likely` operations is the end, no other is read.
+    pub(crate) fn log_end_near(
+        &self,
+        cx: &Context,
+        (author, document): Key,
+        likely: &[OpId],
+    ) -> Result<Option<Mark>, Fault> {
         let ends =
             self.logs.ends.get(&document[0]).and_then(|it| it.get().get(&SavedId::from(*author.as_bytes())));
         let Some(ends) = ends else { return Ok(None) };
@@ -137,6 +147,14 @@ impl Replica {
                 .long
                 .get(&ByteArray::from(document))
                 .map(|&(seq, id)| Mark { seq, id: restored_id(id) }));
+        }
+        let is_end = |op: &Signed<Operation>| {
+            (op.author, op.document, Some(op.seq)) == (author, document, ends.last_seq(&document.into()))
+                && !self.logs.is_odd_log(author, document)
+                && self.operations.contains(op.id().as_bytes())
+        };
+        if let Some(end) = likely.iter().filter_map(|id| self.stored_operation(cx, id)).find(is_end) {
+            return Ok(Some(Mark { seq: end.seq, id: end.id() }));
         }
         let log = self.log(cx, (author, document)).into_iter();
         let known = log.filter(|op| self.operations.contains(op.id.as_bytes()));

@@ -5,22 +5,24 @@
 //! little more than what has changed. A local fact has its address, and a bookmark of the log. A
 //! start checks each blob, and applies the operations after the bookmark, the *tail*.
 //!
-//! JSON documents, groups and renamed directories have more state. The checkpoint lists their
-//! documents, and a start reads the operations of these again.
+//! JSON documents, groups, renamed directories and revoked changes have more state. The checkpoint
+//! lists their documents, and a start reads the operations of these again.
 //!
 //! A start replays everything if a blob is damaged, the log was rewritten, or [`basis_of`]
-//! has changed. No checkpoint is made while there is a draft, or an operation that does not count.
+//! has changed. No checkpoint is made while there is a draft, or unless the space [`is_regular`].
 //! With debug assertions, a small space is also replayed, and both results must be equal.
 
 use std::collections::BTreeSet;
 
+use cs_identity::control::Verdict;
 use cs_store::{DocumentId, Location};
 use minicbor::bytes::ByteArray;
 
 use crate::base::archive::PROGRAM;
 use crate::base::cache::{Address, Blob, Cache, Cached, Held};
 use crate::base::context::Context;
-use crate::files::overwrites::SavedOverwrites;
+use crate::base::pages::SavedPages;
+use crate::files::overwrites::{Deleted, SavedOverwrites};
 use crate::files::tree::{SavedTree, Tree};
 use crate::replica::Body;
 use crate::replica::keys::Keyring;
@@ -29,7 +31,7 @@ use crate::space::Space;
 use crate::space::operations::{load_statements, note_marks, replay};
 
 /// Raise the first number when a saved type changes, or what an operation does to it.
-const FORMAT: &str = concat!("2 ", env!("CARGO_PKG_VERSION"));
+const FORMAT: &str = concat!("3 ", env!("CARGO_PKG_VERSION"));
 
 /// The key prefix of a [`Record`]. The space's ID follows.
 const KEY: &[u8] = b"checkpoint/";
@@ -51,7 +53,7 @@ const AUDITED: usize = 400;
 type Record = (ByteArray<32>, ByteArray<40>, Address);
 
 /// The last is the address of `Checkpoints::reread`.
-type Root = (SavedReplica, SavedTree, SavedOverwrites, Address);
+type Root = (SavedReplica, SavedTree, (SavedOverwrites, Vec<SavedPages>), Address);
 
 pub(super) struct Checkpoints {
     pub(super) cache: Cache,
@@ -135,13 +137,14 @@ pub(super) fn restore(space: &mut Space, cx: &mut Context) -> Option<Vec<Locatio
     let (basis, bookmark, root) = record.filter(|(basis, ..)| **basis == basis_of(space, cx))?;
     let mut held = Held::new(&space.checkpoints.cache);
     let (root, bytes) = held.adopt(root)?;
-    let (replica, tree, overwrites, reread): Root = minicbor::decode(&{ bytes }).ok()?;
+    let (replica, tree, (overwrites, deleted), reread): Root = minicbor::decode(&{ bytes }).ok()?;
     let tail = cx.store.locations_since(&space.id, &bookmark)?;
     let reread = Cached::restore(&mut held, reread)?;
+    let deleted = Deleted::restored(&mut held, deleted)?;
     let (tree, branched) = space.tree.restored(&mut held, tree)?;
     space.replica.restore(cx, &mut held, replica)?;
     space.tree = tree;
-    space.files.overwrites.restore(overwrites);
+    space.files.overwrites.restore(overwrites, deleted);
     space.checkpoints = Checkpoints {
         last: Some((root, held)),
         tried: (*basis, space.replica.count_operations()),
@@ -157,7 +160,9 @@ pub(super) fn restore(space: &mut Space, cx: &mut Context) -> Option<Vec<Locatio
 
 /// Whether a checkpoint can hold all effects of the operations.
 pub(super) fn is_regular(space: &Space) -> bool {
-    space.replica.is_regular() && !space.tree.has_passed_over() && !space.pruning.has_gaps()
+    space.replica.is_regular()
+        && space.replica.eras.dropped.iter().next().is_none()
+        && !space.pruning.has_gaps()
 }
 
 pub(super) fn unload(space: &mut Space) {
@@ -165,6 +170,7 @@ pub(super) fn unload(space: &mut Space) {
     space.checkpoints.reread.unload();
     space.checkpoints.cache.rest();
     space.replica.unload();
+    space.tree.unload();
 }
 
 /// Panics if a replay gives another result. Does nothing without debug assertions.
@@ -200,7 +206,8 @@ fn write_blobs(space: &mut Space) -> Option<()> {
     if !is_settled || !is_regular(space) || space.checkpoints.is_doubtful {
         return None;
     }
-    let root: Root = (replica, tree, space.files.overwrites.save(), reread);
+    let overwrites = (space.files.overwrites.save(), space.files.overwrites.deleted.save(&mut held)?);
+    let root: Root = (replica, tree, overwrites, reread);
     space.checkpoints.last = Some((held.cache.put(&minicbor::to_vec(root).ok()?)?, held));
     Some(())
 }
@@ -213,10 +220,19 @@ fn reread_documents(space: &mut Space, cx: &Context) {
             {
                 continue;
             }
-            match space.replica.open_body(&operation) {
-                Some(Body::File(version)) => note_marks(space, &operation, &version),
-                Some(Body::Json { path, change }) => space.documents.add(&path, &operation, &change),
-                None => {}
+            let verdict = space.replica.verdict(&operation.facts(id));
+            if verdict != Verdict::Valid {
+                space.apply(&operation, verdict, None);
+                continue;
+            }
+            let Some(body) = space.replica.open_body(&operation) else { continue };
+            space.tree.left_behind.note_redone(&space.replica, &operation, body.path());
+            match body {
+                Body::File(version) => {
+                    space.tree.left_behind.note_replaced(&version.path, &operation.deps);
+                    note_marks(space, &operation, &version);
+                }
+                Body::Json { path, change } => space.documents.add(&path, &operation, &change),
             }
         }
     }

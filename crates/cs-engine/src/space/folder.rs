@@ -368,8 +368,8 @@ impl Space {
                         || self.questions.wait_for(&id)
                         || self.files.groups.waits_for(&id);
                     // A chunk from keepers was checked when it was decrypted.
-let is_checked = from == *KEEPERS && !self.links.contains_key(&from);
-if is_awaited && (is_checked || self.replica.keys.names_chunk(&id, &data)) {
+                    let is_checked = from == *KEEPERS && !self.links.contains_key(&from);
+                    if is_awaited && (is_checked || self.replica.keys.names_chunk(&id, &data)) {
                         self.take_read_chunk(cx, &id, Some(&data));
                     }
                     if !self.files.is_open() {

@@ -8,6 +8,7 @@ use cs_proto::api::{Comparison, Ours};
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::base::pages::Sparse;
 use crate::files::comparison::Compared;
 use crate::files::deletions::guard::Amount;
 use crate::files::gate::Instruction;
@@ -252,8 +253,8 @@ impl Space {
         done.map(|()| chosen.len())
     }
 
-    fn restore_held(&mut self, cx: &mut Context, chosen: &[RelPath]) -> Result<(), Fault> {
-        for path in chosen {
+    fn restore_held(&mut self, cx: &mut Context, chosen: &Sparse<()>) -> Result<(), Fault> {
+        for (ref path, ()) in chosen.iter() {
             if let Some(content) = self.file_view().content_on_disk(cx, path) {
                 let deps = self.tree.node(path).map(|n| n.winning()).unwrap_or_default();
                 self.write(cx, FileVersion::new(path.clone(), content), deps)?;

@@ -191,7 +191,7 @@ impl Space {
         let is_due = self.summaries.timeout() <= cx.now;
         if is_due {
             self.count_altered(cx.now);
-            self.summaries.restart(cx.now);
+            self.summaries.restart(cx);
         }
         let mine = self.summary();
         sync::expire(cx, &mut self.links);

@@ -11,6 +11,7 @@ use crate::base::changes::event_of;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::documents::Documents;
+use crate::files::orphans;
 use crate::files::tree::Head;
 use crate::history::entries;
 use crate::replica::Body;
@@ -30,6 +31,9 @@ impl Space {
         replay(self, cx, tail);
         if is_restored {
             checkpoint::audit(self, cx);
+        }
+        if !is_restored || orphans::were_there(cx, &self.id) {
+            self.files.old_versions.doubt();
         }
         checkpoint::unload(self);
         self.replica.load_signed_drafts(cx);
@@ -182,6 +186,7 @@ impl Space {
             // A reader cannot wait for the endorsement that the next writer will sign.
             self.tree.note_forked(operation.id());
         } else if verdict != Verdict::Valid {
+            self.checkpoints.reread(operation.document);
             self.tree.pass_over(operation.id(), &operation.deps);
             if self.replica.is_frozen(operation, verdict) {
                 self.note_frozen(operation, body);
@@ -249,7 +254,7 @@ impl Space {
     /// Judges and applies all stored operations again. The cost grows with the history of the
     /// space.
     pub(crate) fn rebuild(&mut self, cx: &Context) {
-        let on_disk = self.tree.take_on_disk();
+        let before = self.tree.forget_all();
         // The versions that these paths wait for may no longer count.
         self.files.doubt_versions();
         self.documents = Documents::default();
@@ -267,8 +272,11 @@ impl Space {
             self.show_draft(draft);
         }
         self.projection.render_void(cx, &self.replica, &self.tree);
-        for (path, versions) in on_disk {
+        for (path, versions) in before.on_disk() {
             self.tree.set_on_disk(&path, versions);
+            if !self.files.paths.has_download(&path) {
+                self.tree.forget_settled(&path);
+            }
         }
         // A fork may have made endorsements or spare keys void.
         self.signer.endorse_soon(cx, &self.replica);
@@ -291,14 +299,15 @@ pub(super) fn replay(space: &mut Space, cx: &mut Context, tail: Option<Vec<Locat
     let is_tail = tail.is_some();
     let locations = tail.unwrap_or_else(|| cx.store.locations(&space.id));
     note_each(space, cx, locations, |space, operation, facts| {
-        space.apply(operation, space.replica.verdict(facts), None)
+        space.apply(operation, space.replica.verdict(facts), None);
+        // No path waits yet, so none must be woken.
+        drop(space.merging.following.take_claimed());
     });
     if space.replica.count_operations() > 0 {
         space.signer.unwatched.note_stored(space.replica.recent.newest());
     }
     if !space.replica.logs.odd_documents().is_empty() || is_tail && !checkpoint::is_regular(space) {
-        // Verdicts on the operations of an odd log need the whole log. And the effect of an
-        // operation that does not count depends on the order.
+        // Verdicts on the operations of an odd log need the whole log.
         space.rebuild(cx);
     } else if space.signer.has_frozen() {
         space.signer.endorse_soon(cx, &space.replica);
@@ -310,11 +319,16 @@ pub(super) fn replay(space: &mut Space, cx: &mut Context, tail: Option<Vec<Locat
 fn note_each(
     space: &mut Space,
     cx: &mut Context,
-    locations: Vec<Location>,
+    mut locations: Vec<Location>,
     then: impl Fn(&mut Space, &Signed<Operation>, &OpFacts),
 ) {
     let mut last: Option<OpFacts> = None;
-    for location in locations {
+    locations.reverse();
+    while let Some(location) = locations.pop() {
+        // The list gives its memory back while the space grows.
+        if locations.len() < locations.capacity() / 8 * 7 {
+            locations.shrink_to_fit();
+        }
         let Some(operation) = cx.store.operation_at(&location) else { continue };
         if space.replica.operations.contains(operation.id().as_bytes()) {
             continue;

@@ -128,6 +128,8 @@ pub enum Call {
         /// One of its chunks.
         chunk: String,
     },
+    /// Lists one page of what [`Request::HeldDeletions`] lists at once. A [`Response::HeldPage`] answers it.
+    HeldPage(super::HeldQuery),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -215,6 +217,8 @@ pub enum Response {
         /// One for each store in each space.
         stores: Vec<super::Store>,
     },
+    /// Some deletions that are held back.
+    HeldPage(super::HeldPage),
     /// The bytes of a chunk. In JSON, this is a [`Reply::Chunk`].
     #[serde(skip)]
     Bytes(Vec<u8>),

@@ -78,6 +78,30 @@ pub struct HeldDeletion {
     pub is_kept: bool,
 }
 
+/// Asks for one page of the deletions that are held back.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct HeldQuery {
+    /// The space, by its name or ID.
+    pub space: Option<String>,
+    /// The [`HeldPage::next`] of the page before.
+    pub after: Option<String>,
+}
+
+/// Some deletions that are held back, in the order of their paths.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct HeldPage {
+    /// At most 1,000.
+    pub deletions: Vec<HeldDeletion>,
+    /// The number of files and links on all pages.
+    pub files: u64,
+    /// Where the next page begins. `None` on the last page.
+    pub next: Option<String>,
+}
+
 /// Concurrent versions of one path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflict {

@@ -49,7 +49,7 @@ pub use browsing::{
 pub use call::{Call, Response};
 pub use checks::{CheckProgress, CheckQuery, CheckTicket, Checked, HandOverProgress, HandOverQuery};
 pub use choosing::{Candidate, choose_space};
-pub use content::{Conflict, Entry, HeldDeletion, LogEntry, Version};
+pub use content::{Conflict, Entry, HeldDeletion, HeldPage, HeldQuery, LogEntry, Version};
 pub use creating::{Create, Upload, Uploaded, UserFile};
 pub use cs_objects::{Credentials, Place};
 pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};

@@ -78,6 +78,10 @@ pub(crate) fn broken(client: &Client, error: &StoreError) -> Problem {
         StoreError::Corrupt { segment, offset } => {
             format!("The store in {home} is damaged: segment {segment}, at byte {offset}.")
         }
+        StoreError::Read(std::io::ErrorKind::InvalidData) => {
+            let hint = "`cosync up` makes it again, and nothing is lost. Check the disk.";
+            return Problem::new(ProblemCode::Corrupt, format!("A cache in {home} is damaged."), hint);
+        }
         other => format!("The store in {home} cannot be read: {other}."),
     };
     Problem::new(ProblemCode::Corrupt, what, SALVAGE)

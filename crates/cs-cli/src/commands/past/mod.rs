@@ -68,20 +68,17 @@ pub(crate) async fn check_content(
     // An older node does not know this question, and `restore` itself reports a wrong path.
     while let Ok(Some(page)) = pages.next(client).await {
         let source = pages.source(client);
-        content::in_order(
-            &source, page, rewind::checked,
-            |entry| {
-                let Some(why) = entry.obstacle.filter(|why| *why != Obstacle::NotKept) else { return Ok(()) };
-                let (whole, part) = (safe(entry.group.as_deref().unwrap_or(path)), safe(&entry.path));
-                let part = if part == whole { "that version".to_owned() } else { format!("`{part}`") };
-                let what = format!("`{whole}` stays as it is, since {part} cannot come back: {why}.");
-                let code =
-                    if why == Obstacle::Unavailable { ProblemCode::Unreachable } else { ProblemCode::Failed };
-                let hint = "Solve that, or choose another version: `cosync log PATH` lists them. \
+        content::in_order(&source, page, rewind::checked, |entry| {
+            let Some(why) = entry.obstacle.filter(|why| *why != Obstacle::NotKept) else { return Ok(()) };
+            let (whole, part) = (safe(entry.group.as_deref().unwrap_or(path)), safe(&entry.path));
+            let part = if part == whole { "that version".to_owned() } else { format!("`{part}`") };
+            let what = format!("`{whole}` stays as it is, since {part} cannot come back: {why}.");
+            let code =
+                if why == Obstacle::Unavailable { ProblemCode::Unreachable } else { ProblemCode::Failed };
+            let hint = "Solve that, or choose another version: `cosync log PATH` lists them. \
                         `cosync restore --at TIME PATH` brings back all that can be had.";
-                Err(Problem::new(code, what, hint))
-            },
-        )
+            Err(Problem::new(code, what, hint))
+        })
         .await?;
     }
     Ok(())
@@ -223,7 +220,7 @@ impl Skipped {
             Problem::new(
                 ProblemCode::Unreachable,
                 what,
-                "Connect a device that may have the content, and try again.",
+                "No source in reach has intact content. Connect another device or backup, and try again.",
             )
         } else {
             Problem::new(ProblemCode::Failed, what, "The list gives the reason for each.")

@@ -93,12 +93,10 @@ async fn nearest_stored(
             // A version that has lasted for a year is in a state of each kind.
             page.retain(|entry| entry.changed_unix_ms + 366 * DAY_MS > *state);
             let source = pages.source(client);
-let read = in_order(&source, page, checked,
-                |entry| {
-                    is_whole &= entry.obstacle != Some(Obstacle::Unavailable);
-                    Ok(())
-                },
-            );
+            let read = in_order(&source, page, checked, |entry| {
+                is_whole &= entry.obstacle != Some(Obstacle::Unavailable);
+                Ok(())
+            });
             live::patiently(client.out, "checking the old content", read).await?;
         }
         if is_whole {

@@ -133,18 +133,15 @@ async fn read_changed(client: &Client, pages: &mut Pages, reads: bool) -> Result
             changed.extend(page.into_iter().map(|entry| build!(PastEntry { obstacle: None, ..entry })));
             continue;
         }
-        in_order(
-            &source, page, checked,
-            |entry| {
-                bytes += entry.layout.size;
-                // Text without a terminal would get a line for each path.
-                if client.out.is_live() || client.out.is_json() {
-                    live.show(&format!("checking the old content: {}", size(bytes)));
-                }
-                changed.push(build!(PastEntry { layout: Layout::default(), base64: String::new(), ..entry }));
-                Ok(())
-            },
-        )
+        in_order(&source, page, checked, |entry| {
+            bytes += entry.layout.size;
+            // Text without a terminal would get a line for each path.
+            if client.out.is_live() || client.out.is_json() {
+                live.show(&format!("checking the old content: {}", size(bytes)));
+            }
+            changed.push(build!(PastEntry { layout: Layout::default(), base64: String::new(), ..entry }));
+            Ok(())
+        })
         .await?;
     }
     live.clear();

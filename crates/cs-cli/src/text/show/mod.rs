@@ -20,7 +20,7 @@ use cs_proto::api::{
 };
 
 use crate::text::input::ticket;
-use crate::text::words::{brief, called, count, exact_span, number, safe, short, size, table, when};
+use crate::text::words::{Table, brief, called, count, exact_span, number, safe, short, size, table, when};
 
 /// Added to a remaining time, so that an invitation for one day does not show as 23 hours.
 pub(crate) const ROUNDING_MS: u64 = 30_000;
@@ -41,7 +41,7 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Conflicts { conflicts } => self::conflicts(conflicts, now_ms),
         Reply::Content(content) => String::from_utf8_lossy(&content.bytes().unwrap_or_default()).into_owned(),
         Reply::Difference(difference) => difference::text(difference),
-        Reply::Deletions { deletions } => self::deletions(deletions, now_ms),
+        Reply::Deletions { deletions } => self::deletions(&mut Table::default(), deletions, [true; 2], now_ms),
         Reply::Members { members } => self::members(members, &Builds::default(), now_ms),
         Reply::Devices { person, is_frozen, devices } => self::own_devices(person, *is_frozen, devices),
         Reply::Consent { consent } => format!("{consent}\n"),
@@ -260,8 +260,14 @@ fn conflicts(conflicts: &[Conflict], now_ms: u64) -> String {
     text
 }
 
-fn deletions(deletions: &[HeldDeletion], now_ms: u64) -> String {
-    if deletions.is_empty() {
+/// Returns one page of the deletions that are held back.
+pub(crate) fn deletions(
+    table: &mut Table,
+    deletions: &[HeldDeletion],
+    [is_first, is_last]: [bool; 2],
+    now_ms: u64,
+) -> String {
+    if is_first && deletions.is_empty() {
         return "No deletions are held back.\n".to_owned();
     }
     let mut rows = vec![[">SIZE", "DELETED", "BY", "PATH"].map(str::to_owned).to_vec()];
@@ -270,9 +276,9 @@ fn deletions(deletions: &[HeldDeletion], now_ms: u64) -> String {
         let by = called(deletion.by.as_deref(), &deletion.author);
         vec![size, when(deletion.deleted_unix_ms, now_ms), by, safe(&deletion.path)]
     }));
-    let advice = "`cosync deletions accept [PATH...]` deletes the files here too.\n\
-        `cosync deletions restore [PATH...]` brings them back on all devices.";
-    format!("{}\n{advice}\n", table(&rows))
+    let advice = "\n`cosync deletions accept [PATH...]` deletes the files here too.\n\
+        `cosync deletions restore [PATH...]` brings them back on all devices.\n";
+    table.lines(&rows) + if is_last { advice } else { "" }
 }
 
 pub(crate) fn members(members: &[Member], builds: &Builds, now_ms: u64) -> String {

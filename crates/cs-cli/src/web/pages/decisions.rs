@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cs_client::other_version;
-use cs_proto::api::{Conflict, Difference, HeldDeletion, Problem, Reply, Request, Space, Version};
+use cs_proto::api::{Conflict, Difference, HeldPage, HeldQuery, Problem, Reply, Request, Space, Version};
+use cs_proto::build;
 use maud::{Markup, html};
 use serde_json::json;
 use tokio::time::timeout;
@@ -48,10 +49,10 @@ pub(super) async fn page(node: &Arc<Shared>) -> Result<Markup, Problem> {
                 }
             }));
         }
-        if let Ok(Reply::Deletions { deletions }) = node.ask(Request::HeldDeletions { space: named() }).await
-            && !deletions.is_empty()
+        if let Ok(page) = node.line().query(build!(HeldQuery { space: named() })).await
+            && !page.deletions.is_empty()
         {
-            parts.push(held(space, &deletions));
+            parts.push(held(space, &page));
         }
         parts.extend(space.problems.iter().map(|problem| {
             html! { section.card {
@@ -198,20 +199,23 @@ pub(super) fn side(difference: &Difference, own: char) -> Markup {
     }
 }
 
-fn held(space: &Space, deletions: &[HeldDeletion]) -> Markup {
+fn held(space: &Space, HeldPage { deletions, next, .. }: &HeldPage) -> Markup {
+    let all = space.held_deletions.max(deletions.len() as u64);
+    let these =
+        if next.is_some() { format!("the first {} paths", deletions.len()) } else { "these files".into() };
     let decide = |accept: bool| json!({ "request": "deletions", "space": space.id, "accept": accept });
     let files = deletions.iter().filter(|it| it.size > 0);
     let (kept, files) = (files.clone().filter(|it| it.is_kept).count(), files.count());
     html! {
         section.card {
             h2 {
-                (safe(&space.name)) ": " (count(deletions.len() as u64, "deletion", "deletions")) " by others"
+                (safe(&space.name)) ": " (count(all, "deletion", "deletions")) " by others"
             }
             p {
                 "They are held back because they may be a mistake. "
-                @if kept == 0 { "No keeper is known to have these files." }
+                @if kept == 0 { "No keeper is known to have " (these) "." }
                 @else {
-                    "The keepers have " @if kept < files { (kept) " of " } "these files, for as long as old versions stay."
+                    "The keepers have " @if kept < files { (kept) " of " } (these) ", for as long as old versions stay."
                 }
             }
             ul { @for one in deletions.iter().take(20) {
@@ -220,7 +224,7 @@ fn held(space: &Space, deletions: &[HeldDeletion]) -> Markup {
                     span.faint { (size(one.size)) ", by " (words::called(one.by.as_deref(), &one.author)) }
                 }
             } }
-            @if deletions.len() > 20 { p.faint { "and " (deletions.len() - 20) " more" } }
+            @if all > 20 { p.faint { "and " (all - 20) " more" } }
             div.buttons.start {
                 (button("Bring them back everywhere", &decide(false)))
                 (careful("Delete them here too", "Delete these files on this device?", &decide(true)))

@@ -7,6 +7,7 @@
 //! If a write fails, the caller keeps its bytes in memory. If a blob in use cannot be read, the
 //! node stops, as it does for the log. The next start then replays the log.
 
+pub(crate) mod by_id;
 mod room;
 
 use std::cell::OnceCell;

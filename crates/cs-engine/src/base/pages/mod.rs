@@ -6,6 +6,7 @@
 
 pub(crate) mod packing;
 mod saving;
+mod sparse;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use cs_folder::RelPath;
 use crate::base::cache::{Blob, Cache};
 use packing::{Authors, MARKS, Packed, pack, unpack};
 pub(crate) use saving::SavedPages;
+pub(crate) use sparse::Sparse;
 
 /// A page with more values is split. Opening a page takes a few microseconds.
 const VALUES_MAX: usize = if cfg!(test) { 3 } else { 24 };
@@ -299,7 +301,7 @@ pub(crate) mod tests {
     use super::*;
     use cs_folder::{ChunkList, ChunkRef, Content};
 
-    fn path() -> impl Strategy<Value = RelPath> {
+    pub(crate) fn path() -> impl Strategy<Value = RelPath> {
         "[ab]{1,2}(/[ab-]{1,2})?".prop_map(|text| RelPath::new(text).unwrap())
     }
 

@@ -47,6 +47,24 @@ impl<T: Packed> Packed for Option<T> {
     }
 }
 
+impl Packed for () {
+    fn pack(&self, _: &mut Authors, _: &mut Vec<u8>) {}
+
+    fn unpack(_: &Authors, _: &mut &[u8]) -> Option<Self> {
+        Some(())
+    }
+}
+
+impl Packed for u64 {
+    fn pack(&self, _: &mut Authors, out: &mut Vec<u8>) {
+        put_varint(out, *self);
+    }
+
+    fn unpack(_: &Authors, input: &mut &[u8]) -> Option<Self> {
+        take_varint(input).ok()
+    }
+}
+
 /// The authors in all pages of a map, by number.
 #[derive(Debug, Default)]
 pub(crate) struct Authors(pub(super) Vec<NodeId>);

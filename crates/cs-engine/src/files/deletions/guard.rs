@@ -166,6 +166,13 @@ impl Guard {
         Verdict::Pass
     }
 
+    /// Returns the sum of all accounts.
+    pub(crate) fn passed(&self, now: Duration) -> Amount {
+        let (mut sum, all) = (Amount::default(), self.accounts.values().flat_map(|it| &it.passed));
+        all.filter(|(at, _)| *at + STEP + WINDOW > now).for_each(|(_, amount)| sum.add(*amount));
+        sum
+    }
+
     /// Whether any author's deletions are held back.
     pub(crate) fn is_holding(&self) -> bool {
         self.accounts.values().any(|account| account.is_held)

@@ -3,8 +3,8 @@
 //! If few files would be lost, their deletions are applied. If many would be lost, their deletions
 //! are held back until a person decides. How it works:
 //!
-//! 1. `pending_deletions` lists the paths that others deleted and that are still in this folder. It finds what
-//!    their removal would really lose: content with a copy elsewhere in the space is not lost.
+//! 1. `pending_deletions` lists the paths that others deleted and that are still in this folder. `sorting`
+//!    finds what their removal would really lose: content with a copy elsewhere in the space is not lost.
 //!    Files that `short_lived` finds do not count either.
 //! 2. `atomic` finds paths that must share one decision. The journal of a database that is in use
 //!    must be deleted, and so must objects that a repository removes itself. Keeping them would
@@ -14,35 +14,43 @@
 
 pub(crate) mod atomic;
 pub(crate) mod guard;
-pub(crate) mod pending_deletions;
+mod pending_deletions;
 mod short_lived;
+mod sorting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::{Content, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
+use cs_proto::wire::Listed;
 use cs_proto::{api, build};
 
 use crate::base::context::{Context, at_the_latest};
 use crate::base::event::Event;
+use crate::base::pages::Sparse;
 use crate::base::text::show;
-use crate::base::watched::Watched;
 use crate::files::View;
 use crate::files::deletions::atomic::whole;
-use crate::files::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
-use crate::files::deletions::pending_deletions::{Grounds, PendingDeletion, Sorted};
+use crate::files::deletions::guard::{Amount, Guard, PATIENCE, QUIET};
+use crate::files::deletions::pending_deletions::{
+    Fate, Kind, Pending, PendingDeletion, data_of, hash, skip_to,
+};
+use crate::files::deletions::sorting::{Excuses, Grounds, Sorter};
 use crate::files::plan::Consent;
 use crate::files::reasons::Wait;
-use crate::files::tree::{Head, Totals, Tree};
+use crate::files::tree::{Head, PathNode, Totals, Tree};
 use crate::replica::replication::Links;
 
 /// The time between a deletion and the first decision. The wait is needed because the deletion of a
 /// journal may arrive before the deletion of its main file.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// The deletions in a repository that keeps changing are judged after this time.
-const REPOSITORY_PATIENCE: Duration = Duration::from_secs(60);
+/// The pause after a decision, for each deletion that it has read. So deciding takes a small share of the time.
+const REST_FOR_EACH: Duration = Duration::from_micros(50);
+
+/// Deletions of less than one in this many files and bytes need no [`Excuses`].
+const SLIGHT: u64 = 100;
 
 /// The key prefix of the guard's accounts in the store, followed by the space's ID.
 const GUARD: &[u8] = b"deletions/";
@@ -50,17 +58,14 @@ const GUARD: &[u8] = b"deletions/";
 /// The decisions about paths that others deleted.
 #[derive(Debug, Default)]
 pub(crate) struct Deletions {
-    /// The paths that may be deleted here, and those whose deletion waits for a person. Some may
-    /// have become irrelevant since.
-    consents: Watched<Consent>,
+    pending: Pending,
     /// What the last decision depends on. `None` if that has changed.
     grounds: Option<Grounds>,
     /// When the deletions that are neither held nor accepted are next decided.
     pub(super) decide_at: Option<Duration>,
+    rests_until: Duration,
     /// Since when the decision waits for operations that are still arriving.
     owed_since: Option<Duration>,
-    /// The paths that others deleted and whose deletion was not accepted, as of the last decision.
-    pending: BTreeMap<RelPath, PendingDeletion>,
     /// The smallest size of the space since the first of these deletions, not counting the deleted
     /// paths. Using the smallest size keeps files that are added later from making the deletions
     /// look small.
@@ -72,114 +77,60 @@ pub(crate) struct Deletions {
     stored: Vec<u8>,
 }
 
-/// The decision about each path.
-#[derive(Default)]
-struct Decisions<'a> {
-    pass: Vec<&'a RelPath>,
-    hold: Vec<&'a RelPath>,
-    wait: Vec<&'a RelPath>,
-    /// When to decide about the paths in `wait`.
-    look_at: Option<Duration>,
-}
-
-impl<'a> Decisions<'a> {
-    fn make(now: Duration, sorted: Sorted<'a>, guard: &mut Guard, present: Amount) -> Self {
-        let mut decisions = Self { pass: sorted.upkeep, ..Self::default() };
-        for (batch, paths) in sorted.repositories.into_values() {
-            match batch.ripe_at(REPOSITORY_PATIENCE) {
-                at if at > now => decisions.wait(at, paths),
-                _ => decisions.pass.extend(paths),
-            }
-        }
-        guard.release_but(|author| sorted.authors.contains_key(author));
-        for (author, theirs) in sorted.authors {
-            match guard.judge(now, author, &theirs.batch, present) {
-                Verdict::Wait(at) => decisions.wait(at, [theirs.lost, theirs.harmless].concat()),
-                Verdict::Pass => decisions.pass.extend([theirs.lost, theirs.harmless].concat()),
-                Verdict::Hold => {
-                    decisions.hold.extend(theirs.lost);
-                    decisions.pass.extend(theirs.harmless);
-                }
-            }
-        }
-        decisions.keep_directories();
-        decisions
-    }
-
-    fn wait(&mut self, at: Duration, paths: Vec<&'a RelPath>) {
-        at_the_latest(&mut self.look_at, at);
-        self.wait.extend(paths);
-    }
-
-    /// Holds back a directory if anything in it is held back. If anything in it waits for a
-    /// decision, the directory waits too.
-    fn keep_directories(&mut self) {
-        let above = |paths: &[&RelPath]| -> BTreeSet<RelPath> {
-            paths.iter().flat_map(|path| path.ancestors()).collect()
-        };
-        let (above_held, above_waiting) = (above(&self.hold), above(&self.wait));
-        for path in std::mem::take(&mut self.pass) {
-            if above_held.contains(path) {
-                self.hold.push(path);
-            } else if above_waiting.contains(path) {
-                self.wait.push(path);
-            } else {
-                self.pass.push(path);
-            }
-        }
-    }
-}
-
 impl Deletions {
     pub(super) fn consent(&self, path: &RelPath) -> Consent {
-        self.consents.get(path).copied().unwrap_or(Consent::Undecided)
+        self.pending.consent(path)
     }
 
-    /// Returns the paths whose consent has changed since the last call.
-    pub(super) fn take_changed(&mut self) -> BTreeSet<RelPath> {
-        self.consents.take_changed()
+    /// Wakes the paths whose consent has changed since the last call.
+    pub(super) fn wake_changed(&mut self, tree: &mut Tree) {
+        self.pending.wake_changed(tree);
+    }
+
+    /// Frees the memory that asking about many paths has taken.
+    pub(super) fn limit_memory(&mut self) {
+        self.pending.limit_memory();
     }
 
     /// Plans the decision about a deleted path, unless the guard knows it.
     pub(super) fn submit(&mut self, now: Duration, path: &RelPath) {
-        if self.consent(path) != Consent::Held && !self.pending.contains_key(path) {
+        if self.pending.get(path).is_none() {
             self.look_at(now + PAUSE);
         }
     }
 
     /// Whether the guard knows a deleted path, or is about to find it.
     pub(super) fn will_decide(&self, path: &RelPath) -> bool {
-        self.decide_at.is_some() || self.pending.contains_key(path)
+        self.decide_at.is_some() || self.pending.get(path).is_some()
     }
 
     /// Allows a deletion without a decision of the guard.
     pub(crate) fn accept(&mut self, path: &RelPath) {
-        self.consents.set(path, Consent::Given);
-        self.grounds.take_if(|_| self.pending.contains_key(path));
+        self.end_hold(path);
+        self.pending.set_given(path, true);
     }
 
     /// Takes back [`Self::accept`].
     pub(super) fn reconsider(&mut self, now: Duration, path: &RelPath) {
-        self.consents.remove(path);
-        self.grounds.take_if(|_| self.pending.contains_key(path));
+        self.end_hold(path);
+        self.pending.set_given(path, false);
         self.look_at(now + PAUSE);
     }
 
     pub(super) fn end_hold(&mut self, path: &RelPath) {
-        if self.consent(path) == Consent::Held {
-            self.consents.remove(path);
+        if self.pending.decide(path, Fate::Stays { is_held: false }).is_some() {
+            self.grounds = None;
         }
-        self.grounds.take_if(|_| self.pending.contains_key(path));
     }
 
     /// Notes that the folder has changed a path. Its next deletion needs a new decision.
     pub(super) fn applied(&mut self, path: &RelPath) {
-        self.consents.remove(path);
+        self.pending.use_consent(path);
     }
 
     /// Notes a version that the tree is about to get.
     pub(super) fn note_version(&mut self, tree: &Tree, path: &RelPath, new: &Head) {
-        self.grounds.take_if(|it| self.pending.contains_key(path) || it.may_change(tree, path, new));
+        self.grounds.take_if(|it| self.pending.get(path).is_some() || it.may_change(tree, path, new));
     }
 
     /// Notes that any path may have other versions now.
@@ -190,13 +141,13 @@ impl Deletions {
     /// Plans a new decision after a change of the space, if that may have another result. Deleted
     /// content may be there again under another name.
     pub(crate) fn look_again(&mut self, now: Duration) {
-        if self.grounds.is_none() && (!self.pending.is_empty() || self.guard.is_holding()) {
+        if self.grounds.is_none() && (self.pending.len() > 0 || self.guard.is_holding()) {
             self.look_at(now + QUIET);
         }
     }
 
     fn look_at(&mut self, at: Duration) {
-        at_the_latest(&mut self.decide_at, at);
+        at_the_latest(&mut self.decide_at, at.max(self.rests_until));
     }
 
     /// Whether the last decision held back deletions.
@@ -204,16 +155,30 @@ impl Deletions {
         self.held_count > 0
     }
 
-    /// Returns the deletions that wait for a person.
-    pub(crate) fn held(&self, tree: &Tree) -> impl Iterator<Item = &RelPath> {
-        let is_held =
-            |(path, consent): &(&RelPath, &Consent)| **consent == Consent::Held && tree.is_unsettled(path);
-        self.consents.iter().filter(is_held).map(|(path, _)| path)
+    /// Returns how many deletions wait for a person. A revocation may have ended some since the last decision.
+    pub(crate) fn count_held(&self, tree: &Tree) -> usize {
+        self.pending.held().paths.min(tree.count_unsettled())
+    }
+
+    pub(crate) fn count_held_files(&self) -> usize {
+        self.pending.held().files
+    }
+
+    fn held(
+        &self,
+        tree: &Tree,
+        first: Option<RelPath>,
+    ) -> impl Iterator<Item = (RelPath, PendingDeletion, PathNode)> {
+        let held = self.pending.from(first.clone()).filter(|(_, deletion)| deletion.is_held);
+        let mut unsettled = tree.unsettled_from(first).peekable();
+        held.filter_map(move |(path, deletion)| {
+            skip_to(&mut unsettled, &path).map(|node| (path, deletion, node))
+        })
     }
 
     /// Returns the paths whose deletion is held back, with the size of what the folder holds there.
-    pub(crate) fn held_contents(&self, tree: &Tree) -> impl Iterator<Item = (&RelPath, Totals)> {
-        self.held(tree).filter_map(|path| Some((path, Totals::of(self.pending.get(path)?.content.as_ref()?))))
+    pub(crate) fn held_contents(&self, tree: &Tree) -> impl Iterator<Item = (RelPath, Totals)> {
+        self.held(tree, None).map(|(path, deletion, _)| (path, deletion.totals()))
     }
 
     /// Loads the state of the last run.
@@ -249,125 +214,165 @@ impl Deletions {
             }
         }
         self.owed_since = None;
+        let held_before = self.pending.held().paths;
         self.note_doomed(cx, view);
         self.decide(cx, view);
         self.keep_guard(cx, &view.replica.id);
+        if self.held_count > held_before {
+            cx.event(Event::DeletionsHeld { space: view.replica.id, count: self.held_count as u64 });
+        }
     }
 
     /// Updates the list of paths that others deleted.
     fn note_doomed(&mut self, cx: &Context, view: View<'_>) {
-        let mut before = std::mem::take(&mut self.pending);
-        let (mut pending, mut agreed) = (BTreeMap::new(), Vec::new());
-        for (ref path, node) in view.tree.unsettled() {
-            let is_foreign = |head: &&Head| head.content == Content::Deleted && head.author != cx.me;
-            let Some(head) = node.winner().filter(is_foreign) else { continue };
-            if self.consent(path) == Consent::Given || node.parked() == Some(Wait::Move) {
-                continue;
-            }
-            if self.guard.is_agreed(&head.author, head.clock) {
-                agreed.push(path.clone());
-                continue;
-            }
-            let known = before.remove(path).filter(|known| known.deletion == head.id);
-            let entry = known.unwrap_or_else(|| PendingDeletion {
-                deletion: head.id,
-                author: head.author,
-                clock: head.clock,
-                seen_at: cx.now,
-                content: view.content_on_disk(cx, path),
-                created_ms: short_lived::created_ms(cx, view, &node, head),
-                is_short_lived: false,
-            });
-            pending.insert(path.clone(), entry);
-        }
-        short_lived::mark(cx, view, &mut pending);
-        agreed.into_iter().for_each(|path| self.consents.insert(path, Consent::Given));
-        let now = Amount::of(view.tree);
-        let present = self.present.unwrap_or(now).least(now);
-        self.present = (!pending.is_empty()).then_some(present);
-        self.pending = pending;
-    }
-
-    fn decide(&mut self, cx: &mut Context, View { tree, replica }: View<'_>) {
-        let held_before = self.consents.values().filter(|it| **it == Consent::Held).count();
-        let now = Amount::of(tree);
-        let Self { pending, guard, consents, present, .. } = self;
-        let present = present.unwrap_or(now).least(now);
-        let decisions = Decisions::make(cx.now, Sorted::of(tree, pending), guard, present);
-        let held = BTreeSet::from_iter(decisions.hold);
-        consents.retain(|path, consent| *consent != Consent::Held || held.contains(path));
-        held.iter().for_each(|path| consents.set(path, Consent::Held));
-        let passed: Vec<RelPath> = decisions.pass.into_iter().cloned().collect();
-        let (count, look_at) = (held.len(), decisions.look_at);
-        for path in passed {
-            pending.remove(&path);
-            consents.insert(path, Consent::Given);
-        }
-        self.held_count = count;
-        self.grounds = Some(Grounds::of(&self.pending));
-        if let Some(at) = look_at {
-            self.look_at(at);
-        }
-        if count > held_before {
-            cx.event(Event::DeletionsHeld { space: replica.id, count: count as u64 });
-        }
-    }
-
-    /// Returns the deletions that are held back, for `deletions list`.
-    pub(crate) fn list_held(&self, tree: &Tree, is_kept: impl Fn(&OpId) -> bool) -> Vec<api::HeldDeletion> {
-        let pending = |path: &RelPath| {
-            let entry = self.pending.get(path)?;
-            let kind = match &entry.content {
-                Some(Content::Dir) => "directory",
-                Some(Content::Symlink { .. }) => "link",
-                _ => "file",
-            };
-            Some(build!(api::HeldDeletion {
-                path: show(path),
-                kind: kind.to_owned(),
-                size: entry.size(),
-                author: entry.author.to_string(),
-                by: None,
-                deleted_unix_ms: entry.clock >> 16,
-                is_kept: tree.node(path).is_some_and(|node| node.on_disk.iter().any(&is_kept)),
-            }))
+        let doomed = || {
+            view.tree.unsettled().filter(|(_, node)| node.parked() != Some(Wait::Move)).filter_map(
+                |(path, node)| {
+                    let head = node
+                        .winner()
+                        .filter(|it| it.content == Content::Deleted && it.author != cx.me)?
+                        .clone();
+                    Some((path, (head, node)))
+                },
+            )
         };
-        self.held(tree).filter_map(pending).collect()
+        let mut still = doomed().peekable();
+        self.pending.decide_each(|path, known| match skip_to(&mut still, path) {
+            Some((head, _)) if Listed::short(&head.id) == known.deletion => {
+                Fate::Stays { is_held: known.is_held }
+            }
+            _ => Fate::Ends,
+        });
+        for (path, (head, node)) in doomed() {
+            self.limit_memory();
+            if self.consent(&path) == Consent::Given || self.guard.is_agreed(&head.author, head.clock) {
+                self.pending.decide(&path, Fate::Ends);
+                self.pending.set_given(&path, true);
+            } else if self.pending.get(&path).is_none() {
+                self.pending.add(view.tree, &path, describe(cx, view, &node, &head));
+            }
+        }
+        let now = Amount::of(view.tree);
+        self.present = (self.pending.len() > 0).then(|| self.present.unwrap_or(now).least(now));
+    }
+
+    fn decide(&mut self, cx: &Context, view @ View { tree, .. }: View<'_>) {
+        let present = self.present.unwrap_or(Amount::of(tree));
+        let excuses = match self.is_slight(cx.now, tree, present) {
+            true => Excuses::default(),
+            false => Excuses::find(tree, &self.pending, short_lived::shared_ms(cx, view, &self.pending)),
+        };
+        self.rests_until = cx.now + REST_FOR_EACH * self.pending.len() as u32;
+        let look_at = Sorter::new(tree, &self.pending, excuses).decide(
+            cx.now,
+            &mut self.pending,
+            &mut self.guard,
+            present,
+        );
+        look_at.into_iter().for_each(|at| self.look_at(at));
+        self.held_count = self.pending.held().paths;
+        self.grounds = Some(Grounds::of(&self.pending));
+    }
+
+    /// Whether the deletions are far from being held back, even if all their content is lost.
+    fn is_slight(&self, now: Duration, tree: &Tree, present: Amount) -> bool {
+        let mut gone = self.guard.passed(now);
+        let is_harmless = |(_, it): (_, PendingDeletion)| {
+            gone.add(Amount { files: 1, bytes: it.size });
+            gone.files < present.files / SLIGHT
+                && gone.bytes <= present.bytes / SLIGHT
+                && !self.guard.is_holding()
+                && tree.restored_from_backup(it.author, it.clock).is_empty()
+        };
+        self.pending.iter().all(is_harmless)
+    }
+
+    /// Returns the deletions that are held back, from a path on.
+    pub(crate) fn list_held(
+        &self,
+        tree: &Tree,
+        first: Option<RelPath>,
+        is_kept: impl Fn(&OpId) -> bool,
+    ) -> impl Iterator<Item = (RelPath, api::HeldDeletion)> {
+        let listed = move |(path, deletion, node): (_, PendingDeletion, PathNode)| {
+            let kind = match deletion.kind {
+                Kind::File => "file",
+                Kind::Link => "link",
+                Kind::Directory => "directory",
+            };
+            let listed = build!(api::HeldDeletion {
+                path: show(&path),
+                kind: kind.to_owned(),
+                size: deletion.size,
+                author: deletion.author.to_string(),
+                by: None,
+                deleted_unix_ms: deletion.clock >> 16,
+                is_kept: node.on_disk.iter().any(&is_kept),
+            });
+            (path, listed)
+        };
+        self.held(tree, first).map(listed)
     }
 
     /// Returns all held deletions, or those at and below `only` with the paths that belong to them.
-    pub(crate) fn chosen(&self, tree: &Tree, only: Option<&[RelPath]>) -> Vec<RelPath> {
-        let Some(only) = only else { return self.held(tree).cloned().collect() };
-        let is_named = |path: &&RelPath| only.iter().any(|named| named.holds(path));
-        let wholes: BTreeSet<RelPath> = self.held(tree).filter(is_named).map(whole).collect();
-        self.held(tree).filter(|path| wholes.contains(&whole(path))).cloned().collect()
+    pub(crate) fn chosen(&self, tree: &Tree, only: Option<&[RelPath]>) -> Sparse<()> {
+        let held = || self.held(tree, None).map(|(path, ..)| path);
+        let is_named = |path: &RelPath| only.is_none_or(|only| only.iter().any(|named| named.holds(path)));
+        let mut wholes = BTreeSet::new();
+        wholes.extend(
+            held().filter(|path| only.is_some() && is_named(path)).map(|it| hash(whole(&it).as_bytes())),
+        );
+        let mut chosen = Sparse::default();
+        chosen.spill_to(tree.cache());
+        for path in held().filter(|path| only.is_none() || wholes.contains(&hash(whole(path).as_bytes()))) {
+            chosen.replace(&path, Some(()));
+        }
+        chosen
     }
 
-    pub(crate) fn accept_held(&mut self, chosen: &[RelPath], is_all: bool) {
-        let Self { pending, guard, consents, .. } = self;
+    pub(crate) fn accept_held(&mut self, chosen: &Sparse<()>, is_all: bool) {
         let mut agreed: BTreeMap<NodeId, u64> = BTreeMap::new();
-        for path in chosen {
-            consents.set(path, Consent::Given);
-            if let Some(PendingDeletion { author, clock, .. }) = pending.remove(path) {
+        for (path, ()) in chosen.iter() {
+            if let Some(PendingDeletion { author, clock, .. }) = self.pending.decide(&path, Fate::Passes) {
                 let last = agreed.entry(author).or_default();
                 *last = clock.max(*last);
             }
         }
         if is_all {
-            agreed.into_iter().for_each(|(author, clock)| guard.agree(author, clock));
+            agreed.into_iter().for_each(|(author, clock)| self.guard.agree(author, clock));
         }
     }
 
     /// Notes that a person has restored a held path.
     pub(crate) fn restored(&mut self, path: &RelPath) {
-        self.end_hold(path);
-        self.pending.remove(path);
+        self.pending.decide(path, Fate::Ends);
+        self.grounds = None;
     }
 
     /// Stores a person's decision, and plans the next one about the remaining paths.
     pub(crate) fn decided(&mut self, cx: &mut Context, space: &SpaceId) {
         self.keep_guard(cx, space);
+        self.rests_until = cx.now;
         self.look_at(cx.now + PAUSE);
+    }
+}
+
+fn describe(cx: &Context, view: View<'_>, node: &PathNode, deletion: &Head) -> PendingDeletion {
+    let content = view.content_held(cx, node);
+    PendingDeletion {
+        deletion: Listed::short(&deletion.id),
+        author: deletion.author,
+        clock: deletion.clock,
+        seen_at: cx.now,
+        kind: match content {
+            Some(Content::Dir) => Kind::Directory,
+            Some(Content::Symlink { .. }) => Kind::Link,
+            _ => Kind::File,
+        },
+        size: content.as_ref().map_or(0, Content::size),
+        data: content.as_ref().and_then(data_of),
+        created_ms: short_lived::created_ms(cx, view, node, deletion),
+        is_held: false,
     }
 }
 

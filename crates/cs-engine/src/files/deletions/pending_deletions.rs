@@ -1,203 +1,230 @@
-//! Sorts the paths that others deleted and that are still in the folder, by what their removal
-//! would lose.
+//! The paths that others deleted and that are still in the folder, and which of them may go.
 //!
-//! There are three groups. Journals and locks of files that stay must be removed. Old files of a
-//! repository may be removed if the repository's own program deleted them, as `git gc` does. All
-//! other paths are grouped by the device that deleted them. Such a path counts as lost if its
-//! content has no other copy in the space.
+//! They may be all paths of a folder. So they are in pages, and only their hashes are ever collected.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::iter::Peekable;
 use std::time::Duration;
 
-use cs_folder::{ChunkList, Content, RelPath};
-use cs_identity::{NodeId, OpId};
+use cs_folder::{Content, RelPath};
+use cs_identity::NodeId;
+use cs_identity::wire::{put_varint, take_varint};
+use cs_proto::wire::Listed;
 
-use crate::files::deletions::atomic::{main_file, repository, whole};
-use crate::files::deletions::guard::{Amount, Batch};
-use crate::files::tree::{Head, PathNode, Tree};
+use crate::base::pages::Sparse;
+use crate::base::pages::packing::{Authors, Packed};
+use crate::files::plan::Consent;
+use crate::files::tree::{Totals, Tree};
 
-/// A repository counts as in use if the deleting device also wrote in it, at most this long before
-/// the deletion. This is 10 minutes, in units of the hybrid clock.
-const AT_WORK: u64 = (10 * 60_000) << 16;
+/// If more consents than this have changed, all deleted paths are woken.
+const CHANGED_MAX: usize = 1024;
 
 /// A path that another device deleted and that is still in the folder here.
-#[derive(Debug)]
-pub(crate) struct PendingDeletion {
-    pub(crate) deletion: OpId,
-    pub(crate) author: NodeId,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct PendingDeletion {
+    /// The beginning of its ID.
+    pub(super) deletion: u64,
+    pub(super) author: NodeId,
     /// The hybrid clock of the deletion.
-    pub(crate) clock: u64,
-    pub(crate) seen_at: Duration,
-    /// The content that the folder holds there.
-    pub(crate) content: Option<Content>,
+    pub(super) clock: u64,
+    pub(super) seen_at: Duration,
+    /// What the folder holds there.
+    pub(super) kind: Kind,
+    pub(super) size: u64,
+    pub(super) data: Option<Data>,
     /// When the author created the file, if that was shortly before the deletion.
-    pub(crate) created_ms: Option<u64>,
-    pub(crate) is_short_lived: bool,
+    pub(super) created_ms: Option<u64>,
+    /// Whether it waits for a person.
+    pub(super) is_held: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    File,
+    Link,
+    Directory,
+}
+
+/// A hash of the data of a file or link. A user would miss that if it were lost.
+pub(super) type Data = u64;
+
+pub(super) fn data_of(content: &Content) -> Option<Data> {
+    match content {
+        Content::File { .. } => Some(content.any_version().map_or(0, |bytes| Listed::short(&bytes))),
+        Content::Symlink { target } => Some(hash(target)),
+        Content::Dir | Content::Deleted => None,
+    }
+}
+
+pub(super) fn hash(bytes: &[u8]) -> u64 {
+    u64::from_le_bytes(*blake3::hash(bytes).as_bytes().first_chunk().expect("a hash has 32 bytes"))
 }
 
 impl PendingDeletion {
-    pub(crate) fn size(&self) -> u64 {
-        self.content.as_ref().map_or(0, Content::size)
-    }
-
-    fn data(&self) -> Option<Data<'_>> {
-        self.content.as_ref().and_then(Data::of)
+    pub(super) fn totals(&self) -> Totals {
+        Totals { files: self.data.is_some().into(), bytes: self.size }
     }
 }
 
-/// The data of a file or link. A user would miss it if it were lost.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Data<'a> {
-    File(&'a ChunkList),
-    Link(&'a [u8]),
+/// What becomes of a pending deletion.
+pub(super) enum Fate {
+    Stays {
+        is_held: bool,
+    },
+    Passes,
+    /// It is no longer pending, although nobody has accepted it.
+    Ends,
 }
 
-impl<'a> Data<'a> {
-    fn of(content: &'a Content) -> Option<Self> {
-        match content {
-            Content::File { chunks, .. } => Some(Self::File(chunks)),
-            Content::Symlink { target } => Some(Self::Link(target)),
-            Content::Dir | Content::Deleted => None,
-        }
-    }
-}
-
-/// The deletions of one author.
-#[derive(Debug)]
-pub(crate) struct Theirs<'a> {
-    pub(crate) batch: Batch,
-    /// Files and links whose content has no other copy, and the paths that must stay with them (see
-    /// `atomic`).
-    pub(crate) lost: Vec<&'a RelPath>,
-    /// Other directories, and content that has another copy.
-    pub(crate) harmless: Vec<&'a RelPath>,
-}
-
-/// The deletions in their three groups.
+/// The pending deletions as of the last decision, and the consent for each path.
 #[derive(Debug, Default)]
-pub(crate) struct Sorted<'a> {
-    /// Journals and locks of files that stay. If they were kept, they would damage the file.
-    pub(crate) upkeep: Vec<&'a RelPath>,
-    /// Files that repositories in use removed themselves, by repository.
-    pub(crate) repositories: BTreeMap<RelPath, (Batch, Vec<&'a RelPath>)>,
-    /// All others, by author.
-    pub(crate) authors: BTreeMap<NodeId, Theirs<'a>>,
+pub(super) struct Pending {
+    all: Sparse<PendingDeletion>,
+    consents: Consents,
 }
 
-impl<'a> Sorted<'a> {
-    pub(crate) fn of(tree: &'a Tree, pending: &'a BTreeMap<RelPath, PendingDeletion>) -> Self {
-        let around = Around::look(tree, pending);
-        let mut sorted = Self::default();
-        let mut ordinary: Vec<(RelPath, &RelPath, &PendingDeletion)> = Vec::new();
-        for (path, entry) in pending {
-            let repository = repository(path).filter(|repository| around.is_at_work(repository, entry));
-            if main_file(path).is_some_and(|main| is_file(tree.node(&main))) {
-                sorted.upkeep.push(path);
-            } else if let Some(repository) = repository {
-                let batch = Batch::of(entry.seen_at, Amount::default());
-                let (all, paths) = sorted.repositories.entry(repository).or_insert((batch, Vec::new()));
-                all.join(batch);
-                paths.push(path);
-            } else {
-                ordinary.push((whole(path), path, entry));
-            }
-        }
-        let is_lost =
-            |entry: &PendingDeletion| entry.data().is_some_and(|data| !around.standing.contains(&data));
-        let lost: BTreeSet<RelPath> =
-            ordinary.iter().filter(|(.., entry)| is_lost(entry)).map(|(whole, ..)| whole.clone()).collect();
-        for (whole, path, entry) in ordinary {
-            // Empty directories stay with their repository, which needs them.
-            let is_lost = lost.contains(&whole);
-            let amount = if is_lost && entry.data().is_some() && !entry.is_short_lived {
-                Amount { files: 1, bytes: entry.size() }
-            } else {
-                Amount::default()
-            };
-            let batch = Batch::of(entry.seen_at, amount);
-            let theirs = sorted.authors.entry(entry.author).or_insert_with(|| Theirs {
-                batch: Batch::of(entry.seen_at, Amount::default()),
-                lost: Vec::new(),
-                harmless: Vec::new(),
-            });
-            theirs.batch.join(batch);
-            if is_lost { theirs.lost.push(path) } else { theirs.harmless.push(path) }
-        }
-        for (author, theirs) in &mut sorted.authors {
-            let clocks = || theirs.lost.iter().filter_map(|path| Some(pending.get(*path)?.clock));
-            let mut ends = clocks().min().into_iter().chain(clocks().max());
-            theirs.batch.is_from_backup = ends.any(|at| !tree.restored_from_backup(*author, at).is_empty());
-        }
-        sorted
-    }
+/// How many deletions are held back: all, and those that are not of directories.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct HeldCount {
+    pub(super) paths: usize,
+    pub(super) files: usize,
 }
 
-/// What [`Sorted::of`] looks for in the rest of the space. Other versions do not change its result.
-#[derive(Debug)]
-pub(super) struct Grounds {
-    /// The deleted data, by `Content::any_version`. `None` stands for links and empty files.
-    data: BTreeSet<Option<OpId>>,
-    /// The main files and repositories of the deleted paths.
-    wholes: BTreeSet<RelPath>,
+#[derive(Debug, Default)]
+struct Consents {
+    held: HeldCount,
+    /// The paths that may be deleted here. Some may have become irrelevant since.
+    given: Sparse<()>,
+    changed: BTreeSet<RelPath>,
 }
 
-impl Grounds {
-    pub(super) fn of(pending: &BTreeMap<RelPath, PendingDeletion>) -> Self {
-        let contents = pending.values().filter_map(|entry| entry.content.as_ref());
-        Self {
-            data: contents.filter(|it| Data::of(it).is_some()).map(Content::any_version).collect(),
-            wholes: pending.keys().flat_map(|path| [main_file(path), repository(path)]).flatten().collect(),
+impl Consents {
+    fn set(&mut self, path: &RelPath, is_given: bool) {
+        if self.given.replace(path, is_given.then_some(())).is_some() != is_given {
+            self.note_change(path);
         }
     }
 
-    /// Whether a new version of a path may change how the deletions are sorted. It may also make
-    /// an older version the winner.
-    pub(super) fn may_change(&self, tree: &Tree, path: &RelPath, new: &Head) -> bool {
-        let is_sought =
-            |it: &Head| Data::of(&it.content).is_some() && self.data.contains(&it.content.any_version());
-        let heads = || tree.node(path).map(PathNode::heads).unwrap_or_default().iter().chain([new]);
-        let is_in_whole =
-            || self.wholes.contains(path) || repository(path).is_some_and(|it| self.wholes.contains(&it));
-        !self.data.is_empty() && heads().any(is_sought) || !self.wholes.is_empty() && is_in_whole()
-    }
-}
-
-/// The facts about the rest of the space by which deletions are sorted.
-struct Around<'a> {
-    /// Deleted content that has another copy.
-    standing: BTreeSet<Data<'a>>,
-    /// When each device last wrote something in a repository that is still there, by the hybrid
-    /// clock.
-    written: BTreeMap<(RelPath, NodeId), u64>,
-}
-
-impl<'a> Around<'a> {
-    fn look(tree: &'a Tree, pending: &'a BTreeMap<RelPath, PendingDeletion>) -> Self {
-        let mut sought: Vec<Data<'a>> = pending.values().filter_map(PendingDeletion::data).collect();
-        sought.sort_unstable();
-        let repositories: BTreeSet<RelPath> = pending.keys().filter_map(repository).collect();
-        let mut around = Self { standing: BTreeSet::new(), written: BTreeMap::new() };
-        for (path, node) in tree.iter() {
-            let Some(Head { author, clock, content, .. }) = node.winner() else { continue };
-            let Some(data) = Data::of(content) else { continue };
-            around.standing.extend(sought.binary_search_by(|other| other.cmp(&data)).map(|at| sought[at]));
-            if let Some(repository) = repository(&path).filter(|found| repositories.contains(found)) {
-                let written = around.written.entry((repository, *author)).or_default();
-                *written = (*written).max(*clock);
-            }
+    fn note_change(&mut self, path: &RelPath) {
+        if self.changed.len() < CHANGED_MAX {
+            self.changed.insert(path.clone());
         }
-        around
     }
 
-    /// Whether the device that deleted a path also writes in its repository. `git gc` does that,
-    /// and `rm -rf` does not.
-    fn is_at_work(&self, repository: &RelPath, entry: &PendingDeletion) -> bool {
-        let written = self.written.get(&(repository.clone(), entry.author));
-        written.is_some_and(|written| written.saturating_add(AT_WORK) >= entry.clock)
+    /// Returns what is left of a deletion after its fate.
+    fn meet(&mut self, path: &RelPath, old: &PendingDeletion, fate: Fate) -> Option<PendingDeletion> {
+        let is_held = matches!(fate, Fate::Stays { is_held: true });
+        let change = isize::from(is_held) - isize::from(old.is_held);
+        self.held.paths = self.held.paths.strict_add_signed(change);
+        self.held.files =
+            self.held.files.strict_add_signed(if old.kind == Kind::Directory { 0 } else { change });
+        if matches!(fate, Fate::Passes) {
+            self.set(path, true);
+        } else if is_held != old.is_held {
+            self.note_change(path);
+        }
+        matches!(fate, Fate::Stays { .. }).then_some(PendingDeletion { is_held, ..*old })
     }
 }
 
-fn is_file(node: Option<&PathNode>) -> bool {
-    let winner = node.and_then(PathNode::winner);
-    winner.is_some_and(|winner| matches!(winner.content, Content::File { .. }))
+impl Pending {
+    pub(super) fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    pub(super) fn held(&self) -> HeldCount {
+        self.consents.held
+    }
+
+    pub(super) fn get(&self, path: &RelPath) -> Option<&PendingDeletion> {
+        self.all.get(path)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (RelPath, PendingDeletion)> {
+        self.all.iter()
+    }
+
+    pub(super) fn from(&self, first: Option<RelPath>) -> impl Iterator<Item = (RelPath, PendingDeletion)> {
+        self.all.from(first)
+    }
+
+    pub(super) fn consent(&self, path: &RelPath) -> Consent {
+        match self.get(path) {
+            _ if self.consents.given.get(path).is_some() => Consent::Given,
+            Some(PendingDeletion { is_held: true, .. }) => Consent::Held,
+            _ => Consent::Undecided,
+        }
+    }
+
+    /// Adds a path that is not pending.
+    pub(super) fn add(&mut self, tree: &Tree, path: &RelPath, deletion: PendingDeletion) {
+        self.all.spill_to(tree.cache());
+        self.consents.given.spill_to(tree.cache());
+        self.all.replace(path, Some(deletion));
+    }
+
+    /// Decides about one path. Returns its deletion, if that was pending.
+    pub(super) fn decide(&mut self, path: &RelPath, fate: Fate) -> Option<PendingDeletion> {
+        self.limit_memory();
+        let old = *self.get(path)?;
+        self.all.replace(path, self.consents.meet(path, &old, fate))
+    }
+
+    /// Decides about all paths, in their order.
+    pub(super) fn decide_each(&mut self, mut fate: impl FnMut(&RelPath, &PendingDeletion) -> Fate) {
+        self.all.update(|path, old| self.consents.meet(path, old, fate(path, old)));
+    }
+
+    /// Allows a deletion, or takes that back.
+    pub(super) fn set_given(&mut self, path: &RelPath, is_given: bool) {
+        self.consents.set(path, is_given);
+    }
+
+    /// Takes a consent back because the folder has changed at its path, which wakes that anyway.
+    pub(super) fn use_consent(&mut self, path: &RelPath) {
+        self.consents.given.replace(path, None);
+    }
+
+    /// Wakes the paths whose consent has changed since the last call.
+    pub(super) fn wake_changed(&mut self, tree: &mut Tree) {
+        match std::mem::take(&mut self.consents.changed) {
+            few if few.len() < CHANGED_MAX => few.iter().for_each(|path| tree.wake(path)),
+            _ => tree.wake_unsettled(None, |node| node.is_gone()),
+        }
+    }
+
+    pub(super) fn limit_memory(&mut self) {
+        self.all.limit_memory();
+        self.consents.given.limit_memory();
+    }
+}
+
+/// Skips to a path among ascending ones, and returns its value.
+pub(super) fn skip_to<T>(
+    all: &mut Peekable<impl Iterator<Item = (RelPath, T)>>,
+    path: &RelPath,
+) -> Option<T> {
+    while all.next_if(|(earlier, _)| earlier < path).is_some() {}
+    all.next_if(|(next, _)| next == path).map(|(_, value)| value)
+}
+
+impl Packed for PendingDeletion {
+    fn pack(&self, authors: &mut Authors, out: &mut Vec<u8>) {
+        let Self { deletion, author, clock, seen_at, kind, size, data, created_ms, is_held } = *self;
+        authors.put(&author, out);
+        for number in [deletion, clock, seen_at.as_nanos() as u64, kind as u64, size, is_held.into()] {
+            put_varint(out, number);
+        }
+        [data, created_ms].iter().for_each(|it| it.pack(authors, out));
+    }
+
+    fn unpack(authors: &Authors, input: &mut &[u8]) -> Option<Self> {
+        let author = authors.take(input)?;
+        let mut next = || take_varint(input).ok();
+        let (deletion, clock, seen_at) = (next()?, next()?, Duration::from_nanos(next()?));
+        let kind = *[Kind::File, Kind::Link, Kind::Directory].get(next()? as usize)?;
+        let (size, is_held) = (next()?, next()? == 1);
+        let (data, created_ms) = (Packed::unpack(authors, input)?, Packed::unpack(authors, input)?);
+        Some(Self { deletion, author, clock, seen_at, kind, size, data, created_ms, is_held })
+    }
 }

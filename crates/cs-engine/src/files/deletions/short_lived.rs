@@ -1,13 +1,11 @@
 //! Finds deleted files that existed only for a moment, such as those of a build or of a safe save.
 //! They do not count towards a large deletion.
 
-use std::collections::BTreeMap;
-
-use cs_folder::{Content, RelPath};
+use cs_folder::Content;
 
 use crate::base::context::Context;
 use crate::files::View;
-use crate::files::deletions::pending_deletions::PendingDeletion;
+use crate::files::deletions::pending_deletions::Pending;
 use crate::files::tree::{Head, PathNode};
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
@@ -38,22 +36,16 @@ pub(super) fn created_ms(cx: &Context, view: View<'_>, node: &PathNode, deletion
     created_ms
 }
 
-/// Marks the short-lived files. They came after a file that stays was shared. So the first files of
-/// a space always count, and so does the deletion of all its files.
-pub(super) fn mark(cx: &Context, view: View<'_>, pending: &mut BTreeMap<RelPath, PendingDeletion>) {
-    if pending.values().all(|entry| entry.created_ms.is_none()) {
-        return;
-    }
+/// Returns when the first file that stays was shared, if that matters. Short-lived files came after it. So the
+/// first files of a space always count, and so does the deletion of all its files.
+pub(super) fn shared_ms(cx: &Context, view: View<'_>, pending: &Pending) -> Option<u64> {
+    pending.iter().find_map(|(_, deletion)| deletion.created_ms)?;
     let is_file = |head: &&Head| matches!(head.content, Content::File { .. });
     let files =
         view.tree.iter().filter_map(|(path, node)| Some((node.winner().filter(is_file)?.clock, path)));
-    let shared_ms = files.min().map(|(clock, path)| {
+    files.min().map(|(clock, path)| {
         let document = document_id(KIND_FILE, &view.replica.prefix_of(&path));
         let versions = cx.store.document(&view.replica.id, &document);
         versions.iter().map(|operation| operation.clock).fold(clock, u64::min) >> 16
-    });
-    for entry in pending.values_mut() {
-        entry.is_short_lived =
-            shared_ms.zip(entry.created_ms).is_some_and(|(shared, created)| shared < created);
-    }
+    })
 }

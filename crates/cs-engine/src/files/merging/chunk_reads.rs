@@ -28,7 +28,9 @@ pub(crate) enum Asker {
 impl Asker {
     pub(crate) fn answer(self, cx: &mut Context, result: Result<&[u8], Problem>) {
         match self {
-            Self::Base64(id) => cx.outbox.answer(id, result.map(|it| Reply::Chunk { base64: BASE64.encode(it) })),
+            Self::Base64(id) => {
+                cx.outbox.answer(id, result.map(|it| Reply::Chunk { base64: BASE64.encode(it) }))
+            }
             Self::Bytes(id) => cx.respond(id, result.map(|it| Response::Bytes(it.to_vec()))),
         }
     }
@@ -94,7 +96,13 @@ impl ChunkReads {
     }
 
     /// Takes a chunk, or `None` if the folder lacks it. Returns whether `fetch` wants more now.
-    pub(crate) fn take(&mut self, cx: &mut Context, fetch: &mut Fetch, id: &ChunkId, data: Option<&[u8]>) -> bool {
+    pub(crate) fn take(
+        &mut self,
+        cx: &mut Context,
+        fetch: &mut Fetch,
+        id: &ChunkId,
+        data: Option<&[u8]>,
+    ) -> bool {
         let Some(data) = data else {
             let Some(read) = self.reads.get_mut(id).filter(|read| !read.is_fetched) else { return false };
             read.is_fetched = true;
@@ -110,7 +118,12 @@ impl ChunkReads {
 
     /// Refuses the chunks that are overdue, or that nobody has had for the time of `patience`. `fetch` is
     /// `None` if there is nobody to fetch from.
-    pub(crate) fn review(&mut self, cx: &mut Context, fetch: Option<&Fetch>, patience: impl Fn() -> Duration) {
+    pub(crate) fn review(
+        &mut self,
+        cx: &mut Context,
+        fetch: Option<&Fetch>,
+        patience: impl Fn() -> Duration,
+    ) {
         let now = cx.now;
         if self.reads.is_empty() || now < self.rests_until {
             self.review_at = (!self.reads.is_empty()).then_some(self.rests_until);
@@ -120,9 +133,12 @@ impl ChunkReads {
         self.reads.retain(|id, read| {
             let is_lost = read.is_fetched && fetch.is_none_or(|fetch| !fetch.is_coming(id));
             read.lost_at = is_lost.then(|| read.lost_at.unwrap_or_else(|| now + patience()));
-            let until = read.lost_at.unwrap_or(Duration::MAX).min(read.begun_at.max(self.arrived_at) + PATIENCE);
+            let until =
+                read.lost_at.unwrap_or(Duration::MAX).min(read.begun_at.max(self.arrived_at) + PATIENCE);
             if until <= now {
-                read.askers.iter().for_each(|(asker, _)| asker.answer(cx, Err(nowhere("this part of the file"))));
+                read.askers
+                    .iter()
+                    .for_each(|(asker, _)| asker.answer(cx, Err(nowhere("this part of the file"))));
             } else {
                 at_the_latest(&mut self.review_at, until);
             }

@@ -65,14 +65,20 @@ impl Following {
         self.queue.contains_key(path) || self.leaving.get(path) == Some(&true)
     }
 
-    pub(super) fn take_claimed(&mut self) -> impl Iterator<Item = RelPath> + use<> {
+    pub(crate) fn take_claimed(&mut self) -> impl Iterator<Item = RelPath> + use<> {
         self.queue.take_changed().into_iter().chain(self.leaving.take_changed())
     }
 
     /// Notes a version that the tree has taken.
     pub(crate) fn note_version(&mut self, tree: &Tree, path: &RelPath) {
         self.note_change(path);
-        let Some(node) = tree.node(path).filter(|node| !node.is_gone()) else { return };
+        let Some(node) = tree.node(path).filter(|node| !node.is_gone()) else {
+            // A replay meets each file of a renamed directory before its deletion.
+            if !self.leaving.contains_key(path) {
+                self.queue.remove(path);
+            }
+            return;
+        };
         if node.heads().len() > 1 || self.dirs.above(tree, path).is_some() {
             self.queue.insert(path.clone(), ());
         }

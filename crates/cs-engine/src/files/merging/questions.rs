@@ -95,7 +95,7 @@ impl Questions {
     pub(crate) fn lost(&self) -> impl Iterator<Item = (OpId, ChunkId)> {
         let lost = self.open.iter().filter(|question| question.lost_at.is_some());
         let lost = lost.flat_map(|question| question.reading.asked()).chain(self.chunks.lost());
-lost.map(|(version, chunk)| (version, chunk.id))
+        lost.map(|(version, chunk)| (version, chunk.id))
     }
 
     /// Takes a chunk. `None` means that it was not found. Returns the chunks to fetch from other
@@ -107,7 +107,8 @@ lost.map(|(version, chunk)| (version, chunk.id))
 
     /// Asks again for the chunks that other devices have not sent.
     pub(crate) fn retry(&self, fetch: &mut Fetch) {
-        for (version, chunk) in self.open.iter().flat_map(|it| it.reading.asked()).chain(self.chunks.asked()) {
+        for (version, chunk) in self.open.iter().flat_map(|it| it.reading.asked()).chain(self.chunks.asked())
+        {
             fetch.want(version, &[chunk]);
         }
     }

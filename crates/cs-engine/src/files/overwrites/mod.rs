@@ -8,6 +8,7 @@
 //! matter how fast the content arrives, or how long this device was away. The store has only the
 //! author and the times of each mass. Its paths come from the checkpoint or the history.
 
+mod deleted;
 mod measure;
 mod report;
 mod saving;
@@ -25,6 +26,7 @@ use crate::base::context::{Context, at_the_latest};
 use crate::files::deletions::guard::{Amount, QUIET, STEP, WINDOW};
 use crate::files::tree::{Head, Tree};
 use crate::replica::prune_list::LEAST_DAYS;
+pub(crate) use deleted::Deleted;
 use measure::{Overwrite, beginning, masses, ticks};
 pub(crate) use saving::SavedOverwrites;
 
@@ -42,8 +44,7 @@ const KEY: &[u8] = b"overwrites/";
 pub(crate) struct Overwrites {
     /// The overwrites that may still become part of a mass, by author.
     recent: BTreeMap<NodeId, Recent>,
-    /// Deletions of files. A new file at such a path turns the deletion into an overwrite.
-    deleted: BTreeMap<RelPath, (Seen, Overwrite)>,
+    pub(crate) deleted: Deleted,
     /// The old bytes of the recent overwrites that a mass would spare.
     suspected: BTreeSet<OpId>,
     masses: Vec<Mass>,
@@ -161,12 +162,10 @@ impl Overwrites {
         };
         let is_in_mass = |mass: &Mass| mass.overlaps(&new.author, &(new.clock..=new.clock));
         let overwrite = match (&old.content, &new.content) {
-            (Content::Deleted, Content::File { .. }) => {
-                self.deleted.remove(path).map(|(_, it)| Overwrite { new: new.content.any_version(), ..it })
-            }
+            (Content::Deleted, Content::File { .. }) => self.deleted.take(path, new.content.any_version()),
             _ if !is_watched && !self.masses.iter().any(is_in_mass) => None,
             (Content::File { .. }, Content::Deleted) => {
-                self.deleted.insert(path.clone(), (None, overwrite(old)));
+                self.deleted.add(tree.cache(), overwrite(old));
                 self.has_news = true;
                 None
             }
@@ -260,7 +259,7 @@ impl Overwrites {
     /// Forgets the overwrites that can no longer be part of a mass, and plans the next judgement.
     fn forget_old(&mut self, now: Duration) {
         let stays = |(seen, _): &mut (Seen, Overwrite)| now < *seen.get_or_insert(now) + WINDOW + STEP;
-        self.deleted.retain(|_, it| stays(it));
+        self.deleted.forget_old(now);
         self.recent.values_mut().for_each(|recent| recent.retain(|_, it| stays(it)));
         self.recent.retain(|_, recent| !recent.is_empty());
         for (author, recent) in self.recent.iter_mut().filter(|(_, recent)| recent.len() > RECENT_MAX) {

@@ -6,7 +6,7 @@ use cs_identity::{NodeId, OpId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
-use super::{Facts, Mass, Overwrite, Overwrites, Recent, are_needed};
+use super::{Deleted, Facts, Mass, Overwrite, Overwrites, Recent, are_needed};
 use crate::base::cache::{SavedId, restored_id, restored_path, saved_id, saved_path};
 
 #[derive(Encode, Decode)]
@@ -15,8 +15,6 @@ pub(crate) struct SavedOverwrites {
     masses: Vec<SavedMass>,
     #[n(1)]
     recent: Vec<(SavedId, Vec<SavedOverwrite>)>,
-    #[n(2)]
-    deleted: Vec<SavedOverwrite>,
 }
 
 /// The facts, the paths, and the spared and the written bytes.
@@ -39,12 +37,11 @@ impl Overwrites {
         SavedOverwrites {
             masses: self.masses.iter().map(mass).collect(),
             recent: self.recent.iter().map(recent).collect(),
-            deleted: self.deleted.values().map(|(_, it)| saved(it)).collect(),
         }
     }
 
     /// Does what noting the versions of a checkpoint would do. Call it after [`Self::load`].
-    pub(crate) fn restore(&mut self, SavedOverwrites { masses, recent, deleted }: SavedOverwrites) {
+    pub(crate) fn restore(&mut self, SavedOverwrites { masses, recent }: SavedOverwrites, deleted: Deleted) {
         for (old, paths, ids) in masses {
             let has_grown_from = |Mass { facts, paths, .. }: &&mut Mass| {
                 let is_open = !facts.is_accepted && paths.is_empty();
@@ -59,7 +56,7 @@ impl Overwrites {
             let Ok(author) = NodeId::from_bytes(&author) else { continue };
             all.into_iter().filter_map(restored).for_each(|it| self.add(author, it));
         }
-        self.deleted.extend(deleted.into_iter().filter_map(restored).map(|it| (it.path.clone(), (None, it))));
+        self.deleted = deleted;
         self.has_news |= !self.deleted.is_empty();
     }
 

@@ -8,6 +8,7 @@
 //! An edit survives a concurrent deletion: the folder holds the newest version that is not a
 //! deletion.
 
+mod node;
 mod packing;
 mod parking;
 mod saving;
@@ -17,203 +18,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use cs_folder::{Access, Content, FileVersion, RelPath};
-use cs_identity::{NodeId, OpId};
+use cs_identity::OpId;
 
+use crate::base::cache::by_id::ById;
 use crate::base::pages::Pages;
 use crate::files::left_behind::LeftBehind;
 use crate::files::orphans::Orphans;
-use crate::files::reasons::Wait;
 use crate::files::selection::Selection;
 use crate::files::tree::parking::Parking;
 use crate::replica::drafts::{Draft, Edit};
 
+use node::Need;
+pub(crate) use node::{Head, PathNode, winner};
+pub(super) use node::{is_settled, losers, winning};
 pub(crate) use saving::SavedTree;
 
 /// The marks of nodes in their pages: all unsettled ones, and those that are not parked.
 const UNSETTLED: usize = 0;
 const AWAKE: usize = 1;
-
-/// A version that nothing supersedes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Head {
-    pub(crate) id: OpId,
-    pub(crate) author: NodeId,
-    /// Hybrid clock of the operation: Unix milliseconds << 16.
-    pub(crate) clock: u64,
-    pub(crate) content: Content,
-}
-
-impl Head {
-    pub(crate) fn unix_ms(&self) -> u64 {
-        self.clock >> 16
-    }
-
-    /// Returns when a user last changed the file, in Unix milliseconds. The device may have noticed
-    /// that much later. The result is never later than the time of the operation.
-    pub(crate) fn edited_ms(&self) -> u64 {
-        match &self.content {
-            Content::File { mtime_ns, .. } => {
-                u64::try_from(mtime_ns / 1_000_000).unwrap_or(0).min(self.unix_ms())
-            }
-            _ => self.unix_ms(),
-        }
-    }
-}
-
-/// The versions of one path.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PathNode {
-    heads: Vec<Head>,
-    /// The versions whose content the folder holds, as far as is known. Empty if it holds nothing
-    /// at this path.
-    pub(crate) on_disk: Vec<OpId>,
-    need: Need,
-    /// Why an unsettled path was last parked.
-    reason: Option<Wait>,
-}
-
-/// What the folder needs at a path.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Need {
-    #[default]
-    Nothing,
-    /// The folder must still change there. We call such a path *unsettled*.
-    Change,
-    /// This device does not keep the path, and the folder has nothing of it.
-    Elsewhere,
-    /// The path is unsettled, and is not planned before its reason to wait changes.
-    Parked,
-}
-
-impl Need {
-    const ALL: [Self; 4] = [Self::Nothing, Self::Change, Self::Elsewhere, Self::Parked];
-}
-
-impl PathNode {
-    /// Returns all heads, in no particular order.
-    pub(crate) fn heads(&self) -> &[Head] {
-        &self.heads
-    }
-
-    /// Returns the version that belongs in the folder: the newest one by claimed time. Deletions
-    /// only count if there is nothing else, so that an edit survives a concurrent deletion. If the
-    /// times are equal, the higher ID wins. `None` for a path without versions.
-    pub(crate) fn winner(&self) -> Option<&Head> {
-        winner(&self.heads)
-    }
-
-    /// Returns the version that a user edited last, for the choice `newest` in a conflict. As with
-    /// the winner, deletions only count if there is nothing else.
-    pub(crate) fn edited_last(&self) -> Option<&Head> {
-        self.heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.edited_ms(), h.clock, h.id))
-    }
-
-    /// Returns the heads that an edit of the winner supersedes: the winner, heads with the same
-    /// content, and deletions.
-    pub(crate) fn winning(&self) -> Vec<OpId> {
-        winning(&self.heads)
-    }
-
-    /// Returns the heads whose content differs from that of the winner. Deletions are left out.
-    pub(crate) fn losers(&self) -> impl Iterator<Item = &Head> {
-        losers(&self.heads)
-    }
-
-    /// Returns the heads whose content the folder holds. Deletions are left out.
-    pub(crate) fn sides_on_disk(&self) -> impl Iterator<Item = &Head> {
-        self.heads.iter().filter(|h| h.content != Content::Deleted && self.on_disk.contains(&h.id))
-    }
-
-    /// Whether this is the content that belongs in the folder.
-    pub(crate) fn shows(&self, content: &Content) -> bool {
-        self.winner().is_some_and(|winner| winner.content.same_data(content))
-    }
-
-    /// Whether the path has versions with different content.
-    pub(crate) fn in_conflict(&self) -> bool {
-        self.losers().next().is_some()
-    }
-
-    /// Whether the folder need not change at this path.
-    pub(crate) fn is_settled(&self) -> bool {
-        is_settled(&self.heads, &self.on_disk)
-    }
-
-    /// Whether the folder must still change at this path. It need not if this device does not keep
-    /// the path.
-    pub(crate) fn needs_change(&self) -> bool {
-        matches!(self.need, Need::Change | Need::Parked)
-    }
-
-    /// Whether the path may stay as it is until a person ends a conflict: its own, or that of its group.
-    pub(crate) fn may_await_decision(&self) -> bool {
-        self.in_conflict() || matches!(self.parked(), Some(Wait::Group | Wait::GroupChange))
-    }
-
-    /// Returns the reason under which the path is parked.
-    pub(super) fn parked(&self) -> Option<Wait> {
-        self.reason.filter(|_| self.need == Need::Parked)
-    }
-
-    /// Whether the path is in no part that this device keeps, and the folder has nothing of it.
-    pub(crate) fn is_elsewhere(&self) -> bool {
-        self.need == Need::Elsewhere
-    }
-
-    /// Whether the path is deleted, and the folder has nothing of it.
-    pub(crate) fn has_nothing_left(&self) -> bool {
-        self.on_disk.is_empty() && self.is_gone()
-    }
-
-    /// Whether the path is a directory.
-    pub(crate) fn is_dir(&self) -> bool {
-        self.winner().is_some_and(|winner| winner.content == Content::Dir)
-    }
-
-    /// Whether the folder here has the content of a file or link.
-    pub(crate) fn has_content_here(&self) -> bool {
-        !self.on_disk.is_empty() && !self.is_dir()
-    }
-
-    /// Whether the path is deleted.
-    pub(crate) fn is_gone(&self) -> bool {
-        self.winner().is_none_or(|w| w.content == Content::Deleted)
-    }
-}
-
-/// See [`PathNode::winner`].
-pub(crate) fn winner(heads: &[Head]) -> Option<&Head> {
-    heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.clock, h.id))
-}
-
-/// See [`PathNode::losers`].
-pub(super) fn losers(heads: &[Head]) -> impl Iterator<Item = &Head> {
-    let winner = winner(heads);
-    heads.iter().filter(move |h| {
-        h.content != Content::Deleted && winner.is_some_and(|w| !h.content.same_data(&w.content))
-    })
-}
-
-/// See [`PathNode::winning`].
-pub(super) fn winning(heads: &[Head]) -> Vec<OpId> {
-    if let [only] = heads {
-        return vec![only.id];
-    }
-    let Some(winner) = winner(heads) else { return Vec::new() };
-    let stands = |h: &&Head| h.content == Content::Deleted || h.content.same_data(&winner.content);
-    let mut ids: Vec<OpId> = heads.iter().filter(stands).map(|h| h.id).collect();
-    ids.sort_unstable();
-    ids
-}
-
-/// See [`PathNode::is_settled`].
-pub(super) fn is_settled(heads: &[Head], on_disk: &[OpId]) -> bool {
-    match (heads, on_disk) {
-        (_, []) => heads.iter().all(|head| head.content == Content::Deleted),
-        ([only], _) => on_disk == [only.id],
-        _ => on_disk == winning(heads),
-    }
-}
 
 /// A number of files and links, and their size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -254,12 +76,12 @@ pub(crate) struct Tree {
     /// The operations that do not count because a log forked. Another writer will endorse them, so
     /// their files stay in the folder.
     forked: BTreeSet<OpId>,
-    /// Versions that not all users of a machine may read.
-    private: BTreeMap<OpId, Access>,
+    /// Versions that not all users of a machine may read, and whether their group may.
+    private: ById<bool>,
     /// The newest version of a path, if it is a rollback (see `rollbacks`).
     rollbacks: BTreeMap<RelPath, OpId>,
     /// When versions were found whose operations have the earlier time of the edit, as hybrid times.
-    noticed: BTreeMap<OpId, u64>,
+    noticed: ById<u64>,
     pub(crate) left_behind: LeftBehind,
     /// The number of paths at which the folder must still change.
     unsettled: usize,
@@ -310,7 +132,7 @@ impl Tree {
     pub(crate) fn set_access(&mut self, id: OpId, deps: &[OpId], said: Option<Access>) {
         let access = said.unwrap_or_else(|| self.inherited_access(deps));
         if access != Access::default() {
-            self.private.insert(id, access);
+            self.private.insert(&id, access == Access::Group);
         }
     }
 
@@ -322,17 +144,22 @@ impl Tree {
 
     /// Returns who may read a version.
     pub(crate) fn access(&self, id: &OpId) -> Access {
-        self.private.get(id).copied().unwrap_or_default()
+        self.private
+            .get(id)
+            .map(|has_group| if has_group { Access::Group } else { Access::Owner })
+            .unwrap_or_default()
     }
 
     /// Notes when a version was found, if that was later than its time says (NODE-55).
     pub(crate) fn set_noticed(&mut self, id: OpId, version: &FileVersion) {
-        self.noticed.extend(version.noticed_unix_ms().map(|unix_ms| (id, unix_ms.saturating_mul(1 << 16))));
+        if let Some(unix_ms) = version.noticed_unix_ms() {
+            self.noticed.insert(&id, unix_ms.saturating_mul(1 << 16));
+        }
     }
 
     /// Returns the hybrid time from which a version with this `clock` belongs to past states.
     pub(crate) fn noticed(&self, id: &OpId, clock: u64) -> u64 {
-        self.noticed.get(id).map_or(clock, |noticed| clock.max(*noticed))
+        self.noticed.get(id).map_or(clock, |noticed| clock.max(noticed))
     }
 
     /// Lists a path among the others, although none of its versions may count.
@@ -383,18 +210,30 @@ impl Tree {
 
     /// Forgets what the folder holds, at all paths.
     pub(crate) fn forget_disk(&mut self) {
-        let held = self.iter().filter(|(_, node)| !node.on_disk.is_empty());
-        let paths: Vec<RelPath> = held.map(|(path, _)| path).collect();
-        paths.iter().for_each(|path| self.set_on_disk(path, Vec::new()));
+        self.change_each(|node| !node.on_disk.is_empty(), |node| node.on_disk.clear());
     }
 
-    /// Forgets all versions, and returns what the folder holds. Used to build the tree again.
-    pub(crate) fn take_on_disk(&mut self) -> Vec<(RelPath, Vec<OpId>)> {
+    /// Forgets all versions, to build the tree again. Returns a tree with the former nodes.
+    pub(crate) fn forget_all(&mut self) -> Self {
         let Self { nodes, selection, orphans, conflict_changes, .. } = std::mem::take(self);
         *self = Self { selection, orphans, conflict_changes: conflict_changes + 1, ..Self::default() };
         self.nodes = Pages::in_cache(nodes.cache());
-        let held = nodes.copies(Bound::Unbounded).filter(|(_, node)| !node.on_disk.is_empty());
-        held.map(|(path, node)| (path, node.on_disk)).collect()
+        Self { nodes, ..Self::default() }
+    }
+
+    /// Returns the versions that the folder holds at each path.
+    pub(crate) fn on_disk(&self) -> impl Iterator<Item = (RelPath, Vec<OpId>)> {
+        self.iter().map(|(path, node)| (path, node.on_disk)).filter(|(_, versions)| !versions.is_empty())
+    }
+
+    /// Changes some nodes, with few paths in memory at a time.
+    fn change_each(&mut self, is_meant: fn(&PathNode) -> bool, edit: fn(&mut PathNode)) {
+        let mut next = Some(None);
+        while let Some(last) = next {
+            let mut some = Vec::from_iter(self.after(last.as_ref()).filter(|(_, it)| is_meant(it)).take(256));
+            some.iter().for_each(|(path, _)| self.change(path, edit));
+            next = some.pop().map(|(path, _)| Some(path));
+        }
     }
 
     /// Changes a node. Every change must use this method, so that the sets and totals stay
@@ -497,9 +336,7 @@ impl Tree {
     /// Sets which parts of the space this device keeps.
     pub(crate) fn select(&mut self, selection: Selection) {
         self.selection = selection;
-        let open: Vec<RelPath> =
-            self.iter().filter(|(_, node)| node.need != Need::Nothing).map(|(path, _)| path).collect();
-        open.iter().for_each(|path| self.change(path, |_| {}));
+        self.change_each(|node| node.need != Need::Nothing, |_| {});
     }
 
     pub(crate) fn selection(&self) -> &Selection {
@@ -544,6 +381,11 @@ impl Tree {
     pub(crate) fn take_settled(&mut self, matters: impl Fn(&RelPath) -> bool) -> Vec<RelPath> {
         let settled = std::mem::take(&mut self.settled);
         settled.into_iter().filter(|path| matters(path) && !self.is_unsettled(path)).collect()
+    }
+
+    /// Leaves a path out of the next [`Self::take_settled`].
+    pub(crate) fn forget_settled(&mut self, path: &RelPath) {
+        self.settled.remove(path);
     }
 
     /// Whether all versions that the folder holds at a path were put in quarantine, and none of

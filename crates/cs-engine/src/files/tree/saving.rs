@@ -1,11 +1,12 @@
 //! The versions of the tree in a checkpoint. What the folder holds is left out, since the folder
 //! reports that when it opens.
 
-use cs_folder::{Access, RelPath};
+use cs_folder::RelPath;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use super::Tree;
+use crate::base::cache::by_id::{ById, SavedById};
 use crate::base::cache::{Cache, Held, SavedId, restored_id, restored_path, saved_id, saved_path};
 use crate::base::pages::{Pages, SavedPages};
 
@@ -13,11 +14,10 @@ use crate::base::pages::{Pages, SavedPages};
 pub(crate) struct SavedTree {
     #[n(0)]
     nodes: SavedPages,
-    /// Each with whether its group may read it.
     #[n(1)]
-    private: Vec<(SavedId, bool)>,
+    private: SavedById,
     #[n(2)]
-    noticed: Vec<(SavedId, u64)>,
+    noticed: SavedById,
     #[n(3)]
     rollbacks: Vec<(ByteVec, SavedId)>,
 }
@@ -27,16 +27,21 @@ impl Tree {
         Self { nodes: Pages::in_cache(Some(cache.clone())), ..Self::default() }
     }
 
-    /// Whether an operation was passed over. A checkpoint cannot hold such a tree.
-    pub(crate) fn has_passed_over(&self) -> bool {
-        !self.transparent.is_empty()
+    pub(crate) fn cache(&self) -> Option<Cache> {
+        self.nodes.cache()
+    }
+
+    /// Frees the memory of what is saved about single versions.
+    pub(crate) fn unload(&mut self) {
+        self.private.unload();
+        self.noticed.unload();
     }
 
     pub(crate) fn save(&mut self, held: &mut Held) -> Option<SavedTree> {
         Some(SavedTree {
             nodes: self.nodes.save(held)?,
-            private: self.private.iter().map(|(id, it)| (saved_id(id), *it == Access::Group)).collect(),
-            noticed: self.noticed.iter().map(|(id, clock)| (saved_id(id), *clock)).collect(),
+            private: self.private.save(held)?,
+            noticed: self.noticed.save(held)?,
             rollbacks: self.rollbacks.iter().map(|(path, id)| (saved_path(path), saved_id(id))).collect(),
         })
     }
@@ -44,11 +49,10 @@ impl Tree {
     /// Returns a saved tree with the selection of this one, and its paths with several heads.
     pub(crate) fn restored(&self, held: &mut Held, saved: SavedTree) -> Option<(Self, Vec<RelPath>)> {
         let SavedTree { nodes: (authors, pages), private, noticed, rollbacks } = saved;
-        let access = |has_group| if has_group { Access::Group } else { Access::Owner };
         let rollback = |(path, id)| Some((restored_path(path)?, restored_id(id)));
         let mut tree = Self {
-            private: private.into_iter().map(|(id, it)| (restored_id(id), access(it))).collect(),
-            noticed: noticed.into_iter().map(|(id, clock)| (restored_id(id), clock)).collect(),
+            private: ById::restored(held, private)?,
+            noticed: ById::restored(held, noticed)?,
             rollbacks: rollbacks.into_iter().map(rollback).collect::<Option<_>>()?,
             selection: self.selection.clone(),
             ..Self::in_cache(&held.cache)
@@ -68,7 +72,16 @@ impl Tree {
     pub(crate) fn describe(&self) -> String {
         let mut text = format!(
             "{:?}",
-            (self.totals, self.lacking, self.absent, self.unsettled, &self.conflicts, &self.private)
+            (
+                self.totals,
+                self.lacking,
+                self.absent,
+                self.unsettled,
+                &self.conflicts,
+                Vec::from_iter(self.private.iter()),
+                &self.transparent,
+                &self.forked
+            )
         );
         for (path, mut node) in self.iter().filter(|(_, node)| !node.heads.is_empty()) {
             node.heads.sort_by_key(|head| head.id);

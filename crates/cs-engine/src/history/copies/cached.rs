@@ -43,7 +43,7 @@ impl<T: Clone> Cached<T> {
         let state = || State {
             summary: view.summary,
             account: Account::without(cx, view, Some(cx.me)),
-            unshared: view.unshared().len(),
+            unshared: view.unshared().len() + view.files.deletions.count_held(view.tree),
             answers: view.keepers.confirmation_changes(),
             disproved: view.checks.count_disproved(),
             unplugged: view.keepers.stores.unplugged().count(),

@@ -84,7 +84,10 @@ impl View<'_> {
         let is_asked = move |item: &Item| {
             only.is_none_or(|only| only.holds(&item.path)) && !unshared.contains_key(&item.path)
         };
-        own.into_iter().chain(files.chain(self.document_items()).filter(is_asked))
+        // Other members have deleted these files.
+        let held = self.files.deletions.held_contents(self.tree).filter(|(_, size)| size.files > 0);
+        let held = held.map(|(path, size)| Item::unshared(path, size.bytes));
+        own.into_iter().chain(held.chain(files).chain(self.document_items()).filter(is_asked))
     }
 
     pub(super) fn document_items(&self) -> impl Iterator<Item = Item> {
@@ -99,14 +102,12 @@ impl View<'_> {
     /// Returns the paths whose content other members lack although they have all operations:
     ///
     /// - Edits that are not read or signed yet, and edits that this device may not share.
-    /// - Files that others deleted, and whose deletion is held back here.
     /// - Edits of a forked log that no writer has endorsed.
     pub(super) fn unshared(&self) -> BTreeMap<&RelPath, Totals> {
         let unread = self.files.unread_paths(self.tree).chain(self.projection.edits());
         unread
             .chain(self.signer.frozen_paths())
             .map(|path| (path, Totals { files: 1, bytes: 0 }))
-            .chain(self.files.deletions.held_contents(self.tree))
             .chain(self.files.paths.refused())
             .chain(self.replica.drafts.iter().map(|(_, draft)| (draft.path(), Totals::of_draft(draft))))
             .filter(|(_, size)| size.files > 0)

@@ -81,7 +81,14 @@ pub(crate) fn relocate(
 }
 
 /// Handles the request `Chunk`, and answers it now or later.
-pub(crate) fn chunk(cx: &mut Context, spaces: &mut Spaces, asker: Asker, named: Option<&str>, version: &str, chunk: &str) {
+pub(crate) fn chunk(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    asker: Asker,
+    named: Option<&str>,
+    version: &str,
+    chunk: &str,
+) {
     let asked = spaces.find(named).and_then(|id| {
         let (Ok(version), Some(chunk)) = (version.parse::<OpId>(), read(chunk)) else {
             return Err(Problem::new(
@@ -92,7 +99,7 @@ pub(crate) fn chunk(cx: &mut Context, spaces: &mut Spaces, asker: Asker, named: 
         };
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
         space.questions.chunks.push(cx.now, asker, version, chunk);
-space.read_for_questions(cx, vec![chunk.id]);
+        space.read_for_questions(cx, vec![chunk.id]);
         Ok(())
     });
     asked.unwrap_or_else(|problem| asker.answer(cx, Err(problem)));

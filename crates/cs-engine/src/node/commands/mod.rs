@@ -15,6 +15,7 @@ mod copies;
 mod deferring;
 mod doctor;
 mod documents;
+pub(crate) mod held;
 mod left_behind;
 mod listing;
 pub(crate) mod overwrites;
@@ -87,6 +88,7 @@ impl Node {
             }
             Call::Past(query) => past::list(&self.cx, &self.spaces, query).map(Response::Past),
             Call::ListPage(query) => listing::page(&self.cx, &self.spaces, &query).map(Response::ListPage),
+            Call::HeldPage(query) => held::page(&self.cx, &self.spaces, &query).map(Response::HeldPage),
             Call::Known(query) => Ok(Response::Known(deferring::known(&self.spaces, &query))),
             Call::Browse(query) => browsing::browse(&self.cx, &self.spaces, &query).map(Response::Browse),
             Call::Version(query) => {
@@ -317,11 +319,8 @@ impl Node {
                 self.deletions(space.as_deref(), accept, Some(paths))
             }
             Request::HeldDeletions { space } => {
-                let id = spaces.find(space.as_deref())?;
-                let space = &spaces[&id];
-                let deletions =
-                    space.files.deletions.list_held(&space.tree, |it| space.keepers.record(it).is_some());
-                Ok(Reply::Deletions { deletions })
+                let all = held::from(&spaces[&spaces.find(space.as_deref())?], None);
+                Ok(Reply::Deletions { deletions: all.map(|(_, deletion)| deletion).collect() })
             }
             other => self.answer_about_devices(other),
         }

@@ -70,6 +70,8 @@ impl Hour {
 pub(crate) struct Health {
     /// When the counts of an hour next begin again.
     pub(crate) keep_at: Option<Duration>,
+    /// How often they have. Once a day, even an idle node writes.
+    hours: u64,
     /// For each indicator, how many measurements in a row have missed its target.
     missed: [u32; indicators::LIST.len()],
     received: Received,
@@ -99,6 +101,10 @@ impl Health {
         self.keep_at = Some(cx.now + Duration::from_millis(HOUR_MS));
         self.measure(cx, spaces, peers);
         cx.journal.save(&mut cx.store);
+        self.hours += 1;
+        if self.hours.is_multiple_of(24) {
+            cx.store.keep_jottings();
+        }
         (cx.errors, self.received) = (0, Received::default());
     }
 
@@ -116,7 +122,7 @@ impl Health {
         let hour = now.at_least(stored.as_ref());
         if stored.as_ref() != Some(&hour) {
             let bytes = minicbor::to_vec(&hour).expect("writing to a vector cannot fail");
-            cx.store.put_local(&hour.key(), &bytes);
+            cx.store.jot_local(&hour.key(), &bytes);
         }
     }
 

@@ -19,6 +19,7 @@ use crate::base::context::Context;
 use crate::base::ports::SessionId;
 use crate::replica::Replica;
 use crate::replica::interest::Interest;
+use crate::replica::replication::backlog::{Backlog, Found};
 use crate::replica::scope::Overlap;
 
 /// The summary of what a device has. Two fingerprints are equal if their sets are equal.
@@ -107,7 +108,7 @@ pub(crate) struct Link {
     pub(super) answered: BTreeMap<Set, u32>,
     /// Items that the peer lacks, by the last reconciliation of each set. They are sent as the peer
     /// asks for more.
-    pub(super) missing: BTreeMap<Set, VecDeque<OpId>>,
+    pub(super) missing: BTreeMap<Set, Backlog>,
     /// The sets of which the peer is sending everything that this node lacks, and has not finished.
     pub(super) pulling: BTreeSet<Set>,
     /// On a reader of backups, the sets of which it has got everything. They may differ all the same,
@@ -143,12 +144,12 @@ pub(crate) struct Reconciling {
     pub(crate) machine: reconcile::Session,
     pub(crate) begun_at: Duration,
     /// Items that the peer lacks, as far as it is known.
-    pub(crate) found: VecDeque<OpId>,
+    pub(crate) found: Found,
 }
 
 impl Reconciling {
     pub(crate) fn new(number: u32, machine: reconcile::Session, begun_at: Duration) -> Self {
-        Self { number, machine, begun_at, found: VecDeque::new() }
+        Self { number, machine, begun_at, found: Found::default() }
     }
 }
 

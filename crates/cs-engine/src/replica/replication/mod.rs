@@ -12,6 +12,7 @@
 //! These modules only read the replica. Two devices are *in sync* if they have the same statements
 //! and operations.
 
+mod backlog;
 pub(crate) mod census;
 pub(crate) mod credentials;
 pub(crate) mod delays;

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use cs_gossip::reconcile;
-use cs_identity::{NodeId, OpId, Rights};
+use cs_identity::{BlindPath, NodeId, OpId, Rights};
 use cs_proto::wire::{MAX_IDS, Message, Set, split_ids};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -17,6 +17,7 @@ use crate::base::context::Context;
 use crate::base::troubles::{Of, Trouble};
 use crate::replica::Replica;
 use crate::replica::replication::Links;
+use crate::replica::replication::backlog::{Backlog, Found};
 use crate::replica::replication::sync::Reconciler;
 
 /// If a peer has sent nothing for this time, its open requests are dropped. Any peer may then be
@@ -143,28 +144,34 @@ pub(crate) fn give_up_what_stalls(cx: &mut Context, replica: &Replica, links: &m
 /// Notes what a peer lacks. Each item is sent after those that it names, since the peer holds
 /// only a limited number that come too early (NODE-10).
 pub(super) fn note_missing(
-    cx: &Context,
+    cx: &mut Context,
     replica: &Replica,
     links: &mut Links,
     peer: NodeId,
     set: Set,
-    mut ids: VecDeque<OpId>,
+    mut found: Found,
 ) {
-    ids.make_contiguous().sort_unstable();
-    let is_missing = |id: &OpId| ids.binary_search(id).is_ok();
-    match set {
-        Set::Control => {
-            ids = replica.members.graph.statements().map(|it| it.id()).filter(is_missing).collect()
+    let (count, few, is_missing) = (found.len(), found.take_if_few(), found.into_filter());
+    let backlog = match (set, few) {
+        (Set::Control, _) => {
+            replica.members.graph.statements().map(|it| it.id()).filter(is_missing).collect()
         }
-        // Reading an operation costs as much as listing about twenty IDs.
-        Set::Operations if ids.len() * 20 > replica.operations.len() => {
-            ids = cx.store.ids_where(&replica.id, is_missing).into()
+        (Set::Operations, Some(mut ids)) => {
+            ids.sort_by_cached_key(|id| replica.latest(cx, &[*id]));
+            ids.into_iter().collect()
         }
-        Set::Operations => ids.make_contiguous().sort_by_cached_key(|id| replica.latest(cx, &[*id])),
-    }
+        (Set::Operations, None) => {
+            let cache = cx.store.cache(replica.id);
+            cx.store.gather_ids(&replica.id, &BlindPath::root(), |backlog: &mut Backlog, id| {
+                if is_missing(&id) {
+                    backlog.push(&cache, id);
+                }
+            })
+        }
+    };
     if let Some(link) = links.get_mut(&peer) {
-        link.serves_until = if ids.len() > MAX_IDS { cx.now + ANSWER_LIMIT } else { cx.now };
-        link.missing.insert(set, ids);
+        link.serves_until = if count > MAX_IDS { cx.now + ANSWER_LIMIT } else { cx.now };
+        link.missing.insert(set, backlog);
     }
 }
 
@@ -184,13 +191,10 @@ pub(crate) fn on_want(
     }
     if ids.is_empty() {
         let mut missing = link.missing.remove(&set).unwrap_or_default();
-        let batch = batch(cx, replica, peer, set, &mut missing);
-        let done = missing.is_empty();
-        if missing.len() < missing.capacity() / 2 {
-            missing.shrink_to_fit();
-        }
+        let batch = batch(cx, replica, peer, set, missing.first());
+        let done = missing.first().is_empty();
         if let Some(link) = links.get_mut(&peer) {
-            link.missing.insert(set, missing);
+            link.missing.extend((!done).then_some((set, missing)));
             link.serves_until = if done { cx.now } else { cx.now + ANSWER_LIMIT };
         }
         return send_batch(cx, replica, links, peer, set, batch, done);

@@ -50,6 +50,9 @@ pub(crate) struct Sighting {
     /// The abilities that the member named in its hello.
     #[n(9)]
     pub(crate) abilities: Option<u64>,
+    /// Set until the member disconnects. After a crash, it may then have been there long after `unix_ms`.
+    #[n(10)]
+    is_connected: Option<bool>,
 }
 
 /// The only ability that released versions stored in a [`Sighting`].
@@ -86,7 +89,13 @@ impl Sighting {
 
     fn store(&self, space: &SpaceId, member: &NodeId, cx: &mut Context) {
         let bytes = minicbor::to_vec(self).expect("writing to a vector cannot fail");
-        cx.store.put_local(&[SEEN, space.as_bytes(), member.as_bytes()].concat(), &bytes);
+        let key = [SEEN, space.as_bytes(), member.as_bytes()].concat();
+        match cx.store.local(&key).and_then(|stored| Self::from_bytes(&stored)) {
+            Some(stored) if Self { unix_ms: self.unix_ms, ..stored } == *self => {
+                cx.store.jot_local(&key, &bytes)
+            }
+            _ => cx.store.put_local(&key, &bytes),
+        }
     }
 }
 
@@ -115,7 +124,7 @@ impl Seen {
         let unix_ms = cx.unix_ms();
         let before = self.members.get(&member);
         let away = before
-            .filter(|_| link.theirs.is_none())
+            .filter(|it| link.theirs.is_none() && it.is_connected.is_none())
             .map_or(0, |before| unix_ms.saturating_sub(before.unix_ms));
         let usual = before.and_then(|before| before.usual_absence_ms);
         // The estimate follows the longest absence. Each shorter absence lowers it by a quarter at
@@ -138,6 +147,7 @@ impl Seen {
             usual_absence_ms,
             has_until,
             abilities: Some(link.abilities),
+            is_connected: Some(true),
         };
         self.members.insert(member, sighting);
         self.unwritten.insert(member);
@@ -186,6 +196,7 @@ impl Seen {
             if cx.unix_ms() < sighting.unix_ms + 2 * IDLE_INTERVAL.as_millis() as u64 {
                 sighting.unix_ms = cx.unix_ms();
             }
+            sighting.is_connected = None;
             self.unwritten.insert(*member);
             self.keep_at = Some(cx.now);
         }

@@ -65,9 +65,11 @@ impl Summaries {
         self.due_at = self.due_at.min(now + PROGRESS_INTERVAL);
     }
 
-    /// Plans the next regular summary, when one is sent.
-    pub(crate) fn restart(&mut self, now: Duration) {
-        self.due_at = now + SUMMARY_INTERVAL;
+    /// Plans the next regular summary, when one is sent. The spaces of a device choose one time, so it wakes once.
+    pub(crate) fn restart(&mut self, cx: &Context) {
+        let own_ms = cx.unix_ms().wrapping_add(100 * u64::from(cx.me.as_bytes()[0]));
+        self.due_at =
+            cx.now + SUMMARY_INTERVAL - Duration::from_millis(own_ms % SUMMARY_INTERVAL.as_millis() as u64);
     }
 }
 
@@ -75,7 +77,8 @@ pub(crate) fn send(cx: &mut Context, replica: &Replica, links: &mut Links, peer:
     let Some(link) = links.get_mut(&peer).filter(|link| !link.rights.is_empty()) else { return };
     let summary = for_link(summary, link);
     let is_known = |(told, at): (Summary, Duration)| {
-        Summary { holding: summary.holding, ..told } == summary && cx.now < at + SUMMARY_INTERVAL
+        Summary { holding: summary.holding, ..told } == summary
+            && cx.now + REPEAT_AFTER < at + SUMMARY_INTERVAL
     };
     if !replica.scope.is_within(link) && link.told.is_some_and(is_known) {
         // The peer does not want any of the paths that have changed.

@@ -172,7 +172,7 @@ impl Reconciler {
                     links.send(cx, peer, Lane::Control, &message);
                 }
                 Some(reconcile::Output::Missing(ids)) => {
-                    running.found.extend(ids.into_iter().map(OpId::from_bytes));
+                    running.found.add(ids.iter().copied().map(OpId::from_bytes), replica.operations.len());
                 }
                 Some(reconcile::Output::Wanted(_)) => {}
                 Some(reconcile::Output::Done) => {

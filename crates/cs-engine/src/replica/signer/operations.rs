@@ -37,7 +37,7 @@ impl Signer {
             .graph
             .grant_for(&author, &path, cx.unix_ms(), Rights::WRITE)
             .ok_or(Fault::Forbidden)?;
-        let last = replica.log_end(cx, author, document)?;
+        let last = replica.log_end_near(cx, (author, document), &deps)?;
         let previous = last.and_then(|last| replica.stored_operation(cx, &last.id));
         let before = replica.latest(cx, &deps).max(previous.as_ref().map(|previous| previous.clock));
         let clock = before.map_or(clock, |before| clock.max(before + 1));

@@ -54,7 +54,7 @@ impl Report<'_> {
         for (path, why) in self.projection.hidden_documents(self.places, self.files).take(20) {
             findings.say(Level::Waiting, format!("{}: {why}.", show(path)), None);
         }
-        let held = self.files.deletions.held(self.tree).count() as u64;
+        let held = self.files.deletions.count_held(self.tree) as u64;
         if held > 0 {
             let finding = format!(
                 "{} held back: this may be a mistake, and the content has no other copy.",

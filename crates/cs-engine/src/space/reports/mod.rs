@@ -101,7 +101,7 @@ impl Report<'_> {
             bytes: totals.bytes,
             documents: self.documents.list.count_of_users() as u64,
             conflicts: self.listing.count_conflicts(),
-            held_deletions: self.files.deletions.held(self.tree).count() as u64,
+            held_deletions: self.files.deletions.count_held(self.tree) as u64,
             files_wanted: self.listing.files_wanted().saturating_sub(self.count_undecided().1),
             bytes_wanted: self.files.transfers.fetch.bytes(),
             bytes_received: self.files.transfers.bytes_received(),
@@ -125,7 +125,7 @@ impl Report<'_> {
         let is_changing = || {
             let (undecided, _) = self.count_undecided();
             let left_out = self.files.left_out(self.tree).count();
-            self.tree.count_unsettled() > self.files.deletions.held(self.tree).count() + undecided + left_out
+            self.tree.count_unsettled() > self.files.deletions.count_held(self.tree) + undecided + left_out
                 || self.projection.is_busy(self.files)
         };
         self.files.state != FolderState::None && is_changing()

@@ -9,6 +9,7 @@ use cs_client::Space;
 use cs_folder::{DirVfs, RelPath, Vfs};
 use cs_proto::api::{Layout, Obstacle, PastEntry, Problem, ProblemCode};
 use data_encoding::BASE64;
+use tokio::task::JoinHandle;
 
 use crate::commands::past::content::{Ahead, decoded, obstacle_of};
 use crate::system;
@@ -64,15 +65,16 @@ impl Part {
         } else {
             let rest = rest(source, &entry.layout, length).await?;
             let mut content = source.content_ahead(&rest, Ahead::of(source).of_one_file).await?;
-            let mut ends_in_hole = false;
+            let (mut ends_in_hole, mut marking) = (false, None);
             while let Some(bytes) = content.next_chunk().await? {
                 write_sparsely(&mut file, length, &bytes).map_err(failed)?;
                 (length, ends_in_hole) = (length + bytes.len() as u64, bytes.ends_with(&[0]));
                 if length % CHECKPOINT < bytes.len() as u64 {
-                    file = synced(file).await.map_err(failed)?;
-                    fs::write(self.mark(), length.to_string()).map_err(failed)?;
+                    ended(marking.take()).await.map_err(failed)?;
+                    marking = Some(self.mark_when_safe(file.try_clone().map_err(failed)?, length));
                 }
             }
+            ended(marking).await.map_err(failed)?;
             if ends_in_hole {
                 file.set_len(length).map_err(failed)?;
             }
@@ -83,6 +85,14 @@ impl Part {
     /// Returns the file that has the length up to which the content is safely written.
     fn mark(&self) -> PathBuf {
         self.temporary.with_extension("length")
+    }
+
+    /// Waits for the disk on another thread, so that the download goes on.
+    fn mark_when_safe(&self, file: File, length: u64) -> JoinHandle<io::Result<()>> {
+        let mark = self.mark();
+        tokio::task::spawn_blocking(move || {
+            file.sync_all().and_then(|()| fs::write(mark, length.to_string()))
+        })
     }
 
     /// Returns the file, and the length from which it continues.
@@ -151,8 +161,9 @@ fn write_sparsely(file: &mut File, offset: u64, bytes: &[u8]) -> io::Result<()> 
     file.write_all(&bytes[first..=last])
 }
 
-async fn synced(file: File) -> io::Result<File> {
-    tokio::task::spawn_blocking(move || file.sync_all().map(|()| file)).await?
+async fn ended(task: Option<JoinHandle<io::Result<()>>>) -> io::Result<()> {
+    let Some(task) = task else { return Ok(()) };
+    task.await?
 }
 
 fn modified(entry: &PastEntry) -> SystemTime {

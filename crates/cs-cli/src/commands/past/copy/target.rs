@@ -101,8 +101,8 @@ pub(super) struct Places {
 
 impl Places {
     pub(super) fn work(&self) -> PathBuf {
- work_in(&self.dir)
-}
+        work_in(&self.dir)
+    }
 
     /// Creates a directory or link, or finds the place for a file.
     pub(super) fn begin(&self, entry: &PastEntry) -> Result<Step, Problem> {
