@@ -63,10 +63,12 @@ fn cosync(server: &S3Server, work: &Path, from: &Path, files: u64) -> Result<Cos
         until_every(Duration::from_millis(200), LIMIT, has_all)
             .ok_or_else(|| Failure::new("the bucket does not get everything"))
     };
-    until_kept(0)?;
+    // A new SeaweedFS takes 15 s to store its first content. For restic, `init` waits for that.
+    fs::write(folder.join("first"), "first")?;
+    until_kept(1)?;
     let backup = measure(server, || {
         fs::rename(from, folder.join("content"))?;
-        until_kept(files)
+        until_kept(1 + files)
     })?;
     node.stop()?;
     let mut recover = Setup::new(work.join("spare")).command(&["recover", &key, "--at", "now"]);
