@@ -44,7 +44,7 @@ impl<F: Vfs> Folder<F> {
     /// was still writing to the file, which is now back in its place.
     pub fn finish_freeing(&mut self) -> Result<Vec<(RelPath, Placed)>, FolderError> {
         let freed = core::mem::take(&mut self.freed);
-        let needed = self.completing_remainders(freed.iter().filter_map(|(_, source)| *source))?;
+        let needed = self.index.completing_remainders(freed.iter().filter_map(|(_, source)| *source))?;
         freed
             .into_iter()
             .map(|(path, source)| Ok((path.clone(), self.delete_freed(path, source, &needed)?)))

@@ -18,7 +18,6 @@ mod freed;
 mod holes;
 pub mod ignore;
 mod index;
-mod index_file;
 mod kept;
 mod lodging;
 mod marker;

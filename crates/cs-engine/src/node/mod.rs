@@ -425,7 +425,7 @@ impl Node {
             let due = self.spaces.values_mut().filter(|space| space.files.transfers.is_ask_due());
             for space in due {
                 space.ask_for_chunks(&mut self.cx);
-                space.review_chunk_reads(&mut self.cx);
+                crate::space::merge::review_chunk_reads(space, &mut self.cx);
             }
             if self.cx.outbox.has_inner() {
                 stores::tend(self);

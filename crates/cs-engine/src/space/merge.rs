@@ -152,19 +152,9 @@ impl Space {
         }
     }
 
-    /// Refuses the chunks that clients wait for in vain.
-    pub(crate) fn review_chunk_reads(&mut self, cx: &mut Context) {
-        let fetch = self.has_source().then_some(&self.files.transfers.fetch);
-        self.questions.chunks.review(cx, fetch, || patience(&self.links, &self.neighbours));
-    }
-
-    fn has_source(&self) -> bool {
-        !self.links.is_empty() || !self.keepers.disks.is_empty()
-    }
-
     fn answer_questions(&mut self, cx: &mut Context) {
-        self.review_chunk_reads(cx);
-        let fetch = self.has_source().then_some(&self.files.transfers.fetch);
+        review_chunk_reads(self, cx);
+        let fetch = has_source(self).then_some(&self.files.transfers.fetch);
         for (id, outcome) in self.questions.take_ended(cx.now, &self.links, &self.neighbours, fetch) {
             match outcome {
                 Outcome::Answer(result) => cx.outbox.answer(id, *result),
@@ -272,4 +262,14 @@ fn keep_at(space: &mut Space, cx: &mut Context, beside: RelPath, content: Conten
         space.repeat(cx, FileVersion::new(beside.clone(), content), deps)?;
     }
     Ok(beside)
+}
+
+/// Refuses the chunks that clients wait for in vain.
+pub(crate) fn review_chunk_reads(space: &mut Space, cx: &mut Context) {
+    let fetch = has_source(space).then_some(&space.files.transfers.fetch);
+    space.questions.chunks.review(cx, fetch, || patience(&space.links, &space.neighbours));
+}
+
+fn has_source(space: &Space) -> bool {
+    !space.links.is_empty() || !space.keepers.disks.is_empty()
 }

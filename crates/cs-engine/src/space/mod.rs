@@ -25,7 +25,7 @@ pub(crate) mod groups;
 pub(crate) mod guests;
 mod keepers;
 mod local_edits;
-mod merge;
+pub(crate) mod merge;
 mod messages;
 mod operations;
 mod planning;

@@ -62,21 +62,6 @@ impl Dormancy {
 }
 
 impl<F: Vfs> Folder<F> {
-    /// Returns the [`Note`] with its key, unless the next start has something to repair or to report.
-    pub(crate) fn dormancy_note(&mut self) -> Option<(&'static str, Vec<u8>)> {
-        let is_in_order =
-            self.list_note().is_some() && self.staged.is_empty() && self.strays.files().next().is_none();
-        if !is_in_order || !self.may_be_dormant().ok()? {
-            return None;
-        }
-        let Dormancy { swept_ms, newest, .. } = &self.dormancy;
-        let numbers =
-            [self.room.bytes, *swept_ms, newest.len() as u64].into_iter().chain(newest.iter().copied());
-        let mut note = blake3::hash(&list_stamp(&self.vfs)).as_bytes().to_vec();
-        note.extend(numbers.chain(self.bases.unpacked()).flat_map(u64::to_le_bytes));
-        Some((NOTE, note))
-    }
-
     /// Has the dormant versions reported. Returns whether there were any.
     pub(crate) fn wake_old_versions(&mut self) -> Result<bool, FolderError> {
         if self.dormancy.is_dormant {
@@ -95,36 +80,51 @@ impl<F: Vfs> Folder<F> {
         self.room.bytes = bytes;
         Ok(())
     }
-
-    /// Does [`Folder::expire`] if a sweep is due, and else only what cannot wait.
-    pub(crate) fn expire_if_due(&mut self, unix_ms: u64) -> Result<(), FolderError> {
-        let pause_ms = SWEEP_MS.1.min(SWEEP_MS.0 * self.index.count_kept()?);
-        if self.may_be_dormant()? && unix_ms.abs_diff(self.dormancy.swept_ms) < pause_ms {
-            self.room.unix_ms = unix_ms;
-            for source in self.dormancy.newest.clone() {
-                let plain = self.index.kept(source)?.filter(|kept| !kept.is_packed());
-                plain.map_or(Ok(()), |kept| self.rescue_late_write(source, &kept))?;
-            }
-            self.review_limit(unix_ms)?;
-        } else {
-            self.expire(unix_ms)?;
-            // If the sweep has woken them, the next one has their releases.
-            self.dormancy.swept_ms = if self.releases.are_coming() { 0 } else { unix_ms };
-        }
-        if self.may_be_dormant()? && !self.room.is_tight {
-            self.dormancy.is_dormant = true;
-            self.releases.forget_released();
-        }
-        Ok(())
-    }
-
-    fn may_be_dormant(&mut self) -> Result<bool, IndexError> {
-        Ok(self.releases.are_settled() && self.room.warned.is_empty() && self.index.count_kept()? >= MANY)
-    }
 }
 
 impl Index {
     fn count_kept(&mut self) -> Result<u64, IndexError> {
         self.with(|tables, _| Ok(tables.kept.len()?))
     }
+}
+
+/// Returns the [`Note`] with its key, unless the next start has something to repair or to report.
+pub(crate) fn note(folder: &mut Folder<impl Vfs>) -> Option<(&'static str, Vec<u8>)> {
+    let is_in_order =
+        folder.list_note().is_some() && folder.staged.is_empty() && folder.strays.files().next().is_none();
+    if !is_in_order || !may_be_dormant(folder).ok()? {
+        return None;
+    }
+    let Dormancy { swept_ms, newest, .. } = &folder.dormancy;
+    let numbers =
+        [folder.room.bytes, *swept_ms, newest.len() as u64].into_iter().chain(newest.iter().copied());
+    let mut note = blake3::hash(&list_stamp(&folder.vfs)).as_bytes().to_vec();
+    note.extend(numbers.chain(folder.bases.unpacked()).flat_map(u64::to_le_bytes));
+    Some((NOTE, note))
+}
+
+/// Does [`Folder::expire`] if a sweep is due, and else only what cannot wait.
+pub(crate) fn expire_if_due(folder: &mut Folder<impl Vfs>, unix_ms: u64) -> Result<(), FolderError> {
+    let pause_ms = SWEEP_MS.1.min(SWEEP_MS.0 * folder.index.count_kept()?);
+    if may_be_dormant(folder)? && unix_ms.abs_diff(folder.dormancy.swept_ms) < pause_ms {
+        folder.room.unix_ms = unix_ms;
+        for source in folder.dormancy.newest.clone() {
+            let plain = folder.index.kept(source)?.filter(|kept| !kept.is_packed());
+            plain.map_or(Ok(()), |kept| folder.rescue_late_write(source, &kept))?;
+        }
+        folder.review_limit(unix_ms)?;
+    } else {
+        folder.expire(unix_ms)?;
+        // If the sweep has woken them, the next one has their releases.
+        folder.dormancy.swept_ms = if folder.releases.are_coming() { 0 } else { unix_ms };
+    }
+    if may_be_dormant(folder)? && !folder.room.is_tight {
+        folder.dormancy.is_dormant = true;
+        folder.releases.forget_released();
+    }
+    Ok(())
+}
+
+fn may_be_dormant(folder: &mut Folder<impl Vfs>) -> Result<bool, IndexError> {
+    Ok(folder.releases.are_settled() && folder.room.warned.is_empty() && folder.index.count_kept()? >= MANY)
 }

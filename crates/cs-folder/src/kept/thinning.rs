@@ -13,7 +13,7 @@ use crate::kept::walk::KeptWalk;
 use crate::packs::Waiting;
 use crate::record::{Entry, Kept};
 use crate::source::{FullList, kept_path};
-use crate::{ChunkList, ChunkRef, Content, Folder, FolderError, Vfs};
+use crate::{ChunkList, ChunkRef, Content, Folder, FolderError, Index, Vfs};
 
 /// The chunks of one step, and of one remainder. They have about 4 MiB.
 const STEP_CHUNKS: usize = if cfg!(test) { 2 } else { 64 };
@@ -102,7 +102,7 @@ impl Thinning {
     }
 }
 
-impl<F: Vfs> Folder<F> {
+impl Index {
     /// Returns those of these kept files whose paths have remainders.
     pub(crate) fn completing_remainders(
         &mut self,
@@ -112,10 +112,10 @@ impl<F: Vfs> Folder<F> {
         for source in files {
             let is_large =
                 |it: &Kept| matches!(it.content, Content::File { chunks: ChunkList::Indirect(_), .. });
-            large.extend(self.index.kept(source)?.filter(is_large).map(|kept| (kept.path, source)));
+            large.extend(self.kept(source)?.filter(is_large).map(|kept| (kept.path, source)));
         }
         while !large.is_empty()
-            && let Some((_, kept)) = walk.next(&mut self.index)?
+            && let Some((_, kept)) = walk.next(self)?
         {
             if kept.is_remainder() {
                 found.extend(large.remove(&kept.path));

@@ -16,6 +16,7 @@ use super::{
     Access, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, RelPath, Renamed, Scan,
     Vfs, VfsError, Why, former,
 };
+use crate::kept::dormancy;
 use scans::{Survey, Wanted};
 
 /// Maximum number of complete files that wait for a flush. One sync of the disk serves all of them.
@@ -410,8 +411,10 @@ impl<F: Vfs> Worker<F> {
 
     /// Closes the folder. Dropping the worker without this call loses no data.
     pub fn close(mut self) {
-        let notes =
-            [self.folder.list_note(), self.folder.dormancy_note().filter(|_| !self.together.has_files())];
+        let notes = [
+            self.folder.list_note(),
+            dormancy::note(&mut self.folder).filter(|_| !self.together.has_files()),
+        ];
         let _ = self.folder.index.close(notes.into_iter().flatten().collect());
     }
 
@@ -459,7 +462,7 @@ impl<F: Vfs> Worker<F> {
             self.folder.renames.forget_old(unix_ms);
         }
         // Versions that cannot be removed now are tried again next time.
-        let _ = self.folder.check_root().and_then(|()| self.folder.expire_if_due(unix_ms));
+        let _ = self.folder.check_root().and_then(|()| dormancy::expire_if_due(&mut self.folder, unix_ms));
     }
 
     /// Returns the folder for inspection.

@@ -5,6 +5,8 @@
 //! edited meanwhile get a conflict. No data is lost. Changes are visible at once, and
 //! [`Index::commit`] makes them durable together.
 
+mod file;
+
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::Mutex;
@@ -13,12 +15,12 @@ use redb::{Database, Error, ReadableTable, StorageBackend};
 
 use super::chunk_table::ChunkTable;
 use super::content::{ChunkId, ChunkRef, Content, Version};
-use super::index_file::IndexFile;
 use super::path::RelPath;
 use super::record::{Entry, Kept, Place};
 use super::renames::inodes;
 use super::tables::{Tables, Transaction};
 use super::wire::DecodeError;
+use file::IndexFile;
 
 /// The layout of the tables. An index with another layout is refused, and can be deleted safely.
 const FORMAT: u8 = 1;
