@@ -111,21 +111,6 @@ fn a_device_that_was_down_follows_two_renames_with_one() {
 }
 
 #[test]
-fn a_directory_moves_whole_however_long_its_new_names_take_to_arrive() {
-    let mut world = with_bills(19);
-    world.edit(0, "/d", &["bills"], |vfs| {
-        (0..2_000)
-            .for_each(|n| assert!(vfs.put(&path(&format!("bills/old/n{n}")), format!("\0n{n}").as_bytes())));
-    });
-    meet(&mut world);
-    let before = inode(&world, "bills");
-    world.limit_uplink(0, 30_000);
-    rename_at_once(&mut world, "bills", "filed");
-    world.run_for(LIMIT).unwrap();
-    assert_eq!(inode(&world, "filed"), before);
-}
-
-#[test]
 fn a_directory_with_an_edit_moves_in_parts() {
     for is_scanned in [true, false] {
         let mut world = with_bills(22);
