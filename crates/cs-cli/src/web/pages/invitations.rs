@@ -1,4 +1,4 @@
-//! Shows from which networks an invitation works, whether its code is spent, and who has used it.
+//! Shows the state of an invitation: where it works, whether its code still works, and who has joined.
 
 use cs_proto::api::{Invited, Problem, Reply, Request, Space, UsesQuery};
 use cs_proto::ticket::TicketWith;
