@@ -111,6 +111,26 @@ fn a_device_that_was_down_follows_two_renames_with_one() {
 }
 
 #[test]
+fn a_directory_moves_whole_however_long_its_new_names_take_to_arrive() {
+    let mut world = with_bills(19);
+    world.edit(0, "/d", &["bills"], |vfs| {
+        (0..4_000)
+            .for_each(|n| assert!(vfs.put(&path(&format!("bills/old/n{n}")), format!("\0n{n}").as_bytes())));
+    });
+    meet(&mut world);
+    let before = inode(&world, "bills");
+    world.slow_down(0, (3 * SECOND).div_duration_f64(world.round_trip(0, 1)) as u32);
+    // A device that catches up gets one directory after the other. So the new names come first in one direction.
+    for (from, to) in [("bills", "filed"), ("filed", "bills")] {
+        world.kill(1);
+        rename_at_once(&mut world, from, to);
+        world.start_after(1, 90 * SECOND);
+        world.run_for(LIMIT).unwrap();
+        assert_eq!(inode(&world, to), before, "{to}");
+    }
+}
+
+#[test]
 fn a_directory_with_an_edit_moves_in_parts() {
     for is_scanned in [true, false] {
         let mut world = with_bills(22);

@@ -206,10 +206,11 @@ impl Deletions {
             // A decision is planned again after the scan.
             return;
         }
-        // More deletions may come with the operations that are still arriving.
-        if links.values().any(|link| link.is_owed()) {
+        // More deletions, or the new names of these files, may come with the operations that are still arriving.
+        let listing_since = links.listing_since(cx.now);
+        if listing_since.is_some() || links.values().any(|link| link.is_owed()) {
             let since = *self.owed_since.get_or_insert(cx.now);
-            if cx.now < since + PATIENCE {
+            if listing_since.unwrap_or(cx.now) < since + PATIENCE {
                 return self.look_at(cx.now + PAUSE);
             }
         }

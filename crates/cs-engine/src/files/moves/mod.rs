@@ -23,6 +23,7 @@ use crate::files::plan::{Planner, Surroundings};
 use crate::files::tree::Tree;
 use crate::files::updates::MAX_APPLYING;
 use crate::replica::Replica;
+use crate::replica::replication::{Link, Links};
 use pairs::Names;
 
 /// The most claims that wait. It bounds their memory while many renames are incomplete.
@@ -68,7 +69,7 @@ struct Claim {
 
 #[derive(Debug)]
 enum Stage {
-    /// Versions are missing. Has the time of the first look since one arrived.
+    /// Versions are missing. Has the time of the first look since one arrived, or since its list ended.
     Arriving(Option<Duration>),
     /// No more versions are expected.
     Overdue,
@@ -211,21 +212,23 @@ impl Files {
         at_the_latest(&mut self.moves.look_at, now + LOOK_INTERVAL);
     }
 
-    /// Finds the claims that are overdue. `is_owed` is whether operations are on their way.
-    pub(crate) fn look_at_moves(&mut self, now: Duration, tree: &Tree, is_owed: impl FnOnce() -> bool) {
+    /// Finds the claims that are overdue. None is while a list that may complete it is arriving.
+    pub(crate) fn look_at_moves(&mut self, now: Duration, tree: &Tree, links: &Links) {
         let Moves { claims, due, parted, parted_until, look_at, .. } = &mut self.moves;
         if look_at.take_if(|at| *at <= now).is_none() {
             return;
         }
-        let patience = if is_owed() { PATIENCE } else { QUIET };
+        let patience = if links.values().any(Link::is_owed) { PATIENCE } else { QUIET };
+        let listing_since = links.listing_since(now);
         for (to, claim) in claims {
             let patience = patience + PATIENCE_MORE_MAX.min(PATIENCE_PER_PATH * claim.arrived);
             match claim.stage {
-                Stage::Arriving(Some(last_at)) if last_at + patience <= now => {
+                Stage::Arriving(Some(last_at)) if last_at + patience <= listing_since.unwrap_or(now) => {
                     claim.stage = Stage::Overdue;
                     due.insert(to.clone());
                 }
                 Stage::Arriving(last_at) => {
+                    let last_at = last_at.filter(|at| listing_since.is_none_or(|since| *at < since));
                     claim.stage = Stage::Arriving(last_at.or(Some(now)));
                     *look_at = Some(now + LOOK_INTERVAL);
                 }

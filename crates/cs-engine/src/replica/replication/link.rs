@@ -22,6 +22,12 @@ use crate::replica::interest::Interest;
 use crate::replica::replication::backlog::{Backlog, Found};
 use crate::replica::scope::Overlap;
 
+/// Nothing waits longer for the end of a list of operations.
+const LISTING_MAX: Duration = Duration::from_secs(3600);
+
+/// A list that was interrupted goes on after the next reconciliation, which takes at most this long.
+const LISTING_PAUSE_MAX: Duration = Duration::from_secs(30);
+
 /// The summary of what a device has. Two fingerprints are equal if their sets are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Summary {
@@ -111,6 +117,8 @@ pub(crate) struct Link {
     pub(super) missing: BTreeMap<Set, Backlog>,
     /// The sets of which the peer is sending everything that this node lacks, and has not finished.
     pub(super) pulling: BTreeSet<Set>,
+    /// Since when the peer is sending a list of operations that takes several messages.
+    pub(super) listing_since: Option<Duration>,
     /// On a reader of backups, the sets of which it has got everything. They may differ all the same,
     /// since a reader gives the peer nothing.
     pub(crate) read: BTreeSet<Set>,
@@ -174,6 +182,7 @@ impl Link {
             answered: BTreeMap::new(),
             missing: BTreeMap::new(),
             pulling: BTreeSet::new(),
+            listing_since: None,
             read: BTreeSet::new(),
             lacking: BTreeMap::new(),
             asked: BTreeMap::new(),
@@ -249,6 +258,13 @@ impl Links {
         if let Some(link) = self.get(&peer) {
             cx.outbox.send(link.session, Lane::Normal, frame.to_bytes());
         }
+    }
+
+    /// Returns since when a long list of operations is arriving. Such a list goes directory by directory, so
+    /// the two halves of a rename may be at its two ends.
+    pub(crate) fn listing_since(&self, now: Duration) -> Option<Duration> {
+        let lists = self.values().filter(|link| now < link.progress_at + LISTING_PAUSE_MAX);
+        lists.filter_map(|link| link.listing_since).filter(|since| now < *since + LISTING_MAX).min()
     }
 
     /// Returns how many connected devices may read the space.

@@ -74,6 +74,9 @@ impl Reconciler {
         if !self.has_other_source(cx, links, &peer) {
             self.source = Some((peer, cx.now + SOURCE_FOR));
         }
+        if let Some(link) = links.get_mut(&peer).filter(|_| set == Set::Operations) {
+            link.listing_since.get_or_insert(cx.now);
+        }
         self.pull(cx, replica, links, peer, set);
     }
 }
@@ -123,8 +126,8 @@ pub(crate) fn ask(cx: &mut Context, replica: &Replica, links: &mut Links, peer: 
 pub(crate) fn note_answer(cx: &Context, links: &mut Links, peer: NodeId, set: Set, done: bool) -> bool {
     let Some(link) = links.get_mut(&peer) else { return false };
     link.progress_at = cx.now;
-    if done {
-        link.asked.remove(&set);
+    if done && link.asked.remove(&set).is_none() && set == Set::Operations {
+        link.listing_since = None;
     }
     link.asked.get(&set).is_none_or(BTreeSet::is_empty) && link.pulling.remove(&set)
 }

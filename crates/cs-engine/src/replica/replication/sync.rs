@@ -80,7 +80,7 @@ impl Reconciler {
         let Some(theirs) = link.theirs else { return false };
         if link.is_in_sync(&for_link(mine, link)) || link.read.contains(&Set::Operations) {
             link.read.extend(cx.is_reader.then_some(Set::Operations));
-            (link.differs_since, link.is_urgent) = (None, false);
+            (link.differs_since, link.listing_since, link.is_urgent) = (None, None, false);
             cx.healed(Trouble::Answers, Of::Member(replica.id, peer));
             return true;
         }
@@ -95,7 +95,9 @@ impl Reconciler {
             (Set::Control, theirs.control)
         };
         let is_late = cx.now >= since + patience(link);
-        let is_due = is_late || link.is_urgent && link.compared_with != Some(fingerprint);
+        // A slow reconciliation of the peer serves both sides. A second one would begin its list anew.
+        let is_due = is_late && link.reconciling.is_empty()
+            || link.is_urgent && link.compared_with != Some(fingerprint);
         if is_late {
             link.differs_since = Some(cx.now);
         }
