@@ -31,6 +31,7 @@ mod holders;
 mod holdings;
 mod hosts;
 mod hubs;
+mod idle;
 mod interests;
 mod joining;
 mod keeper_audits;

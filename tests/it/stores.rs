@@ -145,6 +145,20 @@ fn two_writers_merge_pages_at_once_and_lose_nothing() {
 }
 
 #[test]
+fn idle_devices_with_a_keeper_and_a_bucket_let_their_disks_sleep() {
+    let world = &mut Backup::new(7520, BUCKET, &[]).world;
+    let keeper = add_machine(world);
+    keep(world, keeper);
+    let mut log_after_hours = |hours: u32| {
+        world.run_for(hours * 60 * MINUTE).unwrap();
+        [0, keeper].map(|node| world.disk(node).content("log-00000000").unwrap())
+    };
+    let added = log_after_hours(7).into_iter().zip(log_after_hours(7));
+    let added = Vec::from_iter(added.map(|(before, after)| after[before.len()..].escape_ascii().to_string()));
+    assert_eq!(added, ["", ""]);
+}
+
+#[test]
 fn two_idle_devices_make_few_requests() {
     let world = &mut Backup::new(7504, BUCKET, &[Access::Write]).world;
     agree(world, 1).unwrap();

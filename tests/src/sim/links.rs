@@ -195,6 +195,12 @@ impl World {
         self.machines[node].received
     }
 
+    /// Returns in how many different seconds a timer or an input has woken a machine's node.
+    #[must_use]
+    pub fn busy_seconds(&self, node: usize) -> u64 {
+        self.machines[node].busy.0
+    }
+
     /// Returns how often a machine has dialled another.
     #[must_use]
     pub fn dials(&self, node: usize) -> u64 {

@@ -70,6 +70,8 @@ pub(crate) struct Machine {
     /// How many requests it has sent outside of sessions, mostly to the DHT.
     pub(crate) requests: u64,
     pub(crate) dials: u64,
+    /// In how many seconds its node has worked, and the last of them.
+    pub(crate) busy: (u64, u64),
     /// The bytes of the sealed datagrams with its requests and answers.
     pub(crate) sealed: u64,
     /// If it runs a reader of backups, the disks of keepers that are plugged in.
@@ -133,6 +135,7 @@ impl Machine {
             received: 0,
             requests: 0,
             dials: 0,
+            busy: (0, 0),
             sealed: 0,
             reads: None,
         }

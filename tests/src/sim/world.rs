@@ -410,6 +410,8 @@ impl World {
         if deadline.is_some_and(|at| at <= local) {
             self.blame(Violation::Stuck { node });
         }
+        let (seconds, last) = &mut self.machines[node].busy;
+        *seconds += u64::from(std::mem::replace(last, now.as_secs()) != now.as_secs());
         self.carry_out(node);
         self.schedule(node);
     }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `ports`, `config`, `connectivity`, `work` | the values that enter and leave the engine |
 //! | `context` | identity, time, store and outbox |
+//! | `beat` | the common moments of slow timers |
 //! | `outbox` | the effects that wait to leave, and the only way to a folder |
 //! | `key` | the secret key, which only signs and decrypts |
 //! | `archive` | the store, and the repair of its index |
@@ -16,6 +17,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod archive;
+pub(crate) mod beat;
 pub(crate) mod cache;
 pub(crate) mod changes;
 pub(crate) mod config;

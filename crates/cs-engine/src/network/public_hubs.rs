@@ -35,7 +35,7 @@ use cs_transport::mapping::is_global;
 use crate::base::context::Context;
 use crate::base::troubles::Improved;
 use crate::network::discovery::{Discovery, Purpose};
-use crate::network::reporting::tree_of;
+use crate::network::reporting::{REPORT_INTERVAL, tree_of};
 
 /// The first byte of a message of [`Roles`]. A message of [`Tree`] comes before that message, with
 /// its length in one byte. Datagrams of the DHT begin with 1.
@@ -108,7 +108,7 @@ impl PublicHubs {
             quantiles: BTreeMap::from([(ROUND_TRIP, 1)]),
             ..Limits::default()
         };
-        let tree = tree_of(limits, cx.unix_ms(), me, now, cx.random());
+        let tree = tree_of(limits, REPORT_INTERVAL, cx.unix_ms(), me, now, cx.random());
         let (children, named) = (BTreeMap::new(), BTreeSet::new());
         Self {
             roles,

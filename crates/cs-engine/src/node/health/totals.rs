@@ -19,6 +19,7 @@ use cs_shard::{Digest, Limits, Metric, Summary, Tree, TreeFault, TreeInput, Tree
 use cs_transport::wire::Lane;
 
 use crate::base::answer::Answer;
+use crate::base::beat::Slack;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::network::discovery::Discovery;
@@ -36,6 +37,9 @@ use crate::space::spaces::Spaces;
 /// one update.
 const SETTLE: Duration = Duration::from_secs(1);
 
+/// A report is due after this time, give or take a tenth. So it is sent on every second beat.
+const REPORT_AFTER: Duration = Duration::from_secs(45);
+
 /// The metric number of the first indicator. The others follow in order.
 const FIRST: Metric = 4;
 
@@ -46,7 +50,7 @@ const MOST: u64 = u32::MAX as u64;
 #[derive(Debug, Default)]
 pub(crate) struct HealthTotals {
     /// By the ID of the space or person.
-    trees: BTreeMap<SpaceId, Tree>,
+    trees: BTreeMap<SpaceId, (Tree, Slack)>,
     /// The ID of this device's person, and the number of that person's devices if there are
     /// several.
     person: Option<(SpaceId, u64)>,
@@ -60,7 +64,7 @@ pub(crate) struct HealthTotals {
 
 impl HealthTotals {
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        self.trees.values().filter_map(Tree::poll_timeout).chain(self.place_at).min()
+        self.trees.values().filter_map(due_at).chain(self.place_at).min()
     }
 
     /// Notes that a device connected, disconnected, or became a hub.
@@ -119,11 +123,10 @@ impl HealthTotals {
             self.place_at = None;
             self.place_in_trees(cx, spaces, peers, discovery, serving);
         }
-        let due = |(_, tree): &(&SpaceId, &Tree)| tree.poll_timeout().is_some_and(|at| at <= now);
-        let due: Vec<SpaceId> = self.trees.iter().filter(due).map(|(id, _)| *id).collect();
-        for id in due {
+        let due = self.trees.iter().filter(|(_, tree)| due_at(tree).is_some_and(|at| at <= now));
+        for id in Vec::from_iter(due.map(|(id, _)| *id)) {
             let local = self.own_health(cx, spaces, peers, health, &id);
-            if let Some(tree) = self.trees.get_mut(&id) {
+            if let Some((tree, _)) = self.trees.get_mut(&id) {
                 tree.set_local(now, local);
                 tree.handle_timeout(now);
             }
@@ -140,7 +143,7 @@ impl HealthTotals {
         id: SpaceId,
         bytes: &[u8],
     ) -> Result<(), Fault> {
-        let Some(tree) = self.trees.get_mut(&id) else { return Ok(()) };
+        let Some((tree, _)) = self.trees.get_mut(&id) else { return Ok(()) };
         let covered = |tree: &Tree| tree.aggregate(cx.now).coverage.nodes;
         let before = covered(tree);
         let taken = tree.handle_input(cx.now, TreeInput::Message { from: peer, bytes });
@@ -187,8 +190,8 @@ impl HealthTotals {
                 Some(space) => Place::below(space.neighbours.hierarchy.parent, &devices),
                 None => Place::of(me, &devices, &hubs),
             };
-            let new = || new_tree(cx.unix_ms(), me, now, cx.random());
-            let tree = self.trees.entry(id).or_insert_with(new);
+            let new = || (new_tree(cx.unix_ms(), me, now, cx.random()), Slack::default());
+            let (tree, _) = self.trees.entry(id).or_insert_with(new);
             let gone: Vec<NodeId> =
                 tree.children().filter(|child| !place.children.contains_key(child)).collect();
             gone.into_iter().for_each(|child| tree.dismiss(now, child));
@@ -199,7 +202,8 @@ impl HealthTotals {
     }
 
     fn send_reports(&mut self, cx: &mut Context, peers: &Peers, id: SpaceId) {
-        let Some(tree) = self.trees.get_mut(&id) else { return };
+        let Some((tree, slack)) = self.trees.get_mut(&id) else { return };
+        slack.note(cx, tree.poll_timeout());
         while let Some(output) = tree.poll_output() {
             if let TreeOutput::Send { to, bytes } = output
                 && let Some(peer) = peers.get(&to)
@@ -227,7 +231,7 @@ impl HealthTotals {
         let totals = |(id, name, devices)| {
             let (now, local) = (cx.now, self.own_health(cx, spaces, peers, health, &id));
             let mut alone = new_tree(0, cx.me, now, [0; 32]);
-            let tree = self.trees.get_mut(&id).unwrap_or(&mut alone);
+            let tree = self.trees.get_mut(&id).map_or(&mut alone, |(tree, _)| tree);
             tree.set_local(now, local);
             let digest = tree.view(now);
             let (covered, age_s) = (digest.nodes.min(devices), digest.age_ms / 1000);
@@ -268,10 +272,14 @@ impl HealthTotals {
     }
 }
 
+fn due_at((tree, slack): &(Tree, Slack)) -> Option<Duration> {
+    slack.timeout(tree.poll_timeout())
+}
+
 fn new_tree(epoch: u64, me: NodeId, now: Duration, seed: [u8; 32]) -> Tree {
     let each = |most| (FIRST..).take(LIST.len()).map(|metric| (metric, most)).collect();
     let limits = Limits { sums: each(MOST), quantiles: each(1), ..Limits::default() };
-    tree_of(limits, epoch, me, now, seed)
+    tree_of(limits, REPORT_AFTER, epoch, me, now, seed)
 }
 
 fn totals(digest: &Digest) -> Vec<Indicator> {

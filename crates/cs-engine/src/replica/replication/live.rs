@@ -17,6 +17,7 @@ use cs_transport::net::Rates;
 use cs_transport::wire::Lane;
 use minicbor::{Decode, Encode};
 
+use crate::base::beat::Slack;
 use crate::base::context::Context;
 use crate::base::event::Event;
 use crate::base::fault::Fault;
@@ -81,6 +82,7 @@ impl News<'_> {
 pub(crate) struct Broadcast {
     space: SpaceId,
     gossip: Gossip,
+    slack: Slack,
     /// When gossip would have sent all changes of this device at its fixed pace. If that is far
     /// ahead, the device writes too fast for gossip.
     paced_until: Duration,
@@ -99,11 +101,11 @@ impl Broadcast {
         let mut gossip = Gossip::new(config, cx.me, cx.now, seed).expect("the configuration is valid");
         // Each new link is reconciled anyway.
         gossip.skip_catch_up();
-        Self { space, gossip, paced_until: cx.now }
+        Self { space, gossip, slack: Slack::default(), paced_until: cx.now }
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        self.gossip.poll_timeout()
+        self.slack.timeout(self.gossip.poll_timeout())
     }
 
     /// Runs the timers of the gossip machine.
@@ -263,6 +265,7 @@ impl Broadcast {
                 GossipOutput::Connect { .. } | GossipOutput::Disconnect { .. } | GossipOutput::Event(_) => {}
             }
         }
+        self.slack.note(cx, self.gossip.poll_timeout());
         delivered
     }
 }

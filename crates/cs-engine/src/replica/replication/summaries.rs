@@ -7,6 +7,7 @@ use cs_identity::NodeId;
 use cs_proto::wire::{ABILITY_CENSUS, Message};
 use cs_transport::wire::Lane;
 
+use crate::base::beat::{self, BEAT};
 use crate::base::context::Context;
 use crate::replica::Replica;
 use crate::replica::interest::Interest;
@@ -33,7 +34,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 const REPEAT_AFTER: Duration = Duration::from_secs(2);
 
 /// The longest time until a changed summary is sent. Older peers get an unchanged one this often too.
-const SUMMARY_INTERVAL: Duration = Duration::from_secs(30);
+const SUMMARY_INTERVAL: Duration = BEAT;
 
 /// The time after which an unchanged summary is sent again. Keep-alives show that the sender runs.
 pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(5 * 60);
@@ -65,11 +66,9 @@ impl Summaries {
         self.due_at = self.due_at.min(now + PROGRESS_INTERVAL);
     }
 
-    /// Plans the next regular summary, when one is sent. The spaces of a device choose one time, so it wakes once.
+    /// Plans the next regular summary, when one is sent.
     pub(crate) fn restart(&mut self, cx: &Context) {
-        let own_ms = cx.unix_ms().wrapping_add(100 * u64::from(cx.me.as_bytes()[0]));
-        self.due_at =
-            cx.now + SUMMARY_INTERVAL - Duration::from_millis(own_ms % SUMMARY_INTERVAL.as_millis() as u64);
+        self.due_at = beat::after(cx, cx.now);
     }
 }
 
