@@ -5,7 +5,7 @@ mod schedule;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use crate::system::{identity, is_remote};
 use crate::{Debounce, Dirty, Vfs, WatchError, Watcher, Worker};
@@ -55,7 +55,7 @@ impl Detector {
             watcher: Err(WatchError::RootMissing),
             watched: None,
             started_at: Instant::now(),
-            schedule: Schedule::default(),
+            schedule: Schedule::starting_at(UNIX_EPOCH.elapsed().unwrap_or_default()),
         };
         detector.renew();
         detector

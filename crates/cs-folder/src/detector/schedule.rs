@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use crate::Due;
 
-/// The shortest and the longest interval of checks. A check looks at the directory itself, at the
-/// watcher and at a few files.
+/// The shortest interval of checks. A check looks at the directory itself, at the watcher and at a few files.
 const CHECK_MIN: Duration = Duration::from_secs(20);
-const CHECK_MAX: Duration = Duration::from_secs(5 * 60);
+
+/// A folder that has not changed for such a time is checked when the Unix time is a multiple of it. So the
+/// program wakes once for all its folders.
+const BEATS: [Duration; 2] = [Duration::from_secs(5 * 60), Duration::from_secs(60)];
 
 /// The longest interval of full scans. A scan costs one `stat` for each file.
 const SCAN_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -36,6 +38,8 @@ pub(crate) struct Schedule {
     /// Whether some files are known to change without a report.
     pub(crate) has_unwatched: bool,
     pub(crate) changed_at: Duration,
+    /// The Unix time of the start of the watch.
+    origin: Duration,
     checked_at: Duration,
     expired_at: Duration,
     scanned_at: Duration,
@@ -45,10 +49,17 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
+    pub(crate) fn starting_at(origin: Duration) -> Self {
+        Self { origin, ..Self::default() }
+    }
+
     pub(crate) fn check_at(&self) -> Duration {
         let quiet = self.checked_at.saturating_sub(self.changed_at);
-        let interval =
-            if self.polls || self.has_unwatched { CHECK_MIN } else { quiet.clamp(CHECK_MIN, CHECK_MAX) };
+        let beat = BEATS.into_iter().find(|beat| *beat <= quiet && !self.polls && !self.has_unwatched);
+        let interval = beat.map_or(CHECK_MIN, |beat| {
+            let past = (self.origin + self.checked_at + CHECK_MIN).as_nanos() % beat.as_nanos();
+            CHECK_MIN + beat - Duration::from_nanos(past as u64)
+        });
         (self.checked_at + interval)
             .min(self.fixed.map_or(Duration::MAX, |it| self.scanned_at.saturating_add(it)))
     }
@@ -101,6 +112,19 @@ mod tests {
         assert_eq!(day(Schedule::default(), 1, true), [4320, 0, 0]);
         assert_eq!(day(Schedule::default(), 1, false), [5, 0, 286]);
         assert_eq!(day(Schedule::default(), 10_000, true)[..2], [2, 143]);
+    }
+
+    #[test]
+    fn quiet_folders_are_checked_together_whenever_they_began() {
+        let first_after_an_hour = |origin| {
+            let mut schedule = Schedule::starting_at(origin);
+            while origin + schedule.check_at() <= Duration::from_secs(3600) {
+                schedule.check(schedule.check_at() + Duration::from_millis(3), false);
+            }
+            origin + schedule.check_at()
+        };
+        let origins = [0, 7_001, 290_500, 1_234_567].map(Duration::from_millis);
+        assert_eq!(origins.map(first_after_an_hour), [Duration::from_secs(3900); 4]);
     }
 
     #[test]
