@@ -86,13 +86,18 @@ fn carries_changes_and_recovers(lab: &Lab, host: &Host, hold: &str, between: fn(
     assert!(laptop.try_run(&format!("cosync attach {bucket}")).unwrap_err().contains("--plain-http"));
     laptop.until("cosync ls", "guests");
     laptop.run("cosync invite --path guests --write");
-    let mut said = laptop.run(&format!("cosync --json attach {bucket} --plain-http {hold}"));
-    assert_eq!(said.matches("hold_s").count(), 1, "guests must not get the credentials: {said}");
+    laptop.run("echo /own >notes/.cosyncignore");
+    laptop.until("cosync ls", ".cosyncignore");
+    laptop.run("mkdir notes/own && echo mine >notes/own/diary && cosync share notes/own --no-wait");
+    let mut said = laptop.run(&format!("cosync attach {bucket} --plain-http {hold}"));
+    assert_eq!(said.matches(" keeps `").count(), 1, "guests must not get the credentials: {said}");
+    assert!(said.contains("`guests` is kept as a part") && said.contains("does not keep `own`"), "{said}");
+    laptop.run("cosync leave own && rm -r notes/own");
     laptop.run("cosync leave guests && rm -r notes/guests/.cosync");
     let key = recovery_key(&laptop);
     desktop.run(&format!("cosync join {} notes --detach", invitation_in(&shared).unwrap()));
     desktop.until("cosync status", "cosync attach");
-    said += &desktop.run("cosync attach 's3://tests/a b+ü' && cosync down");
+    said += &desktop.run("cosync --json attach 's3://tests/a b+ü' && cosync down");
     for (writer, reader, text) in [(&laptop, &desktop, "a kite"), (&desktop, &laptop, "a tent")] {
         writer.run(&format!("echo {text} >>notes/ideas.md"));
         writer.until("cosync safe --backup --verify", "Is backed up: yes");

@@ -1,17 +1,19 @@
 //! Disks and buckets: `cosync attach` for them, and their part of `cosync recover --from`.
 
-use std::path::{Path, PathBuf};
+use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
 use cs_client::{Node, other_version};
 use cs_keeper::stand_in::Area;
-use cs_proto::api::{AttachStore, Call, Credentials, Place, Problem, ProblemCode, Response, Space, Store};
+use cs_proto::api::{
+    AttachStore, Call, Credentials, Entry, Place, Problem, ProblemCode, Response, Space, Store,
+};
 use cs_proto::build;
 use serde_json::json;
 
 use crate::client::launch::serving;
 use crate::client::{Client, spaces};
 use crate::commands::args::{Attach, Bucket, StoreOptions};
-use crate::commands::keeping;
+use crate::commands::{keeping, listing};
 use crate::system::{self, place};
 use crate::text::input::credentials::{self, variable};
 use crate::text::input::values::at_home;
@@ -78,8 +80,14 @@ async fn attach_all(
     }
     // The writers of a space get the credentials. So a command that renews them, or agrees, adds no space.
     let adds_none = place.bucket().is_some() && !known.is_empty() && options.space.is_none();
-    let left_out = Vec::from_iter(spaces.extract_if(.., |it| adds_none && !has_it(it)));
-    let inner = take_inner(&mut spaces, |it| place.bucket().is_some() && !has_it(it));
+    let mut left_out = Vec::from_iter(spaces.extract_if(.., |it| adds_none && !has_it(it)));
+    let mut inner = Vec::new();
+    for space in take_inner(&mut spaces, |it| place.bucket().is_some() && !has_it(it)) {
+        match is_covered(client, &spaces, &space).await {
+            true => inner.push(space),
+            false => left_out.push(space),
+        }
+    }
     if place.bucket().is_some() && !spaces.iter().all(has_it) {
         if let Some(Store { place: used, .. }) = known.iter().find(|it| it.is_agreed) {
             place = build!(Place { credentials: place.credentials, ..used.clone() });
@@ -135,6 +143,20 @@ fn take_inner(spaces: &mut Vec<Space>, is_meant: impl Fn(&Space) -> bool) -> Vec
     let is_inner =
         |dir: &String| Path::new(dir).ancestors().skip(1).any(|above| folders.iter().any(|it| it == above));
     spaces.extract_if(.., |it| is_meant(it) && it.folder.iter().any(is_inner)).collect()
+}
+
+/// Whether one of the `outer` spaces has the files of a space inside its folder. It may ignore them.
+async fn is_covered(client: &Client, outer: &[Space], inner: &Space) -> bool {
+    let place_in = |outer: &Space| {
+        let dir = Path::new(inner.folder.as_ref()?).strip_prefix(outer.folder.as_ref()?).ok()?;
+        Some((outer.id.clone(), dir.to_str()?.replace(MAIN_SEPARATOR, "/")))
+    };
+    let ((space, dir), mut files) = (outer.iter().find_map(place_in).unzip(), 0);
+    let count = |page: Vec<Entry>| {
+        files += page.iter().filter(|it| it.kind != "directory").count() as u64;
+        Ok(())
+    };
+    space.is_some() && listing::each_page(client, space, dir, count).await.is_ok() && files >= inner.files
 }
 
 fn warn_of_same_disk(client: &Client, spaces: &[Space], place: &Place) {
