@@ -91,6 +91,21 @@ fn short_lived_files_do_not_count_towards_a_large_deletion() {
 }
 
 #[test]
+fn a_new_copy_is_not_short_lived_once_its_original_is_gone() {
+    let (originals, copies) = (names("m", 12), names("z", 12));
+    let mut world = pair(48, &names("", 1));
+    for (names, life) in [(&originals, 70), (&copies, 5)] {
+        names.iter().zip(0..).for_each(|(name, byte)| put(&mut world, 0, name, &[byte]));
+        world.run_for(life * SECOND).unwrap();
+    }
+    for (names, left) in [(&originals, 0), (&copies, 12)] {
+        names.iter().for_each(|name| remove(&mut world, 0, name));
+        world.run_for(20 * SECOND).unwrap();
+        assert_eq!((there(&world, 1, names), held(&mut world, 1).len()), (left, left));
+    }
+}
+
+#[test]
 fn a_whole_folder_is_held_back_however_small_it_is() {
     let names = names("", 3);
     let mut world = pair(41, &names);

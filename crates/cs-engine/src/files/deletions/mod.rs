@@ -71,6 +71,7 @@ pub(crate) struct Deletions {
     /// look small.
     present: Option<Amount>,
     guard: Guard,
+    heirs: short_lived::Heirs,
     /// The number of paths that the last decision held back.
     held_count: usize,
     /// The guard's accounts as last written to the store, to avoid writing them again unchanged.
@@ -250,7 +251,9 @@ impl Deletions {
                 self.pending.decide(&path, Fate::Ends);
                 self.pending.set_given(&path, true);
             } else if self.pending.get(&path).is_none() {
-                self.pending.add(view.tree, &path, describe(cx, view, &node, &head));
+                let mut deletion = describe(cx, view, &node, &head);
+                deletion.created_ms.take_if(|_| deletion.data.is_some_and(|data| self.heirs.has(data)));
+                self.pending.add(view.tree, &path, deletion);
             }
         }
         let now = Amount::of(view.tree);
@@ -263,6 +266,7 @@ impl Deletions {
             true => Excuses::default(),
             false => Excuses::find(tree, &self.pending, short_lived::shared_ms(cx, view, &self.pending)),
         };
+        self.heirs.add(cx.now, excuses.copied(&self.pending));
         self.rests_until = cx.now + REST_FOR_EACH * self.pending.len() as u32;
         let look_at = Sorter::new(tree, &self.pending, excuses).decide(
             cx.now,

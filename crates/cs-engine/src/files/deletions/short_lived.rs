@@ -1,17 +1,51 @@
 //! Finds deleted files that existed only for a moment, such as those of a build or of a safe save.
 //! They do not count towards a large deletion.
 
+use std::time::Duration;
+
 use cs_folder::Content;
 
 use crate::base::context::Context;
 use crate::files::View;
-use crate::files::deletions::pending_deletions::Pending;
+use crate::files::deletions::guard::WINDOW;
+use crate::files::deletions::pending_deletions::{Pending, PendingDeletion};
+use crate::files::deletions::sorting::Hashes;
 use crate::files::tree::{Head, PathNode};
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 
 /// The longest life of a short-lived file, in milliseconds.
 const LIFE_MS: u64 = 60_000;
+
+/// The data of lasting files that were deleted lately, and did not count since they had a copy. That copy stands
+/// for them now. So it is not short-lived, however new it is.
+#[derive(Debug, Default)]
+pub(super) struct Heirs {
+    data: Hashes,
+    until: Duration,
+}
+
+impl Heirs {
+    pub(super) fn add(&mut self, now: Duration, data: impl Iterator<Item = u64>) {
+        if self.until <= now {
+            self.data = Hashes::default();
+        }
+        let new = Vec::from_iter(data.filter(|it| !self.has(*it)));
+        if !new.is_empty() {
+            *self = Self { data: self.data.0.iter().copied().chain(new).collect(), until: now + WINDOW };
+        }
+    }
+
+    pub(super) fn has(&self, data: u64) -> bool {
+        self.data.contains(data)
+    }
+}
+
+impl PendingDeletion {
+    pub(super) fn is_short_lived(&self, shared_ms: Option<u64>) -> bool {
+        shared_ms.zip(self.created_ms).is_some_and(|(shared, created)| shared < created)
+    }
+}
 
 /// Returns when the file in the folder was created, in Unix milliseconds. `None` unless the device
 /// that deleted it made all its versions, shortly before. A file with an old modification time was

@@ -45,6 +45,12 @@ impl Excuses {
         let present = tree.iter().filter_map(|(_, node)| data_of(&node.winner()?.content));
         Self { standing: present.filter(|data| sought.contains(*data)).collect(), shared_ms }
     }
+
+    /// Returns the data of lasting files whose deletion is excused by another copy.
+    pub(super) fn copied(&self, pending: &Pending) -> impl Iterator<Item = u64> {
+        let lasting = pending.iter().filter(|(_, it)| !it.is_short_lived(self.shared_ms));
+        lasting.filter_map(|(_, it)| it.data).filter(|data| self.standing.contains(*data))
+    }
 }
 
 /// The facts by which deletions are sorted.
@@ -133,9 +139,7 @@ impl<'a> Sorter<'a> {
             if group == Group::Author(author) && self.is_lost(&path) {
                 let [first, last] = spans.entry(author).or_insert([clock; 2]);
                 (*first, *last) = (clock.min(*first), clock.max(*last));
-                let is_short_lived =
-                    self.shared_ms.zip(deletion.created_ms).is_some_and(|(shared, it)| shared < it);
-                if deletion.data.is_some() && !is_short_lived {
+                if deletion.data.is_some() && !deletion.is_short_lived(self.shared_ms) {
                     batch.lost = Amount { files: 1, bytes: deletion.size };
                 }
             }
@@ -204,10 +208,10 @@ impl Grounds {
 
 /// A set that takes 8 bytes for each member.
 #[derive(Debug, Default)]
-struct Hashes(Box<[u64]>);
+pub(super) struct Hashes(pub(super) Box<[u64]>);
 
 impl Hashes {
-    fn contains(&self, hash: u64) -> bool {
+    pub(super) fn contains(&self, hash: u64) -> bool {
         self.0.binary_search(&hash).is_ok()
     }
 }
