@@ -1,12 +1,13 @@
 //! Edits and new files follow the renames of other devices (NODE-54).
 
+use crate::keeping::content;
 use crate::merging::{change, text, world_with};
 use crate::stories::{conflicts, path, put};
 use cs_folder::{Kind, Rename, Vfs, VfsFile};
 use cs_proto::api::Request;
 use cs_proto::wire::Message;
 use cs_tests::sim::{Chance, World};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(300);
@@ -110,16 +111,35 @@ fn a_device_that_was_down_follows_two_renames_with_one() {
     assert_eq!(inode(&world, "archive"), before);
 }
 
-#[test]
-fn a_directory_moves_whole_however_long_its_new_names_take_to_arrive() {
-    let mut world = with_bills(19);
+/// Returns two devices with more files in `bills/old`, and a round trip of 3 s.
+fn far_apart(seed: u64, files: usize) -> World {
+    let mut world = with_bills(seed);
     world.edit(0, "/d", &["bills"], |vfs| {
-        (0..4_000)
+        (0..files)
             .for_each(|n| assert!(vfs.put(&path(&format!("bills/old/n{n}")), format!("\0n{n}").as_bytes())));
     });
     meet(&mut world);
-    let before = inode(&world, "bills");
     world.slow_down(0, (3 * SECOND).div_duration_f64(world.round_trip(0, 1)) as u32);
+    world
+}
+
+#[test]
+fn a_directory_moves_whole_into_one_that_is_moving_in_parts() {
+    let mut world = far_apart(24, 600);
+    let before = inode(&world, "bills/old");
+    world.limit_uplink(0, 20_000);
+    put(&mut world, 0, "filed/slow", &content(0, 5_000_000));
+    for (from, to) in [("bills/bill", "filed/bill"), ("bills/old", "filed/old")] {
+        rename_at_once(&mut world, from, to);
+        world.run_for(90 * SECOND).unwrap();
+    }
+    assert_eq!(inode(&world, "filed/old"), before);
+}
+
+#[test]
+fn a_directory_moves_whole_however_long_its_new_names_take_to_arrive() {
+    let mut world = far_apart(19, 4_000);
+    let before = inode(&world, "bills");
     // A device that catches up gets one directory after the other. So the new names come first in one direction.
     for (from, to) in [("bills", "filed"), ("filed", "bills")] {
         world.kill(1);
@@ -127,6 +147,32 @@ fn a_directory_moves_whole_however_long_its_new_names_take_to_arrive() {
         world.start_after(1, 90 * SECOND);
         world.run_for(LIMIT).unwrap();
         assert_eq!(inode(&world, to), before, "{to}");
+    }
+}
+
+#[test]
+fn files_wait_under_their_old_names_while_the_device_that_renamed_them_is_gone() {
+    let mut world = far_apart(25, 600);
+    let inodes = |world: &World| BTreeSet::from_iter(files(world, 1).keys().map(|it| inode(world, it)));
+    let before = inodes(&world);
+    for names in [&["bills", "filed"][..], &["filed", "bills"], &["bills", "x", "y"], &["y", "z", "x"]] {
+        let known = world.spaces(1)[0].operations;
+        world.kill(1);
+        for pair in names.windows(2) {
+            rename_at_once(&mut world, pair[0], pair[1]);
+            world.run_for(60 * SECOND).unwrap();
+        }
+        world.start_after(1, SECOND);
+        scan(&mut world);
+        let has_begun = |_| world.run_for(SECOND / 2).is_ok() && world.spaces(1)[0].operations > known;
+        assert!((0..200).any(has_begun));
+        world.partition(|node| node == 0);
+        world.run_for(300 * SECOND).unwrap();
+        assert!(inodes(&world) == before && world.spaces(1)[0].held_deletions == 0, "apart: {names:?}");
+        world.heal();
+        world.run_for(LIMIT).unwrap();
+        let paths = |node| world.directory(node, "/d").unwrap().contents().into_keys();
+        assert!(inodes(&world) == before && paths(0).eq(paths(1)), "{names:?}");
     }
 }
 

@@ -189,7 +189,12 @@ impl Files {
         joining
             .into_iter()
             .chain(others)
-            .chain([self.groups.timeout(), self.overwrites.timeout(), self.moves.look_at])
+            .chain([
+                self.groups.timeout(),
+                self.overwrites.timeout(),
+                self.moves.look_at,
+                self.moves.halves.timeout(),
+            ])
             .flatten()
             .min()
     }

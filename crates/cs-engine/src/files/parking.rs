@@ -45,6 +45,7 @@ impl Files {
             _ => self.groups.watch_anchor(tree, path, wait),
         }
         self.deletions.limit_memory();
+        self.moves.halves.limit_memory();
         tree.park(now, path, wait);
     }
 

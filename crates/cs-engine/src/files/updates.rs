@@ -56,6 +56,7 @@ impl Files {
                     Plan::Permit(_) if permits.len() >= most(self) => break,
                     Plan::Permit(permit) => Some(permit.content()),
                     Plan::Wait(Wait::Group) if !node.is_gone() => node.winner().map(|it| &it.content),
+                    Plan::Wait(Wait::Guard) if self.moves.halves.may_come() => Some(&Content::Deleted),
                     _ => None,
                 };
                 let is_claimed =
@@ -66,7 +67,9 @@ impl Files {
                     permits.retain(|it| it.intent() != Intent::Remote || is_free(it));
                 }
                 match plan {
-                    Plan::Permit(_) if is_claimed => self.park(cx.now, tree, &path, Wait::Move),
+                    Plan::Permit(_) | Plan::Wait(Wait::Guard) if is_claimed => {
+                        self.park(cx.now, tree, &path, Wait::Move)
+                    }
                     Plan::Permit(permit) => permits.push(permit),
                     Plan::Wait(wait) => self.park(cx.now, tree, &path, wait),
                     Plan::Rest => {}

@@ -279,7 +279,7 @@ impl Space {
         if self.files.deletions.is_holding() != was_holding {
             self.summaries.progressed(cx.now);
         }
-        self.files.look_at_moves(cx.now, &self.tree, &self.links);
+        self.files.look_at_moves(cx.now, &mut self.tree, &self.links);
         self.files.on_ignore_file_timeout(cx);
         if self.files.joining.is_overdue(cx.now) {
             // A file that cannot be written stays in the folder, and `doctor` shows it.

@@ -243,6 +243,7 @@ impl Space {
 
     /// Notes that this device has all operations that a peer has in their common interest.
     fn caught_up_with(&mut self, cx: &mut Context, peer: &NodeId) {
+        self.files.moves.halves.expect_no_more(cx.now, *peer);
         if self.files.joining.ours().is_some() && self.may_be_joining(cx, peer) {
             return;
         }
@@ -323,6 +324,7 @@ impl Space {
         }
         let has_all = was_pulled && done && set == Set::Operations && fault.is_ok();
         if was_pulled && !done && brought {
+            self.files.moves.halves.expect_more(cx.now, peer);
             self.reconciler.pull_more(cx, &self.replica, &mut self.links, peer, set);
         } else if has_all && !self.replica.scope.is_growing() {
             self.caught_up_with(cx, &peer);

@@ -208,10 +208,10 @@ impl Deletions {
             return;
         }
         // More deletions, or the new names of these files, may come with the operations that are still arriving.
-        let listing_since = links.listing_since(cx.now);
-        if listing_since.is_some() || links.values().any(|link| link.is_owed()) {
+        let behind_since = links.behind_since(cx.now);
+        if behind_since.is_some() || links.values().any(|link| link.is_owed()) {
             let since = *self.owed_since.get_or_insert(cx.now);
-            if listing_since.unwrap_or(cx.now) < since + PATIENCE {
+            if behind_since.unwrap_or(cx.now) < since + PATIENCE {
                 return self.look_at(cx.now + PAUSE);
             }
         }

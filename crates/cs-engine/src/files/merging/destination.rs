@@ -227,6 +227,18 @@ impl View<'_> {
         None
     }
 
+    /// Whether another device renamed what the folder holds at a path, and no version of its last name has arrived.
+    pub(crate) fn awaits_new_name(&self, cx: &Context, path: &RelPath) -> bool {
+        let held = self.tree.node(path).and_then(|node| self.replica.latest(cx, &node.on_disk));
+        let next = |(after, name): &(u64, RelPath)| self.first_departure(cx, name, *after);
+        let names = std::iter::successors(held.map(|clock| (clock, path.clone())), next).take(MAX_NAMES);
+        // The name may have an old deletion, from before the file came.
+        names.skip(1).last().is_some_and(|(after, name)| {
+            let newest = self.tree.node(&name).and_then(PathNode::winner);
+            newest.is_none_or(|it| it.content == Content::Deleted && it.clock < after)
+        })
+    }
+
     /// Turns an edit into a new file, if the edited file is also in the folder under a new name.
     /// The old name shows it for as long as its next content cannot be fetched. So the user has
     /// seen two files, and meant this one.

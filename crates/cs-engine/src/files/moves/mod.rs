@@ -6,8 +6,9 @@
 //! complete or cease to arrive. If it cannot move whole, the directories and files in it are tried.
 //! A path that cannot move is written and deleted like any other.
 //!
-//! `pairs` finds the names, and collects the permits.
+//! `pairs` finds the names, and collects the permits. `halves` has the paths whose other name has not arrived.
 
+mod halves;
 mod pairs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +25,8 @@ use crate::files::tree::Tree;
 use crate::files::updates::MAX_APPLYING;
 use crate::replica::Replica;
 use crate::replica::replication::{Link, Links};
-use pairs::Names;
+use halves::Halves;
+use pairs::{Names, Rename};
 
 /// The most claims that wait. It bounds their memory while many renames are incomplete.
 const CLAIMS_MAX: usize = 1 << 15;
@@ -44,6 +46,7 @@ const PARTED_PER_LOOK: usize = 256;
 pub(crate) struct Moves {
     /// Set for a driver whose messages cannot rename.
     pub(crate) is_off: bool,
+    pub(crate) halves: Halves,
     /// By new name.
     claims: BTreeMap<RelPath, Claim>,
     /// The new names for each old name that is claimed.
@@ -52,6 +55,8 @@ pub(crate) struct Moves {
     due: BTreeSet<RelPath>,
     /// The new names that cannot move whole, for as long as the folder works there.
     parted: BTreeSet<RelPath>,
+    /// Whether a half of a rename has arrived since a claim was last overdue.
+    has_news: bool,
     /// `parted` is not checked before this time.
     parted_until: Duration,
     pub(super) look_at: Option<Duration>,
@@ -80,6 +85,10 @@ enum Stage {
 impl Moves {
     /// Whether a path waits for a move. Under an old name, only deletions wait.
     pub(super) fn holds(&self, path: &RelPath, is_deleted: bool) -> bool {
+        self.is_claimed(path, is_deleted) || self.halves.has(path)
+    }
+
+    fn is_claimed(&self, path: &RelPath, is_deleted: bool) -> bool {
         let is_claimed =
             |at: &RelPath| self.claims.contains_key(at) || is_deleted && self.leaving.contains_key(at);
         !self.claims.is_empty() && (is_claimed(path) || path.ancestors().any(|dir| is_claimed(&dir)))
@@ -88,6 +97,8 @@ impl Moves {
     /// Notes a version that the tree is about to get.
     pub(super) fn note_version(&mut self, version: &FileVersion) {
         let (path, is_old_name) = (&version.path, version.content == Content::Deleted);
+        self.halves.remove(path);
+        self.has_news = self.has_news || version.origin().is_some() || version.departure().is_some();
         if self.claims.is_empty() || !is_old_name && version.origin().is_none() {
             return;
         }
@@ -111,7 +122,7 @@ impl Moves {
 
     /// Forgets everything, since the folder was opened again.
     pub(super) fn reset(&mut self) {
-        *self = Self { is_off: self.is_off, ..Self::default() };
+        *self = Self { is_off: self.is_off, halves: std::mem::take(&mut self.halves), ..Self::default() };
     }
 
     fn claim(&mut self, now: Duration, Names { from, to }: Names, stage: Stage) {
@@ -147,18 +158,34 @@ impl Files {
         around: &dyn Surroundings,
         (path, content): (&RelPath, &Content),
     ) -> bool {
-        if self.moves.is_off || self.moves.holds(path, false) {
+        if self.moves.is_off || self.moves.is_claimed(path, false) {
             return false;
         }
-        let Some(file) = pairs::renamed_file(cx, tree, replica, (path, content)) else { return false };
-        // The versions below a parted directory have had their time to arrive.
-        let has_waited = file.to.ancestors().any(|dir| self.moves.parted.contains(&dir));
+        let may_come = self.moves.halves.may_come();
+        let file = match pairs::renamed_file(cx, tree, replica, (path, content), may_come) {
+            Some(Rename::Of(file)) => file,
+            Some(Rename::Incomplete) => {
+                self.moves.halves.add(tree, path);
+                return true;
+            }
+            None => return false,
+        };
+        for name in [&file.from, &file.to].into_iter().filter(|name| self.moves.halves.remove(name)) {
+            tree.wake(name);
+        }
+        // The versions below a parted directory have had their time to arrive, unless more are coming.
+        let has_waited =
+            !self.moves.has_news && file.to.ancestors().any(|dir| self.moves.parted.contains(&dir));
+        let awaits_deletion = may_come && tree.has(&file.from);
         for names in file.with_dirs(tree, &self.moves.parted) {
             if self.groups.is_inner(&names.from) || self.groups.is_inner(&names.to) {
                 // A group moves only with a directory around it.
                 break;
             }
-            if self.moves.holds(&names.to, false) || self.begin_move(cx, tree, around, &names) {
+            if self.moves.is_claimed(&names.to, false) || self.begin_move(cx, tree, around, &names) {
+                break;
+            }
+            if names == file && awaits_deletion {
                 break;
             }
             if (!has_waited || tree.has(&file.from) && names == file) && self.moves.claims.len() < CLAIMS_MAX
@@ -169,6 +196,9 @@ impl Files {
                 break;
             }
             self.moves.part(cx.now, names.to);
+        }
+        if awaits_deletion && !self.moves.is_claimed(path, false) {
+            self.moves.halves.add(tree, path);
         }
         self.moves.holds(path, *content == Content::Deleted)
     }
@@ -213,22 +243,23 @@ impl Files {
     }
 
     /// Finds the claims that are overdue. None is while a list that may complete it is arriving.
-    pub(crate) fn look_at_moves(&mut self, now: Duration, tree: &Tree, links: &Links) {
-        let Moves { claims, due, parted, parted_until, look_at, .. } = &mut self.moves;
+    pub(crate) fn look_at_moves(&mut self, now: Duration, tree: &mut Tree, links: &Links) {
+        self.moves.halves.handle_timeout(now, tree);
+        let Moves { claims, due, parted, has_news, parted_until, look_at, .. } = &mut self.moves;
         if look_at.take_if(|at| *at <= now).is_none() {
             return;
         }
         let patience = if links.values().any(Link::is_owed) { PATIENCE } else { QUIET };
-        let listing_since = links.listing_since(now);
+        let behind_since = links.behind_since(now);
         for (to, claim) in claims {
             let patience = patience + PATIENCE_MORE_MAX.min(PATIENCE_PER_PATH * claim.arrived);
             match claim.stage {
-                Stage::Arriving(Some(last_at)) if last_at + patience <= listing_since.unwrap_or(now) => {
-                    claim.stage = Stage::Overdue;
+                Stage::Arriving(Some(last_at)) if last_at + patience <= behind_since.unwrap_or(now) => {
+                    (claim.stage, *has_news) = (Stage::Overdue, false);
                     due.insert(to.clone());
                 }
                 Stage::Arriving(last_at) => {
-                    let last_at = last_at.filter(|at| listing_since.is_none_or(|since| *at < since));
+                    let last_at = last_at.filter(|at| behind_since.is_none_or(|since| *at < since));
                     claim.stage = Stage::Arriving(last_at.or(Some(now)));
                     *look_at = Some(now + LOOK_INTERVAL);
                 }

@@ -29,14 +29,22 @@ pub(super) struct Names {
     pub(super) to: RelPath,
 }
 
-/// Returns the names of a file if the new content of a path is one half of its rename. The folder must hold the same
-/// content under the old name, and nothing under the new one.
+/// What one half of a rename shows.
+pub(super) enum Rename {
+    /// The folder holds the same content under the old name, and nothing under the new one.
+    Of(Names),
+    /// A version on the way to the other name has not arrived.
+    Incomplete,
+}
+
+/// Returns the rename of which the new content of a path is one half. It is incomplete only if versions `may_come`.
 pub(super) fn renamed_file(
     cx: &Context,
     tree: &Tree,
     replica: &Replica,
     (path, content): (&RelPath, &Content),
-) -> Option<Names> {
+    may_come: bool,
+) -> Option<Rename> {
     let held = |path: &RelPath| {
         View::new(tree, replica).content_on_disk(cx, path).filter(|it| *it != Content::Deleted)
     };
@@ -49,19 +57,26 @@ pub(super) fn renamed_file(
             && tree.is_unsettled(to)
             && held(to).is_none()
     };
-    match content {
+    let (names, is_incomplete) = match content {
         Content::Deleted => {
-            let (to, _) = merging::View { replica, tree }.new_name_of_held(cx, path)?;
-            Some(Names { from: path.clone(), to }).filter(fits)
+            let view = merging::View { replica, tree };
+            let names =
+                view.new_name_of_held(cx, path).map(|(to, _)| Names { from: path.clone(), to }).filter(fits);
+            let is_incomplete = names.is_none() && may_come && view.awaits_new_name(cx, path);
+            (names, is_incomplete)
         }
         Content::File { .. } => {
+            let (node, mut has_origin) = (tree.node(path)?, false);
             let read = |id: &OpId| replica.stored_version(cx, id);
             let before = |version: &FileVersion| read(version.origin()?.parents.first()?);
-            let past = std::iter::successors(read(&tree.node(path)?.winner()?.id), before);
-            past.skip(1).take(RENAMES_MAX).map(|old| Names { from: old.path, to: path.clone() }).find(fits)
+            let past = std::iter::successors(read(&node.winner()?.id), before);
+            let past = past.inspect(|it| has_origin = it.origin().is_some()).skip(1).take(RENAMES_MAX);
+            let names = past.map(|old| Names { from: old.path, to: path.clone() }).find(fits);
+            (names, may_come && has_origin && !node.has_content_here())
         }
-        Content::Dir | Content::Symlink { .. } => None,
-    }
+        Content::Dir | Content::Symlink { .. } => return None,
+    };
+    names.map(Rename::Of).or(is_incomplete.then_some(Rename::Incomplete))
 }
 
 impl Names {

@@ -20,13 +20,8 @@ use crate::base::ports::SessionId;
 use crate::replica::Replica;
 use crate::replica::interest::Interest;
 use crate::replica::replication::backlog::{Backlog, Found};
+use crate::replica::replication::catch_up::CatchUp;
 use crate::replica::scope::Overlap;
-
-/// Nothing waits longer for the end of a list of operations.
-const LISTING_MAX: Duration = Duration::from_secs(3600);
-
-/// A list that was interrupted goes on after the next reconciliation, which takes at most this long.
-const LISTING_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The summary of what a device has. Two fingerprints are equal if their sets are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,8 +112,7 @@ pub(crate) struct Link {
     pub(super) missing: BTreeMap<Set, Backlog>,
     /// The sets of which the peer is sending everything that this node lacks, and has not finished.
     pub(super) pulling: BTreeSet<Set>,
-    /// Since when the peer is sending a list of operations that takes several messages.
-    pub(super) listing_since: Option<Duration>,
+    pub(super) catch_up: CatchUp,
     /// On a reader of backups, the sets of which it has got everything. They may differ all the same,
     /// since a reader gives the peer nothing.
     pub(crate) read: BTreeSet<Set>,
@@ -182,7 +176,7 @@ impl Link {
             answered: BTreeMap::new(),
             missing: BTreeMap::new(),
             pulling: BTreeSet::new(),
-            listing_since: None,
+            catch_up: CatchUp::default(),
             read: BTreeSet::new(),
             lacking: BTreeMap::new(),
             asked: BTreeMap::new(),
@@ -260,11 +254,9 @@ impl Links {
         }
     }
 
-    /// Returns since when a long list of operations is arriving. Such a list goes directory by directory, so
-    /// the two halves of a rename may be at its two ends.
-    pub(crate) fn listing_since(&self, now: Duration) -> Option<Duration> {
-        let lists = self.values().filter(|link| now < link.progress_at + LISTING_PAUSE_MAX);
-        lists.filter_map(|link| link.listing_since).filter(|since| now < *since + LISTING_MAX).min()
+    /// Returns since when this device is catching up with any peer.
+    pub(crate) fn behind_since(&self, now: Duration) -> Option<Duration> {
+        self.values().filter_map(|link| link.catch_up.since(now)).min()
     }
 
     /// Returns how many connected devices may read the space.

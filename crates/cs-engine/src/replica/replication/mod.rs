@@ -6,13 +6,14 @@
 //!   devices, and `roster` has the result.
 //! - `live` spreads new changes by gossip.
 //! - `summaries` shows that two devices differ, `sync` finds what either side lacks, and `pulling`
-//!   transfers it.
+//!   transfers it. `catch_up` knows since when.
 //! - `names` passes on the names of members, and `delays` measures how long edits take.
 //!
 //! These modules only read the replica. Two devices are *in sync* if they have the same statements
 //! and operations.
 
 mod backlog;
+mod catch_up;
 pub(crate) mod census;
 pub(crate) mod credentials;
 pub(crate) mod delays;

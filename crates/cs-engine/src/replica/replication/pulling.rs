@@ -75,7 +75,7 @@ impl Reconciler {
             self.source = Some((peer, cx.now + SOURCE_FOR));
         }
         if let Some(link) = links.get_mut(&peer).filter(|_| set == Set::Operations) {
-            link.listing_since.get_or_insert(cx.now);
+            link.catch_up.go_on(cx.now);
         }
         self.pull(cx, replica, links, peer, set);
     }
@@ -127,7 +127,7 @@ pub(crate) fn note_answer(cx: &Context, links: &mut Links, peer: NodeId, set: Se
     let Some(link) = links.get_mut(&peer) else { return false };
     link.progress_at = cx.now;
     if done && link.asked.remove(&set).is_none() && set == Set::Operations {
-        link.listing_since = None;
+        link.catch_up.end();
     }
     link.asked.get(&set).is_none_or(BTreeSet::is_empty) && link.pulling.remove(&set)
 }

@@ -80,7 +80,8 @@ impl Reconciler {
         let Some(theirs) = link.theirs else { return false };
         if link.is_in_sync(&for_link(mine, link)) || link.read.contains(&Set::Operations) {
             link.read.extend(cx.is_reader.then_some(Set::Operations));
-            (link.differs_since, link.listing_since, link.is_urgent) = (None, None, false);
+            (link.differs_since, link.is_urgent) = (None, false);
+            link.catch_up.end();
             cx.healed(Trouble::Answers, Of::Member(replica.id, peer));
             return true;
         }
@@ -166,6 +167,9 @@ impl Reconciler {
             let space = replica.id.into();
             let Some(link) = links.get_mut(&peer) else { return };
             let Some(running) = link.reconciling.get_mut(&(set, initiator)) else { break };
+            if set == Set::Operations {
+                link.catch_up.begin(cx.now);
+            }
             match running.machine.poll_output() {
                 None => break,
                 Some(reconcile::Output::Send(body)) => {
