@@ -119,8 +119,13 @@ fn far_apart(seed: u64, files: usize) -> World {
             .for_each(|n| assert!(vfs.put(&path(&format!("bills/old/n{n}")), format!("\0n{n}").as_bytes())));
     });
     meet(&mut world);
-    world.slow_down(0, (3 * SECOND).div_duration_f64(world.round_trip(0, 1)) as u32);
+    slow_down(&mut world, 3 * SECOND);
     world
+}
+
+fn slow_down(world: &mut World, round_trip: Duration) {
+    world.slow_down(0, 1);
+    world.slow_down(0, round_trip.div_duration_f64(world.round_trip(0, 1)) as u32);
 }
 
 #[test]
@@ -173,6 +178,27 @@ fn files_wait_under_their_old_names_while_the_device_that_renamed_them_is_gone()
         world.run_for(LIMIT).unwrap();
         let paths = |node| world.directory(node, "/d").unwrap().contents().into_keys();
         assert!(inodes(&world) == before && paths(0).eq(paths(1)), "{names:?}");
+    }
+}
+
+#[test]
+fn a_large_rename_arrives_although_each_answer_takes_long() {
+    // In the second case, the space seems so large that such a time is normal.
+    for (round_trip, seems_large) in [(12, false), (36, true)] {
+        let mut world = far_apart(26, 600);
+        for node in (0..2).filter(|_| seems_large) {
+            world.tamper(node, |mut message| {
+                if let Message::Summary { holding: Some(holding), .. } = &mut message {
+                    holding.known += 1_000_000;
+                }
+                Some(message)
+            });
+        }
+        slow_down(&mut world, round_trip * SECOND);
+        put(&mut world, 1, "note", BEN.as_bytes());
+        rename_at_once(&mut world, "bills", "filed");
+        world.run_for(20 * round_trip * SECOND).unwrap();
+        assert!(files(&world, 0) == files(&world, 1), "{round_trip} s");
     }
 }
 

@@ -38,8 +38,8 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 const PATIENCE_PER_PATH: Duration = Duration::from_micros(100);
 const PATIENCE_MORE_MAX: Duration = Duration::from_secs(30);
 
-/// How many parted names are checked for each interval.
-const PARTED_PER_LOOK: usize = 256;
+/// How many parted names are checked for each interval. Each may read a page of the tree.
+const PARTED_PER_LOOK: usize = 32;
 
 /// The renames that are arriving.
 #[derive(Debug, Default)]

@@ -122,6 +122,8 @@ pub(crate) struct Link {
     pub(super) asked: BTreeMap<Set, BTreeSet<OpId>>,
     /// When the last answer arrived, or the last question was sent.
     pub(super) progress_at: Duration,
+    /// The time that is added to each limit for an answer. In a large space, one step reads millions of IDs.
+    pub(super) allowance: Duration,
     /// Until when the peer is expected to ask for the rest of `missing`.
     pub(super) serves_until: Duration,
     /// The chunks that are being read for the peer, with the version that it asked for.
@@ -144,14 +146,15 @@ pub(crate) struct Link {
 pub(crate) struct Reconciling {
     pub(crate) number: u32,
     pub(crate) machine: reconcile::Session,
-    pub(crate) begun_at: Duration,
+    /// When it began, or its last message came.
+    pub(crate) heard_at: Duration,
     /// Items that the peer lacks, as far as it is known.
     pub(crate) found: Found,
 }
 
 impl Reconciling {
-    pub(crate) fn new(number: u32, machine: reconcile::Session, begun_at: Duration) -> Self {
-        Self { number, machine, begun_at, found: Found::default() }
+    pub(crate) fn new(number: u32, machine: reconcile::Session, heard_at: Duration) -> Self {
+        Self { number, machine, heard_at, found: Found::default() }
     }
 }
 
@@ -181,6 +184,7 @@ impl Link {
             lacking: BTreeMap::new(),
             asked: BTreeMap::new(),
             progress_at: now,
+            allowance: Duration::ZERO,
             serves_until: now,
             serving: BTreeMap::new(),
             lacks: BTreeSet::new(),

@@ -136,7 +136,7 @@ pub(crate) fn note_answer(cx: &Context, links: &mut Links, peer: NodeId, set: Se
 pub(crate) fn give_up_what_stalls(cx: &mut Context, replica: &Replica, links: &mut Links, peer: NodeId) {
     let Some(link) = links.get_mut(&peer) else { return };
 
-    if link.is_owed() && link.progress_at + ANSWER_LIMIT <= cx.now {
+    if link.is_owed() && link.progress_at + ANSWER_LIMIT + link.allowance <= cx.now {
         cx.trouble(Trouble::Answers, Of::Member(replica.id, peer));
         link.asked.clear();
         link.pulling.clear();
@@ -173,7 +173,7 @@ pub(super) fn note_missing(
         }
     };
     if let Some(link) = links.get_mut(&peer) {
-        link.serves_until = if count > MAX_IDS { cx.now + ANSWER_LIMIT } else { cx.now };
+        link.serves_until = if count > MAX_IDS { cx.now + ANSWER_LIMIT + link.allowance } else { cx.now };
         link.missing.insert(set, backlog);
     }
 }
@@ -198,7 +198,7 @@ pub(crate) fn on_want(
         let done = missing.first().is_empty();
         if let Some(link) = links.get_mut(&peer) {
             link.missing.extend((!done).then_some((set, missing)));
-            link.serves_until = if done { cx.now } else { cx.now + ANSWER_LIMIT };
+            link.serves_until = if done { cx.now } else { cx.now + ANSWER_LIMIT + link.allowance };
         }
         return send_batch(cx, replica, links, peer, set, batch, done);
     }

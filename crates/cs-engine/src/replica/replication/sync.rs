@@ -31,8 +31,12 @@ const BEGIN_AFTER: Duration = Duration::from_secs(1);
 /// If the side with the lower ID has not begun after this time, the other side begins.
 const BEGIN_ANYWAY_AFTER: Duration = Duration::from_secs(3);
 
-/// A reconciliation that has not ended after this time is given up, and begun again.
+/// A reconciliation without a message for this time is given up, and begun again.
 const RECONCILE_LIMIT: Duration = Duration::from_secs(30);
+
+/// A slow device needs up to this time for each operation of the space to answer.
+const ALLOWANCE_EACH: Duration = Duration::from_micros(100);
+const ALLOWANCE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// The settings of reconciliations. They save round trips rather than bytes, since the operations
 /// themselves are much larger. `want_ids` is off: the other side finds out by itself what this side
@@ -78,6 +82,8 @@ impl Reconciler {
         let is_pulling_elsewhere = self.has_other_source(cx, links, &peer);
         let Some(link) = links.get_mut(&peer) else { return false };
         let Some(theirs) = link.theirs else { return false };
+        let size = theirs.holding.map_or(0, |it| it.known).max(replica.operations.len() as u64);
+        link.allowance = ALLOWANCE_MAX.min(ALLOWANCE_EACH * size.try_into().unwrap_or(u32::MAX));
         if link.is_in_sync(&for_link(mine, link)) || link.read.contains(&Set::Operations) {
             link.read.extend(cx.is_reader.then_some(Set::Operations));
             (link.differs_since, link.is_urgent) = (None, false);
@@ -145,6 +151,7 @@ impl Reconciler {
         let Some(running) = link.reconciling.get_mut(&key).filter(|r| r.number == number) else {
             return Ok(());
         };
+        running.heard_at = cx.now;
         if running.machine.handle_input(index, body).is_err() {
             link.reconciling.remove(&key);
             return Err(Fault::Reconciliation);
@@ -195,8 +202,8 @@ impl Reconciler {
 /// Returns the next time at which a reconciliation is to begin, or something is to be given up.
 pub(crate) fn timeout(links: &Links) -> Option<Duration> {
     let waits = links.values().flat_map(|link| {
-        let answers = link.is_owed().then_some(link.progress_at + ANSWER_LIMIT);
-        let ends = link.reconciling.values().map(|r| r.begun_at + RECONCILE_LIMIT);
+        let answers = link.is_owed().then_some(link.progress_at + ANSWER_LIMIT + link.allowance);
+        let ends = link.reconciling.values().map(|r| r.heard_at + RECONCILE_LIMIT + link.allowance);
         // If `compare` cannot begin yet, no deadline is set. `compare` runs again when the
         // reason goes away.
         let may_begin = !link.is_owed() && link.rights.contains(Rights::RELAY);
@@ -210,7 +217,7 @@ pub(crate) fn timeout(links: &Links) -> Option<Duration> {
 /// Gives up the reconciliations that take too long.
 pub(crate) fn expire(cx: &Context, links: &mut Links) {
     for link in links.values_mut() {
-        link.reconciling.retain(|_, r| r.begun_at + RECONCILE_LIMIT > cx.now);
+        link.reconciling.retain(|_, r| r.heard_at + RECONCILE_LIMIT + link.allowance > cx.now);
     }
 }
 
