@@ -184,7 +184,7 @@ fn files_wait_under_their_old_names_while_the_device_that_renamed_them_is_gone()
 #[test]
 fn a_large_rename_arrives_although_each_answer_takes_long() {
     // In the second case, the space seems so large that such a time is normal.
-    for (round_trip, seems_large) in [(12, false), (36, true)] {
+    for (round_trip, seems_large) in [(13, false), (36, true)] {
         let mut world = far_apart(26, 600);
         for node in (0..2).filter(|_| seems_large) {
             world.tamper(node, |mut message| {
@@ -195,7 +195,7 @@ fn a_large_rename_arrives_although_each_answer_takes_long() {
             });
         }
         slow_down(&mut world, round_trip * SECOND);
-        put(&mut world, 1, "note", BEN.as_bytes());
+        (0..300).for_each(|n| put(&mut world, 1, &format!("new/{n}"), b""));
         rename_at_once(&mut world, "bills", "filed");
         world.run_for(20 * round_trip * SECOND).unwrap();
         assert!(files(&world, 0) == files(&world, 1), "{round_trip} s");

@@ -49,7 +49,9 @@ impl Space {
 
     /// Moves the versions that must follow a rename.
     fn move_followers(&mut self, cx: &mut Context) {
-        let is_level = (self.merging.following.dirs.has_new() && !self.links.is_empty()).then(|| {
+        // After a list has broken off, the other peers may lack the same rest.
+        let can_tell = !self.links.is_empty() && !self.files.moves.halves.may_come();
+        let is_level = (self.merging.following.dirs.has_new() && can_tell).then(|| {
             let mine = self.summary();
             self.links.values().any(|link| link.is_in_sync(&for_link(mine, link)))
         });

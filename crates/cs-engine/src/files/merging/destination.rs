@@ -33,9 +33,11 @@ pub(super) enum Destination {
 #[derive(Debug, Default)]
 pub(crate) struct RenamedDirs {
     dirs: BTreeMap<RelPath, RenamedDir>,
-    /// The directories whose files were not examined yet, and whether this device renamed them.
-    /// Otherwise a file in one may only seem new, since its deletion is still on its way.
-    new: BTreeMap<RelPath, bool>,
+    /// The directories whose files were not examined yet. A file in one may only seem new, since its deletion
+    /// is still on its way.
+    new: BTreeSet<RelPath>,
+    /// The same for those that this device renamed, of which no deletion is missing.
+    own_new: BTreeSet<RelPath>,
 }
 
 #[derive(Debug)]
@@ -51,7 +53,10 @@ impl RenamedDirs {
         if let Some((Departure::Dir { stays_until }, to)) = version.departure() {
             let path = &version.path;
             self.dirs.insert(path.clone(), RenamedDir { deletion: id, to, stays_until });
-            self.new.insert(path.clone(), is_own);
+            let Self { new, own_new, .. } = self;
+            let (this, other) = if is_own { (own_new, new) } else { (new, own_new) };
+            other.remove(path);
+            this.insert(path.clone());
         }
     }
 
@@ -60,13 +65,18 @@ impl RenamedDirs {
     }
 
     pub(crate) fn has_new(&self) -> bool {
-        !self.new.is_empty()
+        !self.new.is_empty() || !self.own_new.is_empty()
     }
 
-    /// Returns the new directories whose deletions are all here. `is_level` means that no operation
+    /// Returns the outermost new directories whose deletions are all here. `is_level` means that no operation
     /// is on its way.
     pub(super) fn take_complete(&mut self, is_level: bool) -> Vec<RelPath> {
-        self.new.extract_if(.., |_, is_own| is_level || *is_own).map(|(dir, _)| dir).collect()
+        if is_level {
+            self.own_new.append(&mut self.new);
+        }
+        let mut dirs = Vec::from_iter(std::mem::take(&mut self.own_new));
+        dirs.dedup_by(|inner, outer| outer.holds(inner));
+        dirs
     }
 
     /// Returns the innermost directory above a path that was renamed, and does not exist again.
@@ -97,8 +107,9 @@ impl RenamedDirs {
     /// Returns the name of a version after all renames of its directories, and the first of these
     /// renames. `None` also if two devices moved two directories into each other.
     fn resolve(&self, tree: &Tree, path: &RelPath, clock: u64) -> Option<(RelPath, OpId)> {
-        let is_due =
-            |(dir, it): &(&RelPath, &RenamedDir)| clock > it.stays_until && !self.new.contains_key(dir);
+        let is_due = |(dir, it): &(&RelPath, &RenamedDir)| {
+            clock > it.stays_until && !self.new.contains(*dir) && !self.own_new.contains(*dir)
+        };
         let (_, first) = self.above(tree, path).filter(is_due)?;
         let mut name = path.clone();
         for _ in 0..MAX_NAMES {

@@ -104,7 +104,7 @@ impl Following {
     }
 
     /// Plans to examine the files in renamed directories. `is_level` is whether a peer has the same
-    /// operations as this device, or `None` without peers.
+    /// operations as this device, or `None` if no peer can show that.
     pub(crate) fn enter_dirs(&mut self, now: Duration, tree: &Tree, is_level: Option<bool>) {
         for dir in self.dirs.take_complete(is_level == Some(true)) {
             let left = tree.walk(&dir).filter(|(_, node)| !node.is_gone());

@@ -32,7 +32,7 @@ impl Halves {
         self.lists.entry(peer).and_modify(|until| *until = now);
     }
 
-    pub(in crate::files) fn may_come(&self) -> bool {
+    pub(crate) fn may_come(&self) -> bool {
         !self.lists.is_empty()
     }
 
