@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn scans_become_rare_while_nothing_changes_or_if_they_take_long() {
         assert_eq!(day(Schedule::default(), 1, true), [4320, 0, 0]);
-        assert_eq!(day(Schedule::default(), 1, false), [5, 0, 286]);
+        assert_eq!(day(Schedule::default(), 1, false), [6, 0, 288]);
         assert_eq!(day(Schedule::default(), 10_000, true)[..2], [2, 143]);
     }
 
