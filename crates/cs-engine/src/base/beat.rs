@@ -7,7 +7,8 @@ use crate::base::context::Context;
 /// The time between two such moments.
 pub(crate) const BEAT: Duration = Duration::from_secs(30);
 
-/// Returns the first beat after a time that is not past. Devices differ in their beats, which spares their hub.
+/// Returns the first beat after `at`, which must not be in the past. Each device has its own beats, so that a hub
+/// does not get all messages at once.
 pub(crate) fn after(cx: &Context, at: Duration) -> Duration {
     let unix_ms = cx.unix_ms().wrapping_add((at - cx.now).as_millis() as u64);
     let own_ms = unix_ms.wrapping_add(100 * u64::from(cx.me.as_bytes()[0]));

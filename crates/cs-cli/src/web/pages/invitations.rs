@@ -1,4 +1,4 @@
-//! Shows the state of an invitation: where it works, whether its code still works, and who has joined.
+//! Shows the state of an invitation and its code, and the devices that have joined with it.
 
 use cs_proto::api::{Invited, Problem, Reply, Request, Space, UsesQuery};
 use cs_proto::ticket::TicketWith;

@@ -58,7 +58,7 @@ impl Halves {
         self.lists.values().min().copied()
     }
 
-    /// Has all halves planned again when a list has ended.
+    /// Wakes all waiting paths when a list has ended.
     pub(super) fn handle_timeout(&mut self, now: Duration, tree: &mut Tree) {
         if self.lists.extract_if(.., |_, until| *until <= now).count() > 0 {
             std::mem::take(&mut self.paths).iter().for_each(|(path, ())| tree.wake(&path));

@@ -6,7 +6,7 @@
 //!   devices, and `roster` has the result.
 //! - `live` spreads new changes by gossip.
 //! - `summaries` shows that two devices differ, `sync` finds what either side lacks, and `pulling`
-//!   transfers it. `catch_up` knows since when.
+//!   transfers it. `catch_up` records when that began.
 //! - `names` passes on the names of members, and `delays` measures how long edits take.
 //!
 //! These modules only read the replica. Two devices are *in sync* if they have the same statements

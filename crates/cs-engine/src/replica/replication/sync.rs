@@ -102,7 +102,7 @@ impl Reconciler {
             (Set::Control, theirs.control)
         };
         let is_late = cx.now >= since + patience(link);
-        // A slow reconciliation of the peer serves both sides. A second one would begin its list anew.
+        // The running reconciliation finds what both sides lack. A second one would restart the transfer.
         let is_due = is_late && link.reconciling.is_empty()
             || link.is_urgent && link.compared_with != Some(fingerprint);
         if is_late {
