@@ -23,12 +23,13 @@ const MANY_FILE_LINES: usize = 600;
 const MAX_LIB_LINES: usize = 80;
 
 /// The modules that may have `unsafe` code, as parts of their paths: two kernels, the calls of
-/// Windows, and one call of glibc.
+/// Windows, and two calls of Linux.
 const KERNELS: &[&str] = &[
     "cs-erasure/src/kernel",
     "cs-gossip/src/reconcile/clmul",
     "/system/windows",
     "cs-daemon/src/system/heap",
+    "cs-folder/src/system/unix/writeback",
 ];
 
 /// Words that say nothing about the named thing.

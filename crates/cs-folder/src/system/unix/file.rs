@@ -6,7 +6,7 @@ use rustix::io::Errno;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use super::inherit::inherit;
-use super::{fault, own};
+use super::{fault, own, writeback};
 use crate::vfs::{Kind, Stat, VfsError, VfsFile, copy_bytes};
 
 /// Identifies the disk of the root.
@@ -53,6 +53,7 @@ impl VfsFile for File {
                 Err(errno) => return Err(fault(errno)),
             }
         }
+        writeback::after_read(&self.fd, offset, filled);
         Ok(filled)
     }
 
@@ -66,6 +67,7 @@ impl VfsFile for File {
                 Err(errno) => return Err(fault(errno)),
             }
         }
+        writeback::after_write(&self.fd, offset, written);
         Ok(())
     }
 

@@ -12,6 +12,7 @@ mod open_files;
 #[cfg(not(target_os = "linux"))]
 mod portable;
 mod root;
+mod writeback;
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{DirBuilder, OpenOptions};
