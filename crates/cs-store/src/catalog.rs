@@ -5,6 +5,7 @@
 use crate::format::{Kind, Place, split_local};
 use crate::index::{Index, IndexFault, Scan};
 use crate::keys;
+use crate::location::Location;
 use crate::log::Position;
 use crate::operation::{DocumentId, Filing, Operation};
 use cs_identity::control::Statement;
@@ -170,6 +171,29 @@ impl Catalog {
         let Some(space) = self.spaces.get(space) else { return Ok(None) };
         let (from, to) = keys::order_range(*space, prefix);
         self.index.scan(&from, &to).map(Some)
+    }
+
+    /// Passes the operations of each document to `visit`, in key order.
+    pub(crate) fn visit_documents(
+        &self,
+        space: &SpaceId,
+        mut visit: impl FnMut(&[Location]),
+    ) -> Result<(), IndexFault> {
+        let Some(mut scan) = self.operations(space, &BlindPath::root())? else { return Ok(()) };
+        let parse = |key: &[u8], value: &[u8]| {
+            Some((keys::document_in_order(key)?, Location(keys::order_id(key)?, keys::decode_place(value)?)))
+        };
+        let mut all = std::iter::from_fn(|| scan.next_with(parse)).peekable();
+        let mut locations = Vec::new();
+        while let Some(found) = all.next() {
+            let (document, location) = found?.ok_or(IndexFault::Damaged)?;
+            locations.push(location);
+            if !matches!(all.peek(), Some(Ok(Some((next, _)))) if *next == document) {
+                visit(&locations);
+                locations.clear();
+            }
+        }
+        Ok(())
     }
 
     /// Returns the documents at and under a path, ascending. Costs one seek for each document.

@@ -99,6 +99,11 @@ pub(crate) fn order_clock(key: &[u8]) -> Option<(u64, OpId)> {
     Some((u64::from_be_bytes(*rest.last_chunk::<8>()?), OpId::from_bytes(*id)))
 }
 
+/// Returns the document of an `o` key. Only a clock and an ID follow it.
+pub(crate) fn document_in_order(key: &[u8]) -> Option<DocumentId> {
+    key.split_last_chunk::<40>()?.0.last_chunk().copied()
+}
+
 /// Returns the path and document of an `o` key.
 pub(crate) fn order_place(key: &[u8]) -> Option<(BlindPath, DocumentId)> {
     let (path, rest) = split_path(key.get(5..)?)?;

@@ -10,6 +10,7 @@ mod fault;
 mod format;
 mod index;
 mod keys;
+mod location;
 mod log;
 mod mem_disk;
 mod operation;
@@ -27,10 +28,11 @@ pub use catalog::{LocalFact, Staged};
 pub use disk::{DirDisk, DirFile, DirLock, Disk, DiskFile};
 pub use fault::{Damage, OpenError, Refused, StoreError};
 pub use format::MAX_BATCH;
+pub use location::Location;
 pub use mem_disk::{MemDisk, MemFile, MemLock, Traffic};
 pub use operation::{DocumentId, MAX_CONTROL_HEADS, MAX_DEPS, MAX_OPERATION, MAX_SEALED, Operation};
 pub use options::{IndexState, OnDamage, OpenOptions, Recovery};
-pub use store::{Ids, Location, MAX_LOCAL_KEY, MAX_LOCAL_VALUE, Records, Store};
+pub use store::{Ids, MAX_LOCAL_KEY, MAX_LOCAL_VALUE, Records, Store};
 
 #[cfg(doc)]
 #[doc = include_str!("../PROTOCOL.md")]

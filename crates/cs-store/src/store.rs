@@ -9,6 +9,7 @@ use crate::fault::{OpenError, Refused, StoreError};
 use crate::format::{BATCH_HEADER, Batch, Kind, Place, records};
 use crate::index::{INDEX_NAME, IndexFault, Scan};
 use crate::keys;
+use crate::location::Location;
 use crate::log::Log;
 use crate::operation::{DocumentId, Filing, Operation};
 use crate::options::{OpenOptions, Recovery};
@@ -350,6 +351,23 @@ impl<D: Disk> Store<D> {
         })
     }
 
+    /// Passes the same locations to `visit`, those of one document at a time.
+    ///
+    /// # Errors
+    /// [`StoreError::IndexDamaged`].
+    pub fn visit_documents(&self, space: &SpaceId, visit: impl FnMut(&[Location])) -> Result<(), StoreError> {
+        Ok(self.catalog.visit_documents(space, visit)?)
+    }
+
+    /// Returns the location of an operation.
+    ///
+    /// # Errors
+    /// [`StoreError::IndexDamaged`].
+    pub fn location(&self, id: &OpId) -> Result<Option<Location>, StoreError> {
+        let found = self.catalog.place_of(id)?.filter(|(kind, _)| *kind == Kind::Operation);
+        Ok(found.map(|(_, place)| Location(*id, place)))
+    }
+
     fn collect_under<T>(
         &self,
         space: &SpaceId,
@@ -545,10 +563,6 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.index.reopen(file, self.options.cache_bytes)?)
     }
 }
-
-/// Where an operation is in the log. Valid until [`Store::compact`] or [`Store::discard`].
-#[derive(Debug, Clone, Copy)]
-pub struct Location(OpId, Place);
 
 /// Records with their signed bytes, read from the log one at a time.
 #[derive(Debug)]

@@ -73,12 +73,9 @@ pub(crate) trait AnyStore: Send {
     fn remove_local(&mut self, key: &[u8]) -> Result<(), Refused>;
     fn contains(&self, id: &OpId) -> Result<bool, StoreError>;
     fn operation(&self, id: &OpId) -> Result<Option<Bytes>, StoreError>;
-    fn operations(
-        &self,
-        space: &SpaceId,
-        prefix: &BlindPath,
-        visit: &mut dyn FnMut(OpId),
-    ) -> Result<(), StoreError>;
+    fn operations(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<OpId>, StoreError>;
+    fn visit_documents(&self, space: &SpaceId, visit: &mut dyn FnMut(&[Location])) -> Result<(), StoreError>;
+    fn location(&self, id: &OpId) -> Result<Option<Location>, StoreError>;
     fn clocks(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<(u64, OpId)>, StoreError>;
     fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Location>, StoreError>;
     fn statements(&self, space: &SpaceId) -> Result<Vec<Bytes>, StoreError>;
@@ -168,13 +165,16 @@ impl<D: Disk> AnyStore for Store<D> {
         Self::operation(self, id)
     }
 
-    fn operations(
-        &self,
-        space: &SpaceId,
-        prefix: &BlindPath,
-        visit: &mut dyn FnMut(OpId),
-    ) -> Result<(), StoreError> {
-        self.operations_under(space, prefix)?.try_for_each(|id| id.map(&mut *visit))
+    fn operations(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<OpId>, StoreError> {
+        self.operations_under(space, prefix)?.collect()
+    }
+
+    fn visit_documents(&self, space: &SpaceId, visit: &mut dyn FnMut(&[Location])) -> Result<(), StoreError> {
+        Self::visit_documents(self, space, visit)
+    }
+
+    fn location(&self, id: &OpId) -> Result<Option<Location>, StoreError> {
+        Self::location(self, id)
     }
 
     fn clocks(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<(u64, OpId)>, StoreError> {
@@ -427,6 +427,16 @@ impl Archive {
         self.any_operation_at(location).filter(|it| self.is_listed(it))
     }
 
+    pub(crate) fn location(&self, id: &OpId) -> Option<Location> {
+        self.read(|store| store.location(id))?
+    }
+
+    /// Does the same as [`Self::operation`], and is faster unless a compaction has moved the operation.
+    pub(crate) fn operation_last_at(&self, location: &Location) -> Option<Signed<Operation>> {
+        let there = self.store.borrow().operation_at(location);
+        there.map_or_else(|_| self.operation(&location.id()), |bytes| self.decode(&bytes))
+    }
+
     /// Returns an operation, even if it is hidden.
     pub(crate) fn any_operation_at(&self, location: &Location) -> Option<Signed<Operation>> {
         self.decode(&self.read(|store| store.operation_at(location))?)
@@ -445,19 +455,18 @@ impl Archive {
 
     /// Returns the IDs of the operations at and below a path, by document and then by clock.
     pub(crate) fn ids_under(&self, space: &SpaceId, prefix: &BlindPath) -> Vec<OpId> {
-        self.gather_ids(space, prefix, Vec::push)
+        self.read(|store| store.operations(space, prefix)).unwrap_or_default()
     }
 
-    /// Adds each of these IDs to a new collection.
-    pub(crate) fn gather_ids<T: Default>(
+    /// Adds the operations of each document, by clock, to a new collection.
+    pub(crate) fn gather_documents<T: Default>(
         &self,
         space: &SpaceId,
-        prefix: &BlindPath,
-        add: impl Fn(&mut T, OpId),
+        add: impl Fn(&mut T, &[Location]),
     ) -> T {
         let gather = |store: &dyn AnyStore| {
             let mut all = T::default();
-            store.operations(space, prefix, &mut |id| add(&mut all, id)).map(|()| all)
+            store.visit_documents(space, &mut |document| add(&mut all, document)).map(|()| all)
         };
         self.read(gather).unwrap_or_default()
     }

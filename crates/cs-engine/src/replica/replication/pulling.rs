@@ -4,12 +4,13 @@
 //! sets the pace, and bounds the data in flight. A device that lacks much takes it from one peer at
 //! a time, its *source*. Otherwise all its peers would send the same operations.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_gossip::reconcile;
-use cs_identity::{BlindPath, NodeId, OpId, Rights};
+use cs_identity::{NodeId, OpId, Rights};
 use cs_proto::wire::{MAX_IDS, Message, Set, split_ids};
+use cs_store::Operation;
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
@@ -152,26 +153,9 @@ pub(super) fn note_missing(
     links: &mut Links,
     peer: NodeId,
     set: Set,
-    mut found: Found,
+    found: Found,
 ) {
-    let (count, few, is_missing) = (found.len(), found.take_if_few(), found.into_filter());
-    let backlog = match (set, few) {
-        (Set::Control, _) => {
-            replica.members.graph.statements().map(|it| it.id()).filter(is_missing).collect()
-        }
-        (Set::Operations, Some(mut ids)) => {
-            ids.sort_by_cached_key(|id| replica.latest(cx, &[*id]));
-            ids.into_iter().collect()
-        }
-        (Set::Operations, None) => {
-            let cache = cx.store.cache(replica.id);
-            cx.store.gather_ids(&replica.id, &BlindPath::root(), |backlog: &mut Backlog, id| {
-                if is_missing(&id) {
-                    backlog.push(&cache, id);
-                }
-            })
-        }
-    };
+    let (count, backlog) = (found.len(), found.into_backlog(cx, replica, set));
     if let Some(link) = links.get_mut(&peer) {
         link.serves_until = if count > MAX_IDS { cx.now + ANSWER_LIMIT + link.allowance } else { cx.now };
         link.missing.insert(set, backlog);
@@ -194,37 +178,40 @@ pub(crate) fn on_want(
     }
     if ids.is_empty() {
         let mut missing = link.missing.remove(&set).unwrap_or_default();
-        let batch = batch(cx, replica, peer, set, missing.first());
-        let done = missing.first().is_empty();
+        let batch = batch(cx, replica, peer, set, &mut missing);
+        let done = missing.is_empty();
         if let Some(link) = links.get_mut(&peer) {
             link.missing.extend((!done).then_some((set, missing)));
             link.serves_until = if done { cx.now } else { cx.now + ANSWER_LIMIT + link.allowance };
         }
         return send_batch(cx, replica, links, peer, set, batch, done);
     }
-    let mut wanted: VecDeque<OpId> = split_ids(ids).map(OpId::from_bytes).collect();
+    let mut wanted: Backlog = split_ids(ids).map(OpId::from_bytes).collect();
     while !wanted.is_empty() {
         let batch = batch(cx, replica, peer, set, &mut wanted);
         send_batch(cx, replica, links, peer, set, batch, wanted.is_empty());
     }
 }
 
-/// Takes IDs from the front until one message is full, and returns their items. Leaves out what
+/// Takes items from the front until one message is full, and returns their bytes. Leaves out what
 /// is not here, and what the peer has no right to.
-fn batch(cx: &Context, replica: &Replica, peer: NodeId, set: Set, ids: &mut VecDeque<OpId>) -> Vec<ByteVec> {
+fn batch(cx: &Context, replica: &Replica, peer: NodeId, set: Set, backlog: &mut Backlog) -> Vec<ByteVec> {
     let mut batch: Vec<ByteVec> = Vec::new();
     let mut size = 0;
     while size < MAX_BATCH
-        && let Some(id) = ids.pop_front()
+        && let Some((id, location)) = backlog.pop()
     {
         let bytes = match set {
             Set::Control => replica.members.graph.get(&id).map(|s| s.bytes().to_vec()),
-            Set::Operations => readable_operation(cx, replica, &peer, &id),
+            Set::Operations => location
+                .map_or_else(|| cx.store.operation(&id), |at| cx.store.operation_last_at(&at))
+                .filter(|it| may_relay(cx, replica, &peer, it))
+                .map(|it| it.bytes().to_vec()),
         };
         size += bytes.as_ref().map_or(0, Vec::len);
         if size > 3 * MAX_BATCH && !batch.is_empty() {
             // This item does not fit any more, and goes into the next message.
-            ids.push_front(id);
+            backlog.put_back(id);
             break;
         }
         batch.extend(bytes.map(ByteVec::from));
@@ -232,11 +219,10 @@ fn batch(cx: &Context, replica: &Replica, peer: NodeId, set: Set, ids: &mut VecD
     batch
 }
 
-fn readable_operation(cx: &Context, replica: &Replica, who: &NodeId, id: &OpId) -> Option<Vec<u8>> {
-    let operation = replica.stored_operation(cx, id)?;
+fn may_relay(cx: &Context, replica: &Replica, who: &NodeId, operation: &Operation) -> bool {
     let rights = replica.members.graph.rights(who, &operation.path, cx.unix_ms())
         | replica.removal_delay.rights_of(cx, who);
-    rights.contains(Rights::RELAY).then(|| operation.bytes().to_vec())
+    operation.space == replica.id && rights.contains(Rights::RELAY)
 }
 
 fn send_batch(
