@@ -1,8 +1,8 @@
 //! Reports the differences that were found, in batches (REC-12).
 
 use std::collections::VecDeque;
-use std::vec;
 
+use crate::reconcile::found::Found;
 use crate::reconcile::index::{Id, Index};
 use crate::reconcile::session::{Output, PeerFault};
 use crate::reconcile::wire::{MAX_IDS, Message};
@@ -11,7 +11,7 @@ use crate::reconcile::wire::{MAX_IDS, Message};
 /// asked for that.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    missing: vec::IntoIter<Id>,
+    missing: Found,
     /// Whether this side has sent the peer all of `missing`, or does not have to send them.
     named: bool,
     /// Whether the peer has sent all ids that this side lacks, or does not have to send them.
@@ -27,14 +27,8 @@ pub(crate) enum Delivered {
 }
 
 impl Delivery {
-    pub(crate) fn new(ids: Vec<Id>, want_ids: bool) -> Self {
-        Self {
-            missing: ids.into_iter(),
-            named: !want_ids,
-            told: !want_ids,
-            told_last: None,
-            ready: VecDeque::new(),
-        }
+    pub(crate) fn new(missing: Found, want_ids: bool) -> Self {
+        Self { missing, named: !want_ids, told: !want_ids, told_last: None, ready: VecDeque::new() }
     }
 
     pub(crate) fn receive(&mut self, index: &Index, message: Message) -> Result<(), PeerFault> {
@@ -63,7 +57,7 @@ impl Delivery {
             self.ready.push_back(Output::Missing(batch.clone()));
         }
         if want_ids && !self.named {
-            self.named = self.missing.len() == 0;
+            self.named = self.missing.is_empty();
             return Some(Delivered::Message(Message::Ids { last: self.named, ids: batch }));
         }
         if let Some(output) = self.ready.pop_front() {

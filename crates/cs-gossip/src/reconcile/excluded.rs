@@ -1,17 +1,41 @@
 //! The ids that the peer lacks, and those that it was known to lack before the present attempt.
 //!
-//! There may be millions. So both sets share sorted blocks, which take 48 bytes for each id.
+//! There may be millions. So both sets share sorted blocks, which take 16 bytes for each id: its hash and its first
+//! 62 bits. The whole ids are in the index.
 
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use crate::reconcile::element::Element;
+use crate::reconcile::index::Index;
 
-#[derive(Debug)]
+/// The flags of an entry.
+const EXCLUDED: u64 = 1;
+const KEPT: u64 = 2;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
-    element: Element,
-    is_excluded: bool,
-    is_kept: bool,
+    hash: u64,
+    /// The start of the id, and then the flags.
+    rest: u64,
+}
+
+impl Entry {
+    fn of(element: &Element) -> Self {
+        Self { hash: element.hash, rest: u64::from_be_bytes(element.id.as_chunks().0[0]) }.plain()
+    }
+
+    fn plain(self) -> Self {
+        Self { rest: self.rest & !(EXCLUDED | KEPT), ..self }
+    }
+
+    fn has(self, flag: u64) -> bool {
+        self.rest & flag != 0
+    }
+
+    fn set(&mut self, flag: u64, is_set: bool) {
+        self.rest = if is_set { self.rest | flag } else { self.rest & !flag };
+    }
 }
 
 #[derive(Debug, Default)]
@@ -36,52 +60,64 @@ impl Excluded {
     }
 
     pub(super) fn set(&mut self, element: Element, is_excluded: bool) {
-        let block = self.blocks.entry(block_of(element.hash)).or_default();
-        let at = block.binary_search_by(|it| it.element.cmp(&element)).unwrap_or_else(|at| {
+        let (block, entry) = (self.blocks.entry(block_of(element.hash)).or_default(), Entry::of(&element));
+        let at = block.binary_search_by_key(&entry, |it| it.plain()).unwrap_or_else(|at| {
             if block.len() == block.capacity() {
                 block.reserve_exact(1 + block.len() / 8);
             }
-            block.insert(at, Entry { element, is_excluded: false, is_kept: false });
+            block.insert(at, entry);
             at
         });
-        let was_excluded = core::mem::replace(&mut block[at].is_excluded, is_excluded);
-        self.len = self.len + usize::from(is_excluded) - usize::from(was_excluded);
+        self.len = self.len + usize::from(is_excluded) - usize::from(block[at].has(EXCLUDED));
+        block[at].set(EXCLUDED, is_excluded);
     }
 
     pub(super) fn contains(&self, element: &Element) -> bool {
-        self.within(element.hash..=element.hash).any(|it| it == element)
+        self.matcher(element.hash..=element.hash)(element)
     }
 
     /// Makes the excluded ids the kept ones.
     pub(super) fn keep(&mut self) {
-        self.blocks.values_mut().flatten().for_each(|it| it.is_kept = it.is_excluded);
+        self.blocks.values_mut().flatten().for_each(|it| it.set(KEPT, it.has(EXCLUDED)));
         self.kept_len = self.len;
     }
 
     /// Makes the kept ids the excluded ones.
     pub(super) fn roll_back(&mut self) {
-        self.blocks.values_mut().flatten().for_each(|it| it.is_excluded = it.is_kept);
+        self.blocks.values_mut().flatten().for_each(|it| it.set(EXCLUDED, it.has(KEPT)));
         self.len = self.kept_len;
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Element> {
-        self.within(0..=u64::MAX)
+    /// Returns [`Self::contains`] for ascending elements with these hashes.
+    pub(super) fn matcher(&self, hashes: RangeInclusive<u64>) -> impl FnMut(&Element) -> bool {
+        let mut excluded = self.entries(hashes, EXCLUDED).peekable();
+        move |element| {
+            let entry = Entry::of(element);
+            while excluded.next_if(|excluded| *excluded < entry).is_some() {}
+            excluded.peek() == Some(&entry)
+        }
     }
 
-    /// The excluded elements with these hashes, ascending.
-    pub(super) fn within(&self, hashes: RangeInclusive<u64>) -> impl Iterator<Item = &Element> {
-        self.entries(hashes).filter(|it| it.is_excluded).map(|it| &it.element)
+    /// All excluded elements, ascending. Reads only the parts of the index that have some.
+    pub(super) fn elements(&self, index: &Index) -> impl Iterator<Item = Element> {
+        let ranges = self.blocks.values().filter_map(|block| Some(block.first()?.hash..=block.last()?.hash));
+        ranges.flat_map(|hashes| index.range(hashes.clone()).filter(self.matcher(hashes)))
     }
 
-    pub(super) fn kept_within(&self, hashes: RangeInclusive<u64>) -> impl Iterator<Item = &Element> {
-        self.entries(hashes).filter(|it| it.is_kept).map(|it| &it.element)
+    /// The excluded hashes in a range, ascending.
+    pub(super) fn within(&self, hashes: RangeInclusive<u64>) -> impl Iterator<Item = u64> {
+        self.entries(hashes, EXCLUDED).map(|it| it.hash)
     }
 
-    fn entries(&self, hashes: RangeInclusive<u64>) -> impl Iterator<Item = &Entry> {
+    pub(super) fn kept_within(&self, hashes: RangeInclusive<u64>) -> impl Iterator<Item = u64> {
+        self.entries(hashes, KEPT).map(|it| it.hash)
+    }
+
+    fn entries(&self, hashes: RangeInclusive<u64>, flag: u64) -> impl Iterator<Item = Entry> {
         let (low, high) = hashes.into_inner();
         let blocks = self.blocks.range(block_of(low)..);
-        let from = blocks.flat_map(move |(_, all)| &all[all.partition_point(|it| it.element.hash < low)..]);
-        from.take_while(move |it| it.element.hash <= high)
+        let from = blocks.flat_map(move |(_, all)| &all[all.partition_point(|it| it.hash < low)..]);
+        from.take_while(move |it| it.hash <= high).filter(move |it| it.has(flag)).map(|it| it.plain())
     }
 }
 
@@ -106,9 +142,11 @@ mod tests {
                     _ => (both.set(element, true), _ = excluded.insert(element)),
                 };
                 let hashes = element.hash..=element.hash + (5 << 50);
-                let is_inside = |it: &&Element| hashes.contains(&it.hash);
-                prop_assert!(both.within(hashes.clone()).eq(excluded.iter().filter(is_inside)));
-                prop_assert!(both.kept_within(hashes.clone()).eq(kept.iter().filter(is_inside)));
+                let inside = |it: &Element| hashes.contains(&it.hash).then_some(it.hash);
+                let twin = Element { id: [1 - id; 32], ..element };
+                prop_assert_eq!(both.contains(&twin), excluded.contains(&twin));
+                prop_assert!(both.within(hashes.clone()).eq(excluded.iter().filter_map(inside)));
+                prop_assert!(both.kept_within(hashes.clone()).eq(kept.iter().filter_map(inside)));
                 prop_assert_eq!((both.len(), both.kept_len()), (excluded.len(), kept.len()));
             }
         }

@@ -324,7 +324,7 @@ impl Index {
             }
             let all = slot.leaf.elements(&self.key);
             let inside = all.iter().filter(|element| has(element));
-            (add_powers(cut, &mut sums, inside) * depth) as u64
+            (add_powers(cut, &mut sums, inside.map(|it| it.hash)) * depth) as u64
         });
         let cost = cost.sum();
         (sums, cost)

@@ -3,7 +3,7 @@
 use core::any::Any;
 use core::fmt;
 use core::panic::RefUnwindSafe;
-use std::borrow::{Borrow, Cow};
+use std::borrow::Cow;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::reconcile::Id;
@@ -231,10 +231,10 @@ impl Leaf {
         }
         let depth = DEPTHS.into_iter().find(|depth| *depth >= sums.len()).unwrap_or(sums.len());
         let mut fresh = vec![0; depth];
-        add_powers(cut, &mut fresh, self.elements(key).iter());
+        add_powers(cut, &mut fresh, self.elements(key).iter().map(|it| it.hash));
         sums.iter_mut().zip(&fresh).for_each(|(sum, fresh)| *sum ^= fresh);
         sketches.push(Cached { cut, sums: fresh, toggled: Vec::new() });
-        (self.elements(key).len() * depth) as u64
+        (self.len(key) * depth) as u64
     }
 }
 
@@ -253,12 +253,8 @@ impl fmt::Debug for Leaf {
 }
 
 /// Adds the odd powers of the short ids to `sums`. Returns the number of elements.
-pub(crate) fn add_powers(
-    cut: Cut,
-    sums: &mut [u32],
-    elements: impl Iterator<Item = impl Borrow<Element>>,
-) -> usize {
-    let shorts: Vec<u32> = elements.map(|element| cut.short(element.borrow().hash)).collect();
+pub(crate) fn add_powers(cut: Cut, sums: &mut [u32], hashes: impl Iterator<Item = u64>) -> usize {
+    let shorts: Vec<u32> = hashes.map(|hash| cut.short(hash)).collect();
     cut.field().add_odd_powers(sums, &shorts);
     shorts.len()
 }

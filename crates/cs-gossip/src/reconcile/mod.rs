@@ -51,6 +51,7 @@ mod element;
 mod excluded;
 mod field;
 mod fingerprint;
+mod found;
 mod index;
 mod leaf;
 mod names;

@@ -345,10 +345,9 @@ impl Session {
         Output::Send(bytes)
     }
 
-    /// Drops the snapshot, and begins to report the differences.
+    /// Begins to report the differences.
     fn begin_delivery(&mut self) {
-        let mut ids = mem::take(&mut self.shared.working).found();
-        ids.sort_unstable();
+        let ids = mem::take(&mut self.shared.working).into_found();
         self.shared.index = Index::new();
         self.stage = Stage::Delivering(Delivery::new(ids, self.want_ids));
     }

@@ -3,12 +3,12 @@
 
 use core::ops::{Range, RangeInclusive};
 
-use crate::reconcile::Id;
 use crate::reconcile::bits::packed_len;
 use crate::reconcile::bloom;
 use crate::reconcile::element::{Cut, Element, Estimator, span};
 use crate::reconcile::excluded::Excluded;
 use crate::reconcile::fingerprint::Fingerprint;
+use crate::reconcile::found::Found;
 use crate::reconcile::index::Index;
 use crate::reconcile::leaf::add_powers;
 use crate::reconcile::wire::{Filter, MAX_FILTER_LEVEL, MAX_SLICE};
@@ -58,11 +58,9 @@ impl Working {
         self.excluded.len() == 0
     }
 
-    /// The ids that the peer lacks, in no order.
-    pub(crate) fn found(&self) -> Vec<Id> {
-        let mut ids = Vec::with_capacity(self.excluded.len());
-        ids.extend(self.excluded.iter().map(|element| element.id));
-        ids
+    /// Returns the ids that the peer lacks.
+    pub(crate) fn into_found(self) -> Found {
+        Found::new(self.index, self.excluded)
     }
 
     pub(crate) fn exclude(&mut self, elements: Vec<Element>) {
@@ -93,23 +91,22 @@ impl Working {
     /// The digest over the ids that both sides should have. Costs one hash for each excluded id.
     pub(crate) fn digest(&self) -> [u8; 8] {
         let mut sum = self.total;
-        self.excluded.iter().for_each(|element| sum.remove_hash(self.index.hash_of(&element.id)));
+        self.excluded
+            .elements(&self.index)
+            .for_each(|element| sum.remove_hash(self.index.hash_of(&element.id)));
         sum.digest()
     }
 
     pub(crate) fn estimator(&self) -> Estimator {
         let mut estimator = self.index.estimator();
-        self.excluded.iter().for_each(|element| estimator.toggle(element.hash));
+        self.excluded.within(0..=u64::MAX).for_each(|hash| estimator.toggle(hash));
         estimator
     }
 
     /// The undecided elements with these hashes, ascending.
     pub(crate) fn remaining(&self, range: RangeInclusive<u64>) -> impl Iterator<Item = Element> {
-        let mut excluded = self.excluded.within(range.clone()).peekable();
-        self.index.range(range).filter(move |element| {
-            while excluded.next_if(|excluded| *excluded < element).is_some() {}
-            excluded.peek() != Some(&element)
-        })
+        let mut is_excluded = self.excluded.matcher(range.clone());
+        self.index.range(range).filter(move |element| !is_excluded(element))
     }
 
     /// The syndromes of one partition, without excluded ids.
@@ -117,7 +114,7 @@ impl Working {
         // If many ids are excluded, the cached sketches of the leaves are of little use.
         if self.excluded.len() > self.index.len() / 8 {
             let mut sums = vec![0; depth];
-            let count = add_powers(cut, &mut sums, self.remaining(cut.part(part)));
+            let count = add_powers(cut, &mut sums, self.remaining(cut.part(part)).map(|it| it.hash));
             self.work += (count * depth) as u64;
             return sums;
         }
@@ -165,14 +162,20 @@ impl Working {
 
     /// The excluded elements with one of these ascending names, sorted by name.
     pub(crate) fn select_excluded(&self, cut: Cut, names: &[u64]) -> Vec<(u64, Element)> {
-        let named = |element: &Element| (cut.name(element.hash), *element);
-        let mut found: Vec<(u64, Element)> = if cut.last {
-            let all = self.excluded.iter().map(named);
-            all.filter(|(name, _)| names.binary_search(name).is_ok()).collect()
+        let mut hashes: Vec<u64> = if cut.last {
+            self.excluded
+                .within(0..=u64::MAX)
+                .filter(|hash| names.binary_search(&cut.name(*hash)).is_ok())
+                .collect()
         } else {
-            let of = |&name: &u64| self.excluded.within(cut.bucket(name, cut.width())).map(named);
-            names.iter().flat_map(|name| of(name).filter(move |(other, _)| other == name)).collect()
+            let near = |name| self.excluded.within(cut.bucket(name, cut.width()));
+            names.iter().flat_map(|&name| near(name).filter(move |hash| cut.name(*hash) == name)).collect()
         };
+        hashes.dedup();
+        let elements = hashes.into_iter().flat_map(|hash| self.index.range(hash..=hash));
+        let mut found = Vec::from_iter(
+            elements.filter(|it| self.excluded.contains(it)).map(|it| (cut.name(it.hash), it)),
+        );
         found.sort_unstable();
         found
     }
@@ -195,8 +198,7 @@ impl Working {
         let hashes = bloom::hashes_for(density);
         let range = span(u64::from(slice), u64::from(slice), level);
         let kept = self.excluded.kept_within(range.clone());
-        let elements: Vec<u64> =
-            self.remaining(range).chain(kept.copied()).map(|element| element.hash).collect();
+        let elements: Vec<u64> = self.remaining(range).map(|element| element.hash).chain(kept).collect();
         let mut bits =
             vec![0; packed_len(elements.len() * usize::from(density), 1).div_ceil(4).min(MAX_SLICE)];
         elements.iter().for_each(|hash| bloom::insert(&mut bits, hashes, hash ^ u64::from_le_bytes(salt)));
