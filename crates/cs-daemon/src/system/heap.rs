@@ -11,6 +11,12 @@ pub(crate) fn trim_heap() {
     malloc_trim(0);
 }
 
-/// The other allocators do that by themselves.
-#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+/// With musl, `cosync` uses mimalloc. That frees pages only while a thread allocates, which an idle node hardly does.
+#[cfg(all(target_os = "linux", target_env = "musl"))]
+pub(crate) fn trim_heap() {
+    mimalloc::collect(true);
+}
+
+/// Other allocators are left to themselves.
+#[cfg(not(all(target_os = "linux", any(target_env = "gnu", target_env = "musl"))))]
 pub(crate) fn trim_heap() {}
