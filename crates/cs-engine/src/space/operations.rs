@@ -347,7 +347,7 @@ pub(super) fn note_marks(space: &mut Space, operation: &Signed<Operation>, versi
     let author = space.replica.members.device_of(&operation.author);
     space.files.groups.note(version, (operation.id(), author, operation.clock));
     let is_own = space.replica.members.is_own(&operation.author);
-    space.merging.following.dirs.note(version, operation.id(), is_own);
+    space.merging.following.dirs.note(&space.tree, version, operation.id(), is_own);
     if space.files.groups.is_concerned(version)
         || matches!(version.departure(), Some((Departure::Dir { .. }, _)))
     {

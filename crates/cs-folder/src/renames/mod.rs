@@ -55,8 +55,8 @@ pub(crate) struct Renames {
     left: BTreeMap<u64, Left>,
     /// The inodes that have both halves.
     matched: BTreeSet<u64>,
-    /// The old and new names of directories whose files were renamed.
-    carried: BTreeSet<(RelPath, RelPath)>,
+    /// The directories whose files were renamed, by [`hash_of_names`].
+    carried: BTreeSet<[u8; 16]>,
 }
 
 #[derive(Debug)]
@@ -119,7 +119,7 @@ impl Renames {
         let (mut from, mut to) = (from.clone(), to.clone());
         while from.name() == to.name()
             && let Some(dirs) = from.parent().zip(to.parent())
-            && self.carried.insert(dirs.clone())
+            && self.carried.insert(hash_of_names(&dirs.0, &dirs.1))
         {
             (from, to) = dirs;
         }
@@ -169,12 +169,16 @@ impl Renames {
         (to, is): (&RelPath, &Stat),
     ) -> bool {
         let is_unchanged = match was.kind {
-            Kind::Dir => self.carried.contains(&(from.clone(), to.clone())),
+            Kind::Dir => self.carried.contains(&hash_of_names(from, to)),
             _ => was.may_be_copy(is),
         };
         (was.kind, was.inode) == (is.kind, is.inode)
             && (is_unchanged || vfs.created_ns(to).is_some_and(|created| created <= was.ctime_ns))
     }
+}
+
+fn hash_of_names(from: &RelPath, to: &RelPath) -> [u8; 16] {
+    blake3::hash(&[from.as_bytes(), to.as_bytes()].join(&0)).as_bytes().as_chunks().0[0]
 }
 
 /// Returns the stat that the index stores for a path. A directory has no `ctime_ns`, so it gets

@@ -12,11 +12,13 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::iter::{once, successors};
 use std::ops::{Bound, RangeBounds};
+use std::sync::Arc;
 
 use cs_folder::RelPath;
 
-use crate::base::cache::{Blob, Cache};
+use crate::base::cache::Cache;
 use packing::{Authors, MARKS, Packed, pack, unpack};
+use saving::Bytes;
 pub(crate) use saving::SavedPages;
 pub(crate) use sparse::Sparse;
 
@@ -31,9 +33,9 @@ pub(crate) struct Pages<V> {
     /// Page 0 has the lowest paths.
     pages: Vec<Page<V>>,
     /// The other pages, by their lowest path.
-    starts: BTreeMap<RelPath, usize>,
+    starts: BTreeMap<Arc<RelPath>, usize>,
     /// For each mark, the entries of `starts` whose pages have values with it.
-    marked: [BTreeMap<RelPath, usize>; MARKS],
+    marked: [BTreeMap<Arc<RelPath>, usize>; MARKS],
     opened: RefCell<Vec<usize>>,
     authors: Authors,
     len: usize,
@@ -47,7 +49,7 @@ pub(crate) struct Pages<V> {
 struct Page<V> {
     packed: Bytes,
     /// The local parts of the values.
-    local: Box<[u8]>,
+    local: Bytes,
     /// Whether `packed` and `local` may be out of date.
     is_changed: bool,
     open: OnceCell<Vec<Entry<V>>>,
@@ -57,17 +59,11 @@ struct Page<V> {
     marked: [bool; MARKS],
 }
 
-#[derive(Debug)]
-enum Bytes {
-    Here(Box<[u8]>),
-    Saved(Blob),
-}
-
 impl<V> Page<V> {
     fn of(entries: Vec<Entry<V>>, next: u32) -> Self {
         Self {
             packed: Bytes::Here(Box::default()),
-            local: Box::default(),
+            local: Bytes::Here(Box::default()),
             is_changed: true,
             open: entries.into(),
             next,
@@ -179,15 +175,9 @@ impl<V: Packed> Pages<V> {
             page.is_changed = false;
             let mut local = Vec::new();
             entries.iter().for_each(|(_, value)| value.pack_local(&mut local));
-            overwrite(&mut page.local, &local);
-            let bytes = pack(&mut self.authors, &entries);
-            match &mut page.packed {
-                Bytes::Here(old) => overwrite(old, &bytes),
-                Bytes::Saved(blob) if blob.address().is_of(&bytes) => {}
-                Bytes::Saved(_) => {
-                    (page.packed, self.unsaved) = (Bytes::Here(bytes.into()), self.unsaved + 1)
-                }
-            }
+            let has_left_cache = page.packed.set(&pack(&mut self.authors, &entries));
+            page.local.set(&local);
+            self.unsaved += usize::from(has_left_cache || page.local.is_long());
         }
         if self.unsaved > saving::UNSAVED_MAX {
             self.write_pages();
@@ -195,12 +185,8 @@ impl<V: Packed> Pages<V> {
     }
 
     fn unpack(&self, page: &Page<V>) -> Vec<Entry<V>> {
-        match &page.packed {
-            Bytes::Here(bytes) => unpack(&self.authors, bytes, &page.local),
-            Bytes::Saved(blob) => {
-                blob.read().map(|it| unpack(&self.authors, &it, &page.local)).unwrap_or_default()
-            }
-        }
+        let both = page.packed.get().zip(page.local.get());
+        both.map(|(bytes, local)| unpack(&self.authors, &bytes, &local)).unwrap_or_default()
     }
 
     fn open(&self, number: usize) -> &[Entry<V>] {
@@ -220,7 +206,7 @@ impl<V: Packed> Pages<V> {
     }
 
     fn page_of(&self, path: &RelPath) -> usize {
-        self.starts.range(..=path).next_back().map_or(0, |(_, page)| *page)
+        self.starts.range::<RelPath, _>(..=path).next_back().map_or(0, |(_, page)| *page)
     }
 
     fn page_at(&self, from: Bound<&RelPath>) -> usize {
@@ -237,7 +223,7 @@ impl<V: Packed> Pages<V> {
     fn add_page(&mut self, before: usize, entries: Vec<Entry<V>>) {
         let number = self.pages.len();
         let next = std::mem::replace(&mut self.pages[before].next, number as u32);
-        self.starts.insert(entries[0].0.clone(), number);
+        self.starts.insert(entries[0].0.clone().into(), number);
         self.pages.push(Page::of(entries, next));
         self.unsaved += 1;
         self.opened.get_mut().push(number);
@@ -253,7 +239,9 @@ impl<V: Packed> Pages<V> {
         for (mark, pages) in self.marked.iter_mut().enumerate() {
             let is_marked = entries.iter().any(|(_, value)| value.marks()[mark]);
             match (std::mem::replace(&mut page.marked[mark], is_marked), is_marked) {
-                (false, true) if number > 0 => drop(pages.insert(start.clone(), number)),
+                (false, true) => {
+                    pages.extend(self.starts.get_key_value(start).map(|(it, _)| (it.clone(), number)))
+                }
                 (true, false) => drop(pages.remove(start)),
                 _ => {}
             }
@@ -263,11 +251,6 @@ impl<V: Packed> Pages<V> {
 
 fn is_before(path: &RelPath, from: Bound<&RelPath>) -> bool {
     !RangeBounds::<RelPath>::contains(&(from, Bound::Unbounded), path)
-}
-
-/// Keeps the allocation if it fits. A start changes every page, and would otherwise leave holes.
-fn overwrite(old: &mut Box<[u8]>, new: &[u8]) {
-    if old.len() == new.len() { old.copy_from_slice(new) } else { *old = new.into() }
 }
 
 /// A map from which values can be removed. Their paths stay, and take a few bytes each.

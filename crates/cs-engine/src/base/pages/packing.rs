@@ -20,7 +20,7 @@ pub(crate) trait Packed: Clone {
 
     fn unpack(authors: &Authors, input: &mut &[u8]) -> Option<Self>;
 
-    /// Packs the *local* part of a value, which stays in memory, and is not in a checkpoint.
+    /// Packs the *local* part of a value, which is not in a checkpoint. It stays in memory if it is short.
     fn pack_local(&self, _: &mut Vec<u8>) {}
 
     fn unpack_local(&mut self, _: &mut &[u8]) -> Option<()> {

@@ -1,16 +1,57 @@
 //! Moves packed pages to the cache, and takes them from a checkpoint.
 
+use std::borrow::Cow;
+
 use cs_identity::NodeId;
 
 use super::packing::{Authors, Packed, unpack};
-use super::{Bytes, Entry, Page, Pages};
-use crate::base::cache::{Address, Cache, Held, SavedId};
+use super::{Entry, Page, Pages};
+use crate::base::cache::{Address, Blob, Cache, Held, SavedId};
 
 /// The most changed pages that stay in memory if there is a cache. Each has about 2 kB.
 pub(super) const UNSAVED_MAX: usize = if cfg!(test) { 2 } else { 1024 };
 
 /// The authors, and the pages in their order.
 pub(crate) type SavedPages = (Vec<SavedId>, Vec<Address>);
+
+/// A part of a packed page.
+#[derive(Debug)]
+pub(super) enum Bytes {
+    Here(Box<[u8]>),
+    Saved(Blob),
+}
+
+impl Bytes {
+    pub(super) fn get(&self) -> Option<Cow<'_, [u8]>> {
+        match self {
+            Self::Here(bytes) => Some(Cow::Borrowed(bytes)),
+            Self::Saved(blob) => blob.read().map(Cow::Owned),
+        }
+    }
+
+    /// Returns whether the bytes were in the cache, and are in memory now.
+    pub(super) fn set(&mut self, new: &[u8]) -> bool {
+        match self {
+            // A start changes every page. New allocations would leave holes.
+            Self::Here(old) if old.len() == new.len() => old.copy_from_slice(new),
+            Self::Saved(blob) if blob.address().is_of(new) => {}
+            _ => return matches!(std::mem::replace(self, Self::Here(new.into())), Self::Saved(_)),
+        }
+        false
+    }
+
+    /// Whether they take much more memory than a blob would.
+    pub(super) fn is_long(&self) -> bool {
+        matches!(self, Self::Here(bytes) if bytes.len() > 128)
+    }
+
+    fn save(&mut self, cache: &Cache) -> Option<()> {
+        if let Self::Here(bytes) = self {
+            *self = Self::Saved(cache.put(bytes)?);
+        }
+        Some(())
+    }
+}
 
 impl<V: Packed + Default> Pages<V> {
     /// Returns an empty map whose pages go to a cache.
@@ -64,10 +105,9 @@ impl<V> Pages<V> {
     pub(super) fn write_pages(&mut self) {
         self.unsaved = 0;
         let Some(cache) = &self.cache else { return };
-        for Page { packed, .. } in &mut self.pages {
-            if let Bytes::Here(bytes) = packed {
-                let Some(blob) = cache.put(bytes) else { return };
-                *packed = Bytes::Saved(blob);
+        for Page { packed, local, .. } in &mut self.pages {
+            if packed.save(cache).is_none() || local.is_long() && local.save(cache).is_none() {
+                return;
             }
         }
     }

@@ -1,9 +1,9 @@
 //! Finds the new name of a version whose file or directory another device has renamed (NODE-54).
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use cs_folder::{Content, Departure, FileVersion, LocalChange, Origin, RelPath};
+use cs_folder::{Content, Departure, LocalChange, Origin, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
@@ -11,13 +11,11 @@ use crate::files::merging::View;
 use crate::files::merging::history::{History, MAX_NAMES, Record};
 use crate::files::merging::past::Past;
 use crate::files::merging::renamed::fingerprint;
-use crate::files::tree::{Head, PathNode, Tree};
+use crate::files::merging::renamed_dirs::RenamedDirs;
+use crate::files::tree::{Head, PathNode};
 
 /// The most versions of a path that are searched for a rename when the folder updates it.
 const MAX_SEARCHED: usize = 64;
-
-/// A user has noticed the rename of a directory after this time, in milliseconds.
-const NOTICED_MS: u64 = 60_000;
 
 /// The new name of a version.
 pub(super) enum Destination {
@@ -27,97 +25,6 @@ pub(super) enum Destination {
     Free { to: RelPath, origin: Origin, deps: Vec<OpId> },
     /// The version is there.
     Reached(RelPath),
-}
-
-/// The directories that users have renamed, by their old names.
-#[derive(Debug, Default)]
-pub(crate) struct RenamedDirs {
-    dirs: BTreeMap<RelPath, RenamedDir>,
-    /// The directories whose files were not examined yet. A file in one may only seem new, since its deletion
-    /// is still on its way.
-    new: BTreeSet<RelPath>,
-    /// The same for those that this device renamed, of which no deletion is missing.
-    own_new: BTreeSet<RelPath>,
-}
-
-#[derive(Debug)]
-pub(super) struct RenamedDir {
-    deletion: OpId,
-    to: RelPath,
-    stays_until: u64,
-}
-
-impl RenamedDirs {
-    /// Notes a version, if it says that a directory was renamed.
-    pub(crate) fn note(&mut self, version: &FileVersion, id: OpId, is_own: bool) {
-        if let Some((Departure::Dir { stays_until }, to)) = version.departure() {
-            let path = &version.path;
-            self.dirs.insert(path.clone(), RenamedDir { deletion: id, to, stays_until });
-            let Self { new, own_new, .. } = self;
-            let (this, other) = if is_own { (own_new, new) } else { (new, own_new) };
-            other.remove(path);
-            this.insert(path.clone());
-        }
-    }
-
-    pub(crate) fn describe(&self) -> String {
-        format!("{:?}", self.dirs.keys())
-    }
-
-    pub(crate) fn has_new(&self) -> bool {
-        !self.new.is_empty() || !self.own_new.is_empty()
-    }
-
-    /// Returns the outermost new directories whose deletions are all here. `is_level` means that no operation
-    /// is on its way.
-    pub(super) fn take_complete(&mut self, is_level: bool) -> Vec<RelPath> {
-        if is_level {
-            self.own_new.append(&mut self.new);
-        }
-        let mut dirs = Vec::from_iter(std::mem::take(&mut self.own_new));
-        dirs.dedup_by(|inner, outer| outer.holds(inner));
-        dirs
-    }
-
-    /// Returns the innermost directory above a path that was renamed, and does not exist again.
-    pub(super) fn above(&self, tree: &Tree, path: &RelPath) -> Option<(&RelPath, &RenamedDir)> {
-        if self.dirs.is_empty() {
-            return None;
-        }
-        let renamed = |dir: RelPath| {
-            let (dir, renamed) = self.dirs.get_key_value(&dir)?;
-            let heads = tree.node(dir).filter(|node| node.is_gone())?.heads();
-            heads.iter().any(|head| head.id == renamed.deletion).then_some((dir, renamed))
-        };
-        path.ancestors().filter_map(renamed).last()
-    }
-
-    /// Returns the deleted directories above a new file, with their deletions, if one of them was
-    /// renamed long ago. The folder may have kept it for ignored files, and the user uses it again.
-    pub(crate) fn used_again(&self, cx: &Context, tree: &Tree, path: &RelPath) -> Vec<(RelPath, Vec<OpId>)> {
-        let deleted = self.above(tree, path).and_then(|(dir, _)| tree.node(dir)?.winner());
-        if deleted.is_none_or(|deletion| cx.unix_ms() < deletion.unix_ms() + NOTICED_MS) {
-            return Vec::new();
-        }
-        let gone =
-            |dir| tree.node(&dir).filter(|node| node.is_gone()).map(|node| (dir.clone(), node.winning()));
-        path.ancestors().filter_map(gone).collect()
-    }
-
-    /// Returns the name of a version after all renames of its directories, and the first of these
-    /// renames. `None` also if two devices moved two directories into each other.
-    fn resolve(&self, tree: &Tree, path: &RelPath, clock: u64) -> Option<(RelPath, OpId)> {
-        let is_due = |(dir, it): &(&RelPath, &RenamedDir)| {
-            clock > it.stays_until && !self.new.contains(*dir) && !self.own_new.contains(*dir)
-        };
-        let (_, first) = self.above(tree, path).filter(is_due)?;
-        let mut name = path.clone();
-        for _ in 0..MAX_NAMES {
-            let Some((dir, renamed)) = self.above(tree, &name) else { return Some((name, first.deletion)) };
-            name = name.moved(dir, &renamed.to)?;
-        }
-        None
-    }
 }
 
 /// A version that is examined, with what is stored of its path.

@@ -18,7 +18,8 @@ use crate::base::context::{Context, at_the_latest};
 use crate::base::watched::Watched;
 use crate::files::groups::Groups;
 use crate::files::merging::View;
-use crate::files::merging::destination::{Destination, RenamedDirs};
+use crate::files::merging::destination::Destination;
+use crate::files::merging::renamed_dirs::RenamedDirs;
 use crate::files::tree::{Head, PathNode, Tree};
 
 /// The longest time for which the folder stays as it is under the old name.

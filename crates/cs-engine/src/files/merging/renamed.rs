@@ -30,8 +30,10 @@ impl OwnRenames {
         for rename in renames {
             let Some(node) = view.tree.node(&rename.from) else { continue };
             let old = view.replica.drafts.resolve(&rename.versions);
-            let is_file =
-                |id: &&OpId| view.replica.content_of(cx, id).is_some_and(|it| it != Content::Deleted);
+            let is_file = |id: &&OpId| match node.heads().iter().find(|head| head.id == **id) {
+                Some(head) => head.content != Content::Deleted,
+                None => view.replica.content_of(cx, id).is_some_and(|it| it != Content::Deleted),
+            };
             let Some(last) = old.iter().find(is_file) else { continue };
             if rename.content != Content::Dir {
                 self.by_new_name.insert(rename.to.clone(), (rename.content.clone(), *last));

@@ -1,0 +1,138 @@
+//! Remembers where directories went, for the files that other devices still save under the old name (NODE-54).
+
+use std::collections::BTreeSet;
+
+use cs_folder::{Departure, FileVersion, RelPath};
+use cs_identity::OpId;
+use cs_identity::wire::{put_bytes, take_bytes};
+
+use crate::base::context::Context;
+use crate::base::pages::Sparse;
+use crate::base::pages::packing::{Authors, Packed, take_id};
+use crate::files::merging::history::MAX_NAMES;
+use crate::files::tree::Tree;
+
+/// A user has noticed the rename of a directory after this time, in milliseconds.
+const NOTICED_MS: u64 = 60_000;
+
+/// The directories that users have renamed, by their old names.
+#[derive(Debug, Default)]
+pub(crate) struct RenamedDirs {
+    dirs: Sparse<RenamedDir>,
+    /// The directories whose files were not examined yet. A file in one may only seem new, since its deletion
+    /// is still on its way.
+    new: Subtrees,
+    /// The same for those that this device renamed, of which no deletion is missing.
+    own_new: Subtrees,
+}
+
+/// Directories with all that is below them. Only the outermost are listed.
+#[derive(Debug, Default)]
+struct Subtrees(BTreeSet<RelPath>);
+
+impl Subtrees {
+    fn holds(&self, dir: &RelPath) -> bool {
+        self.0.range(..=dir).next_back().is_some_and(|top| top.holds(dir))
+    }
+
+    fn add(&mut self, dir: &RelPath) {
+        if !self.holds(dir) {
+            let inner = Vec::from_iter(self.0.range(dir..).take_while(|it| dir.holds(it)).cloned());
+            inner.iter().for_each(|it| _ = self.0.remove(it));
+            self.0.insert(dir.clone());
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct RenamedDir {
+    deletion: OpId,
+    to: RelPath,
+    stays_until: u64,
+}
+
+impl Packed for RenamedDir {
+    fn pack(&self, authors: &mut Authors, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.deletion.as_bytes());
+        put_bytes(out, self.to.as_bytes());
+        self.stays_until.pack(authors, out);
+    }
+
+    fn unpack(authors: &Authors, input: &mut &[u8]) -> Option<Self> {
+        let (deletion, to) = (take_id(input)?, RelPath::new(take_bytes(input, usize::MAX).ok()?).ok()?);
+        Some(Self { deletion, to, stays_until: u64::unpack(authors, input)? })
+    }
+}
+
+impl RenamedDirs {
+    /// Notes a version, if it says that a directory was renamed.
+    pub(crate) fn note(&mut self, tree: &Tree, version: &FileVersion, id: OpId, is_own: bool) {
+        self.dirs.limit_memory();
+        if let Some((Departure::Dir { stays_until }, to)) = version.departure() {
+            let path = &version.path;
+            self.dirs.spill_to(tree.cache());
+            self.dirs.replace(path, Some(RenamedDir { deletion: id, to, stays_until }));
+            let Self { new, own_new, .. } = self;
+            let (this, other) = if is_own { (own_new, new) } else { (new, own_new) };
+            other.0.remove(path);
+            this.add(path);
+        }
+    }
+
+    pub(crate) fn describe(&self) -> String {
+        format!("{:?}", Vec::from_iter(self.dirs.iter().map(|(dir, _)| dir)))
+    }
+
+    pub(crate) fn has_new(&self) -> bool {
+        !self.new.0.is_empty() || !self.own_new.0.is_empty()
+    }
+
+    /// Returns the outermost new directories whose deletions are all here. `is_level` means that no operation
+    /// is on its way.
+    pub(super) fn take_complete(&mut self, is_level: bool) -> BTreeSet<RelPath> {
+        if is_level {
+            std::mem::take(&mut self.new.0).iter().for_each(|dir| self.own_new.add(dir));
+        }
+        std::mem::take(&mut self.own_new.0)
+    }
+
+    /// Returns the innermost directory above a path that was renamed, and does not exist again.
+    pub(super) fn above(&self, tree: &Tree, path: &RelPath) -> Option<(RelPath, &RenamedDir)> {
+        if self.dirs.is_empty() {
+            return None;
+        }
+        let renamed = |dir: RelPath| {
+            let renamed = self.dirs.get(&dir)?;
+            let heads = tree.node(&dir).filter(|node| node.is_gone())?.heads();
+            heads.iter().any(|head| head.id == renamed.deletion).then_some((dir, renamed))
+        };
+        path.ancestors().filter_map(renamed).last()
+    }
+
+    /// Returns the deleted directories above a new file, with their deletions, if one of them was
+    /// renamed long ago. The folder may have kept it for ignored files, and the user uses it again.
+    pub(crate) fn used_again(&self, cx: &Context, tree: &Tree, path: &RelPath) -> Vec<(RelPath, Vec<OpId>)> {
+        let deleted = self.above(tree, path).and_then(|(dir, _)| tree.node(&dir)?.winner());
+        if deleted.is_none_or(|deletion| cx.unix_ms() < deletion.unix_ms() + NOTICED_MS) {
+            return Vec::new();
+        }
+        let gone =
+            |dir| tree.node(&dir).filter(|node| node.is_gone()).map(|node| (dir.clone(), node.winning()));
+        path.ancestors().filter_map(gone).collect()
+    }
+
+    /// Returns the name of a version after all renames of its directories, and the first of these
+    /// renames. `None` also if two devices moved two directories into each other.
+    pub(super) fn resolve(&self, tree: &Tree, path: &RelPath, clock: u64) -> Option<(RelPath, OpId)> {
+        let is_due = |(dir, it): &(RelPath, &RenamedDir)| {
+            clock > it.stays_until && !self.new.holds(dir) && !self.own_new.holds(dir)
+        };
+        let (_, first) = self.above(tree, path).filter(is_due)?;
+        let mut name = path.clone();
+        for _ in 0..MAX_NAMES {
+            let Some((dir, renamed)) = self.above(tree, &name) else { return Some((name, first.deletion)) };
+            name = name.moved(&dir, &renamed.to)?;
+        }
+        None
+    }
+}
