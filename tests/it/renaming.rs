@@ -145,7 +145,6 @@ fn a_directory_moves_whole_into_one_that_is_moving_in_parts() {
 fn a_directory_moves_whole_however_long_its_new_names_take_to_arrive() {
     let mut world = far_apart(19, 4_000);
     let before = inode(&world, "bills");
-    // A device that catches up gets one directory after the other. So the new names come first in one direction.
     for (from, to) in [("bills", "filed"), ("filed", "bills")] {
         world.kill(1);
         rename_at_once(&mut world, from, to);
@@ -178,6 +177,41 @@ fn files_wait_under_their_old_names_while_the_device_that_renamed_them_is_gone()
         world.run_for(LIMIT).unwrap();
         let paths = |node| world.directory(node, "/d").unwrap().contents().into_keys();
         assert!(inodes(&world) == before && paths(0).eq(paths(1)), "{names:?}");
+    }
+}
+
+#[test]
+fn a_third_device_moves_the_files_of_a_rename_that_its_peer_has_only_in_part() {
+    let mut world = world_with(27, 2, "bills/bill", ADA);
+    world.edit(0, "/d", &["bills"], |vfs| {
+        (0..600).for_each(|n| assert!(vfs.put(&path(&format!("bills/{n}")), format!("\0{n}").as_bytes())));
+    });
+    meet(&mut world);
+    slow_down(&mut world, 3 * SECOND);
+    let inodes = |world: &World| {
+        let vfs = world.directory(2, "/d").unwrap();
+        BTreeSet::from_iter(files(world, 2).keys().map(|it| vfs.stat(&path(it)).unwrap().inode))
+    };
+    for (from, to) in [("bills", "filed"), ("filed", "bills")] {
+        let (before, known) = (inodes(&world), world.spaces(1)[0].operations);
+        (1..3).for_each(|node| world.kill(node));
+        rename_at_once(&mut world, from, to);
+        world.start_after(1, 60 * SECOND);
+        world.run_for(61 * SECOND).unwrap();
+        assert!((0..200).any(|_| world.run_for(SECOND / 2).is_ok() && world.spaces(1)[0].operations > known));
+        world.partition(|node| node == 0);
+        world.start_after(2, SECOND);
+        world.run_for(LIMIT).unwrap();
+        let third = world.spaces(2).remove(0);
+        assert!((known + 1..known + 1_200).contains(&third.operations), "{to}: only a part has arrived");
+        assert_eq!(third.held_deletions, 0, "{to}");
+        world.heal();
+        world.run_for(LIMIT).unwrap();
+        // The list may have ended between the two halves of one file.
+        assert!(
+            before.difference(&inodes(&world)).count() <= 1 && files(&world, 0) == files(&world, 2),
+            "{to}"
+        );
     }
 }
 

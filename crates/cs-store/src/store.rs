@@ -1,13 +1,17 @@
 //! [`Store`]: collects (*stages*) records in a batch, commits the batch to the log, and finds
 //! records through the index.
 
+mod lists;
+
+pub use lists::{Ids, Records};
+
 use crate::bookmark::{self, Bookmark};
 use crate::catalog::{Catalog, LocalFact, Staged};
 use crate::compact::{self, Sieve};
 use crate::disk::Disk;
 use crate::fault::{OpenError, Refused, StoreError};
 use crate::format::{BATCH_HEADER, Batch, Kind, Place, records};
-use crate::index::{INDEX_NAME, IndexFault, Scan};
+use crate::index::INDEX_NAME;
 use crate::keys;
 use crate::location::Location;
 use crate::log::Log;
@@ -168,11 +172,16 @@ impl<D: Disk> Store<D> {
     /// log.
     pub fn checkpoint(&mut self) -> Result<(), StoreError> {
         self.commit()?;
-        self.catalog.index.forget_filters();
+        self.rest();
         if self.catalog.index.pending_bytes() > 0 {
             self.write_index()?;
         }
         Ok(())
+    }
+
+    /// Frees the memory that only speeds up many look-ups. Writes nothing.
+    pub fn rest(&mut self) {
+        self.catalog.index.forget_filters();
     }
 
     /// Writes the index and closes the store.
@@ -561,46 +570,5 @@ impl<D: Disk> Store<D> {
     fn reopen_index(&mut self) -> Result<(), StoreError> {
         let file = self.log.disk().open(INDEX_NAME).map_err(|error| StoreError::Read(error.kind()))?;
         Ok(self.catalog.index.reopen(file, self.options.cache_bytes)?)
-    }
-}
-
-/// Records with their signed bytes, read from the log one at a time.
-#[derive(Debug)]
-pub struct Records<'a, D: Disk> {
-    store: &'a Store<D>,
-    places: std::vec::IntoIter<(OpId, Place)>,
-}
-
-impl<'a, D: Disk> Records<'a, D> {
-    fn new(store: &'a Store<D>, places: Vec<(OpId, Place)>) -> Self {
-        Self { store, places: places.into_iter() }
-    }
-}
-
-impl<D: Disk> Iterator for Records<'_, D> {
-    type Item = Result<(OpId, Vec<u8>), StoreError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let (id, place) = self.places.next()?;
-        Some(self.store.read(&id, place).map(|bytes| (id, bytes)))
-    }
-
-    fn size_hint(&self) -> (usize, Option<usize>) {
-        self.places.size_hint()
-    }
-}
-
-/// IDs of operations, in the order of the index.
-#[derive(Debug)]
-pub struct Ids<'a> {
-    scan: Option<Scan<'a>>,
-}
-
-impl Iterator for Ids<'_> {
-    type Item = Result<OpId, StoreError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let found = self.scan.as_mut()?.next_with(|key, _| keys::order_id(key))?;
-        Some(found.and_then(|id| id.ok_or(IndexFault::Damaged)).map_err(StoreError::from))
     }
 }

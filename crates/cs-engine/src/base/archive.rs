@@ -62,6 +62,7 @@ pub(crate) trait AnyStore: Send {
     fn checkpoint(&mut self) -> Result<(), StoreError>;
     fn compact(&mut self, is_obsolete: IsObsolete<'_>) -> Result<(), StoreError>;
     fn live_bytes(&mut self, is_obsolete: IsObsolete<'_>) -> Result<u64, StoreError>;
+    fn rest(&mut self);
     fn log_bytes(&self) -> u64;
     fn pending_bytes(&self) -> usize;
     fn locations(&self, space: &SpaceId) -> Result<Vec<Location>, StoreError>;
@@ -119,6 +120,10 @@ impl<D: Disk> AnyStore for Store<D> {
 
     fn live_bytes(&mut self, is_obsolete: IsObsolete<'_>) -> Result<u64, StoreError> {
         self.live_bytes_without(is_obsolete)
+    }
+
+    fn rest(&mut self) {
+        Self::rest(self);
     }
 
     fn log_bytes(&self) -> u64 {
@@ -340,6 +345,10 @@ impl Archive {
     pub(crate) fn checkpoint(&mut self) -> Result<(), StoreError> {
         self.check_caches()?;
         self.store.get_mut().checkpoint()
+    }
+
+    pub(crate) fn rest(&mut self) {
+        self.store.get_mut().rest();
     }
 
     pub(crate) fn log_bytes(&self) -> u64 {
@@ -572,3 +581,6 @@ impl Archive {
 fn cache_name(space: &SpaceId) -> String {
     format!("cache-{space}")
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

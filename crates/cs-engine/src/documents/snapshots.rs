@@ -188,30 +188,10 @@ fn catch_up(replica: &Replica, mut document: Document, changes: &[Signed<Operati
 
 #[cfg(test)]
 mod tests {
-    use cs_identity::{BlindPath, SecretKey};
     use proptest::prelude::*;
 
     use super::*;
-    use crate::replica::keys::document_id;
-
-    fn operation(clock: u64, deps: Vec<OpId>) -> Signed<Operation> {
-        let (key, space) = (SecretKey::from_bytes([1; 32]), SpaceId::from_bytes([2; 32]));
-        let operation = Operation {
-            space,
-            path: BlindPath::root(),
-            document: document_id(0, &BlindPath::root()),
-            author: key.node_id(),
-            seq: 0,
-            backlink: None,
-            deps,
-            clock,
-            grant: space.genesis(),
-            control_heads: vec![space.genesis()],
-            epoch: 0,
-            sealed: Vec::new(),
-        };
-        operation.sign(&key).unwrap()
-    }
+    use crate::base::archive::tests::operation;
 
     fn ids_between(all: &[Signed<Operation>], old: &[OpId], new: &[OpId]) -> Option<Vec<OpId>> {
         let found = between(old, new, |id| all.iter().find(|it| it.id() == *id).cloned())?;

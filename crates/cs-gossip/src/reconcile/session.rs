@@ -108,7 +108,7 @@ pub struct Counters {
 ///
 /// A hostile peer can cause at most these costs (REC-14):
 ///
-/// - 80 bytes for each id found, 8 MiB for undecoded partitions, and 256 KiB for
+/// - 48 bytes for each id found, 8 MiB for undecoded partitions, and 256 KiB for
 ///   [`resume`](Self::resume). Once the search begins again with new hashes, the session also holds
 ///   a copy of the local set.
 /// - Three hashes of each local id.

@@ -1,6 +1,6 @@
 //! Compaction frees room and changes no content, even if it is interrupted (STORE-13).
 
-use cs_store::{Disk, LocalFact, MemDisk, OpenOptions, Store, StoreError};
+use cs_store::{Disk, LocalFact, Location, MemDisk, OpenOptions, Store, StoreError};
 use proptest::prelude::*;
 
 use crate::make::{open, operation, space};
@@ -182,4 +182,26 @@ fn a_bookmark_finds_the_later_operations_until_the_log_is_rewritten() {
     }
     store.compact().unwrap();
     assert!(bookmarks.iter().all(|it| store.locations_since(&space(1), it).is_none()));
+}
+
+#[test]
+fn locations_come_by_document_and_keep_the_order_of_the_log_through_a_compaction() {
+    let (mut store, _) = open(&MemDisk::new());
+    let all = Vec::from_iter((0..60).map(|at| operation(1, &[at % 3], at % 6, (60 - at).into())));
+    for operation in &all {
+        store.put_local(b"outdated", operation.bytes()).unwrap();
+        store.stage_operation(operation).unwrap();
+        store.commit().unwrap();
+    }
+    let before = store.location(&all[0].id()).unwrap().unwrap();
+    assert_eq!(store.operation_at(&Location::from_bytes(&before.to_bytes())).unwrap(), all[0].bytes());
+    store.compact().unwrap();
+    assert!(store.operation_at(&before).is_err());
+
+    let mut documents = Vec::new();
+    store.visit_documents(&space(1), |document| documents.push(document.to_vec())).unwrap();
+    assert_eq!(Vec::from_iter(documents.iter().map(Vec::len)), [10; 6]);
+    let mut found = documents.concat();
+    found.sort_by_key(Location::position);
+    assert!(found.iter().map(Location::id).eq(all.iter().map(|it| it.id())));
 }

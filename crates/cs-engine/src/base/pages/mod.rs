@@ -346,6 +346,41 @@ pub(crate) mod tests {
         }
     }
 
+    #[derive(Clone, Default)]
+    struct Waiting(Vec<OpId>);
+
+    impl Packed for Waiting {
+        fn pack(&self, _: &mut Authors, _: &mut Vec<u8>) {}
+
+        fn unpack(_: &Authors, _: &mut &[u8]) -> Option<Self> {
+            Some(Self::default())
+        }
+
+        fn pack_local(&self, out: &mut Vec<u8>) {
+            packing::put_ids(&self.0, out);
+        }
+
+        fn unpack_local(&mut self, input: &mut &[u8]) -> Option<()> {
+            packing::take_ids(input).map(|ids| self.0 = ids)
+        }
+    }
+
+    #[test]
+    fn long_local_parts_go_to_the_cache_and_short_ones_come_back() {
+        let cache = crate::base::cache::tests::cache_on(&cs_store::MemDisk::new());
+        let mut pages = Pages::<Waiting>::in_cache(Some(cache));
+        for (count, saved) in [(0, 0..=0), (5, 28..=30), (0, 0..=0)] {
+            let ids = vec![OpId::from_bytes([7; 32]); count];
+            (10..100)
+                .for_each(|n| pages.edit(&RelPath::new(n.to_string()).unwrap(), |it| it.0.clone_from(&ids)));
+            pages.close();
+            assert!(
+                saved.contains(&pages.pages.iter().filter(|it| matches!(it.local, Bytes::Saved(_))).count())
+            );
+            assert_eq!(pages.copies(Bound::Unbounded).filter(|(_, it)| it.0 == ids).count(), 90);
+        }
+    }
+
     #[test]
     fn few_pages_stay_open_and_copies_open_none() {
         let mut pages = Pages::<u8>::default();

@@ -133,25 +133,26 @@ impl View<'_> {
     /// Returns the new name of what the folder holds at a path, with the versions that belong
     /// there. `None` unless another device renamed it.
     pub(crate) fn new_name_of_held(&self, cx: &Context, path: &RelPath) -> Option<(RelPath, Vec<OpId>)> {
-        let held = &self.tree.node(path).filter(|node| !node.on_disk.is_empty())?.on_disk;
-        let (mut name, mut after) = (path.clone(), self.replica.latest(cx, held)?);
-        for _ in 0..MAX_NAMES {
-            (after, name) = self.first_departure(cx, &name, after)?;
-            let node = self.tree.node(&name);
-            if node.is_none_or(|node| !node.is_gone()) {
-                return (name != *path).then(|| (name, node.map(PathNode::winning).unwrap_or_default()));
-            }
-        }
-        None
+        let stays = |(_, name): &(u64, RelPath)| self.tree.node(name).is_none_or(|node| !node.is_gone());
+        let (_, name) = self.renames_of_held(cx, path).find(stays).filter(|(_, name)| name != path)?;
+        let versions = self.tree.node(&name).map(PathNode::winning).unwrap_or_default();
+        Some((name, versions))
+    }
+
+    /// Returns the time and the new name of each rename of what the folder holds at a path.
+    fn renames_of_held(&self, cx: &Context, path: &RelPath) -> impl Iterator<Item = (u64, RelPath)> {
+        let held = self.tree.node(path).and_then(|node| self.replica.latest(cx, &node.on_disk));
+        let mut last = held.map(|clock| (clock, path.clone()));
+        (0..MAX_NAMES).map_while(move |_| {
+            last = last.take().and_then(|(after, name)| self.first_departure(cx, &name, after));
+            last.clone()
+        })
     }
 
     /// Whether another device renamed what the folder holds at a path, and no version of its last name has arrived.
     pub(crate) fn awaits_new_name(&self, cx: &Context, path: &RelPath) -> bool {
-        let held = self.tree.node(path).and_then(|node| self.replica.latest(cx, &node.on_disk));
-        let next = |(after, name): &(u64, RelPath)| self.first_departure(cx, name, *after);
-        let names = std::iter::successors(held.map(|clock| (clock, path.clone())), next).take(MAX_NAMES);
         // The name may have an old deletion, from before the file came.
-        names.skip(1).last().is_some_and(|(after, name)| {
+        self.renames_of_held(cx, path).last().is_some_and(|(after, name)| {
             let newest = self.tree.node(&name).and_then(PathNode::winner);
             newest.is_none_or(|it| it.content == Content::Deleted && it.clock < after)
         })

@@ -31,7 +31,7 @@
 //! | `reading` | reads contents from the folder, or from other devices |
 //! | `rules` | has the merge rule of each path, and applies it |
 //! | `renamed` | marks the versions with which this device renames a file |
-//! | `following`, `destination` | move a version to the new name of its file or directory |
+//! | `following`, `destination`, `renamed_dirs` | move a version to the new name of its file or directory |
 //! | `questions` | shows people what versions hold, and how they differ |
 //! | `chunk_reads` | gives clients single chunks |
 //! | `settling` | ends conflicts that do not merge, where no person has to choose |

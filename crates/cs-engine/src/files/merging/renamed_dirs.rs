@@ -44,7 +44,7 @@ impl Subtrees {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct RenamedDir {
     deletion: OpId,
     to: RelPath,
@@ -134,5 +134,31 @@ impl RenamedDirs {
             name = name.moved(&dir, &renamed.to)?;
         }
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::base::pages::tests::{check_map, id, path};
+
+    #[test]
+    fn pages_of_renamed_directories_are_an_ordered_map() {
+        let parts = (id(), path(), any::<u64>());
+        check_map(
+            parts.prop_map(|(deletion, to, stays_until)| Some(RenamedDir { deletion, to, stays_until })),
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn subtrees_list_only_the_outermost(dirs in proptest::collection::vec(path(), 0..20), probe in path()) {
+            let mut subtrees = Subtrees::default();
+            dirs.iter().for_each(|dir| subtrees.add(dir));
+            prop_assert_eq!(subtrees.holds(&probe), dirs.iter().any(|dir| dir.holds(&probe)));
+            prop_assert!(subtrees.0.iter().flat_map(RelPath::ancestors).all(|above| !dirs.contains(&above)));
+        }
     }
 }

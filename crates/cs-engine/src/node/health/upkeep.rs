@@ -43,6 +43,8 @@ pub(crate) fn keep_store_small(cx: &mut Context, spaces: &Spaces, is_disk_full: 
     if !is_busy && cx.store.pending_bytes() > MOST_PENDING {
         // A failure loses nothing, and this is tried again.
         let _ = cx.store.checkpoint();
+    } else if !is_busy {
+        cx.store.rest();
     }
     if before < LEAST_LOG.max(2 * examined) || is_busy || is_disk_full {
         return;

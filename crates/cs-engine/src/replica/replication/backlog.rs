@@ -133,6 +133,11 @@ impl Backlog {
         self.ids.is_empty() && self.runs.is_empty()
     }
 
+    /// Whether the next operation belongs to the same document as the one before.
+    pub(super) fn is_within_document(&self) -> bool {
+        self.runs.first_key_value().is_some_and(|(entry, _)| entry[8..12] != [0; 4])
+    }
+
     pub(super) fn pop(&mut self) -> Option<(OpId, Option<Location>)> {
         if let Some(id) = self.ids.pop_front() {
             return Some((id, None));
@@ -182,7 +187,8 @@ mod tests {
             documents.iter().for_each(|it| sorter.add_document(&cache, it.iter().copied()));
             let mut backlog = sorter.finish(&cache);
             documents.sort_by_key(|it| it.iter().map(Location::position).max());
-            for wanted in documents.concat() {
+            for (number, wanted) in documents.iter().flat_map(|it| it.iter().enumerate()) {
+                prop_assert_eq!(backlog.is_within_document(), number > 0);
                 prop_assert!(room.is_some() || backlog.runs.values().all(|run| run.open.len() < PAGE));
                 prop_assert_eq!(backlog.pop().and_then(|(_, it)| Some(it?.to_bytes())), Some(wanted.to_bytes()));
             }

@@ -1,7 +1,7 @@
 //! Knows since when this device is catching up with a peer: from a reconciliation to the end of its list.
 //!
-//! A long list goes directory by directory, so the two halves of a rename may be at its two ends. Renames and
-//! deletions wait for it. A peer extends that wait only by sending new operations.
+//! The rename of a directory may reach from one end of a long list to the other. So renames and deletions wait for
+//! it. A peer extends that wait only by sending new operations.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -28,6 +28,9 @@ pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 /// The most bytes of operations in one message. The last operation may exceed this limit.
 const MAX_BATCH: usize = 256 << 10;
 
+/// A message takes up to this many more bytes to end a document, so that the peer applies no replaced version.
+const OVERHANG: usize = 32 << 10;
+
 /// If the source sends no message for this time, other peers may be asked too.
 const SOURCE_FOR: Duration = Duration::from_secs(2);
 
@@ -198,7 +201,7 @@ pub(crate) fn on_want(
 fn batch(cx: &Context, replica: &Replica, peer: NodeId, set: Set, backlog: &mut Backlog) -> Vec<ByteVec> {
     let mut batch: Vec<ByteVec> = Vec::new();
     let mut size = 0;
-    while size < MAX_BATCH
+    while size < MAX_BATCH + if backlog.is_within_document() { OVERHANG } else { 0 }
         && let Some((id, location)) = backlog.pop()
     {
         let bytes = match set {
