@@ -1,6 +1,7 @@
 //! Deletions by others: small ones are applied, and large ones are held back for the user to
 //! decide, unless the content is elsewhere.
 
+use crate::renaming::rename_at_once;
 use crate::stories::{file, path, put, world_of};
 use cs_proto::api::{Access, Call, HeldDeletion, HeldQuery, Reply, Request, Response};
 use cs_proto::build;
@@ -211,6 +212,42 @@ fn journals_and_repositories_in_use_are_never_held_back() {
     assert_eq!(file(&world, 1, "db-wal"), None);
     assert_eq!(there(&world, 1, &objects), 0);
     assert_eq!(held(&mut world, 1).len(), waiting, "what was held back before still is");
+}
+
+#[test]
+fn edited_files_are_no_loss_if_their_directory_was_renamed_but_are_if_each_got_a_new_name() {
+    for is_each in [false, true] {
+        let (texts, objects) = (names("p/", 40), names("p/.git/objects/", 40));
+        let mut world = pair(71, &[texts.clone(), objects.clone()].concat());
+        world.kill(1);
+        texts.iter().for_each(|name| put(&mut world, 0, name, format!("new {name}").as_bytes()));
+        put(&mut world, 0, "p/.git/pack", b"all objects");
+        objects.iter().for_each(|name| remove(&mut world, 0, name));
+        world.run_for(20 * SECOND).unwrap();
+        match is_each {
+            true => texts.iter().for_each(|name| rename_at_once(&mut world, name, &format!("{name}.locked"))),
+            false => rename_at_once(&mut world, "p", "q"),
+        }
+        world.start_after(1, 20 * SECOND);
+        world.run_for(LIMIT).unwrap();
+        let left = if is_each { 40 } else { 0 };
+        assert_eq!(
+            [held(&mut world, 1).len(), there(&world, 1, &texts), there(&world, 1, &objects)],
+            [left, left, 0]
+        );
+    }
+}
+
+#[test]
+fn a_held_directory_keeps_its_ignore_file_even_if_that_has_a_copy() {
+    let mut world = pair(72, &names("p/", 40));
+    ["p", "q"].into_iter().for_each(|dir| put(&mut world, 0, &format!("{dir}/.cosyncignore"), b"key"));
+    world.run_for(65 * SECOND).unwrap();
+    put(&mut world, 1, "p/key", b"secret");
+    remove(&mut world, 0, "p");
+    world.run_for(LIMIT).unwrap();
+    assert!(held(&mut world, 1).iter().any(|it| it.path == "p/.cosyncignore"));
+    assert_eq!(file(&world, 0, "p/key"), None);
 }
 
 #[test]

@@ -408,6 +408,30 @@ fn new_and_ignored_files_follow_their_directory_and_the_mode_stays() {
 }
 
 #[test]
+fn a_directory_with_its_own_rules_shares_no_ignored_file_whether_it_moves_whole_or_in_parts() {
+    for (is_down, is_edited) in [(false, false), (true, false), (false, true), (true, true)] {
+        let mut world = with_bills(28);
+        put(&mut world, 0, "bills/.cosyncignore", b"key");
+        meet(&mut world);
+        ["bills/key", "bills/old/key"].into_iter().for_each(|name| put(&mut world, 1, name, b"secret"));
+        scan(&mut world);
+        let before = inode(&world, "bills");
+        if is_edited {
+            world.edit(1, "/d", &[], |vfs| assert!(vfs.put(&path("bills/bill"), PAID.as_bytes())));
+        }
+        if is_down {
+            world.kill(1);
+            world.start_after(1, 30 * SECOND);
+        }
+        rename_at_once(&mut world, "bills", "filed");
+        world.run_for(LIMIT).unwrap();
+        let keys = |node| Vec::from_iter(files(&world, node).into_keys().filter(|it| it.ends_with("key")));
+        assert_eq!([keys(0), keys(1)], [&[][..], &["filed/key", "filed/old/key"]], "{is_down} {is_edited}");
+        assert_eq!(inode(&world, "filed") == before, !is_edited);
+    }
+}
+
+#[test]
 fn directories_that_two_devices_move_into_each_other_come_to_rest() {
     let mut world = world_with(15, 1, "x/ada", ADA);
     put(&mut world, 0, "y/ben", BEN.as_bytes());

@@ -290,6 +290,16 @@ impl IgnoreRules {
         self.covers(&self.former, path, is_dir) || self.has_cut_git_dirs && was_cut()
     }
 
+    /// The same for a new path, once the directory `from` has taken its ignore files to `to`.
+    pub(crate) fn ignores_after_move(&self, [from, to]: [&RelPath; 2], path: &RelPath, is_dir: bool) -> bool {
+        let file = |dir: &[u8]| {
+            let old = RelPath::new(dir).ok().filter(|dir| to.holds(dir)).and_then(|dir| dir.moved(to, from));
+            Some((dir.to_vec(), self.now.inner.get(old.as_ref().map_or(dir, RelPath::as_bytes))?.clone()))
+        };
+        let inner = above(path.as_bytes()).chain([&[][..], RESERVED.as_bytes()]).filter_map(file).collect();
+        self.covers(&Files { inner, outer: self.now.outer.clone() }, path, is_dir)
+    }
+
     /// Returns whether some files name a path or a directory above it, down to its git directory.
     fn covers(&self, files: &Files, path: &RelPath, is_dir: bool) -> bool {
         let (path, is_dir) =

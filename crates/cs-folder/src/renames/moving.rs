@@ -31,7 +31,7 @@ impl<F: Vfs> Folder<F> {
                 Found::AsKnown(Some(_)) if is_early => early.push(new),
                 _ => return Ok(false),
             }
-            if is_dir && !self.may_take_along(&old.path, &new.path, &known)? {
+            if is_dir && !self.may_take_along([from, to], [&old.path, &new.path], &known)? {
                 return Ok(false);
             }
             entries.push(entry);
@@ -74,11 +74,11 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Returns whether the entries of a directory that are not `known` may move with it. They must
-    /// be ignored under both names, so that a rename never shares them.
+    /// be ignored under both names, so that a rename never shares them. `tops` are the names of all that moves.
     fn may_take_along(
         &mut self,
-        from: &RelPath,
-        to: &RelPath,
+        tops: [&RelPath; 2],
+        [from, to]: [&RelPath; 2],
         known: &BTreeSet<&RelPath>,
     ) -> Result<bool, FolderError> {
         let Ok(listed) = self.vfs.list(Some(from)) else { return Ok(false) };
@@ -91,7 +91,7 @@ impl<F: Vfs> Folder<F> {
             }
             let is_dir = kind == Kind::Dir;
             let stays_private = match self.rules.ignores_at_any_depth(&old, is_dir) {
-                true => self.rules.ignores_at_any_depth(&new, is_dir),
+                true => self.rules.ignores_after_move(tops, &new, is_dir),
                 false => {
                     self.rules.listed(&self.vfs, &old, is_dir).is_some()
                         && self.rules.listed(&self.vfs, from, true).is_none()

@@ -114,7 +114,7 @@ impl<F: Vfs> Scan<F> {
         !self.large.is_empty() && (*content == Content::Dir || content.size() > LARGE)
     }
 
-    /// Checks a path again that the default list has kept out.
+    /// Checks a path again that this scan has left out.
     pub(crate) fn revisit(&mut self, path: RelPath) {
         self.problems.remove(&path);
         if let Scope::Paths(scope) = &mut self.scope {

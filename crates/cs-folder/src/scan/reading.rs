@@ -4,7 +4,7 @@ use super::{Finding, Scan, Scope, Sink, Work, note_unreadable};
 use crate::chunker::Chunker;
 use crate::source::FullList;
 use crate::together::database::is_in_transaction;
-use crate::{ChunkRef, Content, Folder, FolderError, Kind, RelPath, Stat, Vfs, VfsFile, Why};
+use crate::{ChunkRef, Content, Folder, FolderError, Kind, RelPath, Stat, Vfs, VfsFile, Why, is_ignore_file};
 
 /// A renamed file of at most this many bytes is read at once, if its stat could hide an edit.
 const SMALL: u64 = 64 << 10;
@@ -38,6 +38,10 @@ impl<F: Vfs> Folder<F> {
             return Ok(());
         }
         if let Some(old) = self.old_name(&path, &stat)? {
+            // On other devices, the old directory needs its rules until it is deleted.
+            if is_ignore_file(&old.path) && scan.missing.puts_off(&old.path, &path) {
+                return Ok(());
+            }
             // A rename of the file itself sets its ctime. That hides an edit that kept the size and
             // the time, as editors of tags make them. A rename of its directory hides nothing.
             let is_doubtful = old.entry.racy || old.entry.stat != Some(stat) || stat.ctime_ns == 0;

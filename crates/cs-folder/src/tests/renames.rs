@@ -49,6 +49,16 @@ fn a_renamed_directory_is_not_read_and_leaves_no_old_version() {
 }
 
 #[test]
+fn the_ignore_file_of_a_renamed_directory_leaves_just_before_it() {
+    let mut peer = with_dir();
+    peer.vfs.put(&path("a/.cosyncignore"), b"key");
+    scan(&mut peer);
+    rename(&peer, "a", "b");
+    let (_, order) = scan(&mut peer);
+    assert!(order.ends_with("a/sub b/.cosyncignore a/.cosyncignore a"), "{order}");
+}
+
+#[test]
 fn an_index_without_inodes_learns_them_when_it_opens() {
     let mut peer = with_dir();
     let index = &mut peer.folder().unwrap().index;

@@ -5,7 +5,7 @@
 //!
 //! 1. `pending_deletions` lists the paths that others deleted and that are still in this folder. `sorting`
 //!    finds what their removal would really lose: content with a copy elsewhere in the space is not lost.
-//!    Files that `short_lived` finds do not count either.
+//!    Files that `short_lived` and `moved` find do not count either.
 //! 2. `atomic` finds paths that must share one decision. The journal of a database that is in use
 //!    must be deleted, and so must objects that a repository removes itself. Keeping them would
 //!    damage the data.
@@ -14,6 +14,7 @@
 
 pub(crate) mod atomic;
 pub(crate) mod guard;
+mod moved;
 mod pending_deletions;
 mod short_lived;
 mod sorting;
@@ -245,6 +246,7 @@ impl Deletions {
             }
             _ => Fate::Ends,
         });
+        let mut moved = moved::Moved::default();
         for (path, (head, node)) in doomed() {
             self.limit_memory();
             if self.consent(&path) == Consent::Given || self.guard.is_agreed(&head.author, head.clock) {
@@ -253,6 +255,7 @@ impl Deletions {
             } else if self.pending.get(&path).is_none() {
                 let mut deletion = describe(cx, view, &node, &head);
                 deletion.created_ms.take_if(|_| deletion.data.is_some_and(|data| self.heirs.has(data)));
+                deletion.data = deletion.data.map(|held| moved.data(cx, view, &path).unwrap_or(held));
                 self.pending.add(view.tree, &path, deletion);
             }
         }
@@ -268,7 +271,7 @@ impl Deletions {
         };
         self.heirs.add(cx.now, excuses.copied(&self.pending));
         self.rests_until = cx.now + REST_FOR_EACH * self.pending.len() as u32;
-        let look_at = Sorter::new(tree, &self.pending, excuses).decide(
+        let look_at = Sorter::new(cx, view, &self.pending, excuses).decide(
             cx.now,
             &mut self.pending,
             &mut self.guard,

@@ -31,6 +31,7 @@ pub(super) struct PendingDeletion {
     /// What the folder holds there.
     pub(super) kind: Kind,
     pub(super) size: u64,
+    /// If its directory was renamed, the data that it has there.
     pub(super) data: Option<Data>,
     /// When the author created the file, if that was shortly before the deletion.
     pub(super) created_ms: Option<u64>,

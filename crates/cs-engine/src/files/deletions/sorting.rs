@@ -8,11 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{Content, RelPath};
+use cs_folder::{Content, RelPath, is_ignore_file};
 use cs_identity::NodeId;
 
+use crate::base::context::Context;
+use crate::files::View;
 use crate::files::deletions::atomic::{main_file, repository, whole};
 use crate::files::deletions::guard::{Amount, Batch, Guard, Verdict};
+use crate::files::deletions::moved::present_name;
 use crate::files::deletions::pending_deletions::{Fate, Pending, PendingDeletion, data_of, hash};
 use crate::files::tree::{Head, PathNode, Tree};
 
@@ -56,7 +59,7 @@ impl Excuses {
 /// The facts by which deletions are sorted.
 pub(super) struct Sorter<'a> {
     tree: &'a Tree,
-    /// When each device last wrote something in a repository that is still there, by the hybrid clock.
+    /// When each device last wrote something in a repository that is still there or has moved, by the hybrid clock.
     written: BTreeMap<(RelPath, NodeId), u64>,
     /// The [`whole`]s with content that has no other copy.
     lost: Hashes,
@@ -64,14 +67,20 @@ pub(super) struct Sorter<'a> {
 }
 
 impl<'a> Sorter<'a> {
-    pub(super) fn new(tree: &'a Tree, pending: &Pending, Excuses { standing, shared_ms }: Excuses) -> Self {
+    pub(super) fn new(
+        cx: &Context,
+        view @ View { tree, .. }: View<'a>,
+        pending: &Pending,
+        Excuses { standing, shared_ms }: Excuses,
+    ) -> Self {
         let (mut repositories, mut written) = (BTreeSet::new(), BTreeMap::new());
         for top in pending
             .iter()
             .filter_map(|(path, _)| repository(&path))
             .filter(|it| repositories.insert(it.clone()))
         {
-            for (_, node) in tree.walk(&top).filter(|(path, _)| *path != top) {
+            let now = present_name(cx, view, &top).unwrap_or_else(|| top.clone());
+            for (_, node) in tree.walk(&now).filter(|(path, _)| *path != now) {
                 if let Some(Head { author, clock, .. }) =
                     node.winner().filter(|it| data_of(&it.content).is_some())
                 {
@@ -124,7 +133,10 @@ impl<'a> Sorter<'a> {
             }
         }
         pending.decide_each(|path, deletion| {
-            let stays = stays(path, deletion).or_else(|| dirs.get(&hash(path.as_bytes())).copied());
+            // A deleted directory that stays keeps its ignore file. Otherwise its ignored files would be shared.
+            let ruled = path.parent().filter(|dir| is_ignore_file(path) && !self.tree.has(dir));
+            let dir = ruled.as_ref().unwrap_or(path);
+            let stays = stays(path, deletion).or_else(|| dirs.get(&hash(dir.as_bytes())).copied());
             stays.map_or(Fate::Passes, |is_held| Fate::Stays { is_held })
         });
         verdicts.values().filter_map(|it| if let Verdict::Wait(at) = it { Some(*at) } else { None }).min()

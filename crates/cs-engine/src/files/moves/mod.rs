@@ -14,7 +14,7 @@ mod pairs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{Content, FileVersion, RelPath};
+use cs_folder::{Content, FileVersion, RelPath, is_ignore_file};
 
 use crate::base::context::{Context, at_the_latest};
 use crate::files::Files;
@@ -178,8 +178,11 @@ impl Files {
             !self.moves.has_news && file.to.ancestors().any(|dir| self.moves.parted.contains(&dir));
         let awaits_deletion = may_come && tree.has(&file.from);
         for names in file.with_dirs(tree, &self.moves.parted) {
-            if self.groups.is_inner(&names.from) || self.groups.is_inner(&names.to) {
-                // A group moves only with a directory around it.
+            if self.groups.is_inner(&names.from)
+                || self.groups.is_inner(&names.to)
+                || is_ignore_file(&names.from)
+            {
+                // A group or an ignore file moves only with a directory around it.
                 break;
             }
             if self.moves.is_claimed(&names.to, false) || self.begin_move(cx, tree, around, &names) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Content, FileVersion, RelPath};
+use cs_folder::{Content, FileVersion, RelPath, is_ignore_file};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
@@ -58,6 +58,8 @@ pub(super) fn renamed_file(
             && held(to).is_none()
     };
     let (names, is_incomplete) = match content {
+        // The deletion of its directory may follow. Only with that do its rules outlast it.
+        Content::Deleted if may_come && is_ignore_file(path) => (None, true),
         Content::Deleted => {
             let view = merging::View { replica, tree };
             let names =
