@@ -424,6 +424,11 @@ fn a_directory_with_its_own_rules_shares_no_ignored_file_whether_it_moves_whole_
             world.start_after(1, 30 * SECOND);
         }
         rename_at_once(&mut world, "bills", "filed");
+        for _ in 0..600 {
+            // A watcher also reports what the node itself changes.
+            world.edit(1, "/d", &["bills/key"], |_| {});
+            world.run_for(SECOND / 10).unwrap();
+        }
         world.run_for(LIMIT).unwrap();
         let keys = |node| Vec::from_iter(files(&world, node).into_keys().filter(|it| it.ends_with("key")));
         assert_eq!([keys(0), keys(1)], [&[][..], &["filed/key", "filed/old/key"]], "{is_down} {is_edited}");
