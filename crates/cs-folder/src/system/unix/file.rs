@@ -67,8 +67,7 @@ impl VfsFile for File {
                 Err(errno) => return Err(fault(errno)),
             }
         }
-        writeback::after_write(&self.fd, offset, written);
-        Ok(())
+        writeback::after_write(&self.fd, offset, written)
     }
 
     fn set_len(&self, len: u64) -> Result<(), VfsError> {

@@ -367,7 +367,7 @@ fn is_mounted(dir: BorrowedFd<'_>, name: &OsStr) -> bool {
 
 /// Accepts that a file system cannot sync a handle, as some network file systems cannot sync
 /// directories.
-fn unless_unsupported(synced: Result<(), Errno>) -> Result<(), VfsError> {
+pub(super) fn unless_unsupported(synced: Result<(), Errno>) -> Result<(), VfsError> {
     match synced {
         Err(errno) if matches!(errno, Errno::INVAL | Errno::NOTTY) || is_unsupported(errno) => Ok(()),
         done => done.map_err(fault),
