@@ -8,6 +8,7 @@ use redb::{Database, Error, Table, TableDefinition, WriteTransaction};
 
 use super::content::ChunkId;
 use super::index::SourceId;
+use super::index::filling::fill_pages;
 
 /// The offset and the length of a chunk in its file.
 pub(crate) type Range = (u64, u32);
@@ -17,6 +18,8 @@ type Bytes = &'static [u8];
 pub(crate) struct Tables<'a> {
     pub(crate) meta: Table<'a, &'static str, Bytes>,
     pub(crate) entries: Table<'a, Bytes, Bytes>,
+    /// The keys of `entries` that this transaction has written.
+    pub(crate) written: BTreeSet<Vec<u8>>,
     pub(crate) sources: Table<'a, SourceId, Bytes>,
     /// The source of the file with each inode. A row is only a hint: earlier releases leave it as it is.
     pub(crate) inodes: Table<'a, u64, SourceId>,
@@ -48,6 +51,7 @@ impl Transaction {
             Ok(Tables {
                 meta: transaction.open_table(META)?,
                 entries: transaction.open_table(TableDefinition::new("entries"))?,
+                written: BTreeSet::new(),
                 sources: transaction.open_table(TableDefinition::new("sources"))?,
                 inodes: transaction.open_table(TableDefinition::new("inodes"))?,
                 left_inodes: BTreeSet::new(),
@@ -61,13 +65,18 @@ impl Transaction {
     }
 
     pub(crate) fn commit(self) -> Result<(), Error> {
-        Ok(self.into_owner().commit()?)
+        Ok(self.finish()?.commit()?)
     }
 
     /// Empties the table `new_chunks`, and commits. That is faster than removing each row.
     pub(crate) fn commit_without_new_chunks(self) -> Result<(), Error> {
-        let transaction = self.into_owner();
+        let transaction = self.finish()?;
         transaction.delete_table(NEW_CHUNKS)?;
         Ok(transaction.commit()?)
+    }
+
+    fn finish(mut self) -> Result<WriteTransaction, Error> {
+        self.with_dependent_mut(|_, tables| fill_pages(&mut tables.entries, &tables.written))?;
+        Ok(self.into_owner())
     }
 }

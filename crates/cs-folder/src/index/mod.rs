@@ -6,6 +6,7 @@
 //! [`Index::commit`] makes them durable together.
 
 mod file;
+pub(crate) mod filling;
 
 use std::ops::Bound;
 use std::path::Path;
@@ -217,6 +218,7 @@ impl Index {
         self.with(|tables, _| {
             let before = tables.entries.insert(key.as_slice(), value.as_slice())?;
             let before = before.and_then(|row| inodes::row_in(row.value()));
+            tables.written.insert(key);
             inodes::replace(tables, before, inodes::row_of(entry))
         })
     }
