@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cs_gossip::reconcile::{Id, Index, StoredIds};
 use cs_identity::NodeId;
+use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use crate::base::cache::{Address, Blob, Cache, Cached, Held, SavedId, restored_id, saved_id};
@@ -23,6 +24,8 @@ pub(crate) struct SavedReplica {
     latest: Vec<(SavedId, u64)>,
     #[n(4)]
     sealed: Vec<SavedId>,
+    #[n(5)]
+    totals: ByteVec,
 }
 
 impl StoredIds for Blob {
@@ -56,6 +59,7 @@ impl Replica {
             recent: self.recent.0.iter().map(|(clock, id)| (*clock, saved_id(id))).collect(),
             latest: self.latest.iter().map(|(author, clock)| ((*author.as_bytes()).into(), *clock)).collect(),
             sealed: self.sealed.iter().map(saved_id).collect(),
+            totals: self.operations.totals().into(),
         })
     }
 
@@ -66,12 +70,11 @@ impl Replica {
             Some((NodeId::from_bytes(author).ok()?, *clock)).filter(|_| !cx.is_beyond(*clock))
         });
         let latest = latest.collect::<Option<_>>()?;
-        let mut unread = saved.operations.len();
-        let leaves = saved.operations.into_iter().map_while(|leaf| held.adopt(leaf)).map(|(blob, bytes)| {
-            unread -= 1;
-            (Arc::new(blob) as Arc<dyn StoredIds>, bytes.as_chunks().0.to_vec())
+        let leaves = saved.operations.into_iter().map(|leaf| {
+            let (blob, bytes) = held.adopt(leaf)?;
+            Some((Arc::new(blob) as Arc<dyn StoredIds>, *bytes.first_chunk()?))
         });
-        let operations = Index::from_stored(leaves).filter(|_| unread == 0)?;
+        let operations = Index::from_stored(&saved.totals, leaves.collect::<Option<Vec<_>>>()?)?;
         let ends = saved.ends.into_iter().map(|(byte, it)| Some((byte, Cached::restore(held, it)?)));
         (self.logs.ends, self.operations, self.latest) = (ends.collect::<Option<_>>()?, operations, latest);
         self.recent.0 = saved.recent.into_iter().map(|(clock, id)| (clock, restored_id(id))).collect();

@@ -28,6 +28,12 @@ impl Fingerprint {
         bytes
     }
 
+    pub(crate) fn from_bytes(bytes: &[u8; 40]) -> Self {
+        let [lanes @ .., count]: [u64; 5] =
+            core::array::from_fn(|at| u64::from_le_bytes(bytes.as_chunks().0[at]));
+        Self { lanes, count }
+    }
+
     /// The first eight bytes of its hash, for the messages Hello and Check.
     pub(crate) fn digest(&self) -> [u8; 8] {
         *blake3::hash(&self.to_bytes()).as_bytes().first_chunk().expect("a hash has 32 bytes")

@@ -249,22 +249,35 @@ impl Index {
         Arc::make_mut(&mut self.slots).iter_mut().for_each(|slot| Leaf::unload(&mut slot.leaf));
     }
 
-    /// Creates a set from the result of [`Index::store`], each copy with its ids. Costs one hash
-    /// for each id, and keeps none in memory. Returns `None` if they are not in that order.
-    pub fn from_stored(leaves: impl IntoIterator<Item = (Arc<dyn StoredIds>, Vec<Id>)>) -> Option<Self> {
-        let (mut index, mut slots, mut last) = (Self::new(), Vec::new(), None);
-        for (stored, ids) in leaves {
-            let mut first = None;
-            for id in ids {
-                let hash = index.hash_of(&id);
-                last = Some(Some(Element { hash: hash[0], id }).filter(|next| Some(*next) > last)?);
-                first = first.or(last);
-                index.sum.add_hash(hash);
-                index.estimator.toggle(hash[0]);
-            }
-            slots.push(Slot { first: first?, leaf: Arc::new(Leaf::from_stored(stored)) });
-        }
-        Some(Self { slots: Arc::new(slots), ..index })
+    /// Returns what [`Index::from_stored`] could otherwise learn only by hashing each id.
+    #[must_use]
+    pub fn totals(&self) -> Vec<u8> {
+        self.sum
+            .to_bytes()
+            .into_iter()
+            .chain(self.estimator.0.into_iter().flat_map(u16::to_le_bytes))
+            .collect()
+    }
+
+    /// Creates a set from its [`Index::totals`] and the result of [`Index::store`], each copy with its first id.
+    /// Reads no copy. Returns `None` if they are not in that order.
+    pub fn from_stored(
+        totals: &[u8],
+        leaves: impl IntoIterator<Item = (Arc<dyn StoredIds>, Id)>,
+    ) -> Option<Self> {
+        let (index, (sum, words)) = (Self::new(), totals.split_first_chunk()?);
+        let estimator = Estimator(<[_; _]>::try_from(words.as_chunks().0).ok()?.map(u16::from_le_bytes));
+        let slots = Vec::from_iter(leaves.into_iter().map(|(stored, id)| Slot {
+            first: Element { hash: index.hash_of(&id)[0], id },
+            leaf: Arc::new(Leaf::from_stored(stored)),
+        }));
+        let is_in_order = slots.is_sorted_by(|one, next| one.first < next.first);
+        is_in_order.then(|| Self {
+            slots: Arc::new(slots),
+            sum: Fingerprint::from_bytes(sum),
+            estimator,
+            ..index
+        })
     }
 
     /// The index remembers the times of all ids that `insert_at` added with this time or a later
@@ -397,9 +410,9 @@ mod tests {
         }
     }
 
-    fn store(index: &mut Index) -> Vec<(Arc<dyn StoredIds>, Vec<Id>)> {
+    fn store(index: &mut Index) -> Vec<(Arc<dyn StoredIds>, Id)> {
         let leaves = index.store(|ids| Some(Arc::new(ids.to_vec()))).unwrap();
-        leaves.into_iter().map(|leaf| (leaf.clone(), leaf.read())).collect()
+        leaves.into_iter().map(|leaf| (leaf.clone(), leaf.read()[0])).collect()
     }
 
     fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -438,7 +451,7 @@ mod tests {
                     Step::Store => drop(store(&mut index)),
                     Step::Spill => index.spill(|ids| Some(Arc::new(ids.to_vec()))).unwrap(),
                     Step::Unload => index.unload(),
-                    Step::Reopen => index = Index::from_stored(store(&mut index)).unwrap(),
+                    Step::Reopen => index = Index::from_stored(&index.totals(), store(&mut index)).unwrap(),
                     Step::Fill(from) => for number in from..from + 100 {
                         index.insert(id(number));
                         model.insert(id(number));
@@ -487,7 +500,7 @@ mod tests {
         let mut index: Index = (0..20_000).map(id).collect();
         let cut = Cut { level: 0, bits: 24, last: false };
         index.sketch(cut, 0, 8);
-        assert!(Index::from_stored(store(&mut index).into_iter().rev()).is_none());
+        assert!(Index::from_stored(&index.totals(), store(&mut index).into_iter().rev()).is_none());
         index.unload();
         READS.set(0);
         index.insert(id(20_001));
