@@ -22,6 +22,7 @@ mod file;
 mod git_dirs;
 mod git_index;
 mod patterns;
+mod stranded;
 mod syncthing;
 mod tracked;
 pub(crate) mod unshared;
@@ -42,6 +43,7 @@ use crate::{Content, DirVfs, Index, IndexError, Kind, RelPath, Vfs, VfsError};
 use file::{Fault, File, read, text_of};
 use git_dirs::{DOT_GIT, GitDirs, HEAD, above, name_of};
 use patterns::{has_alternatives, steps};
+use stranded::Stranded;
 use tracked::Tracked;
 
 /// The name of the ignore files. They are synced like any other file, so all members ignore the
@@ -106,6 +108,7 @@ pub(crate) struct IgnoreRules {
     braced: BTreeSet<String>,
     git_dirs: GitDirs,
     tracked: Tracked,
+    stranded: Stranded,
     /// Whether the last scan was one of an older version, whose rules applied inside git directories.
     has_cut_git_dirs: bool,
 }
@@ -136,7 +139,8 @@ impl IgnoreRules {
         };
         let braced = String::from_utf8_lossy(&braced).lines().map(str::to_owned).collect();
         let former = Files::decode(stored.as_deref().unwrap_or_default(), &braced);
-        let mut rules = Self { now: former.clone(), former, braced, ..Self::default() };
+        let mut rules =
+            Self { now: former.clone(), former, braced, stranded: Stranded::load(index)?, ..Self::default() };
         rules.refresh_known(vfs, index, true);
         rules.has_cut_git_dirs = index.meta(WHOLE)?.is_none();
         rules.is_changed |= rules.has_cut_git_dirs;
@@ -148,10 +152,16 @@ impl IgnoreRules {
     }
 
     /// Reads the rules for a new scan. Returns whether that scan must cover the whole folder.
-    pub(crate) fn begin_scan(&mut self, vfs: &impl Vfs, index: &mut Index, is_full: bool) -> bool {
+    pub(crate) fn begin_scan(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        is_full: bool,
+    ) -> Result<bool, IndexError> {
         self.refresh_known(vfs, index, is_full);
+        self.stranded.forget_gone(vfs, index)?;
         self.is_scan_due = false;
-        is_full || self.is_changed
+        Ok(is_full || self.is_changed)
     }
 
     /// Returns whether the scan under way must go through the whole folder once more.
@@ -310,6 +320,7 @@ impl IgnoreRules {
     /// Returns whether some files name a path, or the `HEAD` of a git directory at that path.
     fn names(&self, files: &Files, path: &[u8], is_dir: bool) -> bool {
         files.ignores(path, is_dir)
+            || self.stranded.has(path) && files.verdict(path, is_dir).is_none()
             || is_dir && self.git_dirs.has(path) && files.ignores(&[path, b"/", HEAD].concat(), false)
     }
 
@@ -367,7 +378,8 @@ impl IgnoreRules {
             self.now.outer.iter().filter(|(_, file)| file.fault.is_some()).filter_map(|(place, file)| {
                 Some((file, file.notice(&("../".repeat(place.components().count()) + IGNORE_FILE))?))
             });
-        inner.chain(outer).min_by_key(|(file, _)| file.fault.is_none()).map(|(_, notice)| notice)
+        let worst = inner.chain(outer).min_by_key(|(file, _)| file.fault.is_none());
+        worst.map(|(_, notice)| notice).or_else(|| self.stranded_notice())
     }
 }
 

@@ -11,8 +11,9 @@ use crate::content::{Content, Version};
 use crate::ignore::IgnoreRules;
 use crate::index::SourceId;
 use crate::source::kept_path;
+use crate::together::database::database_of;
 use crate::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile};
-use crate::{Access, FolderError, Index, RelPath};
+use crate::{Access, FolderError, Index, RelPath, is_ignore_file};
 
 /// The renamed files whose names are being updated.
 #[derive(Debug, Default)]
@@ -57,6 +58,11 @@ impl<F: Vfs> Handover<'_, F> {
             return self.hand_over_dir(from, to);
         }
         let Some(source) = entry.source else { return Ok(()) };
+        let takes_rules = is_ignore_file(from) && is_ignore_file(to);
+        if takes_rules && self.rules.strand(self.vfs, self.index, from.parent().as_ref())? {
+            self.vfs.sync().map_err(FolderError::Disk)?;
+            self.index.commit()?;
+        }
         self.handovers.leaving.insert(from.clone());
         if self.index.entry(to)?.is_some_and(|new| new.is_present() && new.versions == versions) {
             let _ = self.copy_properties(from, to);
@@ -112,9 +118,11 @@ impl<F: Vfs> Handover<'_, F> {
             if self.rules.ignores_at_any_depth(&new, is_dir)
                 || self.rules.listed(self.vfs, &new, is_dir).is_some()
             {
-                let is_synced = self.index.entry(&old)?.is_some_and(|entry| entry.is_present())
-                    && !self.rules.ignores_at_any_depth(&old, is_dir);
-                if !is_synced {
+                // Without their common files, the programs that have a database open overwrite each other's commits.
+                let database = database_of(&old).filter(|it| self.vfs.stat(it).is_ok());
+                if !self.is_synced(&old, is_dir)?
+                    && !database.map_or(Ok(false), |it| self.is_synced(&it, false))?
+                {
                     *self.unsynced |= self.vfs.rename(&old, &new, Rename::NoReplace).is_ok();
                 }
             } else if is_dir && !stat.foreign && self.stat_of_dir(&new).is_some() {
@@ -122,6 +130,11 @@ impl<F: Vfs> Handover<'_, F> {
             }
         }
         Ok(())
+    }
+
+    fn is_synced(&mut self, path: &RelPath, is_dir: bool) -> Result<bool, FolderError> {
+        Ok(self.index.entry(path)?.is_some_and(|entry| entry.is_present())
+            && !self.rules.ignores_at_any_depth(path, is_dir))
     }
 
     fn stat_of_dir(&self, path: &RelPath) -> Option<Stat> {

@@ -165,7 +165,7 @@ impl<F: Vfs> Folder<F> {
         // So everything is scanned.
         let is_full = self.is_replaced || scope == Scope::All;
         let scope =
-            if self.rules.begin_scan(&self.vfs, &mut self.index, is_full) { Scope::All } else { scope };
+            if self.rules.begin_scan(&self.vfs, &mut self.index, is_full)? { Scope::All } else { scope };
         if scope == Scope::All {
             self.linked.clear();
             self.staged.values_mut().for_each(|staged| staged.tried = false);

@@ -33,6 +33,11 @@ impl<F: Vfs> Folder<F> {
         // A complete edit that only waits to be reported is not read again.
         let entry = self.index.entry(&path)?;
         let is_edit = entry.as_ref().is_some_and(|it| it.is_present() && !it.still_has(&stat));
+        // The former ignore file may have left with its directory. Other devices must learn that with this edit.
+        let is_other = entry.as_ref().and_then(|it| it.stat).is_some_and(|was| was.inode != stat.inode);
+        if is_other && is_ignore_file(&path) && scan.missing.puts_off(&path, &path) {
+            return Ok(());
+        }
         if let Some(entry) = entry.filter(|entry| entry.pending && !entry.racy && entry.still_has(&stat)) {
             self.report(scan, &path, entry, sink);
             return Ok(());

@@ -210,6 +210,24 @@ fn the_ignore_files_of_an_outer_folder_apply_inside_too() {
 }
 
 #[test]
+fn files_stay_private_after_their_ignore_file_has_moved_until_they_are_gone_or_wanted() {
+    let [from, to] = ["a", "b"].map(|dir| path(&format!("{dir}/{IGNORE_FILE}")));
+    let mut peer = with_files(&[("a/.cosyncignore", b"/*.env\ncache/")]);
+    let private = ["a/1.env", "a/2.env", "a/3.env", "a/sub/cache/x"];
+    assert_sends(&mut peer, &[], &private);
+    peer.folder().unwrap().handover().begin(&from, &to, &[]).unwrap();
+    peer.vfs.remove_all(&from);
+    peer.restart();
+    assert_sends(&mut peer, &["a/new.env"], &private);
+    assert!(notice(&mut peer).starts_with("`a/1.env` is still not synced"));
+
+    peer.vfs.remove_all(&path("a/2.env"));
+    peer.vfs.put(&from, b"!1.env");
+    peer.scan().unwrap();
+    assert_sends(&mut peer, &private[..2], &private[2..]);
+}
+
+#[test]
 fn the_private_directory_of_any_shared_folder_is_reserved_in_any_case_of_its_letters() {
     let names = [".cosync", ".COSYNC/tmp/x", "copy/.Cosync/kept", ".cosyncignore", "a/cosync"];
     assert_eq!(names.map(|name| is_reserved(&path(name))), [true, true, true, false, false]);

@@ -59,6 +59,38 @@ fn the_ignore_file_of_a_renamed_directory_leaves_just_before_it() {
 }
 
 #[test]
+fn an_ignore_file_that_takes_the_place_of_a_renamed_one_is_reported_after_it() {
+    let mut peer = with_dir();
+    peer.vfs.put(&path("a/.cosyncignore"), b"key");
+    scan(&mut peer);
+    rename(&peer, "a", "b");
+    peer.vfs.put(&path("a/.cosyncignore"), b"other");
+    let (_, order) = scan(&mut peer);
+    assert_eq!(
+        Vec::from_iter(order.split(' ').filter(|it| it.ends_with(IGNORE_FILE))),
+        ["b/.cosyncignore", "a/.cosyncignore"]
+    );
+}
+
+#[test]
+fn the_unshared_files_of_a_database_stay_with_it_while_its_directory_is_copied() {
+    let mut peer = with_dir();
+    for (name, text) in [(IGNORE_FILE, "*-wal\nown.db*"), ("a/app.db", "synced"), ("b/other", "")] {
+        peer.vfs.put(&path(name), text.as_bytes());
+    }
+    scan(&mut peer);
+    let names = ["app.db-shm", "app.db-wal", "own.db", "own.db-wal"];
+    names.iter().for_each(|name| assert!(peer.vfs.put(&path(&format!("a/{name}")), b"")));
+    let hand_over = |peer: &mut Peer| {
+        peer.folder().unwrap().handover().begin(&path("a"), &path("b"), &[]).unwrap();
+        names.map(|name| peer.vfs.stat(&path(&format!("b/{name}"))).is_ok())
+    };
+    assert_eq!(hand_over(&mut peer), [false, false, true, true]);
+    peer.vfs.remove_all(&path("a/app.db"));
+    assert_eq!(hand_over(&mut peer), [true; 4]);
+}
+
+#[test]
 fn an_index_without_inodes_learns_them_when_it_opens() {
     let mut peer = with_dir();
     let index = &mut peer.folder().unwrap().index;

@@ -41,6 +41,13 @@ pub(crate) fn is_in_transaction(vfs: &impl Vfs, path: &RelPath, file: &impl VfsF
     has_pages(stat.size) && file.has_write_lock(SHARED_BYTES.0, SHARED_BYTES.1) && !has_log()
 }
 
+/// Returns the database to which a journal or a shared memory belongs by its name.
+pub(crate) fn database_of(path: &RelPath) -> Option<RelPath> {
+    [&b"-shm"[..], b"-wal", b"-journal"]
+        .iter()
+        .find_map(|it| RelPath::new(path.as_bytes().strip_suffix(*it)?).ok())
+}
+
 impl<F: Vfs> Folder<F> {
     /// Returns whether a program has a file open that may be a database. The program would go on
     /// with the old file after a replacement. An encrypted database has no sign but its random pages.
