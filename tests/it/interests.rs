@@ -8,6 +8,7 @@ use cs_tests::sim::World;
 use serde_json::{Value, json};
 
 use crate::keeping::{content, until_kept, used, world_with};
+use crate::renaming::rename_at_once;
 use crate::stories::{conflicts, file, invite, join, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -173,4 +174,23 @@ fn a_file_with_the_name_of_an_unknown_document_merges_with_it() {
 fn changes_count_as_delivered_to_a_device_that_wants_only_a_part() {
     let mut world = world_with_phone(40);
     world.call(0, Call::Wait(build!(Wait { until: Until::Delivered }))).unwrap().unwrap();
+}
+
+#[test]
+fn a_part_is_kept_under_its_new_name_until_the_user_skips_it() {
+    let mut world = world_with_phone(31);
+    for (from, to, part) in [("photos/2026", "photos/now", "photos/now"), ("photos", "album", "album/now")] {
+        rename_at_once(&mut world, from, to);
+        world.run_for(WHILE).unwrap();
+        put(&mut world, 0, &format!("{part}/z"), part.as_bytes());
+        assert_at_rest(&mut world);
+        let files = [format!("{part}/y"), format!("{part}/z"), "album/2025/x".to_owned()];
+        assert_eq!(files.map(|name| file(&world, 1, &name)), [Some(b"\0".into()), Some(part.into()), None]);
+    }
+    world.ask(1, Request::Skip { space: None, paths: vec!["album/now".to_owned()] }).unwrap().unwrap();
+    world.kill(1);
+    world.start_after(1, WHILE);
+    put(&mut world, 0, "album/now/later", b"\0");
+    world.run_for(4 * WHILE).unwrap();
+    assert_eq!(file(&world, 1, "album/now/later"), None);
 }

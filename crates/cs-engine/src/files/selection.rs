@@ -42,6 +42,21 @@ impl Selection {
         }
     }
 
+    /// Whether a path is kept by a prefix of its own.
+    pub(crate) fn names(&self, path: &RelPath) -> bool {
+        self.rule(path) == (path.as_bytes(), true)
+    }
+
+    /// Gives the new name of a path the same prefixes, unless it is kept already.
+    pub(crate) fn follow(&mut self, from: &RelPath, to: &RelPath) {
+        let moved = |(part, is_kept)| Some((RelPath::new(part).ok()?.moved(from, to)?, is_kept));
+        let inner = Vec::from_iter(self.below(from.as_bytes()).filter_map(moved));
+        if !self.rule(to).1 {
+            self.set(to, true);
+            inner.iter().for_each(|(part, is_kept)| self.set(part, *is_kept));
+        }
+    }
+
     /// Whether this device keeps a path. It also keeps the directories above a kept path, and all
     /// ignore files. Without them, it would share the files that the space ignores.
     pub(crate) fn keeps(&self, path: &RelPath) -> bool {

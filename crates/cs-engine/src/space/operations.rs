@@ -133,8 +133,11 @@ impl Space {
         };
 
         if verdict == Verdict::Valid {
+            body = body.or_else(|| self.replica.open_body(operation));
+            if let Some(Body::File(version)) = &body {
+                self.moved.note_version(self.tree.selection(), version);
+            }
             let event = event_of(cx, &self.name, || {
-                body = body.take().or_else(|| self.replica.open_body(operation));
                 entries::operation_entry(&self.replica, operation, body.as_ref())
             });
             match (event, &body) {

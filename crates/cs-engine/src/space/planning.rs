@@ -101,6 +101,7 @@ impl Space {
 
     /// Asks the folder to apply the next versions that it lacks.
     pub(super) fn apply_unsettled(&mut self, cx: &mut Context) {
+        self.follow_kept_parts(cx);
         if !self.allows(cx, Intent::Remote) {
             return;
         }

@@ -21,6 +21,20 @@ impl Space {
     /// Sets which parts this device keeps. Their missing content is fetched, and the fetching of
     /// other content stops.
     pub(crate) fn select(&mut self, cx: &mut Context, parts: Selection) {
+        self.set_parts(parts);
+        self.settle(cx);
+    }
+
+    /// Keeps the parts that were just renamed under their new names too.
+    pub(super) fn follow_kept_parts(&mut self, cx: &mut Context) {
+        if let Some((parts, names)) = self.moved.take_followed(self.tree.selection()) {
+            self.set_parts(parts);
+            self.keep_settings(cx);
+            self.widen(cx, Vec::from_iter(names.iter().map(|name| self.replica.prefix_of(name))));
+        }
+    }
+
+    fn set_parts(&mut self, parts: Selection) {
         self.tree.select(parts);
         self.files.groups.note_selection(&self.tree);
         self.render_all();
@@ -30,7 +44,6 @@ impl Space {
             self.files.transfers.give_up(&self.files.paths, &path);
             self.files.take_back(&path);
         }
-        self.settle(cx);
     }
 
     /// Frees content, and answers the command at the end.
