@@ -11,6 +11,7 @@ use cs_proto::build;
 use cs_tests::sim::{Weather, World};
 
 use crate::keeping::content;
+use crate::renaming::rename_at_once;
 use crate::stories::{file, join_all, path, put};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -178,4 +179,25 @@ fn edits_right_after_an_undo_do_not_continue_the_overwrite() {
     write(&mut world, 2, 4, Duration::ZERO);
     world.run_for(HOUR).unwrap();
     assert!(ask(&mut world, 1, false).iter().all(|mass| !mass.is_news));
+}
+
+#[test]
+fn an_undo_follows_the_files_that_were_renamed_since() {
+    let mut world = pair(13, true);
+    write(&mut world, 1, FILES, Duration::ZERO);
+    world.run_for(HOUR).unwrap();
+    for (from, to) in [("f0", "g0"), ("f1", "g1"), ("g1", "h1"), ("f2", "g2")] {
+        rename_at_once(&mut world, from, to);
+        world.run_for(60 * SECOND).unwrap();
+    }
+    put(&mut world, 0, "g2", b"later");
+    world.run_for(HOUR).unwrap();
+    let at_unix_ms = ask(&mut world, 1, false)[0].before_unix_ms;
+    let query = build!(PastQuery { at_unix_ms, select: PastSelection::Overwritten });
+    let preview = world.check_past(1, query).unwrap().unwrap();
+    assert_eq!(world.rewind(1, &preview), Some(vec![("g2".to_owned(), Obstacle::Changed)]));
+    world.run_for(HOUR).unwrap();
+    assert_eq!(at_round(&world, 0), FILES - 3);
+    let expected = [Some(bytes(0, 0)), Some(bytes(0, 1)), Some(b"later".into()), None];
+    assert!(["g0", "h1", "g2", "f0"].map(|name| file(&world, 0, name)) == expected);
 }

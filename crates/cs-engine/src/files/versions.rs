@@ -1,6 +1,7 @@
 //! Lists and describes the versions of a file.
 
 use cs_folder::{Content, RelPath};
+use cs_identity::control::Verdict;
 use cs_proto::api;
 
 use crate::base::context::Context;
@@ -8,6 +9,41 @@ use crate::files::tree::{Head, Tree};
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
+
+/// The most renames through which the past of a file is followed.
+const RENAMES_MAX: usize = 16;
+
+/// Returns the names that a file had before, the last one first. Each comes with the hybrid time of the file's
+/// last version there.
+pub(crate) fn former_names(
+    cx: &Context,
+    replica: &Replica,
+    path: &RelPath,
+) -> impl Iterator<Item = (RelPath, u64)> {
+    let before = move |(name, until): &(RelPath, u64)| {
+        let stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(name)));
+        let old = stored.iter().rev().filter(|it| it.clock <= *until).find_map(|operation| {
+            let Body::File(file) = replica.open_body(operation)? else { return None };
+            let old = *file.origin()?.parents.first()?;
+            (replica.verdict(&operation.facts(operation.id())) == Verdict::Valid).then_some(old)
+        })?;
+        Some((replica.stored_version(cx, &old)?.path, replica.latest(cx, &[old])?))
+    };
+    std::iter::successors(Some((path.clone(), u64::MAX)), before).skip(1).take(RENAMES_MAX)
+}
+
+/// Returns the versions of a file, also under its former names. The newest comes first.
+pub(crate) fn lineage(
+    cx: &Context,
+    replica: &Replica,
+    tree: &Tree,
+    path: &RelPath,
+) -> impl Iterator<Item = Head> {
+    let names = std::iter::once((path.clone(), u64::MAX)).chain(former_names(cx, replica, path));
+    names.flat_map(move |(name, until)| {
+        file_versions(cx, replica, tree, &name).into_iter().rev().filter(move |it| it.clock <= until)
+    })
+}
 
 /// Returns all versions of a file that can be decrypted here, the oldest first.
 pub(crate) fn file_versions(cx: &Context, replica: &Replica, tree: &Tree, path: &RelPath) -> Vec<Head> {

@@ -1,6 +1,6 @@
 //! Lists the changes of a space, newest first, for `cosync log`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Content, RelPath};
 use cs_identity::{BlindPath, NodeId, OpId, Signed};
@@ -12,15 +12,17 @@ use crate::base::context::Context;
 use crate::base::text::show;
 use crate::files::groups::is_seal;
 use crate::files::tree::{Head, Tree};
-use crate::replica::body::deletes;
+use crate::files::versions::former_names;
+use crate::replica::body::{KIND_FILE, deletes};
 use crate::replica::drafts::{Draft, Edit};
+use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
 
 /// A line and its hybrid clock. For a change of a document, also its position within an edit.
 type Line = (u64, api::LogEntry, Option<Span>);
 
 /// Returns the newest edits that can be read here, also those that are not signed yet. `only`
-/// limits them to a path and everything below it.
+/// limits them to a path and everything below it, or to a file with its former names.
 pub(crate) fn newest(
     cx: &Context,
     replica: &Replica,
@@ -65,7 +67,16 @@ fn signed_lines(
     }
     let prefix = only.map_or(Some(BlindPath::root()), |path| replica.keys.blind(path)?.ok());
     let all = prefix.iter().flat_map(|prefix| cx.store.operations_under(&replica.id, prefix));
-    whole_edits(all.rev().filter_map(line)).take(limit).collect()
+    let former = only
+        .into_iter()
+        .flat_map(|path| former_names(cx, replica, path).filter(move |(name, _)| name != path));
+    let former = former.flat_map(|(name, until)| {
+        let stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(&name)));
+        stored.into_iter().rev().filter(move |it| it.clock <= until)
+    });
+    let mut listed = BTreeSet::new();
+    let all = all.rev().chain(former).filter(|it| listed.insert(it.id()));
+    whole_edits(all.filter_map(line)).take(limit).collect()
 }
 
 /// Returns the log entry of an operation, without its time, and its position within an edit of

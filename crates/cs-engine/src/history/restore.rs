@@ -14,6 +14,7 @@ use crate::documents::list::Entry;
 use crate::documents::{Documents, before_last_edit};
 use crate::files::groups::Groups;
 use crate::files::tree::{PathNode, Tree};
+use crate::files::versions::former_names;
 use crate::history::pruning;
 use crate::history::purging::Purging;
 use crate::history::whole::Cuts;
@@ -94,16 +95,21 @@ impl Past<'_> {
     ) -> Result<Option<(OpId, Restoration)>, Fault> {
         let document = self.documents.entry_ever(path);
         if document.is_some_and(|entry| !entry.is_gone() || !self.tree.has(path)) {
-            self.of_document(cx, path, version)
-        } else {
-            self.of_file(cx, path, version)
+            return self.of_document(cx, path, version);
         }
+        let names = std::iter::once((path.clone(), u64::MAX)).chain(former_names(cx, self.replica, path));
+        names
+            .map(|(name, until)| self.of_file(cx, path, (&name, until), version))
+            .find_map(Result::transpose)
+            .transpose()
     }
 
+    /// Searches the versions that a file had under a name, up to a hybrid time.
     pub(super) fn of_file(
         &self,
         cx: &Context,
         path: &RelPath,
+        (name, until): (&RelPath, u64),
         version: Option<&str>,
     ) -> Result<Option<(OpId, Restoration)>, Fault> {
         let node = self.tree.node(path);
@@ -115,13 +121,18 @@ impl Past<'_> {
         };
         // A version that the user names is restored even if it does not count, such as one after a
         // fork.
-        let past = self.changes(cx, KIND_FILE, path, version.is_none())?;
-        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        let is_purged = |id: &OpId| {
-            cx.store.operation(id).is_some_and(|operation| self.purging.covers(&blind, operation.clock))
+        let past = self.changes(cx, KIND_FILE, name, version.is_none())?;
+        let blinds = [path, name].map(|it| self.replica.prefix_of(it));
+        let is_left_out = |id: &OpId| {
+            let is_purged = |clock| blinds.iter().any(|blind| self.purging.covers(blind, clock));
+            cx.store
+                .operation(id)
+                .is_some_and(|operation| operation.clock > until || is_purged(operation.clock))
         };
         let found = past.into_iter().rev().find_map(|(id, body)| match body {
-            Body::File(file) if is_wanted(&id, &file.content) && !is_purged(&id) => Some((id, file.content)),
+            Body::File(file) if is_wanted(&id, &file.content) && !is_left_out(&id) => {
+                Some((id, file.content))
+            }
             _ => None,
         });
         let Some((id, content)) = found else { return Ok(None) };

@@ -158,7 +158,7 @@ impl Past<'_> {
         path: &RelPath,
         version: Option<&str>,
     ) -> Option<u64> {
-        let (id, _) = self.of_file(cx, path, version).ok()??;
+        let (id, _) = self.of_file(cx, path, (path, u64::MAX), version).ok()??;
         let all = file_versions(cx, self.replica, self.tree, path);
         let head = all.iter().find(|head| head.id == id)?;
         let next = all.iter().map(|it| it.clock).filter(|clock| *clock > head.clock).min();

@@ -21,7 +21,7 @@ use crate::files::merging::chunk_reads::ChunkReads;
 use crate::files::merging::reading::Reading;
 use crate::files::merging::rules::Rule;
 use crate::files::tree::{Head, Tree};
-use crate::files::versions::{file_versions, version};
+use crate::files::versions::{file_versions, lineage, version};
 use crate::replica::replication::neighbours::Neighbours;
 use crate::replica::replication::{Link, Links};
 
@@ -279,7 +279,7 @@ impl View<'_> {
 
     pub(crate) fn version_named(&self, cx: &Context, path: &RelPath, name: &str) -> Result<Head, Problem> {
         let fits = |head: &Head| !name.is_empty() && head.id.to_string().starts_with(name);
-        file_versions(cx, self.replica, self.tree, path).into_iter().rev().find(fits).ok_or_else(|| {
+        lineage(cx, self.replica, self.tree, path).find(fits).ok_or_else(|| {
             not_found(
                 format!("`{}` has no version `{name}`.", show(path)),
                 "`cosync log PATH` lists its versions.",
@@ -294,7 +294,7 @@ impl View<'_> {
                 && !head.content.same_data(&version.content)
                 && matches!(head.content, Content::File { .. })
         };
-        file_versions(cx, self.replica, self.tree, path).into_iter().rev().find(is_before)
+        lineage(cx, self.replica, self.tree, path).find(is_before)
     }
 }
 

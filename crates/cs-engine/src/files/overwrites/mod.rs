@@ -97,15 +97,22 @@ struct Facts {
 #[derive(Debug)]
 pub(crate) struct Mass {
     facts: Facts,
-    paths: BTreeSet<RelPath>,
+    paths: BTreeMap<RelPath, Option<Written>>,
     spared: BTreeSet<OpId>,
-    /// The bytes that it has written.
-    written: BTreeSet<OpId>,
+}
+
+/// What a mass has written to a path. Only its ends are kept, so further edits of that path take no memory.
+#[derive(Clone, Copy, Debug)]
+struct Written {
+    /// The first and the last bytes.
+    bytes: [OpId; 2],
+    /// The hybrid clock of the last.
+    clock: u64,
 }
 
 impl Mass {
     fn new(facts: Facts) -> Self {
-        Self { facts, paths: BTreeSet::new(), spared: BTreeSet::new(), written: BTreeSet::new() }
+        Self { facts, paths: BTreeMap::new(), spared: BTreeSet::new() }
     }
 
     fn overlaps(&self, author: &NodeId, span: &RangeInclusive<u64>) -> bool {
@@ -115,16 +122,19 @@ impl Mass {
 
     fn add(&mut self, overwrite: &Overwrite) {
         let was_spared = overwrite.bytes.is_some_and(|it| self.spared.contains(&it));
-        if !self.paths.contains(&overwrite.path) {
-            self.paths.insert(overwrite.path.clone());
-        }
         let matters = overwrite.matters_at(self.facts.first) || overwrite.matters_at(self.facts.began);
         self.spared.extend(overwrite.bytes.filter(|_| matters));
+        let written = self.paths.entry(overwrite.path.clone()).or_default();
         // The earlier bytes had come back, so this is an edit after an undo.
         let follows_undo = was_spared
             && overwrite.written > self.facts.began
-            && overwrite.bytes.is_some_and(|it| !self.written.contains(&it));
-        self.written.extend(overwrite.new.filter(|_| overwrite.clock >= self.facts.began && !follows_undo));
+            && written.is_none_or(|it| Some(it.bytes[1]) != overwrite.bytes);
+        let is_later =
+            overwrite.clock >= self.facts.began && written.is_none_or(|it| it.clock < overwrite.clock);
+        if let Some(new) = overwrite.new.filter(|_| is_later && !follows_undo) {
+            *written =
+                Some(Written { bytes: [written.map_or(new, |it| it.bytes[0]), new], clock: overwrite.clock });
+        }
     }
 }
 
@@ -299,7 +309,7 @@ impl Overwrites {
             // A folder that was behind has an earlier version, which may be the best one left.
             let was_held = || {
                 kept.kept_unix_ms >= facts.first >> 16
-                    && paths.contains(&kept.path)
+                    && paths.contains_key(&kept.path)
                     && written().is_some_and(|clock| clock < facts.first)
             };
             bytes.is_some_and(|bytes| spared.contains(&bytes)) || was_held()

@@ -23,8 +23,9 @@ impl Overwrites {
                 && self.is_in_effect(mass, tree);
             Some(build!(api::MassOverwrite { is_news, ..mass.describe(cx, space)? }))
         };
-        let is_listed =
-            |mass: &Mass| !mass.paths.is_empty() && mass.written.iter().any(|it| self.is_new_in(mass, it));
+        let is_listed = |mass: &Mass| {
+            mass.paths.values().flatten().flat_map(|it| &it.bytes).any(|it| self.is_new_in(mass, it))
+        };
         let mut list: Vec<_> =
             self.masses.iter().filter(|mass| is_listed(mass)).filter_map(describe).collect();
         list.sort_by_key(|mass| mass.before_unix_ms);
@@ -66,7 +67,7 @@ impl Mass {
             author: author.to_string(),
             by: if author == cx.me { "This device".to_owned() } else { cx.called(&author) },
             files: self.paths.len() as u64,
-            paths: self.paths.iter().take(NAMED).map(show).collect(),
+            paths: self.paths.keys().take(NAMED).map(show).collect(),
             before_unix_ms,
             kept_until_unix_ms: self.facts.noticed_ms.saturating_add(SPARED_MS),
             undo: format!("cosync overwrites undo {before}"),

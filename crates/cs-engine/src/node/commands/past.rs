@@ -16,7 +16,9 @@ use crate::base::fault::Fault;
 use crate::base::text::show;
 use crate::documents::State;
 use crate::documents::projection::{Projection, text};
+use crate::files::View;
 use crate::files::groups::{Whole, Write};
+use crate::files::overwrites::Mass;
 use crate::files::tree::{Head, PathNode};
 use crate::history::restore::{Past, Restoration};
 use crate::node::commands::absent::layout_of;
@@ -27,6 +29,9 @@ use crate::space::{Space, groups};
 /// A page ends after this many paths, or this many bytes of documents.
 pub(super) const PAGE_PATHS: usize = 500;
 const PAGE_BYTES: usize = 4 << 20;
+
+/// In [`RewindStep::seen`], this comes before the name whose past the path gets. Clients only pass that field on.
+const FORMER_NAME: char = ' ';
 
 pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<PastPage, Problem> {
     let space = &spaces[&spaces.find(query.space.as_deref())?];
@@ -66,16 +71,7 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
             PastSelection::Deleted if past.exists(&path) => None,
             PastSelection::Deleted => past.before_deletion(cx, &path).map(|state| describe(&state, last)),
             PastSelection::Overwritten => mass.and_then(|mass| {
-                let obstacle = mass.undoing(past.tree, past.groups, &path)?.err();
-                let then = past.state_at(cx, &path, until);
-                let stays =
-                    then.as_ref().is_ok_and(|it| it.kind().is_none()) && past.outlives(cx, &path, until);
-                let entry =
-                    selected(cx, &past, &path, PastSelection::Changed, then, |it| describe(it, it.origin()));
-                entry.filter(|_| !stays).map(|mut it| {
-                    it.obstacle = obstacle.or(it.obstacle);
-                    it
-                })
+                overwritten(cx, &past, (mass, until), &path, |it| describe(it, it.origin()))
             }),
             select => {
                 let then = past.state_at(cx, &path, until);
@@ -102,6 +98,27 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
     }
     page.has_history |= query.select == PastSelection::Overwritten && mass.is_some();
     Ok(page)
+}
+
+/// Returns the entry that undoes a mass overwrite at a path. `until` is the hybrid time before it.
+fn overwritten(
+    cx: &Context,
+    past: &Past<'_>,
+    (mass, until): (&Mass, u64),
+    path: &RelPath,
+    describe: impl Fn(&State) -> PastEntry,
+) -> Option<PastEntry> {
+    let (name, obstacle) = mass.undoing(cx, View::new(past.tree, past.replica), past.groups, path)?;
+    let then = past.state_at(cx, &name, until);
+    // A renamed file is never removed, since its old name may have had another one.
+    let stays = then.as_ref().is_ok_and(|it| it.kind().is_none())
+        && (name != *path || past.outlives(cx, path, until));
+    let mut entry = selected(cx, past, path, PastSelection::Changed, then, describe).filter(|_| !stays)?;
+    entry.obstacle = obstacle.or(entry.obstacle);
+    if let Some(seen) = entry.step.seen.as_mut().filter(|_| name != *path) {
+        *seen = format!("{seen}{FORMER_NAME}{}", BASE64.encode(name.as_bytes()));
+    }
+    Some(entry)
 }
 
 /// Lists the files that `restore` would change, each with the content that it would get.
@@ -278,10 +295,12 @@ fn wanted(
     seen: &str,
     until: u64,
 ) -> Result<Option<State>, Obstacle> {
+    let (seen, name) = seen.split_once(FORMER_NAME).map_or((seen, None), |(seen, name)| (seen, Some(name)));
     if past.fingerprint(path) != seen {
         return Err(Obstacle::Changed);
     }
-    let then = past.state_at(cx, path, until)?;
+    let name = name.map(decoded).transpose().map_err(|_| Obstacle::Changed)?;
+    let then = past.state_at(cx, name.as_ref().unwrap_or(path), until)?;
     past.obstacle(path, &then).map_or(Ok(()), Err)?;
     let is_filled = past.tree.node(path).is_some_and(PathNode::is_dir) && past.has_children(path);
     match then.kind() {
