@@ -4,7 +4,7 @@ use crate::keeping::content;
 use crate::merging::{change, text, world_with};
 use crate::stories::{conflicts, path, put};
 use cs_folder::{Kind, Rename, Vfs, VfsFile};
-use cs_proto::api::Request;
+use cs_proto::api::{Reply, Request, SpaceState};
 use cs_proto::wire::Message;
 use cs_tests::sim::{Chance, World};
 use std::collections::{BTreeMap, BTreeSet};
@@ -278,6 +278,18 @@ fn an_edit_follows_two_renames_whether_or_not_it_is_text() {
 }
 
 #[test]
+fn an_edit_follows_the_rename_of_a_device_whose_clock_is_a_year_behind() {
+    let mut world = world_with(32, 1, "bills/bill", ADA);
+    world.kill(1);
+    world.skew_clock(1, -365 * 24 * 3600 * 1000);
+    rename(&mut world, 1, "bills", "filed");
+    put(&mut world, 0, "bills/bill", PAID.as_bytes());
+    world.start_after(1, 10 * SECOND);
+    world.run_for(LIMIT).unwrap();
+    assert_eq!(Vec::from_iter(files(&world, 0)), [("filed/bill".to_owned(), PAID.to_owned())]);
+}
+
+#[test]
 fn an_edit_merges_with_those_before_and_after_the_rename() {
     for seed in 3..6 {
         let mut world = apart(seed);
@@ -405,6 +417,59 @@ fn new_and_ignored_files_follow_their_directory_and_the_mode_stays() {
     let with_own = [".cosyncignore", "bills/key", "filed/.env", "filed/bill", "filed/bill~", "filed/new/18"];
     assert_eq!(names(1), with_own, "a file that would be shared under the new name stays");
     assert_eq!(world.directory(1, "/d").unwrap().stat(&path("filed/bill")).unwrap().mode, 0o664);
+    assert_eq!(world.spaces(1)[0].state, SpaceState::UpToDate);
+}
+
+#[test]
+fn ignored_files_stay_private_if_their_directory_gets_a_new_use_or_their_rules_an_edit() {
+    let cases: [(fn(&mut World), &str); 3] = [
+        (|world| put(world, 0, "bills/new", b"\0"), "bills/key"),
+        (|world| put(world, 0, "bills/.cosyncignore", b"other"), "bills/key"),
+        (|world| put(world, 1, "bills/.cosyncignore", b"key\nother"), "filed/key"),
+    ];
+    for (case, (meanwhile, place)) in cases.into_iter().enumerate() {
+        let mut world = with_bills(29);
+        put(&mut world, 0, "bills/.cosyncignore", b"key");
+        meet(&mut world);
+        put(&mut world, 1, "bills/key", b"secret");
+        world.partition(|node| node == 0);
+        rename(&mut world, 0, "bills", "filed");
+        meanwhile(&mut world);
+        // A real watcher reports both names at once.
+        world.ask(0, Request::Scan { space: None }).unwrap().unwrap();
+        scan(&mut world);
+        world.heal();
+        for _ in 0..600 {
+            world.edit(1, "/d", &["bills/key"], |_| {});
+            world.run_for(SECOND / 10).unwrap();
+        }
+        world.run_for(LIMIT).unwrap();
+        let keys = |node| Vec::from_iter(files(&world, node).into_keys().filter(|it| it.ends_with("key")));
+        assert_eq!([keys(0), keys(1)], [&[][..], &[place]], "{case}");
+        assert!(log(&mut world, None).iter().all(|path| !path.ends_with("key")));
+    }
+}
+
+/// Returns the paths in the log of the second device.
+fn log(world: &mut World, path: Option<&str>) -> Vec<String> {
+    let request = Request::Log { space: None, path: path.map(str::to_owned), limit: 1000 };
+    let Reply::Log { entries } = world.ask(1, request).unwrap().unwrap() else { panic!("no log") };
+    entries.into_iter().map(|entry| entry.path).collect()
+}
+
+#[test]
+fn an_edit_from_before_two_renames_is_listed_and_undone_under_the_new_name() {
+    let mut world = world_with(30, 1, "bills/bill", ADA);
+    put(&mut world, 0, "bills/bill", PAID.as_bytes());
+    for (from, to) in [("bills", "filed"), ("filed/bill", "17")] {
+        meet(&mut world);
+        rename_at_once(&mut world, from, to);
+    }
+    put(&mut world, 0, "bills/bill", BEN.as_bytes());
+    meet(&mut world);
+    assert_eq!(log(&mut world, Some("17")), ["17", "filed/bill", "bills/bill", "bills/bill"]);
+    world.ask(1, Request::Restore { space: None, path: "17".to_owned(), version: None }).unwrap().unwrap();
+    ends_with(&mut world, &[("17", ADA), ("bills/bill", BEN)]);
 }
 
 #[test]

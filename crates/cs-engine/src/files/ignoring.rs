@@ -130,10 +130,12 @@ impl Files {
         }
     }
 
-    /// Returns the paths of the space that the folder does not write, because it ignores them, or
-    /// its disk cannot hold them. They are not on their way.
+    /// Returns the paths of the space that the folder does not write, because it ignores them or what
+    /// is in them, or its disk cannot hold them. They are not on their way.
     pub(crate) fn left_out<'a>(&'a self, tree: &'a Tree) -> impl Iterator<Item = &'a PathNode> {
-        let refused = self.paths.with(|state| state.fails_by(|why| why == Why::Ignored) || state.is_unfit());
+        let refused = self.paths.with(|state| {
+            state.fails_by(|why| matches!(why, Why::Ignored | Why::NotEmpty)) || state.is_unfit()
+        });
         refused.filter_map(|path| tree.node(path)).filter(|node| node.needs_change())
     }
 

@@ -63,7 +63,9 @@ impl View<'_> {
             let Some(old) = it.taken_by(&past, mark) else { continue };
             let there = self.history(cx, to);
             let is_new = |new: &&Record| {
-                new.clock > old.clock && new.content.as_ref().map(fingerprint) == Some(*named)
+                // The clock of its author may be behind.
+                let is_of_old = new.origin.as_ref().is_some_and(|it| it.parents.first() == Some(&old.id));
+                (is_of_old || new.clock > old.clock) && new.content.as_ref().map(fingerprint) == Some(*named)
             };
             let new = self.counting(to, &there).into_iter().filter(is_new);
             match new.min_by_key(|new| new.clock.abs_diff(mark.clock)) {
