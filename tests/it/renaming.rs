@@ -422,7 +422,8 @@ fn new_and_ignored_files_follow_their_directory_and_the_mode_stays() {
 
 #[test]
 fn ignored_files_stay_private_if_their_directory_gets_a_new_use_or_their_rules_an_edit() {
-    let cases: [(fn(&mut World), &str); 3] = [
+    type Edit = fn(&mut World);
+    let cases: [(Edit, &str); 3] = [
         (|world| put(world, 0, "bills/new", b"\0"), "bills/key"),
         (|world| put(world, 0, "bills/.cosyncignore", b"other"), "bills/key"),
         (|world| put(world, 1, "bills/.cosyncignore", b"key\nother"), "filed/key"),
