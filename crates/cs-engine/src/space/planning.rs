@@ -17,6 +17,7 @@ use crate::history::selective_sync::{Freeing, Moved};
 use crate::replica::Replica;
 use crate::replica::replication::Links;
 use crate::space::Space;
+use crate::space::selective_sync::follow_kept_parts;
 
 /// The parts of a space around its folder.
 pub(super) struct Around<'a> {
@@ -101,7 +102,7 @@ impl Space {
 
     /// Asks the folder to apply the next versions that it lacks.
     pub(super) fn apply_unsettled(&mut self, cx: &mut Context) {
-        self.follow_kept_parts(cx);
+        follow_kept_parts(self, cx);
         if !self.allows(cx, Intent::Remote) {
             return;
         }

@@ -21,29 +21,8 @@ impl Space {
     /// Sets which parts this device keeps. Their missing content is fetched, and the fetching of
     /// other content stops.
     pub(crate) fn select(&mut self, cx: &mut Context, parts: Selection) {
-        self.set_parts(parts);
+        set_parts(self, parts);
         self.settle(cx);
-    }
-
-    /// Keeps the parts that were just renamed under their new names too.
-    pub(super) fn follow_kept_parts(&mut self, cx: &mut Context) {
-        if let Some((parts, names)) = self.moved.take_followed(self.tree.selection()) {
-            self.set_parts(parts);
-            self.keep_settings(cx);
-            self.widen(cx, Vec::from_iter(names.iter().map(|name| self.replica.prefix_of(name))));
-        }
-    }
-
-    fn set_parts(&mut self, parts: Selection) {
-        self.tree.select(parts);
-        self.files.groups.note_selection(&self.tree);
-        self.render_all();
-        let given_up: Vec<RelPath> =
-            self.files.paths.applying().filter(|path| self.tree.is_elsewhere(path)).cloned().collect();
-        for path in given_up {
-            self.files.transfers.give_up(&self.files.paths, &path);
-            self.files.take_back(&path);
-        }
     }
 
     /// Frees content, and answers the command at the end.
@@ -224,5 +203,26 @@ impl Space {
         paths.all(|path| path.moved(from, to).is_some_and(is_free))
             && !self.absent().has_conflict_in(from)
             && self.copies().survives_rename(cx, from)
+    }
+}
+
+/// Keeps the parts that were just renamed under their new names too.
+pub(super) fn follow_kept_parts(space: &mut Space, cx: &mut Context) {
+    if let Some((parts, names)) = space.moved.take_followed(space.tree.selection()) {
+        set_parts(space, parts);
+        space.keep_settings(cx);
+        space.widen(cx, Vec::from_iter(names.iter().map(|name| space.replica.prefix_of(name))));
+    }
+}
+
+fn set_parts(space: &mut Space, parts: Selection) {
+    space.tree.select(parts);
+    space.files.groups.note_selection(&space.tree);
+    space.render_all();
+    let given_up: Vec<RelPath> =
+        space.files.paths.applying().filter(|path| space.tree.is_elsewhere(path)).cloned().collect();
+    for path in given_up {
+        space.files.transfers.give_up(&space.files.paths, &path);
+        space.files.take_back(&path);
     }
 }
