@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use cs_sim::Chance;
 use cs_tests::real::{skipped, until};
-use cs_tests::sim::Chance;
 
 use crate::lab::{LIMIT, Lab, Pair};
 

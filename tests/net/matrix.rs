@@ -206,7 +206,7 @@ fn connect(lab: &Lab, name: &str, nodes: [&Node; 2], [a, b]: [End; 2]) -> Result
     let synced_after = begun.elapsed();
     if is_direct && a.hardness() + b.hardness() == 3 {
         // The birthday method waits for data (TP-36).
-        std::fs::write(from.join("film"), cs_tests::sim::Chance::new(1, "film").noise(1_200_000)).unwrap();
+        std::fs::write(from.join("film"), cs_sim::Chance::new(1, "film").noise(1_200_000)).unwrap();
     }
     let mut last = None;
     let fits = until_every(Duration::from_millis(100), LIMIT, || {
@@ -251,7 +251,7 @@ fn every_pair_of_homes_connects_directly_if_that_is_possible() {
     let Some(matrix) = Matrix::new(&lab, &internet, &contacts) else { return };
     let ends = End::all();
     let pairs = ends.iter().enumerate().flat_map(|(at, a)| ends[at..].iter().map(move |b| (*a, *b)));
-    let step = if std::env::var_os(ENDS).is_some() { 1 } else { cs_tests::sample_or_full(4, 1) };
+    let step = if std::env::var_os(ENDS).is_some() { 1 } else { cs_sim::sample_or_full(4, 1) };
     let todo = Mutex::new(pairs.step_by(step).collect::<VecDeque<_>>());
     let done = Mutex::new(BTreeMap::<(End, End), Result<Outcome, String>>::new());
     std::thread::scope(|scope| {

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request, SpaceState};
+use cs_sim::Chance;
 use cs_tests::real::{Node, Setup, skipped, until, until_every};
-use cs_tests::sim::Chance;
 
 use crate::applications::{ROWS, commit, compare, git, has_programs, pair, run, sqlite};
 use crate::lab::{LIMIT, Lab, Pair};
@@ -116,7 +116,7 @@ fn no_commit_and_no_line_is_lost_through_renames_restores_decisions_and_kills() 
     if !has_programs() {
         return skipped("needs git and sqlite3");
     }
-    cs_tests::seeds(2, 12).for_each(one_run);
+    cs_sim::seeds(2, 12).for_each(one_run);
 }
 
 fn one_run(seed: u64) {
@@ -137,7 +137,7 @@ fn one_run(seed: u64) {
     assert!(setups[0].client(&["pause"]).output().unwrap().status.success());
     made.commits.extend((0..2).map(|at| commit(&folders[at].join("project"), 1000 + at as u64).unwrap()));
     let mut nodes = [first, second, third].map(Some);
-    for number in 1..cs_tests::sample_or_full(50, 120) {
+    for number in 1..cs_sim::sample_or_full(50, 120) {
         let at = chance.index(3);
         let node = nodes[at].take().unwrap_or_else(|| setups[at].up().unwrap());
         let (choice, trees, databases) = (chance.below(16), trees(&folders[at]), databases(&folders[at]));

@@ -45,7 +45,7 @@ fn the_guide_connects_two_homes_and_they_meet_again_at_new_addresses() {
     desktop.until("cat notes/a", "second");
 
     // This takes the 30 s in which a session times out.
-    if cs_tests::sample_or_full(false, true) {
+    if cs_sim::sample_or_full(false, true) {
         homes.iter_mut().for_each(|home| home.renumber(&internet));
         laptop.run("echo third >notes/a");
         desktop.until("cat notes/a", "third");
@@ -84,7 +84,7 @@ fn homes_that_can_punch_join_and_others_are_told_to_use_a_relay() {
     let all = (0..ends.len())
         .flat_map(|at| ends[at..].iter().map(|harder| [*harder, ends[at]]).collect::<Vec<_>>());
     let sample = [[Sym, Addr], [Six, Dual]].map(|kinds| kinds.map(End::Behind));
-    let pairs = cs_tests::sample_or_full(sample.into(), all.filter(|[a, b]| can_be_direct(*a, *b)).collect());
+    let pairs = cs_sim::sample_or_full(sample.into(), all.filter(|[a, b]| can_be_direct(*a, *b)).collect());
     let pairs: Mutex<Vec<[End; 2]>> = Mutex::new(pairs);
     let refused = [([Sym, CgnSym], "a relay is needed"), ([Port, Block], "No node of the BitTorrent DHT")];
     let failed = Mutex::new(Vec::new());

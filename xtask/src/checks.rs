@@ -40,6 +40,7 @@ pub(crate) fn docs(_: &Workspace, arguments: &[String]) -> Result<(), Failure> {
 pub(crate) fn find_layers(workspace: &Workspace) -> Result<Findings, Failure> {
     let mut findings = layers::check(&workspace.packages);
     layers::folders::check(&Tree::read(&workspace.root)?, &mut findings);
+    layers::features::check(&mut findings)?;
     Ok(printed(findings, "layers: edges and files"))
 }
 
@@ -84,8 +85,6 @@ pub(crate) fn purity(workspace: &Workspace) -> Command {
 pub(crate) fn doc_command() -> Command {
     let mut command = cargo();
     command.args(["doc", "--workspace", "--no-deps"]).env("RUSTDOCFLAGS", "-D warnings");
-    // With an example, cargo chooses the features of the tests, and reuses what clippy compiled.
-    command.args(["--lib", "--bins", "--example", "sim"]);
     command
 }
 

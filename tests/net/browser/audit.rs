@@ -4,8 +4,8 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
 
+use cs_sim::sample_or_full;
 use cs_tests::real::skipped;
-use cs_tests::sample_or_full;
 use serde_json::json;
 
 use crate::chromium::Page;

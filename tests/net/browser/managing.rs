@@ -4,8 +4,8 @@
 use std::fs;
 
 use cs_proto::api::Access;
+use cs_sim::sample_or_full;
 use cs_tests::real::until;
-use cs_tests::sample_or_full;
 use serde_json::json;
 
 use super::{audit, escape, go, go_to_tab, link, open, run, secret};

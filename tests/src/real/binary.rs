@@ -40,8 +40,7 @@ fn build(dir: &Path) -> io::Result<()> {
     if dir.ends_with("release") {
         cargo.args(["--release", "--package", "cs-node"]);
     } else {
-        // With an example, cargo chooses the features of the tests, and reuses their build.
-        cargo.args(["--workspace", "--example", "sim"]);
+        cargo.arg("--workspace");
     }
     if cargo.status()?.success() { Ok(()) } else { Err(io::Error::other("cargo build failed")) }
 }

@@ -1,5 +1,6 @@
 //! Checks every dependency between crates against the list of layers.
 
+pub(crate) mod features;
 pub(crate) mod folders;
 
 use crate::report::{Finding, Findings};
@@ -84,7 +85,7 @@ pub(crate) const NODE_PARTS: &[&str] =
 const ONLY_FOR_CLI: &[&str] = &["clap", "maud", "fuser"];
 
 /// Packages outside of the layers. They may depend on every crate, and no crate may depend on them.
-const BESIDE: &[&str] = &["cs-fuzz", "cs-tests", "xtask"];
+const BESIDE: &[&str] = &["cs-fuzz", "cs-sim", "cs-tests", "xtask"];
 
 /// Checks every dependency between workspace crates.
 pub(crate) fn check(packages: &[Package]) -> Findings {

@@ -1,0 +1,211 @@
+//! Every manager is a host for the guests of its space. In each world, n0 shares `/d` with the
+//! managers n1 and n2, and has invited the guest n3 to `part`.
+
+use std::time::Duration;
+
+use cs_proto::api::{Access, InviteWith, Member, Reply, Request};
+use cs_sim::{Chance, World};
+
+use cs_sim::scene::{file, path, put, world_of};
+
+const LIMIT: Duration = Duration::from_secs(300);
+const SECOND: Duration = Duration::from_secs(1);
+const GUEST: usize = 3;
+
+fn world_with_hosts(seed: u64) -> World {
+    let (mut world, _) = world_of(seed, &[Access::Manage; 2]);
+    ["a", "b"].iter().for_each(|name| write(&mut world, 0, name, "\0first"));
+    world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    let choices = InviteWith { path: Some("part".into()), expires_s: 60, ..InviteWith::default() };
+    let Ok(Reply::Invited(invited)) = world.ask(0, Request::InviteWith(choices)).unwrap() else {
+        panic!("refused")
+    };
+    let join = Request::Join { ticket: invited.invitation, folder: Some("/g".into()), limit_s: None };
+    world.ask(GUEST, join).unwrap().unwrap();
+    world.run_for(10 * SECOND).unwrap();
+    world.converge(LIMIT).unwrap();
+    world
+}
+
+/// Returns the folder of a machine, and the path of a file of the part in it.
+fn place(node: usize, name: &str) -> (&'static str, String) {
+    if node == GUEST { ("/g", name.to_owned()) } else { ("/d", format!("part/{name}")) }
+}
+
+fn write(world: &mut World, node: usize, name: &str, text: &str) {
+    let (dir, name) = place(node, name);
+    world.edit(node, dir, &[&name], |vfs| assert!(vfs.put(&path(&name), text.as_bytes())));
+}
+
+fn read(world: &World, node: usize, name: &str) -> Option<String> {
+    let (dir, name) = place(node, name);
+    String::from_utf8(world.directory(node, dir)?.get(&path(&name))?).ok()
+}
+
+#[track_caller]
+fn arrives(world: &mut World, nodes: &[usize], name: &str, text: Option<&str>) {
+    let is_there = |world: &World| nodes.iter().all(|node| read(world, *node, name).as_deref() == text);
+    assert!(world.run_until(world.now() + 90 * SECOND, is_there).unwrap(), "{name}: {text:?} at {nodes:?}");
+}
+
+fn conflicts(world: &mut World) -> u64 {
+    world.run_for(10 * SECOND).unwrap();
+    world.converge(LIMIT).unwrap();
+    (0..4).flat_map(|node| world.spaces(node)).map(|space| space.conflicts).sum()
+}
+
+pub(crate) fn who(world: &mut World, node: usize) -> Vec<Member> {
+    let Some(Ok(Reply::Members { members })) = world.ask_now(node, Request::Who { space: None }) else {
+        panic!("no list")
+    };
+    members
+}
+
+fn revoke(world: &mut World, manager: usize, node: usize) {
+    world.ask(manager, Request::Revoke { space: None, node: world.id(node).to_string() }).unwrap().unwrap();
+    world.run_for(5 * SECOND).unwrap();
+}
+
+/// NODE-83.
+#[test]
+fn another_manager_sees_and_revokes_a_guest() {
+    let mut world = world_with_hosts(1);
+    world.kill(0);
+    let guests: Vec<Member> = who(&mut world, 1).into_iter().filter(|it| it.access == "guest").collect();
+    assert_eq!(Vec::from_iter(guests.iter().map(|it| &it.node)), [&world.id(GUEST).to_string()]);
+    assert!(guests[0].why.starts_with("may write in `part`"), "{guests:?}");
+    revoke(&mut world, 1, GUEST);
+    write(&mut world, 1, "later", "secret");
+    world.run_for(20 * SECOND).unwrap();
+    assert_eq!([2, GUEST].map(|node| read(&world, node, "later").is_some()), [true, false]);
+    assert_eq!(world.spaces(2).len(), 1, "a part without guests is not listed");
+}
+
+/// NODE-83.
+#[test]
+fn a_revoked_manager_gets_nothing_through_the_guests() {
+    let mut world = world_with_hosts(2);
+    world.kill(2);
+    revoke(&mut world, 1, 2);
+    assert_eq!(who(&mut world, GUEST).len(), 3);
+    world.start_after(2, SECOND);
+    write(&mut world, GUEST, "later", "secret");
+    arrives(&mut world, &[0, 1], "later", Some("secret"));
+    world.run_for(20 * SECOND).unwrap();
+    assert_eq!((read(&world, 2, "later"), world.spaces(2).len()), (None, 1));
+}
+
+/// NODE-74: the thief is a host too, and n2 does not know yet whom to believe.
+#[test]
+fn a_host_passes_nothing_on_while_it_waits_for_a_decision_about_a_successor() {
+    let mut world = world_with_hosts(31);
+    crate::succession::succeed(&mut world, 1, &[0]);
+    [0, 1].into_iter().for_each(|node| world.kill(node));
+    write(&mut world, 2, "later", "secret");
+    world.run_for(90 * SECOND).unwrap();
+    assert_eq!(read(&world, GUEST, "later"), None);
+}
+
+/// NODE-84: binary files, so that a false conflict would not merge.
+#[test]
+fn changes_pass_without_conflicts_while_the_hosts_come_and_go() {
+    for seed in 3..cs_sim::sample_or_full(5, 30) {
+        let (mut world, mut chance) = (world_with_hosts(seed), Chance::new(seed, "hosts"));
+        for round in 0..10 {
+            let off = chance.index(3);
+            let running: Vec<usize> = (0..4).filter(|node| *node != off).collect();
+            world.ask(off, Request::Stop).unwrap().unwrap();
+            world.run_for(2 * SECOND).unwrap();
+            for step in 0..3 {
+                let (node, name) = (running[chance.index(3)], ["a", "b", "c"][chance.index(3)]);
+                let text = (!chance.one_in(5)).then(|| format!("\0{round} {step}"));
+                let (dir, inside) = place(node, name);
+                match &text {
+                    Some(text) => write(&mut world, node, name, text),
+                    None => world.edit(node, dir, &[&inside], |vfs| vfs.remove_all(&path(&inside))),
+                }
+                arrives(&mut world, &running, name, text.as_deref());
+                world.run_for(2 * SECOND).unwrap();
+            }
+            let last = ["a", "b", "c"].map(|name| (name, read(&world, GUEST, name)));
+            assert_eq!(conflicts(&mut world), 0, "seed {seed}, round {round}");
+            last.iter()
+                .for_each(|(name, text)| arrives(&mut world, &[0, 1, 2, GUEST], name, text.as_deref()));
+        }
+    }
+}
+
+/// NODE-84, NODE-25.
+#[test]
+fn an_edit_that_two_hosts_pass_on_at_different_times_is_no_conflict() {
+    let mut world = world_with_hosts(40);
+    (1..3).for_each(|node| world.kill(node));
+    write(&mut world, GUEST, "a", "\0second");
+    arrives(&mut world, &[0], "a", Some("\0second"));
+    world.run_for(5 * SECOND).unwrap();
+    world.kill(0);
+    world.start_after(1, SECOND);
+    world.start_after(2, SECOND);
+    arrives(&mut world, &[1, 2], "a", Some("\0second"));
+    write(&mut world, GUEST, "a", "\0third");
+    arrives(&mut world, &[1, 2], "a", Some("\0third"));
+    world.start_after(0, SECOND);
+    world.run_for(30 * SECOND).unwrap();
+    assert_eq!(conflicts(&mut world), 0);
+    arrives(&mut world, &[0, 1, 2, GUEST], "a", Some("\0third"));
+}
+
+/// NODE-84.
+#[test]
+fn a_manager_that_frees_the_directory_deletes_nothing_for_the_guests() {
+    let mut world = world_with_hosts(41);
+    world.kill(0);
+    let paths = vec!["part/a".to_owned()];
+    for (frees, other) in [(1, 2), (2, 1)] {
+        world.ask(frees, Request::Free { space: None, paths: paths.clone(), copies: 1 }).unwrap().unwrap();
+        write(&mut world, frees, "b", &format!("by {frees}"));
+        arrives(&mut world, &[other, GUEST], "b", Some(&format!("by {frees}")));
+        assert_eq!(file(&world, frees, "part/a"), None);
+        world.ask(frees, Request::Want { space: None, paths: paths.clone() }).unwrap().unwrap();
+        world.run_for(20 * SECOND).unwrap();
+        arrives(&mut world, &[1, 2, GUEST], "a", Some("\0first"));
+    }
+}
+
+/// NODE-84: n1 stands by, so its edit has no version in the part while n0 hangs.
+#[test]
+fn a_command_does_not_replace_an_edit_that_is_not_recorded_yet() {
+    let mut world = world_with_hosts(43);
+    write(&mut world, 0, "list.json", r#"{"milk": 1}"#);
+    arrives(&mut world, &[1, 2, GUEST], "list.json", Some(r#"{"milk": 1}"#));
+    world.run_for(40 * SECOND).unwrap();
+    world.hang(0);
+    write(&mut world, 1, "list.json", r#"{"milk": 2}"#);
+    world.run_for(2 * SECOND).unwrap();
+    let (space, path) = (Some("part".into()), "list.json".into());
+    let answer = world.ask(1, Request::Set { space, path, key: "tea".into(), value: 1.into() }).unwrap();
+    assert_eq!(read(&world, 1, "list.json").as_deref(), Some(r#"{"milk": 2}"#));
+    assert!(answer.as_ref().is_err_and(|it| it.message.contains("your edit to be recorded")), "{answer:?}");
+}
+
+/// NODE-85.
+#[test]
+fn a_purge_on_any_manager_reaches_the_guests() {
+    let mut world = world_with_hosts(42);
+    put(&mut world, 0, "part/a", b"\0second");
+    arrives(&mut world, &[1, 2, GUEST], "a", Some("\0second"));
+    world.ask(1, Request::Purge { space: None, path: "part/a".into() }).unwrap().unwrap();
+    world.run_for(30 * SECOND).unwrap();
+    let Some(Ok(Reply::Purges { purges })) = world.ask_now(1, Request::Purges { space: None }) else {
+        panic!("no list")
+    };
+    assert_eq!(Vec::from_iter(purges[0].members.iter().map(|it| &*it.state)), ["confirmed"; 4]);
+    let restore = Request::Restore { space: None, path: "a".into(), version: None };
+    assert!(world.ask(GUEST, restore).unwrap().is_err());
+
+    world.ask(2, Request::Leave { space: Some("part".into()) }).unwrap().unwrap();
+    let answer = world.ask(2, Request::Purge { space: None, path: "part/b".into() }).unwrap();
+    let Ok(Reply::Purges { purges }) = answer else { panic!("{answer:?}") };
+    assert_eq!(purges[0].unreached, ["part"]);
+}

@@ -1,0 +1,33 @@
+//! What a device costs while nothing changes.
+
+use std::time::Duration;
+
+use cs_proto::api::{Access, Reply, Request};
+
+use cs_sim::scene::{join, world_of};
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+#[test]
+fn many_spaces_wake_a_device_about_as_often_as_one() {
+    let [one, many] = [1, 20].map(|spaces| {
+        let (mut world, _) = world_of(7301, &[Access::Write]);
+        for dir in (1..spaces).map(|number| format!("/s{number}")) {
+            world.edit(0, &dir, &[], |_| {});
+            let (folder, access) = (dir.clone(), Access::Write);
+            let share = Request::Share { folder, name: None, access, expires_s: 600, history: None };
+            let Ok(Reply::Invited(invited)) = world.ask(0, share).unwrap() else { panic!("no invitation") };
+            let mut request = join(invited.invitation);
+            if let Request::Join { folder, .. } = &mut request {
+                *folder = dir.into();
+            }
+            world.ask(1, request).unwrap().unwrap();
+            world.run_for(Duration::from_secs(7)).unwrap();
+        }
+        world.run_for(HOUR).unwrap();
+        let before = world.busy_seconds(0) + world.busy_seconds(1);
+        world.run_for(HOUR).unwrap();
+        world.busy_seconds(0) + world.busy_seconds(1) - before
+    });
+    assert!(2 * many < 3 * one, "{many} busy seconds against {one}");
+}

@@ -1,0 +1,125 @@
+//! Devices that join with an old copy of the folder (NODE-17), and teams that join with one invitation
+//! (NODE-6).
+
+use std::time::Duration;
+
+use cs_folder::Vfs;
+use cs_proto::api::{Access, Call, Ours, Reply, Request, Response, UsesQuery};
+use cs_proto::build;
+use cs_proto::wire::{Message, Set};
+use cs_sim::{Weather, World};
+
+use crate::set_back::join_with;
+use cs_sim::scene::{conflicts, file, invite, join, path, put, share, world_of};
+
+const WHILE: Duration = Duration::from_secs(60);
+
+/// The inviter sends no version for a while, so the two are in sync with each other.
+#[test]
+fn two_devices_that_join_at_once_do_not_take_each_other_for_the_space() {
+    let mut world = World::new(1, 3, Weather::default());
+    world.run_for(WHILE).unwrap();
+    for node in 0..3 {
+        ["edited", "deleted"].iter().for_each(|name| put(&mut world, node, name, b"\0old"));
+    }
+    share(&mut world, 0);
+    world.run_for(WHILE).unwrap();
+    put(&mut world, 0, "edited", b"\0new");
+    world.edit(0, "/d", &["deleted"], |vfs| vfs.remove_file(&path("deleted")).unwrap());
+    world.run_for(WHILE).unwrap();
+
+    world.tamper(0, |message| match message {
+        Message::Answer { set: Set::Operations, .. } => None,
+        other => Some(other),
+    });
+    for node in [1, 2] {
+        let ticket = invite(&mut world, 0, Access::Write).invitation;
+        world.ask(node, join(ticket)).unwrap().unwrap();
+    }
+    world.run_for(WHILE).unwrap();
+    world.tamper(0, Some);
+    world.converge(5 * WHILE).unwrap();
+    for node in 0..3 {
+        let found = ["edited", "deleted"].map(|name| file(&world, node, name));
+        assert_eq!(found, [Some(b"\0new".to_vec()), None], "n{node}");
+        assert_eq!(conflicts(&mut world, node), []);
+    }
+}
+
+/// Lets a new machine join and ask its user. Returns what it has at a path before the answer, and
+/// after it.
+fn before_and_after_the_answer(world: &mut World, name: &str) -> [Option<Vec<u8>>; 2] {
+    let joins = world.add_machine();
+    world.run_for(WHILE).unwrap();
+    join_with(world, joins, Ours::Ask);
+    world.run_for(5 * WHILE).unwrap();
+    let before = file(world, joins, name);
+    world.ask(joins, Request::SettleComparison { space: None, ours: Ours::Keep }).unwrap().unwrap();
+    world.run_for(5 * WHILE).unwrap();
+    [before, file(world, joins, name)]
+}
+
+#[test]
+fn no_file_arrives_before_the_answer_if_the_ignore_file_is_on_no_device() {
+    let (mut world, _) = world_of(2, &[]);
+    put(&mut world, 0, ".cosyncignore", b"*.log\n");
+    world.tamper(0, |mut message| {
+        if let Message::Chunk { data, .. } = &mut message {
+            data.take_if(|data| data == b"*.log\n");
+        }
+        Some(message)
+    });
+    assert_eq!(before_and_after_the_answer(&mut world, "a/first"), [None, Some(b"hello".to_vec())]);
+}
+
+/// The two authors ask for no content, so only the new device can merge their edits.
+#[test]
+fn no_merge_is_placed_before_the_answer() {
+    let (mut world, _) = world_of(3, &[Access::Write]);
+    put(&mut world, 0, "text", b"one\n\ntwo\n\nthree\n");
+    world.run_for(WHILE).unwrap();
+    world.partition(|node| node == 0);
+    for (node, text) in [(0, b"ONE\n\ntwo\n\nthree\n"), (1, b"one\n\ntwo\n\nTHREE\n")] {
+        put(&mut world, node, "text", text);
+        world.tamper(node, |mut message| {
+            if let Message::WantChunks { pairs, .. } = &mut message {
+                pairs.clear();
+            }
+            Some(message)
+        });
+    }
+    world.run_for(WHILE).unwrap();
+    world.heal();
+    let merged = b"ONE\n\ntwo\n\nTHREE\n".to_vec();
+    assert_eq!(before_and_after_the_answer(&mut world, "text"), [None, Some(merged)]);
+}
+
+#[test]
+fn one_invitation_admits_as_many_devices_as_it_says_and_no_revoked_one() {
+    let mut world = World::new(3, 5, Weather::default());
+    world.run_for(WHILE).unwrap();
+    put(&mut world, 0, "f", b"hello");
+    share(&mut world, 0);
+    let invited = invite(&mut world, 0, Access::Write);
+    let uses = |world: &mut World, query| match world.call(0, Call::Uses(query)).unwrap() {
+        Ok(Response::Uses(uses)) => uses.invitations.into_values().collect::<Vec<_>>(),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(uses(&mut world, build!(UsesQuery { invitation: Some(invited.code), most: 3 })), [(0, 3)]);
+    let joins = |world: &mut World, node| world.ask(node, join(invited.invitation.clone())).unwrap().is_ok();
+    assert!(joins(&mut world, 1) && joins(&mut world, 2));
+    world.kill(0);
+    world.start_after(0, Duration::ZERO);
+    world.run_for(WHILE).unwrap();
+    assert_eq!(uses(&mut world, UsesQuery::default()), [(2, 3)]);
+    let Some(Ok(Reply::Members { members })) = world.ask_now(1, Request::Who { space: None }) else {
+        panic!()
+    };
+    let colleague = members.iter().find(|it| it.node == world.id(2).to_string()).unwrap();
+    assert!(colleague.why.starts_with("admitted by"), "{colleague:?}");
+
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    assert_eq!([1, 3, 4].map(|node| joins(&mut world, node)), [false, true, false]);
+    assert_eq!(uses(&mut world, UsesQuery::default()), []);
+}

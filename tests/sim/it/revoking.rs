@@ -1,0 +1,82 @@
+//! Revokes devices that have written many files (NODE-41), or whose files are still on their way.
+
+use std::time::Duration;
+
+use cs_identity::control::MAX_FRONTIER_DOCUMENTS;
+use cs_proto::api::{Access, Request, SpaceState};
+use cs_sim::World;
+
+use crate::keeping::content;
+use cs_sim::scene::{file, invite, path, put, world_of};
+
+const WHILE: Duration = Duration::from_secs(60);
+
+/// Lets a device write empty files, which device 0 only lists, and revokes it then.
+fn write_and_revoke(world: &mut World, node: usize, files: usize) {
+    world.ask(0, Request::Skip { space: None, paths: vec!["a".into()] }).unwrap().unwrap();
+    let before = world.spaces(0)[0].files;
+    world.edit(node, "/d", &["a"], |vfs| {
+        (0..files).for_each(|n| assert!(vfs.put(&path(&format!("a/{node}/{}/{n}", n / 100)), b"")));
+    });
+    world.run_for(WHILE).unwrap();
+    world.ask(0, Request::Revoke { space: None, node: world.id(node).to_string() }).unwrap().unwrap();
+    put(world, node, "late", b"after the revocation");
+    world.run_for(WHILE).unwrap();
+    assert_eq!(world.spaces(0)[0].files, before + files as u64);
+    assert_eq!(file(world, 0, "late"), None);
+    world.kill(node);
+}
+
+#[test]
+fn a_device_with_more_files_than_a_statement_can_list_is_revoked() {
+    let (mut world, _) = world_of(1, &[Access::Write]);
+    write_and_revoke(&mut world, 1, MAX_FRONTIER_DOCUMENTS + 1);
+}
+
+#[test]
+fn a_device_joins_a_space_whose_statements_exceed_one_message() {
+    let (mut world, _) = world_of(2, &[Access::Read]);
+    // A second grant, so that the revocation lists the files twice.
+    let ticket = invite(&mut world, 0, Access::Write).invitation;
+    world.ask(1, Request::Join { ticket, folder: None, limit_s: None }).unwrap().unwrap();
+    write_and_revoke(&mut world, 1, 11_000);
+    let node = world.add_machine();
+    world.run_for(WHILE).unwrap();
+    let ticket = invite(&mut world, 0, Access::Write).invitation;
+    world.ask(node, Request::Join { ticket, folder: None, limit_s: None }).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    assert_eq!(world.spaces(node)[0].files, world.spaces(0)[0].files);
+}
+
+#[test]
+fn nobody_waits_for_the_content_of_a_version_that_no_longer_counts() {
+    for has_asked_others in [false, true] {
+        for name in ["a/first", "new"] {
+            let (mut world, _) = world_of(3, &[Access::Write, Access::Write, Access::Write]);
+            world.kill(0);
+            world.kill(3);
+            put(&mut world, 1, name, &content(1, 3_000_000));
+            while world.spaces(2)[0].bytes_wanted == 0 {
+                world.run_for(Duration::from_millis(1)).unwrap();
+            }
+            world.kill(1);
+            if has_asked_others {
+                world.start_after(3, Duration::ZERO);
+            }
+            world.run_for(WHILE).unwrap();
+            world.partition(|node| node == 0);
+            world.start_after(0, Duration::ZERO);
+            world.run_for(WHILE).unwrap();
+            world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+            world.heal();
+            world.run_for(5 * WHILE).unwrap();
+            let space = world.spaces(2).remove(0);
+            let offers = space
+                .problems
+                .iter()
+                .map(|it| it.why.contains(&format!("{name}. `cosync restore --revoked`")));
+            let found = (space.state, space.bytes_wanted, offers.collect());
+            assert_eq!(found, (SpaceState::UpToDate, 0, vec![true]), "{name}, {has_asked_others}");
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Follows the advice that nodes give when only a person can end a wait.
+
+use cs_folder::{RelPath, Rename, Vfs};
+use cs_proto::api::{Request, Space};
+
+use crate::world::World;
+
+impl World {
+    /// Makes the choices that are open on one member of each space. Returns whether there were any.
+    pub(crate) fn follow_advice(&mut self) -> bool {
+        let mut has_chosen = false;
+        for (node, space) in self.members().into_values().filter_map(|members| members.into_iter().next()) {
+            has_chosen |= self.delete_missing(node, &space) | self.make_way_for_documents(node, &space);
+        }
+        has_chosen
+    }
+
+    /// Deletes missing files whose only copy may be gone. Either their author was restored or
+    /// revoked, or a user chose a side of a conflict that another user had just overwritten.
+    fn delete_missing(&mut self, node: usize, space: &Space) -> bool {
+        let revoked = self.ledger.revoked.iter().map(|(_, node)| node);
+        let gone: Vec<String> =
+            revoked.chain(&self.ledger.set_back).map(|author| self.id(*author).to_string()).collect();
+        let entries = self.entries(node, &space.id).into_iter();
+        let is_chosen = |path: &String| self.ledger.decided.contains(path) || path.contains(" (version ");
+        let missing = entries.filter(|it| it.pending && (gone.contains(&it.author) || is_chosen(&it.path)));
+        let paths: Vec<String> = missing.map(|entry| entry.path).collect();
+        if let Some(stamps) = &mut self.ledger.stamps {
+            paths.iter().for_each(|path| stamps.decided(path));
+        }
+        let space = Some(space.id.clone());
+        !paths.is_empty() && matches!(self.ask_now(node, Request::Delete { space, paths }), Some(Ok(_)))
+    }
+
+    /// Renames files that have the name of a document. A restored machine shares the text of a
+    /// document as a file if nobody has told it of the document in time.
+    fn make_way_for_documents(&mut self, node: usize, space: &Space) -> bool {
+        let Some(dir) = space.folder.as_ref().filter(|_| !self.ledger.set_back.is_empty()) else {
+            return false;
+        };
+        let mut has_renamed = false;
+        for problem in space.problems.iter().filter(|it| it.why.starts_with("a document and a file")) {
+            let names = [problem.path.as_str(), &format!("{} as a file", problem.path)];
+            let [Ok(from), Ok(to)] = names.map(RelPath::new) else { continue };
+            self.edit(node, dir, &names, |vfs| {
+                has_renamed |= vfs.rename(&from, &to, Rename::NoReplace).is_ok()
+            });
+        }
+        has_renamed
+    }
+}

@@ -1,0 +1,285 @@
+//! Shared folders of a machine. The directories survive a restart of the process. The workers that
+//! sync them do not.
+
+use crate::compat::Runner;
+use crate::happening::Happening;
+use crate::world::{World, cut};
+use cs_folder::{
+    ChunkKey, Command, Event, Folder, FolderError, IGNORE_FILE, Index, KeptLimit, Lodging, MemIndexFile,
+    MemVfs, Options, RelPath, Retention, Traits,
+};
+use cs_identity::SpaceId;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// A watcher collects changes for about this long.
+const DEBOUNCE: Duration = Duration::from_millis(150);
+
+/// Interval of full scans, as in the driver.
+const RESCAN: Duration = Duration::from_secs(600);
+
+/// A directory, and its index in the node.
+#[derive(Debug, Default)]
+pub(crate) struct Place {
+    pub(crate) vfs: MemVfs,
+    index: MemIndexFile,
+    /// The space that the index belongs to.
+    space: Option<SpaceId>,
+}
+
+impl Place {
+    /// Creates an empty directory on a disk with these traits.
+    pub(crate) fn on(traits: Option<Traits>) -> Self {
+        Self { vfs: traits.map(MemVfs::with_traits).unwrap_or_default(), ..Self::default() }
+    }
+
+    /// Returns a copy of both.
+    pub(crate) fn copy(&self) -> Self {
+        Self { vfs: self.vfs.copy(), index: self.index.copy(), space: self.space }
+    }
+
+    /// Restores the index from a backup, and the directory too if `is_whole`.
+    pub(crate) fn set_back(&mut self, backup: &Self, is_whole: bool) {
+        (self.index, self.space) = (backup.index.copy(), backup.space);
+        if is_whole {
+            self.vfs = backup.vfs.copy();
+        }
+    }
+
+    /// Replaces the index by an empty one.
+    pub(crate) fn forget_index(&mut self) {
+        self.index = MemIndexFile::new();
+    }
+
+    /// Cuts the power. The folder must be closed.
+    pub(crate) fn crash(&self, seed: [u8; 32]) {
+        self.vfs.crash(seed);
+        self.index.crash();
+    }
+}
+
+/// An open folder.
+#[derive(Debug)]
+pub(crate) struct Open {
+    pub(crate) runner: Runner,
+    pub(crate) dir: PathBuf,
+    step_due: bool,
+    /// When the folder's last event (*news*) reaches the core. Later events must not overtake it.
+    news_at: Duration,
+}
+
+impl World {
+    /// Gives a machine without folders the disks of another system.
+    pub fn set_traits(&mut self, node: usize, traits: Traits) {
+        self.machines[node].traits = Some(traits);
+        if traits == Traits::WINDOWS {
+            self.machines[node].disk.guard_open_files();
+        }
+    }
+
+    /// Opens a folder for the core.
+    pub(crate) fn open_folder(
+        &mut self,
+        node: usize,
+        space: SpaceId,
+        dir: &Path,
+        key: [u8; 32],
+        create: bool,
+    ) {
+        let now = self.now();
+        let unix_ms = self.machines[node].unix_ms(now);
+        let machine = &mut self.machines[node];
+        if let Some(process) = &mut machine.process {
+            process.folders.remove(&space);
+        }
+        if let Some(vfs) = inside_another(&machine.places, dir) {
+            machine.places.entry(dir.to_owned()).or_default().vfs = vfs;
+        }
+        let place = match machine.places.get_mut(dir) {
+            Some(place) => place,
+            None if create => {
+                machine.places.entry(dir.to_owned()).or_insert_with(|| Place::on(machine.traits))
+            }
+            None => {
+                let why = "there is no such directory".to_owned();
+                return self.tell_core(node, space, vec![Event::Failed { why }]);
+            }
+        };
+        if place.space.replace(space).is_some_and(|before| before != space) {
+            place.forget_index();
+        }
+        place.vfs.set_clock(unix_ms);
+        let marker = std::array::from_fn(|i| machine.id.as_bytes()[i] ^ space.as_bytes()[i]);
+        let options = Options { chunk_key: ChunkKey::new(key), marker, retention: Retention::default() };
+        let opened = Index::with_backend(place.index.clone())
+            .map_err(FolderError::from)
+            .and_then(|index| Folder::open(place.vfs.clone(), index, options))
+            .and_then(|mut folder| folder.keep_bases().map(|()| folder));
+        let mut news = Vec::new();
+        match opened {
+            Ok(mut folder) => {
+                if self.ledger.stamps.is_some() {
+                    folder.set_kept_limit(KeptLimit::Bytes(0));
+                }
+                let runner = Runner::new(folder, self.has_first_driver, &mut news);
+                let (dir, news_at) = (dir.to_owned(), now + machine.opening);
+                let open = Open { runner, dir, step_due: false, news_at };
+                let life = machine.life;
+                if let Some(process) = &mut machine.process {
+                    process.folders.insert(space, open);
+                }
+                self.plan(now + RESCAN, node, Happening::Rescan { life, space });
+            }
+            Err(error) => news.push(Event::Failed { why: error.to_string() }),
+        }
+        self.tell_core(node, space, news);
+    }
+
+    /// Lets the open folders of a machine fail, as after an error of the disk. They lose the
+    /// commands that they have not executed. The core opens them again.
+    pub fn fail_folders(&mut self, node: usize) {
+        let Some(process) = &self.machines[node].process else { return };
+        for space in process.folders.keys().copied().collect::<Vec<_>>() {
+            self.tell_core(node, space, vec![Event::Failed { why: "the disk failed".to_owned() }]);
+            if let Some(process) = &mut self.machines[node].process {
+                process.folders.remove(&space);
+            }
+        }
+    }
+
+    /// Passes a command of the core to a folder.
+    pub(crate) fn command_folder(&mut self, node: usize, space: SpaceId, command: Command) {
+        let Some(process) = &mut self.machines[node].process else { return };
+        let Some(open) = process.folders.get_mut(&space) else { return };
+        open.runner.command(&process.core, &space, command);
+        self.evict(node, space, self.machines[node].unix_ms(self.now()));
+        self.want_step(node, space);
+    }
+
+    fn folder(&mut self, node: usize, space: &SpaceId) -> Option<&mut Open> {
+        self.machines[node].process.as_mut()?.folders.get_mut(space)
+    }
+
+    fn want_step(&mut self, node: usize, space: SpaceId) {
+        let Some(open) = self.folder(node, &space) else { return };
+        if std::mem::replace(&mut open.step_due, true) {
+            return;
+        }
+        let at = self.now() + self.chance.span(self.machines[node].step_time);
+        let life = self.machines[node].life;
+        self.plan(at, node, Happening::FolderStep { life, space });
+    }
+
+    /// Does a part of the work of the folder's thread.
+    pub(crate) fn step_folder(&mut self, node: usize, space: SpaceId) {
+        let unix_ms = self.machines[node].unix_ms(self.now());
+        let Some(dir) = self.folder(node, &space).map(|open| Lodging::split(&open.dir).0.to_owned()) else {
+            return;
+        };
+        let outer = outer_rules(&self.machines[node].places, &dir);
+        let Some(process) = &mut self.machines[node].process else { return };
+        let Some(open) = process.folders.get_mut(&space) else { return };
+        open.step_due = false;
+        open.runner.vfs().set_clock(unix_ms);
+        let mut news = Vec::new();
+        let more = open.runner.step(unix_ms, outer, &mut news);
+        let placed = news.iter().filter_map(|event| match event {
+            Event::Applied { path, .. } => Some(path.place_in(&dir)),
+            _ => None,
+        });
+        self.watch(node, &placed.collect::<Vec<_>>(), Some(space));
+        self.tell_core(node, space, news);
+        let has_evicted = self.evict(node, space, unix_ms);
+        if more || has_evicted {
+            self.want_step(node, space);
+        }
+    }
+
+    /// Sends news to the core, in order.
+    fn tell_core(&mut self, node: usize, space: SpaceId, news: Vec<Event>) {
+        let (now, life) = (self.now(), self.machines[node].life);
+        for event in news {
+            let later = self.chance.span(Duration::from_millis(1));
+            let mut at = now + later;
+            if let Some(open) = self.folder(node, &space) {
+                at = at.max(open.news_at);
+                open.news_at = at;
+            }
+            self.plan(at, node, Happening::News { life, space, event });
+        }
+    }
+
+    /// Passes news to the core when they arrive.
+    pub(crate) fn news(&mut self, node: usize, space: SpaceId, event: Event) {
+        self.tell(|| format!("n{node} from its folder: {}", cut(format!("{event:?}"), 300)));
+        self.folder_input(node, space, event);
+    }
+
+    /// Changes files of a directory, as a user. The watcher of a shared folder sees the paths.
+    pub fn edit(&mut self, node: usize, dir: &str, paths: &[&str], edit: impl FnOnce(&MemVfs)) {
+        let now = self.now();
+        let machine = &mut self.machines[node];
+        let unix_ms = machine.unix_ms(now);
+        let place = machine.places.entry(PathBuf::from(dir)).or_insert_with(|| Place::on(machine.traits));
+        place.vfs.set_clock(unix_ms);
+        match &mut self.ledger.stamps {
+            Some(stamps) => stamps.watch(&place.vfs, edit),
+            None => edit(&place.vfs),
+        }
+        let paths: Vec<PathBuf> = paths.iter().map(|path| Path::new(dir).join(path)).collect();
+        self.watch(node, &paths, None);
+    }
+
+    /// Reports these changes to the watchers of all folders, except the folder `by` that made them.
+    /// A scan would find nothing new there.
+    fn watch(&mut self, node: usize, paths: &[PathBuf], by: Option<SpaceId>) {
+        let (now, machine) = (self.now(), &self.machines[node]);
+        let life = machine.life;
+        let Some(process) = &machine.process else { return };
+        let watching = process.folders.iter().filter(|(space, _)| Some(**space) != by);
+        let seen: Vec<(SpaceId, RelPath)> = watching
+            .flat_map(|(space, open)| {
+                paths
+                    .iter()
+                    .filter_map(|path| Some((*space, RelPath::inside(Lodging::split(&open.dir).0, path)?)))
+            })
+            .collect();
+        for (space, path) in seen {
+            let at = now + DEBOUNCE + self.chance.span(DEBOUNCE);
+            self.plan(at, node, Happening::Watched { life, space, path });
+        }
+    }
+
+    /// Starts a scan after an event of the watcher, or at its regular time.
+    pub(crate) fn scan_folder(&mut self, node: usize, space: SpaceId, scope: Option<RelPath>) {
+        if scope.is_none() {
+            let (at, life) = (self.now() + RESCAN, self.machines[node].life);
+            self.plan(at, node, Happening::Rescan { life, space });
+        }
+        self.command_folder(node, space, Command::Scan { scope });
+    }
+
+    /// Returns the directory of a machine, as its user sees it.
+    #[must_use]
+    pub fn directory(&self, node: usize, dir: &str) -> Option<&MemVfs> {
+        self.machines[node].places.get(Path::new(dir)).map(|place| &place.vfs)
+    }
+}
+
+/// If another directory of the machine contains `dir`, returns that part of its file system.
+fn inside_another(places: &BTreeMap<PathBuf, Place>, dir: &Path) -> Option<MemVfs> {
+    if let (top, Some(lodging)) = Lodging::split(dir) {
+        return Some(places.get(top)?.vfs.below(lodging.path()));
+    }
+    let around = places.iter().filter_map(|(outer, place)| Some((place, RelPath::inside(outer, dir)?)));
+    let (outermost, path) = around.max_by_key(|(_, path)| path.as_bytes().len())?;
+    Some(outermost.vfs.below(&path))
+}
+
+/// Returns the ignore files of the directories around this one, as the driver does.
+fn outer_rules(places: &BTreeMap<PathBuf, Place>, dir: &Path) -> Vec<(RelPath, Vec<u8>)> {
+    let name = RelPath::new(IGNORE_FILE).expect("a plain name");
+    let around = places.iter().filter_map(|(outer, place)| Some((RelPath::inside(outer, dir)?, place)));
+    around.filter_map(|(path, place)| Some((path, place.vfs.get(&name)?))).collect()
+}

@@ -1,0 +1,188 @@
+//! Actions that remove and restore content. A rewind to a moment within the retention, or to one that
+//! has a name, must give the folder of that moment.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cs_folder::is_within;
+use cs_proto::api::{
+    Call, NameMoment, Obstacle, OverwritesQuery, PastQuery, PastSelection, Reply, Request, Response,
+};
+use cs_proto::build;
+
+use super::Stage;
+use super::edits::file;
+use super::members::Then;
+use crate::check::Violation;
+use crate::picture::Picture;
+
+const SECOND: Duration = Duration::from_secs(1);
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// More than the largest error that scripts give a clock.
+const BEYOND_SKEW: Duration = Duration::from_secs(6 * 60);
+
+/// A time at which all members were equal.
+pub(super) struct Moment {
+    space: usize,
+    unix_ms: u64,
+    picture: Picture,
+    /// The result of [`Stage::departures`] at that time.
+    departures: usize,
+    has_name: bool,
+}
+
+impl Stage {
+    pub(super) fn make_paper_key(&mut self, node: usize) -> bool {
+        let answer = self.world.ask_now(node, Request::RecoveryKey);
+        let Some(Ok(Reply::RecoveryKey { key, .. })) = answer else { return false };
+        self.paper_keys.insert(0, key);
+        true
+    }
+
+    pub(super) fn accept_overwrites(&mut self, node: usize, space: usize) -> bool {
+        let query = build!(OverwritesQuery { space: self.space_of(node, space), accept: true });
+        matches!(self.world.call_now(node, Call::Overwrites(query)), Some(Ok(_)))
+    }
+
+    pub(super) fn free(&mut self, node: usize, space: usize, number: usize) -> bool {
+        self.world.ledger.freeing.insert(node);
+        self.begin(node, space, |space| Request::Free { space, paths: vec![file(number)], copies: 1 })
+    }
+
+    pub(super) fn fetch(&mut self, node: usize, space: usize, number: usize) -> bool {
+        self.begin(node, space, |space| Request::Want { space, paths: vec![file(number)] })
+    }
+
+    pub(super) fn purge(&mut self, node: usize, space: usize, number: usize) -> bool {
+        let is_asked = self.begin(node, space, |space| Request::Purge { space, path: file(number) });
+        self.purged.extend(is_asked.then(|| file(number)));
+        is_asked
+    }
+
+    /// Sends a command that may be refused, and must be answered.
+    fn begin(&mut self, node: usize, space: usize, request: impl FnOnce(Option<String>) -> Request) -> bool {
+        let id = self.space_of(node, space).and_then(|id| self.world.command(node, request(Some(id))));
+        self.pending.extend(id.map(|id| (node, id, Then::Nothing)));
+        id.is_some()
+    }
+
+    pub(super) fn is_purged(&self, path: &str) -> bool {
+        self.purged.iter().any(|purged| is_within(path.as_bytes(), purged.as_bytes()))
+    }
+
+    /// Counts the machines that may have taken content with them: revoked, destroyed, restored or damaged.
+    fn departures(&self) -> usize {
+        self.world.ledger.revoked.len() + self.world.ledger.set_back.len() + self.world.ledger.damages
+    }
+
+    /// Returns the ID of a space, if the node can read all of its history.
+    fn whole_space_of(&self, node: usize, space: usize) -> Option<String> {
+        self.space_of(node, space).filter(|id| !self.world.ledger.late.contains(&(id.clone(), node)))
+    }
+
+    pub(super) fn prune(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
+        let Some(id) = self.whole_space_of(node, space) else { return Ok(false) };
+        self.rest()?;
+        let (name, value) = ("retention".to_owned(), "30d".to_owned());
+        let policy = Request::SetPolicy { space: Some(id), name, value, path: None };
+        if !matches!(self.world.ask_now(node, policy), Some(Ok(_))) {
+            return Ok(false);
+        }
+        self.world.expire_replaced(node);
+        self.moments.retain(|moment| moment.has_name);
+        self.world.advance_clocks(31 * DAY);
+        // A manager looks for old versions after its start, and then only once a day.
+        self.world.kill(node);
+        self.world.start_after(node, SECOND);
+        Ok(true)
+    }
+
+    pub(super) fn note_moment(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
+        let Some(id) = self.whole_space_of(node, space) else { return Ok(false) };
+        self.rest()?;
+        // Changes are dated by the clocks of their authors, so none may be near the moment.
+        self.world.advance_clocks(BEYOND_SKEW);
+        let (unix_ms, picture) = (self.world.unix_ms(node), self.world.picture(node, &id));
+        self.world.advance_clocks(BEYOND_SKEW);
+        self.moments.push(Moment { space, unix_ms, picture, departures: self.departures(), has_name: false });
+        Ok(true)
+    }
+
+    pub(super) fn return_to(&mut self, node: usize, space: usize, moment: usize) -> Result<bool, Violation> {
+        let at = moment.checked_rem(self.moments.len()).filter(|at| self.moments[*at].space == space);
+        let (Some(id), Some(at)) = (self.whole_space_of(node, space), at) else { return Ok(false) };
+        self.rest()?;
+        let Some(preview) = self.world.preview(node, Some(id.clone()), self.moments[at].unix_ms)? else {
+            return Ok(false);
+        };
+        let before = self.world.entries(node, &id);
+        let contested = self.contested_by_guests(&id);
+        let Some(skipped) = self.world.rewind(node, &preview) else { return Ok(false) };
+        self.rest()?;
+        let Moment { picture, departures, .. } = &self.moments[at];
+        let is_justified = |(path, why): &(String, Obstacle)| match why {
+            Obstacle::Purged => self.is_purged(path),
+            Obstacle::Conflict => before.iter().any(|entry| entry.path == *path && entry.conflict),
+            Obstacle::Unavailable => {
+                self.departures() > *departures || !self.world.ledger.set_back.is_empty()
+            }
+            Obstacle::NoHistory => !self.world.ledger.set_back.is_empty(),
+            Obstacle::NotKept => self.world.ledger.freeing.contains(&node),
+            Obstacle::MayBeRenamed => true,
+            _ => false,
+        };
+        let unjustified =
+            skipped.iter().find(|it| !is_justified(it)).map(|(path, why)| format!("{path}: {why}"));
+        let skipped: BTreeSet<String> = skipped.into_iter().map(|(path, _)| path).chain(contested).collect();
+        let now = self.world.picture(node, &id);
+        match unjustified.or_else(|| picture.unlike_in_content(&now, &skipped)) {
+            Some(what) => Err(Violation::NotRewound { node, what }),
+            None => {
+                self.returns += 1;
+                Ok(true)
+            }
+        }
+    }
+
+    /// Returns the paths of a space that are in conflict in the space of its guests. If a rewind
+    /// removes one side there, the other takes its place.
+    fn contested_by_guests(&mut self, id: &str) -> Vec<String> {
+        let parts = self.world.members().into_iter().filter(|(part, _)| part != id);
+        let entries = parts.flat_map(|(part, members)| self.world.entries(members[0].0, &part));
+        entries.filter(|entry| entry.conflict).map(|entry| format!("g/{}", entry.path)).collect()
+    }
+
+    pub(super) fn name_moment(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
+        if !self.note_moment(node, space)? {
+            return Ok(false);
+        }
+        let (id, moment) = (self.space_of(node, space), self.moments.last_mut().expect("it was noted"));
+        let name = build!(NameMoment {
+            space: id,
+            name: format!("m{}", moment.unix_ms),
+            unix_ms: Some(moment.unix_ms)
+        });
+        moment.has_name = matches!(self.world.call_now(node, Call::NameMoment(name)), Some(Ok(_)));
+        self.rest().map(|_| true)
+    }
+
+    pub(super) fn undo_overwrite(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
+        let Some(space) = self.space_of(node, space).map(Some) else { return Ok(false) };
+        let listed =
+            self.world.call_now(node, Call::Overwrites(build!(OverwritesQuery { space: space.clone() })));
+        let Some(Ok(Response::Overwrites(listed))) = listed else { return Ok(false) };
+        let Some(at_unix_ms) = listed.overwrites.last().map(|it| it.before_unix_ms) else { return Ok(false) };
+        self.put_back(node, build!(PastQuery { space, at_unix_ms, select: PastSelection::Overwritten }))
+    }
+
+    pub(super) fn accept_revoked(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
+        let Some(space) = self.space_of(node, space).map(Some) else { return Ok(false) };
+        self.put_back(node, build!(PastQuery { space, select: PastSelection::Revoked }))
+    }
+
+    fn put_back(&mut self, node: usize, query: PastQuery) -> Result<bool, Violation> {
+        let preview = self.world.check_past(node, query)?.filter(|it| !it.entries.is_empty());
+        Ok(preview.is_some_and(|preview| self.world.rewind(node, &preview).is_some()))
+    }
+}

@@ -1,0 +1,290 @@
+//! Losses, and the promises of `safe`:
+//!
+//! - If it says yes, the device can be destroyed, and every byte comes back.
+//! - If it says that all is backed up, a reader gets every byte from the keepers alone.
+
+use std::time::Duration;
+
+use cs_proto::api::{Call, CheckQuery, CopiesQuery, LogEntry, RecoverWith, Reply, Request, Response, Safety};
+use cs_proto::build;
+use cs_store::Disk;
+
+use super::members::Role;
+use super::{Stage, dir};
+use crate::check::Violation;
+use crate::world::World;
+
+const SECOND: Duration = Duration::from_secs(1);
+const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1000;
+
+/// Something that a destroyed device had, or relied on.
+#[derive(Debug)]
+enum Possession {
+    Bytes(Vec<u8>),
+    /// The fingerprint of a file that the device had freed.
+    Freed(String),
+    /// A key of a document.
+    Key(String),
+}
+
+impl Stage {
+    pub(super) fn damage_keeper(&mut self, node: usize, file: usize, bit: u64) -> bool {
+        let Some(disk) = self.world.vaults(node).pop() else { return false };
+        let names = disk.names().unwrap_or_default();
+        let name = file.checked_rem(names.len()).map(|at| &names[at]);
+        let bits = name.and_then(|name| disk.length(name).ok()?).unwrap_or(0) * 8;
+        let is_damaged = name.zip(bit.checked_rem(bits)).is_some_and(|(name, bit)| disk.flip_bit(name, bit));
+        self.world.ledger.damages += usize::from(is_damaged);
+        is_damaged
+    }
+
+    pub(super) fn destroy(
+        &mut self,
+        node: usize,
+        space: usize,
+        by: Option<usize>,
+    ) -> Result<bool, Violation> {
+        // A restored machine has forgotten what it reported, which is a second loss.
+        let id = self.space_of(node, space).filter(|_| self.world.ledger.set_back.is_empty());
+        let Some(id) = id else { return Ok(false) };
+        let Some(safety) = self.safety(node, &id)?.filter(Safety::is_safe) else { return Ok(false) };
+        let mut possessions = self.possessions(node, space, &id);
+        possessions.retain(|(path, _)| !self.is_purged(path));
+        for joined in self.world.spaces(node) {
+            self.world.expel(&joined.id, node);
+        }
+        self.world.destroy(node);
+        let revoker = by.filter(|by| self.revoke(*by, space, node));
+        self.roles.insert((node, space), Role::Former);
+        self.destroyed += 1;
+        self.end_faults()?;
+        if !self.paper_keys.is_empty() {
+            let machine = self.world.add_machine();
+            self.world.run_for(3 * SECOND)?;
+            if safety.is_backed_up()
+                && let Some(path) = self.lacking_in_backup(machine, (space, &id), &possessions)?
+            {
+                return Err(Violation::NotBackedUp { node, path });
+            }
+            self.recover(machine, space, &id)?;
+        }
+        self.settle()?;
+        if revoker.is_some() {
+            for device in 0..self.world.len() {
+                if self.accept_revoked(device, space)? {
+                    self.settle()?;
+                }
+            }
+        }
+        let left = self.world.members().remove(&id).unwrap_or_default();
+        let left =
+            Vec::from_iter(left.into_iter().filter(|(_, it)| it.folder.is_some()).map(|(node, _)| node));
+        match first_lacking(&mut self.world, &left, (space, &id), &possessions)? {
+            Some(path) => Err(Violation::NotSafe { node, path }),
+            None => Ok(true),
+        }
+    }
+
+    /// Waits for all members to become equal, without advice, which would delete what is missing.
+    fn settle(&mut self) -> Result<(), Violation> {
+        match self.world.converge(self.limit) {
+            Ok(_) | Err(Violation::Diverged(_)) => Ok(()),
+            Err(violation) => Err(violation),
+        }
+    }
+
+    /// Runs `cosync safe`. Only with `--verify` can it know of damage.
+    fn safety(&mut self, node: usize, id: &str) -> Result<Option<Safety>, Violation> {
+        // The command scans first, as here.
+        self.world.ask_now(node, Request::Scan { space: Some(id.to_owned()) });
+        self.world.run_for(2 * SECOND)?;
+        // A device that is away counts for a week. So a user who has lost one asks with `--within`.
+        let copies =
+            build!(CopiesQuery { space: Some(id.to_owned()), within_s: (self.destroyed > 0).then_some(1) });
+        let mut call = match self.world.ledger.damages {
+            0 => Call::Copies(copies),
+            _ => Call::Check(build!(CheckQuery { copies, sample_ppm: CheckQuery::ALL })),
+        };
+        loop {
+            call = match self.world.call_now(node, call).and_then(Result::ok) {
+                Some(Response::Check(progress)) if progress.safety.is_none() => {
+                    Call::ContinueCheck(progress.ticket)
+                }
+                Some(Response::Check(progress)) => return Ok(progress.safety.map(|it| *it)),
+                other => {
+                    let Some(Reply::Safe(safety)) = other.and_then(Response::into_reply) else {
+                        return Ok(None);
+                    };
+                    return Ok(Some(safety));
+                }
+            };
+            self.world.run_for(SECOND / 4)?;
+        }
+    }
+
+    /// Reads the disks of all keepers on a machine without a network, whose clock is wrong by years.
+    fn lacking_in_backup(
+        &mut self,
+        machine: usize,
+        space: (usize, &str),
+        possessions: &[(String, Possession)],
+    ) -> Result<Option<String>, Violation> {
+        let mut keepers =
+            Vec::from_iter((0..self.world.len()).filter(|it| !self.world.vaults(*it).is_empty()));
+        self.world.skew_clock(machine, [-3, 3][self.readings % 2] * YEAR_MS);
+        self.world.partition(|node| node == machine);
+        let look = |world: &mut World| first_lacking(world, &[machine], space, possessions);
+        let mut lacking = None;
+        for key in &self.paper_keys {
+            let mut read = self.world.read_backup(machine, key, &keepers, look)?;
+            // A user leaves out a disk that the command refuses, such as that of a former keeper.
+            let is_refused =
+                |at: &usize| read.as_ref().is_err_and(|it| it.message.contains(&format!("from /{at}:")));
+            if let Some(at) = (0..keepers.len()).find(is_refused) {
+                keepers.remove(at);
+                read = self.world.read_backup(machine, key, &keepers, look)?;
+            }
+            lacking = read.unwrap_or_else(|problem| Some(format!("everything ({})", problem.message)));
+            if lacking.is_none() {
+                break;
+            }
+        }
+        self.world.heal();
+        self.world.skew_clock(machine, 0);
+        self.world.kill(machine);
+        self.world.start_after(machine, Duration::ZERO);
+        self.world.run_for(3 * SECOND)?;
+        self.readings += 1;
+        Ok(lacking)
+    }
+
+    pub(super) fn recover_again(&mut self, space: usize) -> Result<bool, Violation> {
+        let Some(id) = self.spaces.get(&space).filter(|_| !self.paper_keys.is_empty()).cloned() else {
+            return Ok(false);
+        };
+        let machine = self.world.add_machine();
+        // The faults go on, so it may reach only some of the keepers.
+        self.world.run_for(3 * SECOND)?;
+        self.recover(machine, space, &id).map(|()| self.is_member(machine, space))
+    }
+
+    /// Runs `recover` again on the devices whose status asks for that. Returns whether there were any.
+    pub(super) fn repeat_recoveries(&mut self) -> Result<bool, Violation> {
+        let mut has_any = false;
+        for (space, id) in self.spaces.clone() {
+            for node in 0..self.world.len() {
+                let mut problems =
+                    self.world.spaces(node).into_iter().filter(|it| it.id == id).flat_map(|it| it.problems);
+                if problems.any(|it| it.why.contains("Run `cosync recover`")) {
+                    self.recover(node, space, &id)?;
+                    self.world.run_for(10 * SECOND)?;
+                    has_any = true;
+                }
+            }
+        }
+        Ok(has_any)
+    }
+
+    fn possessions(&mut self, node: usize, space: usize, id: &str) -> Vec<(String, Possession)> {
+        let mut all = Vec::new();
+        let entries = self.world.entries(node, id);
+        for entry in &entries {
+            let path = || entry.path.clone();
+            if entry.kind == "document" && !self.world.ledger.rewound.contains(&entry.path) {
+                let value = self.world.document(node, id, &entry.path);
+                let keys = value.iter().filter_map(|it| it.as_object()).flat_map(|it| it.keys().cloned());
+                all.extend(keys.map(|key| (path(), Possession::Key(key))));
+            } else if entry.kind == "file" && entry.elsewhere && !entry.conflict {
+                let newest =
+                    log(&mut self.world, node, id, &entry.path).into_iter().find(|it| it.what != "deleted");
+                all.extend(newest.map(|it| (path(), Possession::Freed(it.content))));
+            }
+        }
+        let is_document = |path: &str| entries.iter().any(|it| it.path == path && it.kind == "document");
+        let contents = self.world.directory(node, &dir(space)).map(|vfs| vfs.contents()).unwrap_or_default();
+        let files = contents.into_iter().map(|(path, (.., bytes))| (path.to_string(), bytes));
+        let files = files.filter(|(path, bytes)| !bytes.is_empty() && !is_document(path));
+        all.extend(files.map(|(path, bytes)| (path, Possession::Bytes(bytes))));
+        all
+    }
+
+    /// Restores the space on a new machine, if keepers accept a key.
+    fn recover(&mut self, node: usize, space: usize, id: &str) -> Result<(), Violation> {
+        for key in self.paper_keys.clone() {
+            let (id, folder, stores) = (id.to_owned(), dir(space), self.world.places());
+            let is_back = if stores.is_empty() {
+                self.world.ask(node, Request::Recover { key, space: id, folder, limit_s: None })?.is_ok()
+            } else {
+                let asked = build!(RecoverWith { key, space: id, folder: Some(folder), stores });
+                self.world.call(node, Call::RecoverWith(asked))?.is_ok()
+            };
+            if is_back {
+                self.roles.insert((node, space), Role::Device);
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the path of a possession that none of these nodes can give back.
+fn first_lacking(
+    world: &mut World,
+    nodes: &[usize],
+    space: (usize, &str),
+    possessions: &[(String, Possession)],
+) -> Result<Option<String>, Violation> {
+    'next: for (path, wanted) in possessions {
+        for node in nodes {
+            if has(world, *node, space, path, wanted)? {
+                continue 'next;
+            }
+        }
+        return Ok(Some(path.clone()));
+    }
+    Ok(None)
+}
+
+/// Whether a node has something in its folder, or can print it with `cat`.
+fn has(
+    world: &mut World,
+    node: usize,
+    (space, id): (usize, &str),
+    path: &str,
+    wanted: &Possession,
+) -> Result<bool, Violation> {
+    let is_there = match wanted {
+        Possession::Key(key) => world.document(node, id, path).is_some_and(|it| it.get(key).is_some()),
+        Possession::Bytes(bytes) => {
+            let folder = world.directory(node, &dir(space));
+            folder.is_some_and(|vfs| vfs.contents().values().any(|(.., there)| there == bytes))
+        }
+        Possession::Freed(_) => false,
+    };
+    if is_there {
+        return Ok(true);
+    }
+    for version in log(world, node, id, path) {
+        if matches!(wanted, Possession::Freed(content) if *content != version.content) {
+            continue;
+        }
+        let (space, path) = (Some(id.to_owned()), path.to_owned());
+        match (world.ask(node, Request::Content { space, path, version: Some(version.id) })?, wanted) {
+            (Ok(Reply::Content(_)), Possession::Freed(_)) => return Ok(true),
+            (Ok(Reply::Content(read)), Possession::Bytes(bytes)) if read.bytes().as_ref() == Some(bytes) => {
+                return Ok(true);
+            }
+            _ => {}
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the changes of a path, the newest first.
+fn log(world: &mut World, node: usize, id: &str, path: &str) -> Vec<LogEntry> {
+    let (space, path) = (Some(id.to_owned()), Some(path.to_owned()));
+    match world.ask_now(node, Request::Log { space, path, limit: usize::MAX }) {
+        Some(Ok(Reply::Log { entries })) => entries,
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,51 @@
+//! What users and faults do to disks and buckets.
+
+use cs_proto::api::{AttachStore, Call, Response};
+use cs_proto::build;
+
+use super::Stage;
+use crate::Violation;
+
+impl Stage {
+    pub(super) fn attach(&mut self, node: usize, space: usize, store: &str) -> Result<bool, Violation> {
+        let runs =
+            self.world.is_up(node) && self.world.machines[node].process.iter().all(|it| !it.is_leaving);
+        let Some(id) = self.space_of(node, space).filter(|_| runs && !self.world.machines[node].disk_is_full)
+        else {
+            return Ok(false);
+        };
+        let asked = build!(AttachStore { space: Some(id), place: self.world.place_of(store) });
+        Ok(self.world.call(node, Call::AttachStore(asked.into()))?.is_ok())
+    }
+
+    /// Has each user agree to the stores that managers have added. Returns whether any had not yet.
+    pub(super) fn agree_to_stores(&mut self) -> Result<bool, Violation> {
+        let (mut has_any, has_stores) = (false, !self.world.stores.is_empty());
+        for node in (0..self.world.len()).filter(|_| has_stores) {
+            let Some(Ok(Response::Stores { stores })) = self.world.call_now(node, Call::Stores) else {
+                continue;
+            };
+            for address in self.world.places().into_iter().map(|place| place.address) {
+                if !stores.iter().any(|it| it.is_agreed && it.place.address == address) {
+                    has_any |= self.attach(node, 0, &address)?;
+                }
+            }
+        }
+        Ok(has_any)
+    }
+
+    pub(super) fn damage_store(&mut self, store: &str, object: usize, bit: Option<usize>) -> bool {
+        let objects = &mut self.world.store(store).objects;
+        let at = object % objects.len().max(1);
+        let Some((name, object)) = objects.iter_mut().nth(at).map(|(name, it)| (name.clone(), it)) else {
+            return false;
+        };
+        match bit.map(|bit| bit % (8 * object.bytes.len())) {
+            Some(bit) => object.bytes[bit / 8] ^= 1 << (bit % 8),
+            None => _ = objects.remove(&name),
+        }
+        self.world.tell(|| format!("{name} is damaged"));
+        self.world.ledger.damages += 1;
+        true
+    }
+}

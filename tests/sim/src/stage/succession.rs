@@ -1,0 +1,95 @@
+//! One device takes over a space, and the users of the others follow it sooner or later.
+
+use std::time::Duration;
+
+use cs_proto::api::{Call, Follow, Reply, Request, Response, Succeed, SuccessorState};
+use cs_proto::build;
+
+use super::members::Role;
+use super::{Stage, dir};
+use crate::check::Violation;
+
+/// The time in which each member must get the successor, once the faults have ended.
+const LIMIT: Duration = Duration::from_secs(300);
+
+impl Stage {
+    pub(super) fn succeed(&mut self, node: usize, space: usize, without: Option<usize>) -> bool {
+        let Some(id) = self.space_of(node, space) else { return false };
+        // With rival successors, the script could not know which one the users choose.
+        let is_rival = self.successors.contains_key(&space) && !self.follow_successor(node, space);
+        if is_rival || self.world.machines[node].disk_is_full {
+            return false;
+        }
+        if without.is_some_and(|who| !self.may_lose(node, space, who)) {
+            return false;
+        }
+        let named = without.map(|who| self.world.id(who).to_string());
+        let asked =
+            build!(Succeed { space: Some(id.clone()), without: Vec::from_iter(named), confirmed: true });
+        let Some(Ok(Response::Successor(done))) = self.world.call_now(node, Call::Succeed(asked)) else {
+            return false;
+        };
+        self.successors.insert(space, (node, done.code));
+        without.into_iter().for_each(|who| self.note_gone(&id, space, who));
+        self.backups.remove(&node);
+        true
+    }
+
+    /// Confirms the last successor of a space on a machine. Returns whether it follows that now.
+    pub(super) fn follow_successor(&mut self, node: usize, space: usize) -> bool {
+        let Some((_, code)) = self.successors.get(&space).cloned() else { return false };
+        let asked = build!(Follow { space: self.spaces.get(&space).cloned(), code: Some(code.clone()) });
+        let Some(Ok(Response::Successors(all))) = self.world.call_now(node, Call::Follow(asked)) else {
+            return false;
+        };
+        all.successors.iter().any(|it| it.code == code && it.state == SuccessorState::Followed)
+    }
+
+    /// Lets all members follow the last successors. Machines that its root does not know as members
+    /// were admitted in a former era, and have no access.
+    pub(super) fn follow_everywhere(&mut self) -> Result<(), Violation> {
+        let end = self.world.now() + LIMIT;
+        for (space, (root, _)) in self.successors.clone() {
+            let id = self.spaces[&space].clone();
+            while let Some(node) = self.last_to_follow(&id, space, root) {
+                if self.world.now() > end {
+                    return Err(Violation::Diverged(format!("n{node} cannot follow n{root}")));
+                }
+                self.world.run_for(Duration::from_secs(2))?;
+            }
+            if !self.paper_keys.is_empty() {
+                self.make_paper_key(root);
+            }
+        }
+        Ok(())
+    }
+
+    fn last_to_follow(&mut self, id: &str, space: usize, root: usize) -> Option<usize> {
+        let who = self.world.ask_now(root, Request::Who { space: Some(id.to_owned()) });
+        let Some(Ok(Reply::Members { members })) = who else { return Some(root) };
+        let mut last = (0..self.world.len()).find(|node| !self.world.is_up(*node));
+        for (node, _) in self.world.members().remove(id).unwrap_or_default() {
+            let own = self.world.id(node).to_string();
+            self.world.ask_now(node, Request::Resume { space: Some(id.to_owned()) });
+            if !self.follow_successor(node, space) {
+                match members.iter().any(|member| member.node == own && member.access != "none") {
+                    true => last = Some(node),
+                    false => self.note_gone(id, space, node),
+                }
+            }
+        }
+        last
+    }
+
+    pub(super) fn note_gone(&mut self, id: &str, space: usize, who: usize) {
+        self.world.expel(id, who);
+        // A manager loses the parts of the space with it.
+        let top = dir(space) + "/";
+        for part in self.world.spaces(who).into_iter().filter(|it| it.access == "manage") {
+            if part.folder.as_ref().is_none_or(|at| at.starts_with(&top)) {
+                self.world.expel(&part.id, who);
+            }
+        }
+        self.roles.insert((who, space), Role::Former);
+    }
+}

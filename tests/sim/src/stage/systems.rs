@@ -1,0 +1,139 @@
+//! What users do on machines with different systems, and what must hold then.
+
+use std::time::Duration;
+
+use cs_folder::{RelPath, Traits, Vfs, VfsFile};
+use cs_proto::api::{Reply, Request};
+
+use super::edits::file;
+use super::{Stage, dir};
+use crate::check::Violation;
+
+/// Names that some disk refuses, or takes for another name. The first is a link.
+pub(crate) const ODD_NAMES: [&str; 12] = [
+    "link",
+    "a:b",
+    "nul.txt",
+    "end.",
+    r"..\out",
+    "d0/what?",
+    "COSYNC~1/folder",
+    "F1",
+    "F2",
+    "D0/f0",
+    "caf\u{e9}",
+    "cafe\u{301}",
+];
+
+/// The second line of a file that is executable. It stays through all edits.
+pub(super) const PROGRAM: &[u8] = b"program\n";
+
+pub(super) fn is_program(bytes: &[u8]) -> bool {
+    bytes.split_inclusive(|byte| *byte == b'\n').nth(1) == Some(PROGRAM)
+}
+
+/// Returns whether a path comes from an odd name, also by a rename or as the copy of a conflict.
+fn is_odd(path: &str) -> bool {
+    path.contains(['F', 'D', 'C', ':', '?', '\\']) || path.starts_with(['l', 'n', 'e', 'c'])
+}
+
+impl Stage {
+    pub(super) fn write_odd(&mut self, node: usize, space: usize, number: usize) -> bool {
+        let name = ODD_NAMES[number % ODD_NAMES.len()];
+        let (Ok(path), true) = (RelPath::new(name), self.is_member(node, space)) else { return false };
+        (self.stamp, self.has_odd_names) = (self.stamp + 1, true);
+        let (text, mut written) = (format!("\0stamp {} by n{node}", self.stamp), false);
+        self.world.edit(node, &dir(space), &[name], |vfs| {
+            written = match number {
+                0 => vfs.make_link(&path, b"f1").is_ok(),
+                // On Windows, the user would overwrite the marker of the folder.
+                _ if name.contains('~') && vfs.traits() == Traits::WINDOWS => false,
+                _ => vfs.put(&path, text.as_bytes()),
+            };
+        });
+        written
+    }
+
+    /// Writes an executable file, if the name is free and the disk has the bit.
+    pub(super) fn write_program(&mut self, node: usize, space: usize, number: usize) -> bool {
+        let name = file(number);
+        let (Ok(path), true) = (RelPath::new(name.as_str()), self.is_member(node, space)) else {
+            return false;
+        };
+        self.stamp += 1;
+        let bytes = [format!("stamp {} by n{node}\n", self.stamp).as_bytes(), PROGRAM, b"\0"].concat();
+        let mut written = false;
+        self.world.edit(node, &dir(space), &[&name], |vfs| {
+            written = vfs.traits().has_modes
+                && vfs.stat(&path).is_err()
+                && vfs.open_or_create(&path).and_then(|file| file.set_meta(0o755, 0)).is_ok()
+                && vfs.put(&path, &bytes);
+        });
+        written
+    }
+
+    pub(super) fn hold_open(&mut self, node: usize, space: usize, number: usize, is_shared: bool) -> bool {
+        let vfs = self.world.directory(node, &dir(space)).filter(|vfs| vfs.traits() == Traits::WINDOWS);
+        vfs.zip(RelPath::new(file(number)).ok()).is_some_and(|(vfs, path)| vfs.hold_open(&path, is_shared))
+    }
+
+    pub(super) fn evict(&mut self, node: usize, space: usize, number: usize) -> bool {
+        let (name, mut is_evicted) = (file(number), false);
+        let (Ok(path), true) = (RelPath::new(name.as_str()), self.is_member(node, space)) else {
+            return false;
+        };
+        self.world.edit(node, &dir(space), &[&name], |vfs| {
+            is_evicted = vfs.traits() != Traits::LINUX && vfs.evict(&path)
+        });
+        is_evicted
+    }
+
+    /// Closes the files that programs hold open on a machine.
+    pub(super) fn close_files(&mut self, node: usize) {
+        self.world.machines[node].places.values().for_each(|place| place.vfs.clear_faults());
+    }
+
+    /// Checks that no device has written a version that its disk cannot hold. Then removes the odd
+    /// names, as the devices that report them advise.
+    pub(super) fn remove_odd_names(&mut self) -> Result<(), Violation> {
+        if !self.has_odd_names {
+            return Ok(());
+        }
+        self.world.decide();
+        self.world.run_for(Duration::from_secs(100))?;
+        for (id, members) in self.world.members() {
+            let (node, space) = (members[0].0, Some(id));
+            let log = Request::Log { space: space.clone(), path: None, limit: usize::MAX };
+            let Some(Ok(Reply::Log { entries })) = self.world.ask_now(node, log) else { continue };
+            // A file may follow the rename of its directory, and a user may decide or delete.
+            let is_checked = |path: &String| !path.contains('/') && !self.world.ledger.decided.contains(path);
+            for entry in entries.into_iter().filter(|entry| is_checked(&entry.path)) {
+                let wrote = |node: &usize| self.world.id(*node).to_string() == entry.author;
+                let Some(author) = (0..self.world.len()).find(wrote) else { continue };
+                let traits = self.world.machines[author].traits.unwrap_or_default();
+                let is_allowed = RelPath::new(entry.path.as_str()).is_ok_and(|path| traits.allows(&path));
+                if !is_allowed || entry.path == ODD_NAMES[0] && !traits.has_links {
+                    return Err(Violation::NotCarried(format!("n{author} has changed {}", entry.path)));
+                }
+            }
+            let odd = self.world.entries(node, space.as_deref().unwrap_or_default()).into_iter();
+            for path in odd.map(|entry| entry.path).filter(|path| is_odd(path)) {
+                self.world.ledger.decided.insert(path.clone());
+                self.world.ask_now(node, Request::Delete { space: space.clone(), paths: vec![path] });
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that each program is still executable, wherever a disk has the bit.
+    pub(super) fn check_programs(&self) -> Result<(), Violation> {
+        for (node, machine) in self.world.machines.iter().enumerate() {
+            let disks = machine.places.values().filter(|place| place.vfs.traits().has_modes);
+            let mut files = disks.flat_map(|place| place.vfs.contents());
+            if let Some((path, _)) = files.find(|(_, (_, exec, bytes))| !exec && is_program(bytes)) {
+                return Err(Violation::NotCarried(format!("{path} is no longer executable on n{node}")));
+            }
+        }
+        Ok(())
+    }
+}
