@@ -1,5 +1,6 @@
 //! `cargo xtask` runs the project's own tasks. `README.md` explains them.
 
+mod api;
 mod bare;
 mod bench;
 mod checks;
@@ -69,6 +70,13 @@ const TASKS: &[Task] = &[
         about: "check the dependencies against deny.toml",
         takes: "a second",
         run: checks::licences,
+    },
+    Task {
+        name: "api",
+        arguments: "[COMMIT]",
+        about: "check that programs written against the last release, or that commit, still compile",
+        takes: "five minutes",
+        run: api::run,
     },
     Task {
         name: "docs",

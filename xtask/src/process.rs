@@ -21,6 +21,14 @@ pub(crate) struct Run {
     pub(crate) is_success: bool,
     /// `None` if no test runner printed a result.
     pub(crate) tests: Option<Tally>,
+    /// The reason of each test that reported itself as skipped.
+    pub(crate) skips: Vec<String>,
+}
+
+impl Run {
+    fn new(is_success: bool, output: &str) -> Self {
+        Self { is_success, tests: tally(output), skips: skips(output).map(str::to_owned).collect() }
+    }
 }
 
 impl AddAssign for Tally {
@@ -44,7 +52,7 @@ pub(crate) fn stream_and(command: &mut Command, mut on_line: impl FnMut()) -> Re
         output += line;
         on_line();
     })?;
-    Ok(Run { is_success, tests: tally(&output) })
+    Ok(Run::new(is_success, &output))
 }
 
 /// Runs a program to its end at the lowest priority. Appends all that it prints to `printed`.
@@ -56,7 +64,7 @@ pub(crate) fn in_background(command: &Command, printed: &mut String) -> Result<R
     let done = done.map_err(|error| Failure::new(format!("{}: {error}", words(command))))?;
     let [stderr, stdout] = [&done.stderr, &done.stdout].map(|bytes| String::from_utf8_lossy(bytes));
     *printed += &format!("+ {}\n{stderr}{stdout}", words(command));
-    Ok(Run { is_success: done.status.success(), tests: tally(&stdout) })
+    Ok(Run::new(done.status.success(), &stdout))
 }
 
 /// Returns whether [`in_background`] works on this machine.
@@ -71,10 +79,14 @@ fn tally(output: &str) -> Option<Tally> {
         sum
     })?;
     // libtest counts a test that reports itself as skipped among the passed ones.
-    let skipped = output.lines().filter(|line| line.starts_with("skipped: ")).count();
+    let skipped = skips(output).count();
     tally.skipped += skipped;
     tally.passed = tally.passed.saturating_sub(skipped);
     Some(tally)
+}
+
+fn skips(output: &str) -> impl Iterator<Item = &str> {
+    output.lines().filter_map(|line| line.strip_prefix("skipped: "))
 }
 
 /// Runs a program that must succeed.

@@ -3,11 +3,13 @@
 //! The default run takes a sample of what is long: random worlds, pairs of routers, other systems,
 //! and builds of single crates. `--full` runs all of it, and the fuzzer.
 
+mod skips;
 mod walk;
 
 use crate::systems::{self, CHECKED, MACOS, MINGW, TARGETS, Tools, WASM, WINDOWS};
 use crate::workspace::{Package, Workspace, cargo};
-use crate::{Failure, bench, checks, fuzz};
+use crate::{Failure, api, bench, checks, fuzz};
+use skips::Skips;
 use walk::{How, Step, Task, walk};
 
 /// How long a full run fuzzes each target.
@@ -29,7 +31,7 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Fai
     if steps.is_empty() {
         return Err(Failure::new("no row has that word; `--full --list` lists all rows"));
     }
-    let verdict = walk(workspace, steps);
+    let verdict = walk(workspace, steps, Skips::of_this_run());
     if !is_full {
         println!("{SAMPLED}");
     }
@@ -44,7 +46,7 @@ const SAMPLED: &str = "This was a sample of the random cases, of the crates alon
 pub(crate) fn ci(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     let mut steps = steps(workspace, false);
     steps.retain(|step| !step.what.starts_with("alone:") && !step.what.starts_with("system:"));
-    walk(workspace, steps)
+    walk(workspace, steps, Skips::of_this_run())
 }
 
 /// Returns all steps. Those that can run while the tests in networks wait come right after these.
@@ -56,6 +58,7 @@ fn steps(workspace: &Workspace, is_full: bool) -> Vec<Step> {
     steps.push(step("no_std", How::Check(checks::find_bare)));
     steps.extend(other_systems(workspace, is_full));
     if is_full {
+        steps.push(step("api", How::Task(Box::new(|workspace| api::run(workspace, &[])))));
         let arguments = ["--seconds", FUZZ_SECONDS].map(String::from);
         steps.push(step("fuzz", How::Task(Box::new(move |workspace| fuzz::run(workspace, &arguments)))));
     }

@@ -6,6 +6,7 @@ use std::sync::mpsc::{self, TryRecvError};
 use std::time::Instant;
 use std::{thread, vec};
 
+use super::skips::Skips;
 use crate::process::{self, Run, Tally};
 use crate::report::Findings;
 use crate::workspace::Workspace;
@@ -35,15 +36,18 @@ pub(super) type Task = Box<dyn FnOnce(&Workspace) -> Result<(), Failure> + Send>
 type Steps = Peekable<vec::IntoIter<Step>>;
 
 /// The result of a step.
+#[derive(Default)]
 struct Row {
     what: String,
     tally: Tally,
     seconds: f64,
     note: String,
+    /// Why the step, or some of its tests, were skipped.
+    skips: Vec<String>,
 }
 
 /// Runs every step, even after failures, and prints the table.
-pub(super) fn walk(workspace: &Workspace, steps: Vec<Step>) -> Result<(), Failure> {
+pub(super) fn walk(workspace: &Workspace, steps: Vec<Step>, skips: Skips) -> Result<(), Failure> {
     let (began, count) = (Instant::now(), steps.len());
     let mut steps = steps.into_iter().peekable();
     let mut rows = Vec::new();
@@ -53,7 +57,8 @@ pub(super) fn walk(workspace: &Workspace, steps: Vec<Step>) -> Result<(), Failur
             How::Waiting(command) if process::has_nice() => overlap(step.what, command, &mut steps),
             _ => vec![(take(workspace, step), String::new())],
         };
-        for (row, output) in taken {
+        for (mut row, output) in taken {
+            row.fail_unless(skips);
             println!("{output}=== {}: {} in {:.0} s", row.what, row.outcome(), row.seconds);
             rows.push(row);
         }
@@ -66,16 +71,18 @@ fn take(workspace: &Workspace, step: Step) -> Row {
         How::Check(check) => match check(workspace) {
             Ok(findings) => {
                 let failed = findings.refused();
-                (Tally { passed: findings.checked.saturating_sub(failed), failed, skipped: 0 }, String::new())
+                Row::of(Tally { passed: findings.checked.saturating_sub(failed), failed, skipped: 0 })
             }
             Err(failure) => judge(Err(failure)),
         },
         How::Program(mut command) | How::Waiting(mut command) => judge(process::stream(&mut command)),
         How::Task(task) => {
             let done = task(workspace).inspect_err(|failure| println!("{failure}"));
-            (count(done.is_ok(), None), String::new())
+            Row::of(count(done.is_ok(), None))
         }
-        How::Skipped(why) => (Tally { skipped: 1, ..Tally::default() }, why),
+        How::Skipped(why) => {
+            Row { note: why.clone(), skips: vec![why], ..Row::of(Tally { skipped: 1, ..Tally::default() }) }
+        }
     })
 }
 
@@ -112,10 +119,10 @@ fn overlap(what: String, mut command: Command, steps: &mut Steps) -> Vec<(Row, S
 }
 
 /// Returns the tests of a program, and a note if it could not run.
-fn judge(run: Result<Run, Failure>) -> (Tally, String) {
+fn judge(run: Result<Run, Failure>) -> Row {
     match run {
-        Ok(run) => (count(run.is_success, run.tests), String::new()),
-        Err(failure) => (count(false, None), failure.to_string()),
+        Ok(run) => Row { skips: run.skips, ..Row::of(count(run.is_success, run.tests)) },
+        Err(failure) => Row { note: failure.to_string(), ..Row::of(count(false, None)) },
     }
 }
 
@@ -133,7 +140,7 @@ fn count(is_success: bool, tests: Option<Tally>) -> Tally {
 
 /// Prints the table. Fails if a step has failed.
 fn conclude(rows: &[Row], seconds: f64) -> Result<(), Failure> {
-    let mut total = Row { what: "total".to_owned(), tally: Tally::default(), seconds, note: String::new() };
+    let mut total = Row { what: "total".to_owned(), seconds, ..Row::default() };
     for row in rows {
         total.tally += row.tally;
     }
@@ -160,10 +167,23 @@ fn conclude(rows: &[Row], seconds: f64) -> Result<(), Failure> {
 }
 
 impl Row {
-    fn timed(what: String, run: impl FnOnce() -> (Tally, String)) -> Self {
+    fn of(tally: Tally) -> Self {
+        Self { tally, ..Self::default() }
+    }
+
+    fn timed(what: String, run: impl FnOnce() -> Self) -> Self {
         let began = Instant::now();
-        let (tally, note) = run();
-        Self { what, tally, seconds: began.elapsed().as_secs_f64(), note }
+        let row = run();
+        Self { what, seconds: began.elapsed().as_secs_f64(), ..row }
+    }
+
+    /// Counts each skip as a failure, unless it is allowed.
+    fn fail_unless(&mut self, skips: Skips) {
+        for reason in self.skips.iter().filter(|reason| !skips.allow(reason)) {
+            self.tally.skipped = self.tally.skipped.saturating_sub(1);
+            self.tally.failed += 1;
+            self.note = format!("CI may not skip: {reason}");
+        }
     }
 
     fn outcome(&self) -> String {
@@ -208,7 +228,7 @@ mod tests {
     fn a_failed_step_fails_the_matrix_and_later_steps_still_run() {
         let dir = std::env::temp_dir().join(format!("cs-matrix-{}", std::process::id()));
         let steps = vec![shell("exit 1"), shell(&format!("echo reached > {}", dir.display()))];
-        assert_eq!(walk(&nowhere(), steps), Err(Failure::new("failed: exit 1")));
+        assert_eq!(walk(&nowhere(), steps, Skips::Any), Err(Failure::new("failed: exit 1")));
         assert!(std::fs::remove_file(dir).is_ok(), "the second step ran");
     }
 
@@ -220,7 +240,7 @@ mod tests {
             Ok(findings)
         };
         assert_eq!(
-            walk(&nowhere(), vec![step("check", How::Check(refuse))]),
+            walk(&nowhere(), vec![step("check", How::Check(refuse))], Skips::Any),
             Err(Failure::new("failed: check"))
         );
     }
@@ -230,6 +250,17 @@ mod tests {
         let row = take(&nowhere(), step("fmt", How::Skipped("rustfmt is not installed".into())));
         assert_eq!(row.tally, Tally { passed: 0, failed: 0, skipped: 1 });
         assert_eq!(conclude(&[row], 0.0), Ok(()));
+    }
+
+    #[test]
+    fn in_ci_a_skip_fails_unless_its_reason_is_listed() {
+        let test = |why: &str| step("test", How::Program(sh(&format!("echo 'skipped: {why}'"))));
+        let walk = |step, skips| walk(&nowhere(), vec![step], skips);
+        assert_eq!(walk(test("git is not installed"), Skips::Any), Ok(()));
+        assert_eq!(walk(test("no IPv6 on this machine"), Skips::Listed), Ok(()));
+        assert_eq!(walk(test("git is not installed"), Skips::Listed), Err(Failure::new("failed: test")));
+        let row = step("fmt", How::Skipped("rustfmt is not installed".into()));
+        assert_eq!(walk(row, Skips::Listed), Err(Failure::new("failed: fmt")));
     }
 
     #[test]
