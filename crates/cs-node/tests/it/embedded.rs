@@ -71,6 +71,8 @@ async fn share_a_list(first: &Node) -> Result<(), Error> {
     assert_eq!((&*ben.state, ben.device, ben.cursors[0].index), ("Ben", change.author, 4));
     let mut again = copy.presence::<String>();
     again.show(&"Benjamin".to_owned(), &[]).await?;
+    // A presence is not stored, so `delivered` does not wait for it.
+    while seen.recv().await?.iter().all(|it| it.state != "Benjamin") {}
     drop(shown);
     // The end of the first handle reaches the node before this edit does.
     copy.edit(|it| it.likes += 0).await?;
