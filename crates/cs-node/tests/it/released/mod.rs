@@ -8,7 +8,7 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::harness::{until, until_file};
+use crate::harness::{LOCAL, until, until_file};
 use state::State;
 
 const NOTHING: [&str; 0] = [];
@@ -30,6 +30,11 @@ fn devices_of_the_third_release_continue() {
 }
 
 #[test]
+fn devices_of_the_fourth_release_continue() {
+    devices_continue("0324d308-devices", &[]);
+}
+
+#[test]
 fn keepers_a_guest_and_a_part_of_the_second_release_continue() {
     keepers_continue("6e7381d-keepers");
 }
@@ -37,6 +42,11 @@ fn keepers_a_guest_and_a_part_of_the_second_release_continue() {
 #[test]
 fn keepers_a_guest_and_a_part_of_the_third_release_continue() {
     keepers_continue("641e367d-keepers");
+}
+
+#[test]
+fn keepers_a_guest_and_a_part_of_the_fourth_release_continue() {
+    keepers_continue("0324d308-keepers");
 }
 
 #[test]
@@ -50,8 +60,75 @@ fn two_of_three_keepers_and_the_paper_key_of_the_third_release_restore_everythin
 }
 
 #[test]
-fn a_successor_with_packed_old_versions_and_a_hold_continues() {
-    let state = State::unpack("641e367d-successor");
+fn two_of_three_keepers_and_the_paper_key_of_the_fourth_release_restore_everything() {
+    two_keepers_restore("0324d308-keepers");
+}
+
+#[test]
+fn a_successor_of_the_third_release_continues_with_packed_old_versions_and_a_hold() {
+    successor_continues("641e367d-successor");
+}
+
+#[test]
+fn the_disk_of_a_keeper_and_the_paper_key_of_a_successor_of_the_third_release_restore_everything() {
+    disk_of_a_keeper_restores("641e367d-successor");
+}
+
+#[test]
+fn a_successor_of_the_fourth_release_continues_with_packed_old_versions_and_a_hold() {
+    successor_continues("0324d308-successor");
+}
+
+#[test]
+fn the_disk_of_a_keeper_and_the_paper_key_of_a_successor_of_the_fourth_release_restore_everything() {
+    disk_of_a_keeper_restores("0324d308-successor");
+}
+
+#[test]
+fn a_thinned_old_version_is_restored_without_the_disk_and_the_other_device() {
+    let state = State::unpack("0324d308-disk");
+    fs::remove_dir_all(state.path("disk")).unwrap();
+    let laptop = state.open_alone("laptop");
+    laptop.json(&["restore", "--at", "first", "--to", "then"]);
+    assert_is_first_moment(&state, "then");
+}
+
+#[test]
+fn a_disk_and_a_short_key_restore_a_named_moment() {
+    let state = State::unpack("0324d308-disk");
+    let [new] = state.start_together(["new"]);
+    let recover = ["recover", &state.text("recovery-key"), "then", "--at", "first", "--from", "disk"];
+    new.json(&[&recover[..], &LOCAL].concat());
+    assert_is_first_moment(&state, "then");
+}
+
+#[test]
+fn a_disk_of_the_fourth_release_takes_new_files_and_restores_everything() {
+    let state = State::unpack("0324d308-disk");
+    state.open_alone("desktop").stop();
+    let [laptop, desktop] = state.start_together(["laptop", "desktop"]);
+    send(&state, "desktop/journey/new.txt", "laptop/journey/new.txt");
+    laptop.until_done(&["safe", "--backup", "--verify"]);
+    assert_eq!(laptop.changed_paths(), ["journey/new.txt"]);
+    laptop.stop();
+    desktop.stop();
+
+    let [new] = state.start_together(["new"]);
+    new.json(&["recover", &state.text("recovery-key"), "new", "--from", "disk"]);
+    assert_eq!(state.folder("new").differences(&state.folder("laptop")), NOTHING);
+}
+
+/// Checks that a directory has the files of the moment `first` of the state `disk`.
+fn assert_is_first_moment(state: &State, dir: &str) {
+    let mut large = numbers(10_000).repeat(600);
+    large.replace_range(12_000_000..12_000_008, "original");
+    assert!(state.text(&format!("{dir}/large.txt")) == large.trim());
+    assert_eq!(state.text(&format!("{dir}/trip/day.txt")), "day");
+    assert_eq!(state.text(&format!("{dir}/deleted.txt")), "gone");
+}
+
+fn successor_continues(archive: &str) {
+    let state = State::unpack(archive);
     let stored = state.folder("desktop");
     for name in ["desktop", "tablet"] {
         let device = state.open_alone(name);
@@ -72,9 +149,8 @@ fn a_successor_with_packed_old_versions_and_a_hold_continues() {
     assert!(purged.contains("14 days"), "{purged}");
 }
 
-#[test]
-fn the_disk_of_a_keeper_and_the_paper_key_of_a_successor_restore_everything() {
-    let state = State::unpack("641e367d-successor");
+fn disk_of_a_keeper_restores(archive: &str) {
+    let state = State::unpack(archive);
     let [new] = state.start_together(["new"]);
     new.json(&["recover", &state.text("recovery-key"), "new", "--from", "disk"]);
     assert_eq!(state.folder("new").differences(&state.folder("desktop")), NOTHING);
