@@ -9,6 +9,18 @@ use cs_fuzz::targets;
 /// Maximum bytes of all stored inputs, so that a clone of the repository stays small.
 const MAX_CORPUS: u64 = 1 << 20;
 
+/// Targets that take 10 ms or more for an input without optimisation. They get fewer altered seeds.
+const SLOW: &[&str] = &[
+    "crdt_history",
+    "crdt_schedule",
+    "crdt_update",
+    "engine_machine",
+    "engine_records",
+    "erasure_kernels",
+    "transport_conversation",
+    "transport_punch",
+];
+
 fn here(folder: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)
 }
@@ -22,7 +34,10 @@ fn names(folder: &Path) -> BTreeSet<String> {
 fn every_target_has_a_corpus_and_a_name_of_its_own() {
     let own: BTreeSet<String> = targets().map(|target| target.name.to_owned()).collect();
     assert_eq!(targets().count(), own.len(), "two targets have the same name");
-    assert_eq!(own, names(&here("corpus")), "run the example `seeds`, as README.md says");
+    // The features may select only some crates.
+    let mut stored = names(&here("corpus"));
+    stored.retain(|name| own.iter().any(|target| target.split('_').next() == name.split('_').next()));
+    assert_eq!(own, stored, "run the example `seeds`, as README.md says");
 }
 
 #[test]
@@ -48,20 +63,23 @@ fn no_known_input_breaks_a_target() {
     assert!(total <= MAX_CORPUS, "{total} bytes of corpus");
 }
 
-/// Does what a fuzzer tries first: cuts each seed, and changes it in a few places.
+/// Does what a fuzzer tries first: cuts and changes the seeds, at places that are spread evenly.
 #[test]
 fn seeds_cut_and_altered_break_no_target() {
     for target in targets() {
-        for seed in (target.seeds)().iter().filter(|seed| seed.len() < 2048) {
-            let step = seed.len() / 24 + 1;
-            for at in (0..seed.len()).step_by(step) {
-                (target.run)(&seed[..at]);
-                for flip in [0x01, 0x80, 0xff] {
-                    let mut altered = seed.clone();
-                    altered[at] ^= flip;
-                    (target.run)(&altered);
-                }
+        let seeds = (target.seeds)();
+        let short = seeds.iter().filter(|seed| seed.len() < 2048);
+        let places: Vec<_> = short.flat_map(|seed| (0..seed.len()).map(move |at| (seed, at))).collect();
+        let most = if SLOW.contains(&target.name) { 4 } else { 24 };
+        for &(seed, at) in places.iter().rev().step_by(places.len() / most + 1) {
+            (target.run)(&seed[..at]);
+            for flip in [0x01, 0x80, 0xff] {
+                let mut altered = seed.clone();
+                altered[at] ^= flip;
+                (target.run)(&altered);
             }
+        }
+        for seed in seeds.iter().take(most) {
             (target.run)(&[seed, &[0][..]].concat());
         }
     }

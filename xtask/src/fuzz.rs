@@ -47,10 +47,13 @@ struct Outcome {
 /// `cargo xtask fuzz [TARGET|CRATE]... [--seconds N] [--replay]`.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Failure> {
     let options = Options::parse(arguments)?;
-    if options.is_replay {
+    if options.is_replay && options.names.is_empty() {
         return process::must(cargo().args(["test", "--workspace", "--test", "replay"]));
     }
     let targets = options.chosen(targets(workspace)?)?;
+    if options.is_replay {
+        return process::must(cargo().args(["test", "--test", "replay"]).args(package_with(&targets)));
+    }
     let program = built(workspace, &targets)?;
     let logs = workspace.target.join("fuzz-logs");
     let outcomes = on_all_cores(&targets, |target| {
@@ -92,14 +95,19 @@ fn crate_of(target: &str) -> &str {
     target.split_once('_').map_or(target, |(first, _)| first)
 }
 
+/// Returns the arguments of cargo that select cs-fuzz with only the crates of these targets.
+fn package_with(targets: &[String]) -> [String; 5] {
+    let features: BTreeSet<&str> = targets.iter().map(|target| crate_of(target)).collect();
+    let features = Vec::from_iter(features).join(",");
+    ["--package", "cs-fuzz", "--no-default-features", "--features", &features].map(str::to_owned)
+}
+
 /// Builds the fuzzer with the crates of these targets, and returns its path.
 fn built(workspace: &Workspace, targets: &[String]) -> Result<PathBuf, Failure> {
     let host = process::output(Command::new("rustc").args(["--print", "host-tuple"]))?;
-    let features: BTreeSet<&str> =
-        targets.iter().map(|target| crate_of(target)).chain(["libfuzzer"]).collect();
     let mut command = cargo();
-    command.args(["build", "--profile", "fuzz", "--package", "cs-fuzz", "--example", "fuzz"]);
-    command.args(["--no-default-features", "--features", &Vec::from_iter(features).join(",")]);
+    command.args(["build", "--profile", "fuzz", "--example", "fuzz", "--features", "libfuzzer"]);
+    command.args(package_with(targets));
     // With `--target`, the flags do not apply to build scripts and macros, which could not be
     // linked with them.
     command.args(["--target", host.trim()]).env("RUSTFLAGS", COVERAGE.join(" "));
@@ -202,9 +210,6 @@ impl Options {
                 other => return Err(Failure::new(format!("unknown argument `{other}`"))),
             }
         }
-        if options.is_replay && !options.names.is_empty() {
-            return Err(Failure::new("--replay runs all targets, and takes no name"));
-        }
         Ok(options)
     }
 
@@ -241,9 +246,7 @@ mod tests {
             Ok(Options { names: Vec::new(), seconds: SECONDS, is_replay: true })
         );
         // libFuzzer would take 0 seconds as no limit.
-        for wrong in
-            [&["--seconds"][..], &["--seconds", "x"], &["--seconds", "0"], &["--what"], &["a", "--replay"]]
-        {
+        for wrong in [&["--seconds"][..], &["--seconds", "x"], &["--seconds", "0"], &["--what"]] {
             assert!(parse(wrong).is_err(), "{wrong:?}");
         }
     }
