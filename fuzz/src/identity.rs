@@ -1,6 +1,8 @@
 //! Decoders of cs-identity for paths, areas and statements, and the graph that is built from
 //! statements.
 
+use std::sync::OnceLock;
+
 use cs_identity::control::{
     Action, Chain, ControlGraph, Draft, Inserted, Policy as SpacePolicy, Presentation, Statement,
 };
@@ -325,7 +327,8 @@ pub(crate) fn key(number: u8) -> SecretKey {
 }
 
 pub(crate) fn node(number: u8) -> NodeId {
-    key(number).node_id()
+    static IDS: [OnceLock<NodeId>; 256] = [const { OnceLock::new() }; 256];
+    *IDS[usize::from(number)].get_or_init(|| key(number).node_id())
 }
 
 pub(crate) fn place(depth: u8) -> BlindPath {

@@ -20,6 +20,8 @@ pub mod gossip;
 pub mod identity;
 #[cfg(feature = "keeper")]
 pub mod keeper;
+#[cfg(test)]
+mod kinds;
 pub mod laws;
 #[cfg(feature = "merge")]
 pub mod merge;

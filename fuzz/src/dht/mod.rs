@@ -1,18 +1,19 @@
 //! Decoders of cs-dht, and the state machine that handles their messages.
 
-use std::net::SocketAddr;
-use std::time::Duration;
+mod server;
 
-use cs_dht::wire::{Answer, Ask, Node, Reply, Request, Token};
+use std::net::SocketAddr;
+
+use cs_dht::wire::{Answer, Ask, Node, Reply, Request, StoreRefusal, Token};
 use cs_dht::{
-    Config, Contact, Dht, ImmutableValue, Input, Key, MutableValue, NetworkConfig, Output, PeerRecord,
-    ProviderRecord, Record, RecordKind,
+    Contact, ImmutableValue, Key, MutableValue, NetworkConfig, PeerRecord, ProviderRecord, Record, RecordKind,
 };
 use cs_identity::Signed;
 
+pub use self::server::{machine, machine_seeds};
 use crate::Target;
 use crate::identity::{key, node};
-use crate::laws::{bytes_of, join, one_encoding, split};
+use crate::laws::{bytes_of, one_encoding};
 
 pub(crate) const TARGETS: &[Target] = &[
     Target::new("dht_machine", machine, machine_seeds),
@@ -21,7 +22,8 @@ pub(crate) const TARGETS: &[Target] = &[
     Target::new("dht_request", request, request_seeds),
 ];
 
-const NOW_MS: u64 = 1_700_000_000_000;
+const EXPIRES_MS: u64 = 1_800_000_000_000;
+const TOKEN: Token = Token([9; 8]);
 
 /// Decodes a request.
 pub fn request(bytes: &[u8]) -> bool {
@@ -38,39 +40,6 @@ pub fn record(bytes: &[u8]) -> bool {
     one_encoding(bytes, Record::from_bytes, |record| bytes_of(|out| record.encode(out)))
 }
 
-/// Passes messages to a machine. The first byte of each selects whether it is a request, or the
-/// answer to the machine's last request.
-pub fn machine(bytes: &[u8]) -> bool {
-    let mut dht =
-        Dht::new(Config::new(NOW_MS), node(1), Duration::ZERO, [7; 32]).expect("the default is valid");
-    let mut asked = Vec::new();
-    let mut is_accepted = false;
-    for (turn, message) in (1..).zip(split(bytes).into_iter().take(64)) {
-        let Some((&choice, bytes)) = message.split_first() else { continue };
-        let now = Duration::from_millis(turn * 100);
-        let from = node(2 + (choice >> 1) % 4);
-        let addr = SocketAddr::from(([192, 0, 2, choice], 4433));
-        let last = asked.pop();
-        let input = match last {
-            Some((rpc, from)) if choice & 1 == 1 => Input::Response { rpc, from, bytes },
-            _ => Input::Request { from, addr, bytes, token: turn },
-        };
-        is_accepted |= dht.handle_input(now, input).is_ok();
-        let _ = dht.find_node(now, Key::from_bytes([choice; 32]));
-        dht.handle_timeout(now);
-        assert!(
-            dht.poll_timeout().is_none_or(|at| at > now),
-            "a deadline is later than the time-out that was run"
-        );
-        while let Some(output) = dht.poll_output() {
-            if let Output::Request { rpc, to, .. } = output {
-                asked.push((rpc, to));
-            }
-        }
-    }
-    is_accepted
-}
-
 fn addrs() -> Vec<SocketAddr> {
     vec![
         SocketAddr::from(([192, 0, 2, 1], 4433)),
@@ -79,8 +48,10 @@ fn addrs() -> Vec<SocketAddr> {
 }
 
 fn records() -> Vec<Record> {
-    let (signer, expires_unix_ms) = (key(3), 1_800_000_000_000);
-    let (id, publisher) = (signer.node_id(), signer.node_id());
+    let signer = key(3);
+    let expires_unix_ms = EXPIRES_MS;
+    let id = signer.node_id();
+    let publisher = id;
     let peer =
         PeerRecord { id, addrs: addrs(), roles: 1, seq: 2, expires_unix_ms, extensions: Default::default() };
     let provider = ProviderRecord {
@@ -103,8 +74,12 @@ fn records() -> Vec<Record> {
         Record::Peer(Signed::sign(&signer, peer)),
         Record::Provider(Signed::sign(&signer, provider)),
         Record::Mutable(Signed::sign(&signer, mutable)),
-        Record::Immutable(ImmutableValue::new(b"value".to_vec()).expect("it is short")),
+        Record::Immutable(immutable()),
     ]
+}
+
+fn immutable() -> ImmutableValue {
+    ImmutableValue::new(b"value".to_vec()).expect("it is short")
 }
 
 fn network_config() -> Signed<NetworkConfig> {
@@ -112,7 +87,7 @@ fn network_config() -> Signed<NetworkConfig> {
     let config = NetworkConfig {
         authority: signer.node_id(),
         seq: 7,
-        expires_unix_ms: 1_800_000_000_000,
+        expires_unix_ms: EXPIRES_MS,
         versions: (1, 2),
         bootstrap: vec![Contact { id: node(4), addrs: addrs() }],
         hubs: vec![Contact { id: node(5), addrs: addrs() }],
@@ -125,7 +100,7 @@ fn network_config() -> Signed<NetworkConfig> {
 
 fn requests() -> Vec<Request> {
     let key = Key::from_bytes([8; 32]);
-    let store = |record| Ask::Store { token: Token([9; 8]), expected: None, record };
+    let store = |record| Ask::Store { token: TOKEN, expected: None, record };
     let asks = [Ask::Ping, Ask::FindNode { target: key }, Ask::Config { known: 1 }, Ask::Sample, Ask::Leave];
     let mut peers = vec![node(4), node(5)];
     peers.sort();
@@ -145,7 +120,7 @@ fn replies() -> Vec<Reply> {
         nodes.sort_by_key(|node| node.id);
         nodes
     };
-    let token = Token([9; 8]);
+    let token = TOKEN;
     let records = records().into_iter().take(1).collect();
     [
         Answer::Pong,
@@ -155,6 +130,7 @@ fn replies() -> Vec<Reply> {
         Answer::Config(None),
         Answer::Config(Some(network_config())),
         Answer::Unsupported,
+        Answer::NotStored(StoreRefusal::Conflict),
     ]
     .map(Reply::new)
     .to_vec()
@@ -173,14 +149,4 @@ pub fn reply_seeds() -> Vec<Vec<u8>> {
 /// One of each kind.
 pub fn record_seeds() -> Vec<Vec<u8>> {
     records().iter().map(|record| bytes_of(|out| record.encode(out))).collect()
-}
-
-/// Requests and replies in turn.
-pub fn machine_seeds() -> Vec<Vec<u8>> {
-    let questions = request_seeds().into_iter().map(|bytes| [&[0], &bytes[..]].concat());
-    let answers = reply_seeds().into_iter().map(|bytes| [&[1], &bytes[..]].concat());
-    vec![
-        join(questions.clone()),
-        join(questions.zip(answers).flat_map(|(asked, answered)| [asked, answered])),
-    ]
 }
