@@ -4,22 +4,26 @@ use std::net::SocketAddr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use cs_crypto::invite::Code;
 use cs_engine::{Config, Effect, Input, NodeCore, Output};
 use cs_folder::{
     ChunkKey, Command, Folder, Index, MemIndexFile, MemVfs, Options, RelPath, Retention, Worker,
 };
 use cs_identity::control::{ControlGraph, Statement};
-use cs_identity::{NodeId, Signed, SpaceId};
-use cs_proto::api::{Access, Reply, Request};
+use cs_identity::{Signed, SpaceId};
+use cs_proto::api::{Access, Invited, Reply, Request};
 use cs_proto::wire::{Frame, Message};
+use cs_store::vault::Vault;
 use cs_store::{MemDisk, OpenOptions, Store};
 
+use super::member::greet;
 use crate::identity::{key, node};
 
 /// The numbers of the keys: of the node under test, its member, and a stranger.
 pub(super) const NODE: u8 = 1;
 pub(super) const MEMBER: u8 = 2;
 pub(super) const STRANGER: u8 = 3;
+const KEEPER: u8 = 5;
 
 /// The secret of every session.
 pub(super) const EXPORTER: [u8; 32] = [7; 32];
@@ -43,15 +47,19 @@ struct Disks {
     store: MemDisk,
     folder: MemVfs,
     index: MemIndexFile,
+    vault: MemDisk,
 }
 
 pub(super) struct Device {
+    number: u8,
     core: NodeCore<MemDisk>,
     disks: Disks,
     worker: Option<(SpaceId, Worker<MemVfs>)>,
     now: Duration,
     /// The outputs for the network and the user.
     pub(super) outputs: Vec<Output>,
+    /// The frames with chunks that the node has sent.
+    chunks_sent: Vec<Vec<u8>>,
 }
 
 impl Device {
@@ -60,10 +68,25 @@ impl Device {
         Self::start(NODE, config, ADMITTED.disks.copy(), ADMITTED.now)
     }
 
+    /// Starts a keeper of the same space.
+    pub(super) fn keeper() -> Self {
+        static DISKS: LazyLock<Disks> = LazyLock::new(admit_keeper);
+        Self::start(KEEPER, Config::default(), DISKS.copy(), ADMITTED.now + Duration::from_secs(1))
+    }
+
+    /// Stops the node. Returns its outputs and its local records, in a form to compare.
+    #[cfg(test)]
+    pub(super) fn into_effects(self) -> impl PartialEq {
+        let outputs = format!("{:?} {:?}", self.outputs, self.chunks_sent);
+        let (store, _) = Store::open(self.stop().0.store, OpenOptions::default()).unwrap();
+        (outputs, store.local_prefix(&[]).unwrap())
+    }
+
     /// Stops the node, and starts it again from its disks.
     pub(super) fn restarted(self) -> Self {
+        let number = self.number;
         let (disks, now) = self.stop();
-        Self::start(NODE, Config::default(), disks, now)
+        Self::start(number, Config::default(), disks, now)
     }
 
     fn start(number: u8, config: Config, disks: Disks, now: Duration) -> Self {
@@ -74,8 +97,11 @@ impl Device {
             last = blake3::hash(last.as_bytes());
             last.into()
         });
-        let core = NodeCore::new(config, key(number), store, now, entropy);
-        let mut device = Self { core, disks, worker: None, now, outputs: Vec::new() };
+        let mut core = NodeCore::new(config, key(number), store, now, entropy);
+        let vault = disks.vault.clone();
+        core.set_vaults(move |_, _, room| Vault::on_disks(vec![vault.clone()], room));
+        let mut device =
+            Self { number, core, disks, worker: None, now, outputs: Vec::new(), chunks_sent: Vec::new() };
         device.carry_out();
         device
     }
@@ -99,12 +125,12 @@ impl Device {
 
     /// Opens a session. It has the number of the peer's key.
     pub(super) fn connect(&mut self, number: u8) {
-        let (session, peer, addr) = (number.into(), id(number), address(number));
+        let (session, peer, addr) = (number.into(), node(number), address(number));
         self.input(Input::SessionUp { session, peer, addr, exporter: EXPORTER });
     }
 
     pub(super) fn receive(&mut self, from: u8, bytes: &[u8]) -> Option<()> {
-        self.input(Input::Message { session: from.into(), peer: id(from), bytes })
+        self.input(Input::Message { session: from.into(), peer: node(from), bytes })
     }
 
     /// Makes a request as the user. Returns the reply if it comes at once.
@@ -114,6 +140,26 @@ impl Device {
             Output::Answer { result, .. } => result.ok(),
             _ => None,
         })
+    }
+
+    fn share(&mut self) -> Invited {
+        let folder = "/folder".to_owned();
+        let share =
+            Request::Share { folder, name: None, access: Access::Manage, expires_s: 60, history: None };
+        let Some(Reply::Invited(invited)) = self.ask(share) else { panic!("the folder is not shared") };
+        invited
+    }
+
+    /// Begins to join another space, which the member offers on the LAN.
+    pub(super) fn join_other_space(&mut self, is_by_code: bool) {
+        static OTHER: LazyLock<Invited> = LazyLock::new(|| {
+            Device::start(MEMBER, Config::default(), Disks::default(), ADMITTED.now).share()
+        });
+        let ticket = if is_by_code { OTHER.code.clone() } else { OTHER.invitation.clone() };
+        self.ask(Request::Join { ticket, folder: Some("/other".to_owned()), limit_s: None });
+        let rendezvous = OTHER.code.parse::<Code>().expect("it is a code").rendezvous();
+        let codes = Vec::from_iter(rendezvous.first_chunk().copied());
+        self.input(Input::LanPeer { peer: node(MEMBER), addrs: vec![address(MEMBER)], codes });
     }
 
     /// Writes a file as the user.
@@ -188,6 +234,7 @@ impl Device {
                     worker.command(command);
                 }
             }
+            Effect::SendCompressible { bytes, .. } => self.chunks_sent.push(bytes),
             Effect::Work(work) => self.core.handle_worked(self.now, work.run()),
             _ => {}
         }
@@ -207,7 +254,12 @@ impl Device {
 
 impl Disks {
     fn copy(&self) -> Self {
-        Self { store: self.store.crash(0), folder: self.folder.copy(), index: self.index.copy() }
+        Self {
+            store: self.store.crash(0),
+            folder: self.folder.copy(),
+            index: self.index.copy(),
+            vault: self.vault.crash(0),
+        }
     }
 }
 
@@ -216,15 +268,8 @@ impl Disks {
 fn admit() -> Admitted {
     let [mut inviter, mut member] = [NODE, MEMBER]
         .map(|number| Device::start(number, Config::default(), Disks::default(), Duration::ZERO));
+    let invited = inviter.share();
     let folder = "/folder".to_owned();
-    let share = Request::Share {
-        folder: folder.clone(),
-        name: None,
-        access: Access::Manage,
-        expires_s: 60,
-        history: None,
-    };
-    let Some(Reply::Invited(invited)) = inviter.ask(share) else { panic!("the folder is not shared") };
     member.ask(Request::Join { ticket: invited.invitation, folder: Some(folder), limit_s: None });
     inviter.connect(MEMBER);
     member.connect(NODE);
@@ -248,10 +293,30 @@ fn admit() -> Admitted {
     panic!("the member is not admitted");
 }
 
-/// Returns the ID of one of the keys, without computing it again.
-pub(super) fn id(number: u8) -> NodeId {
-    static IDS: LazyLock<[NodeId; 4]> = LazyLock::new(|| [0, NODE, MEMBER, STRANGER].map(node));
-    IDS[usize::from(number)]
+/// Returns the disks of a keeper that a copy of the node has invited.
+fn admit_keeper() -> Disks {
+    let mut inviter = Device::admitted(Config::default());
+    greet(&mut inviter, MEMBER);
+    let Some(Reply::Invited(invited)) = inviter.ask(Request::InviteKeeper { space: None, expires_s: 60 })
+    else {
+        panic!("the keeper is not invited")
+    };
+    inviter.take_sent();
+    let mut keeper = Device::start(KEEPER, Config::default(), Disks::default(), inviter.now);
+    keeper.ask(Request::Keep {
+        ticket: invited.invitation,
+        room: 1 << 30,
+        dir: None,
+        place: None,
+        limit_s: None,
+    });
+    inviter.connect(KEEPER);
+    keeper.connect(NODE);
+    for _ in 0..4 {
+        inviter.take_sent().iter().for_each(|bytes| _ = keeper.receive(NODE, bytes));
+        keeper.take_sent().iter().for_each(|bytes| _ = inviter.receive(KEEPER, bytes));
+    }
+    keeper.stop().0
 }
 
 pub(super) fn address(number: u8) -> SocketAddr {

@@ -12,13 +12,14 @@ use cs_crypto::epoch::{EpochSecrets, chunk_id, seal_operation};
 use cs_engine::Config;
 use cs_folder::{FileVersion, RelPath};
 use cs_identity::control::{Action, ControlGraph, Statement};
-use cs_identity::{BlindPath, OpId, Tag};
+use cs_identity::{BlindPath, OpId, Rights, Signable, Signed, Tag};
 use cs_proto::api::Request;
-use cs_proto::wire::{Message, Set, VERSION};
+use cs_proto::wire::{Frame, Message, Presence, PurgeNote, PurgedSegments, Set, VERSION};
 use cs_store::Operation;
 
-use super::device::{ADMITTED, Device, EXPORTER, MEMBER, STRANGER, address, id};
-use crate::identity::{key, unverified};
+use super::device::{ADMITTED, Device, EXPORTER, MEMBER, STRANGER, address};
+use super::seeds::{awaited_file, grant};
+use crate::identity::{key, node, unverified};
 use crate::laws::split;
 
 /// The first byte of a step. A frame of the member follows.
@@ -36,16 +37,26 @@ pub(super) const EDIT: u8 = 5;
 /// The user makes the request whose number follows.
 pub(super) const LOOK: u8 = 6;
 pub(super) const RESTART: u8 = 7;
+/// The user joins another space of the member: with an invitation if 0 follows, or else with a code.
+pub(super) const JOIN: u8 = 8;
+/// As the first step, this selects a keeper of the space as the node under test.
+pub(super) const AS_KEEPER: u8 = 9;
+/// The member admits so many readers that the space needs a census.
+pub(super) const GROW: u8 = 10;
 
 pub(super) const NOTES: &str = "notes.txt";
 
 /// The chunks that have a placeholder.
-pub(super) const CHUNKS: [&[u8]; 3] = [b"one\ntwo\nthree\n", b"one\ntwo\n3\n", b"ref: refs/heads/main\n"];
+pub(super) const CHUNKS: [&[u8]; 4] =
+    [b"one\ntwo\nthree\n", b"one\ntwo\n3\n", b"ref: refs/heads/main\n", b"awaited"];
+/// The chunk that the node has asked for when an input begins.
+pub(super) const AWAITED_CHUNK: u8 = 3;
 
 /// The numbers of placeholders. The member's operations and statements follow in their order.
 pub(super) const SPACE: u8 = 0;
 pub(super) const FIRST_CHUNK: u8 = 1;
-pub(super) const FIRST_SIGNED: u8 = FIRST_CHUNK + CHUNKS.len() as u8;
+pub(super) const AWAITED_VERSION: u8 = FIRST_CHUNK + CHUNKS.len() as u8;
+pub(super) const FIRST_SIGNED: u8 = AWAITED_VERSION + 1;
 
 /// The first bytes of a placeholder.
 const MARK: &[u8] = b"ID#";
@@ -54,7 +65,7 @@ const MARK: &[u8] = b"ID#";
 static SECRETS: LazyLock<EpochSecrets> = LazyLock::new(|| {
     let secrets = ADMITTED.graph.statements().find_map(|statement| {
         let Action::Epoch { number, root_commitment, boxes } = &statement.action else { return None };
-        let (_, sealed) = boxes.iter().find(|(reader, _)| *reader == id(MEMBER))?;
+        let (_, sealed) = boxes.iter().find(|(reader, _)| *reader == node(MEMBER))?;
         EpochSecrets::open(
             &key(MEMBER).to_x25519(),
             ADMITTED.space.as_bytes(),
@@ -74,11 +85,13 @@ pub fn machine(bytes: &[u8]) -> bool {
 }
 
 pub(super) fn play(bytes: &[u8]) -> (Device, bool) {
-    let mut device = Device::admitted(Config::default());
+    let mut steps = split(bytes).into_iter().take(16).peekable();
+    let is_keeper = steps.next_if(|step| *step == [AS_KEEPER]).is_some();
+    let mut device = if is_keeper { Device::keeper() } else { Device::admitted(Config::default()) };
     let mut member = Member::new();
     let mut is_accepted = true;
     greet(&mut device, MEMBER);
-    for step in split(bytes).into_iter().take(16) {
+    for step in [&awaited_file()[..]].into_iter().chain(steps) {
         match member.filled(step)[..] {
             [RESTART] => {
                 device = device.restarted();
@@ -97,24 +110,31 @@ pub(super) fn placeholder(number: u8) -> [u8; 32] {
     std::array::from_fn(|at| MARK.get(at).copied().unwrap_or(number))
 }
 
-/// Connects a peer that has all abilities and knows the space.
-fn greet(device: &mut Device, from: u8) {
+/// Returns the hello of a peer that has all abilities and knows the space.
+pub(super) fn hello(from: u8, unix_ms: Option<u64>) -> Message {
     let space = ADMITTED.space;
     let tag = blake3::derive_key("cosync 2026 space tag", [*space.as_bytes(), EXPORTER].as_flattened());
-    let hello = Message::Hello {
+    Message::Hello {
         version: VERSION,
         addrs: vec![address(from)],
         tags: tag[..16].to_vec(),
         claim: None,
         heard: None,
-        unix_ms: None,
+        unix_ms,
         abilities: Some(u64::MAX),
         name: None,
         serves: None,
         is_spare: None,
-    };
+    }
+}
+
+/// Connects a peer, and opens the space.
+pub(super) fn greet(device: &mut Device, from: u8) {
+    let space = ADMITTED.space;
     device.connect(from);
-    for message in [hello, Message::Open { space: space.into(), credentials: Vec::new(), interest: None }] {
+    for message in
+        [hello(from, None), Message::Open { space: space.into(), credentials: Vec::new(), interest: None }]
+    {
         device.receive(from, &message.to_bytes());
     }
     // The node signs nothing until a member has the same summary (NODE-16).
@@ -138,7 +158,7 @@ struct Member {
 impl Member {
     fn new() -> Self {
         let graph = ADMITTED.graph.clone();
-        let (grant, _) = graph.grants_of(&id(MEMBER))[0];
+        let (grant, _) = graph.grants_of(&node(MEMBER))[0];
         let chunks = CHUNKS.map(|chunk| chunk_id(&SECRETS.chunk.to_bytes(), chunk));
         let ids = [&[*ADMITTED.space.as_bytes()], &chunks[..]].concat();
         Self { graph, grant, ids, logs: BTreeMap::new(), is_stranger_connected: false }
@@ -162,7 +182,9 @@ impl Member {
                 .to_bytes()
         };
         match *step {
-            [FRAME, ref frame @ ..] => device.receive(MEMBER, frame)?,
+            [FRAME, ref frame @ ..] => {
+                device.receive(MEMBER, signed_frame(frame).as_deref().unwrap_or(frame))?
+            }
             [STRANGERS_FRAME, ref frame @ ..] => {
                 if !std::mem::replace(&mut self.is_stranger_connected, true) {
                     greet(device, STRANGER);
@@ -179,6 +201,16 @@ impl Member {
             }
             [WAIT, power] => device.wait(Duration::from_millis(1 << (power % 34))),
             [EDIT, ref text @ ..] => device.edit(&RelPath::new(NOTES).ok()?, text),
+            [GROW] => {
+                let grants = (10..26).map(|reader| grant(reader, Rights::RELAY | Rights::READ));
+                let items = grants
+                    .filter_map(|step| Some(self.statement(&step[1..], device.unix_ms())?.into()))
+                    .collect();
+                let message =
+                    Message::Answer { space: ADMITTED.space.into(), set: Set::Control, items, done: true };
+                device.receive(MEMBER, &message.to_bytes())?;
+            }
+            [JOIN, way] => device.join_other_space(way != 0),
             [LOOK, number] => _ = device.ask(look(number)),
             _ => return None,
         }
@@ -206,7 +238,7 @@ impl Member {
             space: ADMITTED.space,
             path: BlindPath::new(tags.into_iter().map(Tag::from_bytes).collect()).ok()?,
             document,
-            author: id(MEMBER),
+            author: node(MEMBER),
             seq,
             backlink,
             deps: backlink.filter(|_| choice & 1 == 0).into_iter().collect(),
@@ -230,12 +262,31 @@ impl Member {
             parent.get_or_insert(self.grant);
         }
         let signed =
-            Statement::sign(&key(MEMBER), self.graph.next_draft(id(MEMBER), action, unix_ms)).ok()?;
+            Statement::sign(&key(MEMBER), self.graph.next_draft(node(MEMBER), action, unix_ms)).ok()?;
         // The node also gets statements that this graph refuses.
         let _ = self.graph.insert(signed.clone());
         self.ids.push(*signed.id().as_bytes());
         Some(signed.bytes().to_vec())
     }
+}
+
+/// Signs the values in a frame as the member. Returns `None` if the frame has no such values.
+fn signed_frame(bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut frame = Frame::from_bytes(bytes).ok()?;
+    match &mut frame {
+        Frame::Presence { signed, .. } => sign::<Presence>(signed)?,
+        Frame::PurgedSegments { list, .. } => sign::<PurgedSegments>(list)?,
+        Frame::Message(Message::Purging { notes, .. }) => {
+            notes.iter_mut().try_for_each(|note| sign::<PurgeNote>(note))?
+        }
+        _ => return None,
+    }
+    Some(frame.to_bytes())
+}
+
+fn sign<T: Signable>(bytes: &mut Vec<u8>) -> Option<()> {
+    let value = unverified::<T>(bytes).ok()?.into_value();
+    (value.signer() == node(MEMBER)).then(|| *bytes = Signed::sign(&key(MEMBER), value).bytes().to_vec())
 }
 
 /// Returns a request that reads what the member has sent.

@@ -1,6 +1,7 @@
 //! The engine as a machine, and its rewriting of JSON texts.
 
 mod device;
+mod frames;
 pub mod member;
 pub mod records;
 mod seeds;

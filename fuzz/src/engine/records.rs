@@ -10,7 +10,7 @@ use cs_engine::{Config, Input, Output};
 use cs_identity::Signed;
 use cs_proto::api;
 
-use super::device::{Device, MEMBER, STRANGER, address, id};
+use super::device::{Device, MEMBER, STRANGER, address};
 use crate::identity::{key, node};
 use crate::laws::{bytes_of, join, split};
 
@@ -24,13 +24,14 @@ const BOOTSTRAP: u8 = 0;
 /// the records that it finds. It is accepted if the node then dials the publisher of the code.
 pub fn records(bytes: &[u8]) -> bool {
     let [payload, extension] = split(bytes)[..] else { return false };
-    let is_publisher = |output: &Output| matches!(output, Output::Dial { peer, .. } if *peer == id(STRANGER));
+    let is_publisher =
+        |output: &Output| matches!(output, Output::Dial { peer, .. } if *peer == node(STRANGER));
     search(payload, extension).iter().any(is_publisher)
 }
 
 /// Returns what the node does, except its requests to the bootstrap node.
 fn search(payload: &[u8], extension: &[u8]) -> Vec<Output> {
-    let bootstrap = vec![Contact { id: id(BOOTSTRAP), addrs: vec![address(BOOTSTRAP + 100)] }];
+    let bootstrap = vec![Contact { id: node(BOOTSTRAP), addrs: vec![address(BOOTSTRAP + 100)] }];
     let mut device = Device::admitted(Config { bootstrap, is_hidden: true, ..Config::default() });
     let (ticket, folder) = (Code::generate([1; 32]).to_string(), Some("/other".to_owned()));
     device.ask(api::Request::Join { ticket, folder, limit_s: None });
@@ -41,7 +42,7 @@ fn search(payload: &[u8], extension: &[u8]) -> Vec<Output> {
         for output in std::mem::take(&mut device.outputs) {
             match output {
                 Output::Rpc { rpc, to, bytes, .. }
-                    if to == id(BOOTSTRAP)
+                    if to == node(BOOTSTRAP)
                         && let Ok(request) = Request::from_bytes(&bytes) =>
                 {
                     let answer = answer(&request.ask, payload, &extensions, device.unix_ms() + 60_000);
@@ -68,7 +69,7 @@ fn answer(ask: &Ask, payload: &[u8], extensions: &Extensions, expires_unix_ms: u
     let (token, nodes, extensions) = (Token([9; 8]), Vec::new(), extensions.clone());
     let record = match *ask {
         Ask::Get { key: sought, kind: RecordKind::Provider } => {
-            let (publisher, payload) = (id(STRANGER), payload.to_vec());
+            let (publisher, payload) = (node(STRANGER), payload.to_vec());
             let record = ProviderRecord {
                 key: *sought.as_bytes(),
                 publisher,
@@ -79,9 +80,10 @@ fn answer(ask: &Ask, payload: &[u8], extensions: &Extensions, expires_unix_ms: u
             };
             Record::Provider(Signed::sign(&key(STRANGER), record))
         }
-        Ask::Get { key: sought, .. } if sought == Key::of_peer(&id(MEMBER)) => {
+        Ask::Get { key: sought, .. } if sought == Key::of_peer(&node(MEMBER)) => {
             let addrs = vec![address(MEMBER)];
-            let record = PeerRecord { id: id(MEMBER), addrs, roles: 0, seq: 1, expires_unix_ms, extensions };
+            let record =
+                PeerRecord { id: node(MEMBER), addrs, roles: 0, seq: 1, expires_unix_ms, extensions };
             Record::Peer(Signed::sign(&key(MEMBER), record))
         }
         Ask::Get { .. } => return Answer::Records { token, records: Vec::new(), nodes },
@@ -111,11 +113,11 @@ mod tests {
         let is_dialled = |number| {
             done.iter().any(|output| {
                 matches!(output, Output::Dial { peer, addrs, via }
-                    if *peer == id(number) && addrs.contains(&address(number)) && via.iter().any(|hub| hub.node == node(4)))
+                    if *peer == node(number) && addrs.contains(&address(number)) && via.iter().any(|hub| hub.node == node(4)))
             })
         };
         let is_probe = |output: &Output| match output {
-            Output::Rpc { to, bytes, .. } => *to == id(STRANGER) && Request::from_bytes(bytes).is_err(),
+            Output::Rpc { to, bytes, .. } => *to == node(STRANGER) && Request::from_bytes(bytes).is_err(),
             _ => false,
         };
         assert_eq!(

@@ -2,27 +2,29 @@
 
 use cs_crdt::Document;
 use cs_folder::{ChunkList, ChunkRef, Content, Extension, FileVersion, RESERVED, RelPath};
+use cs_gossip::reconcile::{Config, Index, Output, Session};
 use cs_identity::control::{Action, Draft, Statement};
 use cs_identity::{Area, OpId, Rights, SpaceId};
-use cs_proto::wire::{
-    Frame, Freeing, HandOver, Hold, Introducing, Keeping, Key32, Message, Noted, Place, Set, Storing,
-    Succession,
-};
+use cs_proto::wire::{Freeing, Keeping, Key32, Message, Set};
 
-use super::device::{MEMBER, STRANGER, address, id};
+use super::device::{MEMBER, STRANGER};
 use super::member::{
-    CHUNKS, EDIT, FIRST_CHUNK, FIRST_SIGNED, FRAME, LOOK, NOTES, OPERATION, RESTART, SPACE, STATEMENT,
-    STRANGERS_FRAME, WAIT, placeholder,
+    AWAITED_CHUNK, CHUNKS, EDIT, FIRST_CHUNK, FIRST_SIGNED, FRAME, LOOK, NOTES, OPERATION, RESTART, SPACE,
+    STATEMENT, STRANGERS_FRAME, WAIT, placeholder,
 };
-use crate::identity::{key, place};
-use crate::laws::{bytes_of, join, split};
+use crate::identity::{key, node, place};
+use crate::laws::{bytes_of, join};
 
-type Steps = Vec<Vec<u8>>;
+pub(super) type Steps = Vec<Vec<u8>>;
 
 pub(super) fn machine_seeds() -> Vec<Vec<u8>> {
-    [new_file(), merge(), document(), repository(), keeper(), reconciling(), requests(), later_frames()]
-        .map(join)
-        .into()
+    let work = [reconciling(), new_file(), merge(), document(), repository(), keeper()];
+    super::frames::seeds().into_iter().chain(work).map(join).collect()
+}
+
+/// Returns the step before each input: a version whose chunk the node must fetch.
+pub(super) fn awaited_file() -> Vec<u8> {
+    version_of(file("awaited.txt", AWAITED_CHUNK))
 }
 
 /// A file arrives, and the member reads it back.
@@ -59,7 +61,7 @@ fn merge() -> Steps {
 
 /// A document is made and changed.
 fn document() -> Steps {
-    let mut document = Document::new(*id(MEMBER).as_bytes());
+    let mut document = Document::new(*node(MEMBER).as_bytes());
     let changes = [("a", 1), ("b", 2)].map(|(key, number)| {
         let change = document.edit(0, |it| it.set(key, number)).expect("it is a map").expect("it changes");
         [&[OPERATION, 0, 2, 6, 0][..], b"d.json", &change].concat()
@@ -75,7 +77,7 @@ fn repository() -> Steps {
     };
     // In CBOR: a major change of a repository whose root is the second that is possible.
     let head = with(file(".git/HEAD", 2), 6, vec![0x83, 0, 2, 1]);
-    let of_member = |number: &[u8]| [&[0xa1, 0x1a], &id(MEMBER).as_bytes()[..4], number].concat();
+    let of_member = |number: &[u8]| [&[0xa1, 0x1a], &node(MEMBER).as_bytes()[..4], number].concat();
     let time = of_member(&[&[0x1b][..], &(1_900_000_002_000_u64 << 16).to_be_bytes()].concat());
     let seal = [&[0x83, 0, 0x83][..], &time, &time, &[0xa0], &of_member(&[1])].concat();
     let path = RelPath::new(format!(".git/{RESERVED}")).expect("a path");
@@ -91,8 +93,6 @@ fn repository() -> Steps {
 
 /// The member admits a keeper, which offers room, and revokes it.
 fn keeper() -> Steps {
-    let area = Area::new(place(0), 0, u64::MAX).expect("it is a range");
-    let grant = Action::Grant { parent: None, holder: id(STRANGER), area, rights: Rights::RELAY, depth: 0 };
     let cut = Action::Cut {
         grant: OpId::from_bytes(placeholder(FIRST_SIGNED)),
         frontier: Vec::new(),
@@ -101,7 +101,7 @@ fn keeper() -> Steps {
     let of_keeper =
         |what| [vec![STRANGERS_FRAME], Message::Keeping { space: space(), what }.to_bytes()].concat();
     vec![
-        statement(grant),
+        grant(STRANGER, Rights::RELAY),
         of_keeper(Keeping::Offer { room: 1 << 30, free: 1 << 30, place: 1, losses: 0, number: Some(1) }),
         [&[EDIT][..], b"text"].concat(),
         vec![WAIT, 14],
@@ -115,7 +115,8 @@ fn keeper() -> Steps {
 fn reconciling() -> Steps {
     let (space, set) = (space(), Set::Control);
     let interest = Some(bytes_of(|out| [1, 2].into_iter().for_each(|depth| place(depth).encode(out))).into());
-    let body = split(&crate::gossip::reconcile_seeds()[0][1..])[0].to_vec();
+    let mut session = Session::initiate(Config::default(), &Index::new(), [1; 32]);
+    let Some(Output::Send(body)) = session.poll_output() else { panic!("an initiator sends first") };
     vec![
         frame(Message::Open { space, credentials: Vec::new(), interest }),
         summary(),
@@ -125,40 +126,11 @@ fn reconciling() -> Steps {
     ]
 }
 
-fn requests() -> Steps {
-    let space = space();
-    let lines = vec![Noted { unix_ms: 1, severity: 1, text: "a line".to_owned() }];
-    vec![
-        frame(Message::AskLogs { space, since_ms: 0, severity: 0 }),
-        vec![LOOK, 7],
-        frame(Message::Logs { space, lines }),
-        frame(Message::SpareKey { space, key: Key32(*id(STRANGER).as_bytes()) }),
-        frame(Message::Purging { space, notes: Vec::new() }),
-        frame(Message::Redeem { invitation: [1; 16], proof: [2; 32], purpose: None }),
-        vec![LOOK, 1],
-    ]
-}
-
-fn later_frames() -> Steps {
-    let space = space();
-    let hub = Place::new(Key32(*id(STRANGER).as_bytes()), vec![address(STRANGER)], true);
-    let frames = [
-        Frame::Storing { space, what: Storing::Reserve { number: 1, round: 2, names: vec![3; 32].into() } },
-        Frame::HandOver { space, what: HandOver::Ask { number: 4, others: 1 } },
-        Frame::Hold { space, hold: Hold::default() },
-        Frame::Introducing(Introducing::Places(vec![hub])),
-        Frame::Build { name: "1.0".to_owned() },
-        Frame::Succession { space, what: Succession::Announce(Key32([5; 32])) },
-        Frame::Succession { space, what: Succession::Statements { statements: Vec::new(), has_more: false } },
-    ];
-    frames.map(|frame| [vec![FRAME], frame.to_bytes()].concat()).into()
-}
-
-fn space() -> Key32 {
+pub(super) fn space() -> Key32 {
     Key32(placeholder(SPACE))
 }
 
-fn frame(message: Message) -> Vec<u8> {
+pub(super) fn frame(message: Message) -> Vec<u8> {
     [vec![FRAME], message.to_bytes()].concat()
 }
 
@@ -189,6 +161,13 @@ fn version_of(version: FileVersion) -> Vec<u8> {
 fn chunk(number: u8) -> Vec<u8> {
     let (id, data) = (Key32(placeholder(FIRST_CHUNK + number)), Some(CHUNKS[usize::from(number)].to_vec()));
     frame(Message::Chunk { space: space(), id, data, is_busy: None })
+}
+
+/// Returns the step that admits a key.
+pub(super) fn grant(holder: u8, rights: Rights) -> Vec<u8> {
+    let area = Area::new(place(0), 0, u64::MAX).expect("it is a range");
+    let grant = Action::Grant { parent: None, holder: node(holder), area, rights, depth: 0 };
+    statement(grant)
 }
 
 fn statement(action: Action) -> Vec<u8> {
