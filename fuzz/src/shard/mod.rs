@@ -1,17 +1,22 @@
 //! Decoders of cs-shard, and the state machines that handle their messages.
 
+mod roles;
+mod tree;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_shard::wire::{Attach, Hint, Probe, Reply, Report, RolesMessage, TreeMessage};
 use cs_shard::{
-    Config, CountMin, HyperLogLog, Limits, Member, PartitionMap, Quantiles, Role, Roles, RolesConfig,
-    RolesInput, Subnet, Summary, Top, Tree, TreeConfig, TreeInput, Weight, Zone,
+    Config, CountMin, HyperLogLog, Limits, Member, PartitionMap, Quantiles, Subnet, Summary, Top, Tree,
+    TreeConfig, Weight, Zone,
 };
 
+pub use self::roles::{roles, roles_seeds};
+pub use self::tree::{tree, tree_seeds};
 use crate::Target;
 use crate::identity::node;
-use crate::laws::{bytes_of, join, one_encoding, split};
+use crate::laws::{bytes_of, one_encoding};
 
 pub(crate) const TARGETS: &[Target] = &[
     Target::new("shard_map", map, map_seeds),
@@ -51,49 +56,6 @@ pub fn tree_message(bytes: &[u8]) -> bool {
 /// Decodes a message about roles.
 pub fn roles_message(bytes: &[u8]) -> bool {
     one_encoding(bytes, RolesMessage::from_bytes, |message| bytes_of(|out| message.encode(out)))
-}
-
-/// Passes messages to a hub of the tree, from its parent, its child and an unknown node.
-pub fn tree(bytes: &[u8]) -> bool {
-    let config = TreeConfig { limits: limits(), ..TreeConfig::default() };
-    let mut tree = Tree::new(config, node(1), Duration::ZERO, [7; 32]).expect("the default is valid");
-    tree.set_place(Duration::ZERO, 1, Some(node(2)));
-    tree.admit(Duration::ZERO, node(3), 0);
-    let mut is_accepted = false;
-    for (turn, message) in (1..).zip(split(bytes).into_iter().take(64)) {
-        let Some((&choice, bytes)) = message.split_first() else { continue };
-        let now = Duration::from_secs(turn * 4);
-        is_accepted |=
-            tree.handle_input(now, TreeInput::Message { from: node(2 + choice % 3), bytes }).is_ok();
-        tree.handle_timeout(now);
-        assert!(
-            tree.poll_timeout().is_none_or(|at| at > now),
-            "a deadline is later than the time-out that was run"
-        );
-        while tree.poll_output().is_some() {}
-    }
-    is_accepted
-}
-
-/// Passes messages to a hub, from other hubs and leaves.
-pub fn roles(bytes: &[u8]) -> bool {
-    let config = RolesConfig { initial: Role::Hub, ..RolesConfig::default() };
-    let mut roles = Roles::new(config, node(1), Duration::ZERO, [7; 32]).expect("the default is valid");
-    roles.learn(Duration::ZERO, &[node(2), node(3)]);
-    let mut is_accepted = false;
-    for (turn, message) in (1..).zip(split(bytes).into_iter().take(64)) {
-        let Some((&choice, bytes)) = message.split_first() else { continue };
-        let now = Duration::from_secs(turn * 4);
-        let (from, subnet) = (node(2 + choice % 4), Subnet(u64::from(choice)));
-        is_accepted |= roles.handle_input(now, RolesInput::Message { from, subnet, bytes }).is_ok();
-        roles.handle_timeout(now);
-        assert!(
-            roles.poll_timeout().is_none_or(|at| at > now),
-            "a deadline is later than the time-out that was run"
-        );
-        while roles.poll_output().is_some() {}
-    }
-    is_accepted
 }
 
 fn limits() -> Limits {
@@ -199,18 +161,4 @@ pub fn roles_message_seeds() -> Vec<Vec<u8>> {
         RolesMessage::Vouch { nonce: 6 },
     ];
     messages.map(|message| bytes_of(|out| message.encode(out))).into()
-}
-
-/// All messages of the tree, from the child and from the parent.
-pub fn tree_seeds() -> Vec<Vec<u8>> {
-    [0, 1].map(|choice| join(from(choice, tree_message_seeds()))).into()
-}
-
-/// All messages about roles, from a leaf.
-pub fn roles_seeds() -> Vec<Vec<u8>> {
-    vec![join(from(0, roles_message_seeds()))]
-}
-
-fn from(choice: u8, messages: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
-    messages.into_iter().map(|message| [vec![choice], message].concat()).collect()
 }
