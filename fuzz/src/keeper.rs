@@ -9,7 +9,9 @@ use cs_erasure::AnyCode;
 use cs_identity::{NodeId, Rights, Signed, SpaceId};
 use cs_keeper::stand_in::Page;
 use cs_keeper::{Context, Links, Members, Output, Records, Roster, ShardStore};
-use cs_proto::wire::{FoundChunk, Frame, HandOver, Hold, Keeping, Key32, Message, Storing, split_ids};
+use cs_proto::wire::{
+    FoundChunk, Frame, HandOver, Hold, Keeping, Key32, Message, Outcome, Storing, split_ids,
+};
 use cs_store::MemDisk;
 use cs_store::segment::{Coding, Label, Packer, SegmentInfo, object_name};
 use cs_store::vault::Vault;
@@ -53,8 +55,8 @@ pub fn page_seeds() -> Vec<Vec<u8>> {
     vec![[&b"cosync page 1\n\x82\x84"[..], &key, &key, b"\x01\x81", &key, b"\x81\x82\x01\x41x"].concat()]
 }
 
-/// Runs steps, after each keeper has stored a shard. A keeper must never store other bytes under
-/// the name of a shard.
+/// Runs steps, after each keeper has stored a shard, and the third keeper was asked for its own. A
+/// keeper must never store other bytes under the name of a shard.
 pub fn machine(bytes: &[u8]) -> bool {
     let mut network = Network::after(bytes);
     for (name, shard) in (0..).map(shard_name).zip(&STORED.shards) {
@@ -90,17 +92,41 @@ pub fn machine_seeds() -> Vec<Vec<u8>> {
             step(MANAGER, Keeping::Purge { segments: names() }),
             vec![WAIT, 23],
         ]),
-        join([offer(), order(Frame::HandOver { space, what: HandOver::Ask { number: 3, others: 2 } })]),
-        join([offer(), vec![WAIT, 17], step(THIRD_KEEPER, claim()), step(THIRD_KEEPER, part)]),
+        join([
+            vec![WAIT, 17],
+            vec![WAIT, 17],
+            offer(1),
+            vec![WAIT, 17],
+            order(Frame::HandOver { space, what: HandOver::Ask { number: 3, others: 2 } }),
+        ]),
+        join([
+            step(THIRD_KEEPER, claim()),
+            vec![WAIT, 20],
+            step(THIRD_KEEPER, claim()),
+            step(THIRD_KEEPER, part),
+        ]),
         repair_seed(),
         join([[&[SEGMENT], STORED.info.bytes()].concat(), vec![WAIT, 17]]),
+        loss_seed(),
     ]
 }
 
 /// The third keeper claims its shard, and sends it to rebuild the shard of a replaced disk.
 fn repair_seed() -> Vec<u8> {
-    let round = [vec![WAIT, 16], vec![TRUTH], vec![TRUTH], vec![TRUTH]];
-    join([offer(), vec![NEW_DISK, 1]].iter().chain(round.iter().cycle().take(28)))
+    let round = [vec![TRUTH], vec![TRUTH], vec![TRUTH], vec![WAIT, 16]];
+    join([vec![NEW_DISK, 1]].iter().chain(round.iter().cycle().take(28)))
+}
+
+/// The third keeper has no shard, and confirms the one that is rebuilt for it.
+fn loss_seed() -> Vec<u8> {
+    let nothing = step(THIRD_KEEPER, Keeping::Found { number: 0, chunks: Vec::new() });
+    let stored = step(THIRD_KEEPER, Keeping::Stored { object: shard_name(2).into(), outcome: Outcome::Kept });
+    join(
+        [nothing.clone(), nothing.clone(), nothing, stored.clone(), stored, vec![WAIT, 17]]
+            .iter()
+            .cycle()
+            .take(30),
+    )
 }
 
 /// The third keeper's answer that it has the last shard.
@@ -111,8 +137,8 @@ fn claim() -> Keeping {
     Keeping::Found { number: 0, chunks: vec![found] }
 }
 
-fn offer() -> Vec<u8> {
-    step(THIRD_KEEPER, Keeping::Offer { room: 1 << 20, free: 1 << 20, place: 7, losses: 0, number: Some(1) })
+fn offer(losses: u64) -> Vec<u8> {
+    step(THIRD_KEEPER, Keeping::Offer { room: 1 << 20, free: 1 << 20, place: 7, losses, number: Some(1) })
 }
 
 fn step(from: u8, what: Keeping) -> Vec<u8> {
@@ -145,6 +171,8 @@ struct Network {
     keepers: [Keeper; RUNNING],
     now: Duration,
     outputs: VecDeque<(usize, Output)>,
+    /// All that the keepers have sent.
+    sent: Vec<(NodeId, Keeping)>,
     /// Whether a step was understood, and a keeper did not blame its sender.
     is_accepted: bool,
 }
@@ -163,6 +191,8 @@ impl Network {
         let mut network = Self::default();
         (0..RUNNING).for_each(|keeper| network.give_empty_disk(keeper));
         network.store(&STORED.info);
+        network.take(&offer(0));
+        network.wait(Duration::from_secs(128));
         for step in split(steps).into_iter().take(32) {
             network.is_accepted |= network.take(step).is_some();
             network.wait(Duration::from_millis(10));
@@ -274,6 +304,9 @@ impl Network {
         let third = MEMBERS[usize::from(THIRD_KEEPER)];
         for _ in 0..100_000 {
             let Some((keeper, output)) = self.outputs.pop_front() else { return };
+            if let Output::Send(to, what) = &output {
+                self.sent.push((*to, what.clone()));
+            }
             match output {
                 Output::Send(to, what) if to == MEMBERS[1 - keeper] => {
                     self.deliver(MEMBERS[keeper], 1 - keeper, what).expect("a keeper keeps the protocol");
@@ -383,6 +416,21 @@ impl Records for Memory {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kinds::{acted_on, assert_same, declared, kind_of};
+
+    #[test]
+    fn the_keepers_act_on_each_kind() {
+        let kind = |step: &[u8]| match Message::from_bytes(&step[1..]) {
+            Ok(Message::Keeping { what, .. }) => Some(kind_of(&what)),
+            _ => None,
+        };
+        let effects = |input: &[u8]| {
+            let network = Network::after(input);
+            (network.sent, network.keepers.map(|keeper| keeper.records.0))
+        };
+        let kinds = acted_on(&machine_seeds(), kind, |_| Vec::new(), effects);
+        assert_same(&kinds, &declared("cs-proto/src/wire/keeping.rs", "Keeping"));
+    }
 
     fn has(network: &mut Network, keeper: usize, shard: usize) -> bool {
         network.keepers[keeper].store.vault().unwrap().get(&shard_name(shard)).unwrap().is_some()
