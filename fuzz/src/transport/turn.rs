@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use cs_transport::stun::{AttributeKind, Builder, Class, Credentials, Message, Method, PasswordAlgorithm};
-use cs_transport::turn::server::{BindFault, FiveTuple, Output};
+use cs_transport::turn::server::{AllocationId, BindFault, FiveTuple, Output};
 use cs_transport::turn::{
     Accounts, ChannelData, Client, ClientConfig, Frames, MAX_FRAME, MAX_OFFERED, Offer, Server, ServerConfig,
     Transport, client,
@@ -40,6 +40,24 @@ const METHODS: [Method; 7] = [
     Method::BINDING,
 ];
 
+/// The address 50.0.1.7:4433, masked by the cookie.
+const PEER: [u8; 8] = [0, 1, 0x11 ^ 0x21, 0x51 ^ 0x12, 50 ^ 0x21, 0x12, 1 ^ 0xa4, 7 ^ 0x42];
+/// In a script: the attribute for a lifetime of 600 seconds.
+const LIFETIME: [u8; 6] = [1, 4, 0, 0, 2, 88];
+
+/// A message that a machine has acted on: it granted a request, took an answer, or passed data on.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Taken {
+    Message(Method),
+    ChannelData,
+}
+
+impl Taken {
+    fn of(bytes: &[u8]) -> Self {
+        Message::from_bytes(bytes).map_or(Self::ChannelData, |message| Self::Message(message.method()))
+    }
+}
+
 fn user() -> Credentials {
     Credentials::new("ann", "pass").expect("they are short")
 }
@@ -73,15 +91,21 @@ impl<'a> Script<'a> {
     }
 }
 
-/// Runs a server through a script of client messages, peer datagrams and clock steps. Accepted if
-/// it granted an allocation and relayed something.
+/// Runs a server that has an allocation with a permission. The script has client messages, peer
+/// datagrams and clock steps. Accepted if the server relayed data of a client.
 pub fn server(bytes: &[u8]) -> bool {
+    run_server(bytes).iter().any(|taken| matches!(taken, Taken::ChannelData | Taken::Message(Method::SEND)))
+}
+
+fn run_server(bytes: &[u8]) -> Vec<Taken> {
     let config = ServerConfig { allocations_max: 3, peers_per_allocation_max: 4, ..ServerConfig::default() };
     let max = config.allocations_max;
     let accounts = Accounts { users: vec![user()], ..Accounts::default() };
     let mut server = Server::new(config, accounts, [1; 32]);
-    let (mut script, mut now, mut nonce) = (Script(bytes), Duration::ZERO, Vec::new());
-    let (mut sockets, mut port) = (Vec::new(), 50_000);
+    let bytes = [&allocation(0), bytes].concat();
+    let mut script = Script(&bytes);
+    let mut now = Duration::ZERO;
+    let mut driver = Driver::default();
     while !script.is_over() {
         let tuple = client_of(script.byte());
         match script.byte() % 8 {
@@ -90,20 +114,23 @@ pub fn server(bytes: &[u8]) -> bool {
                 let _ = server.handle_input(now, tuple, script.bytes(length));
             }
             1..=3 => {
-                let request = request(&mut script, &nonce);
+                let request = request(&mut script, &driver.nonce);
                 if let Ok(Some(to)) = server.handle_input(now, tuple, &request) {
                     assert!(!is_private(to.peer.ip()), "{} is inside", to.peer);
+                    driver.taken.push(Taken::of(&request));
                 }
             }
             4 => {
                 let channel = [&[0x40, script.byte(), 0, 2][..], b"hi"].concat();
-                let _ = server.handle_input(now, tuple, &channel);
+                if let Ok(Some(_)) = server.handle_input(now, tuple, &channel) {
+                    driver.taken.push(Taken::ChannelData);
+                }
             }
             5 => {
-                let (at, peer) =
-                    (usize::from(script.byte()), SocketAddr::from(([50, 0, 1, script.byte()], 4433)));
+                let at = usize::from(script.byte());
+                let peer = SocketAddr::from(([50, 0, 1, script.byte()], 4433));
                 let mut out = Vec::new();
-                if let Some(of) = sockets.get(at) {
+                if let Some(of) = driver.sockets.get(at) {
                     let _ = server.handle_peer(now, *of, peer, b"hello", &mut out);
                 }
             }
@@ -112,29 +139,48 @@ pub fn server(bytes: &[u8]) -> bool {
         }
         server.handle_timeout(now);
         assert!(server.poll_timeout().is_none_or(|at| at > now));
+        driver.carry_out(&mut server, now);
+        assert!(server.counters().allocations <= max);
+    }
+    driver.taken
+}
+
+/// Carries out the outputs of a server.
+#[derive(Default)]
+struct Driver {
+    nonce: Vec<u8>,
+    sockets: Vec<AllocationId>,
+    taken: Vec<Taken>,
+}
+
+impl Driver {
+    fn carry_out(&mut self, server: &mut Server, now: Duration) {
         while let Some(output) = server.poll_output() {
             match output {
                 Output::Send { bytes, .. } => {
                     let Ok(answer) = Message::from_bytes(&bytes) else { continue };
+                    if answer.class() == Class::Success {
+                        self.taken.push(Taken::Message(answer.method()));
+                    }
                     if let Some(fresh) = answer.attribute(AttributeKind::NONCE) {
-                        nonce = fresh.value.to_vec();
+                        self.nonce = fresh.value.to_vec();
                         assert!(bytes.len() <= 56, "a challenge must be short");
                     }
                 }
                 Output::Bind { allocation, .. } => {
-                    sockets.push(allocation);
-                    port += 1;
-                    let bound =
-                        if port % 11 == 0 { Err(BindFault::Full) } else { Ok(([50, 0, 0, 10], port).into()) };
+                    self.sockets.push(allocation);
+                    let port = 50_000 + (self.sockets.len() % 10_000) as u16;
+                    let bound = if port.is_multiple_of(11) {
+                        Err(BindFault::Full)
+                    } else {
+                        Ok(([50, 0, 0, 10], port).into())
+                    };
                     server.handle_bound(now, allocation, bound);
                 }
                 _ => {}
             }
         }
-        assert!(server.counters().allocations <= max);
     }
-    let counters = server.counters();
-    counters.granted > 0 && counters.relayed > 0
 }
 
 fn client_of(byte: u8) -> FiveTuple {
@@ -166,38 +212,59 @@ fn is_private(ip: IpAddr) -> bool {
     }
 }
 
-/// A challenge, an allocation, a permission, a channel, and data each way.
-pub fn server_seeds() -> Vec<Vec<u8>> {
-    // The address 50.0.1.7:4433, masked by the cookie.
-    let peer = [0, 1, 0x11 ^ 0x21, 0x51 ^ 0x12, 50 ^ 0x21, 0x12, 1 ^ 0xa4, 7 ^ 0x42];
-    let allocate = [&[0, 1, 0, 1, 0, 4, 17, 0, 0, 0][..]].concat();
-    let permit = [&[0, 1, 2, 1, 2, 8][..], &peer].concat();
-    let bind = [&[0, 1, 3, 2, 3, 4, 0x40, 5, 0, 0, 2, 8][..], &peer].concat();
-    let send = [&[0, 1, 4, 2, 2, 8][..], &peer, &[4, 2, b'h', b'i']].concat();
-    let (channel, heard, wait) = ([0, 4, 5], [0, 5, 0, 7], [0, 6, 200]);
-    let begin = [&allocate[..], &allocate, &permit, &send].concat();
-    let whole =
-        [&begin[..], &bind, &channel, &heard, &wait, &permit, &wait, &wait, &wait, &allocate, &[0, 7]]
-            .concat();
-    vec![begin, whole]
+/// Returns the script in which a client gets a challenge, an allocation and a permission.
+fn allocation(client: u8) -> Vec<u8> {
+    let allocate = [client, 1, 0, 1, 0, 4, 17, 0, 0, 0];
+    [&allocate[..], &allocate, &[client, 1, 2, 1, 2, 8], &PEER].concat()
 }
 
-/// Runs a client with answers of an honest or hostile server, and steps of the clock. Accepted if
-/// the client had an allocation.
+/// Data each way, a channel, a refresh, a binding request, a second client, and an end.
+pub fn server_seeds() -> Vec<Vec<u8>> {
+    let bind = [&[0, 1, 3, 2, 3, 4, 0x40, 5, 0, 0, 2, 8][..], &PEER].concat();
+    let send = [&[0, 1, 4, 2, 2, 8][..], &PEER, &[4, 2, b'h', b'i']].concat();
+    let refresh = [&[0, 1, 1, 1][..], &LIFETIME].concat();
+    let binding = [0, 1, 6, 0];
+    let channel = [0, 4, 5];
+    let of_peer = [0, 5, 0, 7];
+    let wait = [0, 6, 200];
+    vec![
+        [&send[..], &of_peer, &binding, &allocation(1), &[1, 7]].concat(),
+        [&bind[..], &channel, &of_peer, &wait, &refresh, &wait.repeat(4), &allocation(0)].concat(),
+    ]
+}
+
+/// Runs a client that has an allocation, and has asked for a permission and a channel. The script
+/// has answers of an honest or hostile server, and clock steps. Accepted if the client got either.
 pub fn client(bytes: &[u8]) -> bool {
+    run_client(bytes)
+        .iter()
+        .any(|taken| matches!(taken, Taken::Message(Method::CREATE_PERMISSION | Method::CHANNEL_BIND)))
+}
+
+fn run_client(bytes: &[u8]) -> Vec<Taken> {
     let mut client = Client::new(ClientConfig::new(user(), Transport::Udp), [2; 32]);
-    let (mut script, mut now) = (Script(bytes), Duration::ZERO);
-    let (mut asked, mut was_allocated) = (Vec::new(), false);
+    let bytes = [&challenge(1)[..], &granted(), &[4, 7], bytes].concat();
+    let mut script = Script(&bytes);
+    let mut now = Duration::ZERO;
+    let mut asked = Vec::new();
+    let mut taken = Vec::new();
     client.start(now);
     while !script.is_over() {
+        while let Some(output) = client.poll_output() {
+            if let client::Output::Send(bytes) = output {
+                assert!(Message::from_bytes(&bytes).is_ok(), "the client's message decodes");
+                asked.push(bytes);
+            }
+        }
         match script.byte() % 8 {
             0 => {
                 let length = script.byte().into();
-                let _ = client.handle_input(now, script.bytes(length));
+                let bytes = script.bytes(length);
+                taken.extend(client.handle_input(now, bytes).map(|_| Taken::of(bytes)));
             }
             1..=3 => {
                 let answer = answer(&mut script, &asked);
-                let _ = client.handle_input(now, &answer);
+                taken.extend(client.handle_input(now, &answer).map(|_| Taken::of(&answer)));
             }
             4 => {
                 let peer = SocketAddr::from(([50, 0, 1, script.byte()], 4433));
@@ -212,15 +279,8 @@ pub fn client(bytes: &[u8]) -> bool {
         }
         client.handle_timeout(now);
         assert!(client.poll_timeout().is_none_or(|at| at > now));
-        was_allocated |= client.is_allocated();
-        while let Some(output) = client.poll_output() {
-            if let client::Output::Send(bytes) = output {
-                assert!(Message::from_bytes(&bytes).is_ok(), "the client's message decodes");
-                asked.push(bytes);
-            }
-        }
     }
-    was_allocated
+    taken
 }
 
 /// Answers one of the client's requests, with any class and attributes, signed or not.
@@ -238,21 +298,28 @@ fn answer(script: &mut Script<'_>, asked: &[Vec<u8>]) -> Vec<u8> {
     }
 }
 
-/// A challenge and a success, then a refresh, a stale nonce, and an end.
+/// Returns the script of an error with the code 400 + `code`, a realm and a nonce.
+fn challenge(code: u8) -> Vec<u8> {
+    [&[1, 0, 1, 3, 10, 4, 0, 0, 4, code, 12, 6][..], REALM, &[11, 1, code]].concat()
+}
+
+/// Returns the script of the answer that grants an allocation.
+fn granted() -> Vec<u8> {
+    [&[1, 0, 8, 3, 8, 8][..], &PEER, &[9, 8], &PEER, &LIFETIME].concat()
+}
+
+/// A permission and a channel. Then data in both forms, or a refresh, a stale nonce and a new start.
 pub fn client_seeds() -> Vec<Vec<u8>> {
-    let challenge = |code: u8| {
-        let head = [1, 0, 1, 3, 10, 4, 0, 0, 4, code, 12, 6];
-        [&head[..], REALM, &[11, 1, b'n']].concat()
-    };
-    let address = [0, 1, 0x21, 0x12, 50 ^ 0x21, 0x12, 1 ^ 0xa4, 7 ^ 0x42];
-    let lifetime = [1, 4, 0, 0, 2, 88];
-    let success = [&[1, 0, 8, 3, 8, 8][..], &address, &[9, 8], &address, &lifetime].concat();
-    let begin = [challenge(1), success.clone()].concat();
-    let permit = [&[4, 7][..], &[1, 0, 8, 0, 1, 1, 8, 0]].concat();
-    let refresh = [&[6, 121][..], &[1, 0, 8, 1], &lifetime].concat();
-    let stale = [&[6, 121][..], &challenge(38), &[1, 0, 8, 1], &lifetime].concat();
-    let whole = [&begin[..], &permit, &refresh, &stale, &[4, 7, 5, 9, 7, 0, 1, 0, 8, 0, 7, 1]].concat();
-    vec![begin, whole]
+    let permit = [1, 0, 8, 0, 1, 1, 8, 0, 1, 0, 8, 0];
+    let data = [&[1, 0, 6, 2, 2, 8][..], &PEER, &[4, 2, b'h', b'i']].concat();
+    let channel = [0, 6, 0x40, 0, 0, 2, b'h', b'i'];
+    let wait = [6, 121];
+    let refreshed = [&[1, 0, 8, 1][..], &LIFETIME].concat();
+    let restart = [4, 7, 5, 9, 7, 0, 1, 0, 8, 0, 7, 1];
+    vec![
+        [&permit[..], &data, &channel].concat(),
+        [&permit[..], &wait, &refreshed, &wait, &challenge(38), &refreshed, &restart, &granted()].concat(),
+    ]
 }
 
 /// Cuts a stream into messages and reads them. The stream arrives in pieces, and the first input
@@ -304,4 +371,36 @@ pub fn offer_seeds() -> Vec<Vec<u8>> {
     let twilio = r#"{"ttl":"86400","ice_servers":[{"urls":"turn:[2001:db8::1]?transport=tcp","username":"u","credential":"p"}]}"#;
     let rest = r#"{"username":"1700000000:u","password":"p","ttl":600,"uris":["turn:192.0.2.1"]}"#;
     [cloudflare, twilio, rest].map(|text| text.as_bytes().to_vec()).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kinds::source;
+
+    fn not_taken(seeds: &[Vec<u8>], run: fn(&[u8]) -> Vec<Taken>) -> Vec<Taken> {
+        let taken: Vec<_> = seeds.iter().flat_map(|seed| run(seed)).collect();
+        let all = METHODS.map(Taken::Message).into_iter().chain([Taken::ChannelData]);
+        all.filter(|kind| !taken.contains(kind)).collect()
+    }
+
+    #[test]
+    fn a_script_can_name_each_method() {
+        let source = source("cs-transport/src/stun/message.rs");
+        let body = source.lines().skip_while(|line| *line != "impl Method {").take_while(|line| *line != "}");
+        assert_eq!(body.filter(|line| line.contains(": Self =")).count(), METHODS.len());
+    }
+
+    #[test]
+    fn the_server_takes_each_kind_that_a_client_sends() {
+        assert_eq!(not_taken(&server_seeds(), run_server), [Taken::Message(Method::DATA)]);
+    }
+
+    #[test]
+    fn the_client_takes_data_and_the_answer_to_each_of_its_requests() {
+        assert_eq!(
+            not_taken(&client_seeds(), run_client),
+            [Method::SEND, Method::BINDING].map(Taken::Message)
+        );
+    }
 }
