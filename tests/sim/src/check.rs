@@ -564,8 +564,9 @@ fn unrest(
     }
     let devices = members.iter().filter(|(_, it)| it.keeps.is_none()).count() as u64;
     let others = devices - u64::from(space.keeps.is_none());
-    // In a large space, a device lists only those that it is meant to be connected to (NODE-39).
-    let others = if others < 16 { others } else { space.devices.len() as u64 };
+    // In a large space, a device is connected to only some others, and hears of the rest (NODE-39).
+    let distant = space.devices.iter().filter(|it| it.through_others && (it.complete || !is_whole));
+    let others = others.saturating_sub(distant.count() as u64);
     if space.connected != others || is_whole && space.in_sync_with != others {
         return Some(format!(
             "of {others} others {} connected, {} in sync",
