@@ -31,6 +31,8 @@ pub use cs_folder::{FolderCommand, FolderEvent};
 pub use cs_merge::json::rounded;
 pub use documents::projection::text::rewrite_json;
 #[doc(hidden)]
+pub use files::coverage::unreached_decisions;
+#[doc(hidden)]
 pub use network::dht::longest_answer;
 pub use node::commands::check_ticket;
 pub use node::introductions::InternetNews;

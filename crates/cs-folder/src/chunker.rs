@@ -94,7 +94,7 @@ impl ChunkKey {
     /// Returns the list of a file with these chunks. If the list is indirect, also returns the
     /// chunks of the encoded list.
     pub fn list(&self, refs: &[ChunkRef]) -> (ChunkList, Vec<(ChunkRef, Vec<u8>)>) {
-        if refs.len() <= ChunkList::MAX_INLINE {
+        if ChunkList::is_inline(refs.len()) {
             return (ChunkList::Inline(refs.to_vec()), Vec::new());
         }
         let mut encoded = Vec::new();

@@ -1,6 +1,7 @@
 //! The content of paths, and the plaintext body of a file operation.
 
 use super::{RelPath, VfsError};
+use crate::simulation::limit;
 
 /// The name of a chunk: a BLAKE3 hash of its bytes, with the chunk key of the space.
 pub type ChunkId = [u8; 32];
@@ -35,6 +36,11 @@ impl ChunkList {
     /// Maximum number of chunks of an encoded list. The operation for a file of the largest size
     /// then has 150 KB.
     pub const MAX_INDIRECT: usize = 4096;
+
+    /// Returns whether a list of this many chunks is stored in its operation.
+    pub(crate) fn is_inline(chunks: usize) -> bool {
+        chunks <= limit(Self::MAX_INLINE, 4)
+    }
 
     /// Returns the references that the operation itself holds, whether inline or indirect.
     pub fn refs(&self) -> &[ChunkRef] {

@@ -5,7 +5,6 @@ mod advice;
 mod apply;
 mod bases;
 mod busy;
-mod chunk_table;
 mod chunker;
 mod compat;
 mod content;
@@ -35,11 +34,12 @@ mod recover;
 mod renames;
 mod reuse;
 mod scan;
+#[doc(hidden)]
+pub mod simulation;
 mod source;
 mod spelling;
 #[doc(hidden)]
 pub mod system;
-mod tables;
 #[cfg(test)]
 mod tests;
 pub mod text;

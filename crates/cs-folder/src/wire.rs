@@ -217,7 +217,7 @@ pub fn decode_list(mut bytes: &[u8], size: u64) -> Result<Vec<ChunkRef>, DecodeE
         sum += u64::from(chunk.len);
         refs.push(chunk);
     }
-    if sum == size && refs.len() > ChunkList::MAX_INLINE { Ok(refs) } else { Err(DecodeError::Size) }
+    if sum == size && !ChunkList::is_inline(refs.len()) { Ok(refs) } else { Err(DecodeError::Size) }
 }
 
 #[doc(hidden)]

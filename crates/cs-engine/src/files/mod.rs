@@ -20,6 +20,7 @@
 
 mod carried;
 pub(crate) mod comparison;
+pub(crate) mod coverage;
 pub(crate) mod deletions;
 mod edits;
 mod failures;

@@ -73,7 +73,21 @@ impl Planner<'_> {
 
     /// The same as [`Self::plan`], for a caller that has a copy of the path's node.
     pub(super) fn plan_node(&self, intent: Intent, path: &RelPath, node: &PathNode) -> Plan {
-        plan(intent, &self.facts(intent, path, node))
+        let plan = plan(intent, &self.facts(intent, path, node));
+        if let Plan::Permit(Permit { deed, .. }) = &plan {
+            debug_assert!(self.files.is_open(), "only an open folder changes");
+            debug_assert_eq!(
+                *deed == Deed::Purge,
+                intent == Intent::Purge,
+                "only a purge removes old versions"
+            );
+            let frees = matches!(deed, Deed::Free { .. });
+            debug_assert!(
+                !frees || node.is_settled() && !node.in_conflict(),
+                "only the one newest version is freed"
+            );
+        }
+        plan
     }
 
     /// Returns a permit again, unless a reason to wait has arisen since it was made.

@@ -4,6 +4,8 @@
 use std::fmt;
 use std::ops::BitOr;
 
+use crate::files::coverage;
+
 /// What a change of the folder is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Intent {
@@ -95,9 +97,28 @@ pub(crate) enum Wait {
 pub(crate) struct Waits(u32);
 
 impl Intent {
+    pub(super) const ALL: [Self; 14] = [
+        Self::Remote,
+        Self::Member,
+        Self::Upkeep,
+        Self::Prefetch,
+        Self::Cancel,
+        Self::Merge,
+        Self::Document,
+        Self::Write,
+        Self::IgnoreFile,
+        Self::Restore,
+        Self::Free,
+        Self::Purge,
+        Self::Move,
+        Self::Carry,
+    ];
+
     /// Returns the first of these reasons that holds back such a change.
     pub(crate) fn wait(self, reasons: Waits) -> Option<Wait> {
-        Wait::ALL.get((self.minds().0 & reasons.0).trailing_zeros() as usize).copied()
+        let wait = Wait::ALL.get((self.minds().0 & reasons.0).trailing_zeros() as usize).copied();
+        coverage::note(self, wait);
+        wait
     }
 
     /// Returns the reasons that hold back such a change.
@@ -232,11 +253,6 @@ mod tests {
 
     #[test]
     fn each_intent_waits_for_its_own_reasons() {
-        use Intent::*;
-        let intents = [
-            Remote, Member, Upkeep, Prefetch, Cancel, Merge, Document, Write, IgnoreFile, Restore, Free,
-            Purge, Move, Carry,
-        ];
         let table = [
             "Closed      Rem Mem Upk Pre Can Mer Doc Wri Ign Res Fre Pur Mov Car",
             "FirstScan   Rem Mem Upk Pre Can Mer Doc  -   -   -   -  Pur Mov Car",
@@ -270,7 +286,7 @@ mod tests {
                 true => format!("{:.3}", format!("{intent:?}")),
                 false => " - ".to_owned(),
             };
-            format!("{:12}{}", format!("{wait:?}"), intents.map(cell).join(" "))
+            format!("{:12}{}", format!("{wait:?}"), Intent::ALL.map(cell).join(" "))
         };
         assert_eq!(Wait::ALL.map(row), table);
     }

@@ -1,7 +1,7 @@
 //! Detects changes in a shared folder. Uses the system's notifications if it can, and regular
 //! scans.
 
-mod schedule;
+pub(crate) mod schedule;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -106,13 +106,7 @@ impl Detector {
     /// Learns whether the folder has changed, and whether its scan has ended. Call this after each
     /// step of its worker. Checks are then as frequent as the folder needs them.
     pub fn follow(&mut self, worker: &mut Worker<impl Vfs>) {
-        if std::mem::take(&mut worker.has_changed) {
-            self.note_change();
-        }
-        if !worker.is_scanning() {
-            self.end_scan();
-        }
-        self.schedule.has_unwatched = worker.has_unwatched;
+        self.schedule.follow(worker, self.started_at.elapsed());
     }
 
     /// Returns the time until the next [`Detector::check`].

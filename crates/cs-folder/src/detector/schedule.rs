@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::Due;
+use crate::{Due, Vfs, Worker};
 
 /// The shortest interval of checks. A check looks at the directory itself, at the watcher and at a few files.
 const CHECK_MIN: Duration = Duration::from_secs(20);
@@ -29,10 +29,11 @@ const QUIET_FACTOR: u32 = 4;
 /// The interval at which the old versions of a folder that changes are checked between scans.
 const EXPIRE_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
+/// The times of the checks of one folder.
 #[derive(Debug, Default)]
-pub(crate) struct Schedule {
+pub struct Schedule {
     /// The interval of full scans that the user has set.
-    pub(crate) fixed: Option<Duration>,
+    pub fixed: Option<Duration>,
     /// Whether only scans find changes.
     pub(crate) polls: bool,
     /// Whether some files are known to change without a report.
@@ -49,11 +50,24 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    pub(crate) fn starting_at(origin: Duration) -> Self {
+    /// Begins a watch at this Unix time.
+    pub fn starting_at(origin: Duration) -> Self {
         Self { origin, ..Self::default() }
     }
 
-    pub(crate) fn check_at(&self) -> Duration {
+    /// See [`Detector::follow`](crate::Detector::follow).
+    pub fn follow(&mut self, worker: &mut Worker<impl Vfs>, now: Duration) {
+        if std::mem::take(&mut worker.has_changed) {
+            self.changed_at = now;
+        }
+        if !worker.is_scanning() {
+            self.end_scan(now);
+        }
+        self.has_unwatched = worker.has_unwatched;
+    }
+
+    /// Returns the time of the next check.
+    pub fn check_at(&self) -> Duration {
         let quiet = self.checked_at.saturating_sub(self.changed_at);
         let beat = BEATS.into_iter().find(|beat| *beat <= quiet && !self.polls && !self.has_unwatched);
         let interval = beat.map_or(CHECK_MIN, |beat| {
@@ -65,7 +79,7 @@ impl Schedule {
     }
 
     /// Notes a check, and returns its work. `is_in_doubt` means that the watcher has missed changes.
-    pub(crate) fn check(&mut self, now: Duration, is_in_doubt: bool) -> Due {
+    pub fn check(&mut self, now: Duration, is_in_doubt: bool) -> Due {
         let pause_after = |last: Duration| last.saturating_sub(self.changed_at) * QUIET_FACTOR;
         let interval = self.fixed.unwrap_or(match self.polls {
             true => self.scan_took * POLL_FACTOR,

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use redb::{Builder, Database, Error, ReadableDatabase, ReadableTable};
 
-use crate::tables::META;
+use crate::index::tables::META;
 
 /// The key of the modification time and the time of the last check, in Unix microseconds.
 const CLOSED: &str = "closed";

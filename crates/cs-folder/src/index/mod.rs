@@ -5,8 +5,10 @@
 //! edited meanwhile get a conflict. No data is lost. Changes are visible at once, and
 //! [`Index::commit`] makes them durable together.
 
+mod chunk_table;
 mod file;
 pub(crate) mod filling;
+pub(crate) mod tables;
 
 use std::ops::Bound;
 use std::path::Path;
@@ -14,14 +16,14 @@ use std::sync::Mutex;
 
 use redb::{Database, Error, ReadableTable, StorageBackend};
 
-use super::chunk_table::ChunkTable;
 use super::content::{ChunkId, ChunkRef, Content, Version};
 use super::path::RelPath;
 use super::record::{Entry, Kept, Place};
 use super::renames::inodes;
-use super::tables::{Tables, Transaction};
 use super::wire::DecodeError;
+use chunk_table::ChunkTable;
 use file::IndexFile;
+use tables::{Tables, Transaction};
 
 /// The layout of the tables. An index with another layout is refused, and can be deleted safely.
 const FORMAT: u8 = 1;
@@ -213,6 +215,7 @@ impl Index {
     }
 
     pub(crate) fn put_entry(&mut self, path: &RelPath, entry: &Entry) -> Result<(), IndexError> {
+        debug_assert!(entry.is_present() || entry.source.is_none(), "a deleted path serves no chunks");
         self.removals += u64::from(!entry.is_present());
         let (key, value) = (path.key(), entry.to_bytes());
         self.with(|tables, _| {

@@ -11,6 +11,7 @@ use redb::ReadableTableMetadata;
 use crate::index::SourceId;
 use crate::kept::list::list_stamp;
 use crate::kept::walk::KeptWalk;
+use crate::simulation::limit;
 use crate::{Folder, FolderError, Index, IndexError, Vfs};
 
 /// Fewer old versions and bases than this take a few milliseconds, and are never dormant.
@@ -57,7 +58,7 @@ impl Note {
 impl Dormancy {
     pub(crate) fn note_kept(&mut self, source: SourceId) {
         self.newest.push_front(source);
-        self.newest.truncate(MANY as usize / 2);
+        self.newest.truncate(limit(MANY, 8) as usize / 2);
     }
 }
 
@@ -126,5 +127,7 @@ pub(crate) fn expire_if_due(folder: &mut Folder<impl Vfs>, unix_ms: u64) -> Resu
 }
 
 fn may_be_dormant(folder: &mut Folder<impl Vfs>) -> Result<bool, IndexError> {
-    Ok(folder.releases.are_settled() && folder.room.warned.is_empty() && folder.index.count_kept()? >= MANY)
+    Ok(folder.releases.are_settled()
+        && folder.room.warned.is_empty()
+        && folder.index.count_kept()? >= limit(MANY, 8))
 }

@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use crate::index::{Index, IndexError, SourceId};
 use crate::record::Kept;
+use crate::simulation::limit;
 use crate::vfs::{Kind, Stat, Vfs, VfsError};
 use crate::{KEPT, own};
 
@@ -28,7 +29,11 @@ impl KeptWalk {
     pub(crate) fn next(&mut self, index: &mut Index) -> Result<Option<(SourceId, Kept)>, IndexError> {
         if self.page.as_slice().is_empty() {
             self.page = index
-                .kept_page(self.last.map_or(Bound::Unbounded, Bound::Excluded), PAGE, self.only_plain)?
+                .kept_page(
+                    self.last.map_or(Bound::Unbounded, Bound::Excluded),
+                    limit(PAGE, 2),
+                    self.only_plain,
+                )?
                 .into_iter();
         }
         Ok(self.page.next().inspect(|(source, _)| self.last = Some(*source)))

@@ -1,8 +1,9 @@
-//! Power cuts of the file system in memory.
+//! Power cuts and damage of the file system in memory.
 
 use std::sync::Arc;
 
 use super::{MemVfs, Op, State, Step, Tree};
+use crate::RelPath;
 
 /// A range of a file that a power cut may leave as zeros.
 #[derive(Clone, Debug)]
@@ -17,6 +18,15 @@ pub(crate) struct Unsynced {
 const WRITEBACK_NS: i64 = 30_000_000_000;
 
 impl MemVfs {
+    /// Flips a bit of a file and leaves its times, as a failing disk does. Returns false if the file
+    /// has no such byte.
+    pub fn damage(&self, path: &RelPath, offset: usize) -> bool {
+        let mut state = self.lock();
+        let Ok((number, _)) = state.find(&self.whole(path)) else { return false };
+        state.durable.flip(number, offset);
+        state.now.flip(number, offset).is_some()
+    }
+
     /// Cuts the power. A random part of the changes since the last sync survives, as on a
     /// journalling file system. Changes of names survive up to some point, in their order. Any part
     /// of the written data may survive; the rest becomes zeros. `seed` makes these choices.
@@ -78,6 +88,11 @@ impl State {
 }
 
 impl Tree {
+    fn flip(&mut self, inode: u64, offset: usize) -> Option<()> {
+        *Arc::make_mut(&mut self.inodes.get_mut(&inode)?.data).get_mut(offset)? ^= 1;
+        Some(())
+    }
+
     fn erase(&mut self, inode: u64, offset: usize, len: usize) {
         if let Some(inode) = self.inodes.get_mut(&inode)
             && let Some(range) = Arc::make_mut(&mut inode.data).get_mut(offset..offset + len)

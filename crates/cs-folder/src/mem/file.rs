@@ -1,5 +1,6 @@
 //! An open file of the file system in memory.
 
+use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::{Fault, Op, State};
@@ -40,12 +41,7 @@ impl VfsFile for MemFile {
             state.perform(Op::Write { inode: self.inode, offset, bytes });
         }
         let offset = usize::try_from(offset).unwrap_or(usize::MAX);
-        let rest = data.get(offset..).unwrap_or_default();
-        let read = rest.len().min(into.len());
-        for (to, from) in into.iter_mut().zip(rest) {
-            *to = *from;
-        }
-        Ok(read)
+        data.get(offset..).unwrap_or_default().read(into).map_err(|_| VfsError::Io)
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), VfsError> {

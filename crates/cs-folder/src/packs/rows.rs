@@ -7,8 +7,8 @@ use redb::ReadableTable;
 
 use super::Pack;
 use crate::index::SourceId;
+use crate::index::tables::Range;
 use crate::record::{Kept, Place};
-use crate::tables::Range;
 use crate::{ChunkId, ChunkRef, Content, Index, IndexError, RelPath};
 
 /// Returns the name under which a chunk in a pack is found.
@@ -67,6 +67,7 @@ impl Index {
 
     /// Adds a version whose chunks are in packs.
     pub(crate) fn put_packed(&mut self, source: SourceId, kept: &Kept) -> Result<(), IndexError> {
+        debug_assert!(kept.is_packed() && kept.becomes.is_none(), "a file that may return stays plain");
         self.put_source(source, &Place::Kept, row_of(&kept.content).as_slice(), &[])?;
         self.put_kept(source, kept)
     }

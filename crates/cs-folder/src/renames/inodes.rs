@@ -3,9 +3,9 @@
 use redb::{Error, ReadableTable};
 
 use crate::index::SourceId;
+use crate::index::tables::Tables;
 use crate::missing::Absence;
 use crate::record::{Entry, Place};
-use crate::tables::Tables;
 use crate::{Folder, FolderError, Index, IndexError, RelPath, Stat, Vfs};
 
 /// The key in the index that records that the table of inodes was filled.

@@ -13,10 +13,11 @@ use super::recent::Recent;
 use super::together::Together;
 use super::together::database::is_database;
 use super::{
-    Access, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, RelPath, Renamed, Scan,
-    Vfs, VfsError, Why, former,
+    Access, Command, Content, Due, Event, Folder, FolderError, LocalChange, Materialised, RelPath, Renamed,
+    Scan, Vfs, VfsError, Why, former,
 };
 use crate::kept::dormancy;
+use crate::simulation::limit;
 use scans::{Survey, Wanted};
 
 /// Maximum number of complete files that wait for a flush. One sync of the disk serves all of them.
@@ -120,7 +121,7 @@ impl<F: Vfs> Worker<F> {
         }
         let mut after: Option<RelPath> = None;
         loop {
-            let page = self.folder.materialised_after(after.as_ref(), PAGE)?;
+            let page = self.folder.materialised_after(after.as_ref(), limit(PAGE, 4))?;
             let Some((last, _)) = page.last() else { break };
             after = Some(last.clone());
             // Leaves out deleted paths, although the index has versions for them. After a restore
@@ -140,7 +141,7 @@ impl<F: Vfs> Worker<F> {
     /// Reports the next page of old versions to the core. Returns false if none was left.
     fn tell_kept(&mut self, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
         let is_due = !self.folder.releases.has_reported_all();
-        let versions = self.folder.report_kept(PAGE)?;
+        let versions = self.folder.report_kept(limit(PAGE, 4))?;
         if !versions.is_empty() {
             tell(Event::Kept { versions });
         }
@@ -265,7 +266,7 @@ impl<F: Vfs> Worker<F> {
             self.wake()?;
             self.folder.hold_limit(unix_ms)?;
         }
-        if self.staged >= MAX_STAGED {
+        if self.staged >= limit(MAX_STAGED, 3) {
             self.flush(unix_ms, tell)?;
             return Ok(true);
         }
@@ -440,6 +441,18 @@ impl<F: Vfs> Worker<F> {
         self.folder.unshared.take_due(unix_ms).into_iter().for_each(|path| self.want_scan(Some(path)));
         if self.folder.end_rests(unix_ms) | self.folder.pacing.take_due(unix_ms) {
             self.wanted.paths.get_or_insert_default();
+        }
+    }
+
+    /// Begins the regular work that a [`Detector`](crate::Detector) asks for.
+    pub fn begin_due(&mut self, due: Due, unix_ms: u64) {
+        if matches!(due, Due::OldVersions | Due::Everything) {
+            self.expire(unix_ms);
+        }
+        match due {
+            Due::Nothing => {}
+            Due::Everything => self.want_scan(None),
+            Due::Linked | Due::OldVersions => self.scan_linked(),
         }
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cs_folder::ignore::outer_rules;
 use cs_folder::system::OpenFiles;
 use cs_folder::{
-    ChunkKey, Command, Detector, DirVfs, Dirty, Due, Event, Folder, FolderError, Index, IndexError, Lodging,
+    ChunkKey, Command, Detector, DirVfs, Dirty, Event, Folder, FolderError, Index, IndexError, Lodging,
     Options, RESERVED, Retention, SPACE_FILE, VfsError, Why, Worker, replace_index,
 };
 
@@ -58,7 +58,7 @@ impl Running {
         let (mut open_files, mut next) = (OpenFiles::below(dir), Some(first));
         loop {
             if next.is_some() {
-                self.check();
+                self.worker.begin_due(self.detector.check(), unix_ms());
             }
             for task in next.take().into_iter().chain(tasks.try_iter()) {
                 self.take(task, &mut open_files)?;
@@ -103,19 +103,6 @@ impl Running {
             reporter.flush(worker);
         }
         has_worked
-    }
-
-    /// Begins the regular checks that are due.
-    fn check(&mut self) {
-        let due = self.detector.check();
-        if matches!(due, Due::OldVersions | Due::Everything) {
-            self.worker.expire(unix_ms());
-        }
-        match due {
-            Due::Nothing => {}
-            Due::Everything => self.worker.command(Command::Scan { scope: None }),
-            _ => self.worker.scan_linked(),
-        }
     }
 
     fn take(&mut self, task: Task, open_files: &mut OpenFiles<'_>) -> Option<()> {

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use cs_folder::RelPath;
 
 use crate::base::cache::Cache;
+use cs_folder::simulation::limit;
 use packing::{Authors, MARKS, Packed, pack, unpack};
 use saving::Bytes;
 pub(crate) use saving::SavedPages;
@@ -151,9 +152,10 @@ impl<V: Packed> Pages<V> {
             at
         });
         edit(&mut entries[at].1);
-        if entries.len() > VALUES_MAX {
+        let most = limit(VALUES_MAX, 3);
+        if entries.len() > most {
             // Paths that are added in order fill their pages, also before other paths.
-            let stay = (at + 1).clamp(entries.len() / 2, VALUES_MAX);
+            let stay = (at + 1).clamp(entries.len() / 2, most);
             let rest = entries.split_off(stay);
             self.add_page(number, rest);
         }
@@ -162,7 +164,7 @@ impl<V: Packed> Pages<V> {
 
     /// Closes all pages, if many are open.
     pub(crate) fn limit_open(&mut self) {
-        if self.opened.get_mut().len() > if cfg!(test) { 2 } else { V::OPEN_MAX } {
+        if self.opened.get_mut().len() > if cfg!(test) { 2 } else { limit(V::OPEN_MAX, 2) } {
             self.close();
         }
     }
@@ -179,7 +181,7 @@ impl<V: Packed> Pages<V> {
             page.local.set(&local);
             self.unsaved += usize::from(has_left_cache || page.local.is_long());
         }
-        if self.unsaved > saving::UNSAVED_MAX {
+        if self.unsaved > limit(saving::UNSAVED_MAX, 2) {
             self.write_pages();
         }
     }

@@ -109,6 +109,7 @@ impl Tree {
     pub(crate) fn add(&mut self, path: &RelPath, deps: &[OpId], head: Head) {
         self.left_behind.note_replaced(path, deps);
         let superseded = resolve(&self.transparent, deps);
+        debug_assert!(!superseded.contains(&head.id), "no version supersedes itself");
         self.change(path, |node| {
             node.heads.retain(|h| !superseded.contains(&h.id));
             if node.heads.iter().all(|h| h.id != head.id) {
@@ -270,7 +271,10 @@ impl Tree {
             if was || is || was_waiting {
                 self.disputed.insert(path.clone());
             }
+            debug_assert!(!is || node.heads.len() > 1, "a conflict has two sides");
         });
+        debug_assert!(self.absent.files <= self.lacking.files, "the folder lacks what it does not keep");
+        debug_assert!(self.lacking.files <= self.totals.files, "it lacks only files of the space");
     }
 
     /// Frees the memory that reading many paths has taken.

@@ -58,6 +58,7 @@ impl View<'_> {
             lag.on_unplugged_disk += u64::from(with_disks.as_ref().is_some_and(is_unplugged));
             doubt = doubt.or(copies.kept.and_then(|kept| kept.doubt));
         }
+        debug_assert!(lag.on_unplugged_disk <= lag.files, "a disk that is away does not count as a backup");
         let away = keepers.iter().find(|keeper| !self.links.contains_key(keeper));
         let complaint = self.store_notices(cx).next();
         lag.why =

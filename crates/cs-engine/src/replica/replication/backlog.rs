@@ -15,6 +15,7 @@ use cs_store::Location;
 use crate::base::cache::{Blob, Cache};
 use crate::base::context::Context;
 use crate::replica::Replica;
+use cs_folder::simulation::limit;
 
 /// The entries of a run, and of the page of it that is in memory.
 const RUN: usize = if cfg!(test) { 9 } else { 1 << 15 };
@@ -87,7 +88,7 @@ impl Sorter {
         for (number, location) in (0u32..).zip(operations) {
             let entry = [&last.to_be_bytes()[..], &number.to_be_bytes(), &location.to_bytes()].concat();
             self.unsorted.push(entry.try_into().expect("these are the parts of an entry"));
-            if self.unsorted.len() == RUN {
+            if self.unsorted.len() == limit(RUN, 9) {
                 self.end_run(cache);
             }
         }
@@ -97,7 +98,7 @@ impl Sorter {
         self.unsorted.sort_unstable();
         let mut pages = Vec::new();
         // On a full disk, the rest stays in memory.
-        while let Some(start) = self.unsorted.len().checked_sub(PAGE)
+        while let Some(start) = self.unsorted.len().checked_sub(limit(PAGE, 2))
             && let Some(page) = cache.put(self.unsorted[start..].as_flattened())
         {
             pages.push(page);

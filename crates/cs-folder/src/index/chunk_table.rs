@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use redb::{Error, ReadableTable, ReadableTableMetadata};
 
-use super::content::{ChunkId, ChunkRef};
-use super::index::{MAX_PLACES, SourceId, located};
 use super::tables::{Range, Tables};
+use super::{MAX_PLACES, SourceId, located};
+use crate::content::{ChunkId, ChunkRef};
 
 /// While the first table has fewer rows than this, new rows move to it with each commit.
 const SMALL: u64 = 4_096;
