@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use cs_proto::api::Access;
-
 use cs_sim::scene::{file, put, world_of};
 
 const MINUTE: Duration = Duration::from_secs(60);

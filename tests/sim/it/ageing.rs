@@ -8,12 +8,12 @@ use cs_identity::control::MAX_POLICIES_OF_A_PREFIX;
 use cs_proto::api::{Access, Request};
 use cs_proto::wire::{Keeping, Message};
 use cs_sim::World;
+use cs_sim::scene::{file, invite, join, put, world_of};
 use cs_store::{MemDisk, OpenOptions, Store};
 
 use crate::keeper_faults::add_machine;
 use crate::keeping::{keep, until_kept, used};
 use crate::succession::{paper_key, succeed};
-use cs_sim::scene::{file, invite, join, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use cs_engine::Event;
 use cs_proto::api::{Access, InviteWith, Reply, Request};
+use cs_sim::scene::{file, invite, join, join_all, path, put};
 use cs_sim::{Chance, Weather, World};
 
 use crate::hosts::who;
 use crate::succession::{follow, revoke, succeed};
-use cs_sim::scene::{file, invite, join, join_all, path, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 const WHILE: Duration = Duration::from_secs(20);

@@ -5,9 +5,8 @@ use std::time::Duration;
 use cs_proto::api::{Access, BrowseQuery, BrowseView, Call, ListQuery, Request, Response, VersionQuery};
 use cs_proto::build;
 use cs_sim::World;
-use serde_json::json;
-
 use cs_sim::scene::{path, put, world_of};
+use serde_json::json;
 
 fn rest(world: &mut World) {
     world.run_for(Duration::from_secs(90)).unwrap();

@@ -9,9 +9,8 @@ use cs_engine::Event;
 use cs_proto::api::{Access, Call, OverwritesQuery, Request, Response};
 use cs_proto::build;
 use cs_sim::World;
-use cs_store::{Disk, MemDisk, OpenOptions, Store};
-
 use cs_sim::scene::{conflicts, file, invite, join, put, world_of};
+use cs_store::{Disk, MemDisk, OpenOptions, Store};
 
 const SECOND: Duration = Duration::from_secs(1);
 const FILES: usize = 150;

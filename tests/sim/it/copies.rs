@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request, Safety};
+use cs_sim::scene::{conflicts, file, join, path, put, share};
 use cs_sim::{Chance, Weather, World};
 
 use crate::keeper_faults::add_machine;
-use cs_sim::scene::{conflicts, file, join, path, put, share};
 
 /// The device that is asked and destroyed. Machine 0 is only the bootstrap node.
 const OWNER: usize = 1;

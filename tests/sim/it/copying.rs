@@ -5,7 +5,6 @@ use std::time::Duration;
 use cs_folder::{Vfs, VfsFile};
 use cs_proto::api::{Access, Reply, Request, Space};
 use cs_sim::World;
-
 use cs_sim::scene::{path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request};
 use cs_sim::World;
-use serde_json::{Value, json};
-
 use cs_sim::scene::{conflicts, file, path, put, world_of};
+use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(300);
 const SECOND: Duration = Duration::from_secs(1);

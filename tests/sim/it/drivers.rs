@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use cs_folder::{RelPath, Vfs, VfsFile, count_old_files};
 use cs_proto::api::{Access, Reply, Request};
-use cs_sim::{Weather, World};
-
 use cs_sim::scene::{conflicts, file, join_all, put};
+use cs_sim::{Weather, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -2,9 +2,8 @@
 
 use cs_proto::api::{Access, Call, Event, Reply, Request, Response, Until, Wait, Watch};
 use cs_proto::build;
-use cs_sim::{Chance, World};
-
 use cs_sim::scene::{file, put, world_of};
+use cs_sim::{Chance, World};
 
 fn watch(world: &mut World, node: usize, path: &str, after: Option<u64>) -> (u64, Vec<Event>) {
     let answer = world.call(node, Call::Watch(build!(Watch { path: path.into(), after }))).unwrap();

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use cs_folder::Vfs;
 use cs_proto::api::{Access, Reply, Request};
+use cs_sim::scene::{conflicts, file, invite, join, path, put, world_of};
 use cs_sim::{Chance, World};
 
 use crate::set_back::settled;
 use crate::succession::{follow, succeed};
-use cs_sim::scene::{conflicts, file, invite, join, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -6,9 +6,8 @@ use cs_folder::{MemVfs, Rename, Vfs};
 use cs_identity::{OpId, SpaceId};
 use cs_proto::api::{Access, Freed, Reply, Request};
 use cs_proto::wire::{Freeing, Key32, Message};
-use cs_sim::{Weather, World};
-
 use cs_sim::scene::{file, join_all, path, put, world_of};
+use cs_sim::{Weather, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(300);

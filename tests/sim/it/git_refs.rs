@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use cs_proto::api::Access;
+use cs_sim::scene::{conflicts, file, put};
 
 use crate::groups::{Device, MAIN, apart, converge, devices};
-use cs_sim::scene::{conflicts, file, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PACKED: &str = "p/.git/packed-refs";

@@ -7,12 +7,12 @@ use cs_folder::Vfs;
 use cs_proto::api::{Access, Call, Obstacle, RecoverWith, Reply, Request};
 use cs_proto::build;
 use cs_sim::World;
+use cs_sim::scene::{invite, path};
 use serde_json::{Value, json};
 
 use crate::groups::{Device, MAIN, converge, devices};
 use crate::keeper_faults::add_machine;
 use crate::keeping::{keep, until_kept};
-use cs_sim::scene::{invite, path};
 
 const SECOND: Duration = Duration::from_secs(1);
 

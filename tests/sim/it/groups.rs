@@ -7,10 +7,9 @@ use std::time::Duration;
 use cs_folder::{Kind, MemVfs, Rename, Vfs};
 use cs_proto::api::{Access, Reply, Request, SpaceState};
 use cs_proto::wire::Message;
-use cs_sim::{Chance, Weather, World};
-use sha1::{Digest, Sha1};
-
+use cs_sim::programs::git_index;
 use cs_sim::scene::{conflicts, file, invite, join, join_all, path, put, world_of};
+use cs_sim::{Chance, Weather, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(300);
@@ -51,27 +50,8 @@ impl Device<'_> {
         self.put(&name, &format!("{id}\n"));
     }
 
-    /// Writes an index of version 2 as after a commit. `note` goes into an extension of its own.
     fn write_index(&mut self, note: &str) {
-        let (mut entries, mut count, mut dirs) = (Vec::new(), 0_u32, vec!["p".to_owned()]);
-        while let Some(dir) = dirs.pop() {
-            for (name, stat) in self.0.directory(self.1, "/d").unwrap().list(Some(&path(&dir))).unwrap() {
-                let name = format!("{dir}/{}", String::from_utf8(name).unwrap());
-                if stat.kind == Kind::Dir {
-                    dirs.extend((name != "p/.git").then_some(name));
-                } else if !name.ends_with(".new") {
-                    let (bytes, inner) = (file(self.0, self.1, &name).unwrap(), &name.as_bytes()[2..]);
-                    let object =
-                        Sha1::digest([format!("blob {}\0", bytes.len()).as_bytes(), &bytes].concat());
-                    let entry = [&[0; 40], &object[..], &(inner.len() as u16).to_be_bytes(), inner].concat();
-                    entries.extend([&entry[..], &[0; 8][entry.len() % 8..]].concat());
-                    count += 1;
-                }
-            }
-        }
-        let tail =
-            [&b"TREE\0\0\0\x02\x001NOTE"[..], &(note.len() as u32).to_be_bytes(), note.as_bytes()].concat();
-        let index = [&b"DIRC\0\0\0\x02"[..], &count.to_be_bytes(), &entries, &tail, &[b' '; 20]].concat();
+        let index = git_index(self.0.directory(self.1, "/d").unwrap(), "p", note);
         put(self.0, self.1, INDEX, &index);
     }
 

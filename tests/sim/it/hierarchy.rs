@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_proto::api::{Access, DeviceHolding, Logs, Net, Reply, Request};
-use cs_sim::{Weather, World};
-
 use cs_sim::scene::{file, invite, join, path, put, share};
+use cs_sim::{Weather, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

@@ -6,11 +6,11 @@ use cs_proto::api::{Call, KeepWith, ProblemCode, Reply, Request, SpaceState};
 use cs_proto::build;
 use cs_proto::ticket::RecoveryKey;
 use cs_sim::World;
+use cs_sim::scene::{file, path, put, world_of};
 
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, until_kept, used};
 use crate::succession::{follow, paper_key, recover, revoke, succeed};
-use cs_sim::scene::{file, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(60 * 60);

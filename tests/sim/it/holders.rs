@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request};
-use cs_sim::{Chance, Weather, World};
-
 use cs_sim::scene::{file, join_all, put};
+use cs_sim::{Chance, Weather, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 

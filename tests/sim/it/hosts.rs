@@ -4,9 +4,8 @@
 use std::time::Duration;
 
 use cs_proto::api::{Access, InviteWith, Member, Reply, Request};
-use cs_sim::{Chance, World};
-
 use cs_sim::scene::{file, path, put, world_of};
+use cs_sim::{Chance, World};
 
 const LIMIT: Duration = Duration::from_secs(300);
 const SECOND: Duration = Duration::from_secs(1);

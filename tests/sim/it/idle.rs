@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request};
-
 use cs_sim::scene::{join, world_of};
 
 const HOUR: Duration = Duration::from_secs(3600);

@@ -5,11 +5,11 @@ use std::time::Duration;
 use cs_proto::api::{Access, Call, Ours, ProblemCode, Request, SpaceState, Until, Wait};
 use cs_proto::build;
 use cs_sim::World;
+use cs_sim::scene::{conflicts, file, invite, join, put, world_of};
 use serde_json::{Value, json};
 
 use crate::keeping::{content, until_kept, used, world_with};
 use crate::renaming::rename_at_once;
-use cs_sim::scene::{conflicts, file, invite, join, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const WHILE: Duration = Duration::from_secs(20);

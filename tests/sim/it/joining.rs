@@ -7,10 +7,10 @@ use cs_folder::Vfs;
 use cs_proto::api::{Access, Call, Ours, Reply, Request, Response, UsesQuery};
 use cs_proto::build;
 use cs_proto::wire::{Message, Set};
+use cs_sim::scene::{conflicts, file, invite, join, path, put, share, world_of};
 use cs_sim::{Weather, World};
 
 use crate::set_back::join_with;
-use cs_sim::scene::{conflicts, file, invite, join, path, put, share, world_of};
 
 const WHILE: Duration = Duration::from_secs(60);
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cs_proto::api::{Level, Reply, Request};
 use cs_proto::wire::{Keeping, Message};
 use cs_sim::World;
+use cs_sim::scene::put;
 use cs_store::segment::BLOCK;
 use cs_store::{Disk, DiskFile};
 
@@ -12,7 +13,6 @@ use crate::healing::finding;
 use crate::keeper_faults::{add_machine, comes_back, world_with_film};
 use crate::keeper_swarms::objects;
 use crate::keeping::{content, keep, safety, until_kept, used};
-use cs_sim::scene::put;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

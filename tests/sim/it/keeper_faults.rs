@@ -8,6 +8,7 @@ use cs_identity::{Signed, SpaceId};
 use cs_proto::api::{Level, Request};
 use cs_proto::wire::{Keeping, Message};
 use cs_sim::World;
+use cs_sim::scene::{conflicts, file, put};
 use cs_store::segment::{BLOCK, Coding, Label, Packer, object_name};
 use cs_store::{Disk, DiskFile};
 use serde_json::json;
@@ -15,7 +16,6 @@ use serde_json::json;
 use crate::healing::finding;
 use crate::keeper_swarms::objects;
 use crate::keeping::{content, keep, keep_at, keep_up_to, safety, until_kept, used, world_with};
-use cs_sim::scene::{conflicts, file, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(60 * 60);

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use cs_proto::api::Access;
+use cs_sim::scene::{file, invite, join, join_all, put};
 use cs_sim::{Weather, World};
 
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, keep, safety};
-use cs_sim::scene::{file, invite, join, join_all, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(60 * 60);

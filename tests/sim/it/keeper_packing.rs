@@ -5,10 +5,10 @@ use std::time::Duration;
 use cs_proto::api::{Access, Reply, Request};
 use cs_proto::wire::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Message};
 use cs_sim::World;
+use cs_sim::scene::{invite, join, put};
 
 use crate::keeper_faults::{add_machine, comes_back};
 use crate::keeping::{content, keep, until_kept, used, world_with};
-use cs_sim::scene::{invite, join, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(60 * 60);

@@ -6,11 +6,11 @@ use cs_identity::SpaceId;
 use cs_proto::api::{Direction, Request};
 use cs_proto::wire::{Keeping, Message};
 use cs_sim::World;
+use cs_sim::scene::{file, put};
 
 use crate::keeper_faults::{comes_back, world_with_film};
 use crate::keeper_repairs::shards;
 use crate::keeping::{content, until_kept, world_with};
-use cs_sim::scene::{file, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(60 * 60);

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use cs_proto::wire::{Keeping, Message, Outcome};
 use cs_sim::World;
+use cs_sim::scene::put;
 use cs_store::Disk;
 
 use crate::healing::finding;
 use crate::keeper_faults::{add_machine, comes_back, world_with_film};
 use crate::keeper_swarms::objects;
 use crate::keeping::{content, keep, keep_up_to, safety, until_kept};
-use cs_sim::scene::put;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cs_identity::Signed;
 use cs_proto::api::{Access, Reply, Request, Safety};
+use cs_sim::scene::{file, put, world_of};
 use cs_sim::{Chance, World};
 use cs_store::segment::SegmentInfo;
 use cs_store::{Disk, DiskFile, MemDisk};
@@ -13,7 +14,6 @@ use cs_store::{Disk, DiskFile, MemDisk};
 use crate::keeper_audits::accused_by;
 use crate::keeper_repairs::shards;
 use crate::keeping::keep;
-use cs_sim::scene::{file, put, world_of};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(60 * 60);

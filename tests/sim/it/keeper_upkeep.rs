@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use cs_proto::api::Access;
 use cs_proto::wire::{ABILITY_STORING_ONCE, Message};
+use cs_sim::scene::{file, join_all, put};
 use cs_sim::{Weather, World};
 
 use crate::keeper_faults::{add_machine, world_with_film};
 use crate::keeping::{content, keep, safety, until_kept, used, world_with};
-use cs_sim::scene::{file, join_all, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 

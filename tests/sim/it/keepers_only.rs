@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request};
 use cs_sim::World;
+use cs_sim::scene::{file, join, path, put, world_of};
 use cs_store::{Disk, DiskFile};
 
 use crate::freeing::free;
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, days_later, keep, safety, until_kept, used};
-use cs_sim::scene::{file, join, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 

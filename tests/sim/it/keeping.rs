@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request, Safety};
 use cs_sim::World;
+use cs_sim::scene::{file, invite, join, put, world_of};
 use cs_store::{Disk, DiskFile};
 
 use crate::healing;
 use crate::keeper_swarms::objects;
-use cs_sim::scene::{file, invite, join, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(60 * 60);

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, Ours, Reply, Request};
 use cs_sim::World;
+use cs_sim::scene::{file, invite, path, put, world_of};
 use cs_store::Disk;
 
 use crate::keeper_swarms::objects;
 use crate::keeping::{content, safety, world_with};
 use crate::set_back::join_with;
-
-use cs_sim::scene::{file, invite, path, put, world_of};
 
 const WHILE: Duration = Duration::from_secs(20);
 

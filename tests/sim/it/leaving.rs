@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use cs_proto::api::{Access, ProblemCode, Reply, Request, SpaceState};
-
 use cs_sim::scene::{file, invite, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, PastQuery, PastSelection, Request};
 use cs_proto::build;
+use cs_sim::scene::{conflicts, file, put, world_of};
 use cs_sim::{Preview, World};
 
 use crate::keeper_faults::add_machine;
 use crate::keeping::keep;
-use cs_sim::scene::{conflicts, file, put, world_of};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request};
+use cs_sim::scene::{file, invite, join, put, share};
 use cs_sim::{Chance, Weather, World};
 
 use crate::healing::finding;
 use crate::holders::sent;
-use cs_sim::scene::{file, invite, join, put, share};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

@@ -6,9 +6,9 @@ use std::time::Duration;
 use cs_folder::{Vfs, VfsFile};
 use cs_proto::api::{Access, Reply, Request};
 use cs_sim::World;
+use cs_sim::scene::{conflicts, file, path, put, world_of};
 
 use crate::set_back::settled;
-use cs_sim::scene::{conflicts, file, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -8,11 +8,11 @@ use cs_proto::api::{
     Access, Call, MassOverwrite, Obstacle, OverwritesQuery, PastQuery, PastSelection, Response,
 };
 use cs_proto::build;
+use cs_sim::scene::{file, join_all, path, put};
 use cs_sim::{Weather, World};
 
 use crate::keeping::content;
 use crate::renaming::rename_at_once;
-use cs_sim::scene::{file, join_all, path, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);

@@ -5,7 +5,6 @@ use std::time::Duration;
 use cs_folder::{Rename, Vfs};
 use cs_proto::api::{Access, Ours, Reply, Request, SpaceState};
 use cs_sim::World;
-
 use cs_sim::scene::{conflicts, file, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);

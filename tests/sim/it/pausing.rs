@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request, SpaceState};
 use cs_sim::World;
-
 use cs_sim::scene::{file, put, world_of};
 
 const MINUTE: Duration = Duration::from_secs(60);

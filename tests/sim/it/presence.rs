@@ -5,9 +5,8 @@ use std::time::Duration;
 use cs_proto::api::{Access, Call, Cursor, Response, Show, ShowStep, Watch, Write};
 use cs_proto::build;
 use cs_sim::World;
-use serde_json::{Value, json};
-
 use cs_sim::scene::world_of;
+use serde_json::{Value, json};
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, ProblemCode, Purge, Reply, Request};
 use cs_sim::World;
+use cs_sim::scene::{file, put, world_of};
 use cs_store::DiskFile;
 
 use crate::keeping::{content, keep, until_kept, world_with};
-use cs_sim::scene::{file, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 

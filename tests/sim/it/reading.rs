@@ -5,12 +5,12 @@ use std::time::Duration;
 use cs_proto::api::{Access, Call, CheckQuery, Reply, Request, Safety};
 use cs_proto::ticket::{PaperKey, RecoveryKey};
 use cs_sim::World;
+use cs_sim::scene::{file, put, world_of};
 use cs_store::{Disk, MemDisk};
 
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, keep, keep_up_to, safety, until_kept};
 use crate::verifying::check;
-use cs_sim::scene::{file, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

@@ -8,11 +8,11 @@ use cs_proto::api::{Access, InviteWith, Problem, ProblemCode, Recoverable, Reply
 use cs_proto::ticket::RecoveryKey;
 use cs_proto::wire::{ABILITY_RECOVERY, Message, Refusal};
 use cs_sim::World;
+use cs_sim::scene::{file, path, put, world_of};
 
 use crate::healing::finding;
 use crate::keeper_faults::add_machine;
 use crate::keeping::{keep, safety, until_kept};
-use cs_sim::scene::{file, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

@@ -125,12 +125,12 @@ fn files_of_a_revoked_managers_epoch_open_for_the_other_manager() {
             (213, join(1)),
             (156, join(2)),
             (399, join(4)),
-            (240, Action::Put { node: 3, space: 0, document: 1 }),
-            (2_607, Action::Write { node: 2, space: 0, file: 7, len: 1972 }),
+            (240, Action::Put { node: 3, space: 0, path: "doc1".into() }),
+            (2_607, Action::Write { node: 2, space: 0, path: "f7".into(), len: 1972 }),
             (128, Action::Pause { node: 2, space: 0, paused: true }),
             (1_711, Action::Revoke { node: 4, space: 0, who: 1 }),
             (1_903, Action::Revoke { node: 2, space: 0, who: 4 }),
-            (1_974, Action::Write { node: 0, space: 0, file: 13, len: 7 }),
+            (1_974, Action::Write { node: 0, space: 0, path: "f13".into(), len: 7 }),
         ]),
     };
     run(&script, LIMIT, false).unwrap();

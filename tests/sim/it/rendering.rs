@@ -5,9 +5,8 @@ use std::time::Duration;
 use cs_folder::RelPath;
 use cs_proto::api::{Access, Conflict, MAX_DOCUMENT, ProblemCode, Reply, Request, SpaceState};
 use cs_sim::World;
-use serde_json::{Value, json};
-
 use cs_sim::scene::{file, path, put, world_of};
+use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(300);
 const SECOND: Duration = Duration::from_secs(1);

@@ -5,12 +5,12 @@ use std::time::Duration;
 use cs_proto::api::{Access, Call, CheckQuery, NameMoment, Reply, Request};
 use cs_proto::build;
 use cs_sim::World;
+use cs_sim::scene::{conflicts, put, world_of};
 
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, days_later, keep, used};
 use crate::reading::{backed_up, cat, write};
 use crate::verifying::check;
-use cs_sim::scene::{conflicts, put, world_of};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const BYTES: usize = 300_000;

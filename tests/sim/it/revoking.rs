@@ -5,9 +5,9 @@ use std::time::Duration;
 use cs_identity::control::MAX_FRONTIER_DOCUMENTS;
 use cs_proto::api::{Access, Request, SpaceState};
 use cs_sim::World;
+use cs_sim::scene::{file, invite, path, put, world_of};
 
 use crate::keeping::content;
-use cs_sim::scene::{file, invite, path, put, world_of};
 
 const WHILE: Duration = Duration::from_secs(60);
 

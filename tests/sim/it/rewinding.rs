@@ -6,11 +6,11 @@ use std::time::Duration;
 use cs_folder::{RelPath, Rename, Vfs};
 use cs_proto::api::{Access, Obstacle, Request};
 use cs_sim::sample_or_full;
+use cs_sim::scene::{conflicts, file, invite, join, path, put, world_of};
 use cs_sim::{Chance, World};
 use serde_json::{Value, json};
 
 use crate::keeping::world_with;
-use cs_sim::scene::{conflicts, file, invite, join, path, put, world_of};
 
 /// Lets changes reach all members that run. Returns a time at which they had.
 fn rest(world: &mut World) -> u64 {

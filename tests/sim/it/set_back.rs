@@ -659,10 +659,10 @@ fn a_founder_that_gets_only_a_part_of_its_statements_back_signs_no_new_one() {
             (3_000, Action::Share { node: 0, space: 0 }),
             (300, Action::Join { inviter: 0, node: 1, space: 0, means: Means::Invitation }),
             (5_000, Action::BackUp { node: 0 }),
-            (4_709, Action::Write { node: 0, space: 0, file: 2, len: 112 }),
+            (4_709, Action::Write { node: 0, space: 0, path: "f2".into(), len: 112 }),
             (99, Action::Kill { node: 1, down_ms: 7_715 }),
             (3_051, Action::SetBack { node: 0, age: 0, is_whole: false, down_ms: 747 }),
-            (kill_after_ms, Action::Write { node: 1, space: 0, file: 0, len: 112 }),
+            (kill_after_ms, Action::Write { node: 1, space: 0, path: "d0/f0".into(), len: 112 }),
             (58, Action::Kill { node: 1, down_ms: 940 }),
             (3_755, Action::Kill { node: 1, down_ms: 621 }),
         ];

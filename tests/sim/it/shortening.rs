@@ -8,6 +8,7 @@ use cs_folder::{Content, FileVersion, Vfs, VfsFile};
 use cs_identity::{Signed, SpaceId};
 use cs_proto::api::{Access, Obstacle, Reply, Request};
 use cs_proto::wire::{Message, Set};
+use cs_sim::scene::{conflicts, file, invite, join, join_all, path, put, world_of};
 use cs_sim::{Chance, Weather, World};
 use cs_store::{OpenOptions, Operation, Store};
 
@@ -16,7 +17,6 @@ use crate::healing::finding;
 use crate::keeping::keep;
 use crate::rewinding::rewind;
 use crate::succession::{follow, succeed};
-use cs_sim::scene::{conflicts, file, invite, join, join_all, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(600);

@@ -5,11 +5,11 @@ use std::time::Duration;
 use cs_crdt::Document;
 use cs_proto::api::{Access, Request};
 use cs_sim::World;
+use cs_sim::scene::{put, world_of};
 use cs_store::{OpenOptions, Store};
 use serde_json::{Value, json};
 
 use crate::rendering::{TODO, get, settled, write};
-use cs_sim::scene::{put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 

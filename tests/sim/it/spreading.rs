@@ -4,11 +4,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 use cs_proto::api::Access;
+use cs_sim::scene::{file, join_all, put};
 use cs_sim::{Chance, Weather, World};
 
 use crate::holders::sent;
 use crate::neighbours::large;
-use cs_sim::scene::{file, join_all, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 const FILM: usize = 12_000_000;

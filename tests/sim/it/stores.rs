@@ -6,6 +6,7 @@ use cs_proto::api::{
     Access, AttachStore, Call, CheckQuery, Place, ProblemCode, RecoverWith, Reply, Request, Response,
 };
 use cs_proto::build;
+use cs_sim::scene::{file, path, put, world_of};
 use cs_sim::{BUCKET, DISK, StoreFault, World};
 
 use crate::freeing::free;
@@ -13,7 +14,6 @@ use crate::keeper_faults::add_machine;
 use crate::keeping::{content, keep, safety, until_kept};
 use crate::succession::{paper_key, revoke, succeed};
 use crate::verifying::check;
-use cs_sim::scene::{file, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

@@ -1,7 +1,7 @@
 //! Fixed scenarios with a few nodes.
 
 use cs_engine::Event;
-use cs_proto::api::{Access, DhtAsk, Invited, PathProblem, ProblemCode, Reply, Request};
+use cs_proto::api::{Access, DhtAsk, PathProblem, ProblemCode, Reply, Request};
 use cs_sim::scene::{conflicts, file, invite, join, path, put, share, world_of};
 use cs_sim::{Weather, World};
 use std::time::Duration;

@@ -12,13 +12,13 @@ use cs_proto::api::{
 };
 use cs_proto::build;
 use cs_proto::wire::{Message, Set};
+use cs_sim::scene::{file, invite, join, join_all, path, put, world_of};
 use cs_sim::{Weather, World};
 use cs_store::{OpenOptions, Operation, Store};
 
 use crate::byzantine::{document_of, secrets_of};
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, keep, until_kept, used};
-use cs_sim::scene::{file, invite, join, join_all, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

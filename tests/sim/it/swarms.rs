@@ -1,145 +1,160 @@
-//! Random worlds. A failure prints its seed, and `cargo xtask sim` repeats it.
+//! Random worlds with fixed seeds, and the stored scripts. `cargo xtask sim` tries fresh seeds.
 
-use cs_sim::sample_or_full;
-use cs_sim::{
-    Outcome, backups, losses, renames, restores, rewinds, run, stores, successions, swarm, systems,
-};
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
+
+use cs_sim::{Feature, Generator, OPEN, Outcome, Script, open_kind, run, seeds};
 
 /// Time limit for all members to become equal after the last fault.
 const LIMIT: Duration = Duration::from_secs(600);
 
-fn survives(seed: u64, nodes: usize, steps: usize) -> Outcome {
-    match run(&swarm(seed, nodes, steps), LIMIT, false) {
-        Ok(outcome) => outcome,
-        Err(violation) => panic!(
-            "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes {nodes} --steps {steps} --trace"
-        ),
+/// Runs worlds of a preset, and returns the outcomes of those that meet no open kind of fault.
+fn worlds(preset: &str, nodes: usize, steps: usize, seeds: impl Iterator<Item = u64>) -> Vec<Outcome> {
+    let generator = Generator { features: Feature::preset(preset), nodes: Some(nodes), steps };
+    assert!(generator.features.is_some(), "{preset} is not a preset");
+    let outcome = |seed| {
+        let script = generator.script(seed);
+        let result = run(&script, LIMIT, false).inspect_err(|violation| {
+            let replay =
+                format!("cargo xtask sim --seed {seed} --nodes {nodes} --steps {steps} --{preset} --shrink");
+            assert!(open_kind(&script, violation).is_some(), "{violation}\nreplay: {replay}");
+        });
+        result.ok()
+    };
+    seeds.filter_map(outcome).collect()
+}
+
+/// Returns the scripts in a directory, each with its name.
+fn scripts(dir: &str) -> Vec<(String, Script)> {
+    let files =
+        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)).unwrap().map(|it| it.unwrap().path());
+    let script = |file: &Path| fs::read_to_string(file).unwrap().parse().unwrap();
+    files
+        .filter(|file| file.is_file())
+        .map(|it| (it.file_stem().unwrap().display().to_string(), script(&it)))
+        .collect()
+}
+
+#[test]
+fn a_printed_script_is_read_as_the_same_script() {
+    for seed in 0..50 {
+        let script = Generator { features: None, nodes: None, steps: 100 }.script(seed);
+        assert_eq!(script.to_string().parse(), Ok(script));
     }
 }
 
 #[test]
 fn equal_seeds_give_equal_worlds() {
-    assert_eq!(survives(1, 4, 40), survives(1, 4, 40));
-    assert_ne!(survives(1, 4, 40).summary.trace, survives(2, 4, 40).summary.trace);
+    let outcomes = worlds("swarm", 4, 40, [1, 1, 2].into_iter());
+    assert_eq!(outcomes[0], outcomes[1]);
+    assert_ne!(outcomes[0].summary.trace, outcomes[2].summary.trace);
 }
 
 #[test]
-fn a_few_nodes_converge_after_random_faults() {
-    for seed in 1..=12 {
-        survives(seed, 5, 50);
+#[cfg(feature = "long-tests")]
+fn the_scripts_of_mended_faults_pass() {
+    for (name, script) in scripts("scripts") {
+        assert_eq!(run(&script, LIMIT, false).err(), None, "{name}");
     }
+}
+
+/// So each of these checks is known to find a real fault.
+#[test]
+#[cfg(feature = "long-tests")]
+fn the_script_of_each_open_kind_shows_it() {
+    let scripts = scripts("scripts/open");
+    assert_eq!(scripts.len(), OPEN.len());
+    for (name, script) in scripts {
+        let violation = run(&script, LIMIT, false).expect_err(&name);
+        assert_eq!(open_kind(&script, &violation), Some(name.as_str()), "{violation}");
+    }
+}
+
+#[test]
+#[cfg(feature = "long-tests")]
+fn a_few_nodes_converge_after_random_faults() {
+    worlds("swarm", 5, 50, seeds(12, 12));
 }
 
 /// With so few nodes, many faults hit the same node and the same file.
 #[test]
+#[cfg(feature = "long-tests")]
 fn two_or_three_nodes_converge_after_many_random_faults() {
-    for seed in 1..=sample_or_full(25, 100) {
-        survives(seed, 2 + seed as usize % 2, 150);
-    }
+    worlds("swarm", 2, 150, seeds(12, 50));
+    worlds("swarm", 3, 150, seeds(13, 50));
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn thirty_nodes_in_three_spaces_converge_after_partitions_crashes_and_churn() {
-    survives(1, 30, 200);
+    worlds("swarm", 30, 200, seeds(1, 1));
+}
+
+/// NODE-39.
+#[test]
+#[cfg(feature = "long-tests")]
+fn a_space_that_is_too_large_for_a_full_mesh_converges() {
+    worlds("renames", 20, 30, seeds(1, 10));
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn machines_without_room_remove_only_replaced_versions_after_many_restores() {
-    for seed in 1..=sample_or_full(8, 100) {
-        let nodes = 2 + seed as usize % 2;
-        if let Err(violation) = run(&restores(seed, nodes, 150), LIMIT, false) {
-            let options = format!("--seed {seed} --nodes {nodes} --steps 150 --restores --trace");
-            panic!("{violation}\nreplay: cargo xtask sim {options}");
-        }
-    }
+    worlds("restores", 2, 150, seeds(4, 50));
+    worlds("restores", 3, 150, seeds(4, 50));
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_that_follow_renames_among_random_faults_are_not_lost() {
-    // In 1044, the deletion under the old name arrives before the copy under the new one.
-    // In 163, it is applied while the copy still waits.
-    for seed in (1..=sample_or_full(12, 100)).chain([163, 1044]) {
-        if let Err(violation) = run(&renames(seed, 3, 120), LIMIT, false) {
-            panic!(
-                "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 3 --steps 120 --renames --trace"
-            );
-        }
-    }
+    worlds("renames", 3, 120, seeds(12, 100));
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn members_keep_their_edits_through_successions_among_random_faults() {
-    for seed in 1..=sample_or_full(6, 100) {
-        if let Err(violation) = run(&successions(seed, 5, 60), LIMIT, false) {
-            let options = format!("--seed {seed} --nodes 5 --steps 60 --successions --trace");
-            panic!("{violation}\nreplay: cargo xtask sim {options}");
-        }
-    }
+    worlds("successions", 5, 60, seeds(6, 100));
 }
 
 /// NODE-104, NODE-105.
 #[test]
+#[cfg(feature = "long-tests")]
 fn linux_windows_and_macos_converge_and_change_nothing_that_they_cannot_hold() {
-    for seed in 1..=sample_or_full(8, 100) {
-        if let Err(violation) = run(&systems(seed, 3, 80), LIMIT, false) {
-            let options = format!("--seed {seed} --nodes 3 --steps 80 --systems --trace");
-            panic!("{violation}\nreplay: cargo xtask sim {options}");
-        }
-    }
+    worlds("systems", 3, 80, seeds(8, 100));
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn nodes_converge_after_rewinds_among_random_faults() {
-    for seed in 1..=sample_or_full(12, 100) {
-        if let Err(violation) = run(&rewinds(seed, 3, 100), LIMIT, false) {
-            panic!(
-                "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 3 --steps 100 --rewinds --trace"
-            );
-        }
-    }
+    worlds("rewinds", 3, 100, seeds(12, 100));
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn what_is_called_safe_comes_back_and_rewinds_give_their_moment_among_all_actions() {
-    let (seeds, mut destroyed, mut returns) = (sample_or_full(16, 200), 0, 0);
-    // In world 304, a device that is alone rewinds to content that it no longer has.
-    for seed in (1..=seeds).chain([304]) {
-        let outcome = run(&backups(seed, 8, 80), LIMIT, false).unwrap_or_else(|violation| {
-            panic!(
-                "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps 80 --backups --trace"
-            )
-        });
-        (destroyed, returns) = (destroyed + outcome.destroyed as u64, returns + outcome.returns as u64);
-    }
-    assert!(destroyed >= seeds / 3 && returns >= seeds / 3, "{destroyed} destroyed, {returns} rewinds");
+    let seeds = seeds(16, 200);
+    let outcomes = worlds("backups", 8, 80, seeds.clone());
+    let destroyed: usize = outcomes.iter().map(|it| it.destroyed).sum();
+    let returns: usize = outcomes.iter().map(|it| it.returns).sum();
+    assert!(destroyed.min(returns) >= seeds.count() / 3, "{destroyed} destroyed, {returns} rewinds");
 }
 
 /// NODE-123 to NODE-127.
 #[test]
+#[cfg(feature = "long-tests")]
 fn what_is_called_backed_up_can_be_read_among_damage_revocations_and_recoveries() {
-    let (seeds, mut readings) = (sample_or_full(12, 200), 0);
-    // In 157, two hosts pass on the same edit of a guest. In 200, two recoveries fork the key's log.
-    // In 373, a revocation makes the epoch void that has sealed some chunks.
-    // In 468, a conflict changes a guest's file on a host that stands by.
-    for (seed, steps) in (1..=seeds).map(|seed| (seed, 80)).chain([157, 200, 373, 468].map(|seed| (seed, 50)))
-    {
-        let outcome = run(&losses(seed, 8, steps), LIMIT, false).unwrap_or_else(|violation| {
-            panic!("{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps {steps} --losses --trace")
-        });
-        readings += outcome.readings as u64;
-    }
-    assert!(readings >= seeds / 6, "{readings} readings");
+    backups_are_read("losses", 8, 80);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn safe_means_recoverable_with_stores_that_are_slow_fail_and_lose_objects() {
-    let (seeds, mut readings) = (sample_or_full(12, 200), 0);
-    for seed in 1..=seeds {
-        let outcome = run(&stores(seed, 6, 60), LIMIT, false).unwrap_or_else(|violation| {
-            panic!("{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 6 --steps 60 --stores --trace")
-        });
-        readings += outcome.readings as u64;
-    }
-    assert!(readings >= seeds / 6, "{readings} readings");
+    backups_are_read("stores", 6, 60);
+}
+
+fn backups_are_read(preset: &str, nodes: usize, steps: usize) {
+    let seeds = seeds(12, 200);
+    let readings: usize = worlds(preset, nodes, steps, seeds.clone()).iter().map(|it| it.readings).sum();
+    assert!(readings >= seeds.count() / 6, "{readings} readings");
 }

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, Call, InviteWith, ProblemCode, Reply, Request, Response, Until, Wait, Write};
 use cs_proto::build;
+use cs_sim::scene::{invite, join, put, share, world_of};
 use cs_sim::{Weather, World};
 use serde_json::json;
-
-use cs_sim::scene::{invite, join, put, share, world_of};
 
 fn get(path: &str) -> Request {
     Request::Get { space: None, path: path.into() }

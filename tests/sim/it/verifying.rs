@@ -8,6 +8,7 @@ use cs_proto::api::{
 };
 use cs_proto::build;
 use cs_proto::wire::{Freeing, Message};
+use cs_sim::scene::{join_all, put};
 use cs_sim::{Weather, World};
 use cs_store::{Disk, DiskFile};
 
@@ -17,7 +18,6 @@ use crate::keeper_faults::{add_machine, comes_back, world_with_film};
 use crate::keeper_swarms::objects;
 use crate::keeping::{content, keep, keep_up_to, safety, until_kept, world_with};
 use crate::purging::{delete, restores_from_keepers, world_with_files};
-use cs_sim::scene::{join_all, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

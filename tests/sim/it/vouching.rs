@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, Request, Trust};
 use cs_sim::World;
+use cs_sim::scene::{invite, join, world_of};
 
 use crate::hosts::who;
-use cs_sim::scene::{invite, join, world_of};
 
 const WHILE: Duration = Duration::from_secs(10);
 

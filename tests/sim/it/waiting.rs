@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use cs_proto::api::{self, Access, Request};
 use cs_sim::World;
+use cs_sim::scene::{conflicts, file, path, put, world_of};
 
 use crate::keeper_faults::add_machine;
 use crate::keeping::keep;
-use cs_sim::scene::{conflicts, file, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);

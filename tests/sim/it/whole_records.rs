@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use cs_proto::api::{Access, Request};
 use cs_sim::World;
+use cs_sim::scene::read;
 use serde_json::{Value, json};
 
-use cs_sim::scene::read;
 use cs_sim::scene::{conflicts, world_of};
 
 const LIMIT: Duration = Duration::from_secs(300);

@@ -1,7 +1,7 @@
 //! Follows the advice that nodes give when only a person can end a wait.
 
 use cs_folder::{RelPath, Rename, Vfs};
-use cs_proto::api::{Request, Space};
+use cs_proto::api::{Reply, Request, Space};
 
 use crate::world::World;
 
@@ -13,6 +13,23 @@ impl World {
             has_chosen |= self.delete_missing(node, &space) | self.make_way_for_documents(node, &space);
         }
         has_chosen
+    }
+
+    /// Decides the conflicts of repositories and databases. Until then, each folder keeps its own state.
+    pub(crate) fn decide_groups(&mut self) {
+        for (id, members) in self.members() {
+            let Some(&(node, _)) = members.iter().find(|(_, space)| space.conflicts > 0) else { continue };
+            let listed = self.ask_now(node, Request::Conflicts { space: Some(id.clone()), path: None });
+            let Some(Ok(Reply::Conflicts { conflicts })) = listed else { continue };
+            for path in conflicts
+                .into_iter()
+                .map(|it| it.path)
+                .filter(|it| it.ends_with(".git") || it.ends_with(".db"))
+            {
+                self.ledger.decided.insert(path.clone());
+                self.ask_now(node, Request::Resolve { space: Some(id.clone()), path, keep: "newest".into() });
+            }
+        }
     }
 
     /// Deletes missing files whose only copy may be gone. Either their author was restored or
@@ -28,6 +45,7 @@ impl World {
         if let Some(stamps) = &mut self.ledger.stamps {
             paths.iter().for_each(|path| stamps.decided(path));
         }
+        self.ledger.decided.extend(paths.iter().cloned());
         let space = Some(space.id.clone());
         !paths.is_empty() && matches!(self.ask_now(node, Request::Delete { space, paths }), Some(Ok(_)))
     }

@@ -28,6 +28,11 @@ impl Chance {
         self.below(len as u64) as usize
     }
 
+    /// Returns one of several things.
+    pub fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+        all[self.index(all.len())].clone()
+    }
+
     /// Returns true once in `count` calls on average.
     pub fn one_in(&mut self, count: u64) -> bool {
         self.below(count) == 0

@@ -1,7 +1,9 @@
 //! Conditions that must always hold in a simulated world, and those that must hold at its end.
 
 use crate::eviction::Stamps;
+use crate::model::may_be_ignored;
 use crate::world::World;
+use crate::{Breach, Violation};
 use cs_folder::Command;
 use cs_identity::SpaceId;
 use cs_proto::api::{self, Reply, Request, SpaceState};
@@ -10,121 +12,18 @@ use cs_proto::build;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A condition that does not hold.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum Violation {
-    /// After `handle_timeout`, the next deadline was not later. The node would run in a loop.
-    #[error("n{node} has a deadline that is already past")]
-    Stuck {
-        /// The number of the node that would loop.
-        node: usize,
-    },
-    /// A node that acts as the first protocol version got a message that it treats as a protocol
-    /// violation.
-    #[error("n{node} is of the first version, but got a message of a later one")]
-    NotUnderstood {
-        /// The number of the node that got the message.
-        node: usize,
-    },
-    /// Something that a node confirmed before a crash is missing after it.
-    #[error("n{node} lost what it had confirmed: {what}")]
-    Forgot {
-        /// The number of the node that crashed.
-        node: usize,
-        /// The missing content.
-        what: String,
-    },
-    /// A node removed its last copy of a content that no user had replaced.
-    #[error("n{node} removed an old version that no user had replaced: {stamp}")]
-    Evicted {
-        /// The number of the node that removed it.
-        node: usize,
-        /// The first line of the content.
-        stamp: String,
-    },
-    /// A store cannot be opened after a crash.
-    #[error("n{node} cannot open its store: {error}")]
-    Unopenable {
-        /// The number of the node that cannot start.
-        node: usize,
-        /// The error from opening the store.
-        error: cs_store::OpenError,
-    },
-    /// A node has more bytes in its queue for a peer than it may.
-    #[error("n{node} has {bytes} bytes in the queue of one session")]
-    Unbounded {
-        /// The number of the sending node.
-        node: usize,
-        /// The number of bytes.
-        bytes: usize,
-    },
-    /// A node has content that its author had no right to write.
-    #[error("n{node} has content that n{author} had no right to write or pass on")]
-    Unauthorised {
-        /// The number of the node that has the content.
-        node: usize,
-        /// The number of the node that wrote it.
-        author: usize,
-    },
-    /// A command was not answered.
-    #[error("n{node} did not answer")]
-    NoAnswer {
-        /// The number of the node that got the command.
-        node: usize,
-    },
-    /// A command was sent to a node that does not run.
-    #[error("n{node} does not run")]
-    Down {
-        /// The number of the node that is down.
-        node: usize,
-    },
-    /// `safe` said yes, the device was destroyed, and something that it had did not come back.
-    #[error("n{node} was called safe, and {path} was lost with it")]
-    NotSafe {
-        /// The number of the destroyed node.
-        node: usize,
-        /// The file or document that is lost.
-        path: String,
-    },
-    /// `safe` said that all is backed up, and a reader did not get something from the keepers.
-    #[error("n{node} was called backed up, and the keepers lack {path}")]
-    NotBackedUp {
-        /// The number of the destroyed node.
-        node: usize,
-        /// The file or document that the reader lacks.
-        path: String,
-    },
-    /// A rewind did not give the folder of its moment.
-    #[error("the rewind on n{node} differs from its moment: {what}")]
-    NotRewound {
-        /// The number of the node that rewound.
-        node: usize,
-        /// The first difference.
-        what: String,
-    },
-    /// A device changed something that its disk cannot hold.
-    #[error("not carried along: {0}")]
-    NotCarried(String),
-    /// Members of a space did not become equal.
-    #[error("no convergence: {0}")]
-    Diverged(String),
-    /// The program panicked.
-    #[error("panic: {0}")]
-    Panic(String),
-}
+/// For this long after an edit, all devices may still say "up to date".
+const UNNOTICED_MAX: Duration = Duration::from_secs(10);
 
-impl Violation {
-    /// Whether two violations begin with the same words. Numbers and names may differ.
-    #[must_use]
-    pub fn is_like(&self, other: &Self) -> bool {
-        let words = |violation: &Self| -> Vec<String> {
-            let text = violation.to_string();
-            let words = text.split(' ').filter(|word| !word.contains(|c: char| c.is_ascii_digit()));
-            words.take(5).map(str::to_owned).collect()
-        };
-        words(self) == words(other)
-    }
+/// After this time without faults, a person decides the groups that have not merged.
+const MERGE_TIME: Duration = Duration::from_secs(60);
+
+/// Why members of a space are not equal.
+enum Difference {
+    /// A device says so.
+    Reported(String),
+    /// All say that they are up to date.
+    Hidden(String),
 }
 
 /// Everything that nodes have confirmed, and that must not be lost.
@@ -154,6 +53,14 @@ pub(crate) struct Ledger {
     pub(crate) decided: BTreeSet<String>,
     /// The contents of files. `None` unless folders have no room for old versions.
     pub(crate) stamps: Option<Stamps>,
+    /// The spaces in which deletions were held back.
+    pub(crate) held: BTreeSet<String>,
+    /// The old paths of renames.
+    renamed: BTreeSet<String>,
+    /// Whether a script has written an ignore file.
+    pub(crate) has_ignore_files: bool,
+    /// Whether a script runs. Unlike a scenario, it makes no edit in secret, and expects no conflict.
+    pub(crate) is_scripted: bool,
     /// Number of messages for which a node blamed the sender.
     pub(crate) faults: u64,
 }
@@ -182,6 +89,17 @@ impl Ledger {
     pub(crate) fn note_rewound(&mut self, path: &str) {
         self.puts.retain(|put| put.path != path);
         self.rewound.insert(path.to_owned());
+    }
+
+    /// Notes that a user renamed a path. The keys of a document need not stay there.
+    pub(crate) fn note_renamed(&mut self, path: &str) {
+        self.puts.retain(|put| put.path != path);
+        self.renamed.insert(path.to_owned());
+    }
+
+    /// Returns whether folders may differ at a path for good.
+    pub(crate) fn may_differ(&self, path: &str) -> bool {
+        self.has_ignore_files && may_be_ignored(path)
     }
 
     /// Notes the edits that a core confirms to a folder.
@@ -298,7 +216,7 @@ impl World {
             self.call_now(node, put).map(|it| it.map(Response::into_reply)),
             Some(Ok(Some(Reply::Done { .. })))
         );
-        if done {
+        if done && !self.ledger.renamed.contains(&path) {
             self.ledger.puts.push(Put { node, space: space.to_owned(), path, key: key.to_owned() });
         }
         done
@@ -330,12 +248,16 @@ impl World {
     }
 
     fn logged(&mut self, node: usize, space: &str) -> BTreeSet<Said> {
-        let request = Request::Log { space: Some(space.to_owned()), path: None, limit: usize::MAX };
+        self.log(node, space, None).into_iter().map(|entry| (entry.path, entry.content)).collect()
+    }
+
+    /// Returns the changes of a space or of one path, the newest first.
+    pub(crate) fn log(&mut self, node: usize, space: &str, path: Option<&str>) -> Vec<api::LogEntry> {
+        let request =
+            Request::Log { space: Some(space.into()), path: path.map(String::from), limit: usize::MAX };
         match self.ask_now(node, request) {
-            Some(Ok(Reply::Log { entries })) => {
-                entries.into_iter().map(|entry| (entry.path, entry.content)).collect()
-            }
-            _ => BTreeSet::new(),
+            Some(Ok(Reply::Log { entries })) => entries,
+            _ => Vec::new(),
         }
     }
 
@@ -377,11 +299,25 @@ impl World {
         self.heal_everything();
         let begun_at = self.now();
         let mut wait = Duration::from_millis(200);
+        let mut reported_at = begun_at;
         loop {
             self.run_for(wait)?;
             wait = (wait * 5 / 4).min(Duration::from_secs(5));
             self.decide();
-            let Some(difference) = self.difference() else { break };
+            if self.ledger.is_scripted && self.now() > begun_at + MERGE_TIME {
+                self.decide_groups();
+            }
+            let difference = match self.difference() {
+                None => break,
+                Some(Difference::Reported(what)) => {
+                    reported_at = self.now();
+                    what
+                }
+                Some(Difference::Hidden(what)) => what,
+            };
+            if self.ledger.is_scripted && self.now() > reported_at + UNNOTICED_MAX {
+                return Err(Violation::Promise(Breach::NotUpToDate, difference));
+            }
             if self.now() >= begun_at + limit {
                 return Err(Violation::Diverged(difference));
             }
@@ -399,6 +335,7 @@ impl World {
             }
             let held = self.spaces(node).into_iter().filter(|space| space.held_deletions > 0);
             for space in held.collect::<Vec<_>>() {
+                self.ledger.held.insert(space.id.clone());
                 self.ask_now(node, Request::Deletions { space: Some(space.id), accept: true });
             }
         }
@@ -418,7 +355,12 @@ impl World {
     }
 
     /// Returns the first difference between members of a space, if there is one.
-    fn difference(&mut self) -> Option<String> {
+    fn difference(&mut self) -> Option<Difference> {
+        let reported = self.reported_difference().map(Difference::Reported);
+        reported.or_else(|| self.hidden_difference().map(Difference::Hidden))
+    }
+
+    fn reported_difference(&mut self) -> Option<String> {
         let is_leaving = |node: usize| self.machines[node].process.as_ref().is_some_and(|p| p.is_leaving);
         let is_down =
             |node: &usize| !self.machines[*node].is_destroyed && (!self.is_up(*node) || is_leaving(*node));
@@ -428,9 +370,11 @@ impl World {
         for (id, members) in self.members() {
             let name = members[0].1.name.clone();
             let lacks_nothing = |(node, it): &(usize, api::Space)| {
-                it.files_elsewhere == 0 && !self.ledger.late.contains(&(id.clone(), *node))
+                // A manager that lacks the directory of guests is in their space without a folder.
+                let has_content = it.folder.is_some() || it.keeps.is_some();
+                has_content && it.files_elsewhere == 0 && !self.ledger.late.contains(&(id.clone(), *node))
             };
-            let is_whole = members.iter().all(lacks_nothing);
+            let is_whole = members.iter().all(lacks_nothing) && !self.ledger.has_ignore_files;
             // Guests see a rewind of the outer space as old versions that a program wrote, and say so.
             let is_part =
                 members.iter().any(|(_, it)| it.folder.as_ref().is_some_and(|dir| dir.ends_with("0/g")));
@@ -439,9 +383,12 @@ impl World {
                 // What a revoked device has left behind waits for a person. So does a disk that fails twice.
                 let is_due = |why: &str| {
                     why.contains("restore --revoked")
+                        // A store that gets nothing new counts as full for another hour.
+                        || self.ledger.is_scripted && why.contains("fails: it is full")
                         || self.ledger.damages > 1 && why.contains("fails checks")
                 };
-                let mut problems = space.problems.iter().filter(|it| !is_due(&it.why));
+                let mut problems =
+                    space.problems.iter().filter(|it| !is_due(&it.why) && !self.ledger.may_differ(&it.path));
                 let problem = problems.find(|it| !(may_have_notice && it.path.is_empty()));
                 let problem = problem.map(|it| format!("{}: {}", it.path, it.why));
                 // Until a guest has joined a part, its other hosts do not list it.
@@ -457,6 +404,13 @@ impl World {
                     ));
                 }
             }
+        }
+        None
+    }
+
+    fn hidden_difference(&mut self) -> Option<String> {
+        for (id, members) in self.members() {
+            let name = &members[0].1.name;
             let readers = self.readers_of_all(&id, &members);
             let Some(first) = readers.first() else { continue };
             let reference = self.picture(*first, &id);

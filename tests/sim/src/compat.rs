@@ -18,7 +18,9 @@ pub(crate) enum Runner {
 impl Runner {
     pub(crate) fn new(mut folder: Folder<MemVfs>, is_first: bool, events: &mut Vec<Event>) -> Self {
         if !is_first {
-            return Self::Worker(Worker::new(folder, &mut |event| events.push(event)));
+            let mut worker = Worker::new(folder, &mut |event| events.push(event));
+            worker.pace_versions();
+            return Self::Worker(worker);
         }
         folder.hold_old_versions(true);
         Self::Agent(Agent::new(folder, &mut |event| events.push(event.into())), events.len())
@@ -88,6 +90,12 @@ impl Runner {
         match self {
             Self::Worker(worker) => worker.expire(unix_ms),
             Self::Agent(agent, _) => agent.expire(unix_ms),
+        }
+    }
+
+    pub(crate) fn close(self) {
+        if let Self::Worker(worker) = self {
+            worker.close();
         }
     }
 

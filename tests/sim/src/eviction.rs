@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_folder::{MemVfs, RelPath, Vfs, unpack_old_files};
 use cs_identity::SpaceId;
 
-use crate::check::Violation;
+use crate::Violation;
 use crate::world::World;
 
 /// Longer than any warning before a removal, in milliseconds.

@@ -150,7 +150,7 @@ impl World {
             self.end_session(session);
         }
         if let Some(process) = self.machines[node].process.take() {
-            drop(process.folders);
+            process.folders.into_values().for_each(|open| open.runner.close());
             process.core.close();
         }
         self.tell(|| format!("n{node} has stopped"));

@@ -1,9 +1,11 @@
 //! Shared folders of a machine. The directories survive a restart of the process. The workers that
 //! sync them do not.
 
+use crate::Violation;
 use crate::compat::Runner;
 use crate::happening::Happening;
 use crate::world::{World, cut};
+use cs_folder::simulation::Schedule;
 use cs_folder::{
     ChunkKey, Command, Event, Folder, FolderError, IGNORE_FILE, Index, KeptLimit, Lodging, MemIndexFile,
     MemVfs, Options, RelPath, Retention, Traits,
@@ -16,7 +18,10 @@ use std::time::Duration;
 /// A watcher collects changes for about this long.
 const DEBOUNCE: Duration = Duration::from_millis(150);
 
-/// Interval of full scans, as in the driver.
+/// A folder closes its files after this time without work, as in the driver.
+const LINGER: Duration = Duration::from_millis(100);
+
+/// The interval of full scans with the first driver.
 const RESCAN: Duration = Duration::from_secs(600);
 
 /// A directory, and its index in the node.
@@ -65,8 +70,43 @@ pub(crate) struct Open {
     pub(crate) runner: Runner,
     pub(crate) dir: PathBuf,
     step_due: bool,
+    /// The driver's schedule of checks. Its times count from `opened_at`.
+    schedule: Schedule,
+    opened_at: Duration,
+    idle_since: Option<Duration>,
+    /// When its timer is due.
+    look_at: Option<Duration>,
     /// When the folder's last event (*news*) reaches the core. Later events must not overtake it.
     news_at: Duration,
+}
+
+impl Open {
+    /// Does a part of the folder's work. Returns `false` if there was none.
+    fn step(
+        &mut self,
+        now: Duration,
+        unix_ms: u64,
+        outer: Vec<(RelPath, Vec<u8>)>,
+        news: &mut Vec<Event>,
+    ) -> bool {
+        if let Runner::Worker(worker) = &mut self.runner
+            && self.idle_since.is_some_and(|since| now > since + LINGER)
+        {
+            worker.rest();
+        }
+        let has_worked = self.runner.step(unix_ms, outer, news);
+        if let Runner::Worker(worker) = &mut self.runner {
+            self.schedule.follow(worker, now - self.opened_at);
+        }
+        self.idle_since = (!has_worked).then_some(now);
+        has_worked
+    }
+
+    fn next_look(&self, now: Duration, unix_ms: u64) -> Duration {
+        let Runner::Worker(worker) = &self.runner else { return now + RESCAN };
+        let rest = worker.rests_until().map(|at| now + Duration::from_millis(at.saturating_sub(unix_ms)));
+        rest.unwrap_or(Duration::MAX).min(self.opened_at + self.schedule.check_at())
+    }
 }
 
 impl World {
@@ -124,12 +164,22 @@ impl World {
                 }
                 let runner = Runner::new(folder, self.has_first_driver, &mut news);
                 let (dir, news_at) = (dir.to_owned(), now + machine.opening);
-                let open = Open { runner, dir, step_due: false, news_at };
-                let life = machine.life;
+                let mut schedule = Schedule::starting_at(Duration::from_millis(unix_ms));
+                schedule.fixed = self.scan_interval;
+                let open = Open {
+                    runner,
+                    dir,
+                    step_due: false,
+                    schedule,
+                    opened_at: now,
+                    idle_since: None,
+                    look_at: None,
+                    news_at,
+                };
                 if let Some(process) = &mut machine.process {
                     process.folders.insert(space, open);
                 }
-                self.plan(now + RESCAN, node, Happening::Rescan { life, space });
+                self.set_timer(node, space);
             }
             Err(error) => news.push(Event::Failed { why: error.to_string() }),
         }
@@ -173,7 +223,8 @@ impl World {
 
     /// Does a part of the work of the folder's thread.
     pub(crate) fn step_folder(&mut self, node: usize, space: SpaceId) {
-        let unix_ms = self.machines[node].unix_ms(self.now());
+        let now = self.now();
+        let unix_ms = self.machines[node].unix_ms(now);
         let Some(dir) = self.folder(node, &space).map(|open| Lodging::split(&open.dir).0.to_owned()) else {
             return;
         };
@@ -183,7 +234,7 @@ impl World {
         open.step_due = false;
         open.runner.vfs().set_clock(unix_ms);
         let mut news = Vec::new();
-        let more = open.runner.step(unix_ms, outer, &mut news);
+        let more = open.step(now, unix_ms, outer, &mut news);
         let placed = news.iter().filter_map(|event| match event {
             Event::Applied { path, .. } => Some(path.place_in(&dir)),
             _ => None,
@@ -193,7 +244,39 @@ impl World {
         let has_evicted = self.evict(node, space, unix_ms);
         if more || has_evicted {
             self.want_step(node, space);
+        } else {
+            self.set_timer(node, space);
         }
+    }
+
+    /// Plans when a folder without work looks for some.
+    fn set_timer(&mut self, node: usize, space: SpaceId) {
+        let now = self.now();
+        let unix_ms = self.unix_ms(node);
+        let Some(open) = self.folder(node, &space) else { return };
+        let at = open.next_look(now, unix_ms);
+        if open.look_at.is_none_or(|planned| at < planned) {
+            open.look_at = Some(at);
+            self.plan(at, node, Happening::Look { life: self.machines[node].life, space });
+        }
+    }
+
+    /// Begins the work of a folder that is due at this time.
+    pub(crate) fn look(&mut self, node: usize, space: SpaceId) {
+        let now = self.now();
+        let unix_ms = self.unix_ms(node);
+        let Some(open) = self.folder(node, &space) else { return };
+        if open.look_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        let Runner::Worker(worker) = &mut open.runner else {
+            return self.command_folder(node, space, Command::Scan { scope: None });
+        };
+        if open.schedule.check_at() <= now - open.opened_at {
+            worker.begin_due(open.schedule.check(now - open.opened_at, false), unix_ms);
+        }
+        worker.look_again(unix_ms);
+        self.want_step(node, space);
     }
 
     /// Sends news to the core, in order.
@@ -251,13 +334,22 @@ impl World {
         }
     }
 
-    /// Starts a scan after an event of the watcher, or at its regular time.
-    pub(crate) fn scan_folder(&mut self, node: usize, space: SpaceId, scope: Option<RelPath>) {
-        if scope.is_none() {
-            let (at, life) = (self.now() + RESCAN, self.machines[node].life);
-            self.plan(at, node, Happening::Rescan { life, space });
+    /// Starts a scan after an event of the watcher.
+    pub(crate) fn notice(&mut self, node: usize, space: SpaceId, path: RelPath) {
+        if !self.machines[node].loses_events {
+            // The watcher reports a change of `.cosync/ignore` as one of the whole folder.
+            let scope = (!cs_folder::is_reserved(&path)).then_some(path);
+            self.command_folder(node, space, Command::Scan { scope });
         }
-        self.command_folder(node, space, Command::Scan { scope });
+    }
+
+    /// Scans all folders of a machine, as `cosync scan` does.
+    pub(crate) fn scan(&mut self, node: usize) -> Result<(), Violation> {
+        let open = self.machines[node].process.iter().flat_map(|process| process.folders.keys().copied());
+        for space in Vec::from_iter(open) {
+            self.command_folder(node, space, Command::Scan { scope: None });
+        }
+        self.run_for(Duration::from_secs(2))
     }
 
     /// Returns the directory of a machine, as its user sees it.

@@ -45,8 +45,8 @@ pub(crate) enum Happening {
     News { life: u32, space: SpaceId, event: Event },
     /// The watcher of a folder saw a change.
     Watched { life: u32, space: SpaceId, path: RelPath },
-    /// A full scan is due.
-    Rescan { life: u32, space: SpaceId },
+    /// The timer of a folder may be due.
+    Look { life: u32, space: SpaceId },
     /// A request reaches a disk or a bucket.
     StoreAsked { from_life: u32, asked: Box<cs_engine::StoreRequest> },
     /// Its result arrives.
@@ -73,7 +73,7 @@ impl Happening {
             Self::FolderStep { .. } => 13,
             Self::News { .. } => 14,
             Self::Watched { .. } => 15,
-            Self::Rescan { .. } => 16,
+            Self::Look { .. } => 16,
             Self::StoreAsked { .. } => 17,
             Self::StoreAnswered { .. } => 18,
         }
@@ -108,7 +108,7 @@ impl Happening {
             | Self::News { life, .. }
             | Self::Watched { life, .. }
             | Self::StoreAnswered { life, .. }
-            | Self::Rescan { life, .. } => Some(*life),
+            | Self::Look { life, .. } => Some(*life),
         }
     }
 

@@ -12,19 +12,25 @@
 //! After every event, the world checks the conditions in [`Violation`]. [`World::converge`] ends
 //! all faults, and checks that all members of a space become equal within bounded virtual time.
 
+mod action;
 mod advice;
 mod chance;
 mod check;
 mod compat;
+mod content;
 mod eviction;
 mod faults;
 mod folders;
+mod generator;
 mod happening;
 pub mod laws;
 mod links;
+mod model;
 mod network;
 mod node;
+mod open;
 mod picture;
+pub mod programs;
 mod reading;
 mod rewind;
 mod sample;
@@ -32,17 +38,19 @@ pub mod scene;
 mod script;
 mod stage;
 mod stores;
-mod swarm;
+mod violation;
 mod world;
 
+pub use action::{Action, Change, Means, Onto, System};
 pub use chance::Chance;
-pub use check::Violation;
 pub use faults::Backup;
+pub use generator::{Feature, Generator, PRESETS};
 pub use network::Weather;
+pub use open::{OPEN, open_kind};
 pub use rewind::Preview;
 pub use sample::{sample_or_full, seeds};
-pub use script::{Action, Means, Outcome, Script, Step, run, shrink};
+pub use script::{Outcome, Script, Step, run, shrink};
 pub use stage::{LINES, blank_text};
 pub use stores::{BUCKET, DISK, ObjectStore, StoreFault, StoredObject};
-pub use swarm::{backups, losses, renames, restores, rewinds, stores, successions, swarm, systems};
+pub use violation::{Breach, Violation};
 pub use world::{Summary, World};

@@ -1,6 +1,6 @@
 //! Connections between machines: dials, sessions and sealed requests.
 
-use crate::check::Violation;
+use crate::Violation;
 use crate::happening::Happening;
 use crate::network::{DIAL_TIMEOUT, IDLE_TIMEOUT, RPC_TIMEOUT};
 use crate::world::World;

@@ -7,7 +7,7 @@ use cs_engine::{Config, NodeCore};
 use cs_identity::{NodeId, SecretKey, SpaceId};
 use cs_proto::wire::Message;
 use cs_store::vault::Vault;
-use cs_store::{MemDisk, OpenError, OpenOptions, Store};
+use cs_store::{MemDisk, OnDamage, OpenError, OpenOptions, Store};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -47,6 +47,10 @@ pub(crate) struct Machine {
     pub(crate) boot_planned: bool,
     /// Whether the disk of the state directory is full.
     pub(crate) disk_is_full: bool,
+    /// Whether its next start salvages a damaged log.
+    pub(crate) salvages: bool,
+    /// Whether its watchers report nothing.
+    pub(crate) loses_events: bool,
     /// How long a folder takes to open.
     pub(crate) opening: Duration,
     /// The longest time until a folder takes its next step.
@@ -123,6 +127,8 @@ impl Machine {
             asleep_since: None,
             boot_planned: false,
             disk_is_full: false,
+            salvages: false,
+            loses_events: false,
             opening: Duration::ZERO,
             step_time: Duration::from_millis(2),
             is_first_version: false,
@@ -160,7 +166,12 @@ impl Machine {
         let mut options = OpenOptions::default();
         options.cache_bytes = STORE_CACHE;
         options.salt = [7; 32];
+        if self.salvages {
+            options.on_damage = OnDamage::Salvage;
+            options.rebuild_index = true;
+        }
         let (store, recovery) = Store::open(self.disk.clone(), options)?;
+        self.salvages = false;
         self.life += 1;
         let place = u64::from_le_bytes(self.id.as_bytes()[..8].try_into().expect("eight bytes"));
         let mut chance = Chance::new(seed ^ place ^ (u64::from(self.life) << 32), "entropy");
@@ -173,6 +184,7 @@ impl Machine {
             unix_ms: self.unix_ms(now),
             is_hub: self.is_hub,
             is_hidden: self.is_hidden,
+            lost_statements: !recovery.damage.is_empty(),
             ..Config::default()
         };
         let entropy = Box::new(move || chance.bytes());

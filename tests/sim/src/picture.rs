@@ -32,7 +32,9 @@ impl World {
             if entry.kind == "document" {
                 picture.documents.insert(entry.path.clone(), self.document(node, id, &entry.path));
             }
-            let places = Path::new(&entry.path).ancestors().filter(|_| entry.elsewhere);
+            let places = Path::new(&entry.path)
+                .ancestors()
+                .filter(|_| entry.elsewhere || self.ledger.may_differ(&entry.path));
             picture.elsewhere.extend(places.map(|place| place.display().to_string()));
         }
         picture.files = space.folder.and_then(|dir| self.directory(node, &dir)).map(|vfs| {
@@ -40,6 +42,9 @@ impl World {
             let contents = vfs.contents().into_iter().map(|(path, (kind, exec, bytes))| {
                 let path = path.to_string();
                 picture.executable.iter_mut().filter(|_| exec).for_each(|all| _ = all.insert(path.clone()));
+                if self.ledger.may_differ(&path) {
+                    picture.elsewhere.extend(Path::new(&path).ancestors().map(|it| it.display().to_string()));
+                }
                 // Each device keeps its own layout of a document.
                 let is_document = picture.documents.contains_key(&path);
                 let value = is_document.then(|| serde_json::from_slice::<Value>(&bytes).ok());

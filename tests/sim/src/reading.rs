@@ -7,7 +7,7 @@ use cs_proto::build;
 use cs_proto::ticket::TypedKey;
 use cs_store::MemDisk;
 
-use crate::check::Violation;
+use crate::Violation;
 use crate::world::World;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -25,11 +25,22 @@ impl World {
         keepers: &[usize],
         look: impl FnOnce(&mut Self) -> Result<T, Violation>,
     ) -> Result<Result<T, Problem>, Violation> {
+        self.read_from(node, key, keepers, self.places(), look)
+    }
+
+    /// Does the same as [`World::read_backup`], with only these stores.
+    pub(crate) fn read_from<T>(
+        &mut self,
+        node: usize,
+        key: &str,
+        keepers: &[usize],
+        stores: Vec<cs_objects::Place>,
+        look: impl FnOnce(&mut Self) -> Result<T, Violation>,
+    ) -> Result<Result<T, Problem>, Violation> {
         let secret = key.parse::<TypedKey>().expect("a recovery key").key.secret;
         let disks = Vec::from_iter(keepers.iter().flat_map(|keeper| self.vaults(*keeper)));
         let from = Vec::from_iter((0..disks.len()).map(|at| format!("/{at}")));
         let own = self.run_as(node, (secret, MemDisk::new()), Some(disks))?;
-        let stores = self.places();
         let list = match from.is_empty() && stores.is_empty() {
             true => Request::Recoverable { key: key.to_owned(), limit_s: None }.into(),
             false => {

@@ -3,7 +3,7 @@
 use cs_proto::api::{Call, Obstacle, PastEntry, PastQuery, PastSelection, Request, Response, Rewind};
 use cs_proto::build;
 
-use crate::check::Violation;
+use crate::Violation;
 use crate::world::World;
 
 /// A rewind that a user has seen, and not confirmed yet.
@@ -70,18 +70,12 @@ impl World {
             }
         }
         for PastEntry { layout, obstacle, .. } in &mut entries {
-            for chunk in layout.chunks.iter().cloned() {
-                match self.ask(
-                    node,
-                    Request::Chunk { space: space.clone(), version: layout.version.clone(), chunk },
-                ) {
-                    Ok(Ok(_)) => continue,
-                    Ok(Err(_)) => obstacle.get_or_insert(Obstacle::Unavailable),
-                    // The node was stopped meanwhile.
-                    Err(Violation::Down { .. } | Violation::NoAnswer { .. }) => return Ok(None),
-                    Err(violation) => return Err(violation),
-                };
-                break;
+            match self.read_layout(node, &space, layout) {
+                Ok(Some(_)) => {}
+                Ok(None) => _ = obstacle.get_or_insert(Obstacle::Unavailable),
+                // The node was stopped meanwhile.
+                Err(Violation::Down { .. } | Violation::NoAnswer { .. }) => return Ok(None),
+                Err(violation) => return Err(violation),
             }
         }
         let accepts = (query.select == PastSelection::Revoked).then_some(true);

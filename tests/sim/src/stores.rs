@@ -19,7 +19,7 @@ pub const BUCKET: &str = "s3://bucket/backup";
 const LATENCY: Duration = Duration::from_millis(30);
 
 /// What is wrong with a store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum StoreFault {
     /// Nothing.
     #[default]

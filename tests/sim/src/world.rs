@@ -1,7 +1,8 @@
 //! A simulated world: machines, the network between them, and virtual time.
 
 use crate::Chance;
-use crate::check::{Ledger, Violation};
+use crate::Violation;
+use crate::check::Ledger;
 use crate::happening::{Agenda, Happening};
 use crate::network::{Network, Weather};
 use crate::node::Machine;
@@ -51,6 +52,8 @@ pub struct World {
     pub into_office: u64,
     /// Whether folders are driven by the first interface (see `compat`).
     pub(crate) has_first_driver: bool,
+    /// The setting `scan-interval` of folders that are opened from now on.
+    pub scan_interval: Option<Duration>,
     violation: Option<Violation>,
     events: Vec<(Duration, usize, Event)>,
     happened: u64,
@@ -92,6 +95,7 @@ impl World {
             ledger: Ledger::default(),
             into_office: 0,
             has_first_driver: false,
+            scan_interval: None,
             violation: None,
             events: Vec::new(),
             happened: 0,
@@ -321,8 +325,8 @@ impl World {
             Happening::Unanswered { rpc, .. } => self.input(node, Input::RpcFailed { rpc }),
             Happening::FolderStep { space, .. } => self.step_folder(node, space),
             Happening::News { space, event, .. } => self.news(node, space, event),
-            Happening::Watched { space, path, .. } => self.scan_folder(node, space, Some(path)),
-            Happening::Rescan { space, .. } => self.scan_folder(node, space, None),
+            Happening::Watched { space, path, .. } => self.notice(node, space, path),
+            Happening::Look { space, .. } => self.look(node, space),
         }
     }
 
@@ -472,7 +476,7 @@ impl World {
             Output::Folder { space, command } => self.tell_folder(node, space, command.into()),
             Output::CloseFolder { space } => {
                 if let Some(process) = &mut self.machines[node].process {
-                    process.folders.remove(&space);
+                    process.folders.remove(&space).into_iter().for_each(|open| open.runner.close());
                 }
             }
             Output::Answer { id, result } => {

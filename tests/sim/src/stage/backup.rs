@@ -11,9 +11,8 @@ use cs_proto::api::{
 use cs_proto::build;
 
 use super::Stage;
-use super::edits::file;
 use super::members::Then;
-use crate::check::Violation;
+use crate::Violation;
 use crate::picture::Picture;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -45,19 +44,25 @@ impl Stage {
         matches!(self.world.call_now(node, Call::Overwrites(query)), Some(Ok(_)))
     }
 
-    pub(super) fn free(&mut self, node: usize, space: usize, number: usize) -> bool {
+    pub(super) fn free(&mut self, node: usize, space: usize, path: &str) -> bool {
         self.world.ledger.freeing.insert(node);
-        self.begin(node, space, |space| Request::Free { space, paths: vec![file(number)], copies: 1 })
+        self.begin(node, space, |space| Request::Free { space, paths: vec![path.to_owned()], copies: 1 })
     }
 
-    pub(super) fn fetch(&mut self, node: usize, space: usize, number: usize) -> bool {
-        self.begin(node, space, |space| Request::Want { space, paths: vec![file(number)] })
+    pub(super) fn fetch(&mut self, node: usize, space: usize, path: &str) -> bool {
+        self.begin(node, space, |space| Request::Want { space, paths: vec![path.to_owned()] })
     }
 
-    pub(super) fn purge(&mut self, node: usize, space: usize, number: usize) -> bool {
-        let is_asked = self.begin(node, space, |space| Request::Purge { space, path: file(number) });
-        self.purged.extend(is_asked.then(|| file(number)));
+    pub(super) fn purge(&mut self, node: usize, space: usize, path: &str) -> bool {
+        let is_asked = self.begin(node, space, |space| Request::Purge { space, path: path.to_owned() });
+        self.purged.extend(is_asked.then(|| path.to_owned()));
         is_asked
+    }
+
+    pub(super) fn restore(&mut self, node: usize, space: usize, path: &str) -> bool {
+        self.world.ledger.note_rewound(path);
+        self.world.ledger.decided.insert(path.to_owned());
+        self.begin(node, space, |space| Request::Restore { space, path: path.to_owned(), version: None })
     }
 
     /// Sends a command that may be refused, and must be answered.
@@ -77,7 +82,7 @@ impl Stage {
     }
 
     /// Returns the ID of a space, if the node can read all of its history.
-    fn whole_space_of(&self, node: usize, space: usize) -> Option<String> {
+    pub(super) fn whole_space_of(&self, node: usize, space: usize) -> Option<String> {
         self.space_of(node, space).filter(|id| !self.world.ledger.late.contains(&(id.clone(), node)))
     }
 
@@ -90,6 +95,7 @@ impl Stage {
             return Ok(false);
         }
         self.world.expire_replaced(node);
+        self.model.saves.values_mut().for_each(|save| save.taken_from.clear());
         self.moments.retain(|moment| moment.has_name);
         self.world.advance_clocks(31 * DAY);
         // A manager looks for old versions after its start, and then only once a day.
@@ -147,7 +153,7 @@ impl Stage {
 
     /// Returns the paths of a space that are in conflict in the space of its guests. If a rewind
     /// removes one side there, the other takes its place.
-    fn contested_by_guests(&mut self, id: &str) -> Vec<String> {
+    pub(super) fn contested_by_guests(&mut self, id: &str) -> Vec<String> {
         let parts = self.world.members().into_iter().filter(|(part, _)| part != id);
         let entries = parts.flat_map(|(part, members)| self.world.entries(members[0].0, &part));
         entries.filter(|entry| entry.conflict).map(|entry| format!("g/{}", entry.path)).collect()

@@ -1,20 +1,22 @@
 //! What users and programs do to files and documents.
 
-use cs_folder::{RelPath, Rename, Vfs};
+use std::time::Duration;
+
+use cs_folder::{MemVfs, RelPath, Rename, Vfs, VfsFile, is_within};
 use serde_json::Value;
 
 use super::systems::{PROGRAM, is_program};
 use super::{Stage, dir};
-
-/// Number of files that scripts write in a space. A third of them are in two directories, whose
-/// numbers are `FILES` and `FILES + 1`.
-pub(crate) const FILES: usize = 24;
-
-/// The number of the first file in the directory `g`, which guests get. They see it as file 0.
-pub(crate) const OF_GUESTS: usize = FILES + 2;
+use crate::model::FolderId;
+use crate::programs::{save, text};
+use crate::scene::path;
+use crate::{Change, Onto, Violation};
 
 /// Lines of a text that scripts change. Between two of them is a line that never changes.
 pub const LINES: usize = 40;
+
+/// The first bytes of a file, which name it, and which no patch changes.
+const HEADER: usize = 40;
 
 /// Returns a text before the first change.
 #[must_use]
@@ -22,100 +24,168 @@ pub fn blank_text() -> String {
     (0..LINES).map(|line| format!("line {line}\nkept {line}\n")).collect()
 }
 
-pub(super) fn file(number: usize) -> String {
-    match number {
-        OF_GUESTS.. => format!("g/f{}", number - OF_GUESTS),
-        FILES.. => format!("d{}", number % 2),
-        _ if number.is_multiple_of(3) => format!("d{}/f{number}", number % 2),
-        _ => format!("f{number}"),
+impl Stage {
+    /// Lets the user of a folder change these paths. `edit` gets a number that no other edit has, and
+    /// returns whether it was possible.
+    pub(super) fn as_user(
+        &mut self,
+        folder: FolderId,
+        paths: &[&str],
+        edit: impl FnOnce(&MemVfs, u64) -> bool,
+    ) -> bool {
+        let (node, space) = folder;
+        if !self.is_member(node, space) {
+            return false;
+        }
+        self.stamp += 1;
+        let mut is_done = false;
+        self.world.edit(node, &dir(space), paths, |vfs| {
+            self.model.observe(folder, vfs);
+            is_done = edit(vfs, self.stamp);
+            self.model.note_edit(folder, vfs);
+        });
+        if is_done {
+            paths.iter().for_each(|path| self.model.note_editor(node, path));
+        }
+        is_done
+    }
+
+    pub(super) fn write(&mut self, folder: FolderId, name: &str, len: usize) -> bool {
+        let noise = self.world.chance.noise(len);
+        self.as_user(folder, &[name], |vfs, stamp| {
+            let was_program = vfs.get(&path(name)).is_some_and(|old| is_program(&old));
+            vfs.put(&path(name), &[header(stamp, was_program), noise].concat())
+        })
+    }
+
+    pub(super) fn edit(&mut self, folder: FolderId, name: &str, change: Change) -> bool {
+        self.as_user(folder, &[name], |vfs, stamp| change_file(vfs, name, change, stamp) == Some(true))
+    }
+
+    /// Appends to a file so often that its versions are paced.
+    pub(super) fn write_log(&mut self, folder: FolderId, name: &str) -> Result<bool, Violation> {
+        let is_begun = self.write(folder, name, 0);
+        for _ in 0..25 {
+            self.world.run_for(Duration::from_millis(350))?;
+            self.edit(folder, name, Change::Append);
+        }
+        Ok(is_begun)
+    }
+
+    pub(super) fn type_line(&mut self, folder: FolderId, name: &str, line: usize) -> bool {
+        self.as_user(folder, &[name], |vfs, stamp| {
+            let typed = format!("typed{stamp}");
+            let old = text(vfs, name).unwrap_or_else(blank_text);
+            let lines = old.lines().enumerate().map(|(at, old)| if at == 2 * line { &typed } else { old });
+            vfs.put(&path(name), lines.flat_map(|line| [line, "\n"]).collect::<String>().as_bytes())
+        })
+    }
+
+    pub(super) fn delete(&mut self, folder: FolderId, name: &str) -> bool {
+        let mut removed = Vec::new();
+        self.as_user(folder, &[name], |vfs, _| {
+            removed.extend(vfs.contents().into_keys().filter(|it| path(name).holds(it)));
+            vfs.remove_all(&path(name));
+            !removed.is_empty()
+        });
+        self.model.deletions += removed.len();
+        !removed.is_empty()
+    }
+
+    pub(super) fn rename(&mut self, folder: FolderId, from: &str, to: &str, onto: Onto) -> bool {
+        if is_within(from.as_bytes(), to.as_bytes()) || is_within(to.as_bytes(), from.as_bytes()) {
+            return false;
+        }
+        let is_renamed = self.as_user(folder, &[from, to], |vfs, _| {
+            let is_open = |name| vfs.stat(&path(&format!("{name}-wal"))).is_ok();
+            match onto {
+                // SQLite forbids to rename a database that is open.
+                _ if is_open(from) || is_open(to) => false,
+                Onto::FreeName => vfs.rename(&path(from), &path(to), Rename::NoReplace).is_ok(),
+                Onto::Exchange => vfs.rename(&path(from), &path(to), Rename::Exchange).is_ok(),
+                Onto::Another => replace(vfs, &path(from), &path(to)),
+            }
+        });
+        if is_renamed {
+            self.model.note_rename(from, to);
+            self.model.deletions += usize::from(onto == Onto::Another);
+            self.world.ledger.note_renamed(from);
+        }
+        is_renamed
+    }
+
+    pub(super) fn reuse_inode(&mut self, folder: FolderId, from: &str, to: &str) -> bool {
+        let is_renamed = self.rename(folder, from, to, Onto::FreeName);
+        self.model.deletions += usize::from(is_renamed);
+        is_renamed && self.write(folder, to, 100)
+    }
+
+    pub(super) fn ignore(&mut self, folder: FolderId, file: &str, name: &str, is_listed: bool) -> bool {
+        let is_changed = self.as_user(folder, &[file], |vfs, _| {
+            let old = text(vfs, file).unwrap_or_default();
+            let lines = old.lines().filter(|line| *line != name).chain(is_listed.then_some(name));
+            let new: String = lines.flat_map(|line| [line, "\n"]).collect();
+            old.contains(name) != is_listed && save(vfs, file, new.as_bytes())
+        });
+        if is_changed && !is_listed {
+            self.model.release(folder.0, name);
+        }
+        self.world.ledger.has_ignore_files |= is_changed;
+        is_changed
+    }
+
+    pub(super) fn put(&mut self, (node, space): FolderId, name: &str) -> bool {
+        let Some(id) = self.space_of(node, space) else { return false };
+        self.stamp += 1;
+        self.model.note_editor(node, name);
+        self.world.put_key(node, &id, name, &format!("k{}", self.stamp))
+    }
+
+    pub(super) fn edit_document(&mut self, folder: FolderId, name: &str) -> bool {
+        self.as_user(folder, &[name], |vfs, stamp| {
+            let Some(Ok(Value::Object(mut keys))) = text(vfs, name).map(|text| text.parse()) else {
+                return false;
+            };
+            keys.insert(format!("typed{stamp}"), folder.0.into());
+            // A power cut could otherwise leave a text that only a person can correct.
+            save(vfs, name, Value::Object(keys).to_string().as_bytes())
+        })
     }
 }
 
-impl Stage {
-    pub(super) fn write(&mut self, node: usize, space: usize, number: usize, len: usize) -> bool {
-        if !self.is_member(node, space) {
-            return false;
-        }
-        self.stamp += 1;
-        let mut bytes = format!("stamp {} by n{node}\n", self.stamp).into_bytes();
-        let name = file(number);
-        let there = self.world.directory(node, &dir(space)).zip(RelPath::new(name.as_str()).ok());
-        if there.and_then(|(vfs, path)| vfs.get(&path)).is_some_and(|old| is_program(&old)) {
-            bytes.extend(PROGRAM);
-        }
-        bytes.extend(self.world.chance.noise(len));
-        let mut written = false;
-        self.world.edit(node, &dir(space), &[&name], |vfs| {
-            written = RelPath::new(name.as_bytes()).is_ok_and(|path| vfs.put(&path, &bytes));
-        });
-        written
+/// Returns the beginning of a file that is not a text.
+pub(super) fn header(stamp: u64, is_program: bool) -> Vec<u8> {
+    let mut bytes = format!("stamp {stamp}\n").into_bytes();
+    if is_program {
+        bytes.extend(PROGRAM);
     }
+    bytes.resize(HEADER, 0);
+    bytes
+}
 
-    pub(super) fn type_line(&mut self, node: usize, space: usize, text: usize, line: usize) -> bool {
-        let name = format!("t{text}.txt");
-        let Ok(path) = RelPath::new(name.as_bytes()) else { return false };
-        if !self.is_member(node, space) {
-            return false;
+fn change_file(vfs: &MemVfs, name: &str, change: Change, stamp: u64) -> Option<bool> {
+    let file = path(name);
+    let old = vfs.get(&file)?;
+    let stat = vfs.stat(&file).ok()?;
+    let news = stamp.to_le_bytes();
+    let patched = |at: usize| {
+        let at = HEADER + at.checked_rem(old.len().checked_sub(HEADER + news.len())?)?;
+        Some([&old[..at], &news, &old[at + news.len()..]].concat())
+    };
+    let set_mode = |mode| vfs.open_or_create(&file).and_then(|it| it.set_meta(mode, stat.mtime_ns)).is_ok();
+    Some(match change {
+        Change::Append => vfs.put(&file, &[&old[..], &news].concat()),
+        Change::Patch { at } => vfs.put(&file, &patched(at)?),
+        Change::PatchAndKeepTime { at } => vfs.put(&file, &patched(at)?) && set_mode(stat.mode),
+        Change::Chmod { mode } => set_mode(mode),
+        Change::SaveByRename { at } => {
+            let draft = format!("{name}.tmp");
+            save(vfs, &draft, &patched(at)?) && replace(vfs, &path(&draft), &file)
         }
-        self.stamp += 1;
-        let typed = format!("stamp {} by n{node}", self.stamp);
-        let there = self.world.directory(node, &dir(space)).and_then(|vfs| vfs.get(&path));
-        let there = there.map_or_else(blank_text, |bytes| String::from_utf8_lossy(&bytes).into_owned());
-        let lines = there.lines().enumerate();
-        let lines = lines.map(|(at, old)| if at == 2 * line { typed.as_str() } else { old });
-        let bytes = lines.flat_map(|line| [line, "\n"]).collect::<String>().into_bytes();
-        let mut written = false;
-        self.world.edit(node, &dir(space), &[&name], |vfs| written = vfs.put(&path, &bytes));
-        written
-    }
+    })
+}
 
-    pub(super) fn delete(&mut self, node: usize, space: usize, number: usize) -> bool {
-        let name = file(number);
-        let Ok(path) = RelPath::new(name.as_bytes()) else { return false };
-        let there = self.world.directory(node, &dir(space)).is_some_and(|vfs| vfs.stat(&path).is_ok());
-        if there {
-            self.world.edit(node, &dir(space), &[&name], |vfs| vfs.remove_all(&path));
-        }
-        there
-    }
-
-    pub(super) fn rename(&mut self, node: usize, space: usize, from: usize, to: usize) -> bool {
-        let (from, to) = (file(from), file(to));
-        let (Ok(old), Ok(new)) = (RelPath::new(from.as_bytes()), RelPath::new(to.as_bytes())) else {
-            return false;
-        };
-        let mut renamed = false;
-        if self.is_member(node, space) {
-            self.world.edit(node, &dir(space), &[&from, &to], |vfs| {
-                renamed = vfs.rename(&old, &new, Rename::NoReplace).is_ok();
-            });
-        }
-        renamed
-    }
-
-    pub(super) fn put(&mut self, node: usize, space: usize, document: usize) -> bool {
-        let Some(id) = self.spaces.get(&space).cloned() else { return false };
-        self.stamp += 1;
-        let key = format!("k{}", self.stamp);
-        self.is_member(node, space) && self.world.put_key(node, &id, &format!("doc{document}"), &key)
-    }
-
-    pub(super) fn edit_document(&mut self, node: usize, space: usize, document: usize) -> bool {
-        let name = format!("doc{document}");
-        let Ok(path) = RelPath::new(name.as_bytes()) else { return false };
-        let there = self.world.directory(node, &dir(space)).and_then(|vfs| vfs.get(&path));
-        let Some(Ok(Value::Object(mut keys))) = there.map(|text| serde_json::from_slice(&text)) else {
-            return false;
-        };
-        self.stamp += 1;
-        keys.insert(format!("typed{}", self.stamp), node.into());
-        let (text, mut written) = (Value::Object(keys).to_string(), false);
-        // A power cut could otherwise leave a text that only a person can correct.
-        self.world.edit(node, &dir(space), &[&name], |vfs| {
-            written = vfs.put(&path, text.as_bytes());
-            vfs.must_last(&path);
-            written &= vfs.sync().is_ok();
-        });
-        written
-    }
+/// Renames a file over another one. Both names exist at all times until the old one goes.
+fn replace(vfs: &MemVfs, from: &RelPath, to: &RelPath) -> bool {
+    vfs.rename(from, to, Rename::Exchange).and_then(|()| vfs.remove_file(from)).is_ok()
 }

@@ -5,14 +5,16 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Call, CheckQuery, CopiesQuery, LogEntry, RecoverWith, Reply, Request, Response, Safety};
+use cs_proto::api::{
+    Call, CheckQuery, CopiesQuery, RecoverWith, Reply, Request, Response, Safety, Space, SpaceState,
+};
 use cs_proto::build;
 use cs_store::Disk;
 
 use super::members::Role;
 use super::{Stage, dir};
-use crate::check::Violation;
 use crate::world::World;
+use crate::{Breach, StoreFault, Violation};
 
 const SECOND: Duration = Duration::from_secs(1);
 const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1000;
@@ -48,8 +50,7 @@ impl Stage {
         let id = self.space_of(node, space).filter(|_| self.world.ledger.set_back.is_empty());
         let Some(id) = id else { return Ok(false) };
         let Some(safety) = self.safety(node, &id)?.filter(Safety::is_safe) else { return Ok(false) };
-        let mut possessions = self.possessions(node, space, &id);
-        possessions.retain(|(path, _)| !self.is_purged(path));
+        let possessions = self.possessions(node, space, &id);
         for joined in self.world.spaces(node) {
             self.world.expel(&joined.id, node);
         }
@@ -96,8 +97,8 @@ impl Stage {
     /// Runs `cosync safe`. Only with `--verify` can it know of damage.
     fn safety(&mut self, node: usize, id: &str) -> Result<Option<Safety>, Violation> {
         // The command scans first, as here.
-        self.world.ask_now(node, Request::Scan { space: Some(id.to_owned()) });
-        self.world.run_for(2 * SECOND)?;
+        self.replace_damaged_files();
+        self.world.scan(node)?;
         // A device that is away counts for a week. So a user who has lost one asks with `--within`.
         let copies =
             build!(CopiesQuery { space: Some(id.to_owned()), within_s: (self.destroyed > 0).then_some(1) });
@@ -158,6 +159,50 @@ impl Stage {
         Ok(lacking)
     }
 
+    /// If a device says that all is backed up, reads a store that it reaches, without any other.
+    pub(super) fn drill(&mut self, node: usize, store: &str, lost: usize) -> Result<bool, Violation> {
+        let fault = self.world.stores.get(store).filter(|it| !it.objects.is_empty()).map(|it| it.fault);
+        let Some(fault @ (StoreFault::None | StoreFault::Slow)) = fault else { return Ok(false) };
+        let Some(id) = self.space_of(node, 0) else { return Ok(false) };
+        let Some(key) = self.paper_keys.first().cloned() else { return Ok(false) };
+        if !self.has_agreed(node, store) || !self.safety(node, &id)?.is_some_and(|it| it.is_backed_up()) {
+            return Ok(false);
+        }
+        let possessions = self.possessions(node, 0, &id);
+        let reader = self.world.add_machine();
+        self.world.store(store).fault = StoreFault::OnlyAt(reader);
+        self.world.partition(|machine| machine == reader);
+        self.world.run_for(SECOND)?;
+        let place = vec![self.world.place_of(store)];
+        let whole = self.world.read_from(reader, &key, &[], place.clone(), |world| {
+            match first_lacking(world, &[reader], (0, &id), &possessions)? {
+                Some(path) => Err(Breach::StoreLacks.at(node, &format!("{path} in {store}"))),
+                None => Ok(world.log(reader, &id, None)),
+            }
+        })?;
+        let whole = whole.map_err(|problem| Breach::StoreLacks.at(node, &problem.message))?;
+
+        let objects = &mut self.world.store(store).objects;
+        let name = objects.keys().nth(lost % objects.len()).cloned().expect("the store has objects");
+        // Without its last page, a backup is an older one, and no reader can notice that.
+        let is_last_page =
+            objects.range(name.clone()..).filter(|(name, _)| name.contains("/log/")).count() == 1;
+        let object = objects.remove_entry(&name);
+        let has_gap = self.world.read_from(reader, &key, &[], place, |world| {
+            let is_fine =
+                |it: &Space| it.id == id && it.state == SpaceState::UpToDate && it.problems.is_empty();
+            Ok(world.spaces(reader).iter().any(is_fine) && world.log(reader, &id, None).len() < whole.len())
+        })?;
+        if has_gap.is_ok_and(|has_gap| has_gap && !is_last_page) {
+            return Err(Breach::SilentGap.at(node, &format!("{store} without {name}")));
+        }
+        self.world.store(store).objects.extend(object);
+        self.world.store(store).fault = fault;
+        self.world.destroy(reader);
+        self.readings += 1;
+        Ok(true)
+    }
+
     pub(super) fn recover_again(&mut self, space: usize) -> Result<bool, Violation> {
         let Some(id) = self.spaces.get(&space).filter(|_| !self.paper_keys.is_empty()).cloned() else {
             return Ok(false);
@@ -196,7 +241,7 @@ impl Stage {
                 all.extend(keys.map(|key| (path(), Possession::Key(key))));
             } else if entry.kind == "file" && entry.elsewhere && !entry.conflict {
                 let newest =
-                    log(&mut self.world, node, id, &entry.path).into_iter().find(|it| it.what != "deleted");
+                    self.world.log(node, id, Some(&entry.path)).into_iter().find(|it| it.what != "deleted");
                 all.extend(newest.map(|it| (path(), Possession::Freed(it.content))));
             }
         }
@@ -205,6 +250,7 @@ impl Stage {
         let files = contents.into_iter().map(|(path, (.., bytes))| (path.to_string(), bytes));
         let files = files.filter(|(path, bytes)| !bytes.is_empty() && !is_document(path));
         all.extend(files.map(|(path, bytes)| (path, Possession::Bytes(bytes))));
+        all.retain(|(path, _)| !self.is_purged(path) && !self.world.ledger.may_differ(path));
         all
     }
 
@@ -264,27 +310,15 @@ fn has(
     if is_there {
         return Ok(true);
     }
-    for version in log(world, node, id, path) {
+    for version in world.log(node, id, Some(path)) {
         if matches!(wanted, Possession::Freed(content) if *content != version.content) {
             continue;
         }
-        let (space, path) = (Some(id.to_owned()), path.to_owned());
-        match (world.ask(node, Request::Content { space, path, version: Some(version.id) })?, wanted) {
-            (Ok(Reply::Content(_)), Possession::Freed(_)) => return Ok(true),
-            (Ok(Reply::Content(read)), Possession::Bytes(bytes)) if read.bytes().as_ref() == Some(bytes) => {
-                return Ok(true);
-            }
+        match (world.cat(node, id, path, &version.id)?, wanted) {
+            (Some(_), Possession::Freed(_)) => return Ok(true),
+            (Some(read), Possession::Bytes(bytes)) if read == *bytes => return Ok(true),
             _ => {}
         }
     }
     Ok(false)
-}
-
-/// Returns the changes of a path, the newest first.
-fn log(world: &mut World, node: usize, id: &str, path: &str) -> Vec<LogEntry> {
-    let (space, path) = (Some(id.to_owned()), Some(path.to_owned()));
-    match world.ask_now(node, Request::Log { space, path, limit: usize::MAX }) {
-        Some(Ok(Reply::Log { entries })) => entries,
-        _ => Vec::new(),
-    }
 }

@@ -4,7 +4,7 @@ use cs_proto::api::{Access, Call, InviteWith, LastCopiesQuery, Reply, Request, R
 use cs_proto::build;
 
 use super::{Stage, dir};
-use crate::script::Means;
+use crate::Means;
 
 /// What a machine is in a space.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -74,7 +74,7 @@ impl Stage {
             }
             Newcomer::Keeper => Request::InviteKeeper { space, expires_s },
             Newcomer::OfPart(_) => {
-                let (path, access) = (Some("g".to_owned()), Access::Write);
+                let (path, access) = (Some(crate::generator::GUEST_DIR.to_owned()), Access::Write);
                 Request::InviteWith(InviteWith { space, path, access, expires_s, ..InviteWith::default() })
             }
         };
@@ -115,6 +115,7 @@ impl Stage {
             matches!(self.world.ask_now(node, Request::Revoke { space: named, node: member }), Some(Ok(_)));
         if done {
             self.note_gone(&id, space, who);
+            self.model.revocations.entry((node, space)).or_default().insert(who);
             // This machine's backup lacks the revocation, so it must not be restored.
             self.backups.remove(&node);
         }

@@ -2,25 +2,28 @@
 
 mod backup;
 mod edits;
+mod faults;
 mod losses;
 mod members;
+mod promises;
 mod stores;
 mod succession;
 mod systems;
 
-use crate::check::Violation;
+use crate::Violation;
 use crate::faults::Backup;
+use crate::model::Model;
 use crate::network::Weather;
-use crate::script::{Action, Outcome, Script};
+use crate::programs::{commit, transact};
 use crate::world::World;
+use crate::{Action, Outcome, Script};
 use backup::Moment;
 use cs_engine::CommandId;
 use cs_proto::api::{Reply, Request};
 use members::{Newcomer, Role, Then};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-pub(crate) use edits::{FILES, OF_GUESTS};
 pub use edits::{LINES, blank_text};
 pub(crate) use systems::ODD_NAMES;
 
@@ -48,8 +51,11 @@ pub(crate) struct Stage {
     purged: Vec<String>,
     /// Whether a user has written one of the [`ODD_NAMES`].
     has_odd_names: bool,
+    /// The machines whose watchers may have missed a change.
+    unscanned: BTreeSet<usize>,
+    model: Model,
     stamp: u64,
-    done: usize,
+    done: BTreeSet<String>,
     destroyed: usize,
     returns: usize,
     readings: usize,
@@ -63,6 +69,7 @@ impl Stage {
     pub(crate) fn new(script: &Script, limit: Duration, tells: bool) -> Self {
         let mut world = World::new(script.seed, script.nodes, Weather::default());
         world.tells = tells;
+        world.ledger.is_scripted = true;
         Self {
             world,
             limit,
@@ -76,7 +83,9 @@ impl Stage {
             purged: Vec::new(),
             has_odd_names: false,
             stamp: 0,
-            done: 0,
+            done: BTreeSet::new(),
+            unscanned: BTreeSet::new(),
+            model: Model::default(),
             destroyed: 0,
             returns: 0,
             readings: 0,
@@ -94,9 +103,10 @@ impl Stage {
 
     pub(crate) fn take(&mut self, action: &Action) -> Result<(), Violation> {
         self.collect();
+        self.observe()?;
         self.world.tell(|| format!("-- {action:?}"));
         if self.act(action)? {
-            self.done += 1;
+            self.done.insert(action.name());
         }
         Ok(())
     }
@@ -119,13 +129,10 @@ impl Stage {
                 self.invite(inviter % nodes, node % nodes, space, Newcomer::OfPart(part))
             }
             Action::MakePaperKey { node } => self.make_paper_key(node % nodes),
-            Action::Overwrite { node, space } => {
-                (0..FILES).filter(|file| self.write(node % nodes, space, *file, 100)).count() > 0
-            }
             Action::AcceptOverwrites { node, space } => self.accept_overwrites(node % nodes, space),
-            Action::Free { node, space, file } => self.free(node % nodes, space, file),
-            Action::Fetch { node, space, file } => self.fetch(node % nodes, space, file),
-            Action::Purge { node, space, file } => self.purge(node % nodes, space, file),
+            Action::Free { node, space, ref path } => self.free(node % nodes, space, path),
+            Action::Fetch { node, space, ref path } => self.fetch(node % nodes, space, path),
+            Action::Purge { node, space, ref path } => self.purge(node % nodes, space, path),
             Action::Prune { node, space } => self.prune(node % nodes, space)?,
             Action::NoteMoment { node, space } => self.note_moment(node % nodes, space)?,
             Action::ReturnToMoment { node, space, moment } => self.return_to(node % nodes, space, moment)?,
@@ -133,26 +140,17 @@ impl Stage {
             Action::Lose { node, space, by } => self.destroy(node % nodes, space, Some(by % nodes))?,
             Action::Recover { space } => self.recover_again(space)?,
             Action::DamageKeeper { node, file, bit } => self.damage_keeper(node % nodes, file, bit),
-            Action::Attach { node, space, store } => self.attach(node % nodes, space, store)?,
-            Action::DamageStore { store, object, bit } => self.damage_store(store, object, bit),
+            Action::Attach { node, space, ref store } => self.attach(node % nodes, space, store)?,
+            Action::DamageStore { ref store, object, bit } => self.damage_store(store, object, bit),
             Action::UndoOverwrite { node, space } => self.undo_overwrite(node % nodes, space)?,
             Action::AcceptRevoked { node, space } => self.accept_revoked(node % nodes, space)?,
             Action::NameMoment { node, space } => self.name_moment(node % nodes, space)?,
-            Action::Write { node, space, file, len } => self.write(node % nodes, space, file, len),
-            Action::WriteProgram { node, space, file } => self.write_program(node % nodes, space, file),
-            Action::WriteOdd { node, space, name } => self.write_odd(node % nodes, space, name),
-            Action::Evict { node, space, file } => self.evict(node % nodes, space, file),
-            Action::HoldOpen { node, space, file, is_shared } => {
-                self.hold_open(node % nodes, space, file, is_shared)
-            }
-            Action::Type { node, space, text, line } => self.type_line(node % nodes, space, text, line),
-            Action::Delete { node, space, file } => self.delete(node % nodes, space, file),
-            Action::Rename { node, space, from, to } => self.rename(node % nodes, space, from, to),
-            Action::Put { node, space, document } => self.put(node % nodes, space, document),
-            Action::EditDocument { node, space, document } => {
-                self.edit_document(node % nodes, space, document)
-            }
-            Action::Resolve { node, space, keep } => self.resolve(node % nodes, space, keep),
+            Action::Resolve { node, space, ref keep } => self.resolve(node % nodes, space, keep),
+            Action::Restore { node, space, ref path } => self.restore(node % nodes, space, path),
+            Action::Drill { node, ref store, lost } => self.drill(node % nodes, store, lost)?,
+            Action::DamageLog { node, before_end } => self.damage_log(node % nodes, before_end),
+            Action::Rest => self.rest().map(|_| true)?,
+            Action::Idle => self.idle()?,
             Action::Rewind { node, space, ago_ms } => self.rewind(node % nodes, space, ago_ms)?,
             Action::Revoke { node, space, who } => self.revoke(node % nodes, space, who % nodes),
             Action::Succeed { node, space, without } => {
@@ -160,62 +158,50 @@ impl Stage {
             }
             Action::Follow { node, space } => self.follow_successor(node % nodes, space),
             Action::Pause { node, space, paused } => self.pause(node % nodes, space, paused),
-            ref fault => {
-                self.fault(fault, nodes);
-                true
-            }
+            _ => self.act_in_folder(action)?,
         })
     }
 
-    fn fault(&mut self, action: &Action, nodes: usize) {
-        let world = &mut self.world;
-        match *action {
-            Action::EvictAtOnce => world.evict_at_once(),
-            Action::Install { node, traits } => world.set_traits(node % nodes, traits),
-            Action::CloseFiles { node } => self.close_files(node % nodes),
-            Action::BackUp { node } => {
-                self.backups.entry(node % nodes).or_default().insert(0, world.back_up(node % nodes));
+    fn act_in_folder(&mut self, action: &Action) -> Result<bool, Violation> {
+        let nodes = self.world.len();
+        let at = |node: &usize, space: &usize| (node % nodes, *space);
+        Ok(match action {
+            Action::Write { node, space, path, len } => self.write(at(node, space), path, *len),
+            Action::Overwrite { node, space, paths } => {
+                paths.iter().filter(|path| self.write(at(node, space), path, 100)).count() > 0
             }
-            Action::SetBack { node, age, is_whole, down_ms } => {
-                if let Some(backup) =
-                    self.backups.get(&(node % nodes)).and_then(|all| all.get(age).or(all.last()))
-                {
-                    world.set_back(node % nodes, backup, is_whole);
-                    if is_whole && age > 0 {
-                        world.renumber(node % nodes);
-                    }
-                    world.start_after(node % nodes, Duration::from_millis(down_ms));
-                }
+            Action::Edit { node, space, path, change } => self.edit(at(node, space), path, *change),
+            Action::WriteLog { node, space, path } => self.write_log(at(node, space), path)?,
+            Action::WriteProgram { node, space, path } => self.write_program(at(node, space), path),
+            Action::WriteOdd { node, space, name } => self.write_odd(at(node, space), *name),
+            Action::Evict { node, space, path } => self.evict(at(node, space), path),
+            Action::HoldOpen { node, space, path, is_shared } => {
+                self.hold_open(at(node, space), path, *is_shared)
             }
-            Action::Kill { node, down_ms } => {
-                world.kill(node % nodes);
-                world.start_after(node % nodes, Duration::from_millis(down_ms));
+            Action::Type { node, space, path, line } => self.type_line(at(node, space), path, *line),
+            Action::Delete { node, space, path } => self.delete(at(node, space), path),
+            Action::Rename { node, space, from, to, onto } => self.rename(at(node, space), from, to, *onto),
+            Action::ReuseInode { node, space, from, to } => self.reuse_inode(at(node, space), from, to),
+            Action::Ignore { node, space, path, name, is_listed } => {
+                self.ignore(at(node, space), path, name, *is_listed)
             }
-            Action::CutPower { node, down_ms } => {
-                world.cut_power(node % nodes);
-                world.start_after(node % nodes, Duration::from_millis(down_ms));
+            Action::Commit { node, space, path } => {
+                self.as_user(at(node, space), &[path], |vfs, number| commit(vfs, path, number))
             }
-            Action::Stop { node, down_ms } => {
-                world.command(node % nodes, Request::Stop);
-                world.start_after(node % nodes, Duration::from_millis(down_ms.max(10)));
+            Action::Transact { node, space, path, closes } => {
+                let paths = [path.as_str(), &format!("{path}-wal")];
+                self.as_user(at(node, space), &paths, |vfs, number| transact(vfs, path, number, *closes))
             }
-            Action::Move { node, down_ms } => {
-                world.kill(node % nodes);
-                world.move_address(node % nodes);
-                world.start_after(node % nodes, Duration::from_millis(down_ms));
+            Action::Put { node, space, path } => self.put(at(node, space), path),
+            Action::EditDocument { node, space, path } => self.edit_document(at(node, space), path),
+            Action::DamageFile { node, space, path, at: byte } => {
+                self.damage_file(at(node, space), path, *byte)?
             }
-            Action::Sleep { node, asleep: true } => world.sleep(node % nodes),
-            Action::Sleep { node, asleep: false } => world.wake(node % nodes),
-            Action::FillDisk { node, full } => world.fill_disk(node % nodes, full),
-            Action::Skew { node, skew_ms } => world.skew_clock(node % nodes, skew_ms),
-            Action::FailFolders { node } => world.fail_folders(node % nodes),
-            Action::DropSession { a, b } => _ = world.drop_session(a % nodes, b % nodes),
-            Action::Cut { from, to } => world.cut(from % nodes, to % nodes),
-            Action::Partition { sides } => world.partition(|node| sides >> (node % 64) & 1 == 1),
-            Action::Disturb { store, fault } => world.store(store).fault = fault,
-            Action::Heal => world.heal(),
-            _ => {}
-        }
+            fault => {
+                self.fault(fault);
+                true
+            }
+        })
     }
 
     fn resolve(&mut self, node: usize, space: usize, keep: &str) -> bool {
@@ -251,6 +237,12 @@ impl Stage {
             self.world.skew_clock(node, 0);
             self.close_files(node);
         }
+        self.observe()?;
+        self.replace_damaged_files();
+        for node in std::mem::take(&mut self.unscanned) {
+            self.world.machines[node].loses_events = false;
+            self.world.scan(node)?;
+        }
         let end = self.world.now() + Duration::from_secs(100);
         while !self.pending.is_empty() && self.world.now() < end {
             self.world.run_for(Duration::from_secs(1))?;
@@ -277,12 +269,15 @@ impl Stage {
                 converged = self.world.converge(self.limit);
             }
         }
-        converged
+        self.observe()?;
+        let took = converged?;
+        self.check_at_rest().map(|()| took)
     }
 
     pub(crate) fn end(mut self) -> Result<Outcome, Violation> {
         let converged_after = self.rest()?;
         self.check_programs()?;
+        self.check_old_versions()?;
         let Self { world, done, destroyed, returns, readings, .. } = self;
         Ok(Outcome { summary: world.summary(), converged_after, done, destroyed, returns, readings })
     }

@@ -20,18 +20,20 @@ impl Stage {
 
     /// Has each user agree to the stores that managers have added. Returns whether any had not yet.
     pub(super) fn agree_to_stores(&mut self) -> Result<bool, Violation> {
-        let (mut has_any, has_stores) = (false, !self.world.stores.is_empty());
-        for node in (0..self.world.len()).filter(|_| has_stores) {
-            let Some(Ok(Response::Stores { stores })) = self.world.call_now(node, Call::Stores) else {
-                continue;
-            };
-            for address in self.world.places().into_iter().map(|place| place.address) {
-                if !stores.iter().any(|it| it.is_agreed && it.place.address == address) {
-                    has_any |= self.attach(node, 0, &address)?;
-                }
+        let mut has_any = false;
+        for address in self.world.places().into_iter().map(|place| place.address) {
+            for node in 0..self.world.len() {
+                has_any |= !self.has_agreed(node, &address) && self.attach(node, 0, &address)?;
             }
         }
         Ok(has_any)
+    }
+
+    pub(super) fn has_agreed(&mut self, node: usize, address: &str) -> bool {
+        let Some(Ok(Response::Stores { stores })) = self.world.call_now(node, Call::Stores) else {
+            return false;
+        };
+        stores.iter().any(|it| it.is_agreed && it.place.address == address)
     }
 
     pub(super) fn damage_store(&mut self, store: &str, object: usize, bit: Option<usize>) -> bool {

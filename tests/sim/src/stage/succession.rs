@@ -7,7 +7,7 @@ use cs_proto::build;
 
 use super::members::Role;
 use super::{Stage, dir};
-use crate::check::Violation;
+use crate::Violation;
 
 /// The time in which each member must get the successor, once the faults have ended.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -67,7 +67,8 @@ impl Stage {
     fn last_to_follow(&mut self, id: &str, space: usize, root: usize) -> Option<usize> {
         let who = self.world.ask_now(root, Request::Who { space: Some(id.to_owned()) });
         let Some(Ok(Reply::Members { members })) = who else { return Some(root) };
-        let mut last = (0..self.world.len()).find(|node| !self.world.is_up(*node));
+        let mut last = (0..self.world.len())
+            .find(|node| !self.world.is_up(*node) && !self.world.machines[*node].is_destroyed);
         for (node, _) in self.world.members().remove(id).unwrap_or_default() {
             let own = self.world.id(node).to_string();
             self.world.ask_now(node, Request::Resume { space: Some(id.to_owned()) });

@@ -5,9 +5,11 @@ use std::time::Duration;
 use cs_folder::{RelPath, Traits, Vfs, VfsFile};
 use cs_proto::api::{Reply, Request};
 
-use super::edits::file;
+use super::edits::header;
 use super::{Stage, dir};
-use crate::check::Violation;
+use crate::Violation;
+use crate::model::FolderId;
+use crate::scene::path;
 
 /// Names that some disk refuses, or takes for another name. The first is a link.
 pub(crate) const ODD_NAMES: [&str; 12] = [
@@ -38,54 +40,36 @@ fn is_odd(path: &str) -> bool {
 }
 
 impl Stage {
-    pub(super) fn write_odd(&mut self, node: usize, space: usize, number: usize) -> bool {
+    pub(super) fn write_odd(&mut self, folder: FolderId, number: usize) -> bool {
         let name = ODD_NAMES[number % ODD_NAMES.len()];
-        let (Ok(path), true) = (RelPath::new(name), self.is_member(node, space)) else { return false };
-        (self.stamp, self.has_odd_names) = (self.stamp + 1, true);
-        let (text, mut written) = (format!("\0stamp {} by n{node}", self.stamp), false);
-        self.world.edit(node, &dir(space), &[name], |vfs| {
-            written = match number {
-                0 => vfs.make_link(&path, b"f1").is_ok(),
-                // On Windows, the user would overwrite the marker of the folder.
-                _ if name.contains('~') && vfs.traits() == Traits::WINDOWS => false,
-                _ => vfs.put(&path, text.as_bytes()),
-            };
-        });
-        written
+        self.has_odd_names = true;
+        self.as_user(folder, &[name], |vfs, stamp| match number {
+            0 => vfs.make_link(&path(name), b"f1").is_ok(),
+            // On Windows, the user would overwrite the marker of the folder.
+            _ if name.contains('~') && vfs.traits() == Traits::WINDOWS => false,
+            _ => vfs.put(&path(name), &header(stamp, false)),
+        })
     }
 
     /// Writes an executable file, if the name is free and the disk has the bit.
-    pub(super) fn write_program(&mut self, node: usize, space: usize, number: usize) -> bool {
-        let name = file(number);
-        let (Ok(path), true) = (RelPath::new(name.as_str()), self.is_member(node, space)) else {
-            return false;
-        };
-        self.stamp += 1;
-        let bytes = [format!("stamp {} by n{node}\n", self.stamp).as_bytes(), PROGRAM, b"\0"].concat();
-        let mut written = false;
-        self.world.edit(node, &dir(space), &[&name], |vfs| {
-            written = vfs.traits().has_modes
-                && vfs.stat(&path).is_err()
-                && vfs.open_or_create(&path).and_then(|file| file.set_meta(0o755, 0)).is_ok()
-                && vfs.put(&path, &bytes);
-        });
-        written
+    pub(super) fn write_program(&mut self, folder: FolderId, name: &str) -> bool {
+        self.as_user(folder, &[name], |vfs, stamp| {
+            vfs.traits().has_modes
+                && vfs.stat(&path(name)).is_err()
+                && vfs.open_or_create(&path(name)).and_then(|file| file.set_meta(0o755, 0)).is_ok()
+                && vfs.put(&path(name), &header(stamp, true))
+        })
     }
 
-    pub(super) fn hold_open(&mut self, node: usize, space: usize, number: usize, is_shared: bool) -> bool {
+    pub(super) fn hold_open(&mut self, (node, space): FolderId, name: &str, is_shared: bool) -> bool {
         let vfs = self.world.directory(node, &dir(space)).filter(|vfs| vfs.traits() == Traits::WINDOWS);
-        vfs.zip(RelPath::new(file(number)).ok()).is_some_and(|(vfs, path)| vfs.hold_open(&path, is_shared))
+        vfs.is_some_and(|vfs| vfs.hold_open(&path(name), is_shared))
     }
 
-    pub(super) fn evict(&mut self, node: usize, space: usize, number: usize) -> bool {
-        let (name, mut is_evicted) = (file(number), false);
-        let (Ok(path), true) = (RelPath::new(name.as_str()), self.is_member(node, space)) else {
-            return false;
-        };
-        self.world.edit(node, &dir(space), &[&name], |vfs| {
-            is_evicted = vfs.traits() != Traits::LINUX && vfs.evict(&path)
-        });
-        is_evicted
+    pub(super) fn evict(&mut self, folder: FolderId, name: &str) -> bool {
+        // No watcher reports the download at the end of the faults.
+        self.unscanned.insert(folder.0);
+        self.as_user(folder, &[name], |vfs, _| vfs.traits() != Traits::LINUX && vfs.evict(&path(name)))
     }
 
     /// Closes the files that programs hold open on a machine.

@@ -1,0 +1,233 @@
+//! Makes a random script from a seed.
+//!
+//! A seed first draws its world: features, machines, limits, and a weight for each kind of step. Most
+//! features are off in most worlds, so the others meet often (Groce et al., "Swarm Testing", 2012).
+
+mod features;
+mod steps;
+mod tree;
+
+use crate::{Action, BUCKET, Chance, DISK, Means, Script, Step, System};
+pub use features::{Feature, PRESETS};
+use steps::STEPS;
+use tree::Tree;
+pub(crate) use tree::{GUEST_DIR, PRIVATE_NAMES};
+
+/// The most spaces in a world, without that of the guests.
+const SPACES_MAX: usize = 3;
+
+/// The number of the space that guests get.
+pub(crate) const GUEST_SPACE: usize = SPACES_MAX;
+
+/// What a caller fixes about random worlds. The seed draws the rest.
+#[derive(Clone, Debug)]
+pub struct Generator {
+    /// The features of every world.
+    pub features: Option<Vec<Feature>>,
+    /// The number of machines.
+    pub nodes: Option<usize>,
+    /// The number of steps after the machines have joined.
+    pub steps: usize,
+}
+
+impl Generator {
+    /// Returns the features of a seed's world.
+    #[must_use]
+    pub fn features(&self, seed: u64) -> Vec<Feature> {
+        self.features.clone().unwrap_or_else(|| features::draw(&mut Chance::new(seed, "features")))
+    }
+
+    /// Returns the script of a seed.
+    #[must_use]
+    pub fn script(&self, seed: u64) -> Script {
+        let mut draw = Draw::new(seed, self.features(seed), self.nodes);
+        let mut steps =
+            Vec::from_iter(draw.settings().into_iter().map(|action| Step { after_ms: 0, action }));
+        steps.extend(draw.opening().into_iter().map(|action| Step { after_ms: 1_500, action }));
+        let mut urn: Vec<fn(&mut Draw) -> Action> = Vec::new();
+        for (feature, weight, make) in STEPS {
+            if draw.has(*feature) {
+                urn.extend(std::iter::repeat_n(*make, weight * draw.chance.pick(&[1, 2, 2, 4])));
+            }
+        }
+        let longest_ms = draw.chance.pick(&[2_000, 6_000, 30_000]);
+        for _ in 0..self.steps {
+            let most_ms = if draw.chance.one_in(3) { longest_ms } else { 250 };
+            let make = draw.chance.pick(&urn);
+            draw.choose_user();
+            steps.push(Step { after_ms: draw.chance.below(most_ms), action: make(&mut draw) });
+        }
+        Script { seed, nodes: draw.roles.len(), steps }
+    }
+}
+
+/// As what a machine enters the first space.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    /// It only lets the others find each other, so any device can be lost.
+    Bootstrap,
+    Device,
+    /// A device that cannot read what was written before it joined.
+    LateDevice,
+    Keeper,
+    Guest,
+}
+
+/// The world of one seed, while its steps are drawn.
+struct Draw {
+    chance: Chance,
+    features: Vec<Feature>,
+    roles: Vec<Role>,
+    spaces: usize,
+    stores: &'static [&'static str],
+    tree: Tree,
+    /// The device and the space of the present step.
+    node: usize,
+    space: usize,
+}
+
+impl Draw {
+    fn new(seed: u64, features: Vec<Feature>, nodes: Option<usize>) -> Self {
+        let mut chance = Chance::new(seed, "script");
+        let has = |feature| features.contains(&feature);
+        let cast = [
+            (Role::Bootstrap, has(Feature::Losses) && nodes != Some(1)),
+            (Role::Device, true),
+            (Role::Keeper, has(Feature::Keepers)),
+            (Role::Device, true),
+            (Role::Guest, has(Feature::Guests)),
+            (Role::Keeper, has(Feature::Keepers) && chance.one_in(2)),
+            (Role::LateDevice, has(Feature::LateDevices)),
+            (Role::Keeper, has(Feature::Keepers) && chance.one_in(2)),
+        ];
+        let mut roles =
+            Vec::from_iter(cast.into_iter().filter_map(|(role, is_cast)| is_cast.then_some(role)));
+        let further = chance.pick(&[0, 0, 1, 1, 3]);
+        roles.resize(nodes.unwrap_or(roles.len() + further), Role::Device);
+        let spaces = if has(Feature::Spaces) { roles.len().div_ceil(4).min(SPACES_MAX) } else { 1 };
+        let stores = chance.pick(&[&[DISK][..], &[BUCKET], &[DISK, BUCKET]]);
+        let tree = Tree::new(Chance::new(seed, "tree"), has(Feature::Guests));
+        Self { chance, features, roles, spaces, stores, tree, node: 0, space: 0 }
+    }
+
+    fn has(&self, feature: Feature) -> bool {
+        feature == Feature::Files || self.features.contains(&feature)
+    }
+
+    /// Returns the actions that must come before any folder is opened.
+    fn settings(&mut self) -> Vec<Action> {
+        let settings = [
+            (Feature::SmallLimits, Action::UseSmallLimits),
+            (Feature::RareScans, Action::ScanRarely),
+            (Feature::NoRoom, Action::EvictAtOnce),
+        ];
+        let mut actions = Vec::from_iter(settings.into_iter().filter(|it| self.has(it.0)).map(|it| it.1));
+        if self.has(Feature::Systems) {
+            let systems =
+                [System::Linux, System::Windows, self.chance.pick(&[System::Apfs, System::HfsPlus])];
+            let in_turn = systems.into_iter().cycle().skip(self.chance.index(systems.len()));
+            actions.extend(
+                (0..self.roles.len()).zip(in_turn).map(|(node, system)| Action::Install { node, system }),
+            );
+        }
+        actions
+    }
+
+    /// Returns the actions by which the machines share and join, without faults.
+    fn opening(&mut self) -> Vec<Action> {
+        let devices = self.all(&[Role::Device]);
+        let founder = devices[0];
+        let founder_of = |space: usize| devices[space % devices.len()];
+        let mut actions =
+            Vec::from_iter((0..self.spaces).map(|space| Action::Share { node: founder_of(space), space }));
+        for path in self.tree.files() {
+            actions.push(Action::Write { node: founder, space: 0, path, len: self.len() });
+        }
+        for node in founder..self.roles.len() {
+            for space in 0..self.spaces {
+                if space == self.home(node) || self.chance.one_in(8) {
+                    actions.push(self.admission(founder_of(space), node, space));
+                }
+            }
+        }
+        if self.has(Feature::Stores) {
+            actions.extend(self.stores.iter().map(|&store| Action::Attach {
+                node: founder,
+                space: 0,
+                store: store.into(),
+            }));
+        }
+        if self.has(Feature::Stores) || self.has(Feature::Keepers) {
+            actions.push(Action::MakePaperKey { node: founder });
+        }
+        actions.push(Action::NoteMoment { node: founder, space: 0 });
+        if self.has(Feature::Restores) {
+            actions.extend(devices.iter().map(|&node| Action::BackUp { node }));
+        }
+        actions
+    }
+
+    fn admission(&mut self, inviter: usize, node: usize, space: usize) -> Action {
+        match self.roles[node] {
+            Role::Bootstrap => Action::Heal,
+            Role::Device => {
+                let means = self.chance.pick(&[Means::Code, Means::Invitation, Means::Invitation]);
+                Action::Join { inviter, node, space, means }
+            }
+            Role::LateDevice => Action::JoinLate { inviter, node, space: 0 },
+            Role::Keeper => Action::Keep { inviter, node, space: 0 },
+            Role::Guest => Action::JoinAsGuest { inviter, node, space: 0, part: GUEST_SPACE },
+        }
+    }
+
+    /// Returns the space that a machine is sure to join.
+    fn home(&self, node: usize) -> usize {
+        self.all(&[Role::Device]).iter().position(|device| *device == node).map_or(0, |at| at % self.spaces)
+    }
+
+    /// Chooses who takes the next step. People often take several in a row.
+    fn choose_user(&mut self) {
+        if !self.chance.one_in(3) {
+            // A machine that recovers gets the next free number.
+            let has_recovered = self.has(Feature::Losses) && self.chance.one_in(6);
+            self.node =
+                if has_recovered { self.roles.len() } else { self.one(&[Role::Device, Role::LateDevice]) };
+            self.space =
+                if self.chance.one_in(8) { self.chance.index(self.spaces) } else { self.home(self.node) };
+        }
+    }
+
+    fn all(&self, roles: &[Role]) -> Vec<usize> {
+        (0..self.roles.len()).filter(|node| roles.contains(&self.roles[*node])).collect()
+    }
+
+    /// Returns a machine with one of these roles, or the first if none has any.
+    fn one(&mut self, roles: &[Role]) -> usize {
+        let all = self.all(roles);
+        all.get(self.chance.index(all.len())).copied().unwrap_or(0)
+    }
+
+    fn machine(&mut self) -> usize {
+        self.chance.index(self.roles.len())
+    }
+
+    fn store(&mut self) -> String {
+        self.chance.pick(self.stores).to_owned()
+    }
+
+    /// Returns the length of a file. With small limits, the long ones count as large.
+    fn len(&mut self) -> usize {
+        let is_long = self.chance.one_in(if self.has(Feature::LargeFiles) { 2 } else { 24 });
+        if is_long { 200_000 + self.chance.index(1_300_000) } else { self.chance.index(3_000) }
+    }
+
+    /// Returns a number that chooses among things which only the world knows, such as bytes.
+    fn number(&mut self) -> usize {
+        self.chance.index(1 << 30)
+    }
+
+    fn down_ms(&mut self) -> u64 {
+        let most = self.chance.pick(&[2_000, 2_000, 40_000]);
+        1 + self.chance.below(most)
+    }
+}

@@ -1,0 +1,123 @@
+//! All kinds of steps that a random script has.
+
+use super::tree::Kind::{Database, Dir, Document, File, Repository, Text};
+use super::{Draw, Feature, Feature::*, GUEST_SPACE, PRIVATE_NAMES, Role};
+use crate::stage::{LINES, ODD_NAMES};
+use crate::{Action, Action::*, Change, Onto, StoreFault};
+
+/// The feature that a step needs, its usual weight, and the function that draws it.
+type Row = (Feature, usize, fn(&mut Draw) -> Action);
+
+#[rustfmt::skip]
+pub(super) const STEPS: &[Row] = &[
+    (Files, 20, |d| Write { node: d.node, space: d.space, path: d.tree.path(&[File]), len: d.len() }),
+    (Files, 6, |d| Delete { node: d.node, space: d.space, path: d.tree.path(&[File, File, File, File, Dir]) }),
+    (Programs, 4, |d| edit(d, |_| Change::Append)),
+    (Programs, 8, |d| edit(d, |at| Change::Patch { at })),
+    (Programs, 4, |d| edit(d, |at| Change::PatchAndKeepTime { at })),
+    (Programs, 4, |d| edit(d, |at| Change::SaveByRename { at })),
+    (Programs, 3, |d| edit(d, |number| Change::Chmod { mode: [0o600, 0o640, 0o644, 0o755][number % 4] })),
+    (Programs, 1, |d| WriteLog { node: d.node, space: d.space, path: d.tree.path(&[File]) }),
+    (Renames, 8, |d| rename(d, &[File, File, File, Dir], Onto::FreeName)),
+    (Replacements, 6, |d| rename(d, &[File, Dir, Text, Document, Repository, Database], Onto::FreeName)),
+    (Replacements, 4, |d| rename(d, &[File, File, Text], Onto::Another)),
+    (Replacements, 2, |d| rename(d, &[File, Dir, Text], Onto::Exchange)),
+    (Replacements, 2, |d| {
+        let (from, to) = d.tree.rename(&[File], false);
+        ReuseInode { node: d.node, space: d.space, from, to }
+    }),
+    (Texts, 8, |d| Type { node: d.node, space: d.space, path: d.tree.path(&[Text]), line: d.chance.index(LINES) }),
+    (Documents, 12, |d| Put { node: d.node, space: d.space, path: d.tree.path(&[Document]) }),
+    (Documents, 3, |d| EditDocument { node: d.node, space: d.space, path: d.tree.path(&[Document]) }),
+    (Groups, 4, |d| Commit { node: d.node, space: d.space, path: d.tree.path(&[Repository]) }),
+    (Groups, 4, |d| Transact { node: d.node, space: d.space, path: d.tree.path(&[Database]), closes: d.chance.one_in(2) }),
+    (Ignores, 5, ignore),
+    (Ignores, 6, |d| Write { node: d.node, space: d.space, path: d.tree.somewhere(d.chance.pick(&PRIVATE_NAMES)), len: 9 }),
+
+    (Decisions, 3, |d| Resolve { node: d.node, space: d.space, keep: d.chance.pick(&["mine", "theirs", "newest", "both"]).into() }),
+    (Decisions, 2, |d| Pause { node: d.node, space: d.space, paused: d.chance.one_in(2) }),
+    (Rewinds, 3, |d| Rewind { node: d.node, space: d.space, ago_ms: d.chance.below(30_000) }),
+    (Rewinds, 2, |d| Restore { node: d.node, space: d.space, path: d.tree.path(&[File, File, Dir, Text]) }),
+    (Rewinds, 2, |d| Overwrite { node: d.node, space: d.space, paths: d.tree.files() }),
+    (Rewinds, 1, |d| UndoOverwrite { node: d.node, space: d.space }),
+    (Rewinds, 1, |d| AcceptOverwrites { node: d.node, space: d.space }),
+    (Moments, 2, |d| NoteMoment { node: d.node, space: d.space }),
+    (Moments, 1, |d| NameMoment { node: d.node, space: d.space }),
+    (Moments, 4, |d| ReturnToMoment { node: d.node, space: d.space, moment: d.chance.index(8) }),
+    (Parts, 9, |d| Free { node: d.node, space: d.space, path: d.tree.path(&[File, File, File, Dir]) }),
+    (Parts, 4, |d| Fetch { node: d.node, space: d.space, path: d.tree.path(&[File, File, File, Dir]) }),
+    (Purges, 3, |d| Purge { node: d.node, space: d.space, path: d.tree.path(&[File, File, File, Dir]) }),
+    (Purges, 1, |d| Prune { node: d.node, space: d.space }),
+
+    (Members, 3, |d| {
+        let newcomer = d.machine();
+        d.admission(d.node, newcomer, d.space)
+    }),
+    (Members, 1, |d| Revoke { node: d.node, space: d.space, who: d.machine() }),
+    (Members, 1, |d| AcceptRevoked { node: d.node, space: d.space }),
+    (Guests, 4, |d| Write { node: d.one(&[Role::Guest]), space: GUEST_SPACE, path: format!("f{}", d.chance.index(3)), len: 100 }),
+    (Successions, 4, |d| Succeed { node: d.node, space: d.space, without: None }),
+    (Successions, 2, |d| Succeed { node: d.node, space: d.space, without: Some(d.one(&[Role::Device])) }),
+    (Successions, 16, |d| Follow { node: d.machine(), space: d.space }),
+
+    (Keepers, 1, |d| MakePaperKey { node: d.node }),
+    (Stores, 4, |d| Attach { node: d.node, space: 0, store: d.store() }),
+    (Stores, 6, disturb),
+    (Stores, 6, |d| Disturb { store: d.store(), fault: StoreFault::None }),
+    (Drills, 3, |d| Drill { node: d.node, store: d.store(), lost: d.number() }),
+    (Losses, 4, |d| Destroy { node: d.node, space: 0 }),
+    (Losses, 2, |d| Lose { node: d.node, space: 0, by: d.one(&[Role::Device]) }),
+    (Losses, 1, |_| Recover { space: 0 }),
+
+    (Network, 3, |d| Sleep { node: d.machine(), asleep: d.chance.one_in(2) }),
+    // The bootstrap node keeps its address. Otherwise devices that all move could not find each other.
+    (Network, 1, |d| Move { node: d.machine().max(1), down_ms: d.down_ms() }),
+    (Network, 2, |d| DropSession { a: d.machine(), b: d.machine() }),
+    (Network, 2, |d| Cut { from: d.machine(), to: d.machine() }),
+    (Network, 1, |d| Partition { sides: d.chance.below(u64::MAX) }),
+    (Network, 2, |d| Partition { sides: 1 << (d.node % 64) }),
+    (Network, 4, |_| Heal),
+    (Crashes, 4, |d| Kill { node: d.machine(), down_ms: d.down_ms() }),
+    (Crashes, 4, |d| CutPower { node: d.machine(), down_ms: d.down_ms() }),
+    (Crashes, 2, |d| Stop { node: d.machine(), down_ms: d.down_ms() }),
+    (Crashes, 2, |d| FillDisk { node: d.machine(), full: d.chance.one_in(2) }),
+    (Crashes, 2, |d| FailFolders { node: d.node }),
+    (Crashes, 1, |d| Skew { node: d.machine(), skew_ms: d.chance.below(600_000) as i64 - 300_000 }),
+    (Restores, 7, |d| BackUp { node: d.machine() }),
+    (Restores, 6, |d| SetBack { node: d.machine(), age: d.chance.index(4), is_whole: d.chance.one_in(3), down_ms: d.down_ms() }),
+    (DamagedBackups, 3, |d| DamageKeeper { node: d.one(&[Role::Keeper]), file: d.number(), bit: d.number() as u64 }),
+    (DamagedBackups, 2, |d| DamageStore { store: d.store(), object: d.number(), bit: d.chance.one_in(2).then(|| d.number()) }),
+    (DamagedDevices, 3, |d| DamageFile { node: d.node, space: d.space, path: d.tree.path(&[File]), at: d.number() }),
+    (DamagedDevices, 1, |d| DamageLog { node: d.node, before_end: d.chance.below(8_000) }),
+    (LostEvents, 4, |d| LoseEvents { node: d.node, loses: d.chance.one_in(2) }),
+
+    (Systems, 10, |d| WriteProgram { node: d.node, space: d.space, path: d.tree.path(&[File]) }),
+    (Systems, 8, |d| WriteOdd { node: d.node, space: d.space, name: d.chance.index(ODD_NAMES.len()) }),
+    (Systems, 8, |d| HoldOpen { node: d.node, space: d.space, path: d.tree.path(&[File]), is_shared: d.chance.one_in(2) }),
+    (Systems, 8, |d| Evict { node: d.node, space: d.space, path: d.tree.path(&[File]) }),
+    (Systems, 5, |d| CloseFiles { node: d.node }),
+    (Rests, 4, |d| if d.chance.one_in(20) { Idle } else { Rest }),
+];
+
+fn edit(draw: &mut Draw, change: fn(usize) -> Change) -> Action {
+    Edit { node: draw.node, space: draw.space, path: draw.tree.path(&[File]), change: change(draw.number()) }
+}
+
+fn rename(draw: &mut Draw, kinds: &[super::tree::Kind], onto: Onto) -> Action {
+    let (from, to) = draw.tree.rename(kinds, onto != Onto::FreeName);
+    Rename { node: draw.node, space: draw.space, from, to, onto }
+}
+
+fn ignore(draw: &mut Draw) -> Action {
+    let path = match draw.chance.one_in(4) {
+        true => ".cosync/ignore".to_owned(),
+        false => draw.tree.somewhere(cs_folder::IGNORE_FILE),
+    };
+    let name = draw.chance.pick(&PRIVATE_NAMES).to_owned();
+    Ignore { node: draw.node, space: draw.space, path, name, is_listed: !draw.chance.one_in(4) }
+}
+
+fn disturb(draw: &mut Draw) -> Action {
+    use StoreFault::{Away, Flaky, Full, OnlyAt, Slow};
+    Disturb { store: draw.store(), fault: draw.chance.pick(&[Slow, Flaky, Full, Away, OnlyAt(draw.node)]) }
+}

@@ -1,0 +1,111 @@
+//! The paths that the steps of a script name.
+//!
+//! It follows the renames as if each reached all devices at once. So most steps find their file, and
+//! some meet a name that is gone or used again.
+
+use crate::Chance;
+
+/// The directory that guests get.
+pub(crate) const GUEST_DIR: &str = "g";
+
+/// The names that ignore files list.
+pub(crate) const PRIVATE_NAMES: [&str; 2] = [".env", "secret"];
+
+/// The kind of a path. Its name shows it, and no rename changes it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Dir,
+    File,
+    Text,
+    Document,
+    Repository,
+    Database,
+}
+
+pub(super) struct Tree {
+    chance: Chance,
+    /// Each kind has this many names.
+    names: usize,
+    has_guests: bool,
+    /// The paths that probably exist, the last used one last.
+    paths: Vec<(Kind, String)>,
+}
+
+impl Tree {
+    pub(super) fn new(mut chance: Chance, has_guests: bool) -> Self {
+        let names = chance.pick(&[2, 5, 12]);
+        let mut tree = Self { chance, names, has_guests, paths: Vec::new() };
+        for kind in [Kind::Dir; 2].into_iter().chain(std::iter::repeat_n(Kind::File, names)) {
+            let path = tree.any_path(kind);
+            tree.note(kind, &path);
+        }
+        if has_guests {
+            tree.note(Kind::File, &format!("{GUEST_DIR}/f0"));
+        }
+        tree
+    }
+
+    pub(super) fn files(&self) -> Vec<String> {
+        self.of(Kind::File)
+    }
+
+    fn of(&self, kind: Kind) -> Vec<String> {
+        self.paths.iter().filter(|it| it.0 == kind).map(|it| it.1.clone()).collect()
+    }
+
+    /// Returns a path of one of these kinds: often the last one, and sometimes a new one.
+    pub(super) fn path(&mut self, kinds: &[Kind]) -> String {
+        let kind = self.chance.pick(kinds);
+        let known = self.of(kind);
+        let path = match (known.last(), self.chance.below(8)) {
+            (None, _) | (_, 0) => self.any_path(kind),
+            (Some(last), 1..3) => last.clone(),
+            _ => self.chance.pick(&known),
+        };
+        self.note(kind, &path);
+        path
+    }
+
+    /// Returns the old and the new path of a rename.
+    pub(super) fn rename(&mut self, kinds: &[Kind], is_over_another: bool) -> (String, String) {
+        let kind = self.chance.pick(kinds);
+        let from = self.path(&[kind]);
+        let known = self.of(kind);
+        let to = if is_over_another { self.chance.pick(&known) } else { self.any_path(kind) };
+        if !known.contains(&to) && !to.starts_with(&from) {
+            for (_, path) in &mut self.paths {
+                if cs_folder::is_within(path.as_bytes(), from.as_bytes()) {
+                    path.replace_range(..from.len(), &to);
+                }
+            }
+        }
+        (from, to)
+    }
+
+    /// Returns the path of a name in some directory, or at the top.
+    pub(super) fn somewhere(&mut self, name: &str) -> String {
+        let mut dirs = self.of(Kind::Dir);
+        dirs.extend(self.has_guests.then(|| GUEST_DIR.to_owned()));
+        match self.chance.one_in(2) || dirs.is_empty() {
+            true => name.to_owned(),
+            false => format!("{}/{name}", self.chance.pick(&dirs)),
+        }
+    }
+
+    fn any_path(&mut self, kind: Kind) -> String {
+        let number = self.chance.index(2 * self.names);
+        match kind {
+            Kind::Dir => self.somewhere(&format!("d{}", number % 4)),
+            Kind::File => self.somewhere(&format!("f{number}")),
+            Kind::Text => self.somewhere(&format!("t{number}.txt")),
+            Kind::Repository => self.somewhere(&format!("r{}", number % 3)),
+            Kind::Database => self.somewhere(&format!("b{}.db", number % 3)),
+            Kind::Document => format!("doc{}", number % 4),
+        }
+    }
+
+    fn note(&mut self, kind: Kind, path: &str) {
+        self.paths.retain(|(_, known)| known != path);
+        self.paths.push((kind, path.to_owned()));
+    }
+}

@@ -1,0 +1,178 @@
+//! Records what users saved, and where it was seen. It only looks at folders, and knows nothing of
+//! versions, operations or merges. `stage/promises.rs` compares the nodes with it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_folder::{IGNORE_FILE, Kind, MemVfs, RelPath};
+
+use crate::generator::PRIVATE_NAMES;
+
+/// Something that a user saved once: a word that was typed into a text, or the hash of another file.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Mark {
+    Word(String),
+    File([u8; 32]),
+}
+
+/// A machine, and the number of a space.
+pub(crate) type FolderId = (usize, usize);
+
+/// The marks in a folder, each with its path.
+type Listing = BTreeSet<(Mark, String)>;
+
+/// What is known of a mark.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Save {
+    pub(crate) author: usize,
+    pub(crate) space: usize,
+    /// Where it was saved.
+    pub(crate) path: String,
+    /// All paths at which it was seen.
+    pub(crate) paths: BTreeSet<String>,
+    /// Whether a user has overwritten or deleted it.
+    pub(crate) is_replaced: bool,
+    /// Whether it was ignored when it was saved, and its user has not released it.
+    pub(crate) is_private: bool,
+    /// Whether a failing disk made it.
+    pub(crate) is_damage: bool,
+    /// The devices that its author had revoked before.
+    pub(crate) hidden_from: BTreeSet<usize>,
+    /// The folders from which cosync has taken it.
+    pub(crate) taken_from: BTreeSet<FolderId>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Model {
+    pub(crate) saves: BTreeMap<Mark, Save>,
+    pub(crate) listings: BTreeMap<FolderId, Listing>,
+    /// The devices that each device has revoked in a space.
+    pub(crate) revocations: BTreeMap<FolderId, BTreeSet<usize>>,
+    /// The machines that were restored from a copy.
+    pub(crate) restored: BTreeSet<usize>,
+    /// How many paths users have removed.
+    pub(crate) deletions: usize,
+    /// The devices that have changed a file, by its name.
+    editors: BTreeMap<String, BTreeSet<usize>>,
+    /// Pairs of names that one file has had, in both orders.
+    renames: BTreeSet<(String, String)>,
+}
+
+impl Model {
+    /// Looks at a folder. All changes since the last look are those of cosync.
+    pub(crate) fn observe(&mut self, folder: FolderId, vfs: &MemVfs) {
+        for mark in self.update(folder, listing(vfs)) {
+            self.saves.entry(mark).and_modify(|save| _ = save.taken_from.insert(folder));
+        }
+    }
+
+    /// Looks at a folder. All changes since the last look are those of its user.
+    pub(crate) fn note_edit(&mut self, folder: FolderId, vfs: &MemVfs) {
+        let (author, space) = folder;
+        let now = listing(vfs);
+        let before = self.listings.get(&folder).cloned().unwrap_or_default();
+        for (mark, path) in now.symmetric_difference(&before) {
+            self.note_editor(author, path);
+            let hidden_from = self.revocations.get(&folder).cloned().unwrap_or_default();
+            let is_private = is_ignored(vfs, path);
+            let new = Save { author, space, path: path.clone(), is_private, hidden_from, ..Save::default() };
+            self.saves.entry(mark.clone()).or_insert(new);
+        }
+        for mark in self.update(folder, now) {
+            self.saves.entry(mark).and_modify(|save| save.is_replaced = true);
+        }
+    }
+
+    pub(crate) fn note_editor(&mut self, node: usize, path: &str) {
+        self.editors.entry(name(path).to_owned()).or_default().insert(node);
+    }
+
+    pub(crate) fn note_rename(&mut self, from: &str, to: &str) {
+        self.renames.extend([(from, to), (to, from)].map(|(a, b)| (name(a).to_owned(), name(b).to_owned())));
+    }
+
+    /// Notes that the user of a machine has taken a name out of an ignore file.
+    pub(crate) fn release(&mut self, node: usize, released: &str) {
+        let saves =
+            self.saves.values_mut().filter(|save| save.author == node && name(&save.path) == released);
+        saves.for_each(|save| save.is_private = false);
+    }
+
+    /// Stores the listing of a folder. Returns the marks that have left it.
+    fn update(&mut self, folder: FolderId, now: Listing) -> BTreeSet<Mark> {
+        let before = self.listings.remove(&folder).unwrap_or_default();
+        let mut gone: BTreeSet<Mark> = before.into_iter().map(|(mark, _)| mark).collect();
+        for (mark, path) in &now {
+            gone.remove(mark);
+            let Some(save) = self.saves.get_mut(mark) else { continue };
+            save.taken_from.remove(&folder);
+            if save.paths.insert(path.clone()) {
+                let first = save.path.clone();
+                self.note_rename(&first, path);
+            }
+        }
+        self.listings.insert(folder, now);
+        gone
+    }
+
+    /// Returns all names that the file at a path may have had or got.
+    pub(crate) fn names<'a>(&'a self, path: &'a str) -> BTreeSet<&'a str> {
+        let mut names = BTreeSet::new();
+        let mut next = vec![name(path)];
+        while let Some(name) = next.pop() {
+            if names.insert(name) {
+                next.extend(self.renames.iter().filter(|(from, _)| from == name).map(|(_, to)| to.as_str()));
+            }
+        }
+        names
+    }
+
+    /// Returns whether a command for a file or directory may concern a save.
+    pub(crate) fn concerns(&self, path: &str, save: &Save) -> bool {
+        let names = self.names(path.trim_end_matches("/.git"));
+        save.paths.iter().flat_map(|path| path.split('/')).any(|part| names.contains(name(part)))
+    }
+
+    /// Returns the devices that may have changed a path, or renamed a directory above it.
+    pub(crate) fn editors(&self, path: &str) -> BTreeSet<usize> {
+        let names = path.split('/').flat_map(|part| self.names(part));
+        names.filter_map(|name| self.editors.get(name)).flatten().copied().collect()
+    }
+}
+
+/// Returns the marks in the bytes of a file. Scripts put a zero byte into each file that is not a text.
+pub(crate) fn marks(bytes: &[u8]) -> Vec<Mark> {
+    if bytes.contains(&0) {
+        return vec![Mark::File(*blake3::hash(bytes).as_bytes())];
+    }
+    let words = bytes.split(|byte| !byte.is_ascii_alphanumeric()).filter(|word| word.starts_with(b"typed"));
+    words.map(|word| Mark::Word(String::from_utf8_lossy(word).into_owned())).collect()
+}
+
+/// Returns whether an ignore file may name a path on some device. Folders may then differ in it.
+pub(crate) fn may_be_ignored(path: &str) -> bool {
+    PRIVATE_NAMES.contains(&name(path))
+}
+
+/// Returns the last part of a path. The log of a database has the name of that database.
+fn name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path).trim_end_matches("-wal")
+}
+
+fn listing(vfs: &MemVfs) -> Listing {
+    let mut listing = Listing::new();
+    for (path, (kind, _, bytes)) in vfs.contents() {
+        let path = path.to_string();
+        if kind == Kind::File && !path.contains(".git/") {
+            listing.extend(marks(&bytes).into_iter().map(|mark| (mark, path.clone())));
+        }
+    }
+    listing
+}
+
+/// Returns whether a line of an ignore file above a path is its name. Scripts write no other patterns.
+fn is_ignored(vfs: &MemVfs, path: &str) -> bool {
+    let inner = path.match_indices('/').map(|(at, _)| format!("{}/{IGNORE_FILE}", &path[..at]));
+    let files = inner.chain([IGNORE_FILE, ".cosync/ignore"].map(String::from));
+    let mut texts = files.filter_map(|file| vfs.get(&RelPath::new(file).ok()?));
+    texts.any(|text| String::from_utf8_lossy(&text).lines().any(|line| line == name(path)))
+}

@@ -1,0 +1,85 @@
+//! Models of git and SQLite: the files that they write, and when these fit together.
+
+use cs_folder::{Kind, MemVfs, Vfs};
+use sha1::{Digest, Sha1};
+
+use crate::scene::path;
+
+const MAIN: &str = ".git/refs/heads/main";
+const DATABASE: &str = "SQLite format 3\0";
+
+/// Returns an index of version 2 as after a commit of all files whose names do not end in `.new`.
+/// `note` goes into an extension of its own.
+#[must_use]
+pub fn git_index(vfs: &MemVfs, repository: &str, note: &str) -> Vec<u8> {
+    let mut entries = Vec::new();
+    for (name, (kind, _, bytes)) in vfs.below(&path(repository)).contents() {
+        let name = name.as_bytes();
+        if kind == Kind::File && !name.starts_with(b".git/") && !name.ends_with(b".new") {
+            let object = Sha1::digest([format!("blob {}\0", bytes.len()).as_bytes(), &bytes].concat());
+            let entry = [&[0; 40], &object[..], &(name.len() as u16).to_be_bytes(), name].concat();
+            entries.push([&entry[..], &[0; 8][entry.len() % 8..]].concat());
+        }
+    }
+    let head = [&b"DIRC\0\0\0\x02"[..], &(entries.len() as u32).to_be_bytes()].concat();
+    let tail =
+        [&b"TREE\0\0\0\x02\x001NOTE"[..], &(note.len() as u32).to_be_bytes(), note.as_bytes()].concat();
+    [head, entries.concat(), tail, vec![b' '; 20]].concat()
+}
+
+/// Commits a new file. The object of a commit begins with the ID of its parent.
+pub(crate) fn commit(vfs: &MemVfs, repository: &str, number: u64) -> bool {
+    let save = |name: &str, bytes: &[u8]| save(vfs, &format!("{repository}/{name}"), bytes);
+    let id = format!("{number:040}");
+    let parent = text(vfs, &format!("{repository}/{MAIN}"));
+    (parent.is_some() || save(".git/HEAD", b"ref: refs/heads/main\n"))
+        && save(&format!("source{number}"), format!("typed{number}\n").as_bytes())
+        && save(&format!(".git/objects/{id}"), format!("{} {number}", parent.unwrap_or_default()).as_bytes())
+        && save(".git/index", &git_index(vfs, repository, &id))
+        && save(MAIN, format!("{id}\n").as_bytes())
+}
+
+/// Adds a transaction to the log of a database. If the program `closes` it, the log goes into it.
+pub(crate) fn transact(vfs: &MemVfs, database: &str, number: u64, closes: bool) -> bool {
+    let log = format!("{database}-wal");
+    match text(vfs, database) {
+        Some(pages) if !closes => {
+            save(vfs, &log, format!("{} typed{number}", &pages[DATABASE.len()..]).as_bytes())
+        }
+        _ => {
+            vfs.remove_all(&path(&log));
+            save(vfs, database, format!("{DATABASE}{number:<496}").as_bytes())
+        }
+    }
+}
+
+/// Returns a branch that lacks a commit, or a log that belongs to another state of its database.
+pub(crate) fn first_broken(vfs: &MemVfs) -> Option<String> {
+    let is_broken = |name: &str| {
+        if let Some(database) = name.strip_suffix("-wal") {
+            let log = text(vfs, name)?;
+            return Some(text(vfs, database)?.strip_prefix(DATABASE)? != log.split_once(' ')?.0);
+        }
+        let repository = name.strip_suffix(MAIN)?;
+        let mut id = text(vfs, name)?;
+        while !id.is_empty() {
+            let Some(object) = text(vfs, &format!("{repository}.git/objects/{id}")) else {
+                return Some(true);
+            };
+            id = object.split_once(' ')?.0.to_owned();
+        }
+        Some(false)
+    };
+    vfs.contents().into_keys().map(|name| name.to_string()).find(|name| is_broken(name) == Some(true))
+}
+
+/// Writes a file so that no power cut tears it.
+pub(crate) fn save(vfs: &MemVfs, name: &str, bytes: &[u8]) -> bool {
+    let is_written = vfs.put(&path(name), bytes);
+    vfs.must_last(&path(name));
+    is_written && vfs.sync().is_ok()
+}
+
+pub(crate) fn text(vfs: &MemVfs, name: &str) -> Option<String> {
+    Some(String::from_utf8_lossy(&vfs.get(&path(name))?).trim_end().to_owned())
+}

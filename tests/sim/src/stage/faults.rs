@@ -1,0 +1,145 @@
+//! Faults of machines, disks and links, and the settings of a world.
+
+use std::time::Duration;
+
+use cs_proto::api::Request;
+use cs_store::Disk;
+
+use super::{Stage, dir};
+use crate::generator::PRIVATE_NAMES;
+use crate::model::{FolderId, marks};
+use crate::scene::path;
+use crate::{Action, Violation};
+
+impl Stage {
+    /// Carries out an action that is always possible.
+    pub(super) fn fault(&mut self, action: &Action) {
+        let world = &mut self.world;
+        let nodes = world.len();
+        match *action {
+            Action::EvictAtOnce => world.evict_at_once(),
+            Action::UseSmallLimits => cs_folder::simulation::set_small_limits(true),
+            Action::ScanRarely => world.scan_interval = Some(Duration::from_secs(3600)),
+            Action::Install { node, system } => world.set_traits(node % nodes, system.traits()),
+            Action::CloseFiles { node } => self.close_files(node % nodes),
+            Action::LoseEvents { node, loses } => {
+                world.machines[node % nodes].loses_events = loses;
+                self.unscanned.insert(node % nodes);
+            }
+            Action::BackUp { node } => {
+                self.backups.entry(node % nodes).or_default().insert(0, world.back_up(node % nodes));
+            }
+            Action::SetBack { node, age, is_whole, down_ms } => {
+                self.set_back(node % nodes, age, is_whole, down_ms)
+            }
+            Action::Kill { node, down_ms } => {
+                world.kill(node % nodes);
+                world.start_after(node % nodes, Duration::from_millis(down_ms));
+            }
+            Action::CutPower { node, down_ms } => {
+                world.cut_power(node % nodes);
+                world.start_after(node % nodes, Duration::from_millis(down_ms));
+                self.accept_disk(node % nodes);
+            }
+            Action::Stop { node, down_ms } => {
+                world.command(node % nodes, Request::Stop);
+                world.start_after(node % nodes, Duration::from_millis(down_ms.max(10)));
+            }
+            Action::Move { node, down_ms } => {
+                world.kill(node % nodes);
+                world.move_address(node % nodes);
+                world.start_after(node % nodes, Duration::from_millis(down_ms));
+            }
+            Action::Sleep { node, asleep: true } => world.sleep(node % nodes),
+            Action::Sleep { node, asleep: false } => world.wake(node % nodes),
+            Action::FillDisk { node, full } => world.fill_disk(node % nodes, full),
+            Action::Skew { node, skew_ms } => world.skew_clock(node % nodes, skew_ms),
+            Action::FailFolders { node } => world.fail_folders(node % nodes),
+            Action::DropSession { a, b } => _ = world.drop_session(a % nodes, b % nodes),
+            Action::Cut { from, to } => world.cut(from % nodes, to % nodes),
+            Action::Partition { sides } => world.partition(|node| sides >> (node % 64) & 1 == 1),
+            Action::Disturb { ref store, fault } => world.store(store).fault = fault,
+            Action::Heal => world.heal(),
+            _ => unreachable!("nothing carries out {action:?}"),
+        }
+    }
+
+    fn set_back(&mut self, node: usize, age: usize, is_whole: bool, down_ms: u64) {
+        let Some(backup) = self.backups.get(&node).and_then(|all| all.get(age).or(all.last())) else {
+            return;
+        };
+        self.world.set_back(node, backup, is_whole);
+        self.world.start_after(node, Duration::from_millis(down_ms));
+        if is_whole {
+            if age > 0 {
+                self.world.renumber(node);
+            }
+            PRIVATE_NAMES.iter().for_each(|name| self.model.release(node, name));
+        }
+        self.model.restored.insert(node);
+    }
+
+    /// Takes what a fault has done to the folders of a machine for the work of its user.
+    fn accept_disk(&mut self, node: usize) {
+        for &space in self.spaces.keys() {
+            self.world.directory(node, &dir(space)).inspect(|vfs| self.model.note_edit((node, space), vfs));
+        }
+    }
+
+    /// Flips a bit in a file that is in sync, and lets its device read it. So the device knows of the damage.
+    pub(super) fn damage_file(
+        &mut self,
+        (node, space): FolderId,
+        name: &str,
+        at: usize,
+    ) -> Result<bool, Violation> {
+        self.rest()?;
+        // A file that was just written is read once more, and damage would then look like an edit.
+        self.world.run_for(Duration::from_secs(5))?;
+        self.world.scan(node)?;
+        let Some(id) = self.space_of(node, space) else { return Ok(false) };
+        let Some(vfs) = self.world.directory(node, &dir(space)).cloned() else { return Ok(false) };
+        let len = vfs.get(&path(name)).map_or(0, |bytes| bytes.len());
+        if len == 0 || !vfs.damage(&path(name), at % len) {
+            return Ok(false);
+        }
+        self.accept_disk(node);
+        for mark in marks(&vfs.get(&path(name)).unwrap_or_default()) {
+            self.model.saves.entry(mark).and_modify(|save| save.is_damage = true);
+        }
+        self.world.ledger.damages += 1;
+        for version in self.world.log(node, &id, Some(name)) {
+            self.world.cat(node, &id, name, &version.id)?;
+        }
+        Ok(true)
+    }
+
+    /// Lets users write the damaged files again. No device mends them by itself.
+    pub(super) fn replace_damaged_files(&mut self) {
+        for (folder, listing) in self.model.listings.clone() {
+            for (mark, path) in listing {
+                if self.model.saves.get(&mark).is_some_and(|save| save.is_damage) {
+                    self.write(folder, &path, 100);
+                }
+            }
+        }
+    }
+
+    /// Flips a bit in the log of a machine, and starts it as `cosync up --salvage` does.
+    pub(super) fn damage_log(&mut self, node: usize, before_end: u64) -> bool {
+        let disk = self.world.disk(node);
+        let logs = disk.names().unwrap_or_default().into_iter().filter(|name| name.starts_with("log-"));
+        let Some(log) = logs.filter(|name| !name.contains('.')).max() else { return false };
+        let end = disk.content(&log).and_then(|bytes| bytes.iter().rposition(|byte| *byte != 0)).unwrap_or(0)
+            as u64;
+        // The beginning has the record of the space. Without that, a user must join again.
+        if before_end > end / 2 || self.world.machines[node].disk_is_full {
+            return false;
+        }
+        self.world.kill(node);
+        self.world.machines[node].salvages = true;
+        self.world.forgive(node);
+        self.world.start_after(node, Duration::from_secs(1));
+        disk.flip_bit(&log, 8 * (end - before_end))
+    }
+}

@@ -1,0 +1,192 @@
+//! Compares the world with the model. `manual/promises.md` of cs-node has the promises, by the same
+//! numbers. [`World::converge`](crate::World::converge) checks the fourth, and `losses.rs` the fifth.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cs_proto::api::{Reply, Request};
+
+use super::{Stage, dir};
+use crate::generator::{GUEST_DIR, GUEST_SPACE};
+use crate::model::{FolderId, Mark, Save, marks, may_be_ignored};
+use crate::{Breach, Violation, programs};
+
+/// After this time in sync, a device counts as idle. Its costs are then counted for as long.
+const IDLE: Duration = Duration::from_secs(10 * 60);
+
+/// The bytes that an idle device may receive from each other machine in that time, and its syncs to disk.
+const IDLE_BYTES_MAX: u64 = 20_000;
+const IDLE_SYNCS_MAX: u64 = 20;
+
+impl Stage {
+    /// Looks at all folders, and checks that none has a content that it must not have (promises 2 and 3).
+    pub(super) fn observe(&mut self) -> Result<(), Violation> {
+        for &(node, space) in self.roles.keys() {
+            let Some(vfs) = self.world.directory(node, &dir(space)) else { continue };
+            self.model.observe((node, space), vfs);
+        }
+        for (&(node, space), listing) in &self.model.listings {
+            for (mark, path) in listing {
+                let breach = match self.model.saves.get(mark) {
+                    None => Breach::Invented,
+                    Some(save) if save.author == node => continue,
+                    Some(save) if save.is_damage => Breach::DamageSpread,
+                    Some(save) if space == GUEST_SPACE && !self.is_for_guests(save) => Breach::GuestGotMore,
+                    Some(save) if save.is_private => Breach::IgnoredShared,
+                    Some(save) if save.hidden_from.contains(&node) && self.counts(save) => {
+                        Breach::RevokedGotMore
+                    }
+                    Some(_) => continue,
+                };
+                return Err(breach.at(node, path));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_for_guests(&self, save: &Save) -> bool {
+        let was_there = |save: &Save| save.paths.iter().any(|path| path.split('/').next() == Some(GUEST_DIR));
+        // An edit follows a file or directory that another device has moved there.
+        let has_moved_there = |other: &Save| {
+            other.paths.len() > 1 && was_there(other) && self.model.concerns(&save.path, other)
+        };
+        !save.is_private
+            && (save.space == GUEST_SPACE
+                || was_there(save)
+                || self.model.saves.values().any(has_moved_there))
+    }
+
+    /// Whether the author of a save is still a member, and has not gone back to a time before it.
+    fn counts(&self, save: &Save) -> bool {
+        self.is_member(save.author, save.space) && !self.model.restored.contains(&save.author)
+    }
+
+    /// Returns the folders that must have the whole history of their space, each with the ID of that.
+    fn whole_folders(&self) -> Vec<(FolderId, String)> {
+        let folders = self.roles.keys().filter(|(node, _)| !self.world.ledger.freeing.contains(node));
+        folders
+            .filter_map(|&(node, space)| Some(((node, space), self.whole_space_of(node, space)?)))
+            .collect()
+    }
+
+    /// Checks the promises that hold when all members are in sync (2 and 6).
+    pub(super) fn check_at_rest(&mut self) -> Result<(), Violation> {
+        self.observe()?;
+        for ((node, space), id) in self.whole_folders() {
+            if let Some(path) = self.world.directory(node, &dir(space)).and_then(programs::first_broken) {
+                return Err(Breach::GroupTorn.at(node, &path));
+            }
+            if space != GUEST_SPACE {
+                self.check_present((node, space), &id)?;
+                self.check_questions(node, &id)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that each save which no user has replaced is in a folder, or is a side of a conflict.
+    fn check_present(&mut self, folder: FolderId, id: &str) -> Result<(), Violation> {
+        let (node, space) = folder;
+        let conflicts = self.conflicts(node, id);
+        let ledger = &self.world.ledger;
+        let commands = || ledger.decided.iter().chain(&ledger.rewound).chain(&self.purged);
+        let present: BTreeSet<&Mark> = self.model.listings[&folder].iter().map(|(mark, _)| mark).collect();
+        for (mark, save) in &self.model.saves {
+            let is_due = save.space == space && !save.is_replaced && !save.is_damage && self.counts(save);
+            if is_due
+                && !present.contains(mark)
+                && !may_be_ignored(&save.path)
+                && !commands().chain(&conflicts).any(|path| self.model.concerns(path, save))
+            {
+                return Err(Breach::Missing.at(node, &format!("{}, as n{} saved it", save.path, save.author)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a person is asked only where users disagreed, or deleted several files.
+    fn check_questions(&mut self, node: usize, id: &str) -> Result<(), Violation> {
+        let conflicts = self.conflicts(node, id);
+        let ledger = &self.world.ledger;
+        // The model does not know what these have changed.
+        let commands = ledger.decided.len() + ledger.rewound.len() + self.purged.len();
+        if commands + ledger.set_back.len() + ledger.revoked.len() > 0 {
+            return Ok(());
+        }
+        if ledger.held.contains(id) && self.model.deletions < 2 {
+            return Err(Breach::FalseAlarm.at(node, "deletions are held back"));
+        }
+        match conflicts.iter().find(|path| self.model.editors(path).len() < 2) {
+            Some(path) => Err(Breach::FalseAlarm.at(node, &format!("{path} is in conflict"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the paths in conflict in a space, and in that of its guests.
+    fn conflicts(&mut self, node: usize, id: &str) -> Vec<String> {
+        let mut paths =
+            if self.spaces.contains_key(&GUEST_SPACE) { self.contested_by_guests(id) } else { Vec::new() };
+        let request = Request::Conflicts { space: Some(id.to_owned()), path: None };
+        if let Some(Ok(Reply::Conflicts { conflicts })) = self.world.ask_now(node, request) {
+            paths.extend(conflicts.into_iter().map(|it| it.path));
+        }
+        paths
+    }
+
+    /// Checks that each file which cosync has replaced or deleted in a folder can be read there (promise 1).
+    pub(super) fn check_old_versions(&mut self) -> Result<(), Violation> {
+        // Without room, `eviction.rs` checks each removal instead.
+        if self.world.ledger.stamps.is_some() {
+            return Ok(());
+        }
+        for (folder, _) in self.whole_folders() {
+            let mut wanted = self.model.saves.clone();
+            wanted.retain(|mark, save| {
+                matches!(mark, Mark::File(_))
+                    && save.taken_from.contains(&folder)
+                    && !save.is_damage
+                    && self.counts(save)
+                    && !self.model.restored.contains(&folder.0)
+                    && !self.purged.iter().any(|path| self.model.concerns(path, save))
+            });
+            for (space, entry) in self.history(folder.0) {
+                if wanted.values().any(|save| self.model.concerns(&entry.path, save)) {
+                    let bytes = self.world.cat(folder.0, &space, &entry.path, &entry.id)?;
+                    marks(&bytes.unwrap_or_default()).iter().for_each(|mark| _ = wanted.remove(mark));
+                }
+            }
+            if let Some(save) = wanted.values().next() {
+                return Err(Breach::OldVersionLost
+                    .at(folder.0, &format!("{}, as n{} saved it", save.path, save.author)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns all that `cosync log` lists on a machine, each entry with the ID of its space.
+    fn history(&mut self, node: usize) -> Vec<(String, cs_proto::api::LogEntry)> {
+        let spaces = self.world.spaces(node).into_iter().map(|space| space.id);
+        spaces
+            .flat_map(|id| self.world.log(node, &id, None).into_iter().map(move |it| (id.clone(), it)))
+            .collect()
+    }
+
+    /// Lets all machines idle, and checks what that costs the devices (promise 7).
+    pub(super) fn idle(&mut self) -> Result<bool, Violation> {
+        self.rest()?;
+        self.world.run_for(IDLE)?;
+        let costs = |stage: &Self, node| (stage.world.received(node), stage.world.disk(node).traffic().syncs);
+        let before = Vec::from_iter((0..self.world.len()).map(|node| costs(self, node)));
+        self.world.run_for(IDLE)?;
+        for ((node, _), _) in self.whole_folders() {
+            let bytes = costs(self, node).0 - before[node].0;
+            let syncs = costs(self, node).1 - before[node].1;
+            if bytes > IDLE_BYTES_MAX * (self.world.len() as u64 - 1) || syncs > IDLE_SYNCS_MAX {
+                return Err(
+                    Breach::Restless.at(node, &format!("{bytes} bytes and {syncs} syncs in ten minutes"))
+                );
+            }
+        }
+        Ok(true)
+    }
+}
