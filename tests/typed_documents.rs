@@ -119,7 +119,7 @@ fn change(board: &mut Board, chance: &mut Chance) {
 
 #[test]
 fn random_edits_on_three_devices_always_have_the_type() {
-    for seed in 0..6 {
+    for seed in cs_sim::seeds(1, 6) {
         let (mut world, mut chance) = (world_with(seed, 2, &Board::default()), Chance::new(seed, "edits"));
         for step in 0..80 {
             let node = chance.index(3);

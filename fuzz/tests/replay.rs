@@ -9,7 +9,8 @@ use cs_fuzz::targets;
 /// Maximum bytes of all stored inputs, so that a clone of the repository stays small.
 const MAX_CORPUS: u64 = 1 << 20;
 
-/// Targets that take 10 ms or more for an input without optimisation. They get fewer altered seeds.
+/// Targets that take 10 ms or more for an input without optimisation. They get fewer altered seeds,
+/// unless `COSYNC_FULL` is set.
 const SLOW: &[&str] = &[
     "crdt_history",
     "crdt_schedule",
@@ -70,7 +71,11 @@ fn seeds_cut_and_altered_break_no_target() {
         let seeds = (target.seeds)();
         let short = seeds.iter().filter(|seed| seed.len() < 2048);
         let places: Vec<_> = short.flat_map(|seed| (0..seed.len()).map(move |at| (seed, at))).collect();
-        let most = if SLOW.contains(&target.name) { 4 } else { 24 };
+        let most = match std::env::var_os("COSYNC_FULL") {
+            Some(_) => 24 * seeds.len(),
+            None if SLOW.contains(&target.name) => 4,
+            None => 24,
+        };
         for &(seed, at) in places.iter().rev().step_by(places.len() / most + 1) {
             (target.run)(&seed[..at]);
             for flip in [0x01, 0x80, 0xff] {

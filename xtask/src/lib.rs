@@ -87,10 +87,17 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "sim",
-        arguments: "[--seed N] [--seeds N]",
-        about: "run the simulator",
-        takes: "minutes",
+        arguments: "[--seed N] [--seeds N | --minutes N | --script FILE] [--shrink] [--trace]",
+        about: "run random worlds in the simulator; tests/sim/README.md has all options",
+        takes: "seconds for a world, after an optimised build",
         run: sim::run,
+    },
+    Task {
+        name: "test-long",
+        arguments: "[WORD] [--nocapture]",
+        about: "run the tests that `cargo test` leaves to an optimised build",
+        takes: "a quarter of an hour, after that build",
+        run: sim::test_long,
     },
     Task {
         name: "soak",
@@ -130,15 +137,15 @@ const TASKS: &[Task] = &[
     Task {
         name: "ci",
         arguments: "",
-        about: "run the matrix without single crates and other systems",
-        takes: "half an hour",
+        about: "run the checks and `cargo test`",
+        takes: "a quarter of an hour",
         run: matrix::ci,
     },
     Task {
         name: "test-matrix",
         arguments: "[--full] [--only WORD] [--list]",
-        about: "run the checks and tests, and compile crates alone and for other systems",
-        takes: "forty minutes; --full: a few hours",
+        about: "run the checks and all tiers of tests; --full adds crates alone and other systems",
+        takes: "most of an hour; --full: a few hours",
         run: matrix::run,
     },
 ];

@@ -7,6 +7,9 @@ use serde_json::Value;
 
 use crate::Failure;
 
+/// The feature that adds the tests which are too slow without optimisation.
+pub(crate) const LONG_TESTS: &str = "long-tests";
+
 #[derive(Debug)]
 pub(crate) struct Workspace {
     pub(crate) root: PathBuf,
@@ -27,6 +30,8 @@ pub(crate) struct Package {
     pub(crate) has_defaults: bool,
     /// Whether it has features beyond the default ones that turn on more of its code.
     pub(crate) has_optional: bool,
+    /// Its integration tests, if it has the feature [`LONG_TESTS`].
+    pub(crate) long_targets: Vec<String>,
 }
 
 /// A dependency of a package.
@@ -58,11 +63,17 @@ impl Package {
     fn read(told: &Value) -> Self {
         let defaults: Vec<String> = list(&told["features"]["default"]).map(string).collect();
         let features = told["features"].as_object().into_iter().flatten();
-        let mut optional = features.filter(|(name, _)| *name != "default" && !defaults.contains(name));
+        let mut optional = features.filter(|(name, _)| {
+            !["default", LONG_TESTS].contains(&name.as_str()) && !defaults.contains(name)
+        });
+        let has_long_tests = told["features"].get(LONG_TESTS).is_some();
+        let long_targets =
+            list(&told["targets"]).filter(|target| has_long_tests && target["kind"][0] == "test");
         Self {
             name: string(&told["name"]),
             is_published: told["publish"].is_null(),
             dependencies: list(&told["dependencies"]).map(Dependency::read).collect(),
+            long_targets: long_targets.map(|target| string(&target["name"])).collect(),
             has_defaults: !defaults.is_empty(),
             has_optional: optional.any(|(_, parts)| !only_forwards(parts)),
         }

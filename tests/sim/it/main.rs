@@ -1,5 +1,7 @@
 //! Laws, scenarios and regressions that need more than one crate.
 
+#![cfg_attr(not(feature = "long-tests"), allow(unused, reason = "only long tests use some helpers"))]
+
 mod absences;
 mod ageing;
 mod bridging;

@@ -1,14 +1,14 @@
 //! Runs all checks and tests, and compiles crates alone and for other systems. Prints one table.
 //!
-//! The default run takes a sample of what is long: random worlds, pairs of routers, other systems,
-//! and builds of single crates. `--full` runs all of it, and the fuzzer.
+//! The default run takes a sample of what is long: random worlds, pairs of routers, and builds of
+//! single crates. `--full` runs all of it, other systems, and the fuzzer.
 
 mod skips;
 mod walk;
 
 use crate::systems::{self, CHECKED, MACOS, MINGW, TARGETS, Tools, WASM, WINDOWS};
 use crate::workspace::{Package, Workspace, cargo};
-use crate::{Failure, api, bench, checks, fuzz};
+use crate::{Failure, api, bench, checks, fuzz, sim};
 use skips::Skips;
 use walk::{How, Step, Task, walk};
 
@@ -38,14 +38,15 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Fai
     verdict
 }
 
-const SAMPLED: &str = "This was a sample of the random cases, of the crates alone and of the other systems. \
-                       `--full` runs all of them, and the fuzzer.";
+const SAMPLED: &str = "This was a sample of the random cases. `--full` runs all of them, and adds \
+                       each crate alone, other systems, the API and the fuzzer.";
 
-/// `cargo xtask ci` runs what is needed before a push: the matrix without the builds of single
-/// crates, and without the builds for other systems.
+/// `cargo xtask ci` runs what is needed before a push: the checks, and the quick tests.
 pub(crate) fn ci(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     let mut steps = steps(workspace, false);
-    steps.retain(|step| !step.what.starts_with("alone:") && !step.what.starts_with("system:"));
+    steps.retain(|step| {
+        !["alone:", "long tests:", "tests in networks"].iter().any(|it| step.what.starts_with(it))
+    });
     walk(workspace, steps, Skips::of_this_run())
 }
 
@@ -54,10 +55,11 @@ fn steps(workspace: &Workspace, is_full: bool) -> Vec<Step> {
     let mut steps = quick_checks();
     steps.extend(tests(is_full));
     steps.extend(slow_checks(workspace));
+    steps.extend(long_tests(workspace, is_full));
     steps.extend(crates_alone(workspace, is_full));
     steps.push(step("no_std", How::Check(checks::find_bare)));
-    steps.extend(other_systems(workspace, is_full));
     if is_full {
+        steps.extend(other_systems(workspace));
         steps.push(step("api", How::Task(Box::new(|workspace| api::run(workspace, &[])))));
         let arguments = ["--seconds", FUZZ_SECONDS].map(String::from);
         steps.push(step("fuzz", How::Task(Box::new(move |workspace| fuzz::run(workspace, &arguments)))));
@@ -107,6 +109,15 @@ fn tests(is_full: bool) -> [Step; 3] {
     ]
 }
 
+/// Returns the build and the run of the tests that need optimisation.
+fn long_tests(workspace: &Workspace, is_full: bool) -> [Step; 2] {
+    let mut build = sim::long_tests(workspace);
+    build.arg("--no-run");
+    let mut run = sim::long_tests(workspace);
+    run.envs(is_full.then_some(("COSYNC_FULL", "1")));
+    [step("long tests: build", How::Program(build)), step("long tests: run", How::Program(run))]
+}
+
 fn slow_checks(workspace: &Workspace) -> Vec<Step> {
     let clippy = |how: How| {
         if checks::has_clippy() { how } else { How::Skipped("clippy is not installed".into()) }
@@ -114,7 +125,7 @@ fn slow_checks(workspace: &Workspace) -> Vec<Step> {
     vec![
         step(
             "clippy",
-            clippy(program(&look(&["--workspace", "--all-targets", "--features=cs-tests/bench"]))),
+            clippy(program(&look(&["--workspace", "--all-targets", "--features=cs-tests/bench,long-tests"]))),
         ),
         step("docs", How::Program(checks::doc_command())),
         step("clippy of pure code", clippy(How::Program(checks::purity(workspace)))),
@@ -129,7 +140,7 @@ fn crates_alone(workspace: &Workspace, is_full: bool) -> Vec<Step> {
     for package in workspace.packages.iter().filter(|package| package.is_published) {
         for features in feature_sets(package) {
             let row = (package.name.as_str(), features);
-            if !is_full && !SAMPLE.contains(&row) {
+            if !is_full && row != SAMPLE {
                 continue;
             }
             let crate_and_features = [&["-p", &package.name], features].concat();
@@ -146,13 +157,11 @@ fn crates_alone(workspace: &Workspace, is_full: bool) -> Vec<Step> {
     steps
 }
 
-/// The builds of single crates that every run has. Each compiles its dependencies again, so these
-/// are the ones with code that no other step compiles: portable cryptography, and an embedded node.
-const SAMPLE: [(&str, &[&str]); 2] = [("cs-crypto", &[]), ("cs-node", &["--no-default-features"])];
+/// The one build of a single crate that every run has, for the tests of its portable cryptography.
+const SAMPLE: (&str, &[&str]) = ("cs-crypto", &[]);
 
-/// Returns the steps for other systems. Every run checks that the program compiles for macOS and
-/// Windows. A full run also builds for each system, and runs what an emulator can run.
-fn other_systems(workspace: &Workspace, is_full: bool) -> Vec<Step> {
+/// Returns the steps that build for other systems, and run what an emulator can run.
+fn other_systems(workspace: &Workspace) -> Vec<Step> {
     let tools = Tools::of(workspace);
     let row = |what: &str, triples: &[&str], programs: &[&str], task: Task| {
         let how = match tools.require(triples, programs) {
@@ -162,19 +171,17 @@ fn other_systems(workspace: &Workspace, is_full: bool) -> Vec<Step> {
         step(format!("system: {what}"), how)
     };
     let mut steps = vec![row("check for macOS and Windows", &CHECKED, &[], Box::new(systems::check))];
-    if is_full {
-        steps.push(row("link for macOS", &[MACOS], &systems::ZIG, Box::new(systems::link_for_macos)));
-        steps.push(row("tests under Wine", &[WINDOWS], &[MINGW, "wine"], Box::new(systems::test_under_wine)));
-        steps.push(row("WebAssembly in Node", &[WASM], &["node"], Box::new(systems::run_wasm)));
-        for target in &TARGETS {
-            let task = Box::new(|workspace: &Workspace| systems::package::make(workspace, target, true));
-            steps.push(row(
-                &format!("packages for {}", target.triple),
-                &[target.triple],
-                &target.programs(),
-                task,
-            ));
-        }
+    steps.push(row("link for macOS", &[MACOS], &systems::ZIG, Box::new(systems::link_for_macos)));
+    steps.push(row("tests under Wine", &[WINDOWS], &[MINGW, "wine"], Box::new(systems::test_under_wine)));
+    steps.push(row("WebAssembly in Node", &[WASM], &["node"], Box::new(systems::run_wasm)));
+    for target in &TARGETS {
+        let task = Box::new(|workspace: &Workspace| systems::package::make(workspace, target, true));
+        steps.push(row(
+            &format!("packages for {}", target.triple),
+            &[target.triple],
+            &target.programs(),
+            task,
+        ));
     }
     steps
 }

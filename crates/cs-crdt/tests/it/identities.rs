@@ -117,6 +117,7 @@ fn share_that_merges(layout: &str, is_document: bool) -> usize {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn files_give_the_true_merge_or_a_conflict_and_most_merge() {
     for layout in LAYOUTS {
         assert!(share_that_merges(layout, false) >= 80, "{layout}");
@@ -124,6 +125,7 @@ fn files_give_the_true_merge_or_a_conflict_and_most_merge() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn documents_give_the_true_merge_or_a_conflict_and_most_merge() {
     for layout in LAYOUTS {
         assert!(share_that_merges(layout, true) >= 70, "{layout}");

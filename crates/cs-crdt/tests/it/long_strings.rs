@@ -42,6 +42,7 @@ fn rivals(earlier: Value, later: Value) -> [Document; 2] {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_string_of_5_mib_arrives_in_a_map_in_a_list_and_at_the_root() {
     let picture = Value::from("aé€😀".repeat((5 << 20) / 10));
     for value in [with(picture.clone()), Value::Array(vec![1.into(), picture.clone(), 2.into()]), picture] {

@@ -1,5 +1,7 @@
 //! Integration tests of the crate.
 
+#![cfg_attr(not(feature = "long-tests"), allow(unused, reason = "only long tests use some helpers"))]
+
 mod actors;
 mod compaction;
 mod concurrent_edits;

@@ -99,6 +99,7 @@ fn changes_states_and_mixtures_of_both_give_one_document_in_every_order() {
 /// CRDT-6: thousands of items in one gap, where a simple search would walk past all earlier ones
 /// for each.
 #[test]
+#[cfg(feature = "long-tests")]
 fn sixty_thousand_items_in_one_gap_all_apply() {
     let mut bytes = vec![1, 1];
     bytes.extend([7; 32]);

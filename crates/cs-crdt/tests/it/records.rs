@@ -225,6 +225,7 @@ proptest! {
     /// Three replicas edit and undo, and exchange changes, snapshots and updates. Their observers
     /// and a reader without a schema see only whole records too.
     #[test]
+    #[cfg(feature = "long-tests")]
     fn no_replica_ever_shows_half_a_record(
         delete_wins in any::<bool>(),
         steps in vec((0usize..3, 0u8..18, 0usize..60), 1..40),

@@ -353,6 +353,7 @@ fn a_redo_marks_all_characters_that_a_redo_typed_again() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_removed_book_comes_back_with_its_cursors() {
     let book = "A line of a book. ".repeat(35_000);
     let (mut one, _) = two(&book);

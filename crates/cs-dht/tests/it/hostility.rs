@@ -281,6 +281,7 @@ fn a_request_alone_does_not_add_its_sender_to_the_table() {
 
 /// DHT-6.
 #[test]
+#[cfg(feature = "long-tests")]
 fn with_a_fifth_of_the_network_hostile_the_closest_are_still_found() {
     let mut net = Net::grown(21, 100, 0);
     for _ in 0..25 {

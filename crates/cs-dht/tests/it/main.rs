@@ -1,5 +1,7 @@
 //! Tests of the public interface: formats, the state machine, and whole networks in virtual time.
 
+#![cfg_attr(not(feature = "long-tests"), allow(unused, reason = "only long tests use some helpers"))]
+
 mod filled;
 mod hostility;
 mod laws;

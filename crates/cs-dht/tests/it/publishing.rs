@@ -44,6 +44,7 @@ fn read(net: &mut Net, from: usize) -> Option<u64> {
 /// DHT-10. Peers 3 and 5 sign with the same key. Both try to replace the value with the sequence
 /// number 1000, and peer 5 is first.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_failed_swap_is_not_repeated() {
     let mut net = Net::grown(61, 40, 0);
     assert_eq!(put(&mut net, 3, 1_000, Some(0)), (20, 0));
@@ -59,6 +60,7 @@ fn a_failed_swap_is_not_repeated() {
 
 /// DHT-10.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_successful_swap_is_renewed() {
     let mut net = Net::grown(62, 40, 0);
     assert_eq!(put(&mut net, 3, 1, Some(0)), (20, 0));
@@ -70,6 +72,7 @@ fn a_successful_swap_is_renewed() {
 
 /// DHT-10. New peers do not have the value that the swap expects. They must still accept the swap.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_swap_succeeds_at_peers_without_the_former_value() {
     let mut net = Net::grown(63, 25, 0);
     assert_eq!(put(&mut net, 3, 1, Some(0)), (20, 0));

@@ -16,6 +16,7 @@ fn measure_size(net: &mut Net, index: usize) {
 
 /// DHT-21.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_record_under_a_key_with_40_sybils_is_stored_at_honest_peers_and_found() {
     let mut net = Net::filled(31, 160, 0);
     let (writer, reader) = (3, 120);
@@ -52,6 +53,7 @@ fn a_record_under_a_key_with_40_sybils_is_stored_at_honest_peers_and_found() {
 
 /// DHT-21: an honest network causes no extra requests.
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_honest_network_does_not_look_like_an_attack() {
     let mut net = Net::filled(32, 200, 0);
     for index in 0..20 {
@@ -65,6 +67,7 @@ fn an_honest_network_does_not_look_like_an_attack() {
 
 /// DHT-3: a new node that is surrounded by hostile peers still finds honest ones elsewhere.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_new_node_among_sybils_still_finds_records_elsewhere() {
     let mut net = Net::filled(33, 160, 0);
     net.announce(17, 1);

@@ -152,6 +152,7 @@ fn holders_replicate_records_while_the_publisher_is_away() {
 
 /// DHT-13, DHT-15.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_record_is_found_until_it_expires() {
     let mut net = Net::grown(4, 24, 0);
     net.announce(3, 1);
@@ -164,6 +165,7 @@ fn a_record_is_found_until_it_expires() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_peer_restarted_on_another_port_is_found_at_its_new_address() {
     let mut net = Net::grown(5, 60, 10);
     for index in 0..60 {
@@ -268,6 +270,7 @@ fn separate_networks_merge_when_two_of_their_nodes_meet() {
 
 /// DHT-16.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_node_that_was_cut_off_joins_again_by_itself() {
     let mut net = Net::grown(9, 40, 0);
     net.announce(11, 1);
@@ -314,6 +317,7 @@ fn a_client_can_ask_but_is_in_no_routing_table() {
 
 /// DHT-9.
 #[test]
+#[cfg(feature = "long-tests")]
 fn each_provider_of_a_blinded_key_is_found_once() {
     let mut net = Net::grown(11, 60, 10);
     let key = [0x5a; 32];

@@ -70,6 +70,7 @@ fn long_shards_have_the_parity_of_their_parts() {
 
 /// ERA-2: a code with m parities survives the loss of its first m shards, and of its last m shards.
 #[test]
+#[cfg(feature = "long-tests")]
 fn every_code_survives_its_worst_losses() {
     for total in (2..=256).filter(|total| total % 17 == 0 || *total > 253 || *total < 24) {
         for data in (1..total).filter(|data| total < 24 || data % 9 == 4 || *data < 4 || total - data < 4) {

@@ -217,6 +217,7 @@ fn an_object_written_in_parts_is_read_from_damaged_stripes() {
 
 /// ERA-6: 64 MiB are written and read stripe by stripe, with only 640 KiB in memory.
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_object_with_a_loss_in_every_stripe_is_read() {
     const LEN: u64 = 64 << 20;
     const PIECE: usize = 50_000;

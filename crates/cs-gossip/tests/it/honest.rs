@@ -247,6 +247,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
+    #[cfg(feature = "long-tests")]
     fn honest_nodes_ban_nobody_and_lose_nothing(schedule in schedule()) {
         World::check(schedule);
     }
@@ -264,6 +265,7 @@ fn stall(node: usize, seconds: u32) -> Step {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_burst_arrives_on_every_lane_also_at_a_node_that_stalls() {
     for lane in LANES {
         let burst = Step::Burst { node: 0, lane, count: 2000, bytes: 200 };
@@ -273,6 +275,7 @@ fn a_burst_arrives_on_every_lane_also_at_a_node_that_stalls() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_burst_that_fills_the_cache_arrives() {
     for (count, bytes) in [(16_384, 10), (60, 65_000)] {
         let steps = vec![(SECOND, Step::Burst { node: 0, lane: Lane::Bulk, count, bytes })];

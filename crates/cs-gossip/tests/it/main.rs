@@ -1,5 +1,7 @@
 //! Integration tests of cs-gossip.
 
+#![cfg_attr(not(feature = "long-tests"), allow(unused, reason = "only long tests use some helpers"))]
+
 #[cfg(feature = "broadcast")]
 mod bench;
 #[cfg(feature = "broadcast")]

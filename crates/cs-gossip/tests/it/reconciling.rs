@@ -126,6 +126,7 @@ fn one_difference_costs_two_round_trips_and_25_bytes() {
 
 /// REC-5, REC-6 and REC-7
 #[test]
+#[cfg(feature = "long-tests")]
 fn traffic_grows_with_the_difference() {
     for (shared, ours, theirs, limit) in [
         (20_000, 5, 5, 180),
@@ -229,6 +230,7 @@ fn a_partition_that_never_decodes_is_left_to_another_try() {
 /// REC-10: some of the very short ids collide. A second sketch of other bits finds the differences
 /// that the collisions hid.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_second_sketch_finds_what_collisions_hid() {
     let (ours, theirs) = sides(20_000, 500, 500);
     let index = |ids: &BTreeSet<Id>| ids.iter().copied().collect::<Index>();

@@ -115,6 +115,7 @@ fn each_node_pulls_a_bulk_payload_once() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn broadcasts_reach_the_rest_after_a_third_of_the_nodes_fails() {
     let mut network = network(300, 14);
     publish_some(&mut network, 20, Lane::Normal, 100);
@@ -133,6 +134,7 @@ fn broadcasts_reach_the_rest_after_a_third_of_the_nodes_fails() {
 
 /// GOS-4 and GOS-6: the network recovers long before the transport notices the failures.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_network_is_connected_four_seconds_after_four_of_five_nodes_fail() {
     for seed in [21, 22] {
         let mut network = Network::new(300, Config::default(), seed);

@@ -234,6 +234,7 @@ fn permute(order: &mut Vec<usize>, from: usize, visit: &mut impl FnMut(&[usize])
 /// ID-12 to ID-16, ID-30, ID-32: cuts with and without frontier and cascade, mutual cuts, forks of
 /// statements and of documents, endorsements, recoveries, policies.
 #[test]
+#[cfg(feature = "long-tests")]
 fn every_history_of_three_steps_has_the_same_verdicts_in_every_order() {
     let seen = deliver_everything(&MOVES, 3);
     println!("{seen:?}");
@@ -247,6 +248,7 @@ fn every_history_of_three_steps_has_the_same_verdicts_in_every_order() {
 /// ID-13 to ID-16: cases that need one more move. One example is a fork, two mutual cuts, and an
 /// endorsement of the excluded work.
 #[test]
+#[cfg(feature = "long-tests")]
 fn every_history_of_four_steps_with_revocations_has_the_same_verdicts_in_every_order() {
     let moves =
         [AllHear, OneCutsTwo, TwoCutsOneCascading, OneForks, RootEndorsesTwo, TwoWrites, OneAndThreeRecover];

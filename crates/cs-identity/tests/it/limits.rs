@@ -135,6 +135,7 @@ fn waiting_statements_are_limited_in_bytes() {
 /// The number of statements limits memory on every replica. A member that floods a space can still
 /// be cut.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_space_has_65536_statements_with_a_quarter_reserved_for_managers() {
     let mut world = World::new(2);
     let grant = world.grant(0, None, 1, &[], Rights::WRITE, 0).unwrap();

@@ -1,5 +1,7 @@
 //! The integration tests of cs-identity.
 
+#![cfg_attr(not(feature = "long-tests"), allow(unused, reason = "only long tests use some helpers"))]
+
 mod chains;
 mod eras;
 mod exhaustive;

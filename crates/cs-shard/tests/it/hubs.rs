@@ -19,6 +19,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// choose hubs near them, and few nodes change their role. When half of the hubs fail at once, no
 /// leaf is without a hub for longer than a probe interval.
 #[test]
+#[cfg(feature = "long-tests")]
 fn hundreds_of_nodes_keep_their_hubs_and_recover_when_half_of_the_hubs_fail() {
     let mut world = World::new(400, 4.0, 1);
     world.pass(MINUTE * 20);

@@ -1,5 +1,7 @@
 //! Integration tests of cs-shard.
 
+#![cfg_attr(not(feature = "long-tests"), allow(unused, reason = "only long tests use some helpers"))]
+
 mod draining;
 mod hubs;
 mod ideal;

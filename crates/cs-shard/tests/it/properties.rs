@@ -86,6 +86,7 @@ proptest! {
     /// SHARD-3, SHARD-5, SHARD-6: the limits, the balance and the moves of maps with 10 to 10,000
     /// nodes and at least 20 partitions for each node.
     #[test]
+    #[cfg(feature = "long-tests")]
     fn maps_of_any_size_stay_legal_and_balanced_and_move_little(
         size in size(), weights in prop::collection::vec(50u16..400, 1..50), zones in 6u64..40,
         changes in prop::collection::vec(change(), 1..4),
@@ -117,6 +118,7 @@ proptest! {
     /// SHARD-3, SHARD-5, SHARD-6: the limits, the balance and the moves after each of several
     /// changes.
     #[test]
+    #[cfg(feature = "long-tests")]
     fn maps_stay_legal_and_balanced_and_move_little(
         members in members(), changes in prop::collection::vec(change(), 1..4),
     ) {

@@ -15,6 +15,7 @@ use crate::sim::routing::{Policy, Scenario, run};
 /// SHARD-27, SHARD-28: one of thirty servers is ten times slower, and most requests are for a few
 /// keys.
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_router_avoids_a_slow_server_and_keeps_latencies_low() {
     let scenario = Scenario { requests: 20_000, ..Scenario::default() };
     let [router, single, random, least] =

@@ -102,6 +102,7 @@ fn a_heavy_zone_gets_one_replica_of_each_partition() {
 
 /// SHARD-6: there are as many replicas as nodes, up to the configured number.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_cluster_grows_from_one_node() {
     let mut map = PartitionMap::new(Config::default(), &cluster(1, 1)).unwrap();
     for nodes in 1..=12 {

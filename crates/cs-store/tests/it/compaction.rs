@@ -41,6 +41,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
+    #[cfg(feature = "long-tests")]
     fn compaction_keeps_the_content_and_little_else(
         steps in proptest::collection::vec((0..6u8, proptest::option::of(0..3u8)), 0..120),
     ) {
@@ -74,6 +75,7 @@ fn more_facts_than_a_compaction_remembers_are_all_measured_and_kept() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_power_cut_at_any_step_of_a_compaction_changes_no_content() {
     let worn = worn_disk();
     for calls in 0.. {
@@ -138,6 +140,7 @@ fn a_compaction_removes_the_obsolete_operations_and_no_others() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_power_cut_while_operations_are_removed_loses_no_other_one() {
     let worn = worn_disk();
     let obsolete = [20, 40].map(|clock| operation(1, &[1], 1, clock));

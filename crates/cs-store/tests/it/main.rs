@@ -1,5 +1,7 @@
 //! Tests of the public interface: typical uses, properties and simulated power cuts.
 
+#![cfg_attr(not(feature = "long-tests"), allow(unused, reason = "only long tests use some helpers"))]
+
 mod compaction;
 mod crashes;
 mod damage;
