@@ -228,7 +228,8 @@ impl Space {
             self.widen(cx, [BlindPath::root()]);
             self.signer.forgot_past();
         }
-        if self.replica.scope.is_growing() && self.waits_to_look(cx) {
+        // The watcher and the timer of the folder also begin scans, whether or not the versions are here.
+        if self.waits_to_look(cx) {
             return true;
         }
         let is_due = self.files.lacks_ignore_file();
