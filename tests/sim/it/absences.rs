@@ -8,6 +8,7 @@ use cs_sim::scene::{file, put, world_of};
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn members_that_stay_away_are_rarely_searched_for_and_sync_at_once_when_they_are_back() {
     let (mut world, _) = world_of(1, &[Access::Write; 6]);
     (3..7).for_each(|node| world.kill(node));
@@ -27,6 +28,7 @@ fn members_that_stay_away_are_rarely_searched_for_and_sync_at_once_when_they_are
 
 /// NODE-116.
 #[test]
+#[cfg(feature = "long-tests")]
 fn many_absent_members_cost_one_knock_a_minute_and_a_long_partition_still_heals() {
     let (mut world, _) = world_of(2, &[Access::Write; 8]);
     world.partition(|node| node < 2);

@@ -57,6 +57,7 @@ fn statements(world: &mut World, node: usize, space: &str) -> (usize, usize) {
 
 /// NODE-81: two managers take turns. Each new member reads the file of the first day.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_member_changes_every_week_for_twenty_years_at_a_constant_cost() {
     let weeks: usize = cs_sim::sample_or_full(16, 20 * 52);
     let (mut world, space) = world_of(1, &[Access::Manage]);
@@ -81,6 +82,7 @@ fn a_member_changes_every_week_for_twenty_years_at_a_constant_cost() {
 
 /// NODE-98: the ten seconds after the invitation, without the overhead of QUIC.
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_eleventh_member_costs_little_traffic() {
     let (mut world, _) = world_of(5, &[Access::Write; 9]);
     world.run_for(100 * SECOND).unwrap();
@@ -108,6 +110,7 @@ fn count_names(message: Message) -> Option<Message> {
 
 /// NODE-97: the keeper came in the middle of 24 revocations, so all files have an unlikely name.
 #[test]
+#[cfg(feature = "long-tests")]
 fn keepers_are_not_asked_for_one_name_per_revocation() {
     const FILES: usize = 40;
     let (mut world, _) = world_of(6, &[]);
@@ -156,6 +159,7 @@ fn an_older_node_gets_a_box_of_each_epoch() {
 
 /// NODE-82.
 #[test]
+#[cfg(feature = "long-tests")]
 fn each_manager_of_a_long_chain_can_manage() {
     let (mut world, _) = world_of(3, &[]);
     for inviter in 0..11 {
@@ -168,6 +172,7 @@ fn each_manager_of_a_long_chain_can_manage() {
 
 /// NODE-82.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_manager_is_warned_before_a_limit_and_told_the_way_on() {
     let (mut world, _) = world_of(4, &[]);
     let mut set = |numbers: std::ops::Range<usize>| {

@@ -53,6 +53,7 @@ fn problems(world: &mut World, node: usize) -> String {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_older_device_leaves_and_joins_with_its_folder_in_place() {
     let mut world = taken_over(1);
     assert!(problems(&mut world, OWNER).contains("`cosync leave`"));
@@ -83,6 +84,7 @@ fn an_older_device_leaves_and_joins_with_its_folder_in_place() {
 
 /// A folder that is given to a space later is not compared, as in each join of the first release.
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_old_copy_that_a_guest_signs_replaces_nothing() {
     let mut world = taken_over(32);
     world.ask(OLD, Request::Leave { space: None }).unwrap().unwrap();
@@ -99,6 +101,7 @@ fn an_old_copy_that_a_guest_signs_replaces_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn changes_pass_a_bridge_while_its_hosts_come_and_go() {
     for seed in 2..cs_sim::sample_or_full(3, 20) {
         let (mut world, mut chance) = (taken_over(seed), Chance::new(seed, "bridge"));
@@ -124,6 +127,7 @@ fn changes_pass_a_bridge_while_its_hosts_come_and_go() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_bridge_whose_creator_is_lost_gets_nothing_more_and_is_replaced() {
     let mut world = taken_over(30);
     leave_and_join(&mut world, OTHER, Access::Write);
@@ -139,6 +143,7 @@ fn a_bridge_whose_creator_is_lost_gets_nothing_more_and_is_replaced() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_older_device_is_refused_before_it_has_left_or_without_the_history() {
     let mut world = taken_over(31);
     let is_refused = |world: &mut World, ticket: &str| {

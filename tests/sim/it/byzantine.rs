@@ -104,6 +104,7 @@ pub(crate) fn operations(world: &mut World, node: usize) -> u64 {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn operations_that_a_reader_signs_are_refused_by_every_peer() {
     for (seed, claims) in [(20, Claims::Own), (21, Claims::Writers), (22, Claims::Roots)] {
         let (mut world, space) = world_of(seed, &[Access::Read, Access::Write]);
@@ -183,6 +184,7 @@ pub(crate) fn opened_by(
 /// Two managers revoke a member each, at the same time. Two epochs begin, and each is sealed to one
 /// of the revoked members.
 #[test]
+#[cfg(feature = "long-tests")]
 fn after_concurrent_revocations_nothing_is_written_that_either_victim_could_read() {
     let (mut world, id) = world_of(24, &[Access::Manage, Access::Write, Access::Write]);
     let space: SpaceId = id.parse().unwrap();
@@ -251,6 +253,7 @@ fn invalid_gossip_is_not_forwarded_and_its_sender_is_disconnected() {
 /// nodes freeze both logs and name the key. Then another writer endorses the content, so nothing is
 /// lost.
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_of_two_machines_with_one_key_are_kept_and_the_key_is_reported() {
     let (mut world, space) = world_of(25, &[Access::Write, Access::Write]);
     let space: SpaceId = space.parse().unwrap();

@@ -122,6 +122,7 @@ fn in_common() -> u32 {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn two_nodes_catch_up_for_little_more_than_reconciliation_and_the_operations() {
     let in_common = in_common();
     // One operation in a thousand differs, but at least 60 on each side, for a stable result.
@@ -155,6 +156,7 @@ fn an_edit_that_gossip_carries_causes_no_reconciliation() {
 
 /// NODE-4. A peer holds only 16,384 operations that arrive before their dependencies.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_long_history_arrives_in_its_order() {
     let mut pair = Pair::sharing();
     // Covers both ways to sort: the peer first lacks most operations, and then only a few.

@@ -73,6 +73,7 @@ fn check_sync(world: &mut World, text: &str) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_start_reads_only_the_tail_and_keeps_a_mass_overwrite() {
     let mut world = saved(1);
     write(&mut world, 3, 10);
@@ -95,6 +96,7 @@ fn a_start_reads_only_the_tail_and_keeps_a_mass_overwrite() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn another_build_a_compaction_a_lost_cache_and_a_new_statement_cause_a_replay() {
     let changes: [fn(&mut Store<MemDisk>); 3] = [
         |store| cs_engine::name_program(store, "another").unwrap(),
@@ -116,6 +118,7 @@ fn another_build_a_compaction_a_lost_cache_and_a_new_statement_cause_a_replay() 
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_that_a_revocation_has_undone_causes_no_replay() {
     let (mut world, _) = world_of(5, &[Access::Write, Access::Write]);
     (0..3).for_each(|round| write(&mut world, round, FILES));
@@ -133,6 +136,7 @@ fn an_edit_that_a_revocation_has_undone_causes_no_replay() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn power_cuts_and_flipped_bits_in_the_cache_lose_nothing() {
     let mut world = saved(3);
     for round in 0..16 {
@@ -149,6 +153,7 @@ fn power_cuts_and_flipped_bits_in_the_cache_lose_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_node_whose_cache_goes_bad_stops_before_it_acts() {
     let mut world = saved(4);
     let before = world.spaces(0)[0].operations;
@@ -165,6 +170,7 @@ fn a_node_whose_cache_goes_bad_stops_before_it_acts() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn idle_devices_let_their_disks_sleep() {
     let mut world = saved(6);
     let mut log_after_hours = |hours: u32| {

@@ -160,6 +160,7 @@ impl Run {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn whatever_is_called_safe_survives_the_loss_of_the_device() {
     const SEEDS: u64 = 60;
     let (mut yeses, mut by_keepers) = (0, 0);
@@ -197,6 +198,7 @@ fn a_device_without_history_counts_only_for_what_it_can_read() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn keepers_count_while_enough_of_those_with_pieces_are_connected() {
     let mut run = Run::new(2);
     let keepers = [(); 3].map(|()| run.add_keeper());

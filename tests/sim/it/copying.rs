@@ -46,6 +46,7 @@ fn received(world: &mut World) -> u64 {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_file_that_moves_to_another_folder_is_not_sent_again() {
     let mut world = two_folders(150);
     // The second file is so large that its list of chunks is read too.

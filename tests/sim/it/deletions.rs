@@ -42,6 +42,7 @@ fn there(world: &World, node: usize, names: &[String]) -> usize {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_slow_removal_deletes_no_more_elsewhere_than_a_fast_one() {
     let names = names("", 120);
     let mut world = pair(40, &names);
@@ -58,6 +59,7 @@ fn a_slow_removal_deletes_no_more_elsewhere_than_a_fast_one() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn pages_list_each_held_deletion_once() {
     let mut world = pair(39, &names("dir/", 1_100));
     remove(&mut world, 0, "dir");
@@ -73,6 +75,7 @@ fn pages_list_each_held_deletion_once() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn short_lived_files_do_not_count_towards_a_large_deletion() {
     let (temporary, lasting) = (names("t", 12), names("l", 12));
     let mut world = pair(47, &names("", 1));
@@ -92,6 +95,7 @@ fn short_lived_files_do_not_count_towards_a_large_deletion() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_new_copy_is_not_short_lived_once_its_original_is_gone() {
     let (originals, copies) = (names("m", 12), names("z", 12));
     let mut world = pair(48, &names("", 1));
@@ -117,6 +121,7 @@ fn a_whole_folder_is_held_back_however_small_it_is() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn files_that_are_added_before_the_decision_release_no_held_deletion() {
     let gone = names("", 30);
     let mut world = pair(45, &[gone.clone(), names("stays/", 50)].concat());
@@ -128,6 +133,7 @@ fn files_that_are_added_before_the_decision_release_no_held_deletion() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn held_deletions_survive_a_restart_and_a_larger_folder() {
     let gone = names("", 30);
     let mut world = pair(42, &[gone.clone(), names("stays/", 50)].concat());
@@ -151,6 +157,7 @@ fn held_deletions_survive_a_restart_and_a_larger_folder() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn deletions_are_released_when_the_same_content_is_back_under_another_name() {
     let names = names("old/", 40);
     let mut world = pair(43, &names);
@@ -167,6 +174,7 @@ fn deletions_are_released_when_the_same_content_is_back_under_another_name() {
 
 /// NODE-42: the backup has no `.cosync`, and is copied as by `rsync -a --delete`.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_backup_that_is_copied_over_a_folder_deletes_no_newer_file_elsewhere() {
     for (copied, held_back) in [(1, 0), (2, 1)] {
         let names = names("", 20);
@@ -197,6 +205,7 @@ fn a_backup_that_is_copied_over_a_folder_deletes_no_newer_file_elsewhere() {
 /// A regression: the journal of a deleted database was kept, next to a newer database. The next
 /// program to open the database applied the old journal to it.
 #[test]
+#[cfg(feature = "long-tests")]
 fn journals_and_repositories_in_use_are_never_held_back() {
     let objects = names("p/.git/objects/", 60);
     let others = names("", 40);
@@ -215,6 +224,7 @@ fn journals_and_repositories_in_use_are_never_held_back() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn edited_files_are_no_loss_if_their_directory_was_renamed_but_are_if_each_got_a_new_name() {
     for is_each in [false, true] {
         let (texts, objects) = (names("p/", 40), names("p/.git/objects/", 40));
@@ -239,6 +249,7 @@ fn edited_files_are_no_loss_if_their_directory_was_renamed_but_are_if_each_got_a
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_held_directory_keeps_its_ignore_file_even_if_that_has_a_copy() {
     let mut world = pair(72, &names("p/", 40));
     ["p", "q"].into_iter().for_each(|dir| put(&mut world, 0, &format!("{dir}/.cosyncignore"), b"key"));
@@ -251,6 +262,7 @@ fn a_held_directory_keeps_its_ignore_file_even_if_that_has_a_copy() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_decision_about_some_paths_includes_the_files_that_belong_to_them() {
     let names = [names("x/", 10), names("y/", 10), vec!["db".into(), "db-wal".into()]].concat();
     let mut world = pair(45, &names);
@@ -276,6 +288,7 @@ fn a_decision_about_some_paths_includes_the_files_that_belong_to_them() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_repository_that_is_held_back_keeps_its_empty_directories() {
     let mut world = pair(46, &names(".git/objects/", 20));
     world.edit(0, "/d", &[".git/refs"], |vfs| vfs.make_dir(&path(".git/refs")).unwrap());

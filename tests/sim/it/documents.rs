@@ -121,6 +121,7 @@ fn a_deleted_directory_comes_back_with_its_documents() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_of_several_operations_is_shown_as_one_edit() {
     let (mut world, _) = world_of(58, &[Access::Write]);
     let rows = |text: &str| json!({"rows": vec![json!({"text": text.repeat(50)}); 8_000]});
@@ -151,6 +152,7 @@ fn an_edit_of_several_operations_is_shown_as_one_edit() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_string_of_several_megabytes_is_one_value() {
     let (mut world, _) = world_of(60, &[Access::Write]);
     let with = |picture: &str| json!({"name": "cat", "picture": picture.repeat(1 << 20)});
@@ -171,6 +173,7 @@ fn a_string_of_several_megabytes_is_one_value() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_value_past_a_limit_is_refused_with_that_limit_and_changes_nothing() {
     let (mut world, _) = world_of(57, &[]);
     put(&mut world, 0, json!({"a": 1}));

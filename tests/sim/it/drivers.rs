@@ -59,6 +59,7 @@ fn access_purges_and_freeing_reach_the_folder() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_folder_without_room_keeps_the_side_of_a_conflict_and_nothing_else() {
     for is_first in [false, true] {
         let mut world = World::new(2, 2, Weather::default());

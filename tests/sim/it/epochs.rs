@@ -117,6 +117,7 @@ fn managers_whose_clocks_are_years_apart_do_not_replace_epochs_in_turn() {
 
 /// NODE-43: the backup lacks the last epoch, and so does the first member that the manager meets.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_restored_manager_waits_before_it_replaces_an_epoch_that_looks_old() {
     let (mut world, space) = world_of(34, &[Access::Write, Access::Write]);
     let restart_on_day = |world: &mut World, day: i64, nodes: &[usize]| {

@@ -74,6 +74,7 @@ fn only_here(world: &mut World, node: usize) -> Vec<String> {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn managers_that_are_restored_while_they_admit_spare_keys_stay_managers() {
     let (mut world, space) = world_of(6, &[Access::Manage, Access::Manage]);
     let mut written = Vec::new();
@@ -106,6 +107,7 @@ fn managers_that_are_restored_while_they_admit_spare_keys_stay_managers() {
 /// Three devices edit, change sides and are restored at random. Each of the two sides has a reader
 /// that is never restored. So every edit stays on some disk, and must count in the end.
 #[test]
+#[cfg(feature = "long-tests")]
 fn no_edit_is_lost_while_restored_devices_change_sides() {
     for seed in seeds() {
         // The creator is one of three managers, or the only one.
@@ -150,6 +152,7 @@ fn no_edit_is_lost_while_restored_devices_change_sides() {
 /// The device that a manager invited after its backup loses its rights when the manager forks its
 /// statements. What it wrote must not leave the folders with it.
 #[test]
+#[cfg(feature = "long-tests")]
 fn content_stays_when_a_fork_takes_the_rights_of_its_author() {
     let (mut world, space) = world_of(7, &[Access::Manage, Access::Manage]);
     fork_statements(&mut world, 1, |world, newcomer, branch| {
@@ -174,6 +177,7 @@ fn content_stays_when_a_fork_takes_the_rights_of_its_author() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_that_nobody_can_endorse_are_named_until_a_manager_is_back() {
     let mut world = world_of(9, &[Access::Read, Access::Read]).0;
     twice(&mut world, 0, |world, branch| put(world, 0, "f", branch.as_bytes()));
@@ -190,6 +194,7 @@ fn edits_that_nobody_can_endorse_are_named_until_a_manager_is_back() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_space_whose_managers_all_forked_says_so_and_its_way_out_works() {
     let (mut world, _) = world_of(8, &[Access::Manage, Access::Manage]);
     for node in 0..3 {
@@ -215,6 +220,7 @@ fn a_space_whose_managers_all_forked_says_so_and_its_way_out_works() {
 /// reader, and each that a user overwrites or deletes. A content that no user removed must end up in
 /// the folder or in a conflict. The test tells contents apart by their sizes.
 #[test]
+#[cfg(feature = "long-tests")]
 fn restored_devices_replace_no_version_that_their_user_did_not() {
     const NAMES: [&str; 4] = ["f", "g", "h", "i"];
     for seed in seeds() {

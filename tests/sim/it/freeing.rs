@@ -49,6 +49,7 @@ fn kept(world: &World, node: usize) -> u64 {
 
 /// NODE-26.
 #[test]
+#[cfg(feature = "long-tests")]
 fn content_that_another_device_has_can_be_freed() {
     let (mut world, _) = with_film(110, 1);
     let before = kept(&world, 1);
@@ -73,6 +74,7 @@ fn content_that_another_device_has_can_be_freed() {
 
 /// NODE-26.
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_last_copies_are_not_freed_and_the_reason_is_reported() {
     let (mut world, _) = with_film(111, 2);
     assert_eq!(free(&mut world, 1, "films/one", 2).files, 1);
@@ -89,6 +91,7 @@ fn the_last_copies_are_not_freed_and_the_reason_is_reported() {
 
 /// NODE-26: even if both free the file at nearly the same time, one keeps it.
 #[test]
+#[cfg(feature = "long-tests")]
 fn one_device_keeps_the_file_if_all_free_the_last_copies_at_once() {
     for seed in 0..12 {
         let others = 1 + seed as usize % 2;
@@ -131,6 +134,7 @@ fn rename(world: &mut World, node: usize, from: &str, to: &str) {
 
 /// NODE-24.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_renamed_freed_file_stays_freed_and_a_copy_of_it_is_fetched() {
     let (mut world, _) = with_film(141, 1);
     put(&mut world, 0, "notes/x", b"text");
@@ -164,6 +168,7 @@ fn version(world: &mut World, node: usize, name: &str) -> Key32 {
 
 /// NODE-26: node 0 asks node 1 to keep a file, and never releases it from that promise.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_promise_outlives_a_restart_and_ends_by_itself() {
     let (mut world, space) = with_film(142, 2);
     let (space, version) = (space.parse::<SpaceId>().unwrap().into(), version(&mut world, 0, "films/one"));
@@ -204,6 +209,7 @@ fn listed_files_can_be_deleted_everywhere_and_restored() {
 
 /// Each node has seen that the other one has everything.
 #[test]
+#[cfg(feature = "long-tests")]
 fn one_device_keeps_the_files_if_two_leave_at_once() {
     for seed in 0..4 {
         let (mut world, _) = with_film(150 + seed, 1);
@@ -248,6 +254,7 @@ fn a_device_that_leaves_removes_the_files_of_documents_even_without_other_files(
 
 /// NODE-26.
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_interrupted_command_removes_no_more_files() {
     for (command, keeps_all) in [(Request::LeaveEmpty { space: None }, true), (request("films", 1), false)] {
         let (mut world, _) = with_film(131, 1);
@@ -274,6 +281,7 @@ fn rename_on(world: &mut World, node: usize, from: &str, to: &str) {
 
 /// NODE-24.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_freed_directory_can_be_fetched_after_it_was_renamed() {
     for restarts in [false, true] {
         let (mut world, _) = with_film(131, 1);

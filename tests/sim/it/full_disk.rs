@@ -53,6 +53,7 @@ fn a_full_disk_refuses_commands_and_answers_questions() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn outputs_that_wait_for_the_disk_are_bounded() {
     let (mut core, disk) = full();
     assert!(ask(&mut core, 1, name("anna")).expect("an answer").is_err());

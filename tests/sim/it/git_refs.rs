@@ -32,6 +32,7 @@ impl Device<'_> {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_commit_other_branches_a_prune_and_a_cleanup_merge_on_three_devices() {
     let mut world = devices(1, &[Access::Write; 2]);
     let mut first = Device(&mut world, 0);
@@ -83,6 +84,7 @@ fn a_decision_chooses_only_the_refs_with_two_new_values() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_merge_outlives_a_kill_and_a_commit_that_come_before_the_folder_has_it() {
     for (seed, merger) in [(3, 0), (4, 1)] {
         let mut world = devices(seed, &[Access::Write]);
@@ -107,6 +109,7 @@ fn a_merge_outlives_a_kill_and_a_commit_that_come_before_the_folder_has_it() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn only_its_own_device_removes_the_entry_of_a_worktree_that_stays() {
     const ENTRY: &str = "p/.git/worktrees/w";
     for (seed, is_removed) in [(5, false), (6, true)] {
@@ -127,6 +130,7 @@ fn only_its_own_device_removes_the_entry_of_a_worktree_that_stays() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_checkout_in_a_linked_worktree_is_no_large_deletion() {
     let mut world = devices(7, &[Access::Write]);
     let mut first = Device(&mut world, 0);

@@ -188,6 +188,7 @@ impl Scene {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn each_command_takes_each_kind_of_group_whole() {
     for (seed, (name, story)) in (1..).zip(COMMANDS) {
         for kind in &KINDS {
@@ -198,6 +199,7 @@ fn each_command_takes_each_kind_of_group_whole() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_recovery_of_one_part_brings_its_group() {
     for kind in &KINDS {
         let mut scene = Scene::new(20, kind);

@@ -156,6 +156,7 @@ pub(crate) fn apart(
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
     for (seed, keep, kept) in [(1, "mine", 2), (2, "theirs", 3)] {
         let mut world = devices(seed, &[Access::Write]);
@@ -198,6 +199,7 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_decision_removes_nothing_that_was_not_committed() {
     for (seed, decider, keep) in [(41, 0, "mine"), (42, 1, "theirs")] {
         let mut world = devices(seed, &[Access::Write]);
@@ -236,6 +238,7 @@ fn a_decision_removes_nothing_that_was_not_committed() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_loser_with_staged_work_does_not_undo_the_commit_that_was_kept() {
     let mut world = devices(46, &[Access::Write]);
     let stage = |device: &mut Device<'_>| {
@@ -282,6 +285,7 @@ fn a_checkpoint_follows_the_rename_of_a_database_with_its_log() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_commit_does_not_exempt_untracked_files_from_the_guard() {
     let mut world = devices(43, &[Access::Write]);
     (0..40).for_each(|n| Device(&mut world, 0).put(&format!("p/photos/{n}.new"), &format!("photo {n}")));
@@ -367,6 +371,7 @@ fn a_repository_moves_with_its_directory_and_work_in_it_goes_on() {
 
 /// NODE-119.
 #[test]
+#[cfg(feature = "long-tests")]
 fn work_on_a_repository_and_a_database_follows_their_rename() {
     let mut world = devices(21, &[Access::Write]);
     apart(&mut world, rename, work);
@@ -381,6 +386,7 @@ fn work_on_a_repository_and_a_database_follows_their_rename() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_that_are_found_after_the_rename_of_their_repository_has_arrived_follow_it() {
     let (mut world, names) =
         (devices(25, &[Access::Write]), Vec::from_iter((0..8).map(|n| format!("note{n}"))));
@@ -401,6 +407,7 @@ fn edits_that_are_found_after_the_rename_of_their_repository_has_arrived_follow_
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn work_follows_a_rename_again_while_a_program_has_the_database_open() {
     let mut world = devices(26, &[Access::Write]);
     assert!(world.directory(1, "/d").unwrap().hold_open(&path("db"), true));
@@ -417,6 +424,7 @@ fn work_follows_a_rename_again_while_a_program_has_the_database_open() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_side_that_loses_against_a_deletion_or_a_changed_rename_gets_a_name_of_its_own() {
     let remove = |device: &mut Device<'_>| ["p", "db"].iter().for_each(|it| device.remove(it));
     let renamed_first = |device: &mut Device<'_>| {
@@ -447,6 +455,7 @@ fn a_side_that_loses_against_a_deletion_or_a_changed_rename_gets_a_name_of_its_o
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_decision_holds_for_a_side_that_changes_again_before_it_has_arrived() {
     let mut world = devices(31, &[Access::Write]);
     apart(&mut world, |it| it.commit(2), |it| it.commit(3));
@@ -461,6 +470,7 @@ fn a_decision_holds_for_a_side_that_changes_again_before_it_has_arrived() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_commits_that_lost_survive_a_cleanup_on_the_other_device() {
     let mut world = devices(11, &[Access::Write]);
     apart(&mut world, |device| device.commit(2), |device| device.commit(3));
@@ -489,6 +499,7 @@ fn a_database_is_not_paired_with_the_log_of_another_device() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn work_while_cosync_was_stopped_conflicts_with_that_of_a_running_device() {
     for seed in 0..6 {
         let mut world = devices(seed, &[Access::Write]);
@@ -521,6 +532,7 @@ fn a_log_that_both_sides_removed_does_not_come_back() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn work_that_leaves_the_state_alone_is_no_conflict() {
     let mut world = devices(4, &[Access::Write]);
     let change = |device: &mut Device<'_>| {
@@ -556,6 +568,7 @@ fn the_same_checkout_on_two_devices_is_no_conflict() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_checkout_is_no_large_deletion_but_a_removal_is() {
     for (seed, is_checkout) in [(6, true), (7, false)] {
         let mut world = devices(seed, &[Access::Write]);
@@ -582,6 +595,7 @@ fn a_checkout_is_no_large_deletion_but_a_removal_is() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn nothing_of_a_commit_is_applied_until_all_its_content_is_here() {
     let mut world = devices(8, &[Access::Write]);
     world.tamper(0, |message| match &message {
@@ -617,6 +631,7 @@ fn a_repository_does_not_change_while_git_works_in_it() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_working_file_that_never_pauses_does_not_hold_up_a_commit() {
     let mut world = devices(12, &[Access::Write]);
     Device(&mut world, 0).commit(2);
@@ -661,6 +676,7 @@ fn a_driver_with_the_frozen_messages_syncs_a_repository_file_by_file() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn three_devices_stay_whole_through_random_work_and_faults() {
     for seed in cs_sim::seeds(3, 300) {
         let (mut world, mut chance) = (devices(seed, &[Access::Write; 2]), Chance::new(seed, "groups"));

@@ -77,6 +77,7 @@ fn conflicts(world: &mut World) -> u64 {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_guest_gets_only_its_part_and_edits_pass_in_both_directions() {
     let (mut world, name) = world_with_guest(301, Access::Write);
     assert_eq!(name, "2026");
@@ -103,6 +104,7 @@ fn a_guest_gets_only_its_part_and_edits_pass_in_both_directions() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn successive_edits_on_all_sides_are_not_a_conflict() {
     for seed in 310..314 {
         let (mut world, _) = world_with_guest(seed, Access::Write);
@@ -142,6 +144,7 @@ fn sizes(world: &mut World, name: &str) -> Vec<String> {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_of_one_file_at_the_same_time_are_all_kept() {
     for seed in 320..326 {
         let (mut world, _) = world_with_guest(seed, Access::Write);
@@ -165,6 +168,7 @@ fn edits_of_one_file_at_the_same_time_are_all_kept() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn texts_merge_across_both_spaces() {
     const PLAN: &str = "one\n\ntwo\n\nthree\n\nfour\n";
     for seed in 330..334 {
@@ -185,6 +189,7 @@ fn texts_merge_across_both_spaces() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn all_sides_end_equal_after_edits_at_any_time_and_power_cuts_of_the_host() {
     for seed in 380..386 {
         let (mut world, _) = world_with_guest(seed, Access::Write);
@@ -233,6 +238,7 @@ fn files_that_a_host_ignores_do_not_reach_its_guests() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_directory_that_another_device_deletes_is_held_back_for_guests_and_reported() {
     let (mut world, _) = world_with_guest(350, Access::Write);
     for name in ["b", "c"] {
@@ -295,6 +301,7 @@ fn content_that_guests_get_from_here_is_not_removed_here() {
 
 /// NODE-37.
 #[test]
+#[cfg(feature = "long-tests")]
 fn access_ends_by_itself_while_no_manager_is_connected() {
     let (mut world, _) = world_of(370, &[Access::Write]);
     assert_eq!(world.add_machine(), 2);

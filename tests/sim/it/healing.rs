@@ -70,6 +70,7 @@ fn a_device_that_lost_the_network_joins_the_dht_again() {
 /// The line is so slow that the devices exchange their changes for some seconds. Answers stop in
 /// the middle of that.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_that_withholds_its_changes_is_found_and_asked_again() {
     let mut world = World::new(113, 2, Weather { bandwidth: 32 << 10, ..Weather::default() });
     join_all(&mut world, &[Access::Write]);
@@ -93,6 +94,7 @@ fn a_device_that_withholds_its_changes_is_found_and_asked_again() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_damaged_index_is_made_again_from_the_log() {
     let (mut world, _) = world_of(114, &[Access::Write]);
     for number in 0..200 {
@@ -113,6 +115,7 @@ fn a_damaged_index_is_made_again_from_the_log() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn content_that_a_keeper_has_lost_is_missed_and_stored_again() {
     let mut world = world_with(115, 3);
     put(&mut world, 0, "film", &content(1, 16_000_000));

@@ -19,6 +19,7 @@ fn value(health: &SpaceHealth, name: &str) -> Option<u64> {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn every_device_knows_the_totals_and_how_many_devices_they_cover() {
     let (mut world, _) = world_of(91, &[Access::Write, Access::Write, Access::Write]);
     put(&mut world, 0, "note", b"text");
@@ -60,6 +61,7 @@ fn the_devices_of_a_person_have_totals_of_their_own() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn members_that_stay_away_and_content_that_keepers_lack_miss_their_targets() {
     let mut world = crate::keeping::world_with(93, 1);
     world.run_for(2 * MINUTE).unwrap();
@@ -78,6 +80,7 @@ fn members_that_stay_away_and_content_that_keepers_lack_miss_their_targets() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn steady_edits_are_timed_one_by_one() {
     let (mut world, _) = world_of(95, &[Access::Write]);
     for n in 0..200 {

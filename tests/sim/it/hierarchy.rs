@@ -98,6 +98,7 @@ fn cost(world: &mut World) -> [u64; 2] {
 
 /// With `COSYNC_MEMBERS=1000`, the large world has that size.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_member_of_a_large_fleet_pays_no_more_and_it_outlives_churn_and_its_hubs() {
     let devices = std::env::var("COSYNC_MEMBERS").map_or(80, |number| number.parse().unwrap());
     let (small, hubs) = (cost(&mut fleet(1, 40, 2)), devices / 20);
@@ -122,6 +123,7 @@ fn a_member_of_a_large_fleet_pays_no_more_and_it_outlives_churn_and_its_hubs() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn without_members_as_hubs_the_manager_is_a_member_like_others_and_public_hubs_share_the_devices() {
     let mut world = fleet(3, 30, 0);
     assert_whole(&mut world, "note");
@@ -133,6 +135,7 @@ fn without_members_as_hubs_the_manager_is_a_member_like_others_and_public_hubs_s
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn hubs_follow_their_conditions_and_move_only_their_share() {
     let mut world = fleet(4, 44, 4);
     let (laptop, before) = (world.len() - 1, shares(&mut world));
@@ -161,6 +164,7 @@ fn hubs_follow_their_conditions_and_move_only_their_share() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn two_parts_with_their_own_hubs_become_one_tree_again() {
     let mut world = fleet(5, 30, 2);
     world.partition(|node| node % 2 == 0);
@@ -171,6 +175,7 @@ fn two_parts_with_their_own_hubs_become_one_tree_again() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_date_of_an_absent_device_outlives_a_restart_and_reaches_a_newcomer_and_a_sleeper() {
     let mut world = fleet(6, 20, 0);
     let (gone, sleeper) = (10, 11);
@@ -203,6 +208,7 @@ fn the_date_of_an_absent_device_outlives_a_restart_and_reaches_a_newcomer_and_a_
 
 /// NODE-29.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_manager_gets_the_logs_of_all_without_dialling_them_and_a_writer_gets_none() {
     let mut world = fleet(7, 24, 0);
     let logs = |world: &mut World, node, device: Option<String>| -> Logs {
@@ -230,6 +236,7 @@ fn a_manager_gets_the_logs_of_all_without_dialling_them_and_a_writer_gets_none()
 
 /// NODE-116.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_that_is_alone_does_not_dial_all_at_once_and_finds_the_only_other() {
     let mut world = fleet(8, 70, 0);
     (MANAGER + 1..world.len()).for_each(|node| world.cut_power(node));
@@ -251,6 +258,7 @@ fn a_device_that_is_alone_does_not_dial_all_at_once_and_finds_the_only_other() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_clock_that_was_ahead_hides_no_later_state_and_doctor_knows_distant_devices() {
     let mut world = fleet(9, 18, 0);
     world.skew_clock(5, 3 * 3_600_000);

@@ -67,6 +67,7 @@ fn restores(world: &mut World, node: usize) -> bool {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_purge_reports_the_wait_and_is_carried_out_after_it() {
     let (mut world, ..) = backup(5921);
     purge(&mut world);
@@ -81,6 +82,7 @@ fn a_purge_reports_the_wait_and_is_carried_out_after_it() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_file_that_a_thief_has_purged_is_restored_and_stays_after_the_succession() {
     let (mut world, space, key) = backup(5922);
     purge(&mut world);
@@ -104,6 +106,7 @@ fn a_held_file_can_be_restored_before_anybody_follows() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_revoked_key_or_keeper_still_gives_the_backup_until_the_hold_is_over() {
     for (seed, revokes_key, revokes_keeper) in [(5924, true, false), (5925, false, true), (5926, true, true)]
     {
@@ -139,6 +142,7 @@ fn a_revoked_key_or_keeper_still_gives_the_backup_until_the_hold_is_over() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn deleted_content_stays_for_a_hold_that_is_longer_than_a_month() {
     let (mut world, ..) = backup_for(5927, 90 * DAY);
     world.edit(0, "/d", &["work"], |vfs| vfs.remove_all(&path("work")));

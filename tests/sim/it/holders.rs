@@ -19,6 +19,7 @@ pub(crate) fn sent(world: &mut World, node: usize) -> u64 {
 /// If it did not change its source, the new device would wait for 2 MB from the slow device, which
 /// takes 400 s.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_that_becomes_slow_does_not_delay_what_another_one_has_too() {
     let weather = Weather { bandwidth: 256 << 10, ..Weather::default() };
     let mut world = World::new(601, 3, weather);
@@ -47,6 +48,7 @@ fn a_device_that_becomes_slow_does_not_delay_what_another_one_has_too() {
 /// The source loses the chunks that its folder had not read yet. Its other edits arrive all the
 /// time, so it never looks silent.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_file_arrives_soon_after_the_folder_of_its_source_failed_in_the_middle() {
     for seed in 610..614 {
         let mut world = World::new(seed, 2, Weather::default());

@@ -108,6 +108,7 @@ fn an_old_edit_that_arrives_late_is_not_taken_to_be_on_a_device_that_is_away() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn content_that_left_with_the_last_other_device_is_named() {
     let (mut world, _) = world_of(55, &[Access::Write]);
     let known = world.spaces(0)[0].operations;

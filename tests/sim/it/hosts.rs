@@ -68,6 +68,7 @@ fn revoke(world: &mut World, manager: usize, node: usize) {
 
 /// NODE-83.
 #[test]
+#[cfg(feature = "long-tests")]
 fn another_manager_sees_and_revokes_a_guest() {
     let mut world = world_with_hosts(1);
     world.kill(0);
@@ -83,6 +84,7 @@ fn another_manager_sees_and_revokes_a_guest() {
 
 /// NODE-83.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_revoked_manager_gets_nothing_through_the_guests() {
     let mut world = world_with_hosts(2);
     world.kill(2);
@@ -97,6 +99,7 @@ fn a_revoked_manager_gets_nothing_through_the_guests() {
 
 /// NODE-74: the thief is a host too, and n2 does not know yet whom to believe.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_host_passes_nothing_on_while_it_waits_for_a_decision_about_a_successor() {
     let mut world = world_with_hosts(31);
     crate::succession::succeed(&mut world, 1, &[0]);
@@ -108,6 +111,7 @@ fn a_host_passes_nothing_on_while_it_waits_for_a_decision_about_a_successor() {
 
 /// NODE-84: binary files, so that a false conflict would not merge.
 #[test]
+#[cfg(feature = "long-tests")]
 fn changes_pass_without_conflicts_while_the_hosts_come_and_go() {
     for seed in 3..cs_sim::sample_or_full(5, 30) {
         let (mut world, mut chance) = (world_with_hosts(seed), Chance::new(seed, "hosts"));
@@ -137,6 +141,7 @@ fn changes_pass_without_conflicts_while_the_hosts_come_and_go() {
 
 /// NODE-84, NODE-25.
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_that_two_hosts_pass_on_at_different_times_is_no_conflict() {
     let mut world = world_with_hosts(40);
     (1..3).for_each(|node| world.kill(node));
@@ -157,6 +162,7 @@ fn an_edit_that_two_hosts_pass_on_at_different_times_is_no_conflict() {
 
 /// NODE-84.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_manager_that_frees_the_directory_deletes_nothing_for_the_guests() {
     let mut world = world_with_hosts(41);
     world.kill(0);
@@ -174,6 +180,7 @@ fn a_manager_that_frees_the_directory_deletes_nothing_for_the_guests() {
 
 /// NODE-84: n1 stands by, so its edit has no version in the part while n0 hangs.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_command_does_not_replace_an_edit_that_is_not_recorded_yet() {
     let mut world = world_with_hosts(43);
     write(&mut world, 0, "list.json", r#"{"milk": 1}"#);
@@ -190,6 +197,7 @@ fn a_command_does_not_replace_an_edit_that_is_not_recorded_yet() {
 
 /// NODE-85.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_purge_on_any_manager_reaches_the_guests() {
     let mut world = world_with_hosts(42);
     put(&mut world, 0, "part/a", b"\0second");

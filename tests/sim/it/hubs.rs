@@ -16,6 +16,7 @@ fn net(world: &mut World, node: usize) -> Net {
 
 /// With `COSYNC_NODES=1000` and `--release`, the world is larger. `COSYNC_SEED` picks another world.
 #[test]
+#[cfg(feature = "long-tests")]
 fn when_half_of_the_hubs_die_every_leaf_has_another_one_within_30_s() {
     let nodes: usize = std::env::var("COSYNC_NODES").map_or(60, |number| number.parse().unwrap());
     half_of_the_hubs_die(nodes, nodes / 10);
@@ -23,6 +24,7 @@ fn when_half_of_the_hubs_die_every_leaf_has_another_one_within_30_s() {
 
 /// Each hub knows only some of the others, and is told of many dead ones.
 #[test]
+#[cfg(feature = "long-tests")]
 fn many_hubs_form_one_tree_again_when_half_of_them_die() {
     half_of_the_hubs_die(101, 100);
 }

@@ -8,6 +8,7 @@ use cs_sim::scene::{join, world_of};
 const HOUR: Duration = Duration::from_secs(3600);
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn many_spaces_wake_a_device_about_as_often_as_one() {
     let [one, many] = [1, 20].map(|spaces| {
         let (mut world, _) = world_of(7301, &[Access::Write]);

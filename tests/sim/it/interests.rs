@@ -50,6 +50,7 @@ fn assert_at_rest(world: &mut World) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_of_other_paths_cost_a_device_nothing() {
     let mut world = world_with_phone(1);
     world.run_for(10 * WHILE).unwrap();
@@ -145,6 +146,7 @@ fn a_member_of_the_first_version_makes_a_device_list_everything() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn keepers_keep_files_that_the_only_running_device_does_not_list() {
     let mut world = world_with(8, 1);
     put(&mut world, 0, "film", &content(1, 1_000_000));

@@ -16,6 +16,7 @@ const WHILE: Duration = Duration::from_secs(60);
 
 /// The inviter sends no version for a while, so the two are in sync with each other.
 #[test]
+#[cfg(feature = "long-tests")]
 fn two_devices_that_join_at_once_do_not_take_each_other_for_the_space() {
     let mut world = World::new(1, 3, Weather::default());
     world.run_for(WHILE).unwrap();
@@ -74,6 +75,7 @@ fn no_file_arrives_before_the_answer_if_the_ignore_file_is_on_no_device() {
 
 /// The two authors ask for no content, so only the new device can merge their edits.
 #[test]
+#[cfg(feature = "long-tests")]
 fn no_merge_is_placed_before_the_answer() {
     let (mut world, _) = world_of(3, &[Access::Write]);
     put(&mut world, 0, "text", b"one\n\ntwo\n\nthree\n");
@@ -95,6 +97,7 @@ fn no_merge_is_placed_before_the_answer() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn one_invitation_admits_as_many_devices_as_it_says_and_no_revoked_one() {
     let mut world = World::new(3, 5, Weather::default());
     world.run_for(WHILE).unwrap();

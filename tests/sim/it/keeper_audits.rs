@@ -28,6 +28,7 @@ pub(crate) fn accused_by(world: &mut World, node: usize) -> usize {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_lies_does_not_count_and_another_one_gets_its_shard() {
     let (mut world, film) = world_with_film(20, 3);
     world.let_lie(2, true);
@@ -49,6 +50,7 @@ fn a_keeper_that_lies_does_not_count_and_another_one_gets_its_shard() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_only_keeper_counts_again_half_an_hour_after_its_last_lie() {
     let (mut world, _) = world_with_film(21, 1);
     world.let_lie(2, true);
@@ -66,6 +68,7 @@ fn the_only_keeper_counts_again_half_an_hour_after_its_last_lie() {
 
 /// The reader is the first to notice the damage, since the keeper has just read its shards.
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_honest_keeper_learns_of_its_damage_from_a_reader_and_stays_trusted() {
     let (mut world, _) = world_with_film(22, 2);
     world.run_for(10 * MINUTE).unwrap();
@@ -85,6 +88,7 @@ fn an_honest_keeper_learns_of_its_damage_from_a_reader_and_stays_trusted() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_is_away_during_its_audits_stays_trusted() {
     let (mut world, _) = world_with_film(23, 1);
     // An audit begins 30 s after a connection, and takes three round trips.
@@ -97,6 +101,7 @@ fn a_keeper_that_is_away_during_its_audits_stays_trusted() {
 
 /// The keeper has lost half of its blocks. It would pass an audit of any other block.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_disconnects_instead_of_showing_a_block_does_not_count() {
     let (mut world, _) = world_with_film(25, 1);
     let limit = world.now() + 24 * HOUR;
@@ -116,6 +121,7 @@ fn a_keeper_that_disconnects_instead_of_showing_a_block_does_not_count() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn short_connections_do_not_save_a_liar_from_audits() {
     let (mut world, _) = world_with_film(26, 1);
     world.let_lie(2, true);
@@ -127,6 +133,7 @@ fn short_connections_do_not_save_a_liar_from_audits() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_saved_file_makes_keepers_neither_compare_nor_audit() {
     let (mut world, _) = world_with_film(24, 3);
     // Each note is a segment of its own. A comparison names them all.

@@ -90,6 +90,7 @@ fn a_keeper_says_that_its_disk_refuses_data_until_it_works_again() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_full_keeper_among_others_is_left_out() {
     let mut world = world_with(2, 3);
     let full = add_machine(&mut world);
@@ -112,6 +113,7 @@ fn a_revoked_keeper_does_not_count_and_the_next_one_gets_everything() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_stays_away_no_longer_counts() {
     let (mut world, _) = world_with_film(4, 3);
     world.run_for(HOUR).unwrap();
@@ -125,6 +127,7 @@ fn a_keeper_that_stays_away_no_longer_counts() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_was_restored_from_a_backup_gets_missing_content_again() {
     let mut world = world_with(5, 1);
     world.run_for(HOUR).unwrap();
@@ -141,6 +144,7 @@ fn a_keeper_that_was_restored_from_a_backup_gets_missing_content_again() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_single_keeper_finds_that_its_disk_was_emptied() {
     let (mut world, film) = world_with_film(6, 1);
     world.run_for(HOUR / 2).unwrap();
@@ -150,6 +154,7 @@ fn a_single_keeper_finds_that_its_disk_was_emptied() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn wrong_and_cut_shards_of_any_one_keeper_do_not_delay_a_read() {
     for (keepers, is_cut) in [(2, false), (3, false), (3, true)] {
         for damaged in 2..2 + keepers {
@@ -202,6 +207,7 @@ fn a_keeper_stores_a_shard_only_if_all_its_parts_are_right() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_answers_nothing_does_not_stop_the_others() {
     let (mut world, _) = world_with_film(8, 4);
     world.hang(2);
@@ -210,6 +216,7 @@ fn a_keeper_that_answers_nothing_does_not_stop_the_others() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_local_code_promises_only_the_losses_that_it_always_survives() {
     let (mut world, film) = world_with_film(9, 12);
     let survived = cs_erasure::AnyCode::for_nodes(12).losses_survived();
@@ -249,6 +256,7 @@ fn the_side_of_a_conflict_that_only_this_device_has_is_not_called_safe() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn segments_of_a_revoked_device_are_still_repaired() {
     let mut world = world_with(12, 3);
     world.run_for(5 * SECOND).unwrap();
@@ -264,6 +272,7 @@ fn segments_of_a_revoked_device_are_still_repaired() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_repair_that_ends_late_is_still_reported() {
     let mut world = world_with(13, 3);
     world.run_for(HOUR).unwrap();
@@ -280,6 +289,7 @@ fn a_repair_that_ends_late_is_still_reported() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn content_that_another_device_stored_is_sent_again_if_it_is_unreadable() {
     let mut world = world_with(14, 1);
     world.run_for(300 * SECOND).unwrap();
@@ -299,6 +309,7 @@ fn content_that_another_device_stored_is_sent_again_if_it_is_unreadable() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_stricter_policy_also_applies_to_content_that_keepers_have_already() {
     let (mut world, film) = world_with_film(15, 4);
     let (name, value) = ("redundancy".into(), "2+2".into());
@@ -310,6 +321,7 @@ fn a_stricter_policy_also_applies_to_content_that_keepers_have_already() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_policy_for_more_keepers_than_there_are_does_not_lower_the_safety() {
     let mut world = world_with(16, 4);
     let (name, value) = ("redundancy".into(), "4+2".into());
@@ -327,6 +339,7 @@ fn a_policy_for_more_keepers_than_there_are_does_not_lower_the_safety() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn keepers_that_may_be_lost_together_are_reported() {
     let (mut world, found) = (world_with(17, 2), "2 of the 4 keepers are in one place");
     for _ in 0..2 {
@@ -342,6 +355,7 @@ fn keepers_that_may_be_lost_together_are_reported() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn keepers_in_one_network_are_one_place_unless_the_user_names_their_places() {
     let (mut world, found) = (world_with(18, 0), "2 of the 2 keepers are in one place");
     let keepers = [(); 2].map(|()| add_machine(&mut world));

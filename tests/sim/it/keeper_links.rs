@@ -38,6 +38,7 @@ fn upload(world: &mut World) -> u64 {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn content_is_sent_once_if_a_segment_takes_minutes() {
     let mut world = world_with_links(50, 1, 60_000);
     let seconds = upload(&mut world);
@@ -48,6 +49,7 @@ fn content_is_sent_once_if_a_segment_takes_minutes() {
 
 /// NODE-70. One segment after the other would take 2 s for its bytes, and 2 s for the answers.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_link_with_a_long_delay_is_kept_busy() {
     let weather = Weather { bandwidth: 4_200_000, delay: (SECOND / 2, SECOND / 2), loss_per_mille: 0 };
     let mut world = World::new(52, 1, weather);
@@ -65,6 +67,7 @@ fn a_link_with_a_long_delay_is_kept_busy() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_slow_keeper_does_not_hold_back_an_upload_and_gets_its_shards_later() {
     let mut world = world_with_links(51, 3, 2_000_000);
     world.slow_down(3, 20);
@@ -95,6 +98,7 @@ fn download(keepers: usize, slower: u32) -> (u64, f64) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn content_is_fetched_once_from_keepers_that_are_equally_slow() {
     for keepers in [1, 6] {
         let (seconds, received) = download(keepers, 1);
@@ -106,6 +110,7 @@ fn content_is_fetched_once_from_keepers_that_are_equally_slow() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_is_ten_times_slower_does_not_hold_back_a_download() {
     // With 3 keepers, bytes that are computed from two other shards cost twice their size.
     for (keepers, most) in [(2, 1.15), (3, 1.6)] {

@@ -32,6 +32,7 @@ fn problems(world: &mut World) -> Vec<String> {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn text_takes_less_room_unless_an_absent_reader_is_too_old_or_has_compression_off() {
     let readers: [(fn(_) -> _, _); 3] =
         [(Some, true), (without::<ABILITY_PACKED_CHUNKS>, false), (without::<ABILITY_COMPRESSION>, false)];
@@ -70,6 +71,7 @@ fn status_names_a_device_that_joins_with_an_older_version_later() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_segment_of_packed_chunks_is_stored_again_when_most_of_them_are_unused() {
     let mut world = world_with(3, 1);
     world.run_for(5 * SECOND).unwrap();

@@ -51,6 +51,7 @@ fn time_to_read(world: &mut World, film: &[u8], fault: impl FnOnce(&mut World)) 
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_shard_of_a_busy_keeper_is_computed_from_others() {
     for (busy, asker) in [(2, 3), (3, 4), (4, 2)] {
         let (mut world, film) = world_with_film(40, 3);
@@ -61,6 +62,7 @@ fn the_shard_of_a_busy_keeper_is_computed_from_others() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_gets_its_turns_if_all_keepers_are_busy() {
     let (mut world, film) = world_with_film(41, 3);
     [(2, 3), (3, 4), (4, 2)].into_iter().for_each(|(busy, asker)| make_busy(&mut world, busy, asker));
@@ -68,6 +70,7 @@ fn a_device_gets_its_turns_if_all_keepers_are_busy() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_read_does_not_wait_for_a_silent_keeper_if_the_others_suffice() {
     let (mut world, film) = world_with_film(42, 3);
     let took = time_to_read(&mut world, &film, |world| world.hang(4));
@@ -75,6 +78,7 @@ fn a_read_does_not_wait_for_a_silent_keeper_if_the_others_suffice() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_read_goes_on_if_a_keeper_falls_silent_in_the_middle() {
     for (keepers, silent) in [(2, 2), (2, 3), (3, 2), (3, 3), (3, 4)] {
         let (mut world, film) = world_with_film(45, keepers);
@@ -90,6 +94,7 @@ fn a_read_goes_on_if_a_keeper_falls_silent_in_the_middle() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_read_goes_on_if_a_keeper_names_its_shards_and_then_sends_nothing() {
     for silent in 2..5 {
         let (mut world, film) = world_with_film(46, 3);
@@ -107,6 +112,7 @@ fn a_read_goes_on_if_a_keeper_names_its_shards_and_then_sends_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_flipped_bit_on_the_only_keeper_costs_one_file_and_not_its_whole_segment() {
     let mut world = world_with(43, 1);
     world.run_for(5 * SECOND).unwrap();
@@ -126,6 +132,7 @@ fn a_flipped_bit_on_the_only_keeper_costs_one_file_and_not_its_whole_segment() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_cannot_open_its_files_for_a_while_loses_none() {
     let (mut world, film) = world_with_film(44, 1);
     world.kill(0);

@@ -44,6 +44,7 @@ fn world_with_segments(seed: u64, keepers: usize) -> World {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_gets_its_own_shards_back_while_another_one_is_away() {
     let mut world = world_with_segments(30, 6);
     let before = shards(&world, 6);
@@ -56,6 +57,7 @@ fn a_keeper_gets_its_own_shards_back_while_another_one_is_away() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_whose_shard_was_replaced_while_it_was_away_takes_the_next_lost_one() {
     let (mut world, film) = world_with_film(31, 3);
     let next = add_keeper(&mut world);
@@ -72,6 +74,7 @@ fn a_keeper_whose_shard_was_replaced_while_it_was_away_takes_the_next_lost_one()
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn idle_keepers_take_over_the_repairs_that_another_one_cannot_do() {
     let mut world = world_with_segments(32, 3);
     // The first file has only two copies, so keeper 3 may not know of it.
@@ -86,6 +89,7 @@ fn idle_keepers_take_over_the_repairs_that_another_one_cannot_do() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn shards_go_to_another_keeper_if_a_disk_refuses_them() {
     let mut world = world_with_segments(33, 3);
     let (before, next) = (shards(&world, 4), add_keeper(&mut world));
@@ -98,6 +102,7 @@ fn shards_go_to_another_keeper_if_a_disk_refuses_them() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn shards_go_to_another_keeper_if_one_offers_room_and_refuses_them() {
     let mut world = world_with_segments(35, 3);
     let (before, next) = (shards(&world, 4), add_keeper(&mut world));
@@ -115,6 +120,7 @@ fn shards_go_to_another_keeper_if_one_offers_room_and_refuses_them() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn no_shard_moves_if_a_keeper_joins_or_changes_its_room() {
     let mut world = world_with_segments(34, 3);
     let before = [2, 3, 4].map(|keeper| shards(&world, keeper));

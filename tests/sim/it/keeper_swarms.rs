@@ -251,6 +251,7 @@ fn keepers_lose_nothing(seed: u64, members: usize, keepers: usize, rounds: usize
 
 /// With `COSYNC_KEEPERS=20 COSYNC_MEMBERS=30`, the world is larger.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_few_keepers_lose_nothing_while_their_disks_fail_one_after_the_other() {
     let number = |name, or| std::env::var(name).map_or(or, |number| number.parse().unwrap());
     for seed in 1..=number("COSYNC_SEEDS", 1) {

@@ -34,6 +34,7 @@ fn without_reservations(mut message: Message) -> Option<Message> {
 
 /// NODE-46.
 #[test]
+#[cfg(feature = "long-tests")]
 fn three_devices_send_each_chunk_once() {
     let mut world = three_writers(1);
     let keeper = add_machine(&mut world);
@@ -48,6 +49,7 @@ fn three_devices_send_each_chunk_once() {
 
 /// NODE-47.
 #[test]
+#[cfg(feature = "long-tests")]
 fn duplicates_on_an_upgraded_keeper_are_freed_at_once() {
     let mut world = three_writers(2);
     let keeper = add_machine(&mut world);
@@ -67,6 +69,7 @@ fn duplicates_on_an_upgraded_keeper_are_freed_at_once() {
 
 /// NODE-77.
 #[test]
+#[cfg(feature = "long-tests")]
 fn duplicates_stay_on_a_keeper_for_its_hold() {
     let (mut world, hold) = (three_writers(2), 200 * SECOND);
     let keeper = add_machine(&mut world);
@@ -87,6 +90,7 @@ fn duplicates_stay_on_a_keeper_for_its_hold() {
 
 /// NODE-47, NODE-48.
 #[test]
+#[cfg(feature = "long-tests")]
 fn old_content_gains_redundancy_when_keepers_are_added_and_its_old_copies_go() {
     let (mut world, _) = world_with_film(3, 1);
     for _ in 0..5 {
@@ -111,6 +115,7 @@ fn a_file_of_a_member_that_reaches_no_keeper_is_kept_within_seconds() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_new_file_does_not_wait_for_a_long_upload() {
     let mut world = World::new(5, 1, Weather { bandwidth: 4_000_000, ..Weather::default() });
     join_all(&mut world, &[]);

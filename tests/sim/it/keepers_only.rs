@@ -39,6 +39,7 @@ fn fetch(world: &mut World, name: &str) -> Option<Vec<u8>> {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn keepers_count_as_one_copy_if_somebody_else_could_read_them() {
     let mut world = laptop(1, &[("film", FILM)]);
     assert!(free(&mut world, 0, "film", 1).stays[0].why.contains("cosync device recovery-key"));
@@ -69,6 +70,7 @@ fn a_file_stays_until_a_device_that_cannot_read_the_keepers_has_it() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_file_stays_if_one_byte_of_it_is_wrong_on_the_keeper() {
     let mut world = laptop(2, &[("film", FILM)]);
     make_key(&mut world);
@@ -80,6 +82,7 @@ fn a_file_stays_if_one_byte_of_it_is_wrong_on_the_keeper() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn freed_content_stays_on_keepers_while_unused_room_next_to_it_is_freed() {
     let mut world = laptop(3, &[("film", FILM), ("small", 100_000), ("waste", 9_000_000)]);
     make_key(&mut world);
@@ -92,6 +95,7 @@ fn freed_content_stays_on_keepers_while_unused_room_next_to_it_is_freed() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn freed_content_stays_in_use_if_it_is_renamed_after_a_revocation() {
     let mut world = laptop(4, &[("old/film", 300_000)]);
     make_key(&mut world);
@@ -107,6 +111,7 @@ fn freed_content_stays_in_use_if_it_is_renamed_after_a_revocation() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn freed_content_gains_redundancy_when_keepers_are_added() {
     let mut world = laptop(5, &[("film", 1_000_000)]);
     make_key(&mut world);

@@ -141,6 +141,7 @@ fn a_file_that_came_from_a_keeper_is_safe_at_once() {
 
 /// NODE-38.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_repair_shows_in_the_report_within_two_minutes() {
     let mut world = world_with(76, 3);
     world.run_for(HOUR).unwrap();
@@ -158,6 +159,7 @@ fn a_repair_shows_in_the_report_within_two_minutes() {
 
 /// NODE-20.
 #[test]
+#[cfg(feature = "long-tests")]
 fn devices_that_are_never_online_together_meet_through_a_keeper() {
     let mut world = world_with(80, 1);
     world.kill(1);
@@ -182,6 +184,7 @@ fn devices_that_are_never_online_together_meet_through_a_keeper() {
 
 /// NODE-20, NODE-21.
 #[test]
+#[cfg(feature = "long-tests")]
 fn shards_of_lost_keepers_are_rebuilt_before_the_next_loss() {
     let mut world = world_with(81, 4);
     world.kill(1);
@@ -201,6 +204,7 @@ fn shards_of_lost_keepers_are_rebuilt_before_the_next_loss() {
 
 /// NODE-21.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_restarts_causes_no_repair() {
     let mut world = world_with(82, 4);
     put(&mut world, 0, "large", &content(4, 2_000_000));
@@ -219,6 +223,7 @@ fn a_keeper_that_restarts_causes_no_repair() {
 
 /// NODE-21: damage on a disk is found and repaired from the other shards.
 #[test]
+#[cfg(feature = "long-tests")]
 fn damage_on_the_disk_of_a_keeper_is_repaired_from_the_others() {
     let mut world = world_with(83, 3);
     world.kill(1);
@@ -265,6 +270,7 @@ fn a_code_for_a_keeper_is_of_no_use_for_a_device() {
 
 /// NODE-22.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_recovery_key_brings_everything_back_from_keepers_alone() {
     let mut world = world_with(85, 2);
     let large = content(6, 2_000_000);
@@ -307,6 +313,7 @@ pub(crate) fn used(world: &World, keeper: usize) -> u64 {
 
 /// NODE-20: room is freed, but only that of content which no device uses.
 #[test]
+#[cfg(feature = "long-tests")]
 fn keepers_free_only_content_that_was_deleted_a_month_ago() {
     let mut world = world_with(86, 1);
     let large = content(7, 1_000_000);
@@ -331,6 +338,7 @@ fn keepers_free_only_content_that_was_deleted_a_month_ago() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_policy_says_how_many_keepers_may_be_lost_for_a_part_of_the_space() {
     let mut world = world_with(87, 4);
     let set = |value: &str| Request::SetPolicy {
@@ -349,6 +357,7 @@ fn a_policy_says_how_many_keepers_may_be_lost_for_a_part_of_the_space() {
 
 /// NODE-20: segments of which little is in use are packed again.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_folder_that_changes_all_the_time_stays_near_its_size_at_keepers() {
     let mut world = world_with(89, 1);
     let size = 100_000;
@@ -380,6 +389,7 @@ fn a_folder_that_changes_all_the_time_stays_near_its_size_at_keepers() {
 
 /// NODE-20: the tag of a sealed chunk is longer than these files, and is in use too.
 #[test]
+#[cfg(feature = "long-tests")]
 fn segments_of_tiny_files_are_not_packed_again() {
     let mut world = world_with(90, 1);
     for name in ["on", "off"] {
@@ -456,6 +466,7 @@ fn a_keeper_that_started_once_without_its_disk_finds_its_shards_again() {
 
 /// NODE-38.
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_report_of_each_file_names_its_devices_and_counts_its_keepers() {
     let mut world = world_with(98, 4);
     let (name, value, path) = ("redundancy".into(), "2+2".into(), Some("b/photo".into()));
@@ -499,6 +510,7 @@ pub(crate) fn days_later(world: &mut World, days: u32) {
 
 /// NODE-20.
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_retention_begins_when_a_keeper_learns_that_content_is_unused() {
     let mut world = alone_with_keeper(98);
     let stays_after = |world: &mut World, days| {

@@ -63,6 +63,7 @@ fn a_reader_that_has_just_removed_a_file_does_not_count_for_a_device_that_leaves
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn keepers_count_for_a_device_that_leaves_only_if_they_still_have_its_files() {
     for is_emptied in [false, true] {
         let mut world = world_with(3, 1);
@@ -192,6 +193,7 @@ fn content_on_no_device_is_reported_also_if_the_devices_that_are_left_keep_only_
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn files_stay_safe_while_a_paper_key_is_made() {
     let mut world = world_with(3, 1);
     put(&mut world, 0, "film", &content(1, 9_000));

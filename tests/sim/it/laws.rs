@@ -13,36 +13,43 @@ fn holds<M: Machine>(seeds: std::ops::Range<u64>, steps: usize) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_dht_keeps_the_six_laws() {
     holds::<DhtMachine>(0..24, 120);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn gossip_keeps_the_six_laws() {
     holds::<GossipMachine>(0..24, 120);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_reconciliation_keeps_the_six_laws() {
     holds::<ReconcileMachine>(0..24, 60);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_node_keeps_the_six_laws() {
     holds::<NodeMachine>(0..12, 120);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_aggregation_tree_keeps_the_six_laws() {
     holds::<TreeMachine>(0..24, 120);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn roles_keep_the_six_laws() {
     holds::<RolesMachine>(0..24, 120);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_router_keeps_the_six_laws() {
     holds::<RouterMachine>(0..24, 120);
 }
@@ -61,31 +68,37 @@ fn speaks<F: Fault>(law: Law) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn randomness_without_the_seed_breaks_the_first_law_only() {
     speaks::<crate::sabotage::Unrepeatable>(Law::EqualScriptsEqualTraces);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn use_of_the_absolute_time_breaks_the_second_law_only() {
     speaks::<crate::sabotage::Absolute>(Law::ShiftOnlyShifts);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_output_without_an_input_breaks_the_third_law_only() {
     speaks::<crate::sabotage::Talkative>(Law::NoneStaysNone);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_deadline_that_is_past_breaks_the_fourth_law_only() {
     speaks::<crate::sabotage::Restless>(Law::DeadlineIsLater);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_trace_of_refused_bytes_breaks_the_fifth_law_only() {
     speaks::<crate::sabotage::Resentful>(Law::ErrLeavesNoTrace);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_reaction_to_a_clock_that_steps_back_breaks_the_sixth_law_only() {
     speaks::<crate::sabotage::Nervous>(Law::NervousClockChangesNothing);
 }

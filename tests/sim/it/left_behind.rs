@@ -53,6 +53,7 @@ fn decide(world: &mut World, preview: &Preview) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn accepted_changes_arrive_and_replace_no_other_edit() {
     let (mut world, preview) = revoked_from_behind(1);
     decide(&mut world, &preview);
@@ -62,6 +63,7 @@ fn accepted_changes_arrive_and_replace_no_other_edit() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn declined_changes_stay_out() {
     let (mut world, mut preview) = revoked_from_behind(2);
     preview.rewind.accepts = Some(false);

@@ -39,6 +39,7 @@ pub(crate) fn world_with(seed: u64, others: usize, name: &str, text: &str) -> Wo
 /// A merge takes at most 1 s with delays of up to 50 ms. This network has losses and delays of up
 /// to 90 ms each way, so the limit is 2 s.
 #[test]
+#[cfg(feature = "long-tests")]
 fn offline_edits_of_different_lines_merge_soon_after_the_devices_connect() {
     for (seed, name) in [(50, "notes/plan.md"), (51, "notes/plan.md"), (52, "plan")] {
         let mut world = world_with(seed, 1, name, PLAN);
@@ -106,6 +107,7 @@ fn write_apart(world: &mut World, name: &str, texts: &[&str]) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn lines_that_three_devices_append_are_there_once_in_the_same_order() {
     for seed in 70..75 {
         let mut world = world_with(seed, 2, "day.md", "a\n");
@@ -126,6 +128,7 @@ fn edits_that_would_repeat_a_key_stay_a_conflict() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn of_two_new_files_the_fuller_one_stays() {
     let mut world = world_with(76, 1, "again.md", PLAN);
     world.edit(0, "/d", &["again.md"], |vfs| vfs.remove_all(&path("again.md")));
@@ -151,6 +154,7 @@ fn a_new_file_does_not_bring_back_lines_that_were_removed() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn three_devices_that_were_all_apart_have_all_three_edits() {
     for seed in 55..60 {
         let mut world = world_with(seed, 2, "plan.md", PLAN);
@@ -175,6 +179,7 @@ fn three_devices_that_were_all_apart_have_all_three_edits() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_merge_loses_nothing_of_a_user_who_continues_to_type() {
     for seed in 60..64 {
         let mut world = world_with(seed, 1, "plan.md", PLAN);
@@ -201,6 +206,7 @@ fn a_merge_loses_nothing_of_a_user_who_continues_to_type() {
 
 /// Each device saves about 8 times a second, for longer than any fixed wait of a merge.
 #[test]
+#[cfg(feature = "long-tests")]
 fn no_line_leaves_the_folder_of_two_users_who_type_at_once() {
     for seed in 80..82 {
         let mut chance = Chance::new(seed, "typing");
@@ -221,6 +227,7 @@ fn no_line_leaves_the_folder_of_two_users_who_type_at_once() {
 
 /// NODE-55.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_conflict_shows_the_last_edit_whichever_device_starts_last() {
     for (seed, name) in [(84, "keys"), (85, "new")] {
         let mut world = world_with(seed, 1, "keys", "\0first");
@@ -237,6 +244,7 @@ fn a_conflict_shows_the_last_edit_whichever_device_starts_last() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_that_dies_while_it_merges_loses_nothing() {
     for after_ms in (0..900).step_by(60) {
         let mut world = world_with(65, 1, "plan.md", PLAN);
@@ -262,6 +270,7 @@ fn a_device_that_dies_while_it_merges_loses_nothing() {
 /// Each edit changes a line that no other edit changes. At the end, all of them are there, whatever
 /// happens in the network.
 #[test]
+#[cfg(feature = "long-tests")]
 fn many_random_histories_of_a_text_end_with_every_edit_and_no_conflict() {
     for seed in 0..12 {
         let mut chance = Chance::new(seed, "histories");
@@ -449,6 +458,7 @@ fn chain(seed: u64) -> World {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_in_between_passes_edits_on_at_once() {
     for seed in 80..90 {
         let mut world = chain(seed);
@@ -462,6 +472,7 @@ fn a_device_in_between_passes_edits_on_at_once() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_new_file_can_be_read_while_the_only_other_device_still_receives_it() {
     for seed in 80..90 {
         let mut world = chain(seed);

@@ -56,6 +56,7 @@ fn spread(world: &mut World, author: usize, name: &str, limit: Duration) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_and_health_pass_through_neighbours() {
     let mut world = large(1);
     (0..10).for_each(|author| spread(&mut world, author, &format!("by {author}"), 5 * SECOND));
@@ -68,6 +69,7 @@ fn edits_and_health_pass_through_neighbours() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_nearer_neighbour_is_kept_and_another_one_is_dropped_again() {
     let mut world = large(5);
     let round_trips = |world: &mut World, node: usize| -> Duration {
@@ -88,6 +90,7 @@ fn a_nearer_neighbour_is_kept_and_another_one_is_dropped_again() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn devices_find_each_other_when_all_their_neighbours_fail() {
     let mut world = large(2);
     let gone = [peers(&mut world, 1), peers(&mut world, 2)].concat();
@@ -101,6 +104,7 @@ fn devices_find_each_other_when_all_their_neighbours_fail() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn content_that_no_neighbour_keeps_is_fetched_from_a_distant_device() {
     let mut world = large(3);
     let near = peers(&mut world, 1);
@@ -133,6 +137,7 @@ fn content_that_no_neighbour_keeps_is_fetched_from_a_distant_device() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn safe_asks_a_distant_device_if_no_neighbour_has_the_files() {
     let mut world = large(11);
     let near = peers(&mut world, 1);
@@ -154,6 +159,7 @@ fn safe_asks_a_distant_device_if_no_neighbour_has_the_files() {
 
 /// NODE-115.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_laptop_that_is_closed_during_an_upload_adds_no_sessions_and_the_file_arrives_when_it_is_back() {
     let mut world = large(7);
     world.limit_uplink(5, 200_000);
@@ -176,6 +182,7 @@ fn a_laptop_that_is_closed_during_an_upload_adds_no_sessions_and_the_file_arrive
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn small_edits_do_not_wait_for_neighbours_that_have_just_gone() {
     let mut world = large(8);
     (20..24).for_each(|node| world.cut_power(node));
@@ -183,6 +190,7 @@ fn small_edits_do_not_wait_for_neighbours_that_have_just_gone() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn idle_devices_and_a_newcomer_cause_little_traffic() {
     let mut world = large(4);
     world.run_for(5 * MINUTE).unwrap();

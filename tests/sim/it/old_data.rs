@@ -118,6 +118,7 @@ fn the_file_of_a_document_follows_it_although_the_store_does_not_know_that_text(
 
 /// The folder knows such a version by two IDs, its own and that of the deletion.
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_old_version_that_won_against_a_deletion_is_listed_after_its_operation_is_lost() {
     let log = |world: &mut World| -> Vec<String> {
         let request = Request::Log { space: None, path: Some("a/first".into()), limit: 100 };

@@ -77,6 +77,7 @@ fn undo(world: &mut World) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_reported_time_undoes_two_overwrites_after_weeks_without_room() {
     let mut world = pair(1, false);
     (1..3).for_each(|round| write(&mut world, round, FILES, Duration::ZERO));
@@ -94,6 +95,7 @@ fn the_reported_time_undoes_two_overwrites_after_weeks_without_room() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_slow_overwrite_with_a_restart_in_between_is_spared_for_30_days() {
     let mut world = pair(2, false);
     write(&mut world, 1, 6, Duration::ZERO);
@@ -107,6 +109,7 @@ fn a_slow_overwrite_with_a_restart_in_between_is_spared_for_30_days() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_that_was_away_keeps_what_it_had_also_if_files_were_deleted_first() {
     let mut world = pair(3, false);
     world.kill(1);
@@ -131,6 +134,7 @@ fn files_that_change_places_are_no_mass_overwrite() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn without_room_for_both_the_new_content_waits_for_a_decision() {
     let mut world = pair(5, false);
     let vfs = world.directory(1, "/d").unwrap().clone();
@@ -151,6 +155,7 @@ fn without_room_for_both_the_new_content_waits_for_a_decision() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_undo_takes_back_only_that_overwrite_and_raises_no_alarm() {
     let mut world = pair(11, true);
     write(&mut world, 1, FILES, Duration::ZERO);
@@ -172,6 +177,7 @@ fn an_undo_takes_back_only_that_overwrite_and_raises_no_alarm() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_right_after_an_undo_do_not_continue_the_overwrite() {
     let mut world = pair(12, true);
     write(&mut world, 1, FILES, Duration::ZERO);
@@ -182,6 +188,7 @@ fn edits_right_after_an_undo_do_not_continue_the_overwrite() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_undo_follows_the_files_that_were_renamed_since() {
     let mut world = pair(13, true);
     write(&mut world, 1, FILES, Duration::ZERO);

@@ -16,6 +16,7 @@ fn ends(world: &mut World) -> usize {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_pause_ends_by_itself_also_after_a_restart() {
     let (mut world, _) = world_of(120, &[Access::Write]);
     for is_off_at_the_end in [false, true] {

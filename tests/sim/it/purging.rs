@@ -57,6 +57,7 @@ fn used(world: &World, keeper: usize) -> u64 {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_purged_file_leaves_all_devices_and_keepers_also_those_that_were_away() {
     let (mut world, _) = world_of(701, &[Access::Write, Access::Write]);
     let keeper = world.add_machine();
@@ -165,6 +166,7 @@ pub(crate) fn delete(world: &mut World, name: &str) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_deleted_file_in_the_same_segment_survives_a_purge_although_a_keeper_is_away() {
     let mut world = world_with_files(704, 3, &["deleted", "secret"]);
     delete(&mut world, "deleted");
@@ -177,6 +179,7 @@ fn a_deleted_file_in_the_same_segment_survives_a_purge_although_a_keeper_is_away
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_purge_waits_while_the_other_files_of_a_segment_cannot_be_read() {
     let mut world = world_with_files(706, 3, &["deleted", "secret"]);
     delete(&mut world, "deleted");
@@ -191,6 +194,7 @@ fn a_purge_waits_while_the_other_files_of_a_segment_cannot_be_read() {
 
 /// NODE-51.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_that_missed_a_purge_learns_of_it_from_another_and_copies_nothing() {
     let mut world = world_with_files(707, 2, &["secret"]);
     world.kill(2);
@@ -209,6 +213,7 @@ fn a_keeper_that_missed_a_purge_learns_of_it_from_another_and_copies_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_pieces_of_a_large_version_are_purged_although_only_keepers_have_its_list() {
     let mut world = world_with(705, 1);
     world.kill(1);
@@ -224,6 +229,7 @@ fn the_pieces_of_a_large_version_are_purged_although_only_keepers_have_its_list(
 
 /// NODE-47: all chunks of the repacked segment are also in the larger old one.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_half_empty_segment_does_not_replace_the_one_that_was_repacked_from_it() {
     let mut world = world_with_files(47, 1, &["stays", "first", "second"]);
     ["first", "second"].into_iter().for_each(|name| delete(&mut world, name));

@@ -84,6 +84,7 @@ fn the_secret_and_a_disk_are_enough_also_after_the_key_was_revoked() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn no_damaged_file_on_a_disk_passes_a_check_that_a_reader_would_fail() {
     let names = backed_up(3, 1).0.vaults(1)[0].names().unwrap();
     for name in &names {
@@ -110,6 +111,7 @@ fn no_damaged_file_on_a_disk_passes_a_check_that_a_reader_would_fail() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_key_works_again_after_it_was_used_at_two_keepers_that_were_apart() {
     let (mut world, key) = backed_up(4, 2);
     let space = world.spaces(0)[0].id.clone();
@@ -140,6 +142,7 @@ fn a_key_works_again_after_it_was_used_at_two_keepers_that_were_apart() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_second_copy_is_no_backup_and_a_full_keeper_is_a_problem() {
     let (mut world, _) = world_of(5, &[cs_proto::api::Access::Write]);
     let verdicts = |safety: Safety| (safety.is_safe(), safety.not_backed_up);
@@ -167,6 +170,7 @@ fn a_second_copy_is_no_backup_and_a_full_keeper_is_a_problem() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn both_sides_of_a_database_in_conflict_count_as_backed_up_on_both_devices() {
     let (mut world, _) = world_of(6, &[Access::Write]);
     let keeper = add_machine(&mut world);

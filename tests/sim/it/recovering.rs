@@ -116,6 +116,7 @@ impl Setup {
 
 /// The keeper that the key names still runs, and is the only way into the DHT.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_key_leads_to_a_keeper_that_has_replaced_those_that_it_names() {
     let mut setup = Setup::new(1, 1);
     setup.revoke(setup.world.id(1).to_string());
@@ -128,6 +129,7 @@ fn a_key_leads_to_a_keeper_that_has_replaced_those_that_it_names() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_key_brings_back_a_later_space_but_only_one_that_its_maker_created() {
     let mut setup = Setup::new(2, 1);
     setup.space = setup.add_space();
@@ -144,6 +146,7 @@ fn a_key_brings_back_a_later_space_but_only_one_that_its_maker_created() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_space_whose_keeper_is_away_is_listed_and_does_not_stop_the_others() {
     let mut setup = Setup::new(3, 1);
     setup.space = setup.add_space();
@@ -157,6 +160,7 @@ fn a_space_whose_keeper_is_away_is_listed_and_does_not_stop_the_others() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_fastest_keeper_cannot_stop_a_recovery_by_a_refusal_or_by_silence() {
     let refuse = |world: &mut World| {
         world.tamper(1, |message| match message {
@@ -177,6 +181,7 @@ fn the_fastest_keeper_cannot_stop_a_recovery_by_a_refusal_or_by_silence() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_recovery_gets_the_epochs_that_the_fastest_keeper_has_missed() {
     let mut setup = Setup::new(5, 2);
     setup.write_in_new_epoch();
@@ -189,6 +194,7 @@ fn a_recovery_gets_the_epochs_that_the_fastest_keeper_has_missed() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_second_recovery_gets_the_epochs_of_a_keeper_that_was_away_during_the_first() {
     let mut setup = Setup::new(6, 2);
     setup.write_in_new_epoch();
@@ -233,6 +239,7 @@ fn a_revoked_key_counts_as_no_key_and_opens_no_later_space() {
 
 /// Each new key makes the chain of managers longer, and the chain has a limit.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_makes_no_key_that_could_not_admit_the_next_one() {
     let mut setup = Setup::new(9, 1);
     setup.write();
@@ -259,6 +266,7 @@ fn with_key_of_second_manager(seed: u64) -> Setup {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_revoked_manager_cannot_come_back_with_its_key() {
     let mut setup = with_key_of_second_manager(10);
     let own = make_key(&mut setup.world, 0).unwrap();
@@ -271,6 +279,7 @@ fn a_revoked_manager_cannot_come_back_with_its_key() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_recovered_device_revokes_the_lost_one_and_keeps_its_key() {
     let mut setup = with_key_of_second_manager(11);
     setup.write();

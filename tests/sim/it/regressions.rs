@@ -18,6 +18,7 @@ fn steps(actions: &[(u64, Action)]) -> Vec<Step> {
 
 /// The lower limit of a wait exceeded the upper one if the round trip to a neighbour was very long.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_neighbour_slower_than_the_longest_wait_causes_no_panic() {
     for seed in 0..8 {
         assert_eq!(broken_laws::<GossipMachine>(seed, 120), BTreeSet::new());
@@ -93,6 +94,7 @@ fn a_paused_space_with_a_peer_that_differs_causes_no_loop() {
 /// The bootstrap node restarted with another address and an empty table, and announced itself only
 /// after twenty minutes. It had also lost the addresses of devices that had just joined.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_bootstrap_node_that_moved_is_found_again_within_minutes() {
     let join = |node| Action::Join { inviter: 0, node, space: 0, means: Means::Invitation };
     let script = Script {

@@ -80,6 +80,7 @@ fn inode(world: &World, at: &str) -> u64 {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn another_device_renames_the_same_file_or_directory() {
     let mut world = with_bills(20);
     let renames = [
@@ -129,6 +130,7 @@ fn slow_down(world: &mut World, round_trip: Duration) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_directory_moves_whole_into_one_that_is_moving_in_parts() {
     let mut world = far_apart(24, 600);
     let before = inode(&world, "bills/old");
@@ -142,6 +144,7 @@ fn a_directory_moves_whole_into_one_that_is_moving_in_parts() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_directory_moves_whole_however_long_its_new_names_take_to_arrive() {
     let mut world = far_apart(19, 4_000);
     let before = inode(&world, "bills");
@@ -155,6 +158,7 @@ fn a_directory_moves_whole_however_long_its_new_names_take_to_arrive() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn files_wait_under_their_old_names_while_the_device_that_renamed_them_is_gone() {
     let mut world = far_apart(25, 600);
     let inodes = |world: &World| BTreeSet::from_iter(files(world, 1).keys().map(|it| inode(world, it)));
@@ -181,6 +185,7 @@ fn files_wait_under_their_old_names_while_the_device_that_renamed_them_is_gone()
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_third_device_moves_the_files_of_a_rename_that_its_peer_has_only_in_part() {
     let mut world = world_with(27, 2, "bills/bill", ADA);
     world.edit(0, "/d", &["bills"], |vfs| {
@@ -216,6 +221,7 @@ fn a_third_device_moves_the_files_of_a_rename_that_its_peer_has_only_in_part() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_large_rename_arrives_although_each_answer_takes_long() {
     // In the second case, the space seems so large that such a time is normal.
     for (round_trip, seems_large) in [(13, false), (36, true)] {
@@ -237,6 +243,7 @@ fn a_large_rename_arrives_although_each_answer_takes_long() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_directory_with_an_edit_moves_in_parts() {
     for is_scanned in [true, false] {
         let mut world = with_bills(22);
@@ -250,6 +257,7 @@ fn a_directory_with_an_edit_moves_in_parts() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_power_cut_while_a_directory_moves_changes_nothing_else() {
     for after_ms in (0..1_200).step_by(60) {
         let mut world = with_bills(23 + after_ms);
@@ -266,6 +274,7 @@ fn a_power_cut_while_a_directory_moves_changes_nothing_else() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_follows_two_renames_whether_or_not_it_is_text() {
     for (seed, edit) in [(1, PAID), (2, "\0no text")] {
         let mut world = apart(seed);
@@ -290,6 +299,7 @@ fn an_edit_follows_the_rename_of_a_device_whose_clock_is_a_year_behind() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_merges_with_those_before_and_after_the_rename() {
     for seed in 3..6 {
         let mut world = apart(seed);
@@ -317,6 +327,7 @@ fn a_conflict_moves_with_its_file() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_does_not_merge_into_the_file_that_took_the_name() {
     for (seed, is_scanned_between) in [(7, true), (8, false), (9, false), (10, false)] {
         let mut world = apart(seed);
@@ -331,6 +342,7 @@ fn an_edit_does_not_merge_into_the_file_that_took_the_name() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_stays_if_the_folder_shows_the_file_under_both_names() {
     let mut world = world_with(18, 2, "bills/bill", ADA);
     world.tamper(2, |message| Some(message).filter(|it| !matches!(it, Message::Chunk { .. })));
@@ -421,6 +433,7 @@ fn new_and_ignored_files_follow_their_directory_and_the_mode_stays() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn ignored_files_stay_private_if_their_directory_gets_a_new_use_or_their_rules_an_edit() {
     type Edit = fn(&mut World);
     let cases: [(Edit, &str); 3] = [
@@ -474,6 +487,7 @@ fn an_edit_from_before_two_renames_is_listed_and_undone_under_the_new_name() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_directory_with_its_own_rules_shares_no_ignored_file_whether_it_moves_whole_or_in_parts() {
     for (is_down, is_edited) in [(false, false), (true, false), (false, true), (true, true)] {
         let mut world = with_bills(28);
@@ -514,6 +528,7 @@ fn directories_that_two_devices_move_into_each_other_come_to_rest() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_that_dies_while_its_edit_follows_loses_nothing() {
     for after_ms in (0..1_500).step_by(150) {
         let mut world = apart(16);
@@ -530,6 +545,7 @@ fn a_device_that_dies_while_its_edit_follows_loses_nothing() {
 /// Three notes begin equal but for their titles. One device renames them, also to each other's
 /// former names. All devices edit lines that no other edit changes.
 #[test]
+#[cfg(feature = "long-tests")]
 fn after_random_renames_every_edit_is_in_its_own_note() {
     const LINES: usize = 20;
     // In the first three, a rename was found late, or versions merged on their way.
@@ -574,6 +590,7 @@ fn after_random_renames_every_edit_is_in_its_own_note() {
 
 /// Three devices with slow disks create, edit, rename and delete files and directories at once (NODE-121).
 #[test]
+#[cfg(feature = "long-tests")]
 fn nobody_waits_for_a_version_that_nobody_has() {
     for seed in cs_sim::seeds(8, 200) {
         let (mut world, mut chance) = (world_with(500 + seed, 2, "d0/f0.md", ADA), Chance::new(seed, "slow"));

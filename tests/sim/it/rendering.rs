@@ -201,6 +201,7 @@ fn tasks(all: &[(&str, bool)]) -> Value {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_of_a_record_that_another_device_replaced_is_a_conflict() {
     let (tea, rent, milk) = (("tea", true), ("rent", false), ("milk", true));
     for (decider, result) in [(0, tasks(&[tea, rent])), (1, tasks(&[tea, milk, rent]))] {
@@ -453,6 +454,7 @@ fn a_text_ends_the_conflicts_of_a_document_unless_it_has_changed_since() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_part_of_a_large_edit_never_shows_in_the_folder() {
     let (mut world, _) = world_of(131, &[Access::Write]);
     write(&mut world, 0, TODO, json!({"small": true}));
@@ -461,7 +463,7 @@ fn a_part_of_a_large_edit_never_shows_in_the_folder() {
     let known = world.spaces(1)[0].operations;
     world.ask(0, Request::Put { space: None, path: TODO.into(), value: value.clone() }).unwrap().unwrap();
     while world.spaces(1)[0].operations < known + 2 {
-        world.run_for(SECOND / 100).unwrap();
+        world.run_for(SECOND / 10_000).unwrap();
     }
     world.kill(0);
     world.run_for(60 * SECOND).unwrap();
@@ -538,6 +540,7 @@ fn a_document_gives_way_to_documents_below_it_and_returns_after_them() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_document_does_not_grow_beyond_its_limit() {
     let (mut world, _) = world_of(222, &[]);
     let half = json!("x".repeat(MAX_DOCUMENT / 2));
@@ -551,6 +554,7 @@ fn a_document_does_not_grow_beyond_its_limit() {
 
 /// The folder may copy the file while it knows it only by a temporary ID.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_file_that_a_command_wrote_is_released_after_the_next_edit() {
     let mut world = crate::drivers::pair(4, false);
     for n in 0..40 {

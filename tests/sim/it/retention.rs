@@ -47,6 +47,7 @@ fn weeks_later(world: &mut World, weeks: usize) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_keeper_has_old_versions_for_as_long_as_the_policy_says() {
     let (mut world, key) = backed_up(1, 1);
     set_retention(&mut world, "100d");
@@ -59,6 +60,7 @@ fn a_keeper_has_old_versions_for_as_long_as_the_policy_says() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn thinning_keeps_the_last_version_of_a_day_and_a_name_keeps_its_moment_until_it_is_released() {
     let (mut world, key) = backed_up(2, 1);
     set_retention(&mut world, "30d,daily=1y");
@@ -80,6 +82,7 @@ fn thinning_keeps_the_last_version_of_a_day_and_a_name_keeps_its_moment_until_it
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_new_keeper_gets_old_versions_and_both_sides_of_a_conflict() {
     let (mut world, _) = world_of(3, &[Access::Write]);
     let first = add_machine(&mut world);

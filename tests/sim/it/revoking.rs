@@ -28,12 +28,14 @@ fn write_and_revoke(world: &mut World, node: usize, files: usize) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_with_more_files_than_a_statement_can_list_is_revoked() {
     let (mut world, _) = world_of(1, &[Access::Write]);
     write_and_revoke(&mut world, 1, MAX_FRONTIER_DOCUMENTS + 1);
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_joins_a_space_whose_statements_exceed_one_message() {
     let (mut world, _) = world_of(2, &[Access::Read]);
     // A second grant, so that the revocation lists the files twice.
@@ -49,6 +51,7 @@ fn a_device_joins_a_space_whose_statements_exceed_one_message() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn nobody_waits_for_the_content_of_a_version_that_no_longer_counts() {
     for has_asked_others in [false, true] {
         for name in ["a/first", "new"] {

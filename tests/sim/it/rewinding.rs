@@ -67,6 +67,7 @@ fn history(world: &mut World, chance: &mut Chance) -> Vec<(u64, BTreeMap<RelPath
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_rewind_to_any_moment_gives_the_folder_of_that_moment() {
     for seed in 1..=sample_or_full(6, 100) {
         let has_only_keepers = seed % 2 == 0;
@@ -124,6 +125,7 @@ fn edits_after_the_preview_survive_whether_they_were_scanned_or_not() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_renamed_file_stays_if_its_old_content_is_nowhere() {
     let (mut world, _) = world_of(3, &[Access::Write]);
     world.kill(1);

@@ -25,6 +25,7 @@ fn choose(world: &mut World, node: usize, name: &str, keep: &str) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_state_directory_from_a_backup_undoes_no_edit() {
     let (mut world, _) = world_of(60, &[Access::Write, Access::Write]);
     put(&mut world, 1, "f", b"v1");
@@ -59,6 +60,7 @@ enum Loser {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_state_directory_from_a_backup_decides_no_conflict() {
     // Node 2 has only the losing side. The file may have been edited after the winner was placed.
     let cases = [(0, None), (2, None), (0, Some(b"\0edit")), (2, Some(b"\0edit"))];
@@ -221,6 +223,7 @@ fn an_old_copy_of_the_folder_undoes_no_edit() {
 /// NODE-19: after the restore, the device meets a member that knows no more than the backup did. So
 /// the device's log forks.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_log_that_forked_after_a_restore_loses_neither_files_nor_changes_of_documents() {
     let (mut world, space) = world_of(66, &[Access::Write, Access::Write]);
     put(&mut world, 1, "f", b"v1");
@@ -308,6 +311,7 @@ fn a_log_that_forked_after_a_restore_loses_neither_files_nor_changes_of_document
 
 /// NODE-19: nobody can know which of two machines meant a deletion, so no writer endorses it.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_file_that_both_sides_of_a_forked_log_deleted_comes_back() {
     let (mut world, _) = world_of(73, &[Access::Write, Access::Write]);
     put(&mut world, 0, "other", b"stays");
@@ -337,6 +341,7 @@ fn a_file_that_both_sides_of_a_forked_log_deleted_comes_back() {
 /// The changes of a forked log count only once another writer has endorsed them. An edit that is
 /// based on an earlier read must not remove these changes.
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_removes_nothing_that_began_to_count_after_it_was_read() {
     let (mut world, space) = world_of(66, &[Access::Write, Access::Write]);
     assert!(world.put_key(0, &space, "doc", "before"));
@@ -439,6 +444,7 @@ pub(crate) fn join_with(world: &mut World, joins: usize, ours: Ours) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_old_copy_of_the_folder_is_brought_up_to_date_and_overwrites_nothing() {
     let mut world = joined_with_old_files(63, Ours::Keep);
     settled(&mut world);
@@ -476,6 +482,7 @@ fn differences_are_reported_before_a_folder_joins() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_folder_that_joins_shares_no_file_that_the_space_ignores() {
     // The folder has no ignore file, an old copy of the space's, or one of its own.
     for (seed, own) in [(65, None), (66, Some(&b"*.log\n"[..])), (67, Some(b"*.tmp\n"))] {
@@ -534,6 +541,7 @@ fn a_folder_that_joins_gets_the_ignore_files_of_all_directories_first() {
 
 /// NODE-19: nobody else can endorse what the only writer wrote before and after the restore.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_forked_log_of_the_only_writer_loses_no_file() {
     let (mut world, _) = world_of(72, &[Access::Read, Access::Read]);
     put(&mut world, 0, "f", b"v1");
@@ -589,6 +597,7 @@ fn a_state_directory_from_a_backup_removes_nothing_from_a_document() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_old_version_can_be_restored_after_all_devices_forgot_it() {
     old_version_outlives_its_operation(|world, node, backup, _| world.set_back(node, backup, false));
     // The index of the folder still knows the version.
@@ -627,6 +636,7 @@ fn old_version_outlives_its_operation(set_back: impl Fn(&mut World, usize, &Back
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_fork_of_many_files_loses_none() {
     let (mut world, _) = world_of(75, &[Access::Write, Access::Write]);
     let names: Vec<String> = (0..600).map(|n| format!("f{n}")).collect();
@@ -653,6 +663,7 @@ fn a_fork_of_many_files_loses_none() {
 
 /// The founder is alone in its backup, so it learns from the other member that it has a past.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_founder_that_gets_only_a_part_of_its_statements_back_signs_no_new_one() {
     for kill_after_ms in (4_800..5_800).step_by(100) {
         let steps = [

@@ -34,7 +34,8 @@ fn retain(world: &mut World, time: &str, path: Option<&str>) {
 fn wear(world: &mut World, node: usize, name: &str) {
     for edit in 0..EDITS {
         put(world, node, name, format!("{name} {edit}").as_bytes());
-        world.run_for(SECOND).unwrap();
+        // Faster edits would be paced, and get fewer versions.
+        world.run_for(2 * SECOND).unwrap();
     }
 }
 
@@ -73,6 +74,7 @@ fn mode(world: &World, node: usize, name: &str) -> u32 {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn old_versions_leave_devices_and_keepers_and_a_newcomer_gets_the_present_files() {
     let (mut world, _) = world_of(801, &[Access::Write]);
     let keeper = world.add_machine();
@@ -116,6 +118,7 @@ fn old_versions_leave_devices_and_keepers_and_a_newcomer_gets_the_present_files(
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_device_that_was_away_for_longer_loses_no_edit_and_brings_nothing_back() {
     let (mut world, _) = world_of(802, &[Access::Write, Access::Write]);
     retain(&mut world, "30d", None);
@@ -162,6 +165,7 @@ fn world_with_latecomer(seed: u64, then: impl FnOnce(&mut World)) -> World {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_latecomer_holds_a_large_deletion_back_and_can_undo_it() {
     let names: Vec<String> = (0..10).map(|n| format!("f{n}")).collect();
     let mut world = world_with_latecomer(808, |world| {
@@ -178,6 +182,7 @@ fn a_latecomer_holds_a_large_deletion_back_and_can_undo_it() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_store_shrinks_and_keeps_the_versions_whose_deletion_is_held_back() {
     let (mut world, _) = world_of(797, &[Access::Write]);
     retain(&mut world, "30d", None);
@@ -204,6 +209,7 @@ fn the_store_shrinks_and_keeps_the_versions_whose_deletion_is_held_back() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_latecomer_whose_files_only_have_new_times_gets_the_present_ones_and_can_restore_its_own() {
     let mut world = world_with_latecomer(809, |_| {});
     put(&mut world, 2, "f3", b"3 in version 0");
@@ -219,6 +225,7 @@ fn a_latecomer_whose_files_only_have_new_times_gets_the_present_ones_and_can_res
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_restored_manager_that_shortens_again_can_still_invite() {
     let (mut world, _) = world_of(799, &[Access::Write, Access::Write]);
     retain(&mut world, "40d", None);
@@ -245,6 +252,7 @@ fn a_restored_manager_that_shortens_again_can_still_invite() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_list_that_becomes_void_brings_no_old_version_back() {
     let (mut world, _) = world_of(798, &[Access::Manage, Access::Write, Access::Write]);
     retain(&mut world, "30d", None);
@@ -272,6 +280,7 @@ fn a_list_that_becomes_void_brings_no_old_version_back() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_private_file_stays_private_without_the_version_that_made_it_so() {
     let (mut world, _) = world_of(803, &[Access::Write]);
     retain(&mut world, "30d", None);
@@ -291,6 +300,7 @@ fn a_private_file_stays_private_without_the_version_that_made_it_so() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_history_stays_while_only_the_manager_has_the_newest_versions() {
     let (mut world, _) = world_of(804, &[Access::Write]);
     retain(&mut world, "30d", None);
@@ -308,6 +318,7 @@ fn the_history_stays_while_only_the_manager_has_the_newest_versions() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_member_with_the_first_version_prevents_shortening_and_cannot_join_afterwards() {
     let mut world = World::new(805, 2, Weather::default());
     world.be_first_version(1);
@@ -326,6 +337,7 @@ fn a_member_with_the_first_version_prevents_shortening_and_cannot_join_afterward
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_manager_that_was_away_cannot_revoke_the_only_version_that_is_left() {
     let (mut world, _) = world_of(806, &[Access::Manage, Access::Write]);
     retain(&mut world, "30d", None);
@@ -342,6 +354,7 @@ fn a_manager_that_was_away_cannot_revoke_the_only_version_that_is_left() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_revoked_writer_cannot_sign_with_the_numbers_of_removed_versions() {
     let (mut world, space) = world_of(807, &[Access::Write, Access::Read]);
     let space: SpaceId = space.parse().unwrap();
@@ -380,6 +393,7 @@ fn a_revoked_writer_cannot_sign_with_the_numbers_of_removed_versions() {
 
 /// Two managers and two writers edit a few files for months. Some of them are cut off each month.
 #[test]
+#[cfg(feature = "long-tests")]
 fn nothing_is_lost_in_months_of_edits_with_devices_that_come_and_go() {
     let seeds =
         std::env::var("COSYNC_SEEDS").map_or(cs_sim::sample_or_full(1, 2), |seeds| seeds.parse().unwrap());
@@ -418,6 +432,7 @@ fn nothing_is_lost_in_months_of_edits_with_devices_that_come_and_go() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_rewind_to_a_removed_version_does_not_delete_the_file() {
     let (mut world, _) = world_of(830, &[Access::Write]);
     retain(&mut world, "30d", None);
@@ -430,6 +445,7 @@ fn a_rewind_to_a_removed_version_does_not_delete_the_file() {
 
 /// NODE-75.
 #[test]
+#[cfg(feature = "long-tests")]
 fn versions_that_a_stolen_device_removed_return_with_the_succession() {
     let (mut world, space) = world_of(5931, &[Access::Manage, Access::Write]);
     wear(&mut world, 0, "note");
@@ -457,6 +473,7 @@ fn versions_that_a_stolen_device_removed_return_with_the_succession() {
 
 /// NODE-77.
 #[test]
+#[cfg(feature = "long-tests")]
 fn removed_versions_stay_in_the_store_of_a_keeper_for_its_hold() {
     let (mut world, space) = world_of(5932, &[]);
     let keeper = crate::keeper_faults::add_machine(&mut world);

@@ -66,6 +66,7 @@ fn renew_hash(bytes: &mut [u8]) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_document_is_opened_from_its_snapshot_unless_that_is_damaged() {
     let (mut world, _) = world_of(230, &[Access::Write]);
     let last = write_often(&mut world, 0);
@@ -83,6 +84,7 @@ fn a_document_is_opened_from_its_snapshot_unless_that_is_damaged() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_large_snapshot_is_read_from_its_parts_and_leaves_none_behind() {
     let (mut world, _) = world_of(234, &[]);
     // 2.6 MB of digits take 1.3 MB in a snapshot, and a part has 1 MiB.
@@ -107,6 +109,7 @@ fn a_large_snapshot_is_read_from_its_parts_and_leaves_none_behind() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_late_edit_next_to_an_element_that_the_snapshot_forgot_is_kept() {
     let (mut world, _) = world_of(231, &[Access::Write]);
     write(&mut world, 0, TODO, json!({"list": [{"id": "a"}, {"id": "b"}, {"id": "c"}]}));
@@ -126,6 +129,7 @@ fn a_late_edit_next_to_an_element_that_the_snapshot_forgot_is_kept() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_edit_of_the_file_merges_with_changes_after_the_snapshot() {
     let (mut world, _) = world_of(232, &[Access::Write]);
     let mut ours = write_often(&mut world, 0);
@@ -145,6 +149,7 @@ fn an_edit_of_the_file_merges_with_changes_after_the_snapshot() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn changes_that_a_revocation_cuts_off_do_not_return_from_a_snapshot() {
     let (mut world, _) = world_of(233, &[Access::Write, Access::Write]);
     write(&mut world, 0, TODO, json!({"list": []}));

@@ -40,6 +40,7 @@ fn spread(world: &mut World, to: Range<usize>) -> Duration {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_author_uploads_a_file_about_once_and_all_have_it_soon_after() {
     for (mut world, rate) in [(team(1, 9), 2_000_000), (team(2, 4), 100_000), (large(6), 1_000_000)] {
         let devices = world.len();
@@ -56,6 +57,7 @@ fn the_author_uploads_a_file_about_once_and_all_have_it_soon_after() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_fast_author_does_not_leave_the_work_to_a_slow_device() {
     let mut world = team(3, 3);
     world.limit_uplink(2, 50_000);
@@ -64,6 +66,7 @@ fn a_fast_author_does_not_leave_the_work_to_a_slow_device() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn devices_that_cannot_reach_each_other_get_all_from_the_author() {
     let mut world = team(4, 4);
     for (from, to) in [(0, 2), (2, 0), (2, 3), (3, 2)] {
@@ -74,6 +77,7 @@ fn devices_that_cannot_reach_each_other_get_all_from_the_author() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_office_downloads_a_file_about_once() {
     for (mut world, rate) in [(team(4, 12), 2_500_000), (large(9), 2_500_000), (large(10), 300_000)] {
         let devices = world.len();
@@ -90,6 +94,7 @@ fn an_office_downloads_a_file_about_once() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_slow_device_does_not_hold_up_its_office() {
     let mut world = team(5, 5);
     let slow = (2..5).min_by_key(|node| world.id(*node)).unwrap();

@@ -97,6 +97,7 @@ fn count(world: &mut World, address: &str, kind: &str) -> usize {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_store_sees_no_name_and_no_content_and_gives_all_back() {
     for address in [DISK, BUCKET] {
         let mut backup = Backup::new(7501, address, &[]);
@@ -110,6 +111,7 @@ fn a_store_sees_no_name_and_no_content_and_gives_all_back() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn devices_that_are_never_on_together_stay_in_sync() {
     for address in [DISK, BUCKET] {
         let world = &mut Backup::new(7502, address, &[Access::Write]).world;
@@ -127,6 +129,7 @@ fn devices_that_are_never_on_together_stay_in_sync() {
 
 /// NODE-141.
 #[test]
+#[cfg(feature = "long-tests")]
 fn two_writers_merge_pages_at_once_and_lose_nothing() {
     let mut backup = Backup::new(7503, BUCKET, &[Access::Write]);
     let world = &mut backup.world;
@@ -145,6 +148,7 @@ fn two_writers_merge_pages_at_once_and_lose_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn idle_devices_with_a_keeper_and_a_bucket_let_their_disks_sleep() {
     let world = &mut Backup::new(7520, BUCKET, &[]).world;
     let keeper = add_machine(world);
@@ -159,6 +163,7 @@ fn idle_devices_with_a_keeper_and_a_bucket_let_their_disks_sleep() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn two_idle_devices_make_few_requests() {
     let world = &mut Backup::new(7504, BUCKET, &[Access::Write]).world;
     agree(world, 1).unwrap();
@@ -171,6 +176,7 @@ fn two_idle_devices_make_few_requests() {
 
 /// NODE-142. Device 1 brings back deleted content in each phase of its removal, and device 0 misses that.
 #[test]
+#[cfg(feature = "long-tests")]
 fn freeing_room_never_removes_what_another_writer_relies_on() {
     let mut was_freed = Vec::new();
     for weeks in 4..8 {
@@ -220,6 +226,7 @@ fn a_purge_removes_the_content_when_the_disk_is_back() {
 
 /// NODE-143.
 #[test]
+#[cfg(feature = "long-tests")]
 fn locks_are_renewed_and_a_recovery_looks_behind_delete_markers() {
     let mut backup = Backup::new(7507, BUCKET, &[]);
     let world = &mut backup.world;
@@ -233,6 +240,7 @@ fn locks_are_renewed_and_a_recovery_looks_behind_delete_markers() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_check_finds_what_is_lost_or_damaged_and_it_is_written_again() {
     for (kind, is_lost) in [("/log/", true), ("/log/", false), ("/data/", true), ("/data/", false)] {
         let mut backup = Backup::new(7508, BUCKET, &[]);
@@ -255,6 +263,7 @@ fn a_check_finds_what_is_lost_or_damaged_and_it_is_written_again() {
 
 /// NODE-144.
 #[test]
+#[cfg(feature = "long-tests")]
 fn only_a_manager_adds_a_store_and_other_people_agree_to_it() {
     let world = &mut Backup::new(7509, BUCKET, &[Access::Write, Access::Read]).world;
     assert_eq!(attach(world, 1, DISK, None).err(), Some(ProblemCode::Forbidden));
@@ -268,6 +277,7 @@ fn only_a_manager_adds_a_store_and_other_people_agree_to_it() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn one_command_changes_the_credentials_on_all_devices() {
     let world = &mut Backup::new(7510, BUCKET, &[Access::Write, Access::Write]).world;
     agree(world, 1).unwrap();
@@ -285,6 +295,7 @@ fn one_command_changes_the_credentials_on_all_devices() {
 
 /// NODE-145.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_disk_that_was_away_raises_a_notice_and_then_gets_freed_files_too() {
     let mut backup = Backup::new(7511, DISK, &[]);
     let world = &mut backup.world;
@@ -335,6 +346,7 @@ fn a_bucket_that_cannot_be_reached_is_logged_once_and_raises_a_notice_after_an_h
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_locked_bucket_gives_back_what_a_thief_has_purged_and_revoked() {
     let mut backup = Backup::new(7514, BUCKET, &[]);
     let world = &mut backup.world;
@@ -357,6 +369,7 @@ fn a_locked_bucket_gives_back_what_a_thief_has_purged_and_revoked() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_disk_stays_a_whole_backup_next_to_machines_that_share_shards() {
     for fault in [StoreFault::None, StoreFault::Away] {
         let mut backup = Backup::new(7513, DISK, &[]);

@@ -163,6 +163,7 @@ fn a_deleted_directory_stays_while_files_of_others_are_in_it() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_killed_transfer_continues_without_sending_everything_again() {
     let (mut world, _) = world_of(5, &[Access::Write]);
     let size = 24 << 20;
@@ -350,6 +351,7 @@ fn a_short_code_finds_the_inviter_through_the_dht() {
 /// NODE-7: the session may end before the exchange, during it or after the welcome. Each time, a
 /// new one is opened.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_join_by_code_survives_the_loss_of_its_session_at_any_moment() {
     let (mut lost, mut joined) = (0, 0);
     for at in (300..600).step_by(8).map(Duration::from_millis) {
@@ -370,6 +372,7 @@ fn a_join_by_code_survives_the_loss_of_its_session_at_any_moment() {
 
 /// NODE-5: a device that has just joined is also asked for content. It must not delay the others.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_member_whose_folder_is_still_being_opened_reports_that_it_has_nothing() {
     // In some runs, the first device that is asked has the content.
     for seed in 30..36 {
@@ -445,6 +448,7 @@ fn a_refusal_on_a_full_disk_names_its_real_reason() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_machine_that_slept_for_an_hour_catches_up() {
     let (mut world, _) = world_of(15, &[Access::Write]);
     world.sleep(1);
@@ -457,6 +461,7 @@ fn a_machine_that_slept_for_an_hour_catches_up() {
 
 /// NODE-8.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_resumed_device_gets_missed_edits_at_once() {
     // The node with the lower ID begins a reconciliation anyway. The other one must begin one too,
     // without waiting for its peer.
@@ -476,6 +481,7 @@ fn a_resumed_device_gets_missed_edits_at_once() {
 /// NODE-2, a regression: a space was paused while requests were open. After it was resumed, the
 /// node waited up to 30 s for their answers.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_pause_during_a_catch_up_causes_no_delay_after_it() {
     for (node, after_ms) in (0..2).flat_map(|node| (0..12).map(move |step| (node, 40 + 20 * step))) {
         let (mut world, _) = world_of(18, &[Access::Write]);
@@ -500,6 +506,7 @@ fn a_pause_during_a_catch_up_causes_no_delay_after_it() {
 /// NODE-5: files without a source do not delay others, even if there are more of them than the node
 /// fetches at once.
 #[test]
+#[cfg(feature = "long-tests")]
 fn files_without_a_source_do_not_delay_others() {
     const FILES: usize = 1_500;
     const MAX_APPLYING: usize = 1_024;
@@ -550,6 +557,7 @@ fn a_revoked_device_is_not_admitted_by_its_earlier_invitation() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_node_stops_within_a_second_even_if_peers_do_not_answer() {
     let mut took_all_of_it = false;
     for cut_after_ms in [0, 20, 40, 80, 160, 320] {

@@ -117,6 +117,7 @@ pub(crate) fn recover(world: &mut World, key: &str, space: &str) -> Result<usize
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_space_stays_the_same_and_no_content_is_sent_again() {
     let (mut world, space) = world_of(5901, &[Access::Manage, Access::Read]);
     let keeper = add_machine(&mut world);
@@ -183,6 +184,7 @@ fn a_device_stops_until_its_user_decides_and_never_follows_by_itself() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_thief_has_no_say_over_devices_that_follow_the_owner() {
     let (mut world, _) = world_of(5903, &[Access::Manage, Access::Write]);
     world.kill(THIEF);
@@ -208,6 +210,7 @@ fn a_thief_has_no_say_over_devices_that_follow_the_owner() {
 
 /// The thief reaches one device before the owner does, and uses it as a way in (NODE-75).
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_of_a_device_that_was_away_survive_and_those_of_the_thief_do_not() {
     let (mut world, space) = world_of(5904, &[Access::Manage, Access::Manage, Access::Write]);
     assert!(world.put_key(OWNER, &space, "doc.json", "before"));
@@ -324,6 +327,7 @@ fn an_owner_that_the_thief_has_revoked_takes_over_from_before_that() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_recovered_device_takes_over_and_only_the_new_key_and_era_are_recovered() {
     let (mut world, space) = world_of(5906, &[]);
     let keeper = add_machine(&mut world);
@@ -353,6 +357,7 @@ fn a_recovered_device_takes_over_and_only_the_new_key_and_era_are_recovered() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn rival_successors_end_when_one_follows_the_other() {
     let (mut world, space) = world_of(5907, &[Access::Manage, Access::Write, Access::Write]);
     world.destroy(THIEF);
@@ -404,6 +409,7 @@ fn a_creator_that_has_left_comes_back_only_with_the_rights_of_its_invitation() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_space_whose_only_manager_has_forked_gets_its_members_back() {
     let (mut world, _) = world_of(5910, &[Access::Write]);
     let backup = world.back_up(0);
@@ -441,6 +447,7 @@ fn an_older_node_gets_nothing_of_a_successor_and_is_named() {
 
 /// Device 2 has joined with `--only`, and device 3 has skipped a directory (NODE-24, NODE-40).
 #[test]
+#[cfg(feature = "long-tests")]
 fn selections_stay_across_a_succession() {
     let (mut world, _) = world_of(5913, &[Access::Manage]);
     ["in/old", "out/old"].iter().for_each(|name| put(&mut world, THIEF, name, b"old"));

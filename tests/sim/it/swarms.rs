@@ -45,6 +45,7 @@ fn a_printed_script_is_read_as_the_same_script() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn equal_seeds_give_equal_worlds() {
     let outcomes = worlds("swarm", 4, 40, [1, 1, 2].into_iter());
     assert_eq!(outcomes[0], outcomes[1]);

@@ -145,6 +145,7 @@ fn a_file_that_a_program_holds_open_is_reported_and_replaced_once_it_is_closed()
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn placeholders_are_named_once_count_as_no_copy_and_sync_after_their_download() {
     let mut world = with_program(5);
     let names = ["bin/run", "edited", "unread"];
@@ -183,6 +184,8 @@ fn one_open_file_or_placeholder_keeps_a_whole_repository_as_it_was() {
         let commit = |world: &mut World, number: u64| {
             put(world, LINUX, "p/text", number.to_string().as_bytes());
             Device(world, LINUX).commit(number);
+            // One scan must see it all. A file that is seen before its commit travels by itself.
+            world.ask_now(LINUX, Request::Scan { space: None });
         };
         let files = |world: &World, node| ["p/file2", "p/text", MAIN].map(|name| file(world, node, name));
         put(&mut world, LINUX, "p/.git/HEAD", b"ref: refs/heads/main\n");

@@ -173,6 +173,7 @@ fn the_list_names_each_trouble_once() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_store_that_is_mostly_outdated_is_compacted_and_another_one_is_not() {
     for (keys, is_compacted) in [(1, true), (50, false)] {
         let (mut store, _) = Store::open(MemDisk::new(), OpenOptions::default()).expect("the disk is new");

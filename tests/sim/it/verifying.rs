@@ -50,6 +50,7 @@ fn harm_shards(world: &World, keeper: usize, harm: fn(&cs_store::MemDisk, &str))
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_plain_check_notices_a_deleted_piece_and_the_device_sends_it_again() {
     let (mut world, film) = world_with_film(1, 1);
     // A newer segment is the one that the keeper watches by itself.
@@ -64,6 +65,7 @@ fn a_plain_check_notices_a_deleted_piece_and_the_device_sends_it_again() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn verifying_finds_one_wrong_byte_on_a_keeper_and_the_others_repair_it() {
     let (mut world, film) = world_with_film(2, 3);
     world.run_for(MINUTE).unwrap();
@@ -87,6 +89,7 @@ fn a_keeper_that_cannot_show_what_it_claims_is_distrusted_at_once() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_sample_or_a_path_reads_only_its_part() {
     let (mut world, _) = world_with_film(4, 1);
     put(&mut world, 0, "large", &content(2, 40_000_000));
@@ -156,6 +159,7 @@ fn a_freed_file_is_verified_and_a_device_with_a_part_counts_for_what_it_proves()
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_confirmation_of_keepers_counts_only_while_it_is_new() {
     let (mut world, _) = world_with_film(8, 1);
     world.ask(0, Request::RecoveryKey).unwrap().unwrap();
@@ -194,6 +198,7 @@ fn reports_full(world: &mut World, device: usize) -> [bool; 3] {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn all_devices_report_a_keeper_that_is_too_small_although_the_others_have_room() {
     let mut world = world_with(9, 2);
     let small = add_machine(&mut world);
@@ -209,6 +214,7 @@ fn all_devices_report_a_keeper_that_is_too_small_although_the_others_have_room()
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_full_disk_of_a_keeper_stays_reported_while_small_files_still_fit() {
     let (mut world, _) = world_with_film(10, 1);
     world.vaults(2).iter().for_each(|disk| disk.set_capacity(Some(1_500_000)));
@@ -244,6 +250,7 @@ fn retire(world: &mut World, keeper: usize) -> String {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_deleted_file_outlives_the_keepers_that_got_it() {
     for (keepers, adds_one) in [(1, true), (3, false)] {
         let mut world = world_with_files(11, keepers, &["deleted"]);
@@ -262,6 +269,7 @@ fn a_deleted_file_outlives_the_keepers_that_got_it() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_handover_stops_waiting_for_a_silent_keeper_when_that_is_revoked() {
     let mut world = world_with_files(11, 3, &["film"]);
     world.kill(2);

@@ -58,6 +58,7 @@ fn a_code_verifies_both_devices_and_others_get_a_notice_unless_they_trust_who_ad
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_name_that_a_trusted_device_suggests_is_shown_and_can_be_typed() {
     let mut world = world_with_newcomer();
     let is_shown =

@@ -64,11 +64,13 @@ fn hold_deletions(world: &mut World, count: u64, bytes: impl Fn(u64) -> String) 
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn held_deletions_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| hold_deletions(world, count, binary("old")));
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn files_on_a_keeper_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| {
         let keeper = add_machine(world);
@@ -78,6 +80,7 @@ fn files_on_a_keeper_cost_an_edit_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn databases_that_wait_for_a_person_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| hold_deletions(world, count, database));
 }
@@ -95,6 +98,7 @@ fn a_database_stops_waiting_when_its_user_deletes_it_too() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn ignored_files_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| {
         put(world, 1, ".cosyncignore", b"/.cosyncignore\n/old/*\n");
@@ -105,6 +109,7 @@ fn ignored_files_cost_an_edit_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn absent_files_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| {
         fill(world, 0, "old", 1, binary("old"));
@@ -123,6 +128,7 @@ fn refused_changes_cost_an_edit_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn conflicts_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| {
         world.partition(|node| node == 0);
@@ -135,6 +141,7 @@ fn conflicts_cost_an_edit_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_working_files_of_a_repository_in_conflict_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| {
         put(world, 0, "p/.git/HEAD", b"ref: refs/heads/main\n");
@@ -151,6 +158,7 @@ fn the_working_files_of_a_repository_in_conflict_cost_an_edit_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn documents_with_broken_files_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, space, count| {
         let put_all = |world: &mut World, key| {
@@ -165,6 +173,7 @@ fn documents_with_broken_files_cost_an_edit_nothing() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn four_times_as_many_repositories_cost_about_four_times_as_much() {
     let [few, many] = [10, 40].map(|count| {
         let (mut world, _) = world_of(2, &[Access::Write]);

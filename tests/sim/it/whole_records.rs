@@ -33,6 +33,7 @@ fn apart(base: &Value, values: [&Value; 2]) -> World {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn each_side_of_a_replacement_and_an_edit_is_what_its_device_wrote() {
     let edits = [
         (json!({"day": 1, "hour": 2, "tags": ["a"]}), json!({"day": 1, "hour": 3, "tags": ["a"]})),
@@ -93,6 +94,7 @@ fn note(lines: [&str; 3], gap: usize) -> Value {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn edits_of_distant_lines_of_a_string_merge() {
     // The second string is too long for one change.
     for gap in [1, 20_000] {

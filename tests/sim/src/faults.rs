@@ -88,7 +88,7 @@ impl World {
         machine.disk.cut_power_after(0);
         machine.process = None;
         machine.disk.restore_power();
-        machine.asleep_since = None;
+        self.end_sleep(node);
         self.tell(|| format!("n{node} is killed"));
         self.reachability_changed();
     }
@@ -115,7 +115,6 @@ impl World {
         let after = machine.disk.crash(u64::from_le_bytes(seed[..8].try_into().expect("eight bytes")));
         machine.disk.cut_power_after(0);
         machine.process = None;
-        machine.asleep_since = None;
         machine.disk = after;
         for place in machine.places.values() {
             place.crash(seed);
@@ -123,6 +122,7 @@ impl World {
         for vault in machine.vaults.lock().expect("nothing panics while it is held").values_mut() {
             *vault = vault.crash(u64::from_le_bytes(seed[8..16].try_into().expect("eight bytes")));
         }
+        self.end_sleep(node);
         self.tell(|| format!("n{node} loses power"));
         self.reachability_changed();
     }
@@ -171,8 +171,8 @@ impl World {
     /// Wakes the machine.
     pub fn wake(&mut self, node: usize) {
         let now = self.now();
+        let Some(since) = self.end_sleep(node) else { return };
         let machine = &mut self.machines[node];
-        let Some(since) = machine.asleep_since.take() else { return };
         if let Some(process) = &mut machine.process {
             process.slept(now - since);
         }
@@ -182,6 +182,14 @@ impl World {
         self.reachability_changed();
         self.input(node, Input::WallClock { unix_ms });
         self.input(node, Input::NetworkChanged { addrs });
+    }
+
+    /// Spreads the events that have waited for a machine over the next second. Returns since when it slept.
+    fn end_sleep(&mut self, node: usize) -> Option<Duration> {
+        for (due_at, what) in std::mem::take(&mut self.machines[node].postponed) {
+            self.plan(due_at + Duration::from_secs((self.now() - due_at).as_secs() + 1), node, what);
+        }
+        self.machines[node].asleep_since.take()
     }
 
     /// Drops all packets from one machine to another until the network heals.

@@ -75,11 +75,11 @@ impl Model {
             let hidden_from = self.revocations.get(&folder).cloned().unwrap_or_default();
             let is_private = is_ignored(vfs, path);
             let new = Save { author, space, path: path.clone(), is_private, hidden_from, ..Save::default() };
-            self.saves.entry(mark.clone()).or_insert(new);
+            // While a rename is under way, a folder may have a file twice, and its user may replace either.
+            let copies = |listing: &Listing| listing.iter().filter(|(other, _)| other == mark).count();
+            self.saves.entry(mark.clone()).or_insert(new).is_replaced |= copies(&now) < copies(&before);
         }
-        for mark in self.update(folder, now) {
-            self.saves.entry(mark).and_modify(|save| save.is_replaced = true);
-        }
+        self.update(folder, now);
     }
 
     pub(crate) fn note_editor(&mut self, node: usize, path: &str) {

@@ -2,6 +2,7 @@
 
 use crate::Chance;
 use crate::folders::{Open, Place};
+use crate::happening::Happening;
 use cs_dht::Contact;
 use cs_engine::{Config, NodeCore};
 use cs_identity::{NodeId, SecretKey, SpaceId};
@@ -43,6 +44,8 @@ pub(crate) struct Machine {
     pub(crate) process: Option<Process>,
     /// Since when it sleeps.
     pub(crate) asleep_since: Option<Duration>,
+    /// The events that wait for the end of its sleep, each with the time at which it was due.
+    pub(crate) postponed: Vec<(Duration, Happening)>,
     /// Whether a start is planned. Otherwise a machine that is down stays down.
     pub(crate) boot_planned: bool,
     /// Whether the disk of the state directory is full.
@@ -125,6 +128,7 @@ impl Machine {
             life: 0,
             process: None,
             asleep_since: None,
+            postponed: Vec::new(),
             boot_planned: false,
             disk_is_full: false,
             salvages: false,

@@ -273,12 +273,8 @@ impl World {
         if due.what.life().is_some_and(|life| machine.process.is_none() || life != machine.life) {
             return Ok(());
         }
-        if let Some(since) = machine.asleep_since
-            && due.what.waits_for_the_sleeping()
-        {
-            // Postpones the event by a second at a time, until the machine is awake.
-            let at = due.at.max(since) + Duration::from_secs(1);
-            self.plan(at, due.node, *due.what);
+        if machine.asleep_since.is_some() && due.what.waits_for_the_sleeping() {
+            machine.postponed.push((due.at, *due.what));
             return Ok(());
         }
         self.happened += 1;
