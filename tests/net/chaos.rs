@@ -109,6 +109,8 @@ fn constant_edits_survive_nodes_that_are_killed_at_random() {
         std::env::var("COSYNC_CHAOS_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SECONDS);
     let lab = Lab::new();
     let Pair { setups, nodes, folders } = Pair::in_sync(&lab, &[("base.txt", "base")]);
+    // Without a hub or a local network, two nodes that both get a new port never meet again.
+    let setups = [0, 1].map(|at| setups[at].clone().at(&nodes[at].status().unwrap().listen[0]));
     // Deletions of more than a quarter of the files are held back. These extra files keep the
     // deletions of the test below that.
     for number in 0..200 {
