@@ -66,6 +66,7 @@ impl std::str::FromStr for Script {
         let first = lines.next().unwrap_or_default();
         let (seed, nodes) =
             serde_json::from_str(first).map_err(|_| format!("`{first}` is not [SEED,MACHINES]"))?;
+        let nodes = std::num::NonZero::get(nodes);
         let step = |line| match serde_json::from_str(line) {
             Ok((after_ms, action)) => Ok(Step { after_ms, action }),
             Err(error) => Err(format!("`{line}` is not a step: {error}")),
