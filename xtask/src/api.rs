@@ -149,7 +149,10 @@ mod tests {
 
     #[test]
     fn only_closed_types_list_their_members() {
-        let plain = |has_private: bool| serde_json::json!({"struct": {"kind": {"plain": {"fields": [1], "has_stripped_fields": has_private}}}});
+        let plain = |has_private: bool| {
+            let shape = serde_json::json!({"fields": [1], "has_stripped_fields": has_private});
+            serde_json::json!({"struct": {"kind": {"plain": shape}}})
+        };
         let index = serde_json::json!({
             "1": {"name": "member"},
             "2": {"name": "provided", "inner": {"function": {"has_body": true}}},

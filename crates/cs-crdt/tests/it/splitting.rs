@@ -31,6 +31,7 @@ proptest! {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_value_beyond_the_limit_of_a_change_is_written_in_parts() {
     let row = json(r#"{"name": "a row of a table", "size": 17, "tags": ["a", "b"]}"#);
     let value = Value::Array(vec![row; 60_000]);

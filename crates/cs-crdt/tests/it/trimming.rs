@@ -110,6 +110,7 @@ proptest! {
     /// The twin never trims. Equal changes mean that no other replica, of any release, can notice
     /// the trimming. That also holds after the trimmed replica has loaded its own snapshot.
     #[test]
+    #[cfg(feature = "long-tests")]
     fn a_trimmed_replica_shows_and_writes_the_same_as_its_twin(
         steps in vec((0u8..11, any::<u8>(), (0u8..17, 0usize..4, 0usize..4, edit())), 1..150),
     ) {

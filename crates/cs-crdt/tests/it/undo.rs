@@ -475,6 +475,7 @@ fn a_redo_brings_back_nothing_that_others_removed() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_undo_that_is_too_large_for_a_change_leaves_no_trace() {
     let (text, mut document) = ("😀".repeat(1_100_000), Document::new([1; 32]));
     document.edit_in_parts(0, 1 << 20, |tx| tx.splice("t", 0..0, &text)).unwrap();

@@ -188,6 +188,7 @@ proptest! {
     /// CRDT-25: a damaged update is refused without a trace, or leads to a state that can be
     /// stored.
     #[test]
+    #[cfg(feature = "long-tests")]
     fn a_damaged_update_is_refused_or_harmless(
         steps in steps(),
         since in any::<prop::sample::Index>(),

@@ -66,6 +66,7 @@ fn a_known_peer_is_asked_alone_for_its_record_unless_it_is_silent() {
 
 /// DHT-6, DHT-8.
 #[test]
+#[cfg(feature = "long-tests")]
 fn every_peer_is_found_by_id_from_anywhere() {
     let mut net = Net::grown(1, 120, 10);
     for index in 0..120 {
@@ -112,6 +113,7 @@ fn the_closest_peer_is_found_although_the_first_request_to_it_is_lost() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn records_are_found_after_half_of_the_network_left() {
     let mut net = Net::grown(2, 80, 10);
     for index in 0..30 {
@@ -129,6 +131,7 @@ fn records_are_found_after_half_of_the_network_left() {
 
 /// DHT-15.
 #[test]
+#[cfg(feature = "long-tests")]
 fn holders_replicate_records_while_the_publisher_is_away() {
     let mut net = Net::grown(3, 36, 0);
     let value = mutable(&net, 0, 1, b"away");
@@ -429,6 +432,7 @@ fn a_peer_that_leaves_is_no_longer_named() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn the_seed_decides_the_whole_run() {
     let trace = |seed| {
         let mut net = Net::grown(seed, 30, 50);

@@ -109,6 +109,7 @@ fn a_peer_that_is_reported_as_down_is_asked_once_and_no_longer_named() {
 
 /// DHT-20.
 #[test]
+#[cfg(feature = "long-tests")]
 fn lookups_remove_dead_peers_from_tables_sooner() {
     // Counts the dead peers that others still name. The peers that run the lookups are not counted.
     let vouched_for = |askers: usize| -> usize {
@@ -240,6 +241,7 @@ fn a_leaving_node_gives_its_records_to_the_next_closest_peers() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_traced_lookup_reports_whom_it_asked_and_why() {
     let mut net = Net::filled(45, 300, 0);
     let mut config = net.config();

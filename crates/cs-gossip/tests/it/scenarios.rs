@@ -66,6 +66,7 @@ fn small_networks_form_a_full_mesh_and_every_lane_reaches_everyone() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn five_hundred_nodes_get_everything_at_little_more_than_one_copy_each() {
     let mut network = network(500, 11);
     assert_eq!(network.components(), [500]);
@@ -202,6 +203,7 @@ fn a_leaving_node_sends_its_neighbours_other_peers_to_ask() {
 
 /// GOS-16
 #[test]
+#[cfg(feature = "long-tests")]
 fn peers_that_repeat_or_garble_are_shunned_and_floods_and_lies_lose_no_payload() {
     let mut network = network(60, 20);
     publish_some(&mut network, 10, Lane::Normal, 100);

@@ -12,6 +12,7 @@ fn cluster(nodes: usize, zones: u64) -> Vec<Member> {
 
 /// SHARD-5, SHARD-6: a thousand nodes during a day of joins, failures and changes.
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_thousand_nodes_stay_balanced_through_joins_failures_and_changes() {
     let config = Config { partitions: 16_384, ..Config::default() };
     let mut members = cluster(1000, 20);
@@ -40,6 +41,7 @@ fn a_thousand_nodes_stay_balanced_through_joins_failures_and_changes() {
 /// SHARD-5, SHARD-6: ten thousand nodes with about five partitions each. One extra partition raises
 /// a load by 20 %.
 #[test]
+#[cfg(feature = "long-tests")]
 fn ten_thousand_nodes_stay_within_one_partition_of_their_share() {
     let config = Config { partitions: 16_384, ..Config::default() };
     let members = |range: std::ops::Range<u64>| -> Vec<Member> {

@@ -58,6 +58,7 @@ proptest! {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn more_facts_than_a_compaction_remembers_are_all_measured_and_kept() {
     let (mut store, _) = open(&MemDisk::new());
     for value in [b"old", b"new"] {

@@ -199,6 +199,7 @@ fn history(seed: u64, seen: &mut Seen) {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn an_acknowledged_operation_survives_every_power_cut() {
     let mut seen = Seen::default();
     for seed in 0..HISTORIES {

@@ -317,6 +317,7 @@ fn a_power_cut_after_failed_index_writes_is_no_damage() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
 fn a_power_cut_at_the_first_commit_after_a_checkpoint_is_no_damage() {
     for (length, seed) in (0..512).step_by(12).zip(0..) {
         let disk = MemDisk::new();

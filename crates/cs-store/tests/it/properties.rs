@@ -102,6 +102,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg(feature = "long-tests")]
     fn reads_agree_with_a_model_at_every_step(script in vec((0..8u8, 0..24usize), 1..60)) {
         let pool: Vec<_> = (0..24u8).map(|number| {
             draft(1 + number % 2, &[number % 3, number % 2], [number % 4; 16], u64::from(number / 2)).sign(&key(1)).unwrap()

@@ -30,11 +30,17 @@ pub(super) const STEPS: &[Row] = &[
     (Documents, 12, |d| Put { node: d.node, space: d.space, path: d.tree.path(&[Document]) }),
     (Documents, 3, |d| EditDocument { node: d.node, space: d.space, path: d.tree.path(&[Document]) }),
     (Groups, 4, |d| Commit { node: d.node, space: d.space, path: d.tree.path(&[Repository]) }),
-    (Groups, 4, |d| Transact { node: d.node, space: d.space, path: d.tree.path(&[Database]), closes: d.chance.one_in(2) }),
+    (Groups, 4, |d| {
+        Transact { node: d.node, space: d.space, path: d.tree.path(&[Database]), closes: d.chance.one_in(2) }
+    }),
     (Ignores, 5, ignore),
-    (Ignores, 6, |d| Write { node: d.node, space: d.space, path: d.tree.somewhere(d.chance.pick(&PRIVATE_NAMES)), len: 9 }),
+    (Ignores, 6, |d| {
+        Write { node: d.node, space: d.space, path: d.tree.somewhere(d.chance.pick(&PRIVATE_NAMES)), len: 9 }
+    }),
 
-    (Decisions, 3, |d| Resolve { node: d.node, space: d.space, keep: d.chance.pick(&["mine", "theirs", "newest", "both"]).into() }),
+    (Decisions, 3, |d| {
+        Resolve { node: d.node, space: d.space, keep: d.chance.pick(&["mine", "theirs", "newest", "both"]).into() }
+    }),
     (Decisions, 2, |d| Pause { node: d.node, space: d.space, paused: d.chance.one_in(2) }),
     (Rewinds, 3, |d| Rewind { node: d.node, space: d.space, ago_ms: d.chance.below(30_000) }),
     (Rewinds, 2, |d| Restore { node: d.node, space: d.space, path: d.tree.path(&[File, File, Dir, Text]) }),
@@ -55,7 +61,9 @@ pub(super) const STEPS: &[Row] = &[
     }),
     (Members, 1, |d| Revoke { node: d.node, space: d.space, who: d.machine() }),
     (Members, 1, |d| AcceptRevoked { node: d.node, space: d.space }),
-    (Guests, 4, |d| Write { node: d.one(&[Role::Guest]), space: GUEST_SPACE, path: format!("f{}", d.chance.index(3)), len: 100 }),
+    (Guests, 4, |d| {
+        Write { node: d.one(&[Role::Guest]), space: GUEST_SPACE, path: format!("f{}", d.chance.index(3)), len: 100 }
+    }),
     (Successions, 4, |d| Succeed { node: d.node, space: d.space, without: None }),
     (Successions, 2, |d| Succeed { node: d.node, space: d.space, without: Some(d.one(&[Role::Device])) }),
     (Successions, 16, |d| Follow { node: d.machine(), space: d.space }),
@@ -84,16 +92,22 @@ pub(super) const STEPS: &[Row] = &[
     (Crashes, 2, |d| FailFolders { node: d.node }),
     (Crashes, 1, |d| Skew { node: d.machine(), skew_ms: d.chance.below(600_000) as i64 - 300_000 }),
     (Restores, 7, |d| BackUp { node: d.machine() }),
-    (Restores, 6, |d| SetBack { node: d.machine(), age: d.chance.index(4), is_whole: d.chance.one_in(3), down_ms: d.down_ms() }),
+    (Restores, 6, |d| {
+        SetBack { node: d.machine(), age: d.chance.index(4), is_whole: d.chance.one_in(3), down_ms: d.down_ms() }
+    }),
     (DamagedBackups, 3, |d| DamageKeeper { node: d.one(&[Role::Keeper]), file: d.number(), bit: d.number() as u64 }),
-    (DamagedBackups, 2, |d| DamageStore { store: d.store(), object: d.number(), bit: d.chance.one_in(2).then(|| d.number()) }),
+    (DamagedBackups, 2, |d| {
+        DamageStore { store: d.store(), object: d.number(), bit: d.chance.one_in(2).then(|| d.number()) }
+    }),
     (DamagedDevices, 3, |d| DamageFile { node: d.node, space: d.space, path: d.tree.path(&[File]), at: d.number() }),
     (DamagedDevices, 1, |d| DamageLog { node: d.node, before_end: d.chance.below(8_000) }),
     (LostEvents, 4, |d| LoseEvents { node: d.node, loses: d.chance.one_in(2) }),
 
     (Systems, 10, |d| WriteProgram { node: d.node, space: d.space, path: d.tree.path(&[File]) }),
     (Systems, 8, |d| WriteOdd { node: d.node, space: d.space, name: d.chance.index(ODD_NAMES.len()) }),
-    (Systems, 8, |d| HoldOpen { node: d.node, space: d.space, path: d.tree.path(&[File]), is_shared: d.chance.one_in(2) }),
+    (Systems, 8, |d| {
+        HoldOpen { node: d.node, space: d.space, path: d.tree.path(&[File]), is_shared: d.chance.one_in(2) }
+    }),
     (Systems, 8, |d| Evict { node: d.node, space: d.space, path: d.tree.path(&[File]) }),
     (Systems, 5, |d| CloseFiles { node: d.node }),
     (Rests, 4, |d| if d.chance.one_in(20) { Idle } else { Rest }),
