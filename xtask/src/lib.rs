@@ -138,14 +138,14 @@ const TASKS: &[Task] = &[
         name: "ci",
         arguments: "",
         about: "run the checks and `cargo test`",
-        takes: "a quarter of an hour",
+        takes: "half an hour",
         run: matrix::ci,
     },
     Task {
         name: "test-matrix",
         arguments: "[--full] [--only WORD] [--list]",
         about: "run the checks and all tiers of tests; --full adds crates alone and other systems",
-        takes: "most of an hour; --full: a few hours",
+        takes: "an hour; --full: a few hours",
         run: matrix::run,
     },
 ];

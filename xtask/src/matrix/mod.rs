@@ -50,12 +50,14 @@ pub(crate) fn ci(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     walk(workspace, steps, Skips::of_this_run())
 }
 
-/// Returns all steps. Those that can run while the tests in networks wait come right after these.
+/// Returns all steps. Tests of real nodes often wait, so builds follow them and use the idle cores.
 fn steps(workspace: &Workspace, is_full: bool) -> Vec<Step> {
     let mut steps = quick_checks();
-    steps.extend(tests(is_full));
+    let [build, run, net] = tests(is_full);
+    let [long_build, long_run] = long_tests(workspace, is_full);
+    steps.extend([build, run, long_build, net]);
     steps.extend(slow_checks(workspace));
-    steps.extend(long_tests(workspace, is_full));
+    steps.push(long_run);
     steps.extend(crates_alone(workspace, is_full));
     steps.push(step("no_std", How::Check(checks::find_bare)));
     if is_full {
@@ -104,7 +106,7 @@ fn tests(is_full: bool) -> [Step; 3] {
     }
     [
         step("cargo test: build", How::Program(test(&["--no-run"]))),
-        step("cargo test: run", How::Program(test(&["--no-fail-fast"]))),
+        step("cargo test: run", How::Waiting(test(&["--no-fail-fast"]))),
         step("tests in networks", How::Waiting(net)),
     ]
 }
