@@ -461,9 +461,11 @@ fn a_part_of_a_large_edit_never_shows_in_the_folder() {
     let before = text(&world, 1, TODO);
     let value: Value = (0..20).map(|n| (n.to_string(), json!("x".repeat(100_000)))).collect();
     let known = world.spaces(1)[0].operations;
+    // On a fast line, the first part may arrive last.
+    world.limit_uplink(0, 500_000);
     world.ask(0, Request::Put { space: None, path: TODO.into(), value: value.clone() }).unwrap().unwrap();
     while world.spaces(1)[0].operations < known + 2 {
-        world.run_for(SECOND / 10_000).unwrap();
+        world.run_for(SECOND / 100).unwrap();
     }
     world.kill(0);
     world.run_for(60 * SECOND).unwrap();

@@ -25,6 +25,9 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 /// Enough edits for a manager to shorten the history.
 const EDITS: usize = 70;
 
+/// Faster edits would be paced, and get fewer versions.
+const EDIT_INTERVAL: Duration = Duration::from_secs(2);
+
 fn retain(world: &mut World, time: &str, path: Option<&str>) {
     let (name, value, path) = ("retention".into(), time.into(), path.map(Into::into));
     world.ask(0, Request::SetPolicy { space: None, name, value, path }).unwrap().unwrap();
@@ -34,8 +37,7 @@ fn retain(world: &mut World, time: &str, path: Option<&str>) {
 fn wear(world: &mut World, node: usize, name: &str) {
     for edit in 0..EDITS {
         put(world, node, name, format!("{name} {edit}").as_bytes());
-        // Faster edits would be paced, and get fewer versions.
-        world.run_for(2 * SECOND).unwrap();
+        world.run_for(EDIT_INTERVAL).unwrap();
     }
 }
 
@@ -290,7 +292,7 @@ fn a_private_file_stays_private_without_the_version_that_made_it_so() {
             let time = vfs.stat(&path("key")).unwrap().mtime_ns;
             vfs.open_or_create(&path("key")).unwrap().set_meta(0o600, time).unwrap();
         });
-        world.run_for(SECOND).unwrap();
+        world.run_for(EDIT_INTERVAL).unwrap();
     };
     (0..EDITS).for_each(|edit| write_privately(&mut world, &edit.to_string()));
     go_to_day(&mut world, 31);
