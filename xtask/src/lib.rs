@@ -75,7 +75,7 @@ const TASKS: &[Task] = &[
         name: "api",
         arguments: "[COMMIT]",
         about: "check that programs written against the last release, or that commit, still compile",
-        takes: "five minutes",
+        takes: "ten minutes",
         run: api::run,
     },
     Task {
