@@ -41,7 +41,7 @@ pub(super) const RESTART: u8 = 7;
 pub(super) const JOIN: u8 = 8;
 /// As the first step, this selects a keeper of the space as the node under test.
 pub(super) const AS_KEEPER: u8 = 9;
-/// The member admits so many readers that the space needs a census.
+/// The member admits enough readers for the space to need a census.
 pub(super) const GROW: u8 = 10;
 
 pub(super) const NOTES: &str = "notes.txt";
