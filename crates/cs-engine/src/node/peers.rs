@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cs_identity::{NodeId, OpId, SpaceId};
+use cs_identity::{NodeId, OpId, Rights, SpaceId};
 use cs_proto::wire::{
     ABILITY_BUILD, ABILITY_BUNDLES, ABILITY_CENSUS, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER,
     ABILITY_HEALTH, ABILITY_HOLD, ABILITY_INTEREST, ABILITY_INTRODUCING, ABILITY_KEEPING, ABILITY_LOGS,
@@ -582,10 +582,14 @@ impl Node {
             return;
         }
         let Joining { command, entry, internet_by, .. } = self.joins.remove(at);
-        self.enter(command, id, statements, Entry { name, ..entry });
-        if self.spaces.contains_key(&id) {
-            vouching::note_code(&mut self.cx, &id, &peer, vouching::Code::Used);
+        let has_entered = self.enter(command, id, statements, Entry { name, ..entry });
+        // A welcome can name any space that this device has.
+        let manages =
+            |space: &Space| space.replica.members.rights_of(&self.cx, &peer).contains(Rights::MANAGE);
+        if !has_entered || !self.spaces.get(&id).is_some_and(manages) {
+            return;
         }
+        vouching::note_code(&mut self.cx, &id, &peer, vouching::Code::Used);
         if internet_by == Some(peer) {
             self.introductions.internet.choose(&mut self.cx, id, true);
         }

@@ -51,17 +51,26 @@ pub(crate) struct Entry {
 }
 
 impl Node {
-    /// Enters a space with these statements. The command is answered once the folder is open.
-    pub(crate) fn enter(&mut self, command: CommandId, id: SpaceId, statements: &[ByteVec], entry: Entry) {
+    /// Enters a space with these statements, and returns whether it could. The command is answered once
+    /// the folder is open.
+    pub(crate) fn enter(
+        &mut self,
+        command: CommandId,
+        id: SpaceId,
+        statements: &[ByteVec],
+        entry: Entry,
+    ) -> bool {
         let result = match self.add_space(id, statements, entry) {
             Ok(true) => {
                 self.opening.insert(id, command);
-                return;
+                return true;
             }
             Ok(false) => Ok(self.joined(id)),
             Err(problem) => Err(problem),
         };
+        let has_entered = result.is_ok();
         self.cx.outbox.answer(command, result);
+        has_entered
     }
 
     /// Creates the space, or updates it if it is here. Returns `true` if its folder is being

@@ -473,7 +473,8 @@ impl Node {
             Some((id, entry)) => {
                 let key = Some(Key::new(recovery.key.secret.clone()));
                 let (statements, entry) = recovery.entry(&id, Entry { key, ..entry });
-                return self.enter(recovery.command, id, &statements, entry);
+                self.enter(recovery.command, id, &statements, entry);
+                return;
             }
             None => {
                 for id in found.iter().filter(|_| self.cx.is_reader).collect::<Vec<_>>() {
