@@ -11,12 +11,13 @@ use cs_folder::{
 };
 use cs_identity::control::{ControlGraph, Statement};
 use cs_identity::{Signed, SpaceId};
-use cs_proto::api::{Access, Invited, Reply, Request};
-use cs_proto::wire::{Frame, Message};
+use cs_proto::api::{Access, Call, Invited, Problem, Reply, Request, Response};
+use cs_proto::ticket::Ticket;
+use cs_proto::wire::{Frame, Key32, Message};
 use cs_store::vault::Vault;
 use cs_store::{MemDisk, OpenOptions, Store};
 
-use super::member::greet;
+use super::member::{greet, hello};
 use crate::identity::{key, node};
 
 /// The numbers of the keys: of the node under test, its member, and a stranger.
@@ -42,6 +43,16 @@ pub(super) struct Admitted {
     pub(super) graph: ControlGraph,
 }
 
+/// Another space of the member, to which it invites the node.
+pub(super) static OTHER_SPACE: LazyLock<OtherSpace> = LazyLock::new(share_other_space);
+
+pub(super) struct OtherSpace {
+    invited: Invited,
+    pub(super) id: Key32,
+    /// The statements that admit the node.
+    pub(super) statements: Vec<Vec<u8>>,
+}
+
 #[derive(Default)]
 struct Disks {
     store: MemDisk,
@@ -58,6 +69,8 @@ pub(super) struct Device {
     now: Duration,
     /// The outputs for the network and the user.
     pub(super) outputs: Vec<Output>,
+    /// The answers to the user's calls.
+    pub(super) responses: Vec<Result<Response, Problem>>,
     /// The frames with chunks that the node has sent.
     chunks_sent: Vec<Vec<u8>>,
 }
@@ -77,7 +90,7 @@ impl Device {
     /// Stops the node. Returns its outputs and its local records, in a form to compare.
     #[cfg(test)]
     pub(super) fn into_effects(self) -> impl PartialEq {
-        let outputs = format!("{:?} {:?}", self.outputs, self.chunks_sent);
+        let outputs = format!("{:?} {:?} {:?}", self.outputs, self.responses, self.chunks_sent);
         let (store, _) = Store::open(self.stop().0.store, OpenOptions::default()).unwrap();
         (outputs, store.local_prefix(&[]).unwrap())
     }
@@ -100,8 +113,8 @@ impl Device {
         let mut core = NodeCore::new(config, key(number), store, now, entropy);
         let vault = disks.vault.clone();
         core.set_vaults(move |_, _, room| Vault::on_disks(vec![vault.clone()], room));
-        let mut device =
-            Self { number, core, disks, worker: None, now, outputs: Vec::new(), chunks_sent: Vec::new() };
+        let (outputs, responses, chunks_sent) = Default::default();
+        let mut device = Self { number, core, disks, worker: None, now, outputs, responses, chunks_sent };
         device.carry_out();
         device
     }
@@ -142,6 +155,12 @@ impl Device {
         })
     }
 
+    /// Makes a call as the user.
+    pub(super) fn call(&mut self, call: Call) {
+        self.core.handle_call(self.now, self.outputs.len() as u64, call);
+        self.carry_out();
+    }
+
     fn share(&mut self) -> Invited {
         let folder = "/folder".to_owned();
         let share =
@@ -150,14 +169,13 @@ impl Device {
         invited
     }
 
-    /// Begins to join another space, which the member offers on the LAN.
+    /// Begins to join another space, which the member offers on the LAN. The disks have no folder
+    /// for it.
     pub(super) fn join_other_space(&mut self, is_by_code: bool) {
-        static OTHER: LazyLock<Invited> = LazyLock::new(|| {
-            Device::start(MEMBER, Config::default(), Disks::default(), ADMITTED.now).share()
-        });
-        let ticket = if is_by_code { OTHER.code.clone() } else { OTHER.invitation.clone() };
-        self.ask(Request::Join { ticket, folder: Some("/other".to_owned()), limit_s: None });
-        let rendezvous = OTHER.code.parse::<Code>().expect("it is a code").rendezvous();
+        let Invited { code, invitation, .. } = &OTHER_SPACE.invited;
+        let ticket = if is_by_code { code.clone() } else { invitation.clone() };
+        self.ask(Request::Join { ticket, folder: None, limit_s: None });
+        let rendezvous = code.parse::<Code>().expect("it is a code").rendezvous();
         let codes = Vec::from_iter(rendezvous.first_chunk().copied());
         self.input(Input::LanPeer { peer: node(MEMBER), addrs: vec![address(MEMBER)], codes });
     }
@@ -194,6 +212,16 @@ impl Device {
         let sent = self.outputs.extract_if(.., |output| matches!(output, Output::Send { .. }));
         sent.filter_map(|output| if let Output::Send { bytes, .. } = output { Some(bytes) } else { None })
             .collect()
+    }
+
+    /// Returns the frames for a peer that are among the outputs, the newest first.
+    pub(super) fn sent_to(&self, peer: u8) -> impl Iterator<Item = Frame> {
+        self.outputs.iter().rev().filter_map(move |output| match output {
+            Output::Send { session, bytes, .. } if *session == u64::from(peer) => {
+                Frame::from_bytes(bytes).ok()
+            }
+            _ => None,
+        })
     }
 
     /// Runs the effects and the folder until both are at rest.
@@ -235,6 +263,7 @@ impl Device {
                 }
             }
             Effect::SendCompressible { bytes, .. } => self.chunks_sent.push(bytes),
+            Effect::Response { result, .. } => self.responses.push(result),
             Effect::Work(work) => self.core.handle_worked(self.now, work.run()),
             _ => {}
         }
@@ -291,6 +320,28 @@ fn admit() -> Admitted {
         member.take_sent().iter().for_each(|bytes| _ = inviter.receive(MEMBER, bytes));
     }
     panic!("the member is not admitted");
+}
+
+/// Lets the member share a folder, and redeems the invitation in the name of the node.
+fn share_other_space() -> OtherSpace {
+    let mut member = Device::start(MEMBER, Config::default(), Disks::default(), ADMITTED.now);
+    let invited = member.share();
+    let ticket: Ticket = invited.invitation.parse().expect("it is an invitation");
+    let (invitation, proof) = (ticket.id(), ticket.proof(&EXPORTER, &node(NODE)));
+    member.connect(NODE);
+    for message in [hello(NODE, None), Message::Redeem { invitation, proof, purpose: None }] {
+        member.receive(NODE, &message.to_bytes());
+    }
+    for frame in member.sent_to(NODE) {
+        if let Frame::Message(Message::Welcome { space, statements, .. }) = frame {
+            return OtherSpace {
+                invited,
+                id: space,
+                statements: statements.into_iter().map(Vec::from).collect(),
+            };
+        }
+    }
+    panic!("the node is not admitted");
 }
 
 /// Returns the disks of a keeper that a copy of the node has invited.

@@ -8,10 +8,9 @@ use cs_proto::wire::{
 
 use super::device::{MEMBER, STRANGER, address};
 use super::member::{
-    AS_KEEPER, AWAITED_CHUNK, AWAITED_VERSION, FIRST_CHUNK, FRAME, GROW, JOIN, LOOK, STRANGERS_FRAME, WAIT,
-    hello, placeholder,
+    AS_KEEPER, AWAITED_CHUNK, AWAITED_VERSION, FIRST_CHUNK, GROW, JOIN, LOOK, WAIT, hello, placeholder,
 };
-use super::seeds::{Steps, frame, grant, space};
+use super::seeds::{Steps, frame, grant, later, of_stranger, space};
 use crate::identity::{key, node, place};
 
 pub(super) fn seeds() -> Vec<Steps> {
@@ -153,14 +152,6 @@ fn swarming() -> Vec<Steps> {
     ]
 }
 
-fn later(frame: Frame) -> Vec<u8> {
-    [vec![FRAME], frame.to_bytes()].concat()
-}
-
-fn of_stranger(frame: Frame) -> Vec<u8> {
-    [vec![STRANGERS_FRAME], frame.to_bytes()].concat()
-}
-
 fn signed(value: impl Signable) -> Vec<u8> {
     Signed::sign(&key(MEMBER), value).bytes().to_vec()
 }
@@ -169,7 +160,7 @@ fn signed(value: impl Signable) -> Vec<u8> {
 mod tests {
     use cs_proto::wire::Set;
 
-    use super::super::member::{OPERATION, play};
+    use super::super::member::{FRAME, OPERATION, STRANGERS_FRAME, play};
     use super::super::seeds::machine_seeds;
     use super::*;
     use crate::kinds::{Kinds, acted_on, assert_same, declared, kind_of};
@@ -188,29 +179,6 @@ mod tests {
         ("storing", "Storing"),
         ("succession", "Succession"),
         ("swarm", "Swarm"),
-    ];
-
-    /// Kinds that have no effect in any seed. Most answer work that no step begins.
-    const NOT_REACHED: &[&str] = &[
-        "Census::All",
-        "Census::Hubs",
-        "Freeing::Done",
-        "Freeing::Kept",
-        "Freeing::Proof",
-        "Freeing::Reading",
-        "HandOver::Report",
-        "Introducing::Attached",
-        "Introducing::Declined",
-        "Introducing::Internet",
-        "Introducing::NotAttached",
-        "Introducing::Offers",
-        "Keeping::Part",
-        "Keeping::Stored",
-        "Storing::Discard",
-        "Storing::Reserved",
-        "Storing::Reviewed",
-        "Succession::Ask",
-        "Succession::Statements",
     ];
 
     fn kind(step: &[u8]) -> Option<String> {
@@ -240,12 +208,12 @@ mod tests {
     }
 
     #[test]
-    fn the_node_acts_on_each_kind_but_the_listed_ones() {
+    fn the_node_acts_on_each_kind() {
         let is_wrapper = |kind: &str| ENUMS.iter().any(|(_, name)| kind.ends_with(&format!("::{name}")));
         let expected = ENUMS
             .iter()
             .flat_map(|(module, name)| declared(&format!("cs-proto/src/wire/{module}.rs"), name))
-            .filter(|kind| !is_wrapper(kind) && !NOT_REACHED.contains(&kind.as_str()));
+            .filter(|kind| !is_wrapper(kind));
         assert_same(&kinds_with_effect(&machine_seeds()), &expected.collect());
     }
 

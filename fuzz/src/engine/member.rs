@@ -4,7 +4,7 @@
 //! steps, and this module signs and encrypts for it. For the same reason, an input names the space,
 //! a chunk or an operation by a `placeholder`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -13,12 +13,13 @@ use cs_engine::Config;
 use cs_folder::{FileVersion, RelPath};
 use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{BlindPath, OpId, Rights, Signable, Signed, Tag};
-use cs_proto::api::Request;
-use cs_proto::wire::{Frame, Message, Presence, PurgeNote, PurgedSegments, Set, VERSION};
+use cs_proto::wire::{Frame, Message, Presence, PurgeNote, PurgedSegments, Set, Succession, VERSION};
 use cs_store::Operation;
 
 use super::device::{ADMITTED, Device, EXPORTER, MEMBER, STRANGER, address};
+use super::echo::echoed;
 use super::seeds::{awaited_file, grant};
+use super::user::{NOTES, command, look};
 use crate::identity::{key, node, unverified};
 use crate::laws::split;
 
@@ -43,8 +44,11 @@ pub(super) const JOIN: u8 = 8;
 pub(super) const AS_KEEPER: u8 = 9;
 /// The member admits enough readers for the space to need a census.
 pub(super) const GROW: u8 = 10;
-
-pub(super) const NOTES: &str = "notes.txt";
+/// The user gives the [`command`] whose number follows.
+pub(super) const COMMAND: u8 = 11;
+/// The member signs a succession, and does not send it. The number of its parts follows, then those
+/// of the keys that it shuts out.
+pub(super) const SUCCESSION: u8 = 12;
 
 /// The chunks that have a placeholder.
 pub(super) const CHUNKS: [&[u8]; 4] =
@@ -103,6 +107,11 @@ pub(super) fn play(bytes: &[u8]) -> (Device, bool) {
         device.wait(Duration::from_millis(500));
     }
     (device, is_accepted)
+}
+
+#[cfg(test)]
+pub(super) fn after(steps: &[Vec<u8>]) -> Device {
+    play(&crate::laws::join(steps)).0
 }
 
 /// Returns 32 bytes that stand for an ID. Only the first four matter.
@@ -183,13 +192,16 @@ impl Member {
         };
         match *step {
             [FRAME, ref frame @ ..] => {
-                device.receive(MEMBER, signed_frame(frame).as_deref().unwrap_or(frame))?
+                let completed =
+                    signed_frame(&self.graph, frame).or_else(|| echoed(device, MEMBER, CHUNKS[0], frame));
+                device.receive(MEMBER, completed.as_deref().unwrap_or(frame))?;
             }
             [STRANGERS_FRAME, ref frame @ ..] => {
                 if !std::mem::replace(&mut self.is_stranger_connected, true) {
                     greet(device, STRANGER);
                 }
-                device.receive(STRANGER, frame)?;
+                let completed = echoed(device, STRANGER, CHUNKS[0], frame);
+                device.receive(STRANGER, completed.as_deref().unwrap_or(frame))?;
             }
             [OPERATION, choice, ref plain @ ..] => {
                 let operation = self.operation(choice, plain, device.unix_ms())?;
@@ -212,6 +224,8 @@ impl Member {
             }
             [JOIN, way] => device.join_other_space(way != 0),
             [LOOK, number] => _ = device.ask(look(number)),
+            [COMMAND, number] => command(device, number)?,
+            [SUCCESSION, parts, ref without @ ..] => self.succeed(parts, without, device.unix_ms())?,
             _ => return None,
         }
         Some(())
@@ -255,6 +269,18 @@ impl Member {
         Some(signed.bytes().to_vec())
     }
 
+    /// Begins a new era with the member as its root.
+    fn succeed(&mut self, parts: u8, without: &[u8], unix_ms: u64) -> Option<()> {
+        let without: BTreeSet<_> = without.iter().take(4).copied().map(node).collect();
+        let draft = self.graph.succession_draft(without.into_iter().collect(), parts.into(), unix_ms);
+        let signed = Statement::sign(&key(MEMBER), draft).ok()?;
+        let era = signed.id();
+        let statements = self.graph.statements().cloned().chain([signed]).collect();
+        self.graph = ControlGraph::in_era(ADMITTED.space, Some(era), statements);
+        self.ids.push(*era.as_bytes());
+        Some(())
+    }
+
     /// Signs the action of a statement as the member's next one.
     fn statement(&mut self, bytes: &[u8], unix_ms: u64) -> Option<Vec<u8>> {
         let mut action = unverified::<Statement>(bytes).ok()?.into_value().action;
@@ -271,10 +297,15 @@ impl Member {
 }
 
 /// Signs the values in a frame as the member. Returns `None` if the frame has no such values.
-fn signed_frame(bytes: &[u8]) -> Option<Vec<u8>> {
+/// In a succession, an empty statement stands for all those of `graph`.
+fn signed_frame(graph: &ControlGraph, bytes: &[u8]) -> Option<Vec<u8>> {
     let mut frame = Frame::from_bytes(bytes).ok()?;
     match &mut frame {
         Frame::Presence { signed, .. } => sign::<Presence>(signed)?,
+        Frame::Succession { what: Succession::Statements { statements, .. }, .. } => {
+            let at = statements.iter().position(|bytes| bytes.is_empty())?;
+            statements.splice(at..=at, graph.statements().map(|it| it.bytes().to_vec().into()));
+        }
         Frame::PurgedSegments { list, .. } => sign::<PurgedSegments>(list)?,
         Frame::Message(Message::Purging { notes, .. }) => {
             notes.iter_mut().try_for_each(|note| sign::<PurgeNote>(note))?
@@ -287,19 +318,4 @@ fn signed_frame(bytes: &[u8]) -> Option<Vec<u8>> {
 fn sign<T: Signable>(bytes: &mut Vec<u8>) -> Option<()> {
     let value = unverified::<T>(bytes).ok()?.into_value();
     (value.signer() == node(MEMBER)).then(|| *bytes = Signed::sign(&key(MEMBER), value).bytes().to_vec())
-}
-
-/// Returns a request that reads what the member has sent.
-fn look(number: u8) -> Request {
-    let space = None;
-    match number % 8 {
-        0 => Request::Status,
-        1 => Request::Doctor { subject: None },
-        2 => Request::List { space, prefix: String::new() },
-        3 => Request::Log { space, path: None, limit: 10 },
-        4 => Request::Conflicts { space, path: None },
-        5 => Request::Who { space },
-        6 => Request::HealthOfAll,
-        _ => Request::Logs { all: true, device: None, since_s: None, level: None },
-    }
 }

@@ -1,10 +1,14 @@
 //! The engine as a machine, and its rewriting of JSON texts.
 
+mod answers;
 mod device;
+mod echo;
 mod frames;
+mod keeping;
 pub mod member;
 pub mod records;
 mod seeds;
+mod user;
 
 use cs_engine::rewrite_json;
 

@@ -5,13 +5,15 @@ use cs_folder::{ChunkList, ChunkRef, Content, Extension, FileVersion, RESERVED, 
 use cs_gossip::reconcile::{Config, Index, Output, Session};
 use cs_identity::control::{Action, Draft, Statement};
 use cs_identity::{Area, OpId, Rights, SpaceId};
-use cs_proto::wire::{Freeing, Keeping, Key32, Message, Set};
+use cs_proto::wire::{Frame, Freeing, Keeping, Key32, Message, Set};
 
 use super::device::{MEMBER, STRANGER};
 use super::member::{
-    AWAITED_CHUNK, CHUNKS, EDIT, FIRST_CHUNK, FIRST_SIGNED, FRAME, LOOK, NOTES, OPERATION, RESTART, SPACE,
+    AWAITED_CHUNK, CHUNKS, EDIT, FIRST_CHUNK, FIRST_SIGNED, FRAME, LOOK, OPERATION, RESTART, SPACE,
     STATEMENT, STRANGERS_FRAME, WAIT, placeholder,
 };
+use super::user::NOTES;
+use super::{answers, frames, keeping};
 use crate::identity::{key, node, place};
 use crate::laws::{bytes_of, join};
 
@@ -19,7 +21,13 @@ pub(super) type Steps = Vec<Vec<u8>>;
 
 pub(super) fn machine_seeds() -> Vec<Vec<u8>> {
     let work = [reconciling(), new_file(), merge(), document(), repository(), keeper()];
-    super::frames::seeds().into_iter().chain(work).map(join).collect()
+    frames::seeds()
+        .into_iter()
+        .chain(work)
+        .chain(answers::seeds())
+        .chain(keeping::seeds())
+        .map(join)
+        .collect()
 }
 
 /// Returns the step before each input: a version whose chunk the node must fetch.
@@ -27,19 +35,24 @@ pub(super) fn awaited_file() -> Vec<u8> {
     version_of(file("awaited.txt", AWAITED_CHUNK))
 }
 
+/// The member sends [`NOTES`] with the first chunk.
+pub(super) fn arrival() -> Steps {
+    vec![version_of(file(NOTES, 0)), summary(), chunk(0)]
+}
+
 /// A file arrives, and the member reads it back.
 fn new_file() -> Steps {
     let (space, version) = (space(), Key32(placeholder(FIRST_SIGNED)));
     let pairs = [version.0, placeholder(FIRST_CHUNK)].concat();
-    vec![
-        version_of(file(NOTES, 0)),
-        summary(),
-        chunk(0),
+    let mut steps = arrival();
+    steps.extend([
         frame(Message::WantChunks { space, pairs, has_others: None }),
         frame(Message::Freeing { space, what: Freeing::Prove { version, number: 1, nonce: version } }),
         frame(Message::Freeing { space, what: Freeing::Keep { version, number: 2 } }),
+        frame(Message::Freeing { space, what: Freeing::Done { version } }),
         vec![LOOK, 2],
-    ]
+    ]);
+    steps
 }
 
 /// The user and the member edit a file at the same time.
@@ -134,6 +147,14 @@ pub(super) fn frame(message: Message) -> Vec<u8> {
     [vec![FRAME], message.to_bytes()].concat()
 }
 
+pub(super) fn later(frame: Frame) -> Vec<u8> {
+    [vec![FRAME], frame.to_bytes()].concat()
+}
+
+pub(super) fn of_stranger(frame: Frame) -> Vec<u8> {
+    [vec![STRANGERS_FRAME], frame.to_bytes()].concat()
+}
+
 fn summary() -> Vec<u8> {
     let (control, operations) = ([1; 16], [2; 16]);
     frame(Message::Summary {
@@ -158,7 +179,7 @@ fn version_of(version: FileVersion) -> Vec<u8> {
     [vec![OPERATION, 0, 1], bytes_of(|out| version.encode(out))].concat()
 }
 
-fn chunk(number: u8) -> Vec<u8> {
+pub(super) fn chunk(number: u8) -> Vec<u8> {
     let (id, data) = (Key32(placeholder(FIRST_CHUNK + number)), Some(CHUNKS[usize::from(number)].to_vec()));
     frame(Message::Chunk { space: space(), id, data, is_busy: None })
 }
@@ -183,13 +204,8 @@ mod tests {
 
     use cs_proto::api::Request;
 
-    use super::super::device::Device;
-    use super::super::member::play;
+    use super::super::member::{after, play};
     use super::*;
-
-    fn after(steps: &[Vec<u8>]) -> Device {
-        play(&join(steps)).0
-    }
 
     #[test]
     fn a_file_arrives_and_concurrent_edits_merge() {
