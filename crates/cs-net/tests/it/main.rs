@@ -21,8 +21,12 @@ async fn node(seed: u8) -> Net {
 }
 
 /// Waits far longer than any step takes. Only a failure waits this long.
-async fn soon<T>(step: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(60), step).await.expect("in time")
+#[track_caller]
+fn soon<T>(step: impl Future<Output = T>) -> impl Future<Output = T> {
+    let caller = std::panic::Location::caller();
+    async move {
+        tokio::time::timeout(Duration::from_secs(60), step).await.unwrap_or_else(|_| panic!("{caller} waits"))
+    }
 }
 
 fn tasks() -> usize {

@@ -42,8 +42,17 @@ impl Member {
     }
 }
 
-#[tokio::test]
+/// Lets a paused clock advance in small steps, and only while no node has work. All nodes share one thread,
+/// so in real time a busy machine would make them miss each other's time limits.
+async fn tick() {
+    loop {
+        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn twenty_nodes_that_come_and_go_hear_everything_and_leave_nothing() {
+    tokio::spawn(tick());
     let server = node(100).await;
     let start = async |seed, through: Option<&Member>| {
         let net = builder(seed).bootstrap(server.ticket()).bind().await.unwrap();
@@ -84,11 +93,12 @@ async fn twenty_nodes_that_come_and_go_hear_everything_and_leave_nothing() {
         echo.await.unwrap();
     }
     server.close().await.unwrap();
-    assert_eq!(tasks(), 0);
+    assert_eq!(tasks(), 1, "only `tick` is left");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_burst_before_the_first_neighbour_and_one_before_the_close_arrive_whole() {
+    tokio::spawn(tick());
     let mut alice = Member::new(node(1).await, None);
     let mut said = Vec::new();
     for line in 0..300 {

@@ -23,7 +23,7 @@ fn film(about: u32, bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn content_keeps_to_the_limit_of_its_direction_and_small_edits_overtake_it() {
+fn content_keeps_to_the_limit_of_its_direction() {
     const SECONDS: usize = 12;
     let lab = Lab::new();
     let [(a, notes), (b, copy)] = pair(&lab);
@@ -34,22 +34,35 @@ fn content_keeps_to_the_limit_of_its_direction_and_small_edits_overtake_it() {
     for (name, from, _, rate) in ways {
         fs::write(from.join(name), film(rate as u32, rate * SECONDS)).unwrap();
     }
-    until("the films are on their way", || {
-        let wanted = [&a, &b].map(|node| node.space()["files_wanted"].clone());
-        (wanted == [1, 1]).then_some(())
-    });
-    for (name, from, to, _) in ways {
-        let note = format!("note {name}");
-        fs::write(from.join(&note), name).unwrap();
-        until_file(&to.join(&note), name);
-        assert!(!to.join(name).exists(), "{note} was faster than the film");
-    }
     for (name, _, to, rate) in ways {
         until(name, || fs::metadata(to.join(name)).is_ok_and(|film| film.len() > 0).then_some(()));
         assert_eq!(fs::read(to.join(name)).unwrap(), film(rate as u32, rate * SECONDS));
         // A busy machine takes longer, but no machine may be faster.
         let least = Duration::from_secs(SECONDS as u64).mul_f64(0.95);
         assert!(begun.elapsed() >= least, "{name}: {:?}", begun.elapsed());
+    }
+}
+
+#[test]
+fn small_edits_overtake_limited_content() {
+    let lab = Lab::new();
+    let [(a, notes), (b, copy)] = pair(&lab);
+    let ways = [("up", &notes, &copy), ("down", &copy, &notes)];
+    for (number, (name, from, _)) in (1..).zip(ways) {
+        a.json(&["limit", name, "32kB/s"]);
+        // It would take minutes, so the speed of the machine does not decide.
+        fs::write(lab.path(name), film(number, 6_000_000)).unwrap();
+        fs::rename(lab.path(name), from.join(name)).unwrap();
+    }
+    until("the films are on their way", || {
+        let wanted = [&a, &b].map(|node| node.space()["files_wanted"].clone());
+        (wanted == [1, 1]).then_some(())
+    });
+    for (name, from, to) in ways {
+        let note = format!("note {name}");
+        fs::write(from.join(&note), name).unwrap();
+        until_file(&to.join(&note), name);
+        assert!(!to.join(name).exists(), "the film was faster than {note}");
     }
 }
 

@@ -43,6 +43,8 @@ impl Node {
             let event = tokio::time::timeout(PATIENCE, self.events.recv()).await;
             match event.expect("an event in time").expect("the endpoint lives") {
                 Event::AddressObserved { .. } | Event::NatChanged(_) | Event::PathChanged { .. } => {}
+                // The machine may get an address at any time, and a paused clock looks like a sleep.
+                Event::NetworkChanged => {}
                 event => return event,
             }
         }

@@ -23,7 +23,10 @@ pub(crate) async fn kill(stage: &mut Stage) -> Evidence {
     let mut film = String::new();
     for attempt in 1..=TRIES {
         film = format!("video/film {attempt}.bin");
-        tree::fill(&stage.alice.folder.join(&film), 3000 + attempt, FILM)?;
+        // A file that grows while it is read must rest, and on a slow machine for long.
+        let draft = stage.alice.folder.with_file_name("film");
+        tree::fill(&draft, 3000 + attempt, FILM)?;
+        fs::rename(draft, stage.alice.folder.join(&film))?;
         killed = kill_during(stage, &film).await?;
         if killed.is_some() {
             break;
