@@ -238,3 +238,10 @@ pub(crate) fn read_whole(vfs: &impl Vfs, path: &RelPath, most: u64) -> Option<Ve
     bytes.truncate(len);
     Some(bytes)
 }
+
+/// Overwrites a small file in place, or creates it.
+pub(crate) fn write_whole(vfs: &impl Vfs, path: &RelPath, bytes: &[u8]) -> Result<(), VfsError> {
+    let file = vfs.open_or_create(path)?;
+    file.write_at(0, bytes)?;
+    file.set_len(bytes.len() as u64)
+}

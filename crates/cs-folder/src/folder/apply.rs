@@ -94,13 +94,13 @@ impl<F: Vfs> Folder<F> {
         let applied = self.apply_inner(path, content, versions, unix_ms)?;
         match &applied {
             Applied::Done => self.note_placed(path),
-            Applied::Staged | Applied::Needs(_) => drop(self.apply_problems.remove(path)),
+            Applied::Staged | Applied::Needs(_) => self.refusals.remove(path),
             Applied::Edited => drop(self.dirty.insert(path.clone())),
             // The path is missing already, so there is nothing to remove.
             Applied::Refused(_) if *content == Content::Deleted && self.index.entry(path)?.is_none() => {
-                self.apply_problems.remove(path);
+                self.refusals.remove(path);
             }
-            Applied::Refused(why) => drop(self.apply_problems.insert(path.clone(), *why)),
+            Applied::Refused(why) => self.refusals.insert(path.clone(), *why),
         }
         Ok(applied)
     }
@@ -231,7 +231,7 @@ impl<F: Vfs> Folder<F> {
     /// Clears the problem of a path after its version was written. If the path is an ignore file,
     /// reads its rules again.
     pub(crate) fn note_placed(&mut self, path: &RelPath) {
-        self.apply_problems.remove(path);
+        self.refusals.remove(path);
         if is_ignore_file(path) {
             self.rules.note_placed(&self.vfs, &mut self.index, path);
         }
@@ -241,10 +241,10 @@ impl<F: Vfs> Folder<F> {
         match placed {
             Placed::Done => self.note_placed(path),
             Placed::Edited => {
-                self.apply_problems.remove(path);
+                self.refusals.remove(path);
                 self.dirty.insert(path.clone());
             }
-            Placed::Refused(why) => drop(self.apply_problems.insert(path.clone(), why)),
+            Placed::Refused(why) => self.refusals.insert(path.clone(), why),
         }
     }
 
@@ -550,7 +550,7 @@ impl<F: Vfs> Folder<F> {
         self.unsynced = true;
         self.expected.remove(path);
         self.programs.expect(path, false);
-        self.damage.forget(&mut self.index, &entry.content)?;
+        self.damage.forget(&self.vfs, &mut self.index, &entry.content)?;
         self.old.releases.expect_replaced(path, Vec::new());
         if entry.is_present() {
             self.old.room.is_back(path);

@@ -10,14 +10,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::Vfs;
+use crate::disk::vfs::{read_whole, write_whole};
 use crate::folder::Folder;
 use crate::folder::messages::Concern;
 use crate::index::Index;
 use crate::index::record::Entry;
-use crate::values::{Content, FolderError, IndexError, RelPath, Stat, Version};
+use crate::values::{Content, FolderError, IndexError, RelPath, Stat, Version, own};
 
 /// The key prefix of a record in the index. The ID of the damaged bytes follows.
 const KEY: &str = "damage ";
+
+/// The file in `.cosync` with a copy of all records, which outlives the index. Each is its key, a NUL and its value.
+const COPY: &[u8] = b"damage";
 
 /// What a folder knows of damaged files.
 #[derive(Debug, Default)]
@@ -33,14 +37,14 @@ pub(crate) struct Damage {
 }
 
 impl Damage {
-    pub(super) fn load(index: &mut Index) -> Result<Self, IndexError> {
+    pub(super) fn load(vfs: &impl Vfs, index: &mut Index) -> Result<Self, IndexError> {
         let mut damage = Self::default();
+        let copy = read_whole(vfs, &own(&[COPY]), u32::MAX.into()).unwrap_or_default();
+        let mut rest = &copy[..];
+        damage.records.extend(std::iter::from_fn(|| Some((take_key(&mut rest)?, take_record(&mut rest)?))));
         for key in index.meta_names(KEY)? {
-            if let Some([asks, content @ ..]) = index.meta(&key)?.as_deref()
-                && let Ok(content) = Content::decode(&mut &*content)
-            {
-                damage.records.insert(key, (content, *asks == 1));
-            }
+            let record = index.meta(&key)?.and_then(|value| take_record(&mut &value[..]));
+            damage.records.extend(record.map(|record| (key, record)));
         }
         if !damage.records.is_empty() {
             damage.paths =
@@ -76,22 +80,38 @@ impl Damage {
 
     fn put(
         &mut self,
+        vfs: &impl Vfs,
         index: &mut Index,
         damaged: &Content,
         intact: Content,
         asks: bool,
     ) -> Result<(), IndexError> {
-        let mut value = vec![u8::from(asks)];
-        intact.encode(&mut value);
-        self.records.insert(key(damaged), (intact, asks));
-        index.put_meta(&key(damaged), &value)
+        let record = (intact, asks);
+        index.put_meta(&key(damaged), &encode(&record))?;
+        self.records.insert(key(damaged), record);
+        self.keep_copy(vfs);
+        Ok(())
+    }
+
+    fn keep_copy(&self, vfs: &impl Vfs) {
+        let all =
+            self.records.iter().flat_map(|(key, record)| [key.as_bytes(), &[0], &encode(record)].concat());
+        // On a full disk, only the index has a new record.
+        let _ = write_whole(vfs, &own(&[COPY]), &Vec::from_iter(all));
+        vfs.must_last(&own(&[COPY]));
     }
 
     /// Forgets a record, since a user wants these bytes, or no file has them.
-    pub(super) fn forget(&mut self, index: &mut Index, content: &Content) -> Result<(), IndexError> {
+    pub(super) fn forget(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        content: &Content,
+    ) -> Result<(), IndexError> {
         if self.of(content).is_some() {
             self.records.remove(&key(content));
             index.take_meta(&key(content))?;
+            self.keep_copy(vfs);
         }
         Ok(())
     }
@@ -123,7 +143,7 @@ impl<F: Vfs> Folder<F> {
         let intact = self.damage.intact(entry.content.clone());
         if !intact.same_bytes(read) {
             let asks = stat.ctime_ns == 0 || self.vfs.is_in_use(path);
-            self.damage.put(&mut self.index, read, intact, asks)?;
+            self.damage.put(&self.vfs, &mut self.index, read, intact, asks)?;
         }
         Ok(true)
     }
@@ -148,7 +168,7 @@ impl<F: Vfs> Folder<F> {
         self.damage.paths.remove(path);
         self.damage.past.insert(path.clone(), Concern::Mended);
         if !self.damaged()?.iter().any(|(_, entry)| entry.content.same_bytes(old)) {
-            self.damage.forget(&mut self.index, old)?;
+            self.damage.forget(&self.vfs, &mut self.index, old)?;
         }
         Ok(())
     }
@@ -184,13 +204,29 @@ impl<F: Vfs> Folder<F> {
         let twins = self.damaged()?.into_iter().filter(|(_, other)| other.content.same_bytes(&entry.content));
         if !is_edit {
             self.lost.extend(twins.map(|(path, _)| path));
-            return Ok(self.damage.put(&mut self.index, &entry.content, intact, false)?);
+            return Ok(self.damage.put(&self.vfs, &mut self.index, &entry.content, intact, false)?);
         }
         for (path, _) in twins {
             self.report_again(&path)?;
         }
-        Ok(self.damage.forget(&mut self.index, &entry.content)?)
+        Ok(self.damage.forget(&self.vfs, &mut self.index, &entry.content)?)
     }
+}
+
+fn encode((intact, asks): &(Content, bool)) -> Vec<u8> {
+    let mut value = vec![u8::from(*asks)];
+    intact.encode(&mut value);
+    value
+}
+
+fn take_record(bytes: &mut &[u8]) -> Option<(Content, bool)> {
+    let asks = *bytes.split_off_first()? == 1;
+    Some((Content::decode(bytes).ok()?, asks))
+}
+
+fn take_key(bytes: &mut &[u8]) -> Option<String> {
+    let key = std::ffi::CStr::from_bytes_until_nul(bytes).ok()?.to_str().ok()?.to_owned();
+    bytes.split_off(..=key.len()).map(|_| key)
 }
 
 fn key(content: &Content) -> String {

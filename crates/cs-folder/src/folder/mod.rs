@@ -13,6 +13,7 @@ pub(crate) mod pacing;
 pub(crate) mod place;
 pub(crate) mod programs;
 pub(crate) mod recent;
+mod refusals;
 pub(crate) mod renames;
 pub(crate) mod reuse;
 pub(crate) mod scan;
@@ -104,7 +105,7 @@ pub struct Folder<F: Vfs> {
     pub(crate) expected: BTreeMap<RelPath, Access>,
     pub(crate) placeholders: Placeholders,
     pub(crate) scan_problems: BTreeMap<RelPath, Why>,
-    pub(crate) apply_problems: BTreeMap<RelPath, Why>,
+    pub(crate) refusals: refusals::Refusals,
     /// Whether there were renames or changes of the index since the last sync and commit.
     pub(crate) unsynced: bool,
     pub(crate) old: OldVersions,
@@ -157,7 +158,7 @@ impl<F: Vfs> Folder<F> {
         let mut folder = Self {
             folds_names: vfs.traits().folds_names() || folds_names(&vfs),
             placed: 0,
-            damage: Damage::load(&mut index)?,
+            damage: Damage::load(&vfs, &mut index)?,
             programs: Programs::default(),
             vfs,
             index,
@@ -182,7 +183,7 @@ impl<F: Vfs> Folder<F> {
             expected: BTreeMap::new(),
             placeholders: Placeholders::default(),
             scan_problems: BTreeMap::new(),
-            apply_problems: BTreeMap::new(),
+            refusals: refusals::Refusals::default(),
             unsynced: false,
             old: OldVersions::default(),
             hashed: Hashed::default(),
@@ -241,7 +242,7 @@ impl<F: Vfs> Folder<F> {
             self.overtaken.insert(path.clone());
         }
         // The version that could not be applied may have lost against this change.
-        self.apply_problems.remove(path);
+        self.refusals.remove(path);
         entry.versions = versions.to_vec();
         if same {
             entry.content = content.clone();
@@ -295,9 +296,14 @@ impl<F: Vfs> Folder<F> {
     /// Returns the paths that cannot be synced at present, and why. Scans and flushes try them
     /// again.
     pub fn problems(&self) -> impl Iterator<Item = (&RelPath, Why)> {
+        self.faults().chain(self.refusals.ignored().iter().map(|path| (path, Why::Ignored)))
+    }
+
+    /// Returns the problems without the versions that are ignored here.
+    pub(crate) fn faults(&self) -> impl Iterator<Item = (&RelPath, Why)> {
         self.scan_problems
             .iter()
-            .chain(&self.apply_problems)
+            .chain(self.refusals.others())
             .map(|(path, why)| (path, *why))
             .chain(self.old.endangered())
     }

@@ -130,7 +130,7 @@ impl<F: Vfs> Folder<F> {
     /// Returns the paths that were refused because of a name collision that has now ended. Each is
     /// returned once.
     pub(crate) fn take_free_names(&mut self) -> Result<Vec<RelPath>, FolderError> {
-        let collided = self.apply_problems.iter().filter(|(_, why)| **why == Why::NameCollision);
+        let collided = self.refusals.others().iter().filter(|(_, why)| **why == Why::NameCollision);
         let collided: Vec<RelPath> = collided.map(|(path, _)| path.clone()).collect();
         let (mut free, mut taken_dir) = (Vec::new(), None::<RelPath>);
         for path in collided {
@@ -139,7 +139,7 @@ impl<F: Vfs> Folder<F> {
             }
             taken_dir = self.taken_above(&path)?;
             if taken_dir.is_none() && self.vfs.stat(&path) == Err(VfsError::NotFound) {
-                self.apply_problems.remove(&path);
+                self.refusals.remove(&path);
                 free.push(path);
             }
         }

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::disk::vfs::read_whole;
-use crate::disk::{Vfs, VfsFile, stubs};
+use crate::disk::vfs::{read_whole, write_whole};
+use crate::disk::{Vfs, stubs};
 use crate::ignore::IgnoreRules;
 use crate::ignore::defaults::may_name;
 use crate::index::Index;
@@ -88,10 +88,7 @@ impl Private {
                 Vec::from_iter(self.paths.keys().flat_map(|path| [b"p", path.as_bytes(), b"\0"].concat()));
             index.put_meta(KEY, &list)?;
             // On a full disk, the next start writes the copy.
-            let _ = vfs.open_or_create(&own(&[COPY])).and_then(|file| {
-                file.write_at(0, &list)?;
-                file.set_len(list.len() as u64)
-            });
+            let _ = write_whole(vfs, &own(&[COPY]), &list);
         }
         Ok(std::mem::take(&mut self.is_changed))
     }

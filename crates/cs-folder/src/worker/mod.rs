@@ -371,11 +371,15 @@ impl<F: Vfs> Worker<F> {
     }
 
     fn tell_problems(&mut self, tell: &mut dyn FnMut(Event)) {
-        let now: Vec<(RelPath, Why)> =
-            self.folder.problems().map(|(path, why)| (path.clone(), why)).collect();
+        let now: Vec<(RelPath, Why)> = self.folder.faults().map(|(path, why)| (path.clone(), why)).collect();
         let paths: BTreeSet<RelPath> = now.iter().map(|(path, _)| path.clone()).collect();
-        for path in self.troubled.difference(&paths) {
-            tell(Event::TroubleOver { path: path.clone() });
+        let mut changed = self.folder.refusals.take_news();
+        changed.extend(self.troubled.iter().cloned());
+        for path in changed.difference(&paths).cloned() {
+            match self.folder.refusals.ignored().contains(&path) {
+                true => tell(Event::trouble(path, Why::Ignored)),
+                false => tell(Event::TroubleOver { path }),
+            }
         }
         for (path, why) in now {
             if !self.troubled.contains(&path) {

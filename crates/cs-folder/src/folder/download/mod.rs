@@ -280,7 +280,7 @@ impl<F: Vfs> Folder<F> {
             Fetch::Needs(needs) if needs.is_empty() => {}
             Fetch::Needs(needs) => written.needs.push((path, needs)),
             Fetch::Refused(why) => {
-                self.apply_problems.insert(path.clone(), why);
+                self.refusals.insert(path.clone(), why);
                 written.refused.push((path, why));
             }
         }
@@ -294,7 +294,7 @@ impl<F: Vfs> Folder<F> {
         for path in &paths {
             if let Some(download) = self.downloads.remove(path) {
                 self.set_unfit(path, download);
-                self.apply_problems.insert(path.clone(), why);
+                self.refusals.insert(path.clone(), why);
             }
         }
         paths.into_iter().map(|path| (path, why)).collect()

@@ -93,7 +93,8 @@ impl<F: Vfs> Folder<F> {
             let [Ok(old), Ok(new)] = [from, to].map(|dir| RelPath::under(Some(dir), &name)) else {
                 return Ok(false);
             };
-            if known.contains(&old) {
+            // The `.cosync` of an inner folder belongs to its files.
+            if known.contains(&old) || is_reserved(&old) && !foreign {
                 continue;
             }
             let is_dir = kind == Kind::Dir;
@@ -105,7 +106,7 @@ impl<F: Vfs> Folder<F> {
                 }
             };
             // A program removes its lock by the old name.
-            let is_fixed = foreign || is_reserved(&old) || name.ends_with(b".lock");
+            let is_fixed = foreign || name.ends_with(b".lock");
             if !stays_private || is_fixed || self.index.entry(&old)?.is_some_and(|it| it.is_present()) {
                 return Ok(false);
             }

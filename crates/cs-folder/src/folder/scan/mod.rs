@@ -274,7 +274,10 @@ impl<F: Vfs> Folder<F> {
                         self.looked_through()?;
                     }
                 }
-                self.unsynced |= self.rules.save(&self.vfs, &mut self.index)?;
+                if self.rules.save(&self.vfs, &mut self.index)? {
+                    self.unsynced = true;
+                    self.refusals.retain_ignored(|path| self.rules.ignores_at_any_depth(path, true));
+                }
                 self.busy.tidy(unix_ms);
                 self.keep_problems(scan);
                 return Ok(Step::Done(scan.summary));
@@ -294,18 +297,24 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Returns the outermost of these paths. A path in a directory that the index does not know is
-    /// replaced by that directory.
+    /// replaced by that directory. So its rename is reported before the changes in it.
     fn tops(&mut self, paths: impl Iterator<Item = RelPath>) -> Result<BTreeSet<RelPath>, FolderError> {
         let mut tops: BTreeSet<RelPath> = BTreeSet::new();
+        let mut known_dirs = BTreeSet::new();
         for mut top in paths.filter(|path| !is_reserved(path)) {
             top = behind_stub(&self.vfs, top.parent().as_ref(), top.name()).unwrap_or(top);
-            let above: Vec<RelPath> = top.ancestors().collect();
-            for dir in above {
-                let known = self.index.entry(&dir)?;
-                if known.is_none_or(|entry| entry.content != Content::Dir) {
+            for dir in Vec::from_iter(top.ancestors().filter(|dir| !known_dirs.contains(dir))) {
+                let is_replaced =
+                    |entry: &Entry| self.vfs.stat(&dir).is_ok_and(|stat| entry.is_other_dir(&stat));
+                if self
+                    .index
+                    .entry(&dir)?
+                    .is_none_or(|entry| entry.content != Content::Dir || is_replaced(&entry))
+                {
                     top = dir;
                     break;
                 }
+                known_dirs.insert(dir);
             }
             if !tops.range(..=&top).next_back().is_some_and(|last| last.holds(&top)) {
                 tops.insert(top);
