@@ -408,16 +408,18 @@ fn a_share_follows_its_directory_when_another_takes_its_place_at_once() {
 
 #[test]
 fn a_share_follows_its_directory_through_one_swap_after_another() {
-    let (mut world, _) = world_with_guest(383, Access::Write);
-    put(&mut world, 1, "next/secret", b"for members");
-    world.run_for(5 * SECOND).unwrap();
-    for name in ["next", PART, "next"] {
-        world.edit(1, "/d", &[PART, "next"], |vfs| {
-            vfs.rename(&path(PART), &path("next"), Rename::Exchange).unwrap();
-            vfs.put(&path(&format!("{name}/b")), name.as_bytes());
-        });
-        run_while_the_secret_holds(&mut world);
-        assert_eq!(read(&world, GUEST, "b").unwrap(), name);
+    for host in [0, 1] {
+        let (mut world, _) = world_with_guest(383, Access::Write);
+        put(&mut world, 1, "next/secret", b"for members");
+        world.run_for(5 * SECOND).unwrap();
+        for name in ["next", PART, "next"] {
+            world.edit(host, "/d", &[PART, "next"], |vfs| {
+                vfs.rename(&path(PART), &path("next"), Rename::Exchange).unwrap();
+            });
+            put(&mut world, host, &format!("{name}/b"), name.as_bytes());
+            run_while_the_secret_holds(&mut world);
+            assert_eq!(read(&world, GUEST, "b").unwrap(), name);
+        }
     }
 }
 

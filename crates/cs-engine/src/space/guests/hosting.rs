@@ -14,6 +14,7 @@ use crate::replica::members::Members;
 use crate::replica::replication::Summary;
 use crate::replica::replication::summaries::NO_FOLDER;
 use crate::space::Space;
+use crate::space::guests::records::Named;
 use crate::space::guests::share::Place;
 use crate::space::guests::{around, bridge, filter, records};
 use crate::space::spaces::Spaces;
@@ -112,10 +113,11 @@ fn adopt_parts_of(cx: &mut Context, spaces: &mut Spaces, outer: SpaceId) {
     if has_left(cx, &spaces[&outer]) {
         return;
     }
-    for (id, path) in records::parts_in(&spaces[&outer].replica) {
+    for (id, Named { path, since }) in records::parts_in(&spaces[&outer].replica) {
         if !spaces.contains_key(&id) && Place::load(cx, &id).is_none() {
             let mut part = Space::new(cx, id, id.to_string(), None, Keyring::default());
             part.guest_share.set_place(cx, &id, Some(Place { outer, path, is_adopted: true }));
+            part.guest_share.set_dir_since(cx, &id, since);
             part.keep_settings(cx);
             spaces.insert(id, part);
         }
@@ -150,23 +152,31 @@ fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Space) {
         _ => Some(place.path.clone()),
     };
     let Some(here) = here else { return part.guest_share.set_place(cx, &part.id, None) };
-    let path = match records::parts_in(&outer.replica).remove(&part.id) {
-        Some(named) if named == here => named,
-        Some(named) if here == place.path => {
+    part.guest_share.awaits_rename = false;
+    let chosen = Named { path: here, since: 0 };
+    let Named { path, since } = match records::parts_in(&outer.replica).remove(&part.id) {
+        Some(named) if named.path == chosen.path => named,
+        // The statement can overtake its rename, and the path has another directory until then.
+        Some(named) if chosen.path == place.path && named.since > 0 && part.guest_share.dir_since > 0 => {
+            part.guest_share.awaits_rename = named.since > part.guest_share.dir_since;
+            return;
+        }
+        Some(named) if chosen.path == place.path => {
             close_folder(cx, part);
             named
         }
-        _ if name_part(cx, outer, part.id, &here) => here,
+        _ if name_part(cx, outer, part.id, &chosen) => chosen,
         _ => return,
     };
     if path != place.path {
         part.guest_share.set_place(cx, &part.id, Some(Place { path, ..place }));
+        part.guest_share.set_dir_since(cx, &part.id, since);
     }
 }
 
-fn name_part(cx: &mut Context, outer: &mut Space, part: SpaceId, path: &RelPath) -> bool {
-    let action = records::naming(&outer.replica, &part, path);
-    outer.signer.is_caught_up(cx, &outer.replica) && action.is_some_and(|it| outer.state(cx, it).is_ok())
+fn name_part(cx: &mut Context, outer: &mut Space, part: SpaceId, named: &Named) -> bool {
+    let Some(actions) = records::naming(&outer.replica, &part, named) else { return false };
+    outer.signer.is_caught_up(cx, &outer.replica) && actions.into_iter().all(|it| outer.state(cx, it).is_ok())
 }
 
 /// Admits the managing devices of the outer space to the part, and revokes its former ones.
@@ -230,11 +240,15 @@ fn is_in_place(cx: &mut Context, part: &mut Space, others: &mut Spaces) -> bool 
     let Some(new) =
         outer.file_view().last_name(cx, &place.path, since).filter(|new| since > 0 && new.path != place.path)
     else {
-        return true;
+        if part.guest_share.awaits_rename {
+            close_folder(cx, part);
+        }
+        return !part.guest_share.awaits_rename;
     };
     close_folder(cx, part);
+    let new = Named { path: new.path, since: new.since };
     // Until the rest of the rename is here, the new name may still have another directory.
-    let is_named = !outer.merging.following.dirs.has_new() && name_part(cx, outer, part.id, &new.path);
+    let is_named = !outer.merging.following.dirs.has_new() && name_part(cx, outer, part.id, &new);
     if is_named {
         part.guest_share.set_place(cx, &part.id, Some(Place { path: new.path, ..place }));
         part.guest_share.set_dir_since(cx, &part.id, new.since);

@@ -35,9 +35,11 @@ pub(crate) fn purge_elsewhere(
         }
     }
     let overlaps = |top: &RelPath| Lodging::at(top).is_some() || top.holds(path) || path.holds(top);
-    let absent =
-        records::parts_in(&spaces[&id].replica).into_iter().filter(|(part, _)| !spaces.contains_key(part));
-    unreached.extend(absent.filter(|(_, top)| overlaps(top)).map(|(_, top)| show(&top)));
+    for (part, named) in records::parts_in(&spaces[&id].replica) {
+        if !spaces.contains_key(&part) && overlaps(&named.path) {
+            unreached.insert(show(&named.path));
+        }
+    }
     unreached.into_iter().collect()
 }
 

@@ -10,19 +10,40 @@ use cs_identity::{Rights, SpaceId};
 use crate::replica::Replica;
 use crate::replica::statements::PART;
 
-/// Returns the statement that a space is the part at a path. `None` without the keys of `outer`.
-pub(super) fn naming(outer: &Replica, part: &SpaceId, path: &RelPath) -> Option<Action> {
-    let sealed = epoch::seal_operation(&key(outer)?, &[], &[part.as_bytes(), path.as_bytes()].concat());
-    Some(Action::Extension { kind: PART, body: [&tag(part)[..], &sealed].concat() })
+/// Where a manager has named a part.
+pub(super) struct Named {
+    pub(super) path: RelPath,
+    /// The hybrid time of the rename that took its directory there. 0 if a user chose the path.
+    pub(super) since: u64,
+}
+
+/// Returns the statements that name a part. `None` without the keys of `outer`.
+///
+/// The time has a statement of its own. Older nodes skip that, since no path has a NUL.
+pub(super) fn naming(outer: &Replica, part: &SpaceId, named: &Named) -> Option<Vec<Action>> {
+    let key = key(outer)?;
+    let statement = |ending: &[u8]| {
+        let sealed =
+            epoch::seal_operation(&key, &[], &[part.as_bytes(), named.path.as_bytes(), ending].concat());
+        Action::Extension { kind: PART, body: [&tag(part)[..], &sealed].concat() }
+    };
+    let time = (named.since > 0).then(|| statement(&[&[0][..], &named.since.to_be_bytes()].concat()));
+    Some(time.into_iter().chain([statement(&[])]).collect())
 }
 
 /// Returns the parts that managers have named, each with its last path.
-pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, RelPath> {
+pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, Named> {
     let Some(key) = key(outer) else { return BTreeMap::new() };
+    let mut times: BTreeMap<Vec<u8>, Vec<u64>> = BTreeMap::new();
     let open = |body: &[u8]| {
         let plain = epoch::open_operation(&key, &[], body.get(TAG..)?).ok()?;
-        let (part, path) = plain.split_first_chunk()?;
-        Some((SpaceId::from_bytes(*part), RelPath::new(path).ok()?))
+        let (part, rest) = plain.split_first_chunk::<32>()?;
+        if let Some(([path @ .., 0], time)) = rest.split_last_chunk() {
+            times.entry([&part[..], path].concat()).or_default().push(u64::from_be_bytes(*time));
+            return None;
+        }
+        let since = times.get_mut(&plain[..]).and_then(Vec::pop).unwrap_or(0);
+        Some((SpaceId::from_bytes(*part), Named { path: RelPath::new(rest).ok()?, since }))
     };
     bodies(&outer.members.graph).filter_map(open).collect()
 }

@@ -55,6 +55,8 @@ pub(crate) struct GuestShare {
     pub(super) hosts: BTreeSet<NodeId>,
     /// A hybrid time at which the directory had the path of its place. 0 if that is not known yet.
     pub(super) dir_since: u64,
+    /// Whether another host has followed a later rename of the directory.
+    pub(super) awaits_rename: bool,
     pub(super) filter: Filter,
     pub(super) has_guests: bool,
     /// A manager of the part that is no longer a member of the outer space.
@@ -98,6 +100,7 @@ impl GuestShare {
             }
         }
         self.place = place;
+        self.awaits_rename = false;
         self.set_dir_since(cx, id, 0);
     }
 
