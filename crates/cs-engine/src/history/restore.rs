@@ -185,13 +185,31 @@ impl Past<'_> {
         }
         let lost = self.tree.orphans.of(self.replica, path).map(|orphan| (orphan.id, orphan.content.clone()));
         let version = |(id, content)| (id, Body::File(FileVersion::new(path.clone(), content)));
-        let orphans = lost
-            .chain(pruning::removed_on_disk(cx, self.replica, self.tree, path))
-            .filter(|_| kind == KIND_FILE)
-            .map(version);
         let signed = operations
             .into_iter()
             .filter_map(|operation| Some((operation.id(), self.replica.open_body(&operation)?)));
-        Ok(orphans.chain(signed).chain(self.replica.drafts_of(kind, path)).collect())
+        let signed = Vec::from_iter(signed);
+        let orphans = lost
+            .filter(|(id, content)| !must_count || !is_damaged_copy(id, content, &signed))
+            .chain(pruning::removed_on_disk(cx, self.replica, self.tree, path))
+            .filter(|_| kind == KIND_FILE)
+            .map(version);
+        Ok(Vec::from_iter(orphans)
+            .into_iter()
+            .chain(signed)
+            .chain(self.replica.drafts_of(kind, path))
+            .collect())
     }
+}
+
+/// Whether kept bytes never were a version, but have the size and the time of one.
+fn is_damaged_copy(id: &OpId, kept: &Content, versions: &[(OpId, Body)]) -> bool {
+    let stat = |content: &Content| match content {
+        Content::File { size, mtime_ns, .. } => Some((*size, *mtime_ns)),
+        _ => None,
+    };
+    kept.any_version() == Some(*id)
+        && versions
+            .iter()
+            .any(|(_, body)| matches!(body, Body::File(file) if stat(&file.content) == stat(kept)))
 }
