@@ -193,3 +193,33 @@ fn four_times_as_many_repositories_cost_about_four_times_as_much() {
     });
     assert!(many < 6 * few, "{few} steps, and {many} for four times as many");
 }
+
+#[test]
+fn ignored_files_are_tried_again_a_few_at_a_time_and_all_come_when_their_rule_goes() {
+    let (mut world, _) = world_of(1, &[Access::Write]);
+    put(&mut world, 1, ".cosync/ignore", b"/old\n");
+    world.run_for(SECOND).unwrap();
+    fill(&mut world, 0, "old", MANY, binary("ignored"));
+    let before = world.steps(1);
+    world.run_for(30 * SECOND).unwrap();
+    let steps = world.steps(1) - before;
+    assert!(steps < 2 * MANY, "{steps}");
+    put(&mut world, 1, ".cosync/ignore", b"# nothing\n");
+    world.run_for(5 * SECOND).unwrap();
+    assert!((0..MANY).all(|n| file(&world, 1, &format!("old/{n}")).is_some()));
+}
+
+#[test]
+fn a_read_that_waits_for_a_silent_device_does_not_keep_the_node_busy() {
+    let (mut world, _) = world_of(1, &[Access::Write]);
+    fill(&mut world, 1, "old", 1, binary("first"));
+    let then = world.unix_ms(1) - 1;
+    fill(&mut world, 1, "old", 1, binary("second"));
+    world.cut(0, 1);
+    let before = world.summary();
+    let preview = world.preview(1, None, then).unwrap().unwrap();
+    let after = world.summary();
+    assert_eq!(preview.entries[0].obstacle, Some(api::Obstacle::Unavailable));
+    let seconds = (after.virtual_time - before.virtual_time).as_secs();
+    assert!(after.happened - before.happened < 20 * seconds, "{before:?} {after:?}");
+}

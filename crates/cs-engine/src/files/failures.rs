@@ -12,6 +12,9 @@ use crate::files::paths::{Failure, Flag, PathState};
 use crate::files::tree::{PathNode, Totals, Tree};
 use crate::files::{Files, FolderState, TROUBLE_RETRY};
 
+/// How many ignored paths one retry takes. The folder itself reports those whose rule is gone.
+const IGNORED_PER_RETRY: usize = 64;
+
 impl Files {
     /// Whether a path has an edit without an operation, or has just failed.
     pub(crate) fn is_stuck(&self, path: &RelPath) -> bool {
@@ -101,11 +104,20 @@ impl Files {
 
     /// Whether it is time to try failed paths again. If so, they may be applied from now on.
     pub(crate) fn take_retry(&mut self, now: Duration) -> bool {
-        let is_due = self.retry_at.take_if(|at| *at <= now).is_some();
-        if is_due {
-            self.paths.edit_all(|_, state| state.is_backing_off = state.runs_program());
+        if self.retry_at.take_if(|at| *at <= now).is_none() {
+            return false;
         }
-        is_due
+        let failed =
+            self.paths.with(|state| state.is_backing_off && !state.runs_program() && !state.is_ignored());
+        let ignored = Vec::from_iter(self.paths.with(|state| state.is_backing_off && state.is_ignored()));
+        let mut turns = ignored.chunks(IGNORED_PER_RETRY);
+        self.retry_at = (turns.len() > 1).then_some(now + TROUBLE_RETRY);
+        self.retries += 1;
+        let turn = turns.nth(self.retries % turns.len().max(1)).unwrap_or_default();
+        for path in Vec::from_iter(failed.chain(turn.iter().copied()).cloned()) {
+            self.paths.edit(&path, |state| state.is_backing_off = false);
+        }
+        true
     }
 
     /// Handles an edit that did not become an operation. If this device had no right to make the

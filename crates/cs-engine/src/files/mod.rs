@@ -141,6 +141,7 @@ pub(crate) struct Files {
     altered: u64,
     opened_unix_ms: u64,
     retry_at: Option<Duration>,
+    retries: usize,
     /// When a folder that failed is opened again.
     reopen_at: Option<Duration>,
 }
@@ -172,6 +173,7 @@ impl Files {
             altered: 0,
             opened_unix_ms: 0,
             retry_at: None,
+            retries: 0,
             reopen_at: None,
         }
     }
@@ -248,6 +250,7 @@ impl Files {
         self.begin_opening(tree);
         (self.state, self.opened_unix_ms) = (FolderState::Scanning, cx.unix_ms());
         self.paths.cancel_if(|_| true);
+        self.paths.clear_failures_of_folder();
         self.paths.needs_recount = true;
         self.deletions.doubt();
         self.moves.reset();

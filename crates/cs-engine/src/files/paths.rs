@@ -72,6 +72,10 @@ impl PathState {
         self.failure.as_ref().and_then(|failure| failure.why).is_some_and(is_it)
     }
 
+    pub(super) fn is_ignored(&self) -> bool {
+        self.fails_by(|why| why == Why::Ignored)
+    }
+
     pub(super) fn runs_program(&self) -> bool {
         self.fails_by(|why| why == Why::RunsProgram)
     }
@@ -330,6 +334,14 @@ impl Paths {
 
     pub(crate) fn clear_failure(&mut self, path: &RelPath) {
         self.edit(path, PathState::clear_failure);
+    }
+
+    /// Forgets what a folder reported before it was opened again. It will report the end of none of that.
+    pub(super) fn clear_failures_of_folder(&mut self) {
+        self.states
+            .paths_with(|state| state.fails_by(|_| true))
+            .iter()
+            .for_each(|path| self.clear_failure(path));
     }
 
     pub(crate) fn clear_failures(&mut self) {

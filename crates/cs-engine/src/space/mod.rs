@@ -279,8 +279,8 @@ impl Space {
             self.projection.timeout(),
             self.presences.timeout(),
         ]
-        .into_iter()
-        .flatten()
+        .iter()
+        .filter_map(|at| *at)
         .min()
     }
 }

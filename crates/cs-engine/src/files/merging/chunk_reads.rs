@@ -15,8 +15,9 @@ use crate::base::context::{Context, at_the_latest};
 use crate::base::ports::CommandId;
 use crate::files::fetch::Fetch;
 
-/// The shortest time between two searches for the chunks that nobody has.
-const REVIEW_INTERVAL: Duration = Duration::from_millis(10);
+/// After a search for the chunks that nobody has, the next one waits this long for each [`READS_PER_REST`].
+const REST: Duration = Duration::from_millis(2);
+const READS_PER_REST: usize = 32;
 
 /// A command that waits for a chunk, by the form of its answer.
 #[derive(Clone, Copy, Debug)]
@@ -129,7 +130,8 @@ impl ChunkReads {
             self.review_at = (!self.reads.is_empty()).then_some(self.rests_until);
             return;
         }
-        (self.rests_until, self.review_at) = (now + REVIEW_INTERVAL, None);
+        self.rests_until = now + REST * (self.reads.len() / READS_PER_REST) as u32;
+        self.review_at = None;
         self.reads.retain(|id, read| {
             let is_lost = read.is_fetched && fetch.is_none_or(|fetch| !fetch.is_coming(id));
             read.lost_at = is_lost.then(|| read.lost_at.unwrap_or_else(|| now + patience()));
