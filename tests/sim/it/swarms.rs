@@ -45,6 +45,20 @@ fn a_printed_script_is_read_as_the_same_script() {
 }
 
 #[test]
+fn a_script_may_be_saved_on_windows_and_its_mistakes_are_named() {
+    assert_eq!("\u{feff}[1,2]\r\n[0,\"Rest\"]\r\n".parse::<Script>().unwrap().steps.len(), 1);
+    for (action, why) in [
+        (r#"{"Delete":{"node":0,"space":0,"path":"../f"}}"#, "`path` must be"),
+        (r#"{"Delete":{"node":0,"space":0,"path":"f","all":true}}"#, "unknown field `all`"),
+        (r#"{"Write":{"node":0,"space":0,"path":"f","len":9000000000}}"#, "`len` must be"),
+        (r#"{"Ignore":{"node":0,"space":0,"path":"f","name":"*","is_listed":true}}"#, "`name` must be"),
+    ] {
+        let error = format!("[1,2]\n[0,{action}]").parse::<Script>().unwrap_err();
+        assert!(error.contains(why), "{error}");
+    }
+}
+
+#[test]
 #[cfg(feature = "long-tests")]
 fn equal_seeds_give_equal_worlds() {
     let outcomes = worlds("swarm", 4, 40, [1, 1, 2].into_iter());

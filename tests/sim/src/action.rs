@@ -11,6 +11,7 @@ use crate::StoreFault;
     missing_docs,
     reason = "the fields are what their names say: places of machines and numbers of things"
 )]
+#[serde(deny_unknown_fields)]
 pub enum Action {
     /// Folders that are opened from now on have no room for old versions.
     EvictAtOnce,

@@ -1,6 +1,7 @@
 //! Conditions that must always hold in a simulated world, and those that must hold at its end.
 
 use crate::eviction::Stamps;
+use crate::generator::guest_dir_of;
 use crate::model::may_be_ignored;
 use crate::world::World;
 use crate::{Breach, Violation};
@@ -100,6 +101,20 @@ impl Ledger {
     /// Returns whether folders may differ at a path for good.
     pub(crate) fn may_differ(&self, path: &str) -> bool {
         self.has_ignore_files && may_be_ignored(path)
+    }
+
+    /// Returns whether users or faults have given the cause for a problem that `status` shows at rest.
+    fn explains(&self, problem: &str) -> bool {
+        let causes = [
+            ("restore --revoked", true),
+            ("cosync ignore --release", self.has_ignore_files),
+            ("files that are only here", self.has_ignore_files),
+            ("and are replaced now", self.damages > 0),
+            ("fails checks", self.damages > 1),
+            // A store that gets nothing new counts as full for another hour.
+            ("fails: it is full", self.is_scripted),
+        ];
+        causes.into_iter().any(|(words, has_cause)| has_cause && problem.contains(words))
     }
 
     /// Notes the edits that a core confirms to a folder.
@@ -377,21 +392,14 @@ impl World {
             let is_whole = members.iter().all(lacks_nothing) && !self.ledger.has_ignore_files;
             // Guests see a rewind of the outer space as old versions that a program wrote, and say so.
             let is_part =
-                members.iter().any(|(_, it)| it.folder.as_ref().is_some_and(|dir| dir.ends_with("0/g")));
-            let may_have_notice = is_part && self.ledger.rewound.iter().any(|path| path.starts_with("g/"));
+                members.iter().any(|(_, it)| it.folder.as_ref().is_some_and(|dir| dir.starts_with("/s0/")));
+            let may_have_notice =
+                is_part && self.ledger.rewound.iter().any(|path| guest_dir_of(path).is_some());
             for (node, space) in &members {
-                // What a revoked device has left behind waits for a person. So does a disk that fails twice.
-                let is_due = |why: &str| {
-                    why.contains("restore --revoked")
-|| self.ledger.has_ignore_files && why.contains("cosync ignore --release")
-|| self.ledger.damages > 0 && why.contains("and are replaced now")
-|| self.ledger.has_ignore_files && why.contains("files that are only here")
-                        // A store that gets nothing new counts as full for another hour.
-                        || self.ledger.is_scripted && why.contains("fails: it is full")
-                        || self.ledger.damages > 1 && why.contains("fails checks")
-                };
-                let mut problems =
-                    space.problems.iter().filter(|it| !is_due(&it.why) && !self.ledger.may_differ(&it.path));
+                let mut problems = space
+                    .problems
+                    .iter()
+                    .filter(|it| !self.ledger.explains(&it.why) && !self.ledger.may_differ(&it.path));
                 let problem = problems.find(|it| !(may_have_notice && it.path.is_empty()));
                 let problem = problem.map(|it| format!("{}: {}", it.path, it.why));
                 // Until a guest has joined a part, its other hosts do not list it.

@@ -7,8 +7,8 @@ use crate::happening::Happening;
 use crate::world::{World, cut};
 use cs_folder::simulation::Schedule;
 use cs_folder::{
-    ChunkKey, Command, Event, Folder, FolderError, Index, KeptLimit, Lodging, MemIndexFile, MemVfs, Options,
-    RelPath, Retention, Traits,
+    ChunkKey, Command, Due, Event, Folder, FolderError, Index, KeptLimit, Lodging, MemIndexFile, MemVfs,
+    Options, RelPath, Retention, Traits,
 };
 use cs_identity::SpaceId;
 use std::collections::BTreeMap;
@@ -133,7 +133,10 @@ impl World {
             process.folders.remove(&space);
         }
         if let Some(vfs) = inside_another(&machine.places, dir) {
-            machine.places.entry(dir.to_owned()).or_default().vfs = vfs;
+            // The index belongs to the space, and so follows a rename of its directory.
+            let former = machine.places.extract_if(.., |_, place| place.space == Some(space)).next();
+            let index = former.map(|(_, place)| place.index).unwrap_or_default();
+            machine.places.insert(dir.to_owned(), Place { vfs, index, space: Some(space) });
         }
         let place = match machine.places.get_mut(dir) {
             Some(place) => place,
@@ -151,9 +154,10 @@ impl World {
         place.vfs.set_clock(unix_ms);
         let marker = std::array::from_fn(|i| machine.id.as_bytes()[i] ^ space.as_bytes()[i]);
         let options = Options { chunk_key: ChunkKey::new(key), marker, retention: Retention::default() };
+        let open = if create { Folder::adopt } else { Folder::open };
         let opened = Index::with_backend(place.index.clone())
             .map_err(FolderError::from)
-            .and_then(|index| Folder::open(place.vfs.clone(), index, options))
+            .and_then(|index| open(place.vfs.clone(), index, options))
             .and_then(|mut folder| folder.keep_bases().map(|()| folder));
         let mut news = Vec::new();
         match opened {
@@ -351,6 +355,20 @@ impl World {
             self.command_folder(node, space, Command::Scan { scope: None });
         }
         self.run_for(Duration::from_secs(2))
+    }
+
+    /// Reads all files of a machine, as its monthly scrub does.
+    pub(crate) fn scrub(&mut self, node: usize) -> Result<(), Violation> {
+        let unix_ms = self.unix_ms(node);
+        for open in self.machines[node].process.iter_mut().flat_map(|process| process.folders.values_mut()) {
+            let Runner::Worker(worker) = &mut open.runner else { continue };
+            worker.set_scrub_interval(Duration::ZERO);
+            // A folder's very first check only notes the time.
+            (0..2).for_each(|_| worker.begin_due(Due::Linked, unix_ms));
+            worker.set_scrub_interval(Duration::from_hours(30 * 24));
+        }
+        self.scan(node)?;
+        self.run_for(Duration::from_secs(10))
     }
 
     /// Returns the directory of a machine, as its user sees it.

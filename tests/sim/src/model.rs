@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{IGNORE_FILE, Kind, MemVfs, RelPath};
 
-use crate::generator::PRIVATE_NAMES;
+use crate::generator::{PRIVATE_NAMES, guest_dir_of};
 
 /// Something that a user saved once: a word that was typed into a text, or the hash of another file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +35,8 @@ pub(crate) struct Save {
     pub(crate) is_private: bool,
     /// Whether all folders have been in sync since it was saved.
     pub(crate) is_scanned: bool,
+    /// Whether its author had renamed the directory of guests, and saved it under the old name of that.
+    pub(crate) is_beside_guests: bool,
     /// Whether a failing disk made it.
     pub(crate) is_damage: bool,
     /// The devices that its author had revoked before.
@@ -51,6 +53,8 @@ pub(crate) struct Model {
     pub(crate) revocations: BTreeMap<FolderId, BTreeSet<usize>>,
     /// The machines that were restored from a copy.
     pub(crate) restored: BTreeSet<usize>,
+    /// The directories of guests that each device has renamed.
+    pub(crate) vacated: BTreeSet<(usize, String)>,
     /// How many paths users have removed.
     pub(crate) deletions: usize,
     /// The devices that have changed a file, by its name.
@@ -76,10 +80,21 @@ impl Model {
             self.note_editor(author, path);
             let hidden_from = self.revocations.get(&folder).cloned().unwrap_or_default();
             let is_private = is_ignored(vfs, path);
-            let new = Save { author, space, path: path.clone(), is_private, hidden_from, ..Save::default() };
+            let is_beside_guests =
+                guest_dir_of(path).is_some_and(|dir| self.vacated.contains(&(author, dir.to_owned())));
+            let new = Save {
+                author,
+                space,
+                path: path.clone(),
+                is_private,
+                is_beside_guests,
+                hidden_from,
+                ..Save::default()
+            };
             // While a rename is under way, a folder may have a file twice, and its user may replace either.
             let copies = |listing: &Listing| listing.iter().filter(|(other, _)| other == mark).count();
             let save = self.saves.entry(mark.clone()).or_insert(new);
+            save.is_beside_guests &= is_beside_guests;
             save.is_replaced |= copies(&now) < copies(&before);
             // If its user moves a file before any scan, no program can know that it was ignored.
             save.is_private &= save.is_scanned || is_private || !now.contains(&(mark.clone(), path.clone()));
@@ -155,7 +170,7 @@ pub(crate) fn marks(bytes: &[u8]) -> Vec<Mark> {
 
 /// Returns whether an ignore file may name a path on some device. Folders may then differ in it.
 pub(crate) fn may_be_ignored(path: &str) -> bool {
-    PRIVATE_NAMES.contains(&name(path))
+    path.split('/').any(|part| PRIVATE_NAMES.contains(&part))
 }
 
 /// Returns the last part of a path. The log of a database has the name of that database.

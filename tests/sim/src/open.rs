@@ -3,33 +3,24 @@
 //! Each has a script `scripts/open/NAME.jsonl`, and a test checks that it still fails. When you mend a
 //! kind, remove its row, and move its script to `scripts`.
 
-use crate::Action::{self, DamageLog, Disturb, Drill, Restore, Succeed};
-use crate::Breach::*;
-use crate::Script;
-use crate::Violation::{self, Diverged, Promise};
+use crate::{Script, Violation};
 
-/// The name of a kind, and a test for its violation together with an action that it needs.
-type Kind = (&'static str, fn((&Violation, &Action)) -> bool);
-
-/// The open kinds.
+/// The open kinds: a name, the actions that each needs, and words of its violation.
 #[rustfmt::skip]
-pub const OPEN: &[Kind] = &[
-    ("one_store_is_behind", |it| matches!(it, (Promise(StoreLacks, _), Drill { .. }))),
-    ("lost_page_goes_unnoticed", |it| matches!(it, (Promise(SilentGap, _), Drill { .. }))),
-    ("store_stays_failed", |it| matches!(it, (Diverged(what), Disturb { .. }) if what.contains("answer in time"))),
-    ("salvage_forgets_the_folder", |it| matches!(it, (Promise(Missing, _), DamageLog { .. }))),
-    ("salvage_leaves_changes_waiting", |it| {
-        matches!(it, (Diverged(what), DamageLog { .. }) if what.contains("wait for earlier ones"))
-    }),
-    ("lone_device_restores_lost_content", |it| {
-        matches!(it, (Diverged(what), Restore { .. }) if what.contains("on no device that is left"))
-    }),
-    ("host_waits_after_a_succession", |it| matches!(it, (Diverged(what), Succeed { .. }) if what.contains("g: Syncing"))),
+pub const OPEN: &[(&str, &[&str], &str)] = &[
+    ("one_store_is_behind", &["Drill"], "one store alone lacks"),
+    ("lost_page_goes_unnoticed", &["Drill"], "a recovery lacks files, and reports success"),
+    ("store_stays_failed", &["Disturb"], "answer in time"),
+    ("salvage_forgets_the_folder", &["DamageLog"], "forgotten its folder"),
+    ("salvage_leaves_changes_waiting", &["DamageLog"], "wait for earlier ones"),
+    ("space_of_guests_waits", &["JoinAsGuest"], "g: Syncing"),
 ];
 
 /// Returns the name of the open kind that may explain a failure. That is surer after shrinking.
 #[must_use]
 pub fn open_kind(script: &Script, violation: &Violation) -> Option<&'static str> {
-    let fits = |(_, test): &&Kind| script.steps.iter().any(|step| test((violation, &step.action)));
-    OPEN.iter().find(fits).map(|(name, _)| *name)
+    let text = violation.to_string();
+    let has = |action: &&str| script.steps.iter().any(|step| step.action.name() == *action);
+    let kind = OPEN.iter().find(|(_, actions, words)| text.contains(words) && actions.iter().all(has));
+    kind.map(|(name, ..)| *name)
 }

@@ -57,6 +57,14 @@ impl World {
 }
 
 impl Picture {
+    /// Leaves out the objects of git that an earlier picture lacks. A rewind keeps those.
+    pub(crate) fn without_objects_since(mut self, earlier: &Self) -> Self {
+        if let Some((now, then)) = self.files.as_mut().zip(earlier.files.as_ref()) {
+            now.retain(|path, _| !path.contains(".git/objects/") || then.contains_key(path));
+        }
+        self
+    }
+
     /// Returns the first difference from another member. A member that cannot read everything must
     /// still have all operations.
     pub(crate) fn unlike(&self, other: &Self, reads_all: bool) -> Option<String> {

@@ -2,12 +2,18 @@
 
 use crate::Action;
 use crate::Violation;
+use crate::generator::PRIVATE_NAMES;
 use crate::stage::Stage;
 use crate::world::{Summary, World};
+use cs_folder::RelPath;
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
+
+/// The longest file that a script may write. All disks are in memory.
+const LEN_MAX: u64 = 1 << 28;
 
 /// A list of actions with their times.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +44,8 @@ pub struct Outcome {
     pub converged_after: Duration,
     /// The names of the actions that were possible.
     pub done: BTreeSet<String>,
+    /// The actions that were not possible, such as the rename of a missing file.
+    pub skipped: Vec<Action>,
     /// Number of devices that were destroyed after `safe` said yes.
     pub destroyed: usize,
     /// Number of rewinds that were compared with their moment.
@@ -62,17 +70,36 @@ impl std::str::FromStr for Script {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim_start_matches('\u{feff}');
         let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
         let first = lines.next().unwrap_or_default();
         let (seed, nodes) =
             serde_json::from_str(first).map_err(|_| format!("`{first}` is not [SEED,MACHINES]"))?;
         let nodes = std::num::NonZero::get(nodes);
-        let step = |line| match serde_json::from_str(line) {
-            Ok((after_ms, action)) => Ok(Step { after_ms, action }),
-            Err(error) => Err(format!("`{line}` is not a step: {error}")),
-        };
+        let step = |line| parse_step(line).map_err(|why| format!("`{line}` is not a step: {why}"));
         Ok(Self { seed, nodes, steps: lines.map(step).collect::<Result<_, _>>()? })
     }
+}
+
+fn parse_step(line: &str) -> Result<Step, Box<dyn std::error::Error>> {
+    let (after_ms, action): (u32, Action) = serde_json::from_str(line)?;
+    let value = serde_json::to_value(&action)?;
+    for (field, value) in value[action.name()].as_object().into_iter().flatten() {
+        let is_path = |value: &Value| value.as_str().is_some_and(|text| RelPath::new(text).is_ok());
+        let why = match (field.as_str(), value) {
+            ("path" | "from" | "to", Value::String(_)) if !is_path(value) => {
+                "a path such as `d/f`".to_owned()
+            }
+            ("paths", Value::Array(all)) if !all.iter().all(is_path) => "paths such as `d/f`".to_owned(),
+            ("name", Value::String(name)) if !PRIVATE_NAMES.contains(&&**name) => {
+                format!("one of {PRIVATE_NAMES:?}")
+            }
+            ("len", _) if value.as_u64() > Some(LEN_MAX) => format!("at most {LEN_MAX}"),
+            _ => continue,
+        };
+        return Err(format!("`{field}` must be {why}").into());
+    }
+    Ok(Step { after_ms: after_ms.into(), action })
 }
 
 /// Runs a script, and then waits at most `limit` until all members are equal.

@@ -74,6 +74,9 @@ impl Search {
         );
         let violation = match result {
             Ok(outcome) => {
+                for action in outcome.skipped.iter().filter(|_| self.options.script.is_some()) {
+                    println!("not possible: {action:?}");
+                }
                 let seconds = outcome.converged_after.as_secs_f64();
                 return println!(
                     "seed {seed}: ok, {} events, in sync {seconds:.1} s after the last fault",

@@ -38,7 +38,14 @@ pub(crate) fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, S
         shrinks: false,
         traces: false,
     };
+    let mut names: Vec<String> = Vec::new();
     while let Some(name) = args.next() {
+        if let Some(other) =
+            names.iter().find(|other| decides(other).iter().any(|it| decides(&name).contains(it)))
+        {
+            return Err(format!("{other} and {name} exclude each other"));
+        }
+        names.push(name.clone());
         match name.as_str() {
             "--shrink" => options.shrinks = true,
             "--trace" => options.traces = true,
@@ -54,6 +61,19 @@ pub(crate) fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, S
         }
     }
     Ok(options)
+}
+
+/// Returns what an option decides.
+fn decides(name: &str) -> &'static [&'static str] {
+    match name.trim_start_matches('-') {
+        "script" => &["worlds", "features", "seed", "nodes", "steps"],
+        "seeds" | "minutes" => &["worlds"],
+        "seed" => &["seed"],
+        "nodes" => &["nodes"],
+        "steps" => &["steps"],
+        name if name == "features" || Feature::preset(name).is_some() => &["features"],
+        _ => &[],
+    }
 }
 
 impl Options {
@@ -86,5 +106,5 @@ impl Options {
 }
 
 fn number<T: FromStr>(text: &str) -> Result<T, String> {
-    text.parse().map_err(|_| format!("`{text}` is not a positive number"))
+    text.parse().map_err(|_| format!("`{text}` is not a positive whole number"))
 }

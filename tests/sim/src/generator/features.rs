@@ -42,6 +42,8 @@ pub enum Feature {
     LateDevices,
     /// A guest has one directory.
     Guests,
+    /// That directory gets other names, and new ones take its old names.
+    GuestRenames,
     /// Devices take over the space.
     Successions,
     /// There is a space for every four machines.
@@ -76,6 +78,8 @@ pub enum Feature {
     RareScans,
     /// Thresholds of size and count are small.
     SmallLimits,
+    /// Many steps follow each other at once, as in a shell script.
+    Bursts,
     /// Now and then, the faults end and nobody works.
     Rests,
 }
@@ -84,7 +88,8 @@ pub enum Feature {
 #[rustfmt::skip]
 const ODDS: [(u64, &[Feature]); 3] = [
     (2, &[Programs, Renames, Texts, Network, Crashes, RareScans, SmallLimits, Rests, Drills]),
-    (4, &[LargeFiles, Replacements, Documents, Groups, Ignores, Decisions, Members, Guests, Stores, DamagedBackups]),
+    (4, &[LargeFiles, Replacements, Documents, Groups, Ignores, Decisions, Members, Guests, Stores, DamagedBackups,
+          GuestRenames, Bursts]),
     (8, &[Rewinds, Moments, Parts, Purges, LateDevices, Successions, Spaces, Keepers, Losses, Restores,
           DamagedDevices, LostEvents, Systems, NoRoom, CopiedStores]),
 ];

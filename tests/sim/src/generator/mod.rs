@@ -11,7 +11,7 @@ use crate::{Action, BUCKET, Chance, DISK, Means, Script, Step, System};
 pub use features::{Feature, PRESETS};
 use steps::STEPS;
 use tree::Tree;
-pub(crate) use tree::{GUEST_DIR, PRIVATE_NAMES};
+pub(crate) use tree::{GUEST_DIR, PRIVATE_NAMES, guest_dir_of};
 
 /// The most spaces in a world, without that of the guests.
 const SPACES_MAX: usize = 3;
@@ -55,7 +55,9 @@ impl Generator {
             let most_ms = if draw.chance.one_in(3) { longest_ms } else { 250 };
             let make = draw.chance.pick(&urn);
             draw.choose_user();
-            steps.push(Step { after_ms: draw.chance.below(most_ms), action: make(&mut draw) });
+            let is_at_once = draw.has(Feature::Bursts) && draw.chance.one_in(2);
+            let after_ms = if is_at_once { 0 } else { draw.chance.below(most_ms) };
+            steps.push(Step { after_ms, action: make(&mut draw) });
         }
         Script { seed, nodes: draw.roles.len(), steps }
     }

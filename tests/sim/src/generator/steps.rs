@@ -67,6 +67,10 @@ pub(super) const STEPS: &[Row] = &[
     (Guests, 4, |d| {
         Write { node: d.one(&[Role::Guest]), space: GUEST_SPACE, path: format!("f{}", d.chance.index(3)), len: 100 }
     }),
+    (GuestRenames, 1, |d| {
+        let (from, to) = d.tree.rename_guest_dir();
+        Rename { node: d.node, space: 0, from, to, onto: Onto::FreeName }
+    }),
     (Successions, 4, |d| Succeed { node: d.node, space: d.space, without: None }),
     (Successions, 2, |d| Succeed { node: d.node, space: d.space, without: Some(d.one(&[Role::Device])) }),
     (Successions, 16, |d| Follow { node: d.machine(), space: d.space }),

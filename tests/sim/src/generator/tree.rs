@@ -5,8 +5,13 @@
 
 use crate::Chance;
 
-/// The directory that guests get.
+/// The first name of the directory that guests get. Each rename adds this letter once more.
 pub(crate) const GUEST_DIR: &str = "g";
+
+/// Returns the first part of a path, if that is one of these names.
+pub(crate) fn guest_dir_of(path: &str) -> Option<&str> {
+    path.split('/').next().filter(|top| top.starts_with(GUEST_DIR))
+}
 
 /// The names that ignore files list.
 pub(crate) const PRIVATE_NAMES: [&str; 2] = [".env", "secret"];
@@ -26,7 +31,8 @@ pub(super) struct Tree {
     chance: Chance,
     /// Each kind has this many names.
     names: usize,
-    has_guests: bool,
+    /// The names that the directory of guests has had.
+    guest_dirs: Vec<String>,
     /// The paths that probably exist, the last used one last.
     paths: Vec<(Kind, String)>,
 }
@@ -34,7 +40,8 @@ pub(super) struct Tree {
 impl Tree {
     pub(super) fn new(mut chance: Chance, has_guests: bool) -> Self {
         let names = chance.pick(&[2, 5, 12]);
-        let mut tree = Self { chance, names, has_guests, paths: Vec::new() };
+        let guest_dirs = Vec::from_iter(has_guests.then(|| GUEST_DIR.to_owned()));
+        let mut tree = Self { chance, names, guest_dirs, paths: Vec::new() };
         for kind in [Kind::Dir; 2].into_iter().chain(std::iter::repeat_n(Kind::File, names)) {
             let path = tree.any_path(kind);
             tree.note(kind, &path);
@@ -73,19 +80,32 @@ impl Tree {
         let known = self.of(kind);
         let to = if is_over_another { self.chance.pick(&known) } else { self.any_path(kind) };
         if !known.contains(&to) && !to.starts_with(&from) {
-            for (_, path) in &mut self.paths {
-                if cs_folder::is_within(path.as_bytes(), from.as_bytes()) {
-                    path.replace_range(..from.len(), &to);
-                }
-            }
+            self.note_rename(&from, &to);
         }
         (from, to)
+    }
+
+    /// The same for the directory of guests.
+    pub(super) fn rename_guest_dir(&mut self) -> (String, String) {
+        let from = self.guest_dirs.last().map_or(GUEST_DIR, String::as_str).to_owned();
+        let to = format!("{from}{GUEST_DIR}");
+        self.note_rename(&from, &to);
+        self.guest_dirs.push(to.clone());
+        (from, to)
+    }
+
+    fn note_rename(&mut self, from: &str, to: &str) {
+        for (_, path) in &mut self.paths {
+            if cs_folder::is_within(path.as_bytes(), from.as_bytes()) {
+                path.replace_range(..from.len(), to);
+            }
+        }
     }
 
     /// Returns the path of a name in some directory, or at the top.
     pub(super) fn somewhere(&mut self, name: &str) -> String {
         let mut dirs = self.of(Kind::Dir);
-        dirs.extend(self.has_guests.then(|| GUEST_DIR.to_owned()));
+        dirs.extend(self.guest_dirs.iter().cloned());
         match self.chance.one_in(2) || dirs.is_empty() {
             true => name.to_owned(),
             false => format!("{}/{name}", self.chance.pick(&dirs)),

@@ -62,10 +62,14 @@ impl Stage {
         is_asked
     }
 
-    pub(super) fn restore(&mut self, node: usize, space: usize, path: &str) -> bool {
+    pub(super) fn restore(&mut self, node: usize, space: usize, path: &str) -> Result<bool, Violation> {
+        let Some(id) = self.space_of(node, space) else { return Ok(false) };
+        if !self.world.can_restore(node, Some(id), path)? {
+            return Ok(false);
+        }
         self.world.ledger.note_rewound(path);
         self.world.ledger.decided.insert(path.to_owned());
-        self.begin(node, space, |space| Request::Restore { space, path: path.to_owned(), version: None })
+        Ok(self.begin(node, space, |space| Request::Restore { space, path: path.to_owned(), version: None }))
     }
 
     pub(super) fn remove(&mut self, node: usize, space: usize, path: &str) -> bool {
@@ -202,7 +206,7 @@ impl Stage {
         let unjustified =
             skipped.iter().find(|it| !is_justified(it)).map(|(path, why)| format!("{path}: {why}"));
         let skipped: BTreeSet<String> = skipped.into_iter().map(|(path, _)| path).chain(contested).collect();
-        let now = self.world.picture(node, &id);
+        let now = self.world.picture(node, &id).without_objects_since(picture);
         match unjustified.or_else(|| picture.unlike_in_content(&now, &skipped)) {
             Some(what) => Err(Violation::NotRewound { node, what }),
             None => {

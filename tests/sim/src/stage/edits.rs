@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::systems::{PROGRAM, is_program};
 use super::{Stage, dir};
+use crate::generator::guest_dir_of;
 use crate::model::FolderId;
 use crate::programs::{save, text};
 use crate::scene::path;
@@ -108,6 +109,9 @@ impl Stage {
         });
         if is_renamed {
             self.model.note_rename(from, to);
+            if guest_dir_of(from) == Some(from) {
+                self.model.vacated.insert((folder.0, from.to_owned()));
+            }
             self.model.deletions += usize::from(onto == Onto::Another);
             self.world.ledger.note_renamed(from);
         }

@@ -113,8 +113,14 @@ impl Stage {
         if at % 2 == 1 {
             self.world.partition(|machine| machine == node);
         }
+        let damaged = vfs.get(&path(name));
         for version in self.world.log(node, &id, Some(name)) {
             self.world.cat(node, &id, name, &version.id)?;
+        }
+        // An old version with the same chunks may have served these reads.
+        let is_noticed = self.world.spaces(node).iter().any(|it| it.id == id && it.files_wanted > 0);
+        if !is_noticed && vfs.get(&path(name)) == damaged {
+            self.world.scrub(node)?;
         }
         Ok(true)
     }

@@ -56,6 +56,7 @@ pub(crate) struct Stage {
     model: Model,
     stamp: u64,
     done: BTreeSet<String>,
+    skipped: Vec<Action>,
     destroyed: usize,
     returns: usize,
     readings: usize,
@@ -86,6 +87,7 @@ impl Stage {
             done: BTreeSet::new(),
             unscanned: BTreeSet::new(),
             model: Model::default(),
+            skipped: Vec::new(),
             destroyed: 0,
             returns: 0,
             readings: 0,
@@ -107,6 +109,9 @@ impl Stage {
         self.world.tell(|| format!("-- {action:?}"));
         if self.act(action)? {
             self.done.insert(action.name());
+        } else {
+            self.world.tell(|| "-- not possible".to_owned());
+            self.skipped.push(action.clone());
         }
         Ok(())
     }
@@ -146,7 +151,7 @@ impl Stage {
             Action::AcceptRevoked { node, space } => self.accept_revoked(node % nodes, space)?,
             Action::NameMoment { node, space } => self.name_moment(node % nodes, space)?,
             Action::Resolve { node, space, ref keep } => self.resolve(node % nodes, space, keep),
-            Action::Restore { node, space, ref path } => self.restore(node % nodes, space, path),
+            Action::Restore { node, space, ref path } => self.restore(node % nodes, space, path)?,
             Action::Drill { node, ref store, lost } => self.drill(node % nodes, store, lost)?,
             Action::DamageLog { node, before_end } => self.damage_log(node % nodes, before_end),
             Action::Release { node, space } => self.release(node % nodes, space),
@@ -284,7 +289,7 @@ impl Stage {
         let converged_after = self.rest()?;
         self.check_programs()?;
         self.check_old_versions()?;
-        let Self { world, done, destroyed, returns, readings, .. } = self;
-        Ok(Outcome { summary: world.summary(), converged_after, done, destroyed, returns, readings })
+        let Self { world, done, skipped, destroyed, returns, readings, .. } = self;
+        Ok(Outcome { summary: world.summary(), converged_after, done, skipped, destroyed, returns, readings })
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cs_proto::api::{Reply, Request};
 
 use super::{Stage, dir};
-use crate::generator::{GUEST_DIR, GUEST_SPACE};
+use crate::generator::{GUEST_SPACE, guest_dir_of};
 use crate::model::{FolderId, Mark, Save, marks, may_be_ignored};
 use crate::{Breach, Violation, programs};
 
@@ -45,12 +45,13 @@ impl Stage {
     }
 
     fn is_for_guests(&self, save: &Save) -> bool {
-        let was_there = |save: &Save| save.paths.iter().any(|path| path.split('/').next() == Some(GUEST_DIR));
+        let was_there = |save: &Save| save.paths.iter().any(|path| guest_dir_of(path).is_some());
         // An edit follows a file or directory that another device has moved there.
         let has_moved_there = |other: &Save| {
             other.paths.len() > 1 && was_there(other) && self.model.concerns(&save.path, other)
         };
         !save.is_private
+            && !save.is_beside_guests
             && (save.space == GUEST_SPACE
                 || was_there(save)
                 || self.model.saves.values().any(has_moved_there))
@@ -73,6 +74,9 @@ impl Stage {
     pub(super) fn check_at_rest(&mut self) -> Result<(), Violation> {
         self.observe()?;
         for ((node, space), id) in self.whole_folders() {
+            if !self.world.spaces(node).iter().any(|it| it.id == id && it.folder.is_some()) {
+                return Err(Violation::Diverged(format!("n{node} has forgotten its folder")));
+            }
             if let Some(path) = self.world.directory(node, &dir(space)).and_then(programs::first_broken) {
                 return Err(Breach::GroupTorn.at(node, &path));
             }

@@ -73,9 +73,14 @@ impl Stage {
             let own = self.world.id(node).to_string();
             self.world.ask_now(node, Request::Resume { space: Some(id.to_owned()) });
             if !self.follow_successor(node, space) {
-                match members.iter().any(|member| member.node == own && member.access != "none") {
-                    true => last = Some(node),
-                    false => self.note_gone(id, space, node),
+                match members.iter().find(|member| member.node == own).map(|member| &*member.access) {
+                    None | Some("none") => self.note_gone(id, space, node),
+                    // As a manager of the former era, it has become a member of the guests' space.
+                    Some("guest") => {
+                        self.world.ask_now(root, Request::Revoke { space: Some(id.to_owned()), node: own });
+                        self.note_gone(id, space, node);
+                    }
+                    Some(_) => last = Some(node),
                 }
             }
         }
