@@ -196,17 +196,20 @@ fn four_times_as_many_repositories_cost_about_four_times_as_much() {
 
 #[test]
 fn ignored_files_are_tried_again_a_few_at_a_time_and_all_come_when_their_rule_goes() {
-    let (mut world, _) = world_of(1, &[Access::Write]);
-    put(&mut world, 1, ".cosync/ignore", b"/old\n");
-    world.run_for(SECOND).unwrap();
-    fill(&mut world, 0, "old", MANY, binary("ignored"));
-    let before = world.steps(1);
-    world.run_for(30 * SECOND).unwrap();
-    let steps = world.steps(1) - before;
-    assert!(steps < 2 * MANY, "{steps}");
-    put(&mut world, 1, ".cosync/ignore", b"# nothing\n");
-    world.run_for(5 * SECOND).unwrap();
-    assert!((0..MANY).all(|n| file(&world, 1, &format!("old/{n}")).is_some()));
+    let [few, many] = [63, 255].map(|count| {
+        let (mut world, _) = world_of(1, &[Access::Write]);
+        put(&mut world, 1, ".cosync/ignore", b"/old\n");
+        world.run_for(SECOND).unwrap();
+        fill(&mut world, 0, "old", count, binary("ignored"));
+        let before = world.steps(1);
+        world.run_for(30 * SECOND).unwrap();
+        let steps = world.steps(1) - before;
+        put(&mut world, 1, ".cosync/ignore", b"# nothing\n");
+        world.run_for(5 * SECOND).unwrap();
+        assert!((0..count).all(|n| file(&world, 1, &format!("old/{n}")).is_some()));
+        steps
+    });
+    assert!(many < 2 * few, "{few} and {many} steps");
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use cs_folder::{Concern, Content, Event, LocalChange, RelPath};
-use cs_identity::SpaceId;
+use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
@@ -37,7 +37,12 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
             && (!is_known || may_be_of_predecessor(cx, spaces, part, (path, content)))
     };
     let waiting = match event {
-        Event::Changed { changes, .. } => Vec::from_iter(changes.extract_if(.., must_wait)),
+        Event::Changed { changes, .. } => {
+            for change in changes.iter_mut().filter(|change| change.base.is_empty()) {
+                change.base = base_by_outer(spaces, part, change).unwrap_or_default();
+            }
+            Vec::from_iter(changes.extract_if(.., must_wait))
+        }
         _ => Vec::new(),
     };
     let Some(Space { guest_share, files, .. }) = spaces.get_mut(&id) else { return };
@@ -52,6 +57,18 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         files.withhold(cx, &path);
         filter.withheld.insert(path);
     }
+}
+
+/// Returns the versions that a change replaces, if the outer space has it as an undisputed edit.
+///
+/// A directory that has moved file by file looks like a restored copy, whose changes have no base.
+fn base_by_outer(spaces: &Spaces, part: &Space, change: &LocalChange) -> Option<Vec<OpId>> {
+    let place = part.guest_share.place()?;
+    let path = RelPath::under(Some(place.dir()?), change.path.as_bytes()).ok()?;
+    let outer =
+        spaces.get(&place.outer)?.tree.node(&path).filter(|it| it.is_settled() && !it.in_conflict())?;
+    let held = &part.tree.node(&change.path)?.on_disk;
+    is_alike(&outer.winner()?.content, &change.content).then(|| held.to_vec())
 }
 
 /// Has the folder of a part report the paths that the outer space has got since.

@@ -1,5 +1,7 @@
 //! Recognises a renamed file by its inode, before it is read.
 
+use std::collections::BTreeSet;
+
 use crate::disk::Vfs;
 use crate::folder::Folder;
 use crate::folder::missing::Absence;
@@ -15,6 +17,24 @@ pub(crate) struct OldName {
 }
 
 impl<F: Vfs> Folder<F> {
+    /// Whether a scan of these paths would enter a directory that has replaced another one, and not notice that.
+    /// The rename must be reported first, and only a full scan finds its other names.
+    pub(crate) fn has_unreported_rename(&mut self, paths: &BTreeSet<RelPath>) -> Result<bool, FolderError> {
+        let above = paths
+            .iter()
+            .chain(&self.dirty)
+            .flat_map(|path| path.ancestors().take_while(|dir| !paths.contains(dir)));
+        for dir in BTreeSet::from_iter(above) {
+            if let Some(entry) = self.index.entry(&dir)?
+                && self.vfs.stat(&dir).is_ok_and(|stat| entry.is_other_dir(&stat) && !stat.foreign)
+                && !self.rules.ignores_at_any_depth(&dir, true)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns the name under which the index has the file at `path`, if a user took that name
     /// away. The file must have the same inode, size, time and mode.
     pub(crate) fn old_name(&mut self, path: &RelPath, is: &Stat) -> Result<Option<OldName>, FolderError> {

@@ -165,7 +165,10 @@ impl<F: Vfs> Folder<F> {
         self.check_root()?;
         // If the ignore rules have changed or the folder is a copy, unknown paths may be anywhere.
         // So everything is scanned.
-        let is_full = self.is_replaced || scope == Scope::All;
+        let is_full = match &scope {
+            Scope::Paths(paths) => self.is_replaced || self.has_unreported_rename(paths)?,
+            Scope::All => true,
+        };
         let scope =
             if self.rules.begin_scan(&self.vfs, &mut self.index, is_full) { Scope::All } else { scope };
         if scope == Scope::All {
@@ -211,7 +214,9 @@ impl<F: Vfs> Folder<F> {
         mut paths: BTreeSet<RelPath>,
     ) -> Result<Option<BTreeSet<RelPath>>, FolderError> {
         const WIDENED_MAX: usize = 16;
-        if scan.has_only_large() {
+        if self.has_unreported_rename(&paths)? {
+            return Ok(Some(paths));
+        } else if scan.has_only_large() {
             paths.extend(self.dirty.iter().cloned());
             scan.dirty.append(&mut self.dirty);
         } else if scan.widened == WIDENED_MAX {
@@ -297,24 +302,18 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Returns the outermost of these paths. A path in a directory that the index does not know is
-    /// replaced by that directory. So its rename is reported before the changes in it.
+    /// replaced by that directory.
     fn tops(&mut self, paths: impl Iterator<Item = RelPath>) -> Result<BTreeSet<RelPath>, FolderError> {
         let mut tops: BTreeSet<RelPath> = BTreeSet::new();
-        let mut known_dirs = BTreeSet::new();
         for mut top in paths.filter(|path| !is_reserved(path)) {
             top = behind_stub(&self.vfs, top.parent().as_ref(), top.name()).unwrap_or(top);
-            for dir in Vec::from_iter(top.ancestors().filter(|dir| !known_dirs.contains(dir))) {
-                let is_replaced =
-                    |entry: &Entry| self.vfs.stat(&dir).is_ok_and(|stat| entry.is_other_dir(&stat));
-                if self
-                    .index
-                    .entry(&dir)?
-                    .is_none_or(|entry| entry.content != Content::Dir || is_replaced(&entry))
-                {
+            let above: Vec<RelPath> = top.ancestors().collect();
+            for dir in above {
+                let known = self.index.entry(&dir)?;
+                if known.is_none_or(|entry| entry.content != Content::Dir) {
                     top = dir;
                     break;
                 }
-                known_dirs.insert(dir);
             }
             if !tops.range(..=&top).next_back().is_some_and(|last| last.holds(&top)) {
                 tops.insert(top);
