@@ -5,7 +5,9 @@
 
 use crate::{Script, Violation};
 
-/// The open kinds: a name, the actions that each needs, and words of its violation.
+const GUESTS_MOVE: &str = r#"from: "g", to: "gg""#;
+
+/// The open kinds: a name, words of each action that it needs, and words of its violation. `…` is any text.
 #[rustfmt::skip]
 pub const OPEN: &[(&str, &[&str], &str)] = &[
     ("one_store_is_behind", &["Drill"], "one store alone lacks"),
@@ -14,13 +16,21 @@ pub const OPEN: &[(&str, &[&str], &str)] = &[
     ("salvage_forgets_the_folder", &["DamageLog"], "forgotten its folder"),
     ("salvage_leaves_changes_waiting", &["DamageLog"], "wait for earlier ones"),
     ("space_of_guests_waits", &["JoinAsGuest"], "g: Syncing"),
+    ("lost_root_stays_with_guests", &["JoinAsGuest", "without: Some"], "g: of … others … connected"),
+    ("guests_stop_at_an_unnoticed_rename", &[GUESTS_MOVE], "g: Stopped"),
+    ("guests_get_the_old_name", &[GUESTS_MOVE], "from the old name of its directory"),
+    ("old_directory_of_guests_stays", &[GUESTS_MOVE], "differ…s0: g…: …Some(\"Dir"),
+    ("old_versions_of_guests_stay_behind", &[GUESTS_MOVE], "cannot be read…, g"),
 ];
 
 /// Returns the name of the open kind that may explain a failure. That is surer after shrinking.
 #[must_use]
 pub fn open_kind(script: &Script, violation: &Violation) -> Option<&'static str> {
     let text = violation.to_string();
-    let has = |action: &&str| script.steps.iter().any(|step| step.action.name() == *action);
-    let kind = OPEN.iter().find(|(_, actions, words)| text.contains(words) && actions.iter().all(has));
+    let has = |action: &&str| script.steps.iter().any(|step| format!("{:?}", step.action).contains(action));
+    let says = |words: &str| {
+        words.split('…').try_fold(&*text, |rest, part| Some(rest.split_once(part)?.1)).is_some()
+    };
+    let kind = OPEN.iter().find(|(_, actions, words)| says(words) && actions.iter().all(has));
     kind.map(|(name, ..)| *name)
 }

@@ -137,3 +137,16 @@ fn the_former_versions_of_a_file_are_known_until_it_was_gone_for_a_month() {
     peer.take(back).expect("no fuse");
     assert_eq!(rows_after(&mut peer, MONTH_MS), [2, 0]);
 }
+
+#[test]
+fn a_withdrawn_deletion_is_reported_again_on_each_kind_of_disk() {
+    for traits in [Traits::LINUX, Traits::WINDOWS, Traits::APFS] {
+        let mut peer = on(traits);
+        assert_eq!(refusal(&mut peer, "f", b"text"), None);
+        peer.vfs.remove_all(&path("f"));
+        for _ in 0..2 {
+            assert_eq!(changes(&mut peer, Scope::Paths([path("f")].into())).len(), 1, "{traits:?}");
+            peer.folder().expect("no fuse").withdraw(&path("f"));
+        }
+    }
+}

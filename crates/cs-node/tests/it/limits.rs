@@ -26,7 +26,7 @@ fn film(about: u32, bytes: usize) -> Vec<u8> {
 fn content_keeps_to_the_limit_of_its_direction() {
     const SECONDS: usize = 12;
     let lab = Lab::new();
-    let [(a, notes), (b, copy)] = pair(&lab);
+    let [(a, notes), (_b, copy)] = pair(&lab);
     a.json(&["limit", "up", "200kB/s"]);
     a.json(&["limit", "down", "100", "kB/s"]);
     let ways = [("up", &notes, &copy, 200_000), ("down", &copy, &notes, 100_000)];

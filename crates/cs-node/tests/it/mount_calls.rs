@@ -184,7 +184,8 @@ fn random_calls_have_the_same_results_as_in_a_plain_directory() {
 #[test]
 fn an_open_file_stays_itself_when_another_takes_its_name() {
     let lab = Lab::new();
-    let Some(Setting { all, listed, mnt, .. }) = &setting(&lab, |dir| put(dir, &[("d/f", "one")])) else {
+    let Some(Setting { all, listed, mnt, nodes, .. }) = &setting(&lab, |dir| put(dir, &[("d/f", "one")]))
+    else {
         return;
     };
     let open = |name: &str| OpenOptions::new().read(true).write(true).open(mnt.join(name)).unwrap();
@@ -203,6 +204,10 @@ fn an_open_file_stays_itself_when_another_takes_its_name() {
     fs::write(all.join("d/f"), "a longer version").unwrap();
     until("the new version", || {
         (old.metadata().is_ok() && listed.join("d/f").metadata().ok()?.len() > 3).then_some(())
+    });
+    // Until then, a change of the old file would count as an edit, and bring it back.
+    until("the end of the exchange", || {
+        nodes.iter().all(|node| node.space()["files_wanted"] == 0).then_some(())
     });
     assert_eq!((read(&open("d/f")), read(&old)), ("a longer version".into(), "One".into()));
     old.set_permissions(Permissions::from_mode(0o600)).unwrap();

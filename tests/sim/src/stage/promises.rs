@@ -31,6 +31,10 @@ impl Stage {
                     None => Breach::Invented,
                     Some(save) if save.author == node => continue,
                     Some(save) if save.is_damage => Breach::DamageSpread,
+                    Some(save) if space == GUEST_SPACE && save.is_beside_guests => {
+                        return Err(Breach::GuestGotMore
+                            .at(node, &format!("{path}, from the old name of its directory")));
+                    }
                     Some(save) if space == GUEST_SPACE && !self.is_for_guests(save) => Breach::GuestGotMore,
                     Some(save) if save.is_private => Breach::IgnoredShared,
                     Some(save) if save.hidden_from.contains(&node) && self.counts(save) => {
@@ -51,7 +55,6 @@ impl Stage {
             other.paths.len() > 1 && was_there(other) && self.model.concerns(&save.path, other)
         };
         !save.is_private
-            && !save.is_beside_guests
             && (save.space == GUEST_SPACE
                 || was_there(save)
                 || self.model.saves.values().any(has_moved_there))

@@ -333,7 +333,11 @@ impl<F: Vfs> Folder<F> {
             needs_lists |= !self.index.entry(top)?.is_some_and(|entry| entry.is_present());
         }
         Ok(match needs_lists {
-            true => vec![Work::Toward(None, tops.iter().cloned().collect())],
+            true => {
+                // No listing shows a deletion that must be reported again.
+                let again = tops.intersection(&self.withdrawn).cloned().map(Work::Probe);
+                again.chain([Work::Toward(None, tops.iter().cloned().collect())]).collect()
+            }
             false => tops.iter().rev().cloned().map(Work::Probe).collect(),
         })
     }
