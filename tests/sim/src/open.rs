@@ -15,6 +15,7 @@ pub const OPEN: &[(&str, &[&str], &str)] = &[
     ("store_stays_failed", &["Disturb"], "answer in time"),
     ("salvage_forgets_the_folder", &["DamageLog"], "forgotten its folder"),
     ("salvage_leaves_changes_waiting", &["DamageLog"], "wait for earlier ones"),
+    ("refused_name_outlives_its_file", &["WriteOdd"], "does not allow its name"),
     ("space_of_guests_waits", &["JoinAsGuest"], "g: Syncing"),
     ("lost_root_stays_with_guests", &["JoinAsGuest", "without: Some"], "g: of … others … connected"),
     ("guests_stop_at_an_unnoticed_rename", &[GUESTS_MOVE], "g: Stopped"),
