@@ -154,8 +154,17 @@ fn a_directory_moves_whole_with_its_ignored_files_also_if_its_new_name_came_firs
 }
 
 #[test]
+fn an_inner_folder_moves_with_its_private_directory() {
+    let mut peer = with_dir();
+    peer.vfs.put(&path("a/sub/.cosync/folder"), b"marker");
+    assert!(follow(&mut peer));
+    assert_eq!(peer.vfs.get(&path("b/sub/.cosync/folder")).unwrap(), b"marker");
+    assert_eq!(scan(&mut peer), (0, String::new()));
+}
+
+#[test]
 fn a_directory_stays_if_anything_under_either_name_is_unexpected() {
-    for name in ["a/note", "a/new", "a/sub/key", "a/sub/index.lock", "a/sub/.cosync/folder", "b/note", "b"] {
+    for name in ["a/note", "a/new", "a/sub/key", "a/sub/index.lock", "b/note", "b"] {
         let mut peer = with_dir();
         peer.vfs.put(&path(IGNORE_FILE), b"/a/sub/key\n*.lock\n");
         scan(&mut peer);
