@@ -47,6 +47,13 @@ impl Refusals {
         &self.others
     }
 
+    /// Notes that the core has heard of the refusal of a path.
+    pub(crate) fn note_reported(&mut self, path: &RelPath) {
+        if self.ignored.contains(path) {
+            self.news.remove(path);
+        }
+    }
+
     pub(crate) fn take_news(&mut self) -> BTreeSet<RelPath> {
         std::mem::take(&mut self.news)
     }

@@ -32,7 +32,10 @@ impl<F: Vfs> Worker<F> {
             Applied::Staged => self.staged += 1,
             Applied::Needs(chunks) => tell(Event::Needs { path, chunks }),
             Applied::Edited => self.edited(path, tell),
-            Applied::Refused(why) => tell(Event::trouble(path, why)),
+            Applied::Refused(why) => {
+                self.folder.refusals.note_reported(&path);
+                tell(Event::trouble(path, why));
+            }
         }
         Ok(())
     }
