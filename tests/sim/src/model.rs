@@ -170,7 +170,7 @@ pub(crate) fn marks(bytes: &[u8]) -> Vec<Mark> {
 
 /// Returns whether an ignore file may name a path on some device. Folders may then differ in it.
 pub(crate) fn may_be_ignored(path: &str) -> bool {
-    path.split('/').any(|part| PRIVATE_NAMES.contains(&part))
+    PRIVATE_NAMES.contains(&name(path))
 }
 
 /// Returns the last part of a path. The log of a database has the name of that database.

@@ -15,6 +15,7 @@ pub const OPEN: &[(&str, &[&str], &str)] = &[
     ("store_stays_failed", &["Disturb"], "answer in time"),
     ("salvage_forgets_the_folder", &["DamageLog"], "forgotten its folder"),
     ("salvage_leaves_changes_waiting", &["DamageLog"], "wait for earlier ones"),
+    ("lone_device_restores_lost_content", &["Restore {"], "on no device that is left"),
     ("refused_name_outlives_its_file", &["WriteOdd"], "does not allow its name"),
     ("database_is_missing", &["Transact", "Rename"], "is missing….db"),
     ("database_is_torn_among_rewinds", &["Transact", "Rewind"], "is torn….db-wal"),

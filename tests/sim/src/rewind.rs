@@ -40,23 +40,14 @@ impl World {
     /// # Errors
     /// As for [`World::preview`].
     pub fn restore_group(&mut self, node: usize, path: &str) -> Result<(), Violation> {
-        if self.can_restore(node, None, path)? {
+        let query = build!(PastQuery { path: Some(path.into()), select: PastSelection::Restored });
+        if self
+            .check_past(node, query)?
+            .is_some_and(|it| it.entries.iter().all(|entry| entry.obstacle.is_none()))
+        {
             self.ask_now(node, Request::Restore { space: None, path: path.into(), version: None });
         }
         Ok(())
-    }
-
-    /// Reads the previous content of a path, as `cosync restore` does before it changes anything.
-    pub(crate) fn can_restore(
-        &mut self,
-        node: usize,
-        space: Option<String>,
-        path: &str,
-    ) -> Result<bool, Violation> {
-        let query = build!(PastQuery { space, path: Some(path.into()), select: PastSelection::Restored });
-        Ok(self
-            .check_past(node, query)?
-            .is_some_and(|it| it.entries.iter().all(|entry| entry.obstacle.is_none())))
     }
 
     /// Lists paths and reads their old content. `None` if the node refuses.

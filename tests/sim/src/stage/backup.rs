@@ -62,14 +62,10 @@ impl Stage {
         is_asked
     }
 
-    pub(super) fn restore(&mut self, node: usize, space: usize, path: &str) -> Result<bool, Violation> {
-        let Some(id) = self.space_of(node, space) else { return Ok(false) };
-        if !self.world.can_restore(node, Some(id), path)? {
-            return Ok(false);
-        }
+    pub(super) fn restore(&mut self, node: usize, space: usize, path: &str) -> bool {
         self.world.ledger.note_rewound(path);
         self.world.ledger.decided.insert(path.to_owned());
-        Ok(self.begin(node, space, |space| Request::Restore { space, path: path.to_owned(), version: None }))
+        self.begin(node, space, |space| Request::Restore { space, path: path.to_owned(), version: None })
     }
 
     pub(super) fn remove(&mut self, node: usize, space: usize, path: &str) -> bool {

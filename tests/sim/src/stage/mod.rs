@@ -151,7 +151,7 @@ impl Stage {
             Action::AcceptRevoked { node, space } => self.accept_revoked(node % nodes, space)?,
             Action::NameMoment { node, space } => self.name_moment(node % nodes, space)?,
             Action::Resolve { node, space, ref keep } => self.resolve(node % nodes, space, keep),
-            Action::Restore { node, space, ref path } => self.restore(node % nodes, space, path)?,
+            Action::Restore { node, space, ref path } => self.restore(node % nodes, space, path),
             Action::Drill { node, ref store, lost } => self.drill(node % nodes, store, lost)?,
             Action::DamageLog { node, before_end } => self.damage_log(node % nodes, before_end),
             Action::Release { node, space } => self.release(node % nodes, space),
