@@ -5,7 +5,7 @@ use cs_folder::{Content, FileVersion, RelPath};
 use crate::base::context::Context;
 use crate::files::groups::kinds::{DOT_GIT, Kind, Role};
 use crate::files::groups::ledger::Sealed;
-use crate::files::groups::marks::Weight;
+use crate::files::groups::marks::{Weight, device};
 use crate::files::groups::sides::{Write, content, data, has_same_data, ids};
 use crate::files::groups::{Members, with_mark};
 use crate::files::merging::beside::beside;
@@ -47,8 +47,12 @@ impl Members<'_> {
                     .any(|it| it.author == sides[0].author && it.content == *there);
             // The first side may have removed a journal itself, and taken the other side's deletion for its own.
             let before = || {
-                let deletion = self.view.replica.stored_operation(cx, &versions.sides()[1].as_ref()?.id)?;
-                self.view.replica.content_of(cx, deletion.deps.first()?).filter(|_| *base == Content::Deleted)
+                let replica = self.view.replica;
+                let deletion = replica.stored_operation(cx, &versions.sides()[1].as_ref()?.id)?;
+                let deleted = replica.stored_operation(cx, deletion.deps.first()?)?;
+                let author = device(&replica.members.device_of(&deleted.author));
+                let was_seen = deleted.clock <= sides[0].state().changes.of(author);
+                (was_seen && *base == Content::Deleted).then(|| replica.content_of(cx, &deleted.id()))?
             };
             is_same &= role != Role::State
                 || has_followed
