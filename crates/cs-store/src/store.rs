@@ -16,7 +16,7 @@ use crate::keys;
 use crate::location::Location;
 use crate::log::Log;
 use crate::operation::{DocumentId, Filing, Operation};
-use crate::options::{OpenOptions, Recovery};
+use crate::options::{IndexState, OpenOptions, Recovery};
 use crate::recovery;
 use crate::salvage;
 use cs_identity::control::Statement;
@@ -75,7 +75,12 @@ impl<D: Disk> Store<D> {
             checkpoint_at,
             _lock: lock,
         };
-        store.checkpoint_if_due();
+        if opened.recovery.index == IndexState::Rebuilt {
+            // The index has the only other copy of the local facts (STORE-8). A failure leaves the log as it is.
+            let _ = store.write_index();
+        } else {
+            store.checkpoint_if_due();
+        }
         Ok((store, opened.recovery))
     }
 

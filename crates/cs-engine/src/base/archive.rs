@@ -216,6 +216,8 @@ enum Staged {
 pub(crate) struct Archive {
     store: RefCell<Box<dyn AnyStore>>,
     is_damaged: bool,
+    /// Whether only the log has a fact that no peer can return. A checkpoint copies it into the index.
+    pub(crate) has_single_copy: bool,
     broken: Cell<Option<StoreError>>,
     repairs: Cell<u32>,
     staged: Staged,
@@ -239,6 +241,7 @@ impl Archive {
         Self {
             store: RefCell::new(Box::new(store)),
             is_damaged: false,
+            has_single_copy: false,
             broken: Cell::new(None),
             repairs: Cell::new(0),
             staged: Staged::Changes,
@@ -346,6 +349,7 @@ impl Archive {
     /// Writes out the index, so that the next start has nothing to replay.
     pub(crate) fn checkpoint(&mut self) -> Result<(), StoreError> {
         self.check_caches()?;
+        self.has_single_copy = false;
         self.store.get_mut().checkpoint()
     }
 

@@ -1,12 +1,12 @@
 //! Operations that a damaged log has lost, and that stored ones name.
 //!
-//! Peers usually send them again. But an operation of this device may have reached no peer, and then no
-//! peer could ever accept those that follow it. So these are removed too, if they are versions of files.
+//! Peers usually send them again. But if no peer has one, no peer could ever accept those that follow
+//! it. So a device that may write removes these too, if they are versions of files.
 //! Peers return the ones that they have, and `files::unrecorded` makes edits of the rest.
 
 use std::collections::BTreeSet;
 
-use cs_identity::{OpId, Signed};
+use cs_identity::{OpId, Rights, Signed};
 use cs_store::Operation;
 
 use crate::base::context::Context;
@@ -32,8 +32,11 @@ impl Holes {
             self.dangling.contains(id) || !cx.store.has(id) && !replica.prune_list.may_be_gone(id)
         };
         let lost = Vec::from_iter(operation.deps.iter().chain(&operation.backlink).filter(is_lost).copied());
+        let members = &replica.members;
+        let may_write_again =
+            members.is_own(&operation.author) || members.rights_of(cx, &cx.me).contains(Rights::WRITE);
         let is_dangling = !lost.is_empty()
-            && replica.members.is_own(&operation.author)
+            && may_write_again
             && operation.document == document_id(KIND_FILE, &operation.path);
         self.were_found = true;
         self.missing.extend(lost);

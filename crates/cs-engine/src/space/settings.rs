@@ -165,6 +165,7 @@ impl Space {
     pub(crate) fn keep_settings(&self, cx: &mut Context) {
         let bytes = minicbor::to_vec(self.settings()).expect("writing to a vector cannot fail");
         cx.store.put_local(&settings_key(&self.id), &bytes);
+        cx.store.has_single_copy = true;
     }
 
     /// Closes the folder, and forgets what was in it. The new one is not opened yet.

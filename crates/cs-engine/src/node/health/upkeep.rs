@@ -40,7 +40,7 @@ pub(crate) fn keep_checkpoints(cx: &mut Context, spaces: &mut Spaces, is_disk_fu
 pub(crate) fn keep_store_small(cx: &mut Context, spaces: &Spaces, is_disk_full: bool) {
     let (before, examined) = (cx.store.log_bytes(), cx.store.examined_bytes());
     let is_busy = spaces.values().any(|space| space.files.is_scanning() || space.files.paths.under_way() > 0);
-    if !is_busy && cx.store.pending_bytes() > MOST_PENDING {
+    if !is_busy && (cx.store.has_single_copy || cx.store.pending_bytes() > MOST_PENDING) {
         // A failure loses nothing, and this is tried again.
         let _ = cx.store.checkpoint();
     } else if !is_busy {
