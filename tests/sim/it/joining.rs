@@ -121,8 +121,34 @@ fn one_invitation_admits_as_many_devices_as_it_says_and_no_revoked_one() {
     let colleague = members.iter().find(|it| it.node == world.id(2).to_string()).unwrap();
     assert!(colleague.why.starts_with("admitted by"), "{colleague:?}");
 
+    assert_eq!([3, 4].map(|node| joins(&mut world, node)), [true, false]);
+    assert_eq!(uses(&mut world, UsesQuery::default()), []);
+
     world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
     world.run_for(WHILE).unwrap();
-    assert_eq!([1, 3, 4].map(|node| joins(&mut world, node)), [false, true, false]);
-    assert_eq!(uses(&mut world, UsesQuery::default()), []);
+    assert!(!joins(&mut world, 1));
+}
+
+#[test]
+fn a_revocation_ends_the_invitations_for_several_devices_of_all_managers() {
+    let (mut world, _) = world_of(4, &[Access::Manage, Access::Write, Access::Write]);
+    let teams = [0, 1].map(|manager| {
+        let invited = invite(&mut world, manager, Access::Write);
+        let query = build!(UsesQuery { invitation: Some(invited.code.clone()), most: 50 });
+        world.call(manager, Call::Uses(query)).unwrap().unwrap();
+        invited
+    });
+    // A device that leaves ends no invitation.
+    world.ask(3, Request::Leave { space: None }).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+
+    world.kill(1);
+    let said = world.ask(0, Request::Revoke { space: None, node: world.id(2).to_string() }).unwrap();
+    assert!(matches!(&said, Ok(Reply::Done { message }) if message.contains(&teams[0].code)), "{said:?}");
+    world.start_after(1, Duration::ZERO);
+    world.run_for(WHILE).unwrap();
+    for team in teams {
+        let refusal = world.ask(2, join(team.invitation)).unwrap().unwrap_err();
+        assert!(refusal.message.contains("withdrawn"), "{refusal:?}");
+    }
 }

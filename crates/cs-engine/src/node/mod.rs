@@ -516,6 +516,7 @@ impl Node {
         if !self.cx.is_reader && self.hosting.tend(&mut self.cx, &mut self.spaces) {
             self.spaces_changed();
         }
+        self.end_shared_invitations();
         for space in self.spaces.values_mut() {
             space.limit_memory();
             space.announce_arrivals(&mut self.cx);

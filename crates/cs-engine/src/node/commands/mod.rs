@@ -371,7 +371,7 @@ impl Node {
             Request::Trust { space, node, trust, name } => {
                 trust::attest(cx, spaces, space.as_deref(), &node, trust, name)
             }
-            Request::Revoke { space, node } => revoking::revoke(cx, spaces, space.as_deref(), &node),
+            Request::Revoke { space, node } => revoking::revoke(self, space.as_deref(), &node),
             Request::Pause { space } => self.pause(space.as_deref(), true),
             Request::PauseFor { space, seconds } => self.pause_for(space.as_deref(), seconds),
             Request::Pauses => Ok(pausing::pauses(spaces)),

@@ -7,6 +7,7 @@ use cs_proto::build;
 use crate::backup::stores;
 use crate::base::answer::{Answer, done, not_found};
 use crate::base::context::Context;
+use crate::node::Node;
 use crate::node::people::{devices, trust};
 use crate::space::spaces::Spaces;
 use crate::space::{Space, guests};
@@ -66,9 +67,10 @@ fn admitted(cx: &Context, spaces: &Spaces, space: &Space, by: NodeId) -> Vec<Adm
 }
 
 /// Revokes a member of a space, or a guest of one of its directories.
-pub(super) fn revoke(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, node: &str) -> Answer {
+pub(super) fn revoke(node: &mut Node, named: Option<&str>, device: &str) -> Answer {
+    let Node { cx, spaces, .. } = node;
     let id = spaces.find(named)?;
-    let who = trust::find_device(cx, spaces, Some(&id.to_string()), node, &cx.petnames())?;
+    let who = trust::find_device(cx, spaces, Some(&id.to_string()), device, &cx.petnames())?;
     check_not_me(cx, who)?;
     let all = guests::with_parts(spaces, id);
     let knows = |space: &&&Space| space.replica.members.ever_had(&who, Rights::NONE);
@@ -81,7 +83,11 @@ pub(super) fn revoke(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>,
              until this device is up to date.",
         ));
     };
-    end_access(cx, spaces.get_mut(&found).expect("it was just found"), who)
+    let mut message = end_access(cx, spaces.get_mut(&found).expect("it was just found"), who)?;
+    for code in node.end_shared_invitations() {
+        message += &format!(" It may know the invitation {code} for several devices, so that has ended too.");
+    }
+    done(message)
 }
 
 fn check_not_me(cx: &Context, who: NodeId) -> Result<(), Problem> {
@@ -96,7 +102,7 @@ fn check_not_me(cx: &Context, who: NodeId) -> Result<(), Problem> {
 }
 
 /// Revokes a member together with the recovery keys that it made.
-fn end_access(cx: &mut Context, space: &mut Space, who: NodeId) -> Answer {
+fn end_access(cx: &mut Context, space: &mut Space, who: NodeId) -> Result<String, Problem> {
     if space.replica.members.graph.root() == Some(who) {
         return Err(Problem::new(
             ProblemCode::Forbidden,
@@ -134,5 +140,5 @@ fn end_access(cx: &mut Context, space: &mut Space, who: NodeId) -> Answer {
     if let Some(loss) = loss {
         message += &format!(" {loss} Do not erase it yet: it can be invited again.");
     }
-    done(message)
+    Ok(message)
 }

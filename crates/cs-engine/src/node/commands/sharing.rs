@@ -271,6 +271,15 @@ impl Node {
         }))
     }
 
+    /// Withdraws the invitations that a revoked device may know (NODE-6). Returns their codes.
+    pub(crate) fn end_shared_invitations(&mut self) -> Vec<String> {
+        let codes = self.invitations.end_after_revocation(&mut self.cx, &self.spaces);
+        if !codes.is_empty() {
+            self.announce_codes();
+        }
+        codes
+    }
+
     /// Withdraws an invitation, for `invitations --withdraw`.
     pub(crate) fn withdraw_invitation(&mut self, code: &str) -> Answer {
         if self.introductions.offers.decline(code) {

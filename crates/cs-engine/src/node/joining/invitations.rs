@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crypto::invite::{Code, CodeState, Exchange, Inviter, Meeting};
-use cs_identity::{NodeId, SpaceId};
+use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::api::Access;
 use cs_proto::ticket;
 use cs_proto::wire::Refusal;
@@ -17,6 +17,7 @@ use subtle::ConstantTimeEq;
 use crate::base::context::Context;
 use crate::node::commands::Terms;
 use crate::node::joining::slips;
+use crate::space::spaces::Spaces;
 
 const PREFIX: &[u8] = b"invitation/";
 /// Invitations of keepers have their own prefix. Older versions would treat them as ordinary ones.
@@ -144,6 +145,8 @@ pub(crate) struct Invitations {
     all: BTreeMap<[u8; 16], Invitation>,
     /// The key exchanges in progress: one for each peer.
     exchanges: BTreeMap<NodeId, ([u8; 16], Exchange)>,
+    /// For the space of each invitation for several devices: the number of its statements, and who was shut out then.
+    shut_out: BTreeMap<SpaceId, (usize, BTreeSet<OpId>)>,
 }
 
 impl Invitations {
@@ -156,7 +159,7 @@ impl Invitations {
             .chain(cx.store.local_prefix(KEEPERS))
             .chain(cx.store.local_prefix(LIMITED))
             .filter_map(|(_, bytes)| minicbor::decode::<Invitation>(&bytes).ok());
-        Self { all: kept.map(|i| (i.id(), i)).collect(), exchanges: BTreeMap::new() }
+        Self { all: kept.map(|i| (i.id(), i)).collect(), ..Self::default() }
     }
 
     /// Makes an invitation. Returns its secret and its short code.
@@ -304,6 +307,30 @@ impl Invitations {
         let Some(invitation) = self.find(cx, text) else { return false };
         self.keep(cx, Invitation { expires_unix_ms: 0, ..invitation });
         true
+    }
+
+    /// Withdraws the invitations for several devices whose space has shut out another device, which may know
+    /// them. Call this after each change. Returns their codes.
+    pub(crate) fn end_after_revocation(&mut self, cx: &mut Context, spaces: &Spaces) -> Vec<String> {
+        let is_shared = |one: &&Invitation| one.uses().1 > 1 && one.is_open(cx.unix_ms());
+        let shared = Vec::from_iter(self.all.values().filter(is_shared).cloned());
+        let before = std::mem::take(&mut self.shut_out);
+        let mut ended = Vec::new();
+        for invitation in shared {
+            let Some(space) = spaces.get(&invitation.space()) else { continue };
+            let members = &space.replica.members;
+            let known = before.get(&space.id);
+            let now = match known {
+                Some((statements, grants)) if *statements == members.graph.len() => grants.clone(),
+                _ => members.shut_out(cx),
+            };
+            if known.is_some_and(|(_, grants)| !now.is_subset(grants)) {
+                ended.push(invitation.code.clone());
+                self.keep(cx, Invitation { expires_unix_ms: 0, ..invitation });
+            }
+            self.shut_out.insert(space.id, (members.graph.len(), now));
+        }
+        ended
     }
 
     /// Lets an invitation admit this many devices in all. Returns `false` if none can be used.

@@ -165,6 +165,24 @@ impl Members {
         said.filter(is_still_away).map(|one| one.author).collect()
     }
 
+    /// Returns the last grant of each device that a manager has shut out: it has neither left, nor has its time ended.
+    pub(crate) fn shut_out(&self, cx: &Context) -> BTreeSet<OpId> {
+        let mut last = BTreeMap::new();
+        for statement in self.graph.statements() {
+            if let Some(grant) = statement.action.as_grant().filter(|it| it.rights.contains(Rights::READ)) {
+                last.insert(grant.holder, statement.id());
+            } else if matches!(statement.action, Action::Extension { kind: LEFT, .. }) {
+                last.remove(&statement.author);
+            }
+        }
+        self.graph.eras().for_each(|first| _ = last.entry(first.author).or_insert(first.id()));
+        self.marked_keys().for_each(|(_, key)| _ = last.remove(&key));
+        last.retain(|who, _| {
+            !self.is_member(who) && !self.is_spare_key(who) && self.ended_at(cx, who).is_none()
+        });
+        last.into_values().collect()
+    }
+
     /// Whether a member has left the space, and its old rights are still to be revoked.
     pub(crate) fn is_departing(&self, who: &NodeId) -> bool {
         self.graph.root() != Some(*who) && self.is_member(who) && self.departed().contains(who)
