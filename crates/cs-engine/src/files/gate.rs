@@ -109,6 +109,10 @@ impl Instruction {
         Self(Command::Report { path })
     }
 
+    pub(super) fn move_inner(from: RelPath, to: RelPath) -> Self {
+        Self(Command::MoveInner { from, to })
+    }
+
     pub(super) fn mend(path: RelPath) -> Self {
         Self(Command::Mend { path })
     }

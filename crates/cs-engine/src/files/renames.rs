@@ -9,6 +9,8 @@ use crate::base::context::Context;
 use crate::files::View;
 use crate::files::merging::renamed::fingerprint;
 use crate::files::tree::{Head, PathNode};
+use crate::files::versions::file_versions;
+use crate::replica::drafts::Edit;
 use crate::replica::{Body, Replica};
 
 /// The most renames in a row that are followed.
@@ -110,6 +112,36 @@ impl View<'_> {
             (Departure::Dir { stays_until }, _) => Some(stays_until),
             _ => None,
         }
+    }
+
+    /// Whether the directory that a path had at a hybrid time was deleted, and another one has got its name.
+    /// The later names of that other one are not its own.
+    pub(crate) fn has_other_dir(&self, cx: &Context, path: &RelPath, since: u64) -> bool {
+        let first = NewName { path: path.clone(), since };
+        let names = Vec::from_iter(
+            std::iter::successors(Some(first), |name| self.next_name(cx, name)).take(RENAMES_MAX),
+        );
+        let ends = names.iter().skip(1).map(|next| next.since).chain([u64::MAX]);
+        names.iter().zip(ends).any(|(name, until)| self.is_name_reused(cx, name, until))
+    }
+
+    fn is_name_reused(&self, cx: &Context, NewName { path: dir, since }: &NewName, until: u64) -> bool {
+        let drafts = self.replica.drafts.of(dir).into_iter().filter_map(|(_, draft)| match &draft.edit {
+            Edit::File(version) if draft.clock > *since => Some((draft.clock, version.clone())),
+            _ => None,
+        });
+        let deletions =
+            self.versions_after(cx, dir, *since).chain(drafts).filter(|(_, it)| it.content != Content::Dir);
+        let Some(deleted_at) = deletions.map(|(at, _)| at).min() else { return false };
+        let is_dir = |id: &OpId| self.replica.content_of(cx, id) == Some(Content::Dir);
+        let continues = |id: &OpId| {
+            self.replica.stored_version(cx, id).is_some_and(|it| it.is_restored())
+                || self.replica.stored_operation(cx, id).is_some_and(|it| it.deps.iter().any(is_dir))
+        };
+        let is_new = |it: &Head| {
+            it.content == Content::Dir && (deleted_at..until).contains(&it.clock) && !continues(&it.id)
+        };
+        file_versions(cx, self.replica, self.tree, dir).iter().any(is_new)
     }
 
     /// Returns the last versions of a path that are later than a hybrid time, each with its time.

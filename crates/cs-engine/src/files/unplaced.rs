@@ -1,6 +1,6 @@
 //! Takes back the versions that this device has written for a content that no device has (NODE-121).
 //!
-//! A decision, a merge of refs and a version that follows a rename all repeat a content from another place. A
+//! A decision, a restore, a merge of refs and a version that follows a rename repeat a content from elsewhere. A
 //! user may have overwritten or deleted it there a moment before. That newer state arrives as a change of its own.
 
 use std::collections::BTreeMap;
@@ -65,7 +65,7 @@ impl Unplaced {
     }
 
     /// Whether no folder is known to have had the newest version of a path.
-    pub(super) fn has(&self, view: View<'_>, path: &RelPath) -> bool {
+    pub(crate) fn has(&self, view: View<'_>, path: &RelPath) -> bool {
         let newest = || Some(view.tree.node(path)?.winner()?.content.fingerprint());
         self.contents.get(path).is_some_and(|content| newest().as_ref() == Some(content))
     }
@@ -89,8 +89,18 @@ impl Files {
             |path: &RelPath| (path.clone(), *self.unplaced.refused_since.get(path).unwrap_or(&cx.now));
         self.unplaced.refused_since = refused.map(since).collect();
         let lost = self.unplaced.refused_since.iter().filter(|(_, since)| **since + LOST_AFTER <= cx.now);
+        self.take_back_unplaced(cx, view, lost.map(|(path, _)| path))
+    }
+
+    /// Returns the actions that take back the unplaced versions at paths whose content is nowhere.
+    pub(crate) fn take_back_unplaced<'a>(
+        &self,
+        cx: &Context,
+        view: View<'_>,
+        lost: impl Iterator<Item = &'a RelPath>,
+    ) -> Vec<Action> {
         let (parts, files): (Vec<&RelPath>, _) =
-            lost.map(|(path, _)| path).partition(|path| self.groups.is_needed(path));
+            lost.filter(|path| self.unplaced.has(view, path)).partition(|path| self.groups.is_needed(path));
         let back = |path: &RelPath| {
             let node = view.tree.node(path)?;
             // Another side of a conflict survives the deletion.

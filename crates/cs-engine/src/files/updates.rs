@@ -148,6 +148,7 @@ impl Files {
         self.paths.edit(path, |state| state.was_replaced |= state.refused.take().is_some());
         self.paths.edit(path, |state| state.allowed.clear());
         self.deletions.applied(path);
+        self.moves.note_change(path);
         self.doubt_altered(path);
         self.heed_ignore_file(now, path);
     }

@@ -281,7 +281,7 @@ impl Space {
                 Restoration::File { content, deps } => {
                     // Earlier trouble with this path is settled by this edit.
                     self.files.paths.clear_failure(&path);
-                    self.write(cx, FileVersion::new(path, content), deps)?;
+                    self.repeat(cx, FileVersion::new(path, content).as_restored(), deps)?;
                 }
                 Restoration::Document(Some(value)) => _ = self.put(cx, &path, &value)?,
                 Restoration::Document(None) => _ = self.delete_document(cx, &path)?,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_folder::{Access, Event, RelPath};
+use cs_folder::{Access, ChunkRef, Event, RelPath};
 use cs_identity::{BlindPath, NodeId, OpId};
 use cs_proto::api::Ours;
 use cs_proto::wire::Message;
@@ -85,15 +85,9 @@ impl Space {
                     return Ok(());
                 }
             }
-            Event::Needs { path, mut chunks } => {
-                if self.files.groups.is_inner(&path) {
-                    let own = Vec::from_iter(
-                        chunks.iter().filter_map(|it| Some((*it, made(cx, &self.id, &it.id)?))),
-                    );
-                    chunks.retain(|chunk| own.iter().all(|(made, _)| made != chunk));
-                    self.files.hand_over(cx, own);
-                }
-                self.files.want_chunks(&self.tree, &path, &chunks);
+            Event::InnerMoved { to } => _ = self.files.moves.inner.insert(to, true),
+            Event::Needs { path, chunks } => {
+                fetch_needed(self, cx, &path, chunks);
                 return Ok(());
             }
             Event::Trouble { path, why, text } => {
@@ -420,5 +414,18 @@ impl Space {
         let is_busy = is_busy.then_some(true);
         let message = Message::Chunk { space: self.id.into(), id: id.into(), data: None, is_busy };
         self.links.send(cx, to, Lane::Control, &message);
+    }
+}
+
+/// Gets the chunks that the folder lacks for a path.
+fn fetch_needed(space: &mut Space, cx: &mut Context, path: &RelPath, mut chunks: Vec<ChunkRef>) {
+    if space.files.groups.is_inner(path) {
+        let own = Vec::from_iter(chunks.iter().filter_map(|it| Some((*it, made(cx, &space.id, &it.id)?))));
+        chunks.retain(|chunk| own.iter().all(|(made, _)| made != chunk));
+        space.files.hand_over(cx, own);
+    }
+    space.files.want_chunks(&space.tree, path, &chunks);
+    if !chunks.is_empty() {
+        groups::take_back_if_alone(space, cx, path);
     }
 }

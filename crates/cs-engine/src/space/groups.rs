@@ -10,13 +10,15 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::files::View;
 use crate::files::groups::{Action, Outside, Write, keep_made};
-use crate::files::reasons::Intent;
+use crate::files::reasons::{Intent, Wait};
 use crate::replica::replication::summaries::{FOLDER_FAILED, for_link};
 use crate::space::Space;
 
 /// Seals this device's changes of groups, and applies those of others.
 pub(super) fn review(space: &mut Space, cx: &mut Context) {
-    if !space.allows(cx, Intent::Member) {
+    // A host that stands by changes no member, but must know which state its folder holds.
+    let wait = space.with_planner(cx, |planner| planner.wait_of_all(Intent::Member));
+    if wait.is_some_and(|wait| wait != Wait::Standby) {
         return;
     }
     let links = space.files.groups.read_links(cx.now, &space.tree);
@@ -62,6 +64,20 @@ pub(super) fn take_back_lost(space: &mut Space, cx: &mut Context) {
     let _ = act(space, cx, actions);
 }
 
+/// The same for a content that the folder lacks, if the space has nobody to ask for it.
+pub(super) fn take_back_if_alone(space: &mut Space, cx: &mut Context, path: &RelPath) {
+    let members = &space.replica.members;
+    if space.files.unplaced.has(space.file_view(), path)
+        && space.merging.placing(path).is_none()
+        && members.other_devices().chain(members.all_keepers()).next().is_none()
+    {
+        let actions = space.files.take_back_unplaced(cx, space.file_view(), [path].into_iter());
+        // If this fails, `status` names the file.
+        let _ = act(space, cx, actions);
+        space.settle(cx);
+    }
+}
+
 /// Carries out a person's decision about the conflict of a group, and returns a text for that
 /// person.
 pub(crate) fn decide(
@@ -87,11 +103,11 @@ pub(crate) fn decide(
 pub(crate) fn write_whole(space: &mut Space, cx: &mut Context, writes: Vec<Write>) -> Result<(), Fault> {
     // Earlier trouble with these paths is settled by these edits.
     writes.iter().for_each(|(version, _)| space.files.paths.clear_failure(&version.path));
+    let mut actions = space.files.groups.together(space.file_view(), writes);
     if !space.may_sign(cx) {
-        // A seal cannot count drafts. They are signed together later.
-        return writes.into_iter().try_for_each(|(version, deps)| space.write(cx, version, deps).map(drop));
+        // A seal cannot count drafts. The review writes it when they are signed.
+        actions.retain(|action| !matches!(action, Action::Seal(_)));
     }
-    let actions = space.files.groups.together(space.file_view(), writes);
     act(space, cx, actions)
 }
 

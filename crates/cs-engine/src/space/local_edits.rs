@@ -254,13 +254,22 @@ impl Space {
     }
 
     fn restore_held(&mut self, cx: &mut Context, chosen: &Sparse<()>) -> Result<(), Fault> {
+        let mut of_groups = Vec::new();
         for (ref path, ()) in chosen.iter() {
             if let Some(content) = self.file_view().content_on_disk(cx, path) {
                 let deps = self.tree.node(path).map(|n| n.winning()).unwrap_or_default();
-                self.write(cx, FileVersion::new(path.clone(), content), deps)?;
+                let version = FileVersion::new(path.clone(), content).as_restored();
+                if self.files.groups.is_inner(path) {
+                    of_groups.push((version, deps));
+                    continue;
+                }
+                self.write(cx, version, deps)?;
             }
             self.files.deletions.restored(path);
         }
+        let members = Vec::from_iter(of_groups.iter().map(|(version, _)| version.path.clone()));
+        groups::write_whole(self, cx, of_groups)?;
+        members.iter().for_each(|path| self.files.deletions.restored(path));
         Ok(())
     }
 

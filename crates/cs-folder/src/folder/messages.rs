@@ -35,6 +35,13 @@ pub enum Command {
         /// comes first, and then those below it in order.
         pairs: Vec<[Update; 2]>,
     },
+    /// Let the `.cosync` of an inner folder follow its files, unless it has moved with them. `InnerMoved` follows.
+    MoveInner {
+        /// The old name of the inner folder.
+        from: RelPath,
+        /// Its new name.
+        to: RelPath,
+    },
     /// Scan some paths from the start, and then answer with `Surveyed`.
     Survey {
         /// The number of the request.
@@ -248,6 +255,11 @@ pub enum Event {
         traits: crate::values::Traits,
         /// The edits, each with the versions that its file held before, under any name.
         changes: Vec<(LocalChange, Vec<OpId>)>,
+    },
+    /// Answers `MoveInner`.
+    InnerMoved {
+        /// The new name.
+        to: RelPath,
     },
     /// Answers `Move`.
     Moved {

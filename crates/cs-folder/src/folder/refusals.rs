@@ -15,6 +15,10 @@ pub(crate) struct Refusals {
 }
 
 impl Refusals {
+    pub(crate) fn has(&self, path: &RelPath) -> bool {
+        self.ignored.contains(path) || self.others.contains_key(path)
+    }
+
     pub(crate) fn insert(&mut self, path: RelPath, why: Why) {
         self.remove(&path);
         if why == Why::Ignored {

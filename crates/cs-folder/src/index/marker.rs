@@ -108,6 +108,14 @@ pub(crate) fn is_replaced(vfs: &impl Vfs, index: &mut Index) -> Result<bool, Fol
     Ok(is_copy || written.iter().any(is_older) || time.saturating_sub(stat.ctime_ns) > ROUNDING_NS)
 }
 
+/// Lets the inner folder with this `.cosync` count as an older copy of itself. See [`is_replaced`].
+pub(crate) fn backdate(vfs: &impl Vfs, private_dir: &RelPath) -> Result<(), VfsError> {
+    const DAY_NS: i64 = 24 * 60 * 60 * 1_000_000_000;
+    let path = RelPath::under(Some(private_dir), MARKER).map_err(|_| VfsError::NotFound)?;
+    let stat = vfs.stat(&path)?;
+    vfs.open_or_create(&path)?.set_meta(stat.mode, stat.mtime_ns - DAY_NS)
+}
+
 fn identity(stat: &Stat) -> Vec<u8> {
     [stat.inode.to_be_bytes(), stat.ctime_ns.to_be_bytes(), stat.mtime_ns.to_be_bytes()].concat()
 }

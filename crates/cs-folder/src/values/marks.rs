@@ -1,7 +1,7 @@
 //! Marks that show how a version came about: by a merge, or by the return of an earlier version.
 
 use crate::values::names::controls_git;
-use crate::values::{Extension, FileVersion};
+use crate::values::{Content, Extension, FileVersion};
 
 /// The extensions with these marks.
 const MERGE: u16 = 2;
@@ -9,6 +9,7 @@ const ROLLBACK: u16 = 3;
 const CHOICE: u16 = 4;
 const NOTICED: u16 = 11;
 const FOUND: u16 = 12;
+const RESTORED: u16 = 13;
 
 impl FileVersion {
     /// Marks the version as an automatic merge of the versions that its operation replaces.
@@ -66,6 +67,18 @@ impl FileVersion {
     #[must_use]
     pub fn may_be_copied(&self) -> bool {
         controls_git(&self.path) && !self.has_mark(FOUND)
+    }
+
+    /// Notes that a directory is the one that was deleted, and not a new one of its name. Files get no mark.
+    #[must_use]
+    pub fn as_restored(self) -> Self {
+        if self.content == Content::Dir { self.marked(RESTORED) } else { self }
+    }
+
+    /// Whether the version has the mark of [`Self::as_restored`].
+    #[must_use]
+    pub fn is_restored(&self) -> bool {
+        self.has_mark(RESTORED)
     }
 
     fn marked(self, kind: u16) -> Self {

@@ -32,6 +32,10 @@ impl<F: Vfs> Worker<F> {
             Applied::Staged => self.staged += 1,
             Applied::Needs(chunks) => tell(Event::Needs { path, chunks }),
             Applied::Edited => self.edited(path, tell),
+            // A deleted path that this folder never had is no problem.
+            Applied::Refused(_) if !self.folder.refusals.has(&path) => {
+                tell(Event::Applied { path, versions })
+            }
             Applied::Refused(why) => {
                 self.folder.refusals.note_reported(&path);
                 tell(Event::trouble(path, why));

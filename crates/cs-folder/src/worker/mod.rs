@@ -426,6 +426,10 @@ impl<F: Vfs> Worker<F> {
             Command::Report { path } => self.report(path, tell)?,
             Command::Mend { path } => self.mend(path)?,
             Command::Move { pairs } => self.move_paths(pairs, unix_ms, tell)?,
+            Command::MoveInner { from, to } => {
+                self.folder.move_inner(&from, &to)?;
+                tell(Event::InnerMoved { to });
+            }
             Command::Survey { ticket, scopes } => self.wanted.surveys.push((ticket, scopes)),
             Command::Stage { ticket, root, updates } => {
                 self.together.stage(&mut self.folder, (ticket, root), updates)?;

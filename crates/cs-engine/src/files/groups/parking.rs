@@ -148,7 +148,7 @@ impl Groups {
         }
     }
 
-    pub(in crate::files) fn doubt_waits(&mut self, now: Duration) {
+    pub(crate) fn doubt_waits(&mut self, now: Duration) {
         self.active.clone().iter().for_each(|root| self.doubt_wait(now, root));
     }
 

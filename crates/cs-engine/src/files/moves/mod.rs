@@ -22,7 +22,7 @@ use crate::files::gate::Instruction;
 use crate::files::plan::{Planner, Surroundings};
 use crate::files::tree::{PathNode, Tree};
 use crate::files::updates::MAX_APPLYING;
-use crate::files::{Files, View};
+use crate::files::{Files, FolderState, View};
 use crate::replica::Replica;
 use crate::replica::replication::{Link, Links};
 use halves::Halves;
@@ -55,7 +55,7 @@ pub(crate) struct Moves {
     staying: BTreeSet<RelPath>,
     /// These old names, by new name.
     awaited: BTreeMap<RelPath, Vec<RelPath>>,
-    /// The new names among them that have got another version.
+    /// The new names among them that have changed.
     changed: Vec<RelPath>,
     /// The claims that are tried again.
     due: BTreeSet<RelPath>,
@@ -68,6 +68,8 @@ pub(crate) struct Moves {
     pub(super) look_at: Option<Duration>,
     /// The moves that were begun, and not sent.
     begun: Vec<Instruction>,
+    /// The new names of inner folders whose `.cosync` follows them, each with whether the folder has answered.
+    pub(crate) inner: BTreeMap<RelPath, bool>,
 }
 
 #[derive(Debug)]
@@ -106,7 +108,7 @@ impl Moves {
     pub(super) fn note_version(&mut self, version: &FileVersion) {
         let (path, is_old_name) = (&version.path, version.content == Content::Deleted);
         self.halves.remove(path);
-        self.changed.extend(self.awaited.contains_key(path).then(|| path.clone()));
+        self.note_change(path);
         self.has_news = self.has_news || version.origin().is_some() || version.departure().is_some();
         if self.claims.is_empty() || !is_old_name && version.origin().is_none() {
             return;
@@ -122,6 +124,11 @@ impl Moves {
         }
         // The deletion of a directory is written last.
         self.due.extend(self.leaving.get(path).filter(|_| is_old_name).into_iter().flatten().cloned());
+    }
+
+    /// Notes that the versions of a path change, or what the folder holds there.
+    pub(super) fn note_change(&mut self, path: &RelPath) {
+        self.changed.extend(self.awaited.contains_key(path).then(|| path.clone()));
     }
 
     /// Plans the old names again that wait for a path whose state has changed.
@@ -265,6 +272,22 @@ impl Files {
         let instruction = self.begin_pairs(&pairs);
         self.moves.begun.push(instruction);
         true
+    }
+
+    /// Lets the `.cosync` of an inner folder follow a rename. Call this until it returns true.
+    pub(crate) fn move_inner(&mut self, cx: &mut Context, tree: &Tree, from: &RelPath, to: &RelPath) -> bool {
+        if self.moves.is_off || self.dir.is_none() || self.moves.inner.get(to) == Some(&true) {
+            self.moves.inner.remove(to);
+            return true;
+        }
+        // Until then, the directory may move whole.
+        let have_files_moved =
+            !tree.has_unsettled_in(to) || !tree.is_unsettled(from) && !tree.is_unsettled(to);
+        let is_due = self.state == FolderState::Ready && tree.node(to).is_some() && have_files_moved;
+        if is_due && self.moves.inner.insert(to.clone(), false).is_none() {
+            self.send(cx, Instruction::move_inner(from.clone(), to.clone()));
+        }
+        false
     }
 
     /// Takes the folder's answer to a move.

@@ -328,9 +328,8 @@ fn put_back(cx: &mut Context, space: &mut Space, path: &RelPath, then: State) ->
     if let State::File(head) = then {
         // A file that was made private since then stays private.
         let access = space.tree.access(&head.id).max(space.tree.inherited_access(&deps));
-        return space
-            .write(cx, FileVersion::new(path.clone(), head.content).with_access(access), deps)
-            .map(drop);
+        let version = FileVersion::new(path.clone(), head.content).with_access(access).as_restored();
+        return space.repeat(cx, version, deps).map(drop);
     }
     if space.tree.has(path) {
         space.write(cx, FileVersion::new(path.clone(), Content::Deleted), deps)?;

@@ -5,13 +5,15 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Concern, Content, Event, LocalChange, RelPath};
+use cs_folder::{Concern, Content, Event, FileVersion, LocalChange, RelPath};
 use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
 use crate::files::paths::LeftOut;
+use crate::files::versions::lineage;
 use crate::space::Space;
+use crate::space::guests::directory;
 use crate::space::spaces::Spaces;
 
 /// The paths of a part that wait.
@@ -21,12 +23,16 @@ pub(crate) struct Filter {
     /// The new names of files that the part has.
     renamed: BTreeSet<RelPath>,
     /// Some counts of both spaces at the last comparison. It is repeated when one changes.
-    compared: Option<[usize; 7]>,
+    compared: Option<[usize; 8]>,
 }
 
 /// Takes the changes that must wait out of an event of a folder.
 pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &mut Event) {
-    let Some(part) = spaces.get(&id).filter(|it| it.guest_share.place().is_some()) else { return };
+    if spaces.get(&id).is_none_or(|it| it.guest_share.place().is_none()) {
+        return;
+    }
+    directory::restore_for_guests(cx, spaces, id, event);
+    let part = &spaces[&id];
     let must_wait = |LocalChange { path, content, .. }: &mut LocalChange| {
         // A repository or database is shared whole.
         let is_of_group = part.files.groups.is_inner(path)
@@ -84,11 +90,13 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &Spaces) {
         outer.files.left_out(&outer.tree).paths,
         part.tree.count_unsettled(),
         part.replica.operations.len(),
+        part.files.paths.stranded().count(),
         part.guest_share.stands_by().into(),
     ];
     if part.guest_share.filter.compared.replace(changes) == Some(changes) {
         return;
     }
+    take_back_overruled(cx, part, outer);
     part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| done_by_outer(part, outer));
     for path in part.files.concerned(&[Concern::Private]) {
         if !part.tree.has(path) && is_shared(others, part, path) {
@@ -100,6 +108,31 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &Spaces) {
             part.files.send(cx, Instruction::scan(Some(path)));
         } else {
             part.guest_share.filter.withheld.insert(path);
+        }
+    }
+}
+
+/// Replaces the versions that another host has passed on, and that have lost in the outer space since. Their
+/// content is only among the old versions of that space, where the part cannot get it.
+fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Space) {
+    let dir = part.guest_share.place().and_then(|place| place.dir());
+    let replacement = |path: &RelPath| {
+        let node = part.tree.node(path)?;
+        let passed =
+            node.winner().filter(|it| it.author == cx.me || part.guest_share.hosts.contains(&it.author))?;
+        let there = RelPath::under(dir, path.as_bytes()).ok()?;
+        let here = part.file_view().content_on_disk(cx, path).unwrap_or(Content::Deleted);
+        let has_lost = is_alike(&outer.tree.node(&there)?.winner()?.content, &here)
+            && lineage(cx, &outer.replica, &outer.tree, &there)
+                .any(|it| is_alike(&it.content, &passed.content));
+        let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
+        has_lost.then(|| (FileVersion::new(path.clone(), here), Vec::from_iter(replaced)))
+    };
+    let due = part.files.paths.stranded().filter(|path| !part.files.groups.is_inner(path));
+    for (version, deps) in Vec::from_iter(due.filter_map(replacement)) {
+        part.files.take_back(&version.path);
+        if part.write(cx, version, deps).is_ok() {
+            part.settle(cx);
         }
     }
 }
@@ -131,6 +164,10 @@ fn is_shared(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
     // A directory that the outer space has never had is shared by itself.
     let has_dir = |outer: &&Space| place.dir().is_none_or(|dir| outer.tree.node(dir).is_some());
     let Some(outer) = spaces.get(&place.outer).filter(has_dir) else { return true };
+    // A file below a deleted directory may belong to a new one, whose own version has not arrived.
+    if place.dir().is_some_and(|dir| !outer.tree.has(dir)) {
+        return false;
+    }
     RelPath::under(place.dir(), path.as_bytes()).is_ok_and(|path| {
         outer
             .tree

@@ -3,20 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_folder::{Content, RelPath};
 use cs_identity::{NodeId, Rights, SpaceId};
 use cs_proto::api::Access;
 
 use crate::base::context::Context;
 use crate::files::FolderState;
+use crate::files::renames::NewName;
 use crate::replica::keys::Keyring;
 use crate::replica::members::Members;
 use crate::replica::replication::Summary;
 use crate::replica::replication::summaries::NO_FOLDER;
 use crate::space::Space;
-use crate::space::guests::records::Named;
 use crate::space::guests::share::Place;
-use crate::space::guests::{around, bridge, filter, records};
+use crate::space::guests::{around, bridge, directory, filter, records};
 use crate::space::spaces::Spaces;
 
 /// Keeps the parts of all spaces in line with their outer spaces.
@@ -38,7 +37,7 @@ impl Hosting {
         }
         for id in parts(spaces) {
             with_others(spaces, id, |part, others| {
-                if is_in_place(cx, part, others) {
+                if directory::follow(cx, part, others) {
                     mind_folder(cx, part, others);
                 }
                 filter::pass_on(cx, part, others);
@@ -63,6 +62,8 @@ fn state_of(spaces: &Spaces) -> blake3::Hash {
         let graph = &space.replica.members.graph;
         hasher.update([graph.len(), graph.len_of_era()].map(usize::to_le_bytes).as_flattened());
         hasher.update(&[space.signer.has_caught_up(), space.ends_at.is_some()].map(u8::from));
+        hasher.update(&space.guest_share.dir_since.to_le_bytes());
+        hasher.update(&[space.guest_share.has_lost_dir.into()]);
         hasher.update(space.files.dir.as_ref().map_or(&[], |dir| dir.as_os_str().as_encoded_bytes()));
     }
     hasher.finalize()
@@ -90,7 +91,7 @@ fn review(cx: &mut Context, spaces: &mut Spaces) {
             let outer = part.guest_share.place().and_then(|place| others.get_mut(&place.outer));
             match outer.filter(|outer| !has_left(cx, outer)) {
                 Some(outer) => {
-                    agree_on_path(cx, part, outer);
+                    directory::agree_on_path(cx, part, outer);
                     agree_on_hosts(cx, part, outer);
                 }
                 None => part_ways(cx, part),
@@ -113,7 +114,7 @@ fn adopt_parts_of(cx: &mut Context, spaces: &mut Spaces, outer: SpaceId) {
     if has_left(cx, &spaces[&outer]) {
         return;
     }
-    for (id, Named { path, since }) in records::parts_in(&spaces[&outer].replica) {
+    for (id, NewName { path, since }) in records::parts_in(&spaces[&outer].replica) {
         if !spaces.contains_key(&id) && Place::load(cx, &id).is_none() {
             let mut part = Space::new(cx, id, id.to_string(), None, Keyring::default());
             part.guest_share.set_place(cx, &id, Some(Place { outer, path, is_adopted: true }));
@@ -142,41 +143,6 @@ fn part_ways(cx: &mut Context, part: &mut Space) {
         part.say_goodbye(cx);
     }
     part.guest_share.set_place(cx, &part.id, None);
-}
-
-/// Names the part in the outer space, or follows it to the path that another host has named.
-fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Space) {
-    let Some(place) = part.guest_share.place().cloned() else { return };
-    let here = match (&outer.files.dir, &part.files.dir) {
-        (Some(top), Some(dir)) => RelPath::inside(top, dir),
-        _ => Some(place.path.clone()),
-    };
-    let Some(here) = here else { return part.guest_share.set_place(cx, &part.id, None) };
-    part.guest_share.awaits_rename = false;
-    let chosen = Named { path: here, since: 0 };
-    let Named { path, since } = match records::parts_in(&outer.replica).remove(&part.id) {
-        Some(named) if named.path == chosen.path => named,
-        // The statement can overtake its rename, and the path has another directory until then.
-        Some(named) if chosen.path == place.path && named.since > 0 && part.guest_share.dir_since > 0 => {
-            part.guest_share.awaits_rename = named.since > part.guest_share.dir_since;
-            return;
-        }
-        Some(named) if chosen.path == place.path => {
-            close_folder(cx, part);
-            named
-        }
-        _ if name_part(cx, outer, part.id, &chosen) => chosen,
-        _ => return,
-    };
-    if path != place.path {
-        part.guest_share.set_place(cx, &part.id, Some(Place { path, ..place }));
-        part.guest_share.set_dir_since(cx, &part.id, since);
-    }
-}
-
-fn name_part(cx: &mut Context, outer: &mut Space, part: SpaceId, named: &Named) -> bool {
-    let Some(actions) = records::naming(&outer.replica, &part, named) else { return false };
-    outer.signer.is_caught_up(cx, &outer.replica) && actions.into_iter().all(|it| outer.state(cx, it).is_ok())
 }
 
 /// Admits the managing devices of the outer space to the part, and revokes its former ones.
@@ -224,36 +190,6 @@ fn is_unasked(cx: &Context, inner: &Members, outer: &Members, who: &NodeId) -> b
     };
     !manages(cx, inner, who)
         && (!inner.ever_had(who, Rights::MANAGE) || last_grant(inner) < last_grant(outer))
-}
-
-/// Lets a part follow a rename of its directory. Returns false while it cannot: another directory may get the old name.
-fn is_in_place(cx: &mut Context, part: &mut Space, others: &mut Spaces) -> bool {
-    let Some(place) = part.guest_share.place().filter(|place| place.dir().is_some()).cloned() else {
-        return true;
-    };
-    let Some(outer) = others.get_mut(&place.outer) else { return true };
-    let Some(newest) = outer.tree.node(&place.path).and_then(|node| node.winner()) else { return true };
-    if part.guest_share.dir_since == 0 && newest.content == Content::Dir {
-        part.guest_share.set_dir_since(cx, &part.id, newest.clock);
-    }
-    let since = part.guest_share.dir_since;
-    let Some(new) =
-        outer.file_view().last_name(cx, &place.path, since).filter(|new| since > 0 && new.path != place.path)
-    else {
-        if part.guest_share.awaits_rename {
-            close_folder(cx, part);
-        }
-        return !part.guest_share.awaits_rename;
-    };
-    close_folder(cx, part);
-    let new = Named { path: new.path, since: new.since };
-    // Until the rest of the rename is here, the new name may still have another directory.
-    let is_named = !outer.merging.following.dirs.has_new() && name_part(cx, outer, part.id, &new);
-    if is_named {
-        part.guest_share.set_place(cx, &part.id, Some(Place { path: new.path, ..place }));
-        part.guest_share.set_dir_since(cx, &part.id, new.since);
-    }
-    is_named
 }
 
 /// Keeps the folder of a part open while it has guests, and this device has all of its directory.
@@ -327,6 +263,7 @@ fn choose_host(cx: &mut Context, space: &mut Space) {
     let has_better = part.hosts.iter().any(|host| rank(host) < rank(&cx.me) && has_folder(host));
     let is_behind = !part.hosts.is_empty() && !signer.has_caught_up();
     if space.guest_share.set_standby(has_better || is_behind || part.stranger.is_some() || part.is_in_doubt) {
+        space.files.groups.doubt_waits(cx.now);
         space.files.write_again(cx);
         space.settle(cx);
     }

@@ -16,11 +16,13 @@
 //! |---|---|
 //! | `records` | the statements by which a space names its parts |
 //! | `hosting` | admits and revokes hosts, opens their folders, and chooses the active one |
+//! | `directory` | follows the directory of a part through renames and deletions |
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |
 //! | `purges` | purges a path in all spaces that have it |
 
 pub(crate) mod bridge;
+pub(crate) mod directory;
 pub(crate) mod filter;
 pub(crate) mod hosting;
 pub(crate) mod purges;
@@ -117,6 +119,7 @@ pub(crate) fn part_at(cx: &Context, spaces: &Spaces, dir: &Path) -> Option<Space
     let (outer, path) = around(spaces, dir)?;
     let is_it = |space: &&Space| {
         space.guest_share.place().is_some_and(|place| place.outer == outer.id && place.path == path)
+            && !space.guest_share.has_lost_dir
             && space.replica.members.may_invite(cx).is_ok()
     };
     spaces.space_in(dir).or_else(|| Some(spaces.values().find(is_it)?.id))
@@ -159,7 +162,12 @@ pub(crate) fn cannot_move(spaces: &Spaces, id: SpaceId, dir: &Path) -> Option<Pr
     let meets_newly = |other: &&Space| {
         let theirs = other.files.dir.as_deref();
         let is_known = former.is_some_and(|former| overlaps(theirs, former));
-        other.id != id && overlaps(theirs, dir) && !is_known
+        // A part may have closed its folder.
+        let is_outer =
+            std::iter::successors(outer_of(spaces, &spaces[&id]), |it| outer_of(spaces, it)).any(|outer| {
+                outer.id == other.id && theirs.is_some_and(|top| RelPath::inside(top, dir).is_some())
+            });
+        other.id != id && overlaps(theirs, dir) && !is_known && !is_outer
     };
     spaces.values().find(meets_newly).map(|other| overlapping(dir, other))
 }
@@ -244,6 +252,14 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
         );
         return vec![PathProblem { path: String::new(), why }];
     }
+    if inner.guest_share.has_lost_dir {
+        let why = format!(
+            "The directory of these guests was deleted, and they do not get the new one of its name. `cosync move DIR -s \
+             {}` gives them a directory again.",
+            inner.name
+        );
+        return vec![PathProblem { path: String::new(), why }];
+    }
     let is_there = |state: &FolderState| !matches!(state, FolderState::Failed(_));
     let Some(dir) = inner.files.dir.as_deref().filter(|_| is_there(&inner.files.state)) else {
         return Vec::new();
@@ -252,12 +268,12 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
         let path = RelPath::inside(outer.files.dir.as_deref()?, dir)?;
         let is_gone = outer.tree.node(&path).is_some_and(|node| node.is_gone());
         let is_ready = outer.files.state == FolderState::Ready;
-        (is_gone && is_ready && !outer.tree.walk(&path).any(|(_, node)| !node.is_gone())).then(|| {
+        (is_gone && is_ready).then(|| {
             let (name, outer) = (show(&path), &outer.name);
             PathProblem {
                 path: String::new(),
                 why: format!(
-                    "Another device of `{outer}` deleted or renamed `{name}`, so the files are gone here too. After a \
+                    "Another device of `{outer}` deleted or renamed `{name}`, so guests get nothing new. After a \
                      renaming, `cosync move DIR` continues with the new directory. `cosync restore {name} -s {outer}` \
                      brings it back."
                 ),

@@ -7,20 +7,15 @@ use cs_folder::RelPath;
 use cs_identity::control::{Action, ControlGraph};
 use cs_identity::{Rights, SpaceId};
 
+use crate::files::renames::NewName;
 use crate::replica::Replica;
 use crate::replica::statements::PART;
 
-/// Where a manager has named a part.
-pub(super) struct Named {
-    pub(super) path: RelPath,
-    /// The hybrid time of the rename that took its directory there. 0 if a user chose the path.
-    pub(super) since: u64,
-}
-
 /// Returns the statements that name a part. `None` without the keys of `outer`.
 ///
-/// The time has a statement of its own. Older nodes skip that, since no path has a NUL.
-pub(super) fn naming(outer: &Replica, part: &SpaceId, named: &Named) -> Option<Vec<Action>> {
+/// The time is 0 if a user chose the path. Otherwise it has a statement of its own.
+/// Older nodes skip that, since no path has a NUL.
+pub(super) fn naming(outer: &Replica, part: &SpaceId, named: &NewName) -> Option<Vec<Action>> {
     let key = key(outer)?;
     let statement = |ending: &[u8]| {
         let sealed =
@@ -32,7 +27,7 @@ pub(super) fn naming(outer: &Replica, part: &SpaceId, named: &Named) -> Option<V
 }
 
 /// Returns the parts that managers have named, each with its last path.
-pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, Named> {
+pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, NewName> {
     let Some(key) = key(outer) else { return BTreeMap::new() };
     let mut times: BTreeMap<Vec<u8>, Vec<u64>> = BTreeMap::new();
     let open = |body: &[u8]| {
@@ -43,7 +38,7 @@ pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, Named> {
             return None;
         }
         let since = times.get_mut(&plain[..]).and_then(Vec::pop).unwrap_or(0);
-        Some((SpaceId::from_bytes(*part), Named { path: RelPath::new(rest).ok()?, since }))
+        Some((SpaceId::from_bytes(*part), NewName { path: RelPath::new(rest).ok()?, since }))
     };
     bodies(&outer.members.graph).filter_map(open).collect()
 }

@@ -57,6 +57,8 @@ pub(crate) struct GuestShare {
     pub(super) dir_since: u64,
     /// Whether another host has followed a later rename of the directory.
     pub(super) awaits_rename: bool,
+    /// Whether its directory was deleted, and another one has got the name.
+    pub(super) has_lost_dir: bool,
     pub(super) filter: Filter,
     pub(super) has_guests: bool,
     /// A manager of the part that is no longer a member of the outer space.
@@ -101,6 +103,7 @@ impl GuestShare {
         }
         self.place = place;
         self.awaits_rename = false;
+        self.has_lost_dir = false;
         self.set_dir_since(cx, id, 0);
     }
 

@@ -5,7 +5,7 @@
 //! hold too:
 //! - The size and the modification time are the same.
 //! - The inode was created before it was last seen under the old name.
-//! - It is a directory, and a file in it was renamed with it.
+//! - It is a directory, and a file or the `.cosync` of an inner folder was renamed with it.
 //!
 //! Many programs save a file by renaming: the old text to a backup, or a new text over the file.
 //! That is an edit, and no rename.
@@ -20,7 +20,7 @@ use crate::disk::Vfs;
 use crate::index::Index;
 use crate::index::record::Entry;
 use crate::values::names::has_saving_ending;
-use crate::values::{Content, FolderError, Kind, RelPath, Stat, Version};
+use crate::values::{Content, FolderError, Kind, RESERVED, RelPath, Stat, Version};
 
 /// Two scans may each see one half of a rename. The first half is remembered for this long.
 const REMEMBERED_MS: u64 = 2_000;
@@ -187,7 +187,7 @@ impl Renames {
         (to, is): (&RelPath, &Stat),
     ) -> bool {
         let is_unchanged = match was.kind {
-            Kind::Dir => self.carried.contains(&hash_of_names(from, to)),
+            Kind::Dir => self.carried.contains(&hash_of_names(from, to)) || is_inner_folder(vfs, to),
             _ => was.may_be_copy(is),
         };
         let is_as_old = |created| match was.kind {
@@ -197,6 +197,12 @@ impl Renames {
         (was.kind, was.inode) == (is.kind, is.inode)
             && (is_unchanged || vfs.created_ns(to).is_some_and(is_as_old))
     }
+}
+
+/// Whether a directory has a `.cosync`. That counts only on a disk without times of creation.
+fn is_inner_folder(vfs: &impl Vfs, dir: &RelPath) -> bool {
+    vfs.created_ns(dir).is_none()
+        && RelPath::under(Some(dir), RESERVED.as_bytes()).is_ok_and(|it| vfs.stat(&it).is_ok())
 }
 
 fn hash_of_names(from: &RelPath, to: &RelPath) -> [u8; 16] {

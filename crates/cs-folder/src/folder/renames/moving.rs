@@ -11,8 +11,9 @@ use crate::disk::{Rename, Vfs};
 use crate::folder::Folder;
 use crate::folder::messages::Update;
 use crate::folder::place::Found;
+use crate::index::marker;
 use crate::index::record::Entry;
-use crate::values::{Content, FolderError, Kind, RelPath, Stat, is_reserved};
+use crate::values::{Content, FolderError, Kind, RESERVED, RelPath, Stat, is_reserved};
 
 impl<F: Vfs> Folder<F> {
     /// Carries out a [`Command::Move`](crate::Command::Move). Returns whether it could.
@@ -67,6 +68,24 @@ impl<F: Vfs> Folder<F> {
             self.note_placed(&new.path);
         }
         Ok(true)
+    }
+
+    /// Carries out a [`Command::MoveInner`](crate::Command::MoveInner).
+    pub(crate) fn move_inner(&mut self, from: &RelPath, to: &RelPath) -> Result<(), FolderError> {
+        let [Ok(old), Ok(new)] = [from, to].map(|dir| RelPath::under(Some(dir), RESERVED.as_bytes())) else {
+            return Ok(());
+        };
+        let is_left_over = self.is_left_over(from)?;
+        // Some files may not have moved yet, and the inner folder must not take them for deleted.
+        let is_ready = self.vfs.stat(&new).is_err() && marker::backdate(&self.vfs, &old).is_ok();
+        if is_ready && self.vfs.rename(&old, &new, Rename::NoReplace).is_ok() {
+            if is_left_over {
+                let _ = self.vfs.remove_dir(from);
+            }
+            self.unsynced = true;
+            self.vfs.sync().map_err(FolderError::Disk)?;
+        }
+        Ok(())
     }
 
     /// Returns the entry of an old name, if the disk has exactly the new content there.

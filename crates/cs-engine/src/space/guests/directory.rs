@@ -1,0 +1,116 @@
+//! Ties a part to its directory, and not to the name of that (NODE-83).
+//!
+//! A part follows each rename. If the directory is deleted, the part goes on only when that very directory is
+//! restored, or when a manager chooses another one.
+
+use cs_folder::{Content, Event, FileVersion, RelPath};
+use cs_identity::SpaceId;
+
+use crate::base::context::Context;
+use crate::files::renames::NewName;
+use crate::space::Space;
+use crate::space::guests::hosting::close_folder;
+use crate::space::guests::records;
+use crate::space::guests::share::Place;
+use crate::space::spaces::Spaces;
+
+/// Names the part in the outer space, or follows it to the path that another host has named.
+pub(super) fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Space) {
+    let Some(place) = part.guest_share.place().cloned() else { return };
+    let here = match (&outer.files.dir, &part.files.dir) {
+        (Some(top), Some(dir)) => RelPath::inside(top, dir),
+        _ => Some(place.path.clone()),
+    };
+    let Some(here) = here else { return part.guest_share.set_place(cx, &part.id, None) };
+    part.guest_share.awaits_rename = false;
+    let chosen = NewName { path: here, since: 0 };
+    let NewName { path, since } = match records::parts_in(&outer.replica).remove(&part.id) {
+        Some(named) if named.path == chosen.path => named,
+        // The statement can overtake its rename, and the path has another directory until then.
+        Some(named) if chosen.path == place.path && named.since > 0 && part.guest_share.dir_since > 0 => {
+            part.guest_share.awaits_rename = named.since > part.guest_share.dir_since;
+            return;
+        }
+        Some(named) if chosen.path == place.path => {
+            close_folder(cx, part);
+            named
+        }
+        _ if name_part(cx, outer, part.id, &chosen) => chosen,
+        _ => return,
+    };
+    let share = &mut part.guest_share;
+    if path != place.path {
+        share.set_place(cx, &part.id, Some(Place { path, ..place }));
+        share.set_dir_since(cx, &part.id, since);
+    } else if since > share.dir_since {
+        share.set_dir_since(cx, &part.id, since);
+    } else if since < share.dir_since && (since > 0 || share.has_lost_dir) {
+        // Several directories have had this name. Only the time shows a later host which one is meant.
+        name_part(cx, outer, part.id, &NewName { path, since: share.dir_since });
+    }
+}
+
+fn name_part(cx: &mut Context, outer: &mut Space, part: SpaceId, named: &NewName) -> bool {
+    let Some(actions) = records::naming(&outer.replica, &part, named) else { return false };
+    outer.signer.is_caught_up(cx, &outer.replica) && actions.into_iter().all(|it| outer.state(cx, it).is_ok())
+}
+
+/// Lets a part follow its directory. Returns whether its path has that directory, and closes its folder otherwise.
+pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) -> bool {
+    let Some(place) = part.guest_share.place().filter(|place| place.dir().is_some()).cloned() else {
+        return true;
+    };
+    let Some(outer) = others.get_mut(&place.outer) else { return true };
+    let Some(newest) = outer.tree.node(&place.path).and_then(|node| node.winner()) else { return true };
+    let share = &mut part.guest_share;
+    if share.dir_since == 0 && newest.content == Content::Dir {
+        share.set_dir_since(cx, &part.id, newest.clock);
+    }
+    let mut last = NewName { path: place.path.clone(), since: share.dir_since };
+    if last.since > 0 {
+        let view = outer.file_view();
+        last = view.last_name(cx, &last.path, last.since).unwrap_or(last);
+        share.has_lost_dir = view.has_other_dir(cx, &place.path, share.dir_since);
+    }
+    if last.path == place.path && !share.awaits_rename && !share.has_lost_dir {
+        return true;
+    }
+    close_folder(cx, part);
+    let has_followed = last.path != place.path
+        && !part.guest_share.has_lost_dir
+        // Until the rest of the rename is here, the new name may still have another directory.
+        && !outer.merging.following.dirs.has_new()
+        && outer.signer.is_caught_up(cx, &outer.replica)
+        && outer.files.move_inner(cx, &outer.tree, &place.path, &last.path)
+        && name_part(cx, outer, part.id, &last);
+    if has_followed {
+        part.guest_share.set_place(cx, &part.id, Some(Place { path: last.path, ..place }));
+        part.guest_share.set_dir_since(cx, &part.id, last.since);
+    }
+    has_followed
+}
+
+/// Gives a part the directory that its path has now, since a manager has chosen that.
+pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
+    let Some(place) = spaces[&id].guest_share.place() else { return };
+    let node = spaces.get(&place.outer).and_then(|outer| outer.tree.node(&place.path));
+    let newest = node.and_then(|node| node.heads().iter().map(|head| head.clock).max());
+    if let Some((part, clock)) = spaces.get_mut(&id).zip(newest) {
+        part.guest_share.set_dir_since(cx, &id, clock);
+    }
+}
+
+/// Restores the deleted directory of a part when a file of its guests arrives there.
+pub(super) fn restore_for_guests(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &Event) {
+    let Event::Applied { path, versions } = event else { return };
+    let part = &spaces[&id];
+    let has_arrived = part.files.is_open() && part.tree.has(path) && !versions.is_empty();
+    let Some(Place { outer, path, .. }) = part.guest_share.place().cloned() else { return };
+    if has_arrived
+        && let Some(outer) = spaces.get_mut(&outer)
+        && let Some(deletions) = outer.tree.node(&path).filter(|it| it.is_gone()).map(|it| it.winning())
+    {
+        // If this fails, the directory counts as a new one, and `status` asks.
+        let _ = outer.write(cx, FileVersion::new(path, Content::Dir).as_restored(), deletions);
+    }
+}
