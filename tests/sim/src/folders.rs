@@ -298,7 +298,7 @@ impl World {
 
     /// Passes news to the core when they arrive.
     pub(crate) fn news(&mut self, node: usize, space: SpaceId, event: Event) {
-        self.tell(|| format!("n{node} from its folder: {}", cut(format!("{event:?}"), 300)));
+        self.tell(|| format!("n{node} from its folder: {}", cut(format!("{event:?}"), 3000)));
         self.folder_input(node, space, event);
     }
 

@@ -55,6 +55,7 @@ pub(crate) struct Model {
     pub(crate) restored: BTreeSet<usize>,
     /// The directories of guests that each device has renamed.
     pub(crate) vacated: BTreeSet<(usize, String)>,
+    pub(crate) has_deleted_guest_dir: bool,
     /// How many paths users have removed.
     pub(crate) deletions: usize,
     /// The devices that have changed a file, by its name.

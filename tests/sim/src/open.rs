@@ -5,29 +5,14 @@
 
 use crate::{Script, Violation};
 
-const GUESTS_MOVE: &str = r#"from: "g", to: "gg""#;
-
 /// The open kinds: a name, words of each action that it needs, and words of its violation. `…` is any text.
 #[rustfmt::skip]
 pub const OPEN: &[(&str, &[&str], &str)] = &[
     ("one_store_is_behind", &["Drill"], "one store alone lacks"),
     ("lost_page_goes_unnoticed", &["Drill"], "a recovery lacks files, and reports success"),
     ("store_stays_failed", &["Disturb"], "answer in time"),
-    ("salvage_forgets_the_folder", &["DamageLog"], "forgotten its folder"),
-    ("salvage_leaves_changes_waiting", &["DamageLog"], "wait for earlier ones"),
-    ("lone_device_restores_lost_content", &["Restore {"], "on no device that is left"),
-    ("refused_name_outlives_its_file", &["WriteOdd"], "does not allow its name"),
-    ("database_is_missing", &["Transact", "Rename"], "is missing….db"),
-    ("database_is_torn_among_rewinds", &["Transact", "Rewind"], "is torn….db-wal"),
-    ("repositories_meet_among_guests", &["Commit", "JoinAsGuest"], "have another git repository"),
-    ("group_waits_among_renames", &["Commit", "Rename"], "s0: Syncing, 0 files wanted; []; Files that were changed"),
-    ("group_of_guests_stays_undecided", &["JoinAsGuest"], ", g: …waits for your decision"),
-    ("space_of_guests_waits", &["JoinAsGuest"], "g: Syncing"),
+    ("space_of_guests_waits", &["JoinAsGuest", "without: Some"], "g: Syncing"),
     ("lost_root_stays_with_guests", &["JoinAsGuest", "without: Some"], "g: of … others … connected"),
-    ("guests_stop_at_an_unnoticed_rename", &[GUESTS_MOVE], "g: Stopped"),
-    ("guests_get_the_old_name", &[GUESTS_MOVE], "from the old name of its directory"),
-    ("old_directory_of_guests_stays", &[GUESTS_MOVE], "differ…s0: g…: …Some(\"Dir"),
-    ("old_versions_of_guests_stay_behind", &[GUESTS_MOVE], "cannot be read…, g"),
 ];
 
 /// Returns the name of the open kind that may explain a failure. That is surer after shrinking.

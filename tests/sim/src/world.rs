@@ -453,7 +453,7 @@ impl World {
 
     fn tell_folder(&mut self, node: usize, space: SpaceId, command: cs_folder::Command) {
         self.ledger.note_command(node, space, &command);
-        self.tell(|| format!("n{node} to its folder: {}", cut(format!("{command:?}"), 300)));
+        self.tell(|| format!("n{node} to its folder: {}", cut(format!("{command:?}"), 3000)));
         self.command_folder(node, space, command);
     }
 
@@ -593,8 +593,13 @@ fn brief(result: &Result<Reply, Problem>) -> String {
     }
 }
 
-/// Returns the beginning of a text.
+/// Returns the beginning of a text, and of each list of bytes in it.
 pub(crate) fn cut(mut text: String, most: usize) -> String {
+    let mut numbers = 0;
+    text.retain(|it| {
+        numbers = if matches!(it, '0'..='9' | ',' | ' ') { numbers + usize::from(it == ',') } else { 0 };
+        numbers < 3
+    });
     if let Some(at) = (0..=most).rev().find(|at| text.is_char_boundary(*at)).filter(|_| text.len() > most) {
         text.truncate(at);
         text.push('…');

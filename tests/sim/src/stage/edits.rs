@@ -89,6 +89,10 @@ impl Stage {
             vfs.remove_all(&path(name));
             !removed.is_empty()
         });
+        if !removed.is_empty() && guest_dir_of(name) == Some(name) {
+            self.model.vacated.insert((folder.0, name.to_owned()));
+            self.model.has_deleted_guest_dir = true;
+        }
         self.model.deletions += removed.len();
         !removed.is_empty()
     }

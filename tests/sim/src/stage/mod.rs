@@ -1,5 +1,6 @@
 //! Carries out the actions of a script in a world.
 
+mod advice;
 mod backup;
 mod edits;
 mod faults;
@@ -272,6 +273,7 @@ impl Stage {
                 && (self.agree_to_stores()?
                     || self.repeat_recoveries()?
                     || self.replace_damaged_files()
+                    || self.mend_folders()?
                     || self.world.follow_advice()
                     || self.has_odd_names)
             {

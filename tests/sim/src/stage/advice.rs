@@ -1,0 +1,50 @@
+//! Follows the advice of `status` that changes a folder, so that the model must know of it.
+
+use std::time::Duration;
+
+use cs_proto::api::Request;
+
+use super::{Stage, dir};
+use crate::Violation;
+use crate::generator::{GUEST_DIR, GUEST_SPACE, guest_dir_of};
+
+impl Stage {
+    /// Returns whether there was any advice.
+    pub(super) fn mend_folders(&mut self) -> Result<bool, Violation> {
+        self.observe()?;
+        Ok(self.remove_strays() || self.give_guests_a_directory()?)
+    }
+
+    /// Removes the groups that users have made in the place of one that they had freed.
+    fn remove_strays(&mut self) -> bool {
+        let mut has_any = false;
+        for node in self.world.ledger.freeing.clone() {
+            for (space, id) in self.spaces.clone() {
+                let problems =
+                    self.world.spaces(node).into_iter().filter(|it| it.id == id).flat_map(|it| it.problems);
+                for stray in problems.filter(|it| it.why.ends_with("rename or remove this one")) {
+                    has_any |= self.delete((node, space), &stray.path);
+                }
+            }
+        }
+        has_any
+    }
+
+    /// Runs `cosync move` for guests whose directory a user has deleted.
+    fn give_guests_a_directory(&mut self) -> Result<bool, Violation> {
+        let is_rewound = self.world.ledger.rewound.iter().any(|path| guest_dir_of(path) == Some(path));
+        let Some(id) = self.spaces.get(&GUEST_SPACE).cloned() else { return Ok(false) };
+        let hosts = self.world.members().remove(&id).unwrap_or_default();
+        let asking =
+            hosts.iter().find(|(_, it)| it.problems.iter().any(|it| it.why.contains("`cosync move")));
+        let Some(&(node, _)) = asking.filter(|_| self.model.has_deleted_guest_dir || is_rewound) else {
+            return Ok(false);
+        };
+        self.model.vacated.clear();
+        self.model.saves.values_mut().for_each(|save| save.is_beside_guests = false);
+        self.write((node, 0), &format!("{GUEST_DIR}/again"), 100);
+        self.world.run_for(Duration::from_secs(10))?;
+        let request = Request::Move { space: Some(id), folder: format!("{}/{GUEST_DIR}", dir(0)) };
+        Ok(self.world.ask(node, request)?.is_ok())
+    }
+}
