@@ -37,13 +37,6 @@ pub(crate) fn write(
         if !begins_with(vfs, &partial, &piece.bytes) {
             let _ = vfs.remove_file(&partial);
         }
-        let mut taken = names(&path).map_while(|name| Some((vfs.stat(&name).ok()?, name)));
-        let earlier = taken.find(|(it, name)| {
-            (it.size, it.mtime_ns) == (file.size, modified_ns) && begins_with(vfs, name, &piece.bytes)
-        });
-        if let Some((_, name)) = earlier {
-            return Ok(answer(file.size, Some(name)));
-        }
     }
     let mut stored = vfs.stat(&partial).map_or(0, |stat| stat.size);
     if vfs.free_bytes().is_some_and(|free| free.saturating_sub(SPARED) < file.size.saturating_sub(stored)) {
@@ -138,7 +131,9 @@ mod tests {
             (1000, 2, "cd", 4, None),
             (1000, 0, "ab", 4, None),
             (1000, 4, "ef", 6, Some("d/a.jpg")),
-            (1000, 0, "ab", 6, Some("d/a.jpg")),
+            // The same size, time and beginning prove nothing.
+            (1000, 0, "ab", 2, None),
+            (1000, 2, "cdeX", 6, Some("d/a (2).jpg")),
             (2000, 0, "abcdef", 6, Some("d/a.jpg")),
             (2000, 0, "abcdeX", 6, Some("d/a (2).jpg")),
         ] {
