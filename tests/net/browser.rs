@@ -48,7 +48,7 @@ fn go(page: &mut Page, link: &str, heading: &str) {
 /// Opens Decide, and waits for the merged text. It loads last, and moves what is below it.
 fn go_to_merged_text(page: &mut Page) {
     go(page, "//nav//a[.='Decide']", "What needs you");
-    page.wait("document.querySelector('.merged mark') !== null");
+    page.wait("document.querySelector('.merged :is(mark, .unchosen)') !== null");
 }
 
 /// Opens the first space, and then one of its tabs.
@@ -115,6 +115,7 @@ fn clicks_choose_a_side_for_each_part_of_a_conflict() {
     disagree(&pair, "plan.txt", [&plan(["Friday", "rice", "town"]), &plan(["Sunday", "fish", "bed"])]);
     let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
     go_to_merged_text(&mut page);
+    assert_eq!(page.value("document.querySelectorAll('fieldset :checked').length"), 0);
     for word in ["Friday", "fish"] {
         page.click(&format!("//fieldset//pre[contains(., '{word}')]/preceding-sibling::label"));
     }

@@ -115,3 +115,27 @@ fn a_name_that_is_not_utf_8_opens_unless_another_looks_the_same() {
     add(b"bad\xfe.txt");
     page.shows("Several names look like");
 }
+
+#[test]
+fn the_qr_code_gives_files_and_nothing_else() {
+    let lab = Lab::new();
+    let pair = Pair::in_sync(&lab, &[("note.txt", "its text")]);
+    let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
+    go(&mut page, "//nav//a[.='Settings']", "Settings");
+    page.press("//button[.='Sign in a phone or another browser']");
+    page.click("//dialog//summary");
+    let link = super::secret(&mut page);
+    page.value("localStorage.clear(); null");
+    page.new_tab();
+    page.screen(WIDTH, "light");
+    page.visit(&link);
+    page.press("//a[strong='folder-a']");
+    choose(&mut page, &[lab.folder("roll", &[("photo", "new")]).join("photo")]);
+    arrives(&pair.folders[1].join("photo"), "new");
+    let shown = "[...document.querySelectorAll('nav a')].filter((it) => it.checkVisibility()).map((it) => it.text).join()";
+    assert_eq!(page.value(shown), "Files,Files,Deleted");
+    page.press("//a[.='note.txt']");
+    page.shows("its text");
+    page.value("location.hash = '#/settings'");
+    page.shows("signed in only for files");
+}

@@ -17,6 +17,7 @@ use crate::web::form::Form;
 use crate::web::jobs::{self, Work};
 use crate::web::pages::{autostart, invitations, merging, settings, stores};
 use crate::web::results::{self, Outcome};
+use crate::web::scope::Scope;
 use crate::web::{Shared, archive, content, phones, picker};
 
 /// The commands that a form may name. Others would need a terminal, or never end.
@@ -27,8 +28,14 @@ const COMMANDS: &str = "accept attach device follow free ignore internet invite 
 const PATIENCE: Duration = Duration::from_millis(700);
 
 /// Does what a form asks for. Unless `is_async`, this waits until a job ends or asks a question.
-pub(super) async fn carry_out(node: &Arc<Shared>, body: &str, is_async: bool) -> Result<Outcome, Problem> {
+pub(super) async fn carry_out(
+    node: &Arc<Shared>,
+    scope: Scope,
+    body: &str,
+    is_async: bool,
+) -> Result<Outcome, Problem> {
     let form: Form = serde_json::from_str(body).map_err(invalid)?;
+    scope.check_form(&form)?;
     let limit = if is_async { PATIENCE } else { Duration::MAX };
     let work = match form.text("request") {
         "command" => {

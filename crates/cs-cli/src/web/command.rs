@@ -21,6 +21,7 @@ use crate::system;
 use crate::system::place;
 use crate::text::config::page::Address;
 use crate::text::output;
+use crate::web::scope::Scope;
 use crate::web::sign_ins::SignIns;
 use crate::web::{Shared, lock, phones, server};
 
@@ -76,7 +77,7 @@ pub(crate) async fn run(client: &Client, web: Web) -> Result<(), Problem> {
     if client.out.is_live()
         && let Some(code) = phones::for_terminal(&client.home, &address)
     {
-        client.out.note(&format!("A phone signs in with this code:\n{code}"));
+        client.out.note(&format!("A phone signs in with this code, and gets only files:\n{code}"));
     }
     if !client.out.is_json() && !web.no_browser {
         open(client, &url).await;
@@ -145,7 +146,7 @@ async fn open(client: &Client, url: &str) {
 async fn serve(client: &Client) -> Result<(), Problem> {
     let (home, begun) = (&client.home, Instant::now());
     let print_link = |address: &Address, bound| {
-        let token = SignIns::of(home).new_token().map_err(failed)?;
+        let token = SignIns::of(home).new_token(Scope::Everything).map_err(failed)?;
         client.out.text(&format!("{}#{token}\n", address.url(bound)))
     };
     let held =

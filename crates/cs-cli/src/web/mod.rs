@@ -8,6 +8,7 @@
 //! | `command` | starts the node, the server and the browser |
 //! | `address` | which `Host` and `Origin` the server accepts |
 //! | `sign_ins` | the links that work once, and the keys that browsers get for them |
+//! | `scope` | what the sign-in of a phone may do |
 //! | `server` | the routes of HTTP |
 //! | `pages` | what each page shows |
 //! | `form`, `actions` | what a form asks for. Most forms are a command line |
@@ -28,6 +29,7 @@ mod phones;
 mod picker;
 mod results;
 pub(crate) mod route;
+mod scope;
 mod server;
 mod sign_ins;
 mod uploads;

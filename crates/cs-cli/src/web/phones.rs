@@ -12,6 +12,7 @@ use qrcode::{EcLevel, QrCode};
 use crate::text::config::page::Address;
 use crate::web::form::Form;
 use crate::web::results::secret;
+use crate::web::scope::Scope;
 use crate::web::sign_ins::SignIns;
 use crate::web::widgets::button;
 use crate::web::{Shared, lock};
@@ -24,10 +25,11 @@ pub(super) fn dialog(node: &Shared, form: &Form) -> io::Result<Markup> {
     });
     let (address, page) = (moved.as_ref().unwrap_or(&node.address), form.text("page"));
     let urls = if is_local(page) { reachable(address, own_ips()) } else { vec![page.to_owned()] };
-    let token = node.sign_ins.new_token()?;
+    let token = node.sign_ins.new_token(Scope::Files)?;
     let code = |url: &str| secret(&format!("{url}#{token}"), &format!("{url}#{token}"));
     let markup = html! {
         h2 { "Sign in a phone or another browser" }
+        p { "It can then read, add and restore files. For settings and devices, use the link of " code { "cosync web" } "." }
         @if let Some((first, others)) = urls.split_first() {
             p { "Point the camera of the phone at this code, or open the link. It works once, within an hour." }
             (code(first))
@@ -59,7 +61,11 @@ pub(super) fn dialog(node: &Shared, form: &Form) -> io::Result<Markup> {
 
 /// Returns the QR code of a new link, if other devices can reach the page.
 pub(super) fn for_terminal(home: &Home, address: &Address) -> Option<String> {
-    let link = format!("{}#{}", reachable(address, own_ips()).first()?, SignIns::of(home).new_token().ok()?);
+    let link = format!(
+        "{}#{}",
+        reachable(address, own_ips()).first()?,
+        SignIns::of(home).new_token(Scope::Files).ok()?
+    );
     let code = QrCode::with_error_correction_level(link, EcLevel::L).ok()?;
     Some(code.render::<Dense1x2>().dark_color(Dense1x2::Light).light_color(Dense1x2::Dark).build())
 }

@@ -12,6 +12,7 @@ use axum::{Json, Router};
 use cs_proto::api::ProblemCode;
 
 use crate::web::results::Outcome;
+use crate::web::sign_ins::Visitor;
 use crate::web::{Shared, actions, address, pages, sign_ins, uploads, widgets};
 
 /// Longest body of a request in bytes.
@@ -82,16 +83,16 @@ async fn guard(State(shared): Node, request: Request, next: Next) -> Response {
     response
 }
 
-/// Exchanges the token of a link for a key. A browser that has one keeps it.
+/// Exchanges the token of a link for a key. A browser keeps one that allows as much.
 async fn session(State(shared): Node, headers: HeaderMap, token: String) -> Response {
-    if !shared.sign_ins.take_token(&token) {
+    let Some(scope) = shared.sign_ins.take_token(&token) else {
         return (StatusCode::FORBIDDEN, "This link was used already, or is older than an hour.")
             .into_response();
-    }
-    if signed_in(&shared, &headers).is_some() {
+    };
+    if signed_in(&shared, &headers).is_some_and(|it| it.scope >= scope) {
         return text(&headers, KEY).to_owned().into_response();
     }
-    match shared.sign_ins.new_key(&sign_ins::browser(text(&headers, "user-agent"))) {
+    match shared.sign_ins.new_key(scope, &sign_ins::browser(text(&headers, "user-agent"))) {
         Ok(key) => key.into_response(),
         Err(error) => (StatusCode::INSUFFICIENT_STORAGE, format!("The sign-in cannot be stored: {error}."))
             .into_response(),
@@ -106,11 +107,9 @@ async fn view(State(shared): Node, headers: HeaderMap, path: String) -> Response
 
 /// Does what a form asks for. With `Prefer: respond-async` (RFC 7240), long work is answered early.
 async fn carry_out(State(shared): Node, headers: HeaderMap, body: String) -> Response {
-    if signed_in(&shared, &headers).is_none() {
-        return signed_out();
-    }
+    let Some(sign_in) = signed_in(&shared, &headers) else { return signed_out() };
     let is_async = text(&headers, "prefer").contains("respond-async");
-    let (status, markup) = match actions::carry_out(&shared, &body, is_async).await {
+    let (status, markup) = match actions::carry_out(&shared, sign_in.scope, &body, is_async).await {
         Ok(Outcome::Done(markup)) => (StatusCode::OK, markup),
         Ok(Outcome::Failed(markup)) => (StatusCode::CONFLICT, markup),
         Ok(Outcome::Open { job, markup }) => {
@@ -151,8 +150,7 @@ async fn file(State(shared): Node, Path(link): Path<String>) -> Response {
     shared.downloads.take(&link).unwrap_or_else(gone)
 }
 
-/// Returns the ID of the request's sign-in.
-fn signed_in(shared: &Shared, headers: &HeaderMap) -> Option<String> {
+fn signed_in(shared: &Shared, headers: &HeaderMap) -> Option<Visitor> {
     shared.sign_ins.check(text(headers, KEY)).inspect(|_| shared.note_visit())
 }
 

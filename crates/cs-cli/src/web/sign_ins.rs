@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use cs_daemon::Home;
 use cs_folder::system::{create_private, write_private};
 
+use crate::web::scope::Scope;
 use crate::web::secret;
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
@@ -42,46 +43,59 @@ pub(super) struct SignIn {
     pub(super) unused_for: Duration,
 }
 
+/// The sign-in that a request comes from.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Visitor {
+    pub(super) id: String,
+    pub(super) scope: Scope,
+}
+
 impl SignIns {
     pub(super) fn of(home: &Home) -> Self {
         let dir = home.path().join("web");
         Self { tokens: dir.join("tokens"), keys: dir.join("keys") }
     }
 
-    pub(super) fn new_token(&self) -> io::Result<String> {
-        add(&self.tokens, "")
+    pub(super) fn new_token(&self, scope: Scope) -> io::Result<String> {
+        add(&self.tokens, scope, "")
     }
 
     /// Writes a file that leads a browser to a link, and that is removed with its token. Other users
     /// can read the arguments of a program, so the link itself must not be one.
     pub(super) fn write_opener(&self, dir: &Path, url: &str) -> io::Result<PathBuf> {
-        let id = id_of(url.rsplit('#').next().unwrap_or_default());
+        let id = id_of(Scope::Everything, url.rsplit('#').next().unwrap_or_default());
         let opener = dir.join(format!("cosync-sign-in-{id:.8}.html"));
         fs::write(self.tokens.join(&id), opener.to_string_lossy().as_bytes())?;
         let text = format!("<!doctype html><meta http-equiv=\"refresh\" content=\"0; url={url}\">\n");
         write_private(&opener, text.as_bytes()).map(|()| opener)
     }
 
-    /// Uses a token up. Returns `false` if it is wrong, used or too old.
-    pub(super) fn take_token(&self, token: &str) -> bool {
-        let file = self.tokens.join(id_of(token));
-        let is_fresh = age(&file).is_some_and(|age| age < TOKEN_LIMIT);
-        remove_opener(&file);
-        fs::remove_file(file).is_ok() && is_fresh
+    /// Uses a token up. Returns `None` if it is wrong, used or too old.
+    pub(super) fn take_token(&self, token: &str) -> Option<Scope> {
+        Scope::ALL.into_iter().find(|scope| {
+            let file = self.tokens.join(id_of(*scope, token));
+            let is_fresh = age(&file).is_some_and(|age| age < TOKEN_LIMIT);
+            remove_opener(&file);
+            fs::remove_file(file).is_ok() && is_fresh
+        })
     }
 
-    pub(super) fn new_key(&self, browser: &str) -> io::Result<String> {
-        add(&self.keys, browser)
+    pub(super) fn new_key(&self, scope: Scope, browser: &str) -> io::Result<String> {
+        let limit = if scope == Scope::Files { ", only files" } else { "" };
+        add(&self.keys, scope, &format!("{browser}{limit}"))
     }
 
-    /// Returns the ID of the sign-in with this key, and prolongs it.
-    pub(super) fn check(&self, key: &str) -> Option<String> {
-        let id = id_of(key);
-        let file = self.keys.join(&id);
-        if age(&file).filter(|age| *age < KEY_LIMIT)? > HOUR {
-            let _ = File::options().write(true).open(file).and_then(|it| it.set_modified(SystemTime::now()));
-        }
-        Some(id)
+    /// Returns the sign-in with this key, and prolongs it.
+    pub(super) fn check(&self, key: &str) -> Option<Visitor> {
+        Scope::ALL.into_iter().find_map(|scope| {
+            let id = id_of(scope, key);
+            let file = self.keys.join(&id);
+            if age(&file).filter(|age| *age < KEY_LIMIT)? > HOUR {
+                let _ =
+                    File::options().write(true).open(file).and_then(|it| it.set_modified(SystemTime::now()));
+            }
+            Some(Visitor { id, scope })
+        })
     }
 
     pub(super) fn list(&self) -> Vec<SignIn> {
@@ -135,14 +149,19 @@ pub(super) fn browser(agent: &str) -> String {
     browser.unwrap_or("A browser").to_owned() + &system.map(|it| format!(" on {it}")).unwrap_or_default()
 }
 
-fn add(dir: &Path, text: &str) -> io::Result<String> {
+fn add(dir: &Path, scope: Scope, text: &str) -> io::Result<String> {
     let secret = secret();
     create_private(dir)?;
-    write_private(&dir.join(id_of(&secret)), text.as_bytes()).map(|()| secret)
+    write_private(&dir.join(id_of(scope, &secret)), text.as_bytes()).map(|()| secret)
 }
 
-fn id_of(secret: &str) -> String {
-    blake3::hash(secret.as_bytes()).to_string()
+/// Each scope has a hash of its own. So an older server, which knows no scopes, refuses a phone.
+fn id_of(scope: Scope, secret: &str) -> String {
+    let hash = match scope {
+        Scope::Everything => blake3::hash(secret.as_bytes()),
+        Scope::Files => blake3::derive_key("cosync 2026 sign-in for files", secret.as_bytes()).into(),
+    };
+    hash.to_string()
 }
 
 fn files(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
@@ -172,11 +191,11 @@ mod tests {
     fn a_link_ends_after_an_hour_and_a_key_after_90_days_without_use() {
         let temp = tempfile::tempdir().unwrap();
         let sign_ins = SignIns::of(&Home::find(Some(temp.path().into())).unwrap());
-        let [early, late] = [(); 2].map(|()| sign_ins.new_token().unwrap());
-        let key = sign_ins.new_key("").unwrap();
-        assert!(sign_ins.take_token(&early));
+        let [early, late] = [(); 2].map(|()| sign_ins.new_token(Scope::Files).unwrap());
+        let key = sign_ins.new_key(Scope::Everything, "").unwrap();
+        assert_eq!(sign_ins.take_token(&early), Some(Scope::Files));
         make_older(&sign_ins.tokens, TOKEN_LIMIT);
-        assert!(!sign_ins.take_token(&late));
+        assert_eq!(sign_ins.take_token(&late), None);
         for _ in 0..2 {
             make_older(&sign_ins.keys, KEY_LIMIT - HOUR);
             assert!(sign_ins.check(&key).is_some());

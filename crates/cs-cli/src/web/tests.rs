@@ -1,5 +1,6 @@
 //! Requests of the page itself, and of other sites.
 
+use super::scope::Scope;
 use super::server::KEY;
 use super::*;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -29,19 +30,19 @@ async fn send(host: &str, method: &str, path: &str, headers: &[(&str, &str)], bo
 }
 
 /// Serves the page of a state directory without a node. Returns its address and a token.
-async fn server() -> (tempfile::TempDir, String, String) {
+async fn server(scope: Scope) -> (tempfile::TempDir, String, String) {
     let dir = tempfile::tempdir().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let bound = listener.local_addr().unwrap();
     let shared = Shared::new(Home::find(Some(dir.path().into())).unwrap(), Address::default(), bound);
-    let (token, host) = (shared.sign_ins.new_token().unwrap(), bound.to_string());
+    let (token, host) = (shared.sign_ins.new_token(scope).unwrap(), bound.to_string());
     tokio::spawn(axum::serve(listener, server::router(shared.into())).into_future());
     (dir, host, token)
 }
 
 #[tokio::test]
 async fn the_token_works_once_and_gives_the_key() {
-    let (_dir, host, token) = server().await;
+    let (_dir, host, token) = server(Scope::Everything).await;
     let own = [("host", host.as_str())];
     assert_eq!(send(&host, "POST", "/view", &own, "/").await.status, StatusCode::FORBIDDEN);
     assert_eq!(send(&host, "POST", "/session", &own, "wrong").await.status, StatusCode::FORBIDDEN);
@@ -56,7 +57,7 @@ async fn the_token_works_once_and_gives_the_key() {
 
 #[tokio::test]
 async fn nothing_is_done_without_a_key_or_outside_the_commands_of_the_page() {
-    let (dir, host, token) = server().await;
+    let (dir, host, token) = server(Scope::Everything).await;
     let own = [("host", host.as_str())];
     let setting = r#"{"request":"settings","was":{"node.lan":true}}"#;
     assert_eq!(send(&host, "POST", "/do", &own, setting).await.status, StatusCode::FORBIDDEN);
@@ -78,7 +79,7 @@ async fn nothing_is_done_without_a_key_or_outside_the_commands_of_the_page() {
 
 #[tokio::test]
 async fn other_sites_and_names_get_nothing() {
-    let (_dir, host, token) = server().await;
+    let (_dir, host, token) = server(Scope::Everything).await;
     for headers in [
         vec![("host", "evil.example")],
         vec![("host", host.as_str()), ("origin", "http://evil.example")],
@@ -91,4 +92,42 @@ async fn other_sites_and_names_get_nothing() {
     let policy = page.headers.get(header::CONTENT_SECURITY_POLICY).unwrap().to_str().unwrap();
     assert!(policy.contains("frame-ancestors 'none'") && !policy.contains("unsafe"));
     assert_eq!(page.headers.get(header::CACHE_CONTROL).unwrap(), "no-store");
+}
+
+/// Returns the names in the arms of each `match` in a source, so that a new page or request is tried too.
+fn arms(source: &str) -> impl Iterator<Item = &str> {
+    let lines = source.lines().filter(|line| line.contains(" => "));
+    lines.filter_map(|line| line.trim().strip_prefix('"')?.split('"').next())
+}
+
+/// NODE-111.
+#[tokio::test]
+async fn a_phone_gets_only_files() {
+    let (dir, host, token) = server(Scope::Files).await;
+    let key = send(&host, "POST", "/session", &[("host", &host)], &token).await.body;
+    let piece = "/files/id/app/.git/config?size=1&modified=1&offset=0";
+    let headers = [("host", host.as_str()), (KEY, key.as_str()), (uploads::PIECE, piece)];
+    let is_open = async |route, body: &str| {
+        !send(&host, "POST", route, &headers, body).await.body.contains("This browser")
+    };
+
+    let mut open = Vec::new();
+    for page in arms(include_str!("pages/mod.rs")) {
+        open.extend(is_open("/view", &format!("/{page}")).await.then_some(page));
+    }
+    for request in arms(include_str!("actions.rs")).chain(["invite", "status", pages::autostart::REQUEST]) {
+        open.extend(is_open("/do", &form::Form::new(request).to_string()).await.then_some(request));
+    }
+    open.dedup();
+    assert_eq!(open, ["", "files", "deleted", "versions", "changes", "job", "download", "preview", "zip"]);
+
+    let restore = form::Form::in_space("id", "restore").with("1", "a");
+    assert!(is_open("/do", &restore.to_string()).await);
+    for (field, value) in
+        [("--to", "b"), ("flag", "--to=b"), ("words", "restore --to b"), ("words", "invite")]
+    {
+        assert!(!is_open("/do", &restore.clone().with(field, value).to_string()).await, "{value}");
+    }
+    assert!(!is_open("/upload", "x").await);
+    assert!(!dir.path().join("config.toml").exists());
 }

@@ -8,6 +8,7 @@ use maud::{Markup, html};
 
 use crate::web::Shared;
 use crate::web::route::Route;
+use crate::web::sign_ins::Visitor;
 use crate::web::widgets::icon;
 
 /// The header that describes a piece: `/files/SPACE/PATH?size=…&modified=…&offset=…`.
@@ -34,11 +35,12 @@ pub(super) fn buttons(space: &Space, dir: &str) -> Markup {
 
 pub(super) async fn take(
     node: &Shared,
-    sign_in: &str,
+    sign_in: &Visitor,
     piece: &str,
     bytes: Vec<u8>,
 ) -> Result<Uploaded, Problem> {
     let route = Route::read(piece);
+    sign_in.scope.check_upload(&route.path)?;
     let [Ok(size), Ok(modified_unix_ms), Ok(offset)] =
         ["size", "modified", "offset"].map(|it| route.value(it).parse())
     else {
@@ -46,7 +48,7 @@ pub(super) async fn take(
     };
     // The same file of the same browser has the same number, also after the page was loaded again.
     let mut number = [0; 8];
-    let identity = format!("{sign_in}{}", route.with("offset", ""));
+    let identity = format!("{}{}", sign_in.id, route.with("offset", ""));
     blake3::Hasher::new().update(identity.as_bytes()).finalize_xof().fill(&mut number);
     let piece = build!(Upload {
         space: Some(route.id.clone()),

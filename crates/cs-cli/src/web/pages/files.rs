@@ -158,7 +158,7 @@ fn keeping(space: &Space, path: &str, page: &BrowsePage) -> Markup {
 pub(super) fn keeping_buttons(space: &Space, path: &str, may_want: bool, may_free: bool) -> Markup {
     let form = |command| Form::in_space(&space.id, command).with("1", path);
     html! {
-        div.buttons {
+        div.buttons.keeping {
             @if may_want { (button("Keep on this device", &form("want"))) }
             @if may_free { (button("Free up space", &form("free"))) }
         }

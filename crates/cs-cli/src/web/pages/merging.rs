@@ -64,7 +64,7 @@ pub(super) fn form(node: &Shared, conflict: &Conflict) -> Option<Markup> {
     let (_, merged) = merges.get(&ids)?.as_ref().filter(|(_, merged)| merged.conflicts().count() <= PARTS)?;
     Some(html! {
         form data-request=(json!({ "request": REQUEST, "ids": ids })) {
-            p { "Changed on two devices at the same time. This text has the changes of both:" }
+            p { "Changed on two devices at the same time." }
             div.merged data-load=(Form::new(PREVIEW).with("ids", &*ids)) { p.faint { "Loading…" } }
             @for (number, part) in merged.conflicts().enumerate() {
                 fieldset {
@@ -82,7 +82,7 @@ pub(super) fn form(node: &Shared, conflict: &Conflict) -> Option<Markup> {
 }
 
 fn choice(part: usize, value: &str, label: &str) -> Markup {
-    html! { label.choice { input type="radio" name=(part) value=(value) checked[value == "left"]; " " (label) } }
+    html! { label.choice { input type="radio" name=(part) value=(value) required; " " (label) } }
 }
 
 fn text(text: &str) -> Markup {
@@ -95,6 +95,14 @@ fn text(text: &str) -> Markup {
 /// Shows the text that follows from the choices of a form. Its new lines are marked. Of a long text,
 /// only these are shown, with their neighbours.
 pub(in crate::web) fn preview(node: &Shared, form: &Form) -> Result<Markup, Problem> {
+    let parts = lock(&node.caches.merges)
+        .get(form.text("ids"))
+        .and_then(|it| Some(it.as_ref()?.1.conflicts().count()));
+    if (0..parts.unwrap_or(0)).any(|part| form.text(&part.to_string()).is_empty()) {
+        return Ok(
+            html! { p.unchosen { "Choose what to keep of each part that both changed. The result appears here." } },
+        );
+    }
     let decode = |bytes: &[u8]| {
         cs_folder::text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into())
     };

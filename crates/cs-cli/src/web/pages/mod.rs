@@ -24,13 +24,15 @@ mod versions;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use cs_proto::api::ProblemCode;
+use cs_proto::api::{Problem, ProblemCode};
 use maud::{Markup, html};
 
 use crate::client::notify::device_name;
 use crate::web::Shared;
 use crate::web::form::Form;
 use crate::web::route::Route;
+use crate::web::scope::Scope;
+use crate::web::sign_ins::Visitor;
 use crate::web::widgets::{button, problem};
 
 /// What the pages remember between two views.
@@ -45,30 +47,13 @@ pub(super) struct Caches {
 }
 
 /// Returns the page at an address, for the browser with this sign-in.
-pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &str) -> Markup {
-    let route = Route::read(address);
-    let made = match route.page.as_str() {
-        "" => overview::page(node).await,
-        "share" => start::share(node).await,
-        "join" => Ok(start::join()),
-        "keep" => Ok(start::keep()),
-        "recover" => Ok(start::recover()),
-        "files" if route.id.is_empty() => files::spaces(node).await,
-        "files" => files::directory(node, &route).await,
-        "deleted" => files::deleted(node, &route).await,
-        "timeline" => timeline::page(node, &route).await,
-        "options" => options::page(node, &route).await,
-        "versions" => versions::page(node, &route).await,
-        "changes" => versions::changes(node, &route).await,
-        "decide" => decisions::page(node).await,
-        "devices" if route.id.is_empty() => devices::page(node).await,
-        "devices" => devices::one(node, &route.id).await,
-        "backup" => backup::page(node).await,
-        "settings" => settings::page(node, sign_in).await,
-        "health" => health::page(node).await,
-        "network" => network::page(node).await,
-        _ => Ok(html! { h1 { "There is no such page" } p { a href="#/" { "Go to the overview" } } }),
-    };
+pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &Visitor) -> Markup {
+    let mut route = Route::read(address);
+    let has_only_files = sign_in.scope == Scope::Files;
+    if has_only_files && route.page.is_empty() {
+        route = Route::new("files", "", "");
+    }
+    let made = make(node, &route, sign_in).await;
     let page = made.unwrap_or_else(|fault| {
         html! {
             h1 { "This page cannot be shown" }
@@ -80,5 +65,32 @@ pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &str) -> Ma
     });
     let waiting: u64 = node.status().await.iter().flat_map(|it| &it.spaces).map(decisions::waiting).sum();
     // The script moves these facts into the head.
-    html! { (page) template data-device=(device_name(&node.line()).await) data-waiting=(waiting) {} }
+    let device = device_name(&node.line()).await;
+    html! { (page) template data-device=(device) data-waiting=(waiting) data-only-files[has_only_files] {} }
+}
+
+async fn make(node: &Arc<Shared>, route: &Route, sign_in: &Visitor) -> Result<Markup, Problem> {
+    sign_in.scope.check_page(&route.page)?;
+    match route.page.as_str() {
+        "" => overview::page(node).await,
+        "share" => start::share(node).await,
+        "join" => Ok(start::join()),
+        "keep" => Ok(start::keep()),
+        "recover" => Ok(start::recover()),
+        "files" if route.id.is_empty() => files::spaces(node).await,
+        "files" => files::directory(node, route).await,
+        "deleted" => files::deleted(node, route).await,
+        "timeline" => timeline::page(node, route).await,
+        "options" => options::page(node, route).await,
+        "versions" => versions::page(node, route).await,
+        "changes" => versions::changes(node, route).await,
+        "decide" => decisions::page(node).await,
+        "devices" if route.id.is_empty() => devices::page(node).await,
+        "devices" => devices::one(node, &route.id).await,
+        "backup" => backup::page(node).await,
+        "settings" => settings::page(node, &sign_in.id).await,
+        "health" => health::page(node).await,
+        "network" => network::page(node).await,
+        _ => Ok(html! { h1 { "There is no such page" } p { a href="#/" { "Go to the overview" } } }),
+    }
 }
