@@ -66,14 +66,15 @@ fn put(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let mut dir = root.join(top);
     let unfinished = dir.join(UNFINISHED);
     create_dir(&unfinished)?;
-    remove_abandoned(&unfinished);
     for part in Path::new(rest).parent().into_iter().flatten() {
         dir.push(part);
         create_dir(&dir)?;
     }
     let draft = unfinished.join(rest.replace('/', "_"));
-    let written =
-        File::create(&draft).and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
+    let written = File::create(&draft).and_then(|mut file| {
+        remove_abandoned(&unfinished, &file);
+        file.write_all(bytes).and_then(|()| file.sync_all())
+    });
     written
         .and_then(|()| fs::rename(&draft, root.join(name)))
         .inspect_err(|_| _ = fs::remove_file(&draft))?;
@@ -91,9 +92,12 @@ fn create_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
-fn remove_abandoned(dir: &Path) {
+/// Takes the time from a file that was just created, since a file server has a clock of its own.
+fn remove_abandoned(dir: &Path, newest: &File) {
+    let Ok(now) = newest.metadata().and_then(|it| it.modified()) else { return };
     for file in fs::read_dir(dir).into_iter().flatten().flatten() {
-        let age = file.metadata().and_then(|it| it.modified()).ok().and_then(|at| at.elapsed().ok());
+        let age =
+            file.metadata().and_then(|it| it.modified()).ok().and_then(|at| now.duration_since(at).ok());
         if age > Some(ABANDONED_AFTER) {
             // If this fails, the next write tries again.
             let _ = fs::remove_file(file.path());
@@ -135,5 +139,22 @@ fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         other => other.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn drafts_age_by_the_clock_of_the_disk() {
+        let dir = tempfile::tempdir().unwrap();
+        let [.., newest] = [("abandoned", 0), ("running", 119), ("newest", 120)].map(|(name, minute)| {
+            let file = File::create(dir.path().join(name)).unwrap();
+            file.set_modified(std::time::UNIX_EPOCH + Duration::from_mins(minute)).unwrap();
+            file
+        });
+        remove_abandoned(dir.path(), &newest);
+        assert_eq!(["abandoned", "running"].map(|name| dir.path().join(name).exists()), [false, true]);
     }
 }
