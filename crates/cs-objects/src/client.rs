@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::bucket::Bucket;
+use crate::http::{Resolver, SYSTEM_RESOLVER};
 use crate::{Failure, Pace, Place, Reply, Request, directory};
 
 /// The longest wait for a disk. It covers a slow stick, and a drive that has to spin up.
@@ -31,9 +32,17 @@ impl Client {
     /// # Errors
     /// [`Failure::Address`], [`Failure::PlainHttp`], or [`Failure::Credentials`] if a bucket has none.
     pub fn new(place: &Place) -> Result<Self, Failure> {
+        Self::with_resolver(place, SYSTEM_RESOLVER)
+    }
+
+    /// Makes a client that looks up hosts with this function.
+    ///
+    /// # Errors
+    /// As [`Client::new`].
+    pub fn with_resolver(place: &Place, resolver: Resolver) -> Result<Self, Failure> {
         let dir = Path::new(&place.address);
         match place.bucket() {
-            Some(_) => Ok(Self(Kind::Bucket(Arc::new(Bucket::new(place)?)))),
+            Some(_) => Ok(Self(Kind::Bucket(Arc::new(Bucket::new(place, resolver)?)))),
             None if dir.is_absolute() => {
                 Ok(Self(Kind::Directory(dir.into(), Semaphore::new(DISK_THREADS).into())))
             }

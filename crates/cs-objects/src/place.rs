@@ -17,6 +17,9 @@ pub struct Place {
     pub region: Option<String>,
     /// Whether the endpoint may begin with `http://`.
     pub plain_http: bool,
+    /// The path of a PEM file with more certificates to trust for this server. It may be missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_bundle: Option<String>,
     /// The keys of a bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<Credentials>,

@@ -3,11 +3,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::Caution;
+
 /// A request to a place. Each may be repeated. Every name begins with a prepared folder and a `/`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Request {
-    /// Creates a top folder, and the directory or bucket if it is missing. Tries whether it can be written.
+    /// Creates a top folder, and the directory or bucket if it is missing. Tries the other requests.
     Prepare {
         /// The name of the folder.
         folder: String,
@@ -41,7 +43,8 @@ pub enum Request {
         /// Whether to look behind delete markers and later versions, where the place has them.
         versions: bool,
     },
-    /// Removes an object with all its versions, if it exists. A locked one is only hidden.
+    /// Removes an object with all its versions, if it exists. If one stays, the object is hidden where
+    /// possible, and the request fails with [`Failure::Locked`](crate::Failure::Locked).
     Delete {
         /// The name of the object.
         name: String,
@@ -74,6 +77,8 @@ pub enum Reply {
         /// The free bytes of the disk, if they are known.
         free: Option<u64>,
     },
+    /// The place is prepared, and its owner should know this. The worst comes first.
+    Cautions(Vec<Caution>),
 }
 
 /// An object in a list.
@@ -88,6 +93,8 @@ pub struct Entry {
     pub version: Option<String>,
     /// Whether it is behind a delete marker.
     pub is_hidden: bool,
+    /// Whether it cannot be read until it is restored at the provider, or stored again.
+    pub is_archived: bool,
 }
 
 impl Entry {

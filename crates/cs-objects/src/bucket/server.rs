@@ -12,10 +12,10 @@ use jiff::{SignedDuration, Timestamp};
 use md5::{Digest, Md5};
 use rusty_s3::{Method, UrlStyle};
 
-use super::http::Connections;
 use super::xml::Document;
 use crate::client::aside;
-use crate::{Credentials, Failure, Pace, Place};
+use crate::http::{Http, Resolver};
+use crate::{Code, Credentials, Failure, Pace, Place};
 
 /// The region of servers that have none. R2 takes it for `auto`.
 pub(super) const DEFAULT_REGION: &str = "us-east-1";
@@ -32,7 +32,18 @@ const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(30);
 /// The most bytes of an answer that is not an object. A list of 1,000 long names has 2 MB.
 const MAX_DOCUMENT: u64 = 8 << 20;
 
+/// The codes by which Alibaba, Tencent, Volcengine and Huawei ask for the bucket in the host.
+const WANTS_HOST: [&str; 4] = [
+    "SecondLevelDomainForbidden",
+    "PathStyleDomainForbidden",
+    "InvalidPathAccess",
+    "VirtualHostDomainRequired",
+];
+
+pub(super) type Answer = Response<Vec<u8>>;
+
 /// One call of the S3 API.
+#[derive(Clone)]
 pub(super) struct Call {
     method: Method,
     /// Empty for the bucket itself.
@@ -43,12 +54,14 @@ pub(super) struct Call {
     /// The bytes of an object that the answer may have.
     pub(super) expected: u64,
     pub(super) pace: Pace,
+    /// Where a temporary redirect has sent this call.
+    detour: Option<Uri>,
 }
 
 impl Call {
     pub(super) fn new(method: Method, key: String) -> Self {
         let (query, headers, body, expected, pace) = Default::default();
-        Self { method, key, query, headers, body, expected, pace }
+        Self { method, key, query, headers, body, expected, pace, detour: None }
     }
 
     pub(super) fn query<'a>(mut self, name: &'static str, value: impl Into<Option<&'a str>>) -> Self {
@@ -68,7 +81,7 @@ pub(super) struct Server {
     endpoint: Option<String>,
     bucket: String,
     credentials: Credentials,
-    connections: Connections,
+    http: Http,
     learned: Mutex<Learned>,
 }
 
@@ -78,10 +91,12 @@ struct Learned {
     region: String,
     /// How far its clock is ahead.
     ahead: SignedDuration,
+    /// Whether the name of the bucket is a part of the host, and not of the path.
+    is_in_host: bool,
 }
 
 impl Server {
-    pub(super) fn new(place: &Place, bucket: &str) -> Result<Self, Failure> {
+    pub(super) fn new(place: &Place, bucket: &str, resolver: Resolver) -> Result<Self, Failure> {
         let mut region = place.region.clone();
         if let Some(endpoint) = &place.endpoint {
             let uri: Uri = endpoint.parse().map_err(|_| Failure::Address)?;
@@ -96,12 +111,16 @@ impl Server {
         if !is_word(&region) || !bucket.split('.').all(is_word) {
             return Err(Failure::Address);
         }
+        let endpoint = place.endpoint.as_ref().map(|url| format!("{}/", url.trim_end_matches('/')));
+        // Amazon prefers the bucket in the host, but its certificate covers no name with a dot.
+        let is_in_host =
+            endpoint.as_ref().is_none_or(|it| it.ends_with(".amazonaws.com/")) && !bucket.contains('.');
         Ok(Self {
-            endpoint: place.endpoint.as_ref().map(|url| format!("{}/", url.trim_end_matches('/'))),
+            endpoint,
             bucket: bucket.to_owned(),
             credentials: place.credentials.clone().ok_or(Failure::Credentials)?,
-            connections: Connections::default(),
-            learned: Mutex::new(Learned { region, ahead: SignedDuration::ZERO }),
+            http: Http::new(resolver, place.ca_bundle.as_ref().map(Into::into)),
+            learned: Mutex::new(Learned { region, ahead: SignedDuration::ZERO, is_in_host }),
         })
     }
 
@@ -114,8 +133,12 @@ impl Server {
         self.learned().region.clone()
     }
 
+    pub(super) fn has_token(&self) -> bool {
+        self.credentials.token.is_some()
+    }
+
     /// Makes a call until it succeeds, or another attempt would not help.
-    pub(super) async fn call(&self, mut call: Call) -> Result<Response<Vec<u8>>, Failure> {
+    pub(super) async fn call(&self, mut call: Call) -> Result<Answer, Failure> {
         if call.method == Method::Put {
             // The server checks the bytes against this. S3 requires it wherever objects are locked.
             let body = call.body.clone();
@@ -123,17 +146,17 @@ impl Server {
         }
         let (mut pauses, mut last) = (PAUSES_MS.into_iter(), None);
         loop {
-            let assumed = self.learned().clone();
-            let failure = match self.attempt(&call).await {
+            let assumed = (self.learned().clone(), call.detour.clone());
+            let failure = match self.attempt(&mut call).await {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
             };
             let may_pass = match failure {
                 Failure::TimedOut => last != Some(failure),
-                Failure::Status(status) => status >= 500 && status != 501,
-                other => matches!(other, Failure::Cut | Failure::Throttled | Failure::Unreachable),
+                Failure::UnknownHost => false,
+                other => other.is_transient(),
             };
-            let is_corrected = assumed != *self.learned();
+            let is_corrected = assumed != (self.learned().clone(), call.detour.clone());
             let pause_ms = pauses.next().filter(|_| may_pass || is_corrected).ok_or(failure)?;
             if !is_corrected {
                 // The jitter keeps calls that failed together from returning together.
@@ -145,9 +168,10 @@ impl Server {
         }
     }
 
-    async fn attempt(&self, call: &Call) -> Result<Response<Vec<u8>>, Failure> {
+    async fn attempt(&self, call: &mut Call) -> Result<Answer, Failure> {
         let request = self.sign(call).ok_or(Failure::Address)?;
-        let answer = self.connections.exchange(request, call.expected.max(MAX_DOCUMENT), &call.pace).await?;
+        let asked = request.uri().clone();
+        let answer = self.http.exchange(request, call.expected.max(MAX_DOCUMENT), &call.pace).await?;
         let date = header(&answer, "date").and_then(|date| DateTimeParser::new().parse_timestamp(date).ok());
         // The date of a long download is that of its beginning.
         let date = date.filter(|_| call.expected == 0 || !answer.status().is_success());
@@ -162,18 +186,26 @@ impl Server {
         if let Some(region) = region.filter(|region| is_word(region)) {
             region.clone_into(&mut self.learned().region);
         }
-        Err(cause(answer.status().as_u16(), &error))
+        self.learned().is_in_host |= error.field("Code").is_some_and(|code| WANTS_HOST.contains(&code));
+        if answer.status() == 307 {
+            let location = header(&answer, "location").and_then(|it| it.parse().ok());
+            call.detour = location.filter(|to| is_same_provider(&asked, to));
+        }
+        Err(cause(call, answer.status().as_u16(), &error))
     }
 
     fn sign(&self, call: &Call) -> Option<hyper::Request<Bytes>> {
         let (region, Credentials { key, secret, token }) = (self.region(), &self.credentials);
         let endpoint = self.endpoint.clone().unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com/"));
-        // Amazon prefers the bucket in the host, but its certificate covers no name with a dot.
-        let is_in_host = endpoint.ends_with(".amazonaws.com/") && !self.bucket.contains('.');
-        let style = if is_in_host { UrlStyle::VirtualHost } else { UrlStyle::Path };
+        let style = if self.learned().is_in_host { UrlStyle::VirtualHost } else { UrlStyle::Path };
         let bucket =
             rusty_s3::Bucket::new(endpoint.parse().ok()?, style, self.bucket.clone(), region.clone()).ok()?;
-        let url = if call.key.is_empty() { bucket.base_url().clone() } else { bucket.object_url(&call.key) };
+        let mut url =
+            if call.key.is_empty() { bucket.base_url().clone() } else { bucket.object_url(&call.key) };
+        if let Some(detour) = &call.detour {
+            url.set_host(detour.host()).ok()?;
+            url.set_port(detour.port_u16()).ok()?;
+        }
         let [query, headers] =
             [&call.query, &call.headers].map(|all| all.iter().map(|(name, it)| (*name, &**it)));
         // Some servers refuse a signature from the future, however near.
@@ -206,8 +238,14 @@ impl Server {
     }
 }
 
-pub(super) fn header<'a>(answer: &'a Response<Vec<u8>>, name: &str) -> Option<&'a str> {
+pub(super) fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
     answer.headers().get(name)?.to_str().ok()
+}
+
+/// Keeps a redirect from sending this device to a host that its user has not named.
+fn is_same_provider(from: &Uri, to: &Uri) -> bool {
+    let is_amazon = |uri: &Uri| uri.host().is_some_and(|host| host.ends_with(".amazonaws.com"));
+    from.scheme() == to.scheme() && (from.host() == to.host() || is_amazon(from) && is_amazon(to))
 }
 
 /// Returns the region in a host such as `s3.us-west-004.backblazeb2.com`.
@@ -221,10 +259,19 @@ fn is_word(text: &str) -> bool {
 }
 
 /// Names the cause of an error. The server's own text is never passed on, since it may quote the key.
-fn cause(status: u16, error: &Document) -> Failure {
+fn cause(call: &Call, status: u16, error: &Document) -> Failure {
     let (code, text) = (error.field("Code").unwrap_or_default(), error.field("Message").unwrap_or_default());
     let says = |words: &[&str]| words.iter().any(|word| text.to_lowercase().contains(word));
+    let is_general = matches!(
+        code,
+        "" | "AccessDenied" | "InvalidRequest" | "InvalidArgument" | "AuthorizationQueryParametersError"
+    );
+    let over_limit = if call.method == Method::Put { Failure::Full } else { Failure::Capped };
     match (status, code) {
+        // The server has taken the name of the bucket for that of an object.
+        (_, "NoSuchKey") if call.key.is_empty() => Failure::Endpoint,
+        (_, "InvalidObjectState") => Failure::Archived,
+        (_, "ObjectLockedByBucketPolicy" | "RetentionPolicyNotMet") => Failure::Locked,
         (_, "NoSuchBucket") => Failure::NoBucket,
         (_, "NoSuchKey" | "NoSuchVersion") => Failure::NotFound,
         (_, "InvalidBucketName") => Failure::Address,
@@ -234,16 +281,18 @@ fn cause(status: u16, error: &Document) -> Failure {
         (_, "RequestTimeTooSkewed" | "ExpiredRequest") => Failure::Clock,
         (429, _) | (_, "SlowDown") => Failure::Throttled,
         (408, _) | (_, "RequestTimeout" | "IncompleteBody" | "BadDigest") => Failure::Cut,
-        (507, _) | (_, "QuotaExceeded") => Failure::Full,
+        (507, _) | (_, "QuotaExceeded") => over_limit,
         (_, "PermanentRedirect" | "AuthorizationHeaderMalformed" | "InvalidRegionName") => Failure::Region,
         // These causes share their codes with others.
-        (400 | 403, _) if says(&["quota", "cap exceeded"]) => Failure::Full,
-        (400 | 403, _) if says(&["has expired", "not valid yet", "not yet valid", "too old"]) => {
+        (400 | 403, _) if says(&["quota", "cap exceeded"]) => over_limit,
+        (400 | 403, _)
+            if is_general && says(&["has expired", "not valid yet", "not yet valid", "too old"]) =>
+        {
             Failure::Clock
         }
-        (400, _) if says(&["region"]) => Failure::Region,
-        (403, _) if says(&["invalid signature", "no such key"]) => Failure::Credentials,
-        (403, _) => Failure::Denied,
-        _ => Failure::Status(status),
+        (400, _) if is_general && says(&["region"]) => Failure::Region,
+        (403, _) if is_general && says(&["invalid signature", "no such key"]) => Failure::Credentials,
+        (403, "AccessDenied") => Failure::Denied,
+        _ => Code::new(code).map_or(Failure::Status(status), |code| Failure::Answered(status, code)),
     }
 }

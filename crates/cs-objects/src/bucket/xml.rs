@@ -1,4 +1,4 @@
-//! Reads the answers of S3, which are at most three elements deep where they matter.
+//! Reads the answers of S3.
 
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
@@ -44,7 +44,10 @@ impl Document {
 
     /// Returns the text of the first child with this name, unless it is empty.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
-        let child = self.children.iter().find(|child| child.name == name)?;
-        Some(child.text.as_str()).filter(|text| !text.is_empty())
+        Some(self.child(name)?.text.as_str()).filter(|text| !text.is_empty())
+    }
+
+    pub(super) fn child(&self, name: &str) -> Option<&Self> {
+        self.children.iter().find(|child| child.name == name)
     }
 }

@@ -1,7 +1,9 @@
 //! A directory, and a server that answers by a script. `tests/net/buckets.rs` of the workspace has real servers.
 
 mod directory;
+mod providers;
 mod scripted;
+mod tls;
 
 use cs_objects::{Client, Failure, Pace, Reply, Request};
 

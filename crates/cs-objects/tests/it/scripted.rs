@@ -6,8 +6,17 @@ use cs_objects::{Client, Credentials, Failure, Place, Reply};
 
 use crate::{names, put, run};
 
-/// Starts a server that gives these answers. Also returns the first line of each request.
-fn server(answers: Vec<String>) -> (Client, Receiver<String>) {
+/// Starts a server that gives these answers. Also returns the head of each request.
+pub(crate) fn server(answers: Vec<String>) -> (Client, Receiver<String>) {
+    let mut answers = answers.into_iter();
+    let (place, asked) = serve(move |_| answers.next());
+    (Client::new(&place).unwrap(), asked)
+}
+
+/// Starts a server that answers the head of each request, until `reply` returns `None`.
+pub(crate) fn serve(
+    mut reply: impl FnMut(&str) -> Option<String> + Send + 'static,
+) -> (Place, Receiver<String>) {
     let (listener, (sender, asked)) = (TcpListener::bind("127.0.0.1:0").unwrap(), channel());
     let mut place = Place::new("s3://bucket/a&b");
     place.endpoint = Some(format!("http://{}", listener.local_addr().unwrap()));
@@ -16,27 +25,32 @@ fn server(answers: Vec<String>) -> (Client, Receiver<String>) {
     assert!(!format!("{place:?}").contains("hunter2"));
     place.plain_http = true;
     std::thread::spawn(move || {
-        for answer in answers {
-            let mut stream = BufReader::new(listener.accept().unwrap().0);
-            let head =
-                Vec::from_iter((&mut stream).lines().map(Result::unwrap).take_while(|it| !it.is_empty()));
-            let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-            stream.read_exact(&mut vec![0; length.unwrap_or(0)]).unwrap();
-            let _ = sender.send(head[0].clone());
-            stream.get_mut().write_all(answer.as_bytes()).unwrap();
+        for mut stream in listener.incoming().flatten() {
+            let head = read_request(&mut stream);
+            let Some(answer) = reply(&head) else { return };
+            let _ = sender.send(head);
+            stream.write_all(answer.as_bytes()).unwrap();
         }
     });
-    (Client::new(&place).unwrap(), asked)
+    (place, asked)
 }
 
-fn answer(status: u16, header: &str, body: &str) -> String {
+pub(crate) fn read_request(stream: impl Read) -> String {
+    let mut stream = BufReader::new(stream);
+    let head = Vec::from_iter((&mut stream).lines().map_while(Result::ok).take_while(|it| !it.is_empty()));
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    stream.read_exact(&mut vec![0; length.unwrap_or(0)]).unwrap();
+    head.join("\n")
+}
+
+pub(crate) fn answer(status: u16, header: &str, body: &str) -> String {
     format!(
         "HTTP/1.1 {status} X\r\nconnection: close\r\n{header}\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     )
 }
 
-fn error(status: u16, code: &str, text: &str) -> String {
+pub(crate) fn error(status: u16, code: &str, text: &str) -> String {
     answer(status, "a: b", &format!("<Error><Code>{code}</Code><Message>{text}</Message></Error>"))
 }
 
