@@ -67,6 +67,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cs-merge",
             "cs-store",
             "cs-folder",
+            "cs-objects",
             "cs-proto",
             "cs-keeper",
             "cs-engine",
