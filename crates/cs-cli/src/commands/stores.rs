@@ -15,7 +15,7 @@ use crate::client::{Client, spaces};
 use crate::commands::args::{Attach, Bucket, StoreOptions};
 use crate::commands::{keeping, listing};
 use crate::system::{self, place};
-use crate::text::input::credentials::{self, variable};
+use crate::text::input::credentials::{self, Profile, url, variable};
 use crate::text::input::values::at_home;
 use crate::text::live::{self, Live};
 use crate::text::words::safe;
@@ -90,10 +90,12 @@ async fn attach_all(
     }
     if place.bucket().is_some() && !spaces.iter().all(has_it) {
         if let Some(Store { place: used, .. }) = known.iter().find(|it| it.is_agreed) {
-            place = build!(Place { credentials: place.credentials, ..used.clone() });
+            let ca_bundle = place.ca_bundle.or(used.ca_bundle.clone());
+            place = build!(Place { credentials: place.credentials, ca_bundle, ..used.clone() });
         }
         complete(&mut place)?;
     }
+    note_profile(client, &place);
     if spaces.is_empty() {
         let what =
             "Only a device that manages a space can add a disk or a bucket to it, and this one manages none.";
@@ -230,12 +232,8 @@ fn bucket(typed: &str, options: &Bucket) -> Result<Option<Place>, Problem> {
     };
     let (endpoint, region) = (options.endpoint.as_deref().map(url), options.region.clone());
     let address = format!("s3://{}", rest.trim_end_matches('/'));
-    Ok(Some(build!(Place { address, endpoint, region, plain_http: options.plain_http })))
-}
-
-/// Providers show their endpoints without a scheme.
-fn url(typed: &str) -> String {
-    format!("{}{}", if typed.contains("://") { "" } else { "https://" }, typed.trim().trim_end_matches('/'))
+    let ca_bundle = Profile::read().ca_bundle();
+    Ok(Some(build!(Place { address, endpoint, region, ca_bundle, plain_http: options.plain_http })))
 }
 
 /// Adds what the environment says about a bucket that is new to this device.
@@ -246,8 +244,24 @@ fn complete(place: &mut Place) -> Result<(), Problem> {
         .take()
         .or_else(|| first(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]).as_deref().map(url));
     place.region = place.region.take().or_else(|| first(["AWS_REGION", "AWS_DEFAULT_REGION"]));
-    let hint = "Type them at a terminal, use `--credentials FILE`, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.";
-    place.credentials.as_ref().map(drop).ok_or_else(|| usage("A bucket needs credentials.", hint))
+    let profile = Profile::read();
+    profile.complete(place);
+    let hint = format!(
+        "Type them at a terminal, use `--credentials FILE`, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. \
+         The profile `{}` of ~/.aws has none.",
+        safe(&profile.name)
+    );
+    place.credentials.as_ref().map(drop).ok_or_else(|| usage("A bucket needs credentials.", &hint))
+}
+
+/// The keys of a profile often open more than one bucket.
+fn note_profile(client: &Client, place: &Place) {
+    if let Some(profile) = place.bucket().map(|_| Profile::read()).filter(|it| it.opens(place)) {
+        let name = safe(&profile.name);
+        client.out.note(&format!(
+            "Using the keys of the AWS profile `{name}`. All members that may write get them."
+        ));
+    }
 }
 
 fn given_credentials(options: &Bucket) -> Result<Option<Credentials>, Problem> {

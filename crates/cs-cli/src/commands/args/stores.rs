@@ -18,7 +18,7 @@ pub(crate) struct Bucket {
     #[arg(long, value_name = "NAME")]
     pub(crate) region: Option<String>,
     /// Read the keys of a bucket from this file, or `-` for standard input [default: `AWS_ACCESS_KEY_ID` and
-    /// `AWS_SECRET_ACCESS_KEY`, or a prompt]
+    /// `AWS_SECRET_ACCESS_KEY`, a profile in `~/.aws`, or a prompt]
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) credentials: Option<PathBuf>,
     /// Allow an endpoint without TLS. Anybody who can watch the network can then damage the backup
