@@ -1,5 +1,6 @@
 //! Disks and buckets: `cosync attach` for them, and their part of `cosync recover --from`.
 
+use std::collections::BTreeSet;
 use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
 use cs_client::{Node, other_version};
@@ -135,6 +136,9 @@ async fn attach_all(
                  Without a device, only the key from `cosync device recovery-key` can read the backup.\n";
     }
     client.out.own("stores", json!({ "stores": attached }), &text)?;
+    for warning in BTreeSet::from_iter(attached.iter().flat_map(|store| &store.warnings)) {
+        client.out.note(&format!("warning: {name}: {}", safe(warning)));
+    }
     warn_of_same_disk(client, &spaces, &place);
     Ok(())
 }

@@ -36,4 +36,7 @@ pub struct Store {
     pub is_agreed: bool,
     /// For how many seconds it locks what is in use.
     pub hold_s: u64,
+    /// What its owner should know, as whole sentences. Only the answer to an attachment has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }

@@ -58,6 +58,7 @@ pub(crate) fn begin(node: &mut Node, command: CommandId, mut asked: AttachStore)
     if let Some((_, StoreRecord { terms: StoreTerms { place: known, .. }, .. })) = known.clone() {
         (place.endpoint, place.plain_http) = (known.endpoint, place.plain_http || known.plain_http);
         place.region = place.region.take().or(known.region);
+        place.ca_bundle = place.ca_bundle.take().or(known.ca_bundle);
         place.credentials = place.credentials.take().or(known.credentials);
     }
     let attaching = Attaching { command, space, asked, known: known.map(|(area, _)| area), chosen: None };
@@ -91,9 +92,19 @@ impl Attaching {
     }
 
     pub(super) fn take_reply(mut self: Box<Self>, node: &mut Node, result: Result<Reply, Failure>) {
+        let warnings = match &result {
+            Ok(Reply::Cautions(found)) => found.iter().map(ToString::to_string).collect(),
+            _ => Vec::new(),
+        };
         match self.step(node, result) {
             Ok(Some(request)) => self.ask(node, request),
-            Ok(None) => node.cx.respond(self.command, Ok(list(&node.cx, self.chosen.map(|(area, _)| area)))),
+            Ok(None) => {
+                let mut response = list(&node.cx, self.chosen.map(|(area, _)| area));
+                if let Response::Stores { stores } = &mut response {
+                    stores.iter_mut().for_each(|store| store.warnings.clone_from(&warnings));
+                }
+                node.cx.respond(self.command, Ok(response));
+            }
             Err(problem) => node.cx.respond(self.command, Err(problem)),
         }
     }
@@ -182,9 +193,9 @@ pub(super) fn problem(place: &Place, failure: Failure) -> Problem {
     let code = match failure {
         Failure::Absent => ProblemCode::Folder,
         Failure::Full | Failure::Disk(_) => ProblemCode::Disk,
-        Failure::Address | Failure::PlainHttp | Failure::NoLock => ProblemCode::Usage,
+        Failure::Address | Failure::Endpoint | Failure::PlainHttp | Failure::NoLock => ProblemCode::Usage,
         Failure::Credentials | Failure::Denied => ProblemCode::Forbidden,
-        Failure::NoBucket => ProblemCode::NotFound,
+        Failure::NoBucket | Failure::NotCreated => ProblemCode::NotFound,
         _ => ProblemCode::Unreachable,
     };
     let option = match failure {

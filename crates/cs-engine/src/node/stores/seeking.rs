@@ -51,7 +51,8 @@ pub(super) fn take_folders(
     result: Result<Reply, Failure>,
 ) {
     let Some(mut seeking) = node.stores.seeking.remove(&command) else { return };
-    let areas = match areas_in(result) {
+    let found = if result == Err(Failure::NoBucket) { Err(Failure::NoBucket) } else { areas_in(result) };
+    let areas = match found {
         Ok(areas) if areas.is_empty() => {
             let what = format!("Nothing can be recovered from {}: it has no backup.", place.address);
             let hint = "Name the directory, or the bucket and prefix, that `cosync attach` was given.";
