@@ -21,3 +21,8 @@ pub(crate) fn behind_stub(vfs: &impl Vfs, dir: Option<&RelPath>, name: &[u8]) ->
     let name = name.strip_prefix(b".")?.strip_suffix(b".icloud")?;
     RelPath::under(dir, name).ok().filter(|_| vfs.traits().has_cloud_stubs)
 }
+
+/// Whether neither a path nor its stub exists.
+pub(crate) fn is_gone(vfs: &impl Vfs, path: &RelPath) -> bool {
+    matches!(stat(vfs, path), Err(VfsError::NotFound | VfsError::NotDirectory))
+}

@@ -1,5 +1,6 @@
 //! Writes versions from other devices to the folder.
 
+use crate::disk::stubs::is_gone;
 use crate::disk::{Rename, Vfs};
 use crate::folder::Folder;
 use crate::folder::download::{Fetch, tmp_path};
@@ -131,6 +132,11 @@ impl<F: Vfs> Folder<F> {
             // The file on disk is a different path with a colliding name. So this path is missing
             // already.
             Found::Refused(Why::NameCollision) if *content == Content::Deleted => None,
+            // Its entry would keep the directories above it for good.
+            Found::Refused(Why::Ignored) if *content == Content::Deleted && !is_unknown && is_gone(&self.vfs, path) => {
+                entry.iter().try_for_each(|entry| self.keeping().forget_source(entry))?;
+                return Ok(self.record(path, Entry::tombstone(versions.to_vec()))?.into());
+            }
             Found::Refused(why) => return Ok(Applied::Refused(why)),
         };
         let entry = entry.unwrap_or_else(|| Entry::tombstone(Vec::new()));

@@ -7,14 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::vfs::{read_whole, write_whole};
-use crate::disk::{Vfs, stubs};
+use crate::disk::Vfs;
+use crate::disk::stubs::is_gone;
 use crate::ignore::IgnoreRules;
 use crate::ignore::defaults::may_name;
 use crate::index::Index;
 use crate::index::ignored::IgnoredInode;
 use crate::index::record::Entry;
 use crate::values::names::has_saving_ending;
-use crate::values::{IndexError, Kind, RelPath, Stat, VfsError, own};
+use crate::values::{IndexError, Kind, RelPath, Stat, own};
 
 /// The key of the private paths in the index. Each is a letter, its bytes, and a NUL.
 const KEY: &str = "stranded ignored files";
@@ -214,8 +215,4 @@ fn has_moved(before: &IgnoredInode, path: &RelPath, created_ns: Option<i64>) -> 
 
 pub(super) fn is_dir(vfs: &impl Vfs, path: &RelPath) -> bool {
     vfs.stat(path).is_ok_and(|stat| stat.kind == Kind::Dir)
-}
-
-fn is_gone(vfs: &impl Vfs, path: &RelPath) -> bool {
-    matches!(stubs::stat(vfs, path), Err(VfsError::NotFound | VfsError::NotDirectory))
 }
