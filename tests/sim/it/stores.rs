@@ -1,9 +1,11 @@
 //! Disks and buckets as keepers (NODE-140 to NODE-145).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_proto::api::{
-    Access, AttachStore, Call, CheckQuery, Place, ProblemCode, RecoverWith, Reply, Request, Response,
+    Access, AttachStore, BackupsQuery, Call, CheckQuery, Place, ProblemCode, RecoverWith, Reply, Request,
+    Response,
 };
 use cs_proto::build;
 use cs_sim::scene::{file, path, put, world_of};
@@ -12,6 +14,7 @@ use cs_sim::{BUCKET, DISK, StoreFault, World};
 use crate::freeing::free;
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, keep, safety, until_kept};
+use crate::reading::cat;
 use crate::succession::{paper_key, revoke, succeed};
 use crate::verifying::check;
 
@@ -54,6 +57,16 @@ impl Backup {
         self.world.run_for(MINUTE).unwrap();
         file(&self.world, node, name)
     }
+
+    /// Runs a reader of all stores on machine 1, without device 0.
+    fn read<T>(&mut self, look: impl FnOnce(&mut World) -> T) -> T {
+        self.world.kill(0);
+        if self.world.len() == 1 {
+            add_machine(&mut self.world);
+        }
+        let seen = self.world.read_backup(1, &self.key, &[], |world| Ok(look(world)));
+        seen.unwrap().unwrap()
+    }
 }
 
 fn work() -> Vec<u8> {
@@ -92,8 +105,24 @@ fn switch_to(world: &mut World, node: usize) {
     world.run_for(MINUTE).unwrap();
 }
 
-fn count(world: &mut World, address: &str, kind: &str) -> usize {
-    world.store(address).objects.keys().filter(|name| name.contains(kind)).count()
+/// Returns the names of the pages, without the number of a copy.
+fn pages(world: &mut World, address: &str) -> BTreeSet<String> {
+    let copies = world.store(address).objects.keys().filter(|name| name.contains("/log/"));
+    copies.map(|name| name[..name.len() - 1].to_owned()).collect()
+}
+
+/// Returns how many changes a node knows to lack. `recover` fails unless that is 0.
+fn unread(world: &mut World, node: usize) -> u64 {
+    match world.call(node, Call::Backups(BackupsQuery::default())).unwrap() {
+        Ok(Response::Backups(all)) => all.backups[0].unread,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Writes a file that has its name as content.
+fn save(world: &mut World, name: &str) {
+    put(world, 0, name, name.as_bytes());
+    world.run_for(20 * SECOND).unwrap();
 }
 
 #[test]
@@ -143,7 +172,7 @@ fn two_writers_merge_pages_at_once_and_lose_nothing() {
     world.store(BUCKET).fault = StoreFault::None;
     world.run_for(MINUTE).unwrap();
     assert!((0..120).all(|at| file(world, 1 - at % 2, &format!("{}-{}", at % 2, at / 2)).is_some()));
-    assert!(count(world, BUCKET, "/log/") < 40);
+    assert!(pages(world, BUCKET).len() < 40);
     assert_eq!(backup.recovered("1-7"), Some(vec![7, 1]));
 }
 
@@ -386,4 +415,42 @@ fn a_disk_stays_a_whole_backup_next_to_machines_that_share_shards() {
         world.run_for(MINUTE).unwrap();
         assert!(backup.recovered("film") == Some(content(2, SIZE)));
     }
+}
+
+/// NODE-141.
+#[test]
+#[cfg(feature = "long-tests")]
+fn each_lost_or_damaged_object_costs_at_most_its_own_file() {
+    const FILES: [&str; 2] = ["one", "two"];
+    let mut backup = Backup::new(7521, BUCKET, &[]);
+    FILES.iter().for_each(|name| save(&mut backup.world, name));
+    let (whole, files) = (backup.world.store(BUCKET).objects.clone(), backup.world.spaces(0)[0].files);
+    for (name, is_lost) in whole.keys().flat_map(|name| [(name, true), (name, false)]) {
+        let mut objects = whole.clone();
+        objects.get_mut(name).unwrap().bytes[whole[name].bytes.len() / 2] ^= 1;
+        objects.retain(|other, _| !is_lost || other != name);
+        backup.world.store(BUCKET).objects = objects;
+        backup.read(|world| {
+            assert_eq!((world.spaces(1)[0].files, unread(world, 1)), (files, 0), "{name} {is_lost}");
+            let lost = FILES.iter().filter(|it| cat(world, 1, it, None).as_deref() != Some(it.as_bytes()));
+            assert!(lost.count() <= usize::from(name.contains("/data/")), "{name} {is_lost}");
+        });
+    }
+}
+
+#[test]
+fn a_recovery_reports_lost_pages_and_gives_the_rest() {
+    let mut backup = Backup::new(7522, BUCKET, &[]);
+    let world = &mut backup.world;
+    let before = pages(world, BUCKET);
+    save(world, "taxes");
+    let lost = &pages(world, BUCKET) - &before;
+    save(world, "later");
+    world.store(BUCKET).objects.retain(|name, _| !lost.iter().any(|page| name.starts_with(page)));
+    backup.read(|world| {
+        assert!(notices(world, 1).contains("history in s3://bucket/backup is lost"));
+        assert_eq!((unread(world, 1), cat(world, 1, "later", None)), (1, Some(b"later".into())));
+    });
+    assert_eq!(backup.recovered("later").unwrap(), b"later");
+    assert_eq!(unread(&mut backup.world, 2), 1);
 }

@@ -71,8 +71,10 @@ pub(crate) struct StoreState {
     pub(crate) is_written: bool,
     /// Whether it has a later succession than this device follows.
     pub(crate) has_successor: bool,
-    /// On a reader, the damaged pages of its history.
+    /// The pages of its history that are damaged, and that this device has never read.
     pub(crate) unreadable: usize,
+    /// The changes that its pages name, and that neither it nor this device has. Each stands for a page.
+    pub(crate) gaps: usize,
 }
 
 impl StoreNews {
@@ -87,6 +89,27 @@ impl StoreNews {
             failure,
             Some(Failure::UnknownHost | Failure::Unreachable | Failure::TimedOut | Failure::Cut)
         )
+    }
+
+    /// Returns how many changes this device lacks at least, since pages are lost or damaged.
+    pub(crate) fn count_lost(&self) -> usize {
+        // Another store may have the entries of a damaged page.
+        let unreadable = self.states.values().map(|it| it.unreadable).min();
+        self.states.values().map(|it| it.gaps).chain(unreadable).max().unwrap_or(0)
+    }
+
+    /// Says what hinders a reader.
+    pub(crate) fn reading_notices(&self, cx: &Context) -> Vec<String> {
+        let mut notices = Vec::new();
+        for (store, state) in &self.states {
+            let name = cx.called(store);
+            if state.gaps + state.unreadable > 0 && self.count_lost() > 0 {
+                notices.push(format!(
+                    "A part of the history in {name} is lost, so files may be missing or outdated."
+                ));
+            }
+        }
+        notices
     }
 
     pub(crate) fn unplugged(&self) -> impl Iterator<Item = NodeId> {

@@ -20,6 +20,9 @@ const MAGIC: &[u8] = b"cosync page 1\n";
 /// The most entries of a page. Their IDs fit into one local record.
 pub(super) const MAX_ENTRIES: usize = 16 << 10;
 
+/// The most earlier pages that a page names. Their witnesses fit into that record too.
+pub(super) const MAX_WITNESSES: usize = 4 << 10;
+
 /// A page with this many bytes gets no further entry. No entry is that long, so no page is twice as long.
 pub(super) const FULL_PAGE: u64 = 4 << 20;
 
@@ -148,6 +151,9 @@ pub struct Page {
     pub(super) head: Head,
     #[n(1)]
     pub(super) entries: Vec<(Kind, ByteVec)>,
+    /// One entry of each earlier page. The fourth release skips this field, and does not write it.
+    #[n(2)]
+    pub(super) witnesses: Option<Vec<Key32>>,
 }
 
 #[derive(Clone, Debug, Encode, Decode)]
@@ -168,7 +174,9 @@ impl Page {
     /// Decodes a page. It checks none of the entries.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let page: Self = minicbor::decode(bytes.strip_prefix(MAGIC)?).ok()?;
-        (page.entries.len() + page.head.condemned.len() <= MAX_ENTRIES).then_some(page)
+        let fits = page.entries.len() + page.head.condemned.len() <= MAX_ENTRIES
+            && page.witnesses.as_ref().is_none_or(|it| it.len() <= MAX_WITNESSES);
+        fits.then_some(page)
     }
 
     /// Encodes the page.

@@ -203,7 +203,7 @@ impl Look {
         let page = (page_in(name) == Some(id)).then(|| Page::from_bytes(bytes)).flatten();
         self.has_damaged_pages |= site.judge(device, name, page.is_none()) && page.is_none();
         let Some(page) = page.filter(|_| !log.has_taken(&id) && !self.read.contains_key(&id)) else { return };
-        let mut contents = Contents { head: page.head, entries: Vec::new() };
+        let mut contents = Contents { head: page.head, entries: Vec::new(), witnesses: page.witnesses };
         for (kind, bytes) in page.entries {
             let id = match kind {
                 Kind::Info => {

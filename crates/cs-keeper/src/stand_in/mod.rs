@@ -246,6 +246,7 @@ impl StandIn {
         if let Some(look) = self.look.take_if(|look| look.stage == Stage::Over) {
             self.end_look(device, look);
         }
+        self.state.log.gaps.retain(|witness| device.misses(witness));
         self.next.is_survey |= self.survey_at <= now;
         if self.look.is_none() && !self.state.log.is_writing() && (self.next.is_survey || self.look_at <= now)
         {
@@ -311,6 +312,12 @@ impl StandIn {
     /// Counts the pages of the history that are damaged, and that this device has never read.
     pub fn count_unreadable(&self) -> usize {
         self.unreadable
+    }
+
+    /// Counts the lost pages that later ones name, unless the device has their changes from elsewhere.
+    /// Later pages may name one page in several ways, so the number can be too high.
+    pub fn count_gaps(&self) -> usize {
+        self.state.log.gaps.len()
     }
 
     fn send(&mut self, what: Keeping) {

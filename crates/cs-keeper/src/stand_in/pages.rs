@@ -2,6 +2,9 @@
 //!
 //! A page is removed only by a device that has written all its entries into new pages. It never relies
 //! on another page for that. So two devices that merge at once cannot remove each other's last copy.
+//!
+//! A page names each earlier page by a *witness*: one of its statements or operations. If no page has that
+//! entry, a page is lost. Hashes of pages would not do, since merges remove pages and keep only their entries.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -12,7 +15,9 @@ use cs_store::segment::{SegmentInfo, object_name};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
-use super::layout::{FULL_PAGE, Head, LOG, MAX_ENTRIES, Page, PageId, page_id, page_in, page_prefix};
+use super::layout::{
+    FULL_PAGE, Head, LOG, MAX_ENTRIES, MAX_WITNESSES, Page, PageId, page_id, page_in, page_prefix,
+};
 use super::shelf::Shelf;
 use super::site::{Change, Site, Table};
 use super::{Device, Id, Kind};
@@ -21,6 +26,12 @@ use crate::context::at_the_latest;
 
 /// Pages below this size are merged when there are this many, so that one request lists the log.
 const SMALL: (u64, usize) = (1 << 20, 32);
+
+/// One bad object must not cost the history, so a store has each page twice.
+const COPIES: usize = 2;
+
+/// The entries of a page among which its witness is chosen.
+const SAMPLE: usize = 32;
 
 /// The shortest time between two pages of a bucket that are not full.
 const GAP: Duration = Duration::from_secs(2);
@@ -35,6 +46,8 @@ pub(super) struct Contents {
     pub(super) head: Head,
     #[n(1)]
     pub(super) entries: Vec<(Kind, Key32)>,
+    #[n(2)]
+    pub(super) witnesses: Option<Vec<Key32>>,
 }
 
 #[derive(Debug)]
@@ -48,6 +61,10 @@ struct Known {
     counts: bool,
     /// Whether this device has replaced it.
     is_retired: bool,
+    /// The lowest IDs of its statements and operations. So pages that overlap have samples that overlap.
+    sample: Vec<Id>,
+    /// The witnesses that it names, and that this device lacks.
+    missed: Vec<Id>,
 }
 
 #[derive(Debug, Default)]
@@ -56,10 +73,12 @@ pub(super) struct Log {
     pub(super) notes: BTreeMap<Id, Vec<u8>>,
     /// The statements, operations and notes that no page has.
     unwritten: VecDeque<(Kind, Id)>,
-    /// The infos that no page has, and the entries of `merged`. The store has all of these elsewhere.
+    /// The infos that no page has, and entries that are written again. The store has all of these elsewhere.
     repeated: VecDeque<(Kind, Id)>,
     /// The pages that are removed when `repeated` is written.
     merged: Vec<PageId>,
+    /// The witnesses that neither a page nor this device has.
+    pub(super) gaps: BTreeSet<Id>,
     /// The next list of the segments that this device intends to remove.
     pub(super) to_condemn: Option<Vec<Key32>>,
     writing: Option<Writing>,
@@ -139,7 +158,7 @@ impl Log {
         site.save(device, Table::Pages, &id, contents);
         let known = self.pages.entry(id).or_insert_with(|| Known::new(contents.head.clone()));
         known.weigh(device, shelf, contents);
-        known.counts = !known.is_retired && is_whole(site, &id);
+        known.counts = !known.is_retired && is_stored(site, &id);
     }
 
     /// Compares all pages with what this device has.
@@ -174,7 +193,7 @@ impl Log {
     ) {
         let mut ceased = Vec::new();
         for (id, known) in &mut self.pages {
-            let counts = !known.is_retired && is_whole(site, id);
+            let counts = !known.is_retired && is_stored(site, id);
             ceased.extend((std::mem::replace(&mut known.counts, counts) && !counts).then_some(*id));
         }
         let new = entries_of(device, site, read.iter().filter(|id| !is_survey && self.counts(id)));
@@ -186,6 +205,7 @@ impl Log {
             let notes = self.notes.keys().map(|id| (Kind::Note, *id));
             self.unwritten = device.history().into_iter().chain(notes).filter(lacks).collect();
             self.repeated = shelf.segments().map(|segment| (Kind::Info, segment)).filter(lacks).collect();
+            self.repeated.extend(self.single_entries(device, site));
             self.merged.clear();
             self.write_by(device.now());
         } else {
@@ -194,6 +214,44 @@ impl Log {
         for (id, _) in self.pages.extract_if(.., |id, _| site.under(page_prefix(id)).next().is_none()) {
             device.records().remove(&site.key(Table::Pages, &id));
         }
+        if is_survey && site.settings.interest.is_empty() {
+            self.find_gaps(device, site);
+        }
+    }
+
+    /// Returns the entries that lack a second copy, and get none by a merge since their page must stay.
+    fn single_entries(&self, device: &mut dyn Device, site: &Site) -> Vec<(Kind, Id)> {
+        let staying = self.pages.iter().filter(|(id, it)| it.counts && !it.is_taken && !is_whole(site, id));
+        let mut entries = entries_of(device, site, staying.map(|(id, _)| id));
+        let whole =
+            self.pages.keys().filter(|id| !entries.is_empty() && self.counts(id) && is_whole(site, id));
+        let twice = entries_of(device, site, whole);
+        entries.retain(|entry| twice.binary_search(entry).is_err());
+        entries
+    }
+
+    fn find_gaps(&mut self, device: &mut dyn Device, site: &Site) {
+        self.gaps.extend(self.pages.values().flat_map(|known| &known.missed));
+        if !self.gaps.is_empty() {
+            // The device also lacks what it has read and refused, such as the entries of another era.
+            for (_, id) in entries_of(device, site, self.pages.keys()) {
+                self.gaps.remove(&id);
+            }
+        }
+    }
+
+    /// Chooses a witness of each page that stays. An entry that is in two pages would hide the loss of one.
+    fn witnesses(&self, device: &dyn Device, new: &BTreeSet<(Kind, Id)>) -> Vec<Key32> {
+        let staying = self.pages.iter().filter(|(id, known)| known.counts && !self.merged.contains(id));
+        let samples = staying.map(|(_, known)| &known.sample);
+        let mut pages_with = BTreeMap::<&Id, usize>::new();
+        for id in samples.clone().flatten().chain(new.iter().map(|(_, id)| id)) {
+            *pages_with.entry(id).or_default() += 1;
+        }
+        let rarest = samples.filter_map(|sample| {
+            sample.iter().filter(|id| device.has(id) == Some(true)).min_by_key(|id| pages_with[id])
+        });
+        rarest.take(MAX_WITNESSES).map(|id| Key32(*id)).collect()
     }
 
     /// Counts the pages of which no copy could ever be read here.
@@ -224,7 +282,7 @@ impl Log {
         let (writer, condemned) =
             (Key32(*device.me().as_bytes()), self.to_condemn.clone().unwrap_or_default());
         let head = Head { writer, nonce: device.random().into(), unix_ms: device.unix_ms(), condemned };
-        let (mut ids, mut entries, mut taken, mut size) = (Vec::new(), Vec::new(), [0; 2], 0);
+        let (mut ids, mut entries, mut taken, mut size) = (BTreeSet::new(), Vec::new(), [0; 2], 0);
         // A list is a page of its own, since the next list replaces it.
         let most = if self.to_condemn.is_some() { 0 } else { MAX_ENTRIES };
         for (queue, taken) in [&self.unwritten, &self.repeated].into_iter().zip(&mut taken) {
@@ -235,9 +293,10 @@ impl Log {
                     Kind::Info => device.records().get(&site.key(Table::Infos, id)),
                     Kind::Statement | Kind::Operation => device.entry(*kind, id),
                 };
-                if let Some(bytes) = bytes {
+                if let Some(bytes) = bytes
+                    && ids.insert((*kind, *id))
+                {
                     size += bytes.len() as u64;
-                    ids.push((*kind, Key32(*id)));
                     entries.push((*kind, bytes.into()));
                 }
             }
@@ -245,24 +304,29 @@ impl Log {
         if ids.is_empty() && head.condemned.is_empty() {
             return self.settle(device, site, taken, None);
         }
-        let bytes = Page { head: head.clone(), entries }.to_bytes();
+        let witnesses = head.condemned.is_empty().then(|| self.witnesses(device, &ids));
+        let bytes = Page { head: head.clone(), entries, witnesses: witnesses.clone() }.to_bytes();
         let id = page_id(&bytes);
-        (0..copies(site)).for_each(|copy| {
+        (0..COPIES).for_each(|copy| {
             site.put(device, Change::Page, format!("{}{copy}", page_prefix(&id)), bytes.clone())
         });
         self.rests_until =
             device.now() + if site.settings.is_bucket && size < FULL_PAGE { GAP } else { Duration::ZERO };
-        self.writing = Some(Writing { id, contents: Contents { head, entries: ids }, taken });
+        let entries = ids.into_iter().map(|(kind, id)| (kind, Key32(id))).collect();
+        self.writing = Some(Writing { id, contents: Contents { head, entries, witnesses }, taken });
     }
 
     /// Continues after all copies of a page were written, or have failed.
     pub(super) fn written(&mut self, device: &mut dyn Device, site: &mut Site, shelf: &Shelf) {
         let Some(Writing { id, contents, taken }) = self.writing.take() else { return };
-        if is_whole(site, &id) {
+        if is_stored(site, &id) {
             self.keep_page(device, site, shelf, id, &contents);
-            self.settle(device, site, taken, Some(id));
         } else {
             site.remove(device, &page_prefix(&id));
+        }
+        if is_whole(site, &id) {
+            self.settle(device, site, taken, Some(id));
+        } else {
             self.write_by(device.now() + GAP);
         }
     }
@@ -279,11 +343,11 @@ impl Log {
                 .filter(|(id, head)| head.writer.0 == *device.me().as_bytes() && Some(**id) != new);
             replaced.extend(own.map(|(id, _)| *id));
         }
-        for id in replaced {
+        for &id in &replaced {
             self.pages.entry(id).and_modify(|known| (known.is_retired, known.counts) = (true, false));
             site.remove(device, &page_prefix(&id));
         }
-        if self.is_behind() || !self.repeated.is_empty() {
+        if self.is_behind() || !self.repeated.is_empty() || !replaced.is_empty() {
             self.write_by(device.now());
         }
     }
@@ -294,12 +358,16 @@ impl Log {
             self.pages.iter().filter(|(_, it)| it.is_taken && !it.is_retired && it.head.condemned.is_empty())
         {
             match site.under(page_prefix(id)).find(|(_, it)| !it.is_hidden) {
-                Some(_) if !known.counts => poor.push(*id),
+                Some(_) if !is_whole(site, id) => poor.push(*id),
                 Some((_, object)) if object.size < SMALL.0 => small.push(*id),
                 Some(_) if known.is_stale => poor.push(*id),
+                // A large page would report a loss for ever, although the space has gone on without it.
+                Some(_) if known.missed.iter().any(|it| self.gaps.contains(it)) => small.push(*id),
                 _ => {}
             }
         }
+        // An interrupted merge begins again, so a long history is rewritten in parts.
+        poor.truncate(SMALL.1);
         self.merged = if small.len() < SMALL.1 { poor } else { [small, poor].concat() };
         self.repeated.extend(entries_of(device, site, self.merged.iter()));
     }
@@ -307,7 +375,15 @@ impl Log {
 
 impl Known {
     fn new(head: Head) -> Self {
-        Self { head, is_taken: false, is_stale: false, counts: false, is_retired: false }
+        Self {
+            head,
+            is_taken: false,
+            is_stale: false,
+            counts: false,
+            is_retired: false,
+            sample: Vec::new(),
+            missed: Vec::new(),
+        }
     }
 
     fn weigh(&mut self, device: &dyn Device, shelf: &Shelf, contents: &Contents) {
@@ -319,6 +395,12 @@ impl Known {
         let needed = Vec::from_iter(contents.entries.iter().filter_map(has));
         (self.is_taken, self.is_stale) =
             (!needed.contains(&false), 2 * needed.len() < contents.entries.len());
+        let history =
+            contents.entries.iter().filter(|(kind, _)| matches!(kind, Kind::Statement | Kind::Operation));
+        let history = BTreeSet::from_iter(history.map(|(_, id)| id.0));
+        self.sample = history.into_iter().filter(|id| device.has(id) == Some(true)).take(SAMPLE).collect();
+        self.missed =
+            contents.witnesses.iter().flatten().map(|id| id.0).filter(|id| device.misses(id)).collect();
     }
 }
 
@@ -327,13 +409,17 @@ pub(super) fn segment_of(info: &[u8]) -> Option<Segment> {
     Some(object_name(&Unverified::<SegmentInfo>::from_bytes(info).ok()?.id(), Some(0)))
 }
 
-/// One bad sector must not cost the history, so a disk has each page twice.
-fn copies(site: &Site) -> usize {
-    if site.settings.is_bucket { 1 } else { 2 }
+/// Whether the entries of a page count as stored. The fourth release writes only one copy to a bucket.
+fn is_stored(site: &Site, page: &PageId) -> bool {
+    count_copies(site, page) >= if site.settings.is_bucket { 1 } else { COPIES }
 }
 
 fn is_whole(site: &Site, page: &PageId) -> bool {
-    site.under(page_prefix(page)).filter(|(_, it)| !it.is_hidden && !it.is_damaged).count() >= copies(site)
+    count_copies(site, page) >= COPIES
+}
+
+fn count_copies(site: &Site, page: &PageId) -> usize {
+    site.under(page_prefix(page)).filter(|(_, it)| !it.is_hidden && !it.is_damaged).count()
 }
 
 /// Returns the entries of some pages, ascending and each once.

@@ -37,6 +37,10 @@ pub trait Device {
     fn identify(&self, kind: Kind, bytes: &[u8]) -> Option<Id>;
     /// Whether it has a statement or operation. `None` if that was removed from the history.
     fn has(&self, id: &Id) -> Option<bool>;
+    /// Whether it lacks a statement or operation that no member may have removed from the history.
+    fn misses(&self, id: &Id) -> bool {
+        self.has(id) == Some(false)
+    }
     /// Whether a member may write, or had that right before a revocation.
     fn was_ever_writer(&self, member: &NodeId) -> bool;
     /// Whether a member manages the space now.

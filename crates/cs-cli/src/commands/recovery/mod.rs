@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use cs_client::{Node, other_version};
 use cs_proto::api::{
-    Call, Problem, ProblemCode, RecoverWith, Recoverable, Reply, Request, Space, SpaceState,
+    BackupsQuery, Call, Problem, ProblemCode, RecoverWith, Recoverable, Reply, Request, Space, SpaceState,
 };
 use cs_proto::build;
 use cs_proto::ticket::RecoveryKey;
@@ -17,7 +17,6 @@ use crate::client::launch::{reader, serving};
 use crate::client::{Client, waiting};
 use crate::commands::args::Recover;
 use crate::commands::past::copy::{self, Copied, Order};
-use crate::commands::past::moments;
 use crate::commands::{own_files, proposal};
 use crate::system::place::{self, folder_name};
 use crate::text::input::moment::At;
@@ -69,7 +68,7 @@ async fn copy_all(reader: &Client, asked: &Recover, with: &RecoverWith, at: &At)
             let state = until_read(reader, space).await?;
             copy::run(reader, &order).await?;
             check_up_to_date(&state)?;
-            check_all_read(reader, &state).await
+            check_all_read(&reader.line(), &state).await
         };
         problems.extend(copied.await.err());
     }
@@ -80,17 +79,23 @@ async fn copy_all(reader: &Client, asked: &Recover, with: &RecoverWith, at: &At)
     Ok(())
 }
 
-/// Fails if the reader has left out changes.
-async fn check_all_read(reader: &Client, space: &Space) -> Result<(), Problem> {
-    let unread @ 1.. = moments::backup(reader, &Some(space.id.clone()), None).await?.unread else {
+/// Fails if a node has left out changes.
+async fn check_all_read(line: &Node, space: &Space) -> Result<(), Problem> {
+    let query = build!(BackupsQuery { space: Some(space.id.clone()), is_for_one: true });
+    let unread @ 1.. = line.query(query).await?.backups.pop().unwrap_or_default().unread else {
         return Ok(());
     };
     let what = format!(
-        "The copy of `{}` lacks {}: this key cannot decrypt them, or earlier ones are missing.",
+        "The copy of `{}` lacks at least {}: the backup has lost a part of its history, or this key cannot \
+         decrypt it. Files may be missing or outdated.",
         space.name,
         count(unread, "change", "changes")
     );
-    Err(Problem::new(ProblemCode::Unreachable, what, "Use your newest recovery key, or add another keeper."))
+    Err(Problem::new(
+        ProblemCode::Unreachable,
+        what,
+        "Use your newest recovery key, or add another backup with `--from`.",
+    ))
 }
 
 /// Returns the spaces of the key. A reader begins to read them.
@@ -227,6 +232,7 @@ impl Recovery<'_> {
             copied.iter().try_for_each(Copied::check_newest)?;
             self.check_files(&state).await?;
             check_up_to_date(&state)?;
+            check_all_read(self.line, &state).await?;
             let files = count(state.files - state.files_elsewhere + state.documents, "file is", "files are");
             client.out.note(&format!("`{}` is restored: {files} back.", safe(&name)));
         }

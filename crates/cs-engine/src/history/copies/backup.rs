@@ -82,6 +82,9 @@ impl View<'_> {
     /// Names the keepers that are full, gone or behind. Each text stays the same while its cause lasts,
     /// since a new one is a new event.
     pub(crate) fn backup_notices(&self, cx: &Context, cache: &LagCache) -> Vec<String> {
+        if cx.is_reader {
+            return self.keepers.stores.reading_notices(cx);
+        }
         let keepers = self.replica.members.all_keepers();
         if keepers.is_empty() || self.replica.keys.is_empty() || self.files.dir.is_none() {
             return Vec::new();

@@ -78,6 +78,11 @@ impl Device for Lent<'_> {
         (!is_removed).then(|| replica.control.contains(id) || replica.operations.contains(id))
     }
 
+    fn misses(&self, id: &Id) -> bool {
+        self.has(id) == Some(false)
+            && self.replica.is_some_and(|it| !it.prune_list.may_be_gone(&OpId::from_bytes(*id)))
+    }
+
     fn was_ever_writer(&self, member: &NodeId) -> bool {
         self.replica.is_some_and(|it| it.members.ever_had(member, Rights::WRITE))
     }

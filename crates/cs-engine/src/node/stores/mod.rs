@@ -244,7 +244,7 @@ impl Slot {
 
     /// Whether the store is revoked. It first gets that statement, for the devices that read only from it.
     fn is_over(&self, cx: &Context, space: &Space) -> bool {
-        let is_writing = |it: &Session| it.is_linked && it.stand_in.is_behind() && it.state(cx).is_written;
+        let is_writing = |it: &Session| it.is_linked && it.stand_in.is_behind() && it.state().is_written;
         !space.replica.members.is_member(&self.keeper)
             && space.replica.removal_delay.rights_of(cx, &self.keeper).is_empty()
             && !self.session.as_ref().is_some_and(is_writing)
@@ -334,7 +334,7 @@ impl Slot {
 
     fn report(&self, cx: &mut Context, space: &mut Space) {
         let (state, place) =
-            (self.session.as_ref().map(|it| it.state(cx)).unwrap_or_default(), &self.record.terms.place);
+            (self.session.as_ref().map(Session::state).unwrap_or_default(), &self.record.terms.place);
         let offered = (!self.record.is_agreed && place.credentials.is_some()).then(|| place.address.clone());
         let (failure, of) = (self.failure.or(state.failure), Of::Member(space.id, self.keeper));
         match failure {

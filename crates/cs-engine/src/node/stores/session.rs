@@ -87,7 +87,7 @@ impl Session {
             && self.is_linked == space.links.contains_key(&self.keeper)
     }
 
-    pub(super) fn state(&self, cx: &Context) -> StoreState {
+    pub(super) fn state(&self) -> StoreState {
         StoreState {
             failure: self.stand_in.refusal(),
             offered: None,
@@ -96,7 +96,8 @@ impl Session {
             is_behind: self.stand_in.is_behind(),
             is_written: self.settings.may_write && self.stand_in.refusal().is_none(),
             has_successor: self.has_successor,
-            unreadable: if cx.is_reader && self.is_linked { self.stand_in.count_unreadable() } else { 0 },
+            unreadable: self.stand_in.count_unreadable(),
+            gaps: self.stand_in.count_gaps(),
         }
     }
 
