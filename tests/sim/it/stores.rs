@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cs_proto::api::{
     Access, AttachStore, BackupsQuery, Call, CheckQuery, Place, ProblemCode, RecoverWith, Reply, Request,
-    Response,
+    Response, VersionQuery,
 };
 use cs_proto::build;
 use cs_sim::scene::{file, path, put, world_of};
@@ -453,4 +453,31 @@ fn a_recovery_reports_lost_pages_and_gives_the_rest() {
     });
     assert_eq!(backup.recovered("later").unwrap(), b"later");
     assert_eq!(unread(&mut backup.world, 2), 1);
+}
+
+/// Reads a small file as `recover` and `restore --to` do, while the bucket is away for some time.
+fn outlasts(world: &mut World, node: usize, name: &str, outage: Duration) -> bool {
+    let query = build!(VersionQuery { path: name.into() });
+    let Ok(Response::Stored(entry)) = world.call(node, Call::Version(query)).unwrap() else { panic!() };
+    let (version, chunk) = (entry.layout.version.clone(), entry.layout.chunks[0].clone());
+    world.store(BUCKET).fault = StoreFault::Away;
+    let command = world.command(node, Request::Chunk { space: None, version, chunk }).unwrap();
+    world.run_for(outage).unwrap();
+    world.store(BUCKET).fault = StoreFault::None;
+    world.answer(node, command).unwrap().is_ok()
+}
+
+#[test]
+fn reads_wait_through_an_outage_but_not_for_ever() {
+    let mut backup = Backup::new(7523, BUCKET, &[]);
+    let world = &mut backup.world;
+    save(world, "freed");
+    assert_eq!(free(world, 0, "freed", 1).files, 1);
+    world.run_for(MINUTE).unwrap();
+    assert!(outlasts(world, 0, "freed", 15 * SECOND));
+    backup.read(|world| {
+        assert!(outlasts(world, 1, "freed", 4 * MINUTE));
+        assert!(!outlasts(world, 1, "a/first", 6 * MINUTE));
+        assert!(notices(world, 1).contains("cannot be reached"));
+    });
 }

@@ -61,6 +61,10 @@ pub(crate) struct StoreNews {
 pub(crate) struct StoreState {
     /// Why it cannot be read or written.
     pub(crate) failure: Option<Failure>,
+    /// Why reads are being repeated, and for how long at most.
+    pub(crate) outage: Option<(Failure, std::time::Duration)>,
+    /// Why a recovery has left out an object.
+    pub(crate) left_out: Option<Failure>,
     /// The address of a bucket that the user has not agreed to use.
     pub(crate) offered: Option<String>,
     pub(crate) is_opening: bool,
@@ -103,6 +107,11 @@ impl StoreNews {
         let mut notices = Vec::new();
         for (store, state) in &self.states {
             let name = cx.called(store);
+            notices.extend(state.outage.map(|(why, patience)| {
+                format!("Waiting up to {} minutes for {name}: {why}.", patience.as_secs() / 60)
+            }));
+            notices.extend(state.left_out.map(|why| format!("An object in {name} cannot be read: {why}.")));
+            notices.extend(state.failure.map(|why| format!("{name} cannot be read: {why}.")));
             if state.gaps + state.unreadable > 0 && self.count_lost() > 0 {
                 notices.push(format!(
                     "A part of the history in {name} is lost, so files may be missing or outdated."

@@ -104,8 +104,23 @@ impl Look {
             (Stage::ReadingPages, Err(Failure::NotFound)) if self.missed.insert(name.to_owned()) => {
                 self.is_outdated = true
             }
-            (Stage::ReadingPages, result) => self.take_page(device, state, name, &bytes_in(result)?),
-            (_, result) => self.take_shard(device, state, name, &bytes_in(result)?),
+            (Stage::ReadingPages, result) => {
+                let bytes = state.site.bytes_in(name, result)?;
+                let retries = &state.site.retries;
+                if self.open == 0
+                    && self.left.is_empty()
+                    && !retries.has_read
+                    && let Some(why) = retries.given_up.get(name)
+                {
+                    // If no page can be read, the fault is that of the store.
+                    return Err(*why);
+                }
+                self.take_page(device, state, name, &bytes);
+            }
+            (_, result) => {
+                let bytes = state.site.bytes_in(name, result)?;
+                self.take_shard(device, state, name, &bytes);
+            }
         }
         Ok(())
     }
@@ -270,16 +285,5 @@ impl Look {
                 state.shelf.note_loss(device, &state.site);
             }
         }
-    }
-}
-
-/// Returns what was read. An object that is gone or on a bad sector has no bytes. Other failures say nothing
-/// about the object.
-pub(super) fn bytes_in(result: Result<Reply, Failure>) -> Result<Vec<u8>, Failure> {
-    match result {
-        Ok(Reply::Bytes(bytes)) => Ok(bytes),
-        Err(failure @ Failure::Disk(std::io::ErrorKind::PermissionDenied)) => Err(failure),
-        Err(Failure::NotFound | Failure::Disk(_)) => Ok(Vec::new()),
-        other => Err(other.err().unwrap_or(Failure::Malformed)),
     }
 }

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `layout` | names the objects, and encodes pages |
 //! | `site` | knows which objects there are, and makes all requests |
+//! | `retries` | repeats reads and lists during an outage |
 //! | `look` | finds what other devices have written, and what is lost |
 //! | `pages` | writes the history as pages, and merges them |
 //! | `shelf` | finds chunks, and frees segments |
@@ -18,6 +19,7 @@ mod look;
 mod pages;
 mod ports;
 mod reading;
+mod retries;
 mod shelf;
 mod site;
 mod writing;
@@ -36,8 +38,8 @@ use crate::segments::shard_name;
 #[doc(hidden)]
 pub use layout::Page;
 pub use layout::{Area, Kind};
-use layout::{ShardName, page_prefix};
-use look::{Look, Plan, Stage, bytes_in};
+use layout::{ShardName, page_in, page_prefix};
+use look::{Look, Plan, Stage};
 use pages::Log;
 use ports::DAY_MS;
 pub use ports::{Device, Id, Output, Settings};
@@ -207,6 +209,9 @@ impl StandIn {
 
     /// Takes the result of an [`Output::Request`].
     pub fn handle_reply(&mut self, device: &mut dyn Device, number: u64, result: Result<Reply, Failure>) {
+        if self.repeats(device.now(), number, result.as_ref().err().copied()) {
+            return;
+        }
         let State { site, shelf, log } = &mut self.state;
         let Some((name, purpose)) = site.open.remove(&number) else { return };
         // A disk that is away is tried often, and that must cost little.
@@ -221,7 +226,7 @@ impl StandIn {
             (Purpose::Look, None) => Ok(()),
             (Purpose::Read, _) => {
                 self.next.is_survey |= result == Err(Failure::NotFound) && site.object(&name).is_some();
-                bytes_in(result).map(|bytes| self.reading.take(device.now(), site, number, bytes))
+                site.bytes_in(&name, result).map(|bytes| self.reading.take(device.now(), site, number, bytes))
             }
             (Purpose::Change(..), _) if result == Err(Failure::Absent) => Err(Failure::Absent),
             (Purpose::Change(change, object), _) => {
@@ -259,11 +264,14 @@ impl StandIn {
             self.answer_held(device);
             self.write(device);
         }
-        let State { site, log, .. } = &self.state;
+        let State { site, log, .. } = &mut self.state;
+        site.outbox
+            .extend(site.retries.take_due(now).map(|(number, request)| Output::Request(number, request)));
         let has_work = self.look.as_ref().is_some_and(Look::has_work);
         let timers = [
             log.write_at,
             self.quiet_at,
+            site.retries.timeout(),
             self.reading.forget_at,
             has_work.then(|| now + Duration::from_millis(1)),
         ];
@@ -309,6 +317,16 @@ impl StandIn {
         self.state.site.refusals.values().next().map(|refusal| refusal.why)
     }
 
+    /// Returns why requests are being repeated. Each is given up after [`Settings::patience`].
+    pub fn outage(&self) -> Option<Failure> {
+        self.state.site.retries.outage()
+    }
+
+    /// Returns why a recovery has left out an object.
+    pub fn why_left_out(&self) -> Option<Failure> {
+        self.state.site.retries.given_up.values().next().copied()
+    }
+
     /// Counts the pages of the history that are damaged, and that this device has never read.
     pub fn count_unreadable(&self) -> usize {
         self.unreadable
@@ -318,6 +336,28 @@ impl StandIn {
     /// Later pages may name one page in several ways, so the number can be too high.
     pub fn count_gaps(&self) -> usize {
         self.state.log.gaps.len()
+    }
+
+    /// Plans to repeat a failed read or list, if somebody waits for the store. Returns whether so.
+    fn repeats(&mut self, now: Duration, number: u64, failure: Option<Failure>) -> bool {
+        let Site { open, retries, settings, .. } = &mut self.state.site;
+        let Some((name, purpose)) = open.get(&number) else { return false };
+        if failure.is_some() && matches!(purpose, Purpose::Read) {
+            // Finds out whether the whole store fails.
+            self.look_at = self.look_at.min(now + POLL);
+        }
+        let is_awaited = if settings.is_recovery {
+            // One copy of a page is enough.
+            !page_in(name).zip(self.look.as_ref()).is_some_and(|(id, look)| look.read.contains_key(&id))
+        } else {
+            self.reading.is_active()
+        };
+        retries.repeats(
+            now,
+            (number, name),
+            failure,
+            if is_awaited { settings.patience() } else { Duration::ZERO },
+        )
     }
 
     fn send(&mut self, what: Keeping) {
@@ -383,8 +423,8 @@ impl StandIn {
         }
         shelf.condemned.retain(|segment| !look.pardoned.contains(segment));
         shelf.condemned.extend(listed);
+        site.forget_refusals(now);
         if look.plan.is_survey {
-            site.refusals.retain(|change, refusal| *change != Change::Shard || now < refusal.until + HOUR);
             shelf.plan_chores(device, site);
             log.plan_chores(device, site);
         }

@@ -61,9 +61,17 @@ pub struct Settings {
     pub hold: Duration,
     /// Describes the operations that the device wants. Empty for all.
     pub interest: Vec<u8>,
+    /// Whether the device takes all that can be had: it waits longer, and leaves out objects that fail.
+    /// Other devices must not take a failed read for a loss, since they would send the content again.
+    pub is_recovery: bool,
 }
 
 impl Settings {
+    /// Returns for how long a read is repeated during an outage.
+    pub fn patience(&self) -> Duration {
+        Duration::from_secs(if self.is_recovery { 5 * 60 } else { 60 })
+    }
+
     /// Returns the longest time for which an object is locked.
     pub fn longest_lock(&self) -> Duration {
         if self.hold.is_zero() { self.hold } else { self.hold + self.lock_step() }

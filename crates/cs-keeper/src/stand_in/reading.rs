@@ -69,6 +69,11 @@ impl Reading {
         self.waiting.push_back(read);
     }
 
+    /// Whether the device has read content within the last seconds, or waits for some.
+    pub(super) fn is_active(&self) -> bool {
+        !self.open.is_empty() || self.forget_at.is_some()
+    }
+
     /// Drops all spans, so that the next reads show what the store has now.
     pub(super) fn forget(&mut self) {
         (self.spans, self.misses, self.debt, self.forget_at) = Default::default();
@@ -89,6 +94,12 @@ impl Reading {
                 self.spans.push_back(span);
             } else if let Some(fetch) = self.open.values_mut().find(|it| has(it)) {
                 fetch.reads.push(read);
+            } else if site.retries.given_up.contains_key(&read.name) {
+                site.outbox.push_back(Output::Message(Keeping::Part {
+                    number: read.number,
+                    data: None,
+                    is_busy: None,
+                }));
             } else if self.may_ask() && device.receiving_rate() != Some(0) {
                 let span = self.span_for(device, site, &read);
                 self.debt += span.as_ref().map_or(0, |span| span.end - span.start);

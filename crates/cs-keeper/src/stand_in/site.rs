@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Bound, Range};
 use std::time::Duration;
 
-use cs_objects::{Entry, Failure, Request};
+use cs_objects::{Entry, Failure, Reply, Request};
 use minicbor::{Decode, Encode};
 
 use super::layout::{ShardName, page_in};
 use super::ports::DAY_MS;
+use super::retries::{Retries, may_pass};
 use super::{Area, Device, Output, Settings};
 
 /// The most requests of one kind that are under way.
@@ -18,6 +19,9 @@ pub(super) const AT_ONCE: usize = 8;
 
 /// The shortest and the longest pause after a change has failed.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(5 * 60));
+
+/// A refusal lapses this long after its pause: if its cause may pass by itself, and otherwise.
+const LAPSE: (Duration, Duration) = (Duration::from_secs(2 * 60), Duration::from_secs(60 * 60));
 
 /// The tables of local records. Each key has the area, the table's byte, and a name.
 #[derive(Clone, Copy)]
@@ -88,6 +92,7 @@ pub(super) struct Site {
     pub(super) free: Option<u64>,
     pub(super) used: u64,
     pub(super) open: BTreeMap<u64, (String, Purpose)>,
+    pub(super) retries: Retries,
     last_number: u64,
     pub(super) outbox: VecDeque<Output>,
 }
@@ -107,6 +112,7 @@ impl Site {
             free,
             used,
             open,
+            retries: Retries::default(),
             last_number,
             outbox,
         }
@@ -246,6 +252,26 @@ impl Site {
         self.ask(name, purpose, |name| Request::Get { name, version, range })
     }
 
+    /// Returns what was read. An object that is gone or on a bad sector has no bytes. Other failures say nothing
+    /// about the object, and only a recovery goes on without it.
+    pub(super) fn bytes_in(
+        &mut self,
+        name: &str,
+        result: Result<Reply, Failure>,
+    ) -> Result<Vec<u8>, Failure> {
+        let why = match result {
+            Ok(Reply::Bytes(bytes)) => return Ok(bytes),
+            Err(failure @ Failure::Disk(std::io::ErrorKind::PermissionDenied)) => failure,
+            Err(Failure::NotFound | Failure::Disk(_)) => return Ok(Vec::new()),
+            other => other.err().unwrap_or(Failure::Malformed),
+        };
+        if self.settings.is_recovery {
+            self.retries.give_up(name, why).map(|()| Vec::new())
+        } else {
+            Err(why)
+        }
+    }
+
     pub(super) fn put(&mut self, device: &dyn Device, change: Change, name: String, bytes: Vec<u8>) {
         let locked_ms = self.settings.lock_until_ms(device.unix_ms());
         let lock = locked_ms.checked_sub(device.unix_ms()).filter(|ms| *ms > 0).map(Duration::from_millis);
@@ -255,7 +281,9 @@ impl Site {
 
     fn ask(&mut self, name: String, purpose: Purpose, request: impl FnOnce(String) -> Request) -> u64 {
         self.last_number += 1;
-        self.outbox.push_back(Output::Request(self.last_number, request(format!("{}/{name}", self.area))));
+        let request = request(format!("{}/{name}", self.area));
+        self.retries.note_asked(self.last_number, &request);
+        self.outbox.push_back(Output::Request(self.last_number, request));
         self.touched.extend(matches!(purpose, Purpose::Change(..)).then(|| name.clone()));
         self.open.insert(self.last_number, (name, purpose));
         self.last_number
@@ -340,6 +368,16 @@ impl Site {
         };
         self.set(device, name, after);
         self.refusals.remove(&change);
+    }
+
+    /// Forgets the refusals of changes that are no longer tried. No success would ever end them.
+    pub(super) fn forget_refusals(&mut self, now: Duration) {
+        for (change, Refusal { why, until, .. }) in self.refusals.clone() {
+            let lapse = if may_pass(why) { LAPSE.0 } else { LAPSE.1 };
+            if until + lapse <= now && self.changing(change).next().is_none() {
+                self.refusals.remove(&change);
+            }
+        }
     }
 
     fn refused(&mut self, now: Duration, name: &str, change: Change, why: Failure) {

@@ -27,6 +27,9 @@ pub(crate) use key::{make as make_key, with_either_command};
 /// A recovery counts as failed after this time without progress.
 const PATIENCE: Duration = Duration::from_secs(20);
 
+/// How often a copy asks the reader for its problems.
+const NOTICE_INTERVAL: Duration = Duration::from_secs(3);
+
 /// With `--from`, running keepers are looked for only this many seconds.
 const SEARCH_WITH_DISKS_S: u64 = 3;
 
@@ -66,7 +69,7 @@ async fn copy_all(reader: &Client, asked: &Recover, with: &RecoverWith, at: &At)
         let order = Order { space: Some(space.space.clone()), paths: &asked.only, at, dir: &dir };
         let copied = async {
             let state = until_read(reader, space).await?;
-            copy::run(reader, &order).await?;
+            with_notices(reader, &state, copy::run(reader, &order)).await?;
             check_up_to_date(&state)?;
             check_all_read(&reader.line(), &state).await
         };
@@ -77,6 +80,24 @@ async fn copy_all(reader: &Client, asked: &Recover, with: &RecoverWith, at: &At)
         "The copy is not synced, and the backup is as it was. To sync again, run `cosync recover` without `--at`.",
     );
     Ok(())
+}
+
+/// Prints each new problem of a space during some work, such as an outage that the reader waits for.
+async fn with_notices<T>(reader: &Client, space: &Space, work: impl Future<Output = T>) -> T {
+    let mut work = Box::pin(work);
+    let mut known = BTreeSet::from_iter(space.problems.iter().map(|it| it.why.clone()));
+    loop {
+        let done = tokio::time::timeout(NOTICE_INTERVAL, &mut work).await;
+        let spaces = reader.line().status().await.into_iter().flat_map(|status| status.spaces);
+        for problem in spaces.filter(|it| it.id == space.id).flat_map(|it| it.problems) {
+            if known.insert(problem.why.clone()) {
+                reader.out.note(&format!("note: {}: {}", safe(&space.name), safe(&problem.why)));
+            }
+        }
+        if let Ok(result) = done {
+            return result;
+        }
+    }
 }
 
 /// Fails if a node has left out changes.
@@ -196,9 +217,9 @@ impl Recovery<'_> {
         if copy::check_free(dir, &at.typed).is_err() {
             return Ok(None);
         }
-        until_read(reader, space).await?;
+        let state = until_read(reader, space).await?;
         let order = Order { space: Some(space.space.clone()), paths: &self.asked.only, at, dir };
-        match copy::make(reader, &order).await {
+        match with_notices(reader, &state, copy::make(reader, &order)).await {
             Err(problem) if problem.code == ProblemCode::NotFound => Ok(None),
             copied => copied.map(Some),
         }

@@ -90,6 +90,8 @@ impl Session {
     pub(super) fn state(&self) -> StoreState {
         StoreState {
             failure: self.stand_in.refusal(),
+            outage: self.stand_in.outage().map(|why| (why, self.settings.patience())),
+            left_out: self.stand_in.why_left_out(),
             offered: None,
             is_opening: self.stand_in.is_opening(),
             is_surveying: self.stand_in.is_surveying(),
@@ -279,6 +281,7 @@ fn settings(cx: &Context, terms: &StoreTerms, space: Option<&Space>) -> Settings
     let part = replica.map(|it| &it.scope.wanted).filter(|wanted| !wanted.is_whole());
     build!(Settings {
         is_bucket,
+        is_recovery: cx.is_reader || space.is_none(),
         may_write: !cx.is_reader
             && replica.is_some_and(|it| it.members.rights_of(cx, &cx.me).contains(Rights::WRITE)),
         hold: Duration::from_secs(if is_bucket { terms.hold_s.min(KeepWith::MAX_HOLD_S) } else { 0 }),
