@@ -481,3 +481,25 @@ fn reads_wait_through_an_outage_but_not_for_ever() {
         assert!(notices(world, 1).contains("cannot be reached"));
     });
 }
+
+/// NODE-126. The disk has the first chunks of the file, and gets its operation.
+#[test]
+fn a_check_fails_while_one_store_in_reach_is_behind() {
+    let mut backup = Backup::new(7524, DISK, &[]);
+    let world = &mut backup.world;
+    attach(world, 0, BUCKET, None).unwrap();
+    world.run_for(MINUTE).unwrap();
+    world.store(DISK).fault = StoreFault::Away;
+    let longer = [work(), content(2, 1000)].concat();
+    ["one", "two", "three", "four"].iter().for_each(|name| save(world, name));
+    put(world, 0, "work", &longer);
+    world.run_for(MINUTE).unwrap();
+    assert!(check(world, None, 0).is_backed_up());
+    [DISK, BUCKET].iter().for_each(|address| world.store(address).fault = StoreFault::Slow);
+    let why = check(world, None, 0).why_not_backed_up;
+    assert!(why.as_ref().is_some_and(|why| why.starts_with("/usb lacks")), "{why:?}");
+    assert!((0..20).any(|_| check(world, None, 0).is_backed_up()));
+    world.store(BUCKET).fault = StoreFault::Away;
+    world.store(DISK).fault = StoreFault::None;
+    assert!(backup.recovered("work") == Some(longer));
+}

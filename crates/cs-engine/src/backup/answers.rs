@@ -59,6 +59,21 @@ impl Looked {
         held.survives = held.survives.max(found.total.map(|total| total.saturating_sub(found.enough)));
     }
 
+    /// Whether a store has all that it should have of the chunk, in a segment that passes `counts`. That is
+    /// enough to read it, unless the code has more shards than there are `machines` (NODE-145).
+    pub(super) fn is_complete_in(
+        &self,
+        store: &NodeId,
+        machines: usize,
+        counts: impl Fn(&Segment) -> bool,
+    ) -> bool {
+        self.segments.iter().filter(|(segment, _)| counts(segment)).any(|(_, held)| {
+            let total = usize::from(held.enough) + usize::from(held.survives.unwrap_or(0));
+            let is_spread = held.enough > 1 && total > machines;
+            is_spread || held.shards.get(store).is_some_and(|it| it.count_ones() >= held.enough.max(1).into())
+        })
+    }
+
     /// Returns the segment that can lose the most shards, and its margin. Considers only segments
     /// that have enough shards and pass `counts`.
     pub(super) fn readable(&self, counts: impl Fn(&Segment) -> bool) -> Option<(Margin, Segment)> {

@@ -76,6 +76,8 @@ pub(super) struct File {
     /// `None` if the keepers lack a chunk.
     pub(super) margin: Option<Margin>,
     pub(super) holders: KeeperFilter,
+    /// The stores that lack none of its chunks.
+    pub(super) complete_in: KeeperFilter,
     /// Whether its chunks are sent if keepers need them.
     pub(super) may_send: bool,
     /// Whether this device has sent a chunk of it.
@@ -135,6 +137,7 @@ impl Batch {
             age: *age,
             margin: Some(Margin::MAX),
             holders: KeeperFilter::default(),
+            complete_in: KeeperFilter::ALL,
             may_send: self.kind != Kind::Check,
             has_sent: false,
             is_shared: false,
@@ -155,6 +158,15 @@ impl Batch {
     /// Returns the files that have a chunk of the page.
     pub(super) fn files_of<'a>(&'a self, looked: &'a Looked) -> impl Iterator<Item = &'a File> {
         looked.files.iter().map(|at| &self.files[*at])
+    }
+
+    /// Notes how well a chunk of the page is kept. A file is kept as well as its worst chunk.
+    pub(super) fn note_kept(&mut self, looked: &Looked, margin: Option<Margin>, complete_in: KeeperFilter) {
+        for at in &looked.files {
+            let file = &mut self.files[*at];
+            file.margin = file.margin.min(margin);
+            file.complete_in.intersect(complete_in);
+        }
     }
 
     /// Returns a chunk of the page with a version that has it.

@@ -103,8 +103,8 @@ impl Keepers {
         let awaits_store = self.stores.any(|it| self.stores.wants_survey || it.is_surveying);
         check.writes_until = check.writes_until.or((!awaits_store).then_some(cx.now + PATIENCE));
         // People plug in a disk, check it, and unplug it.
-        let is_writing =
-            self.stores.any(|it| it.is_written && (it.is_behind || self.uploads.is_busy(cx.now)));
+        let is_busy = self.uploads.is_busy(cx.now) || self.mending.is_busy();
+        let is_writing = self.stores.any(|it| it.is_written && (it.is_behind || is_busy));
         if matches!(check.step, Step::Confirming(_))
             && check.writes_until.is_none_or(|until| is_writing && cx.now < until)
         {

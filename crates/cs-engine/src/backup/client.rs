@@ -14,6 +14,7 @@ use crate::backup::{Action, View};
 use crate::base::archive::Archive;
 use crate::base::context::Context;
 use crate::base::troubles::{Of, Trouble};
+use crate::replica::replication::Links;
 
 #[derive(Default)]
 pub(super) struct Client {
@@ -60,6 +61,11 @@ pub(super) enum Task {
 }
 
 impl Client {
+    /// Returns the disks and buckets that are in reach.
+    pub(super) fn stores(&self, links: &Links) -> Vec<NodeId> {
+        self.roster.connected(links).into_iter().filter(|keeper| links[keeper].is_store).collect()
+    }
+
     /// Calls a machine of cs-keeper, and carries out its outputs.
     pub(super) fn run<T>(
         &mut self,

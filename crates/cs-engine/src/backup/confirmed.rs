@@ -21,6 +21,7 @@ use cs_proto::wire::Listed;
 
 use crate::backup::View;
 use crate::backup::answers::Margin;
+use crate::backup::batch::File;
 use crate::backup::client::Client;
 use crate::backup::sender::default_code;
 use crate::base::context::{Context, at_the_latest};
@@ -76,6 +77,8 @@ pub(super) struct Confirmed {
 pub(crate) struct Record {
     pub(crate) margin: Margin,
     pub(crate) holders: KeeperFilter,
+    /// The stores that lack none of its chunks.
+    pub(crate) complete_in: KeeperFilter,
     /// When they answered, in seconds since 1970. The store has whole minutes.
     unix_s: u32,
     is_doubted: bool,
@@ -87,12 +90,23 @@ impl Record {
     }
 }
 
-/// A Bloom filter of the keepers that have shards of a version. A false match only makes the
-/// version look less safe while that keeper is away.
+/// A Bloom filter of keepers. With one keeper in it, about one other in 70,000 matches falsely.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct KeeperFilter(u64);
 
+impl<'a> FromIterator<&'a NodeId> for KeeperFilter {
+    fn from_iter<T: IntoIterator<Item = &'a NodeId>>(keepers: T) -> Self {
+        Self(keepers.into_iter().fold(0, |bits, keeper| bits | Self::bits(keeper)))
+    }
+}
+
 impl KeeperFilter {
+    pub(super) const ALL: Self = Self(u64::MAX);
+
+    pub(super) fn intersect(&mut self, other: Self) {
+        self.0 &= other.0;
+    }
+
     pub(super) fn insert(&mut self, keeper: &NodeId) {
         self.0 |= Self::bits(keeper);
     }
@@ -144,10 +158,16 @@ impl Confirmed {
             let (minute, keepers) = rest.split_first_chunk()?;
             // A short row does not have the number of keepers, so they are asked again.
             let margin = Margin { spare, keepers: *keepers.first().unwrap_or(&spare.saturating_add(1)) };
+            // Without a filter in the row, any keeper may be a holder. A single filter stands for both.
+            // Released versions read the holders from the end of the row.
+            let (_, filters) = keepers.as_rchunks();
+            let filter = |bytes: Option<&[u8; 8]>| {
+                bytes.map_or(KeeperFilter::ALL, |it| KeeperFilter(u64::from_le_bytes(*it)))
+            };
             let record = Record {
                 margin,
-                // Without a filter in the row, any keeper may be a holder.
-                holders: KeeperFilter(keepers.last_chunk().copied().map_or(u64::MAX, u64::from_le_bytes)),
+                holders: filter(filters.last()),
+                complete_in: filter(filters.first()),
                 unix_s: u32::from_le_bytes(*minute).saturating_mul(60),
                 is_doubted: keepers.is_empty(),
             };
@@ -157,29 +177,30 @@ impl Confirmed {
         self.records = rows.into_iter().filter_map(record).collect();
     }
 
-    /// Takes the answer of the keepers about a version. `margin` is `None` if they lack a chunk.
-    pub(super) fn note_answer(
-        &mut self,
-        cx: &mut Context,
-        space: &SpaceId,
-        version: &OpId,
-        margin: Option<Margin>,
-        holders: KeeperFilter,
-    ) {
+    /// Takes the answer of the keepers about a version.
+    pub(super) fn note_answer(&mut self, cx: &mut Context, space: &SpaceId, file: &File) {
+        let File { ref version, margin, holders, complete_in, .. } = *file;
         let key = record_key(space, Listed::short(version));
         self.changes += 1;
         let records = &mut self.records;
         if let Some(margin) = margin {
             let unix_s = u32::try_from(cx.unix_ms() / 1000).unwrap_or(u32::MAX);
-            let (record, minute) = (Record { margin, holders, unix_s, is_doubted: false }, unix_s / 60);
+            let (record, minute) =
+                (Record { margin, holders, complete_in, unix_s, is_doubted: false }, unix_s / 60);
             if records.insert(Listed::short(version), record).is_none() {
                 // A keeper that missed its shard gets it from the others later.
                 self.doubt_at.get_or_insert(cx.now + DOUBT_AFTER);
             }
             cx.store.put_local(
                 &key,
-                &[&[margin.spare][..], &minute.to_le_bytes(), &[margin.keepers], &holders.0.to_le_bytes()]
-                    .concat(),
+                &[
+                    &[margin.spare][..],
+                    &minute.to_le_bytes(),
+                    &[margin.keepers],
+                    &complete_in.0.to_le_bytes(),
+                    &holders.0.to_le_bytes(),
+                ]
+                .concat(),
             );
         } else if records.remove(&Listed::short(version)).is_some() {
             self.open_paths = None;
@@ -230,6 +251,11 @@ impl Confirmed {
             // Without the answer of a keeper, its shards would seem to be missing.
             record.is_doubted |= are_all_here;
             has_weak = true;
+        }
+        for store in client.stores(view.links) {
+            for record in records.values_mut().filter(|record| !record.complete_in.may_contain(&store)) {
+                (record.is_doubted, has_weak) = (true, true);
+            }
         }
         if is_due && has_weak {
             *doubt_at = (*doubts <= DOUBTS).then(|| cx.now + DOUBT_AFTER * (1 << *doubts));

@@ -175,6 +175,11 @@ impl Keepers {
         self.client.roster.connected(links)
     }
 
+    /// Returns the disks and buckets among them.
+    pub(crate) fn connected_stores(&self, links: &Links) -> Vec<NodeId> {
+        self.client.stores(links)
+    }
+
     /// Returns [`KEEPERS`] and its window if a keeper is connected, or its disk is being read.
     pub(crate) fn as_peer(&self, replica: &Replica, links: &Links) -> Option<(NodeId, u64)> {
         let has_any = !self.connected(links).is_empty() || !self.disks.is_empty();

@@ -26,7 +26,7 @@ use crate::backup::duplicates::Duplicates;
 use crate::backup::packing::{Sealer, outdated_readers};
 use crate::backup::reservations::{REPEAT_EVERY, Reserver};
 use crate::backup::search::{self, SEARCH_AFTER, Search};
-use crate::backup::sender::{Sender, possible_survival};
+use crate::backup::sender::{Sender, machines, possible_survival};
 use crate::backup::sweep::Sweep;
 use crate::backup::{Action, View};
 use crate::base::context::Context;
@@ -74,7 +74,8 @@ impl Uploads {
 
     /// Whether a search runs, or is about to begin.
     pub(super) fn is_busy(&self, now: Duration) -> bool {
-        !self.search.is_over() || self.search.timeout().is_some_and(|at| at <= now + SEARCH_AFTER)
+        !self.search.is_over()
+            || self.search.timeout().into_iter().chain(self.doubt_at).any(|at| at <= now + SEARCH_AFTER)
     }
 
     /// Sends no further chunks before this time.
@@ -359,6 +360,7 @@ impl Uploads {
         let Some(mut batch) = self.batch.take() else { return };
         let least = possible_survival(view, client, batch.wanted);
         let may_read_back = cx.receiving.all != Some(0) && !view.has_full_writer();
+        let (stores, machines) = (client.stores(view.links), machines(&view.replica.members));
         batch.names.clear();
         let mut needed = Vec::new();
         for looked in std::mem::take(&mut batch.page).into_values() {
@@ -371,7 +373,10 @@ impl Uploads {
                 continue;
             }
             let (margin, segment) = looked.readable(counts).unzip();
-            looked.files.iter().for_each(|at| batch.files[*at].margin = batch.files[*at].margin.min(margin));
+            let complete_in = stores
+                .iter()
+                .filter(|store| looked.is_complete_in(store, machines, |it| self.is_readable(it)));
+            batch.note_kept(&looked, margin, complete_in.collect());
             if let Some(sweep) = self.sweep.as_mut().filter(|_| is_in_use) {
                 sweep.note(&looked.chunk, segment);
                 if is_kept && let [file] = &batch.files[..] {
@@ -539,9 +544,7 @@ impl Uploads {
         for file in batch.files {
             let is_sent = file.may_send && file.has_sent && !file.is_shared;
             match (file.age, &mut self.sweep) {
-                (None, _) => {
-                    self.confirmed.note_answer(cx, &view.id, &file.version, file.margin, file.holders)
-                }
+                (None, _) => self.confirmed.note_answer(cx, &view.id, &file),
                 (Some(age), Some(sweep)) if file.margin.is_none() && !is_sent => {
                     sweep.lost_until = sweep.lost_until.max(age.replaced_ms.unwrap_or(0));
                 }

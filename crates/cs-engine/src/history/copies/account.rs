@@ -189,6 +189,14 @@ impl Account {
         Some(Kept { keepers, spare, unix_ms: record.unix_ms(), doubt })
     }
 
+    /// Whether a store has the operation of an item, and the content of all its sides.
+    pub(super) fn is_complete_in(&self, view: &View<'_>, item: &Item, store: &NodeId) -> bool {
+        let sides =
+            item.version.iter().filter(|_| item.size > 0).chain(item.losers.iter().map(|(_, side)| side));
+        self.keepers.iter().any(|keeper| keeper.id == *store && keeper.has(item.clock, 0))
+            && sides.filter_map(|side| view.keepers.record(side)).all(|it| it.complete_in.may_contain(store))
+    }
+
     /// Whether one reader can open both the operations of an item and its chunks on keepers.
     fn has_reader(&self, view: &View<'_>, item: &Item, epochs: &BTreeSet<u64>) -> bool {
         epochs_of_chunks(view, item, epochs).is_some_and(|of_chunks| {

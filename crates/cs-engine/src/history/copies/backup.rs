@@ -1,6 +1,7 @@
 //! Decides whether a space *is backed up*: the keepers and a recovery key bring back every file (NODE-126).
 //!
-//! Other devices do not count for that, since a mistake reaches all of them.
+//! Other devices do not count for that, since a mistake reaches all of them. People take a disk or bucket
+//! for a whole backup, so each one that is in reach must have every file.
 
 use std::time::Duration;
 
@@ -48,19 +49,30 @@ impl View<'_> {
         let (account, mut lag, mut doubt) = (Account::of_keepers(cx, self, &[]), Lag::default(), None);
         let disks = Vec::from_iter(self.keepers.stores.unplugged().filter(|disk| self.is_recent(cx, disk)));
         let with_disks = disks.first().map(|_| Account::of_keepers(cx, self, &disks));
+        let (stores, mut behind) = (self.keepers.connected_stores(self.links), None);
         for item in self.items(only) {
             let copies = account.copies(cx, self, &item);
             let is_unsent =
                 item.size > 0 && item.version.is_some_and(|it| self.keepers.record(&it).is_none());
             lag.has_old |= is_unsent && item.is_here && (item.clock >> 16) + HOUR_MS < cx.unix_ms();
-            lag.files += u64::from(!copies.exist());
+            let lacking = stores.iter().find(|it| copies.exist() && !account.is_complete_in(self, &item, it));
+            behind = behind.or(lacking);
+            lag.files += u64::from(!copies.exist() || lacking.is_some());
             let is_unplugged = |it: &Account| !copies.exist() && it.copies(cx, self, &item).exist();
             lag.on_unplugged_disk += u64::from(with_disks.as_ref().is_some_and(is_unplugged));
             doubt = doubt.or(copies.kept.and_then(|kept| kept.doubt));
         }
         debug_assert!(lag.on_unplugged_disk <= lag.files, "a disk that is away does not count as a backup");
         let away = keepers.iter().find(|keeper| !self.links.contains_key(keeper));
-        let complaint = self.store_notices(cx).next();
+        let complaint = self.store_notices(cx).next().or_else(|| {
+            let store = behind?;
+            let advice = if self.room().full.contains(store) {
+                "It is full"
+            } else {
+                "Keep it connected, and try again"
+            };
+            Some(format!("{} lacks files that another backup has. {advice}.", cx.called(store)))
+        });
         lag.why =
             (lag.files > 0).then(|| match (recoverable::why_unusable(cx, self.replica, &keepers), away) {
                 (Some(why), _) => why,
