@@ -1,6 +1,7 @@
 //! Tests keepers without a node (NODE-20, NODE-21, NODE-34, NODE-45).
 
 mod network;
+mod stand_in;
 
 use std::time::Duration;
 

@@ -156,7 +156,7 @@ impl Members for OthersThan {
 }
 
 #[derive(Default)]
-struct Memory(BTreeMap<Vec<u8>, Vec<u8>>);
+pub(crate) struct Memory(BTreeMap<Vec<u8>, Vec<u8>>);
 
 impl Records for Memory {
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
