@@ -455,7 +455,7 @@ fn a_recovery_reports_lost_pages_and_gives_the_rest() {
     assert_eq!(unread(&mut backup.world, 2), 1);
 }
 
-/// Reads a small file as `recover` and `restore --to` do, while the bucket is away for some time.
+/// Reads the first chunk of a file as `recover` and `restore --to` do, while the bucket is away for some time.
 fn outlasts(world: &mut World, node: usize, name: &str, outage: Duration) -> bool {
     let query = build!(VersionQuery { path: name.into() });
     let Ok(Response::Stored(entry)) = world.call(node, Call::Version(query)).unwrap() else { panic!() };
@@ -471,12 +471,11 @@ fn outlasts(world: &mut World, node: usize, name: &str, outage: Duration) -> boo
 fn reads_wait_through_an_outage_but_not_for_ever() {
     let mut backup = Backup::new(7523, BUCKET, &[]);
     let world = &mut backup.world;
-    save(world, "freed");
-    assert_eq!(free(world, 0, "freed", 1).files, 1);
+    assert_eq!(free(world, 0, "work", 1).files, 1);
     world.run_for(MINUTE).unwrap();
-    assert!(outlasts(world, 0, "freed", 15 * SECOND));
+    assert!(outlasts(world, 0, "work", 15 * SECOND));
     backup.read(|world| {
-        assert!(outlasts(world, 1, "freed", 4 * MINUTE));
+        assert!(outlasts(world, 1, "work", 4 * MINUTE));
         assert!(!outlasts(world, 1, "a/first", 6 * MINUTE));
         assert!(notices(world, 1).contains("cannot be reached"));
     });
