@@ -8,9 +8,6 @@ use crate::{Script, Violation};
 /// The open kinds: a name, words of each action that it needs, and words of its violation. `…` is any text.
 #[rustfmt::skip]
 pub const OPEN: &[(&str, &[&str], &str)] = &[
-    ("one_store_is_behind", &["Drill"], "one store alone lacks"),
-    ("lost_page_goes_unnoticed", &["Drill"], "a recovery lacks files, and reports success"),
-    ("store_stays_failed", &["Disturb"], "answer in time"),
     ("space_of_guests_waits", &["JoinAsGuest", "without: Some"], "g: Syncing"),
     ("lost_root_stays_with_guests", &["JoinAsGuest", "without: Some"], "g: of … others … connected"),
 ];

@@ -268,6 +268,10 @@ fn keep_at(space: &mut Space, cx: &mut Context, beside: RelPath, content: Conten
 
 /// Refuses the chunks that clients wait for in vain.
 pub(crate) fn review_chunk_reads(space: &mut Space, cx: &mut Context) {
+    // The stand-in of the store ends this wait (NODE-140).
+    if space.keepers.stores.any(|store| store.outage.is_some()) {
+        space.questions.chunks.prolong(cx.now);
+    }
     let fetch = has_source(space).then_some(&space.files.transfers.fetch);
     space.questions.chunks.review(cx, fetch, || patience(&space.links, &space.neighbours));
 }

@@ -133,7 +133,9 @@ impl<F: Vfs> Folder<F> {
             // already.
             Found::Refused(Why::NameCollision) if *content == Content::Deleted => None,
             // Its entry would keep the directories above it for good.
-            Found::Refused(Why::Ignored) if *content == Content::Deleted && !is_unknown && is_gone(&self.vfs, path) => {
+            Found::Refused(Why::Ignored)
+                if *content == Content::Deleted && !is_unknown && is_gone(&self.vfs, path) =>
+            {
                 entry.iter().try_for_each(|entry| self.keeping().forget_source(entry))?;
                 return Ok(self.record(path, Entry::tombstone(versions.to_vec()))?.into());
             }

@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::disk::vfs::{read_whole, write_whole};
 use crate::disk::Vfs;
 use crate::disk::stubs::is_gone;
+use crate::disk::vfs::{read_whole, write_whole};
 use crate::ignore::IgnoreRules;
 use crate::ignore::defaults::may_name;
 use crate::index::Index;

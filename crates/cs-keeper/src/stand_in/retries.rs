@@ -44,7 +44,7 @@ impl Retries {
         if failure.is_none() && matches!(request, Request::Get { .. }) {
             (self.in_vain, self.has_read) = (0, true);
         }
-        let Some(why) = failure.filter(|it| may_pass(*it) && !self.given_up.contains_key(name)) else {
+        let Some(why) = failure.filter(|it| it.is_transient() && !self.given_up.contains_key(name)) else {
             return false;
         };
         let waited = now.saturating_sub(since);
@@ -76,10 +76,4 @@ impl Retries {
     pub(super) fn outage(&self) -> Option<Failure> {
         self.failing.values().next().map(|(_, why)| *why)
     }
-}
-
-/// Whether a failure may end without any help.
-pub(super) fn may_pass(failure: Failure) -> bool {
-    use Failure::{Cut, Status, Throttled, TimedOut, UnknownHost, Unreachable};
-    matches!(failure, UnknownHost | Unreachable | Cut | TimedOut | Throttled | Status(500 | 502..))
 }

@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 
 use super::layout::{ShardName, page_in};
 use super::ports::DAY_MS;
-use super::retries::{Retries, may_pass};
+use super::retries::Retries;
 use super::{Area, Device, Output, Settings};
 
 /// The most requests of one kind that are under way.
@@ -223,13 +223,16 @@ impl Site {
                 // Such a list shows only the last version, which may be a forgery.
                 (Some(_), Some(known)) if !has_versions => Some(Object { is_hidden: false, ..known }),
                 (None, Some(known)) if !has_versions => Some(known).filter(|known| known.is_hidden),
-                (None, _) => None,
-                (Some(Entry { size, version, is_hidden, .. }), known) => {
+                // A key that may not list versions does not see what its deletion has only hidden.
+                (None, known) => {
+                    known.filter(|it| it.is_hidden && it.version.is_none() && self.settings.hold.is_zero())
+                }
+                (Some(Entry { size, version, is_hidden, is_archived, .. }), known) => {
                     let known = known.unwrap_or(Object { size, ..Object::default() });
                     Some(Object {
                         version,
                         is_hidden,
-                        is_damaged: known.is_damaged || size != known.size,
+                        is_damaged: known.is_damaged || is_archived || size != known.size,
                         size,
                         ..known
                     })
@@ -291,7 +294,9 @@ impl Site {
 
     /// Plans to remove the objects with a prefix, unless they only wait for the end of their lock.
     pub(super) fn remove(&mut self, device: &dyn Device, prefix: &str) {
-        let due = self.under(prefix).filter(|(_, it)| !it.is_hidden || it.locked_ms < device.unix_ms());
+        // Under a hold, a deletion hides a locked object. Otherwise the lock stands for a refusal.
+        let can_hide = |it: &Object| !it.is_hidden && !self.settings.hold.is_zero();
+        let due = self.under(prefix).filter(|(_, it)| can_hide(it) || it.locked_ms <= device.unix_ms());
         self.to_remove.extend(Vec::from_iter(due.map(|(name, _)| name.clone())));
     }
 
@@ -373,7 +378,7 @@ impl Site {
     /// Forgets the refusals of changes that are no longer tried. No success would ever end them.
     pub(super) fn forget_refusals(&mut self, now: Duration) {
         for (change, Refusal { why, until, .. }) in self.refusals.clone() {
-            let lapse = if may_pass(why) { LAPSE.0 } else { LAPSE.1 };
+            let lapse = if why.is_transient() { LAPSE.0 } else { LAPSE.1 };
             if until + lapse <= now && self.changing(change).next().is_none() {
                 self.refusals.remove(&change);
             }

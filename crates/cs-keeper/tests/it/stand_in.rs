@@ -95,6 +95,27 @@ fn a_recovery_leaves_out_only_the_object_that_fails() {
     assert_eq!(Node::new(true).run(&mut bucket, MINUTE), Err(Failure::Denied));
 }
 
+#[test]
+fn archived_pages_are_written_again() {
+    let mut bucket = Bucket::default();
+    let mut writer = Node::writer(&mut bucket);
+    writer.save(&mut bucket, 1);
+    bucket.archived = bucket.objects.keys().cloned().collect();
+    writer.stand_in.survey();
+    writer.run(&mut bucket, MINUTE).unwrap();
+    assert_eq!(bucket.objects.keys().filter(|name| !bucket.archived.contains(*name)).count(), 2);
+}
+
+#[test]
+fn an_object_that_outlives_its_deletion_is_remembered_and_tried_again_once_a_day() {
+    for stays_listed in [false, true] {
+        let mut bucket = Bucket { keeps_deleted: Some(stays_listed), ..Bucket::default() };
+        bucket.add_released(&[1]);
+        Node::writer(&mut bucket).run(&mut bucket, 36 * 60 * MINUTE).unwrap();
+        assert_eq!(bucket.deletions, 2, "{stays_listed}");
+    }
+}
+
 /// A page as the fourth release knows it.
 #[derive(Encode, Decode)]
 struct ReleasedPage(#[n(0)] (Key32, Key32, u64, Vec<Key32>), #[n(1)] Vec<(Kind, ByteVec)>);
@@ -108,6 +129,10 @@ struct Bucket {
     objects: BTreeMap<String, Vec<u8>>,
     /// Reads of the objects with this prefix fail.
     unreadable: Option<(String, Failure)>,
+    archived: BTreeSet<String>,
+    /// `Some` if each deletion leaves a version, with whether lists go on showing the object.
+    keeps_deleted: Option<bool>,
+    deletions: usize,
 }
 
 impl Bucket {
@@ -135,7 +160,11 @@ impl Bucket {
     fn answer(&mut self, request: Request) -> Result<Reply, Failure> {
         match (request, &self.unreadable) {
             (Request::Put { name, bytes, .. }, _) => assert!(self.objects.insert(name, bytes).is_none()),
-            (Request::Delete { name }, _) => _ = self.objects.remove(&name),
+            (Request::Delete { name }, _) => {
+                self.deletions += 1;
+                self.objects.retain(|it, _| *it != name || self.keeps_deleted == Some(true));
+                return self.keeps_deleted.map_or(Ok(Reply::Done), |_| Err(Failure::Locked));
+            }
             (Request::Get { name, .. }, Some((prefix, why))) if name.starts_with(prefix) => return Err(*why),
             (Request::Get { name, range, .. }, _) => {
                 let bytes = self.objects.get(&name).ok_or(Failure::NotFound)?;
@@ -145,7 +174,10 @@ impl Bucket {
             }
             (Request::List { prefix, .. }, _) => {
                 let listed = self.objects.iter().filter(|(name, _)| name.starts_with(&prefix));
-                let entries = listed.map(|(name, it)| Entry::new(name.clone(), it.len() as u64)).collect();
+                let entries = listed.map(|(name, it)| Entry::new(name.clone(), it.len() as u64));
+                let entries = entries
+                    .map(|it| build!(Entry { is_archived: self.archived.contains(&it.name), ..it }))
+                    .collect();
                 return Ok(Reply::List { entries, free: None });
             }
             (other, _) => panic!("{other:?}"),

@@ -103,7 +103,9 @@ impl Stage {
         let copies =
             build!(CopiesQuery { space: Some(id.to_owned()), within_s: (self.destroyed > 0).then_some(1) });
         let mut call = match self.world.ledger.damages {
-            0 => Call::Copies(copies),
+            0 if self.world.stores.is_empty() => Call::Copies(copies),
+            // Only a check looks for a disk that was just plugged in.
+            0 => Call::Check(build!(CheckQuery { copies })),
             _ => Call::Check(build!(CheckQuery { copies, sample_ppm: CheckQuery::ALL })),
         };
         loop {

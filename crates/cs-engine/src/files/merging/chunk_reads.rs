@@ -117,6 +117,11 @@ impl ChunkReads {
         false
     }
 
+    /// Gives all chunks their full time again.
+    pub(crate) fn prolong(&mut self, now: Duration) {
+        self.arrived_at = now;
+    }
+
     /// Refuses the chunks that are overdue, or that nobody has had for the time of `patience`. `fetch` is
     /// `None` if there is nobody to fetch from.
     pub(crate) fn review(

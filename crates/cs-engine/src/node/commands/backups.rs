@@ -34,7 +34,7 @@ pub(crate) fn list(cx: &Context, spaces: &mut Spaces, query: &BackupsQuery) -> R
         } else {
             space.files.complete_since(cx)
         };
-        let damaged_pages = space.keepers.stores.states.values().map(|it| it.unreadable).min().unwrap_or(0);
+        let lost = space.keepers.stores.count_lost();
         let kept_since = cx.unix_ms().saturating_sub((DAY * retention.longest()).as_millis() as u64);
         backups.push(build!(Backup {
             space: space.id.to_string(),
@@ -43,7 +43,7 @@ pub(crate) fn list(cx: &Context, spaces: &mut Spaces, query: &BackupsQuery) -> R
             why: lag.and_then(|lag| lag.why),
             retention: retention.to_string(),
             complete_since_unix_ms: lost_until.max(created_ms(space)).max(kept_since),
-            unread: (space.replica.sealed.len() + space.replica.waiting.len() + damaged_pages) as u64,
+            unread: (space.replica.sealed.len() + space.replica.waiting.len() + lost) as u64,
             moments,
         }));
     }
