@@ -7,7 +7,7 @@ use cs_folder::Vfs;
 use cs_proto::api::{Access, Call, Obstacle, RecoverWith, Reply, Request};
 use cs_proto::build;
 use cs_sim::World;
-use cs_sim::scene::{invite, path};
+use cs_sim::scene::{invite, path, put};
 use serde_json::{Value, json};
 
 use crate::groups::{Device, MAIN, converge, devices};
@@ -217,6 +217,29 @@ fn a_recovery_of_one_part_brings_its_group() {
         let asked = build!(RecoverWith { key, space, folder: Some("/d".into()), only });
         world.call(node, Call::RecoverWith(asked)).unwrap().unwrap();
         assert_eq!(scene.state(node), Some(3));
+    }
+}
+
+/// The device has met no member since its start, so it writes drafts and no seal.
+#[test]
+#[cfg(feature = "long-tests")]
+fn deletions_that_are_rejected_after_a_restart_bring_a_group_back_without_a_conflict() {
+    for kind in &KINDS {
+        let mut scene = Scene::new(21, kind);
+        let world = &mut scene.world;
+        (0..30).for_each(|number| put(world, 0, &format!("note{number}"), &[number]));
+        converge(world);
+        let all =
+            Vec::from_iter(world.directory(0, "/d").unwrap().contents().into_keys().map(|it| it.to_string()));
+        let all = Vec::from_iter(all.iter().map(String::as_str));
+        world.edit(0, "/d", &all, |vfs| all.iter().for_each(|name| vfs.remove_all(&path(name))));
+        world.run_for(30 * SECOND).unwrap();
+        (0..2).for_each(|node| world.kill(node));
+        world.start_after(1, Duration::ZERO);
+        world.run_for(10 * SECOND).unwrap();
+        assert!(scene.ask(1, json!({ "request": "deletions", "accept": false })));
+        scene.world.start_after(0, 5 * SECOND);
+        assert_eq!(scene.states(), [Some(3); 2], "{}", kind.root);
     }
 }
 

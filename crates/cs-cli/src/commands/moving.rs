@@ -25,7 +25,11 @@ pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) 
     let named = named.or_else(|| recognised.clone());
     let space = spaces::one_of(status.spaces, named.as_deref())?;
     let Some(from) = space.folder.clone().map(PathBuf::from) else {
-        let folder = place::to_begin(&client.home, to)?;
+        // The node allows a place inside another folder only for its guests, who then get the files there.
+        let inside = place::to_join(&client.home, to)
+            .ok()
+            .filter(|to| folders.iter().any(|(_, outer)| Path::new(to).starts_with(outer)));
+        let folder = inside.map_or_else(|| place::to_begin(&client.home, to), Ok)?;
         return client.out.reply(&client.ask(Request::Move { space: Some(space.id), folder }).await?);
     };
     let to: PathBuf = place::to_join(&client.home, to)?.into();

@@ -21,6 +21,7 @@ use crate::history::copies::Channels;
 use crate::history::pruning;
 use crate::history::retention::Schedule;
 use crate::replica::replication::summaries;
+use crate::space::guests::directory;
 use crate::space::{Space, groups};
 
 /// After this many applied paths, the core looks for more paths to apply. So the folder gets
@@ -85,6 +86,7 @@ impl Space {
                     return Ok(());
                 }
             }
+            Event::Replaced { dirs } => directory::note_replaced(cx, self, &dirs),
             Event::InnerMoved { to } => _ = self.files.moves.inner.insert(to, true),
             Event::Needs { path, chunks } => {
                 fetch_needed(self, cx, &path, chunks);

@@ -106,7 +106,11 @@ pub(crate) fn write_whole(space: &mut Space, cx: &mut Context, writes: Vec<Write
     let mut actions = space.files.groups.together(space.file_view(), writes);
     if !space.may_sign(cx) {
         // A seal cannot count drafts. The review writes it when they are signed.
-        actions.retain(|action| !matches!(action, Action::Seal(_)));
+        actions.retain(|action| {
+            let Action::Seal(sealing) = action else { return true };
+            space.files.groups.put_off(cx, &space.id, sealing);
+            false
+        });
     }
     act(space, cx, actions)
 }

@@ -256,6 +256,11 @@ pub enum Event {
         /// The edits, each with the versions that its file held before, under any name.
         changes: Vec<(LocalChange, Vec<OpId>)>,
     },
+    /// A user has removed directories, and others have got their names before a scan. No change shows that.
+    Replaced {
+        /// Their names, in order.
+        dirs: Vec<RelPath>,
+    },
     /// Answers `MoveInner`.
     InnerMoved {
         /// The new name.

@@ -60,9 +60,11 @@ impl Entry {
         }
     }
 
-    /// Returns whether another directory has taken the place of this one.
+    /// Returns whether another directory has taken the place of this one. It may have got the same inode. Then
+    /// only the time of creation shows that, which `stat_to_store` adds.
     pub(crate) fn is_other_dir(&self, stat: &Stat) -> bool {
-        let is_other = |was: Stat| was.kind == Kind::Dir && was.inode != stat.inode;
+        let is_newer = |was: Stat| was.inode != 0 && was.ctime_ns != 0 && was.ctime_ns < stat.ctime_ns;
+        let is_other = |was: Stat| was.kind == Kind::Dir && (was.inode != stat.inode || is_newer(was));
         stat.kind == Kind::Dir && self.stat.is_some_and(is_other)
     }
 

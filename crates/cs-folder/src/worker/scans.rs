@@ -39,6 +39,10 @@ impl<F: Vfs> Worker<F> {
         if !changes.is_empty() {
             let mut renames = self.folder.renames.take(&self.folder.vfs, &mut self.folder.index)?;
             renames.iter_mut().for_each(|it| it.content = self.folder.damage.intact(it.content.clone()));
+            let dirs = self.folder.renames.take_replaced();
+            if !dirs.is_empty() {
+                tell(Event::Replaced { dirs });
+            }
             self.flush(unix_ms, tell)?;
             self.tell_changes(changes, renames, tell);
         }

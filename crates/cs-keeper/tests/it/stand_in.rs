@@ -176,7 +176,7 @@ impl Bucket {
                 let listed = self.objects.iter().filter(|(name, _)| name.starts_with(&prefix));
                 let entries = listed.map(|(name, it)| Entry::new(name.clone(), it.len() as u64));
                 let entries = entries
-                    .map(|it| build!(Entry { is_archived: self.archived.contains(&it.name), ..it }))
+                    .map(|it| build!(Entry { is_archived: self.archived.contains(&it.name), ..it.clone() }))
                     .collect();
                 return Ok(Reply::List { entries, free: None });
             }

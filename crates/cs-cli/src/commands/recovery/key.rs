@@ -6,13 +6,22 @@ use cs_proto::api::{Problem, ProblemCode, Reply, Request};
 use cs_proto::ticket::{PaperKey, RecoveryKey, TypedKey};
 
 use crate::client::Client;
+use crate::commands::stores;
 use crate::text::input::{self, question};
 use crate::text::output::Output;
+use crate::text::words::safe;
 
 /// Runs `cosync device recovery-key`, and offers to check the copy on paper.
 pub(crate) async fn make(client: &Client) -> Result<(), Problem> {
     let reply = client.ask(Request::RecoveryKey).await?;
     client.out.reply(&reply)?;
+    for disk in stores::absent_disks(&client.line()).await {
+        client.out.note(&format!(
+            "warning: a disk for {} is not plugged in here. This key opens it only after its next backup, so keep \
+             your old key until then.",
+            safe(&disk)
+        ));
+    }
     let (Reply::RecoveryKey { key, .. }, true) = (&reply, question::is_welcome(client.out)) else {
         return Ok(());
     };

@@ -190,6 +190,14 @@ impl Groups {
         Some((seal.into_version(Seal::path(&sealing.root)?), deps))
     }
 
+    /// Lets the next seal of this device follow the state of one that cannot be written yet.
+    pub(crate) fn put_off(&mut self, cx: &mut Context, space: &SpaceId, sealing: &Sealing) {
+        let progress = self.progress.or_default(&sealing.root);
+        progress.load(cx, space, &sealing.root);
+        progress.reach(&sealing.state);
+        progress.save(cx, space, &sealing.root);
+    }
+
     /// Notes whether a seal could be written.
     pub(crate) fn sealed(&mut self, cx: &mut Context, space: &SpaceId, sealing: Sealing, is_written: bool) {
         let progress = self.progress.or_default(&sealing.root);

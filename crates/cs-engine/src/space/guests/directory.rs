@@ -100,6 +100,21 @@ pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
     }
 }
 
+/// Writes the deletion that no scan has seen, if one of these directories had guests.
+pub(crate) fn note_replaced(cx: &mut Context, outer: &mut Space, dirs: &[RelPath]) {
+    for NewName { path, .. } in
+        records::parts_in(&outer.replica).into_values().filter(|it| dirs.contains(&it.path))
+    {
+        let Some(held) = outer.tree.node(&path).map(|node| node.on_disk.to_vec()) else { continue };
+        let new =
+            FileVersion::new(path.clone(), Content::Dir).with_access(outer.tree.inherited_access(&held));
+        // A device that cannot write this cannot share the new files either.
+        let _ = outer
+            .write(cx, FileVersion::new(path, Content::Deleted), held)
+            .and_then(|deletion| outer.write(cx, new, vec![deletion]));
+    }
+}
+
 /// Restores the deleted directory of a part when a file of its guests arrives there.
 pub(super) fn restore_for_guests(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &Event) {
     let Event::Applied { path, versions } = event else { return };

@@ -165,7 +165,7 @@ fn is_shared(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
     let has_dir = |outer: &&Space| place.dir().is_none_or(|dir| outer.tree.node(dir).is_some());
     let Some(outer) = spaces.get(&place.outer).filter(has_dir) else { return true };
     // A file below a deleted directory may belong to a new one, whose own version has not arrived.
-    if place.dir().is_some_and(|dir| !outer.tree.has(dir)) {
+    if place.dir().is_some_and(|dir| !outer.tree.has(dir)) || part.guest_share.has_lost_dir {
         return false;
     }
     RelPath::under(place.dir(), path.as_bytes()).is_ok_and(|path| {

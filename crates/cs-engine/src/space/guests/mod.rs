@@ -255,7 +255,7 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
     if inner.guest_share.has_lost_dir {
         let why = format!(
             "The directory of these guests was deleted, and they do not get the new one of its name. `cosync move DIR -s \
-             {}` gives them a directory again.",
+             {}` gives them all that is in DIR.",
             inner.name
         );
         return vec![PathProblem { path: String::new(), why }];

@@ -57,6 +57,8 @@ pub(crate) struct Renames {
     matched: BTreeSet<u64>,
     /// The directories whose files were renamed, by [`hash_of_names`].
     carried: BTreeSet<[u8; 16]>,
+    /// The directories whose place another has taken, each with whether the search for its new name has ended.
+    replaced: BTreeMap<RelPath, bool>,
 }
 
 #[derive(Debug)]
@@ -85,6 +87,9 @@ impl Renames {
     /// Notes that a path has changed from `before`. `now` is `None` if it is missing.
     pub(crate) fn note(&mut self, path: &RelPath, before: &Entry, now: Option<&Stat>, unix_ms: u64) {
         let [old, new] = [before.stat.as_ref(), now].map(|stat| stat.map_or(0, |stat| stat.inode));
+        if self.is_looking && now.is_some_and(|now| before.is_other_dir(now)) {
+            self.replaced.insert(path.clone(), false);
+        }
         if !self.is_looking || old == new {
             return;
         }
@@ -157,6 +162,7 @@ impl Renames {
             let is_saving = was.kind == Kind::File && (is_save || is_saving_name(&from, &to));
             if !is_saving && self.is_same_inode(vfs, (&from, &was), (&to, &is)) {
                 self.note_carried(&from, &to);
+                self.replaced.remove(&from);
                 renames.push(Renamed { from, versions, to, content, successor });
             }
         }
@@ -167,6 +173,16 @@ impl Renames {
             self.left.clear();
         }
         Ok(renames)
+    }
+
+    /// Notes that a scan has looked for the new name of a replaced directory.
+    pub(crate) fn note_searched(&mut self, dir: &RelPath) {
+        self.replaced.entry(dir.clone()).and_modify(|is_searched| *is_searched = true);
+    }
+
+    /// Returns the replaced directories that have no new name. Call [`Self::take`] first.
+    pub(crate) fn take_replaced(&mut self) -> Vec<RelPath> {
+        self.replaced.extract_if(.., |_, is_searched| *is_searched).map(|(dir, _)| dir).collect()
     }
 
     /// Tells each replaced directory which renamed one has taken its place.

@@ -78,8 +78,8 @@ pub struct Summary {
 pub struct Scan<F: Vfs> {
     scope: Scope,
     work: Vec<Work>,
-    /// The listings of directories that have replaced others. They wait, so that the rename is reported first.
-    replacing: Vec<Work>,
+    /// The directories that have replaced others. Their listings wait, so that the rename is reported first.
+    replacing: Vec<RelPath>,
     reading: Option<Reading<F::File>>,
     /// The large files, by size. They are read when nothing else is left, the smallest first.
     large: BTreeMap<(u64, RelPath), Option<Reading<F::File>>>,
@@ -255,13 +255,16 @@ impl<F: Vfs> Folder<F> {
         {
             if let Some(reading) = scan.reading.take() {
                 self.read_on(scan, reading, bytes_end, sink)?;
-            } else if let Some(work) = scan.work.pop().or_else(|| scan.replacing.pop()) {
+            } else if let Some(work) = scan.work.pop() {
                 match work {
                     Work::Dir(dir) => self.scan_dir(scan, dir.as_ref(), None)?,
                     Work::Toward(dir, paths) => self.scan_dir(scan, dir.as_ref(), Some(paths))?,
                     Work::Path(path, stat) => self.scan_path(scan, path, stat, sink)?,
                     Work::Probe(path) => self.probe(scan, path)?,
                 }
+            } else if let Some(dir) = scan.replacing.pop() {
+                self.renames.note_searched(&dir);
+                scan.work.push(Work::Dir(Some(dir)));
             } else if self.rules.take_scan_due() {
                 scan.scope = Scope::All;
                 scan.work.push(Work::Dir(None));
@@ -490,7 +493,10 @@ impl<F: Vfs> Folder<F> {
     fn is_unchanged(&self, path: &RelPath, entry: Option<&Entry>, stat: &Stat) -> bool {
         let Some(entry) = entry else { return false };
         let settled = !entry.racy && (!entry.pending || self.awaiting.contains(path)) && !stat.foreign;
-        settled && entry.still_has(stat) && !entry.is_other_dir(stat) && !self.damage.suspects.contains(path)
+        settled
+            && entry.still_has(stat)
+            && !entry.is_other_dir(&stat_to_store(&self.vfs, path, *stat))
+            && !self.damage.suspects.contains(path)
     }
 
     fn scan_path(
@@ -522,7 +528,7 @@ impl<F: Vfs> Folder<F> {
                 self.found(scan, &path, Finding::of(stat, Content::Dir), sink)?;
                 if let Some(entry) = replaced {
                     self.renames.note(&path, &entry, Some(&stat), scan.unix_ms);
-                    scan.replacing.push(Work::Dir(Some(path)));
+                    scan.replacing.push(path);
                 } else {
                     scan.work.push(Work::Dir(Some(path)));
                 }
