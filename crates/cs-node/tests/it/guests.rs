@@ -72,3 +72,26 @@ fn a_folder_around_a_shared_one_can_be_shared_and_none_can_be_joined_there() {
     let problem = a.problem(&["join", ticket, top.join("again").to_str().unwrap(), "--no-wait"]);
     assert_eq!(problem["exit_code"], 8, "{problem}");
 }
+
+#[test]
+fn guests_get_a_new_directory_of_their_name_only_by_move() {
+    let lab = Lab::new();
+    let [host, other, guest] = ["host", "other", "guest"].map(|name| lab.node(name));
+    let part = lab.folder("all/part", &[("old", "old")]);
+    other.join(&host.share(&lab.path("all"), &[])["invitation"], &lab.path("copy"));
+    until_file(&lab.path("copy/part/old"), "old");
+    guest.join(&host.json(&["invite", "--path", "part"])["invitation"], &lab.path("visit"));
+    until_file(&lab.path("visit/old"), "old");
+    fs::write(lab.path("visit/old"), "edited").unwrap();
+    until_file(&lab.path("copy/part/old"), "edited");
+
+    other.json(&["down"]);
+    fs::rename(lab.path("copy/part"), lab.path("trash")).unwrap();
+    lab.folder("copy/part", &[("new", "new")]);
+    other.up(&[]);
+    until_file(&part.join("new"), "new");
+    until("the share stops", || space(&host, "part")["folder"].is_null().then_some(()));
+    assert!(!lab.path("visit/new").exists());
+    host.json(&["move", "-s", "part", part.to_str().unwrap()]);
+    until_file(&lab.path("visit/new"), "new");
+}

@@ -163,3 +163,16 @@ fn a_copy_has_a_whole_git_directory_with_its_settings() {
     assert_eq!(names.map(|name| fs::read_to_string(lab.path("back/code/.git").join(name)).unwrap()), names);
     assert_eq!(fs::read_dir(lab.path("back/code")).unwrap().count(), 1);
 }
+
+#[test]
+fn a_new_key_names_the_disks_that_it_does_not_open_yet() {
+    let lab = Lab::new();
+    let device = lab.node("device");
+    device.share(&lab.folder("notes", &[("one", "one")]), &[]);
+    for disk in ["here", "away"] {
+        device.json(&["attach", lab.folder(disk, &[]).join("backup").to_str().unwrap()]);
+    }
+    fs::rename(lab.path("away"), lab.path("unplugged")).unwrap();
+    let said = device.run(&["device", "recovery-key"]).err;
+    assert!(said.contains("away/backup") && !said.contains("here/backup"), "{said}");
+}
