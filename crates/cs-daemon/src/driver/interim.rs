@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cs_proto::api::{Call, Request, Response};
+use cs_proto::api::{Call, Payload, Response};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -82,18 +82,10 @@ impl InterimAnswers {
 
 /// Whether a call may bring so much JSON that the work on it takes long.
 pub(crate) fn may_be_large(call: &Call) -> bool {
-    match call {
-        Call::Text(asked) => asked.value.as_ref().is_some_and(|text| text.len() > LARGE_BYTES),
-        Call::Write(asked) => is_large(&asked.value, &mut { LARGE_BYTES }),
-        Call::Request(request) => matches!(
-            request,
-            Request::Put { .. }
-                | Request::PutEach { .. }
-                | Request::Merge { .. }
-                | Request::Set { .. }
-                | Request::Settle { .. }
-        ),
-        _ => false,
+    match call.demands().payload {
+        Some(Payload::Text(bytes)) => bytes > LARGE_BYTES,
+        Some(Payload::Json(value)) => is_large(value, &mut { LARGE_BYTES }),
+        other => other.is_some(),
     }
 }
 
@@ -110,7 +102,7 @@ fn is_large(value: &Value, room: &mut usize) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use cs_proto::api::Reply;
+    use cs_proto::api::{Reply, Request};
     use tokio::time::timeout;
 
     use super::*;

@@ -54,7 +54,12 @@ impl Driver {
         if lookout.look_at(now).is_some_and(|at| at <= now)
             && let Some(tell) = &mut lookout.tell
         {
-            lookout.alerts.look(now, unix_ms(), self.core.concerns()).into_iter().for_each(tell);
+            let report = self.core.conditions();
+            lookout
+                .alerts
+                .look(now, unix_ms(), report.status.spaces, report.conditions)
+                .into_iter()
+                .for_each(tell);
             lookout.note_look(now, now.elapsed());
         }
     }

@@ -268,7 +268,12 @@ async fn load_slowly<T: Send + 'static>(
                 None if call == Call::Backups(BackupsQuery::default()) => {
                     drop(answer.send(Ok(Response::Backups(Backups::default()))));
                 }
-                None => early.push((call, answer)),
+                None => match (&call, known(&Request::Status.into())) {
+                    (Call::Conditions, Some((_, Reply::Status(status)))) => {
+                        drop(answer.send(Ok(Response::Conditions(status.clone().into()))));
+                    }
+                    _ => early.push((call, answer)),
+                },
             },
         }
     }

@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_proto::api::{Event, MassOverwrite, Offer, Space};
-use cs_proto::build;
+use cs_proto::api::{Condition, ConditionKind, Event, Space};
 use tokio::time::Instant;
 
 use crate::events::Watcher;
@@ -21,7 +20,6 @@ const DAY: Duration = Duration::from_hours(24);
 #[derive(Debug, Default)]
 pub(crate) struct Alerts {
     watcher: Watcher,
-    masses: Vec<MassOverwrite>,
     /// When the next alert of a topic is due, and the text of its newest event.
     waiting: BTreeMap<Topic, (Instant, String)>,
     /// The time of the last alert of a topic, and the pause after it.
@@ -32,8 +30,8 @@ pub(crate) struct Alerts {
 struct Topic {
     space: Option<String>,
     kind: String,
-    /// For a problem of a whole folder, its first words without their numbers.
-    subject: String,
+    condition: Option<ConditionKind>,
+    is_about_paths: bool,
 }
 
 impl Alerts {
@@ -47,20 +45,14 @@ impl Alerts {
         &mut self,
         now: Instant,
         unix_ms: u64,
-        (spaces, offers, mut masses): (Vec<Space>, Vec<Offer>, Vec<MassOverwrite>),
+        spaces: Vec<Space>,
+        conditions: Vec<Condition>,
     ) -> Vec<Event> {
         if self.watcher.spaces.is_none() {
             // A device that went away long ago is not reported again at each start.
             self.watcher.unix_ms = unix_ms.saturating_sub(3 * DAY.as_millis() as u64);
         }
-        let mut news = self.watcher.compare_all(spaces, unix_ms);
-        news.extend(self.watcher.compare_offers(offers));
-        masses.retain(|mass| mass.is_news);
-        let is_new =
-            |new: &&MassOverwrite| self.masses.iter().all(|old| old.before_unix_ms != new.before_unix_ms);
-        news.extend(masses.iter().filter(is_new).map(|mass| self.overwritten(mass)));
-        self.masses = masses;
-
+        let news = self.watcher.compare_all(spaces, conditions, unix_ms);
         self.pauses.retain(|topic, (at, pause)| now < *at + *pause + topic.longest_pause());
         for event in news.into_iter().filter(|event| event.needs_you) {
             let topic = Topic::of(&event);
@@ -75,36 +67,34 @@ impl Alerts {
     /// Returns one event for all of a topic whose cause still exists.
     fn raise(&mut self, now: Instant, topic: Topic, newest: &str) -> Option<Event> {
         let mut events = self.watcher.standing();
-        events.extend(self.masses.iter().map(|mass| self.overwritten(mass)));
         events.retain(|event| Topic::of(event) == topic);
         let more = events.len().checked_sub(1)?;
         let mut alert = events.into_iter().max_by_key(|event| event.text == newest)?;
         if more > 0 {
-            alert.text += &format!(" (and {more} more like this)");
+            for text in alert.summary.iter_mut().chain([&mut alert.text]) {
+                *text += &format!(" (and {more} more like this)");
+            }
         }
         let pause = self.pauses.get(&topic).map_or(FIRST_PAUSE, |(_, it)| topic.longest_pause().min(*it * 4));
         self.pauses.insert(topic, (now, pause));
         Some(alert)
     }
-
-    fn overwritten(&self, mass: &MassOverwrite) -> Event {
-        let space = self.watcher.spaces.iter().flatten().find(|space| space.id == mass.space);
-        let event = Event::new(self.watcher.unix_ms, "mass-overwrite", true, mass.to_string());
-        build!(Event { space: space.map(|space| space.name.clone()), ..event })
-    }
 }
 
 impl Topic {
     fn of(event: &Event) -> Self {
-        let text = if event.event == "problem" && event.path.is_none() { &event.text[..] } else { "" };
-        let subject = text.chars().filter(|c| !c.is_ascii_digit()).take(40).collect();
-        Self { space: event.space.clone(), kind: event.event.clone(), subject }
+        Self {
+            space: event.space.clone(),
+            kind: event.event.clone(),
+            condition: event.condition,
+            is_about_paths: event.path.is_some(),
+        }
     }
 
     /// Returns how long a cause must last. Most problems of single paths end by themselves.
     fn patience(&self) -> Duration {
         Duration::from_secs(match &*self.kind {
-            "problem" if self.subject.is_empty() => 10 * 60,
+            "problem" if self.is_about_paths => 10 * 60,
             "problem" => 10,
             _ => 3,
         })
@@ -130,8 +120,10 @@ mod tests {
     fn alerts(space_at: impl Fn(u64) -> Space) -> Vec<(u64, String)> {
         let (mut alerts, start, mut all) = (Alerts::default(), Instant::now(), Vec::new());
         for second in 0..3600 {
-            let state = (vec![space_at(second)], Vec::new(), Vec::new());
-            let due = alerts.look(start + Duration::from_secs(second), second * 1000, state);
+            let space = space_at(second);
+            let conditions = Condition::shown_by(&space);
+            let due =
+                alerts.look(start + Duration::from_secs(second), second * 1000, vec![space], conditions);
             all.extend(due.into_iter().map(|event| (second, event.text)));
         }
         all

@@ -16,11 +16,12 @@
 //! | `conflict`, `held-deletions` | more conflicts or deletions wait for a decision |
 //! | `mass-overwrite` | a device has overwritten many files; the text has the command that undoes it |
 //! | `space-offered` | another device offers a space, which `cosync accept` takes |
-//! | `problem`, `stopped` | a path cannot be synced, or a whole folder |
+//! | `problem`, `stopped` | another condition has begun, or one that stops a whole folder |
 //! | `missed` | there were more events than these: ask for the present state |
 //! | `node-ended`, `node-started` | the node has ended, or runs again (only in `cosync watch`) |
 
 pub(crate) mod alerts;
+mod conditions;
 mod reader;
 pub(crate) mod stream;
 
@@ -28,7 +29,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::driver::{Handle, unix_ms};
-use cs_proto::api::{Call, Event, Offer, PathProblem, Problem, Reply, Request, Response, Space, SpaceState};
+use cs_proto::api::{
+    Call, Condition, ConditionKind, Event, Problem, Reply, Request, Response, Space, SpaceState,
+};
 use cs_proto::build;
 
 pub use reader::Reader;
@@ -41,8 +44,7 @@ const AWAY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 pub(crate) struct Watcher {
     /// `None` before the first look, which reports only events on which the user has to act.
     spaces: Option<Vec<Space>>,
-    /// The spaces that other devices offer.
-    offers: Vec<Offer>,
+    conditions: Vec<Condition>,
     /// The number of the last change of a file or document.
     last_change: Option<u64>,
     /// Unix time of the last look in milliseconds; 0 before the first.
@@ -65,72 +67,44 @@ impl Watcher {
     /// # Errors
     /// The [`Problem`] of the node, which has ended.
     pub(crate) async fn look(&mut self, node: &Handle) -> Result<Vec<Event>, Problem> {
-        let Reply::Status(status) = node.ask(Request::Status).await? else { return Ok(Vec::new()) };
-        let offers = node.call(Call::Offers).await?;
+        let Response::Conditions(now) = node.call(Call::Conditions).await? else { return Ok(Vec::new()) };
         // These come last, so that no change follows the `up-to-date` that covers it.
         let mut events = self.changes(node).await?;
-        events.extend(self.compare_all(status.spaces, unix_ms()));
-        if let Response::Offers(offers) = offers {
-            events.extend(self.compare_offers(offers.received));
-        }
+        let news = self.compare_all(now.status.spaces, now.conditions, unix_ms());
+        // The node reports a mass overwrite among the changes.
+        events.extend(news.into_iter().filter(|event| event.condition != Some(ConditionKind::MassOverwrite)));
         Ok(events)
-    }
-
-    /// Stores the present offers, and returns the events for the new ones.
-    fn compare_offers(&mut self, offers: Vec<Offer>) -> Vec<Event> {
-        let before = std::mem::replace(&mut self.offers, offers);
-        let is_new =
-            |new: &&Offer| before.iter().all(|old| (&old.space, &old.node) != (&new.space, &new.node));
-        self.offers.iter().filter(is_new).map(|offer| offered(offer, self.unix_ms)).collect()
     }
 
     /// Returns the events on which the user still has to act, as the first look does.
     fn standing(&self) -> Vec<Event> {
-        let all = self.spaces.iter().flatten().flat_map(|space| compare(None, space, 0..self.unix_ms));
-        let offers = self.offers.iter().map(|offer| offered(offer, self.unix_ms));
-        all.filter(|event| event.needs_you).chain(offers).collect()
+        let spaces = self.spaces.as_deref().unwrap_or_default();
+        let lasting = self.conditions.iter().filter_map(|it| conditions::event(it, spaces, self.unix_ms));
+        let others = spaces.iter().flat_map(|space| compare(None, space, 0..self.unix_ms));
+        lasting.chain(others).filter(|event| event.needs_you).collect()
     }
 
     /// Stores the present state of all spaces, and returns the events since the last look.
-    fn compare_all(&mut self, spaces: Vec<Space>, unix_ms: u64) -> Vec<Event> {
+    fn compare_all(&mut self, spaces: Vec<Space>, present: Vec<Condition>, unix_ms: u64) -> Vec<Event> {
+        let is_new = |new: &&Condition| !self.conditions.iter().any(|old| conditions::covers(old, new));
+        let begun = present.iter().filter(is_new).filter_map(|it| conditions::event(it, &spaces, unix_ms));
         let before = |id: &str| self.spaces.iter().flatten().find(|before| before.id == id);
         let new = spaces.iter().flat_map(|space| compare(before(&space.id), space, self.unix_ms..unix_ms));
-        let events = new.filter(|event| self.spaces.is_some() || event.needs_you).collect();
-        (self.spaces, self.unix_ms) = (Some(spaces), unix_ms);
+        let events = begun.chain(new).filter(|event| self.spaces.is_some() || event.needs_you).collect();
+        self.spaces = Some(spaces);
+        self.conditions = present;
+        self.unix_ms = unix_ms;
         events
     }
 }
 
-/// Returns what is new in a space since the last look, except changes of files.
+/// Returns what is new in a space since the last look, except conditions and changes of files.
 fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> {
-    let grown = |read: fn(&Space) -> u64| read(now) > before.map_or(0, read);
-    let (mut events, mut of_paths) = (Vec::new(), Vec::new());
+    let mut events = Vec::new();
     let mut report = |event, needs_you, text| {
         let event = Event::new(time.end, event, needs_you, text);
         events.push(build!(Event { space: Some(now.name.clone()), ..event }));
     };
-    if grown(|space| space.conflicts) {
-        let waiting = count(now.conflicts, "conflict waits", "conflicts wait");
-        report("conflict", true, format!("{waiting} for you: see `cosync conflicts`."));
-    }
-    if grown(|space| space.held_deletions) {
-        let waiting = count(now.held_deletions, "deletion waits", "deletions wait");
-        report("held-deletions", true, format!("{waiting} for you: see `cosync deletions`."));
-    }
-    let is_new = |problem: &&PathProblem| before.is_none_or(|before| !before.problems.contains(problem));
-    for problem in now.problems.iter().filter(is_new) {
-        // A problem without a path concerns the whole folder.
-        match problem.path.as_str() {
-            "" if now.state != SpaceState::Stopped => report("problem", true, problem.why.clone()),
-            "" if before.is_some_and(|before| before.state == SpaceState::Stopped) => {}
-            "" => report("stopped", true, problem.why.clone()),
-            path => of_paths.push(build!(Event {
-                space: Some(now.name.clone()),
-                path: Some(path.to_owned()),
-                ..Event::new(time.end, "problem", true, format!("{path}: {}", problem.why))
-            })),
-        }
-    }
     let earlier: BTreeMap<_, _> = before.iter().flat_map(|it| &it.devices).map(|it| (&it.node, it)).collect();
     for device in &now.devices {
         let name = device.name.as_deref().unwrap_or_else(|| short(&device.node));
@@ -139,22 +113,6 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
             (false, true) => report("device-connected", false, format!("{name} is connected.")),
             (true, false) => report("device-gone", false, format!("{name} is not connected any more.")),
             _ => {}
-        }
-        if let Some(trouble) = &device.trouble
-            && device.needs_help
-            && !was.is_some_and(|was| was.needs_help)
-        {
-            report("device-trouble", true, format!("{name} does not sync: {trouble}."));
-        }
-        if device.holds_deletions && now.held_deletions == 0 && !was.is_some_and(|was| was.holds_deletions) {
-            let text =
-                format!("{name} holds back the deletion of many files. Decide there: `cosync deletions`.");
-            report("device-holds-deletions", true, text);
-        }
-        if let Some(notice) =
-            device.unvouched.as_ref().filter(|_| was.is_none_or(|was| was.unvouched.is_none()))
-        {
-            report("new-member", true, notice.clone());
         }
         let is_missed_now = |seen| !device.connected && time.contains(&(seen + AWAY_MS));
         if device.seen_unix_ms.is_some_and(is_missed_now) {
@@ -167,22 +125,7 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
         let gaps = if has_gaps { ", except what `cosync status` names" } else { "" };
         report("up-to-date", false, format!("Everything is here{gaps}."));
     }
-    [of_paths, events].concat()
-}
-
-fn offered(Offer { name, device, .. }: &Offer, unix_ms: u64) -> Event {
-    let event = Event::new(
-        unix_ms,
-        "space-offered",
-        true,
-        format!("{device} offers this space: see `cosync accept`."),
-    );
-    build!(Event { space: Some(name.clone()), ..event })
-}
-
-/// Formats a number with what it counts: `1 conflict waits`.
-fn count(number: u64, one: &str, many: &str) -> String {
-    format!("{number} {}", if number == 1 { one } else { many })
+    events
 }
 
 /// Returns the beginning of an ID, which is enough to recognise it.
@@ -208,7 +151,14 @@ mod tests {
     }
 
     fn kinds(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<String> {
-        compare(before, now, time).into_iter().map(|event| event.event).collect()
+        let mut watcher = Watcher::default();
+        let conditions = before.map(Condition::shown_by).unwrap_or_default();
+        watcher.compare_all(Vec::from_iter(before.cloned()), conditions, time.start);
+        watcher
+            .compare_all(vec![now.clone()], Condition::shown_by(now), time.end)
+            .into_iter()
+            .map(|event| event.event)
+            .collect()
     }
 
     #[test]
@@ -245,7 +195,7 @@ mod tests {
         let mut watcher = Watcher::default();
         let mut look = |conflicts| -> Vec<String> {
             watcher
-                .compare_all(vec![space(conflicts, None)], 5)
+                .compare_all(vec![space(conflicts, None)], Condition::shown_by(&space(conflicts, None)), 5)
                 .into_iter()
                 .map(|event| event.event)
                 .collect()

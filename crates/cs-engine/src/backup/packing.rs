@@ -7,7 +7,7 @@ use cs_crypto::epoch::ChunkKey;
 use cs_crypto::sealed::{SealedChunk, StorageSecret};
 use cs_folder::ChunkId;
 use cs_identity::{NodeId, Rights, SpaceId};
-use cs_proto::api::PathProblem;
+use cs_proto::api::{Condition, ConditionKind};
 use cs_proto::wire::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, padded, plain_frame, unpack};
 use cs_store::segment::SegmentInfo;
 
@@ -92,12 +92,12 @@ pub(super) fn outdated_readers(cx: &Context, replica: &Replica, seen: &Seen) -> 
 }
 
 /// Tells the user about the [`outdated_readers`].
-pub(crate) fn outdated_problems(cx: &Context, replica: &Replica, seen: &Seen) -> Vec<PathProblem> {
+pub(crate) fn outdated_problems(cx: &Context, replica: &Replica, seen: &Seen) -> Vec<Condition> {
     let why = |reader| {
         let called = cx.called(&reader);
         format!("The cosync on {called} is too old to read compressed content from keepers. Update it.")
     };
-    let problem = |reader| PathProblem { path: String::new(), why: why(reader) };
+    let problem = |reader| Condition::new(ConditionKind::DeviceOutdated, why(reader));
     outdated_readers(cx, replica, seen).into_iter().map(problem).collect()
 }
 

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cs_identity::control::Statement;
 use cs_identity::{BlindPath, NodeId, OpId, Signed, SpaceId, Unverified};
+use cs_proto::api::{Condition, ConditionKind};
 use cs_store::{Bookmark, Disk, DocumentId, Location, OpenError, Operation, Refused, Store, StoreError};
 
 use crate::base::cache::{self, Cache};
@@ -390,10 +391,11 @@ impl Archive {
     }
 
     /// Says so if a read of the whole log has found damage.
-    pub(crate) fn damage_notice(&self) -> Option<String> {
-        let text = "The disk has damaged the history on this device. Your files are intact. Run `cosync down` and \
-                    `cosync up --salvage`: other devices then send the lost part again.";
-        self.is_damaged.then(|| text.to_owned())
+    pub(crate) fn damage_notice(&self) -> Option<Condition> {
+        let text = "The disk has damaged the history on this device. Your files are intact.";
+        let remedy =
+            "Run `cosync down` and `cosync up --salvage`: other devices then send the lost part again.";
+        self.is_damaged.then(|| Condition::new(ConditionKind::HistoryDamaged, text).with_remedy(remedy))
     }
 
     /// Rewrites the log without outdated local facts and obsolete operations. Returns whether that

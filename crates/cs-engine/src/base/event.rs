@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use cs_identity::{NodeId, SpaceId};
+use cs_proto::api::{self, ConditionKind};
 
 use crate::base::text::{counted, span};
 
@@ -131,6 +132,15 @@ pub enum Event {
     },
     /// The disk has changed the log in the state directory.
     LogDamaged,
+    /// A kind of condition has begun or ended. The node looks each minute, and when its log is read.
+    Condition {
+        /// Its space, if it has one.
+        space: Option<SpaceId>,
+        /// Its kind.
+        kind: ConditionKind,
+        /// Whether it has ended.
+        is_over: bool,
+    },
 }
 
 impl Event {
@@ -143,6 +153,9 @@ impl Event {
             | Self::GossipIgnored { .. }
             | Self::MemberJoined { .. }
             | Self::Healed { .. } => Severity::Info,
+            Self::Condition { kind, is_over, .. } if *is_over || kind.severity() == api::Severity::Notice => {
+                Severity::Info
+            }
             Self::StoreBroken(_)
             | Self::SpaceUnreadable { .. }
             | Self::FolderFailed { .. }
@@ -166,7 +179,7 @@ impl Event {
             | Self::MassOverwrite { space, .. }
             | Self::FolderFailed { space, .. }
             | Self::FilesDamaged { space, .. } => Some(*space),
-            Self::Healed { space, .. } => *space,
+            Self::Healed { space, .. } | Self::Condition { space, .. } => *space,
             _ => None,
         }
     }
@@ -218,6 +231,8 @@ impl fmt::Display for Event {
                 write!(f, "the disk has damaged {}", counted(*count, "file", "files"))
             }
             Self::LogDamaged => f.write_str("the disk has damaged the history in the state directory"),
+            Self::Condition { kind, is_over: false, .. } => f.write_str(kind.summary()),
+            Self::Condition { kind, .. } => write!(f, "no longer so: {}", kind.summary()),
             Self::KeeperStopped { why, .. } => f.write_str(why),
             Self::KeeperFailed { keeper, why, .. } => write!(f, "the keeper {} fails: {why}", keeper.short()),
             Self::TargetMissed { name, value, target } => {

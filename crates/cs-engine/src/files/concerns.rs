@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cs_folder::{Concern, Content, RelPath};
 use cs_identity::NodeId;
+use cs_proto::api::{Condition, ConditionKind};
 
 use crate::base::context::Context;
 use crate::base::event::Event;
@@ -72,10 +73,16 @@ impl Files {
         path.ancestors().chain([path.clone()]).any(|at| self.concerns.get(&at) == Some(&Concern::Private))
     }
 
-    pub(crate) fn concern_notices(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn concern_notices(&self) -> impl Iterator<Item = Condition> {
         NOTICES.iter().filter_map(|(concern, what, advice)| {
             let paths = self.concerned(&[*concern]);
-            (!paths.is_empty()).then(|| format!("{what}: {}. {advice}", named(&paths)))
+            let kind = if *concern == Concern::Private {
+                ConditionKind::Private
+            } else {
+                ConditionKind::FilesDamaged
+            };
+            (!paths.is_empty())
+                .then(|| Condition::new(kind, format!("{what}: {}.", named(&paths))).with_remedy(*advice))
         })
     }
 

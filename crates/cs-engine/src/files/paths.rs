@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use cs_folder::{Access, RelPath, VfsError, Why};
 use cs_identity::OpId;
+use cs_proto::api::ConditionKind;
 
 use crate::base::text::show;
 use crate::base::watched::Watched;
@@ -305,9 +306,19 @@ impl Paths {
     }
 
     /// Returns the paths that cannot be synced, each with a text for people. Leaves out placeholders.
-    pub(crate) fn failures(&self) -> impl Iterator<Item = (&RelPath, &String)> {
+    pub(crate) fn failures(&self) -> impl Iterator<Item = (ConditionKind, &RelPath, &str)> {
         let states = self.states.iter().filter(|(_, state)| !state.is_placeholder());
-        states.filter_map(|(path, state)| Some((path, &state.failure.as_ref()?.text)))
+        states.filter_map(|(path, state)| {
+            let failure = state.failure.as_ref()?;
+            let kind = match failure.why {
+                Some(Why::Ignored) => ConditionKind::Ignored,
+                Some(Why::Special | Why::NoLinks) => ConditionKind::LeftOut,
+                Some(Why::RunsProgram) => ConditionKind::PathWaits,
+                Some(why) if why.is_warning() => ConditionKind::OldVersionsAtRisk,
+                _ => ConditionKind::PathFailed,
+            };
+            Some((kind, path, &*failure.text))
+        })
     }
 
     /// Returns one notice for all placeholders of a cloud, since a folder can have thousands.

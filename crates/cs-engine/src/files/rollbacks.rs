@@ -7,6 +7,7 @@
 
 use cs_folder::{Content, LocalChange, RelPath};
 use cs_identity::NodeId;
+use cs_proto::api::{Condition, ConditionKind};
 
 use crate::base::context::Context;
 use crate::base::text::named;
@@ -47,15 +48,15 @@ impl View<'_> {
     }
 
     /// Names the files that last returned to earlier versions together, and were not changed since.
-    pub(crate) fn rollback_notice(&self, cx: &Context) -> Option<String> {
+    pub(crate) fn rollback_notice(&self, cx: &Context) -> Option<Condition> {
         let (_, last) = self.tree.rollbacks().max_by_key(|(_, head)| head.clock)?;
         let paths = self.tree.restored_from_backup(last.author, last.clock);
         (!paths.is_empty() && cx.unix_ms() < last.unix_ms() + SHOWN_MS).then(|| {
-            format!(
+            let text = format!(
                 "Earlier versions have replaced these files on all devices, as after a backup was copied into the \
-                 folder: {}. `cosync log` lists all that changed, and `cosync restore PATH...` undoes it.",
-                named(&paths)
-            )
+                 folder: {}.",
+named(&paths));
+Condition::new(ConditionKind::RolledBack, text).with_remedy("`cosync log` lists all that changed, and `cosync restore PATH...` undoes it.")
         })
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::OpId;
+use cs_proto::api::ConditionKind;
 
 use crate::base::context::Context;
 use crate::files::groups::GroupWait;
@@ -93,7 +94,7 @@ impl Files {
         &'a self,
         now: Duration,
         tree: &'a Tree,
-    ) -> impl Iterator<Item = (&'a RelPath, String)> {
+    ) -> impl Iterator<Item = (ConditionKind, &'a RelPath, String)> {
         let is_long = move |since: Duration| self.state == FolderState::Ready && since + USUAL_WAIT <= now;
         // The text of a failure has the details, and is shown at once.
         let paths = tree
@@ -104,8 +105,16 @@ impl Files {
             GroupWait::Program(_) => true,
             _ => is_long(*since),
         });
-        let groups = groups.take(WAITS_MAX).map(|(root, hold, _)| (root, hold.to_string()));
-        paths.take(WAITS_MAX).map(|(path, wait, _)| (path, wait.to_string())).chain(groups)
+        let groups = groups.take(WAITS_MAX).map(|(root, hold, _)| match hold {
+            GroupWait::Decision | GroupWait::Member(Wait::Conflict) => {
+                (ConditionKind::PathUndecided, root, hold.to_string())
+            }
+            _ => (ConditionKind::PathWaits, root, hold.to_string()),
+        });
+        paths
+            .take(WAITS_MAX)
+            .map(|(path, wait, _)| (ConditionKind::PathWaits, path, wait.to_string()))
+            .chain(groups)
     }
 
     /// Stops the work on paths that need no change any more. Returns deletions for those that were

@@ -15,7 +15,7 @@
 use std::time::Duration;
 
 use cs_identity::NodeId;
-use cs_proto::api::{Finding, Level, PathProblem};
+use cs_proto::api::{Condition, ConditionKind, Finding, Level};
 use cs_proto::wire::{ABILITY_TIME, Frame};
 use cs_transport::wire::Lane;
 
@@ -140,14 +140,13 @@ pub(crate) fn clock_findings(cx: &Context, peers: &Peers) -> Vec<Finding> {
     findings
 }
 
-/// Returns a problem for `status` for each connected member whose clock differs by more than 12
+/// Returns a condition for each connected member whose clock differs by more than 12
 /// hours.
-pub(crate) fn clock_problems(cx: &Context, peers: &Peers, space: &Space) -> Vec<PathProblem> {
+pub(crate) fn clock_problems(cx: &Context, peers: &Peers, space: &Space) -> Vec<Condition> {
     let differences = space.links.keys().filter_map(|peer| clock_difference(cx, peers, peer));
     let large = differences.filter(|(_, difference)| difference.abs() > AHEAD_MS);
-    let problem = |(finding, _)| PathProblem {
-        path: String::new(),
-        why: format!("{finding} Correct the clock that is wrong."),
+    let problem = |(finding, _)| {
+        Condition::new(ConditionKind::Clock, finding).with_remedy("Correct the clock that is wrong.")
     };
     large.map(problem).collect()
 }

@@ -6,92 +6,12 @@
 //! reader of a backup, which relies on nothing that this node stores. The waiting
 //! outputs are bounded by [`WAITING_MAX`].
 
-use cs_proto::api::{Call, DhtAsk, Follow, Problem, ProblemCode, Request, Succeed, WithText, WithheldAction};
+use cs_proto::api::{Problem, ProblemCode};
 
 use crate::base::event::Event;
 use crate::base::ports::{Effect, Output, SessionId};
 use crate::base::troubles::{Of, Trouble};
 use crate::node::{COMMIT_RETRY, Node};
-
-/// Whether a request changes nothing in the store, so that its answer need not wait for a write.
-pub(crate) fn is_question(call: &Call) -> bool {
-    if let Call::Offers = call {
-        return true;
-    }
-    if let Call::Uses(query) = call {
-        return query.invitation.is_none();
-    }
-    if let Call::Withheld(query) = call {
-        return query.action == WithheldAction::List;
-    }
-    if let Call::Overwrites(query) = call {
-        return !query.accept;
-    }
-    let (Call::Request(request) | Call::Text(WithText { rest: request, .. })) = call else {
-        return matches!(
-            call,
-            Call::Access(_)
-                | Call::Backups(_)
-                | Call::Builds { .. }
-                | Call::Follow(Follow { code: None, .. })
-                | Call::Succeed(Succeed { confirmed: false, .. })
-                | Call::Copies(_)
-                | Call::Check(_)
-                | Call::ContinueCheck(_)
-                | Call::LastCopies(_)
-                | Call::Past(_)
-                | Call::HeldPage(_)
-                | Call::Chunk { .. }
-                | Call::Browse(_)
-                | Call::Known(_)
-                | Call::ListPage(_)
-                | Call::Version(_)
-                | Call::Traffic
-                | Call::Stores
-                | Call::Wait(_)
-                | Call::Watch(_)
-                | Call::Present(_)
-                | Call::Revision { .. }
-        );
-    };
-    match request {
-        Request::Status
-        | Request::List { .. }
-        | Request::Get { .. }
-        | Request::Log { .. }
-        | Request::Changes { .. }
-        | Request::Conflicts { .. }
-        | Request::Content { .. }
-        | Request::Difference { .. }
-        | Request::Arriving { .. }
-        | Request::Absent { .. }
-        | Request::Layout { .. }
-        | Request::Chunk { .. }
-        | Request::Who { .. }
-        | Request::Devices
-        | Request::Doctor { .. }
-        | Request::Net
-        | Request::ThisDevice
-        | Request::Scan { .. }
-        | Request::Health
-        | Request::HealthOfAll
-        | Request::Invitations { .. }
-        | Request::Comparison { .. }
-        | Request::Logs { .. }
-        | Request::Safe { .. }
-        | Request::SafeEach { .. }
-        | Request::Policies { .. }
-        | Request::Arrival { .. }
-        | Request::Limits
-        | Request::Pauses
-        | Request::Purges { .. }
-        | Request::HeldDeletions { .. }
-        | Request::Read { .. }
-        | Request::Stop => true,
-        Request::Dht(ask) => !matches!(ask, DhtAsk::Put { .. }),
-        _ => false,
-    }
-}
 
 /// The most outputs that wait for the disk. Above this number, each peer that sends something is
 /// disconnected. The peer sends everything again when it reconnects.

@@ -163,10 +163,10 @@ impl<D: Disk> NodeCore<D> {
         crate::node::overview::interim_answers(&mut self.node)
     }
 
-    /// Returns the parts of the state that may need a person. Conflicts that may still merge do not count.
+    /// Returns the answer to [`Call::Conditions`].
     #[doc(hidden)]
-    pub fn concerns(&mut self) -> crate::node::overview::Concerns {
-        crate::node::overview::concerns(&mut self.node)
+    pub fn conditions(&self) -> cs_proto::api::Conditions {
+        crate::node::conditions::report(&self.node)
     }
 
     /// Returns a number that grows with each path that is read and each group that is reviewed.

@@ -18,11 +18,12 @@
 //! | `limits`, `pausing`, `leaving` | slow down, pause and stop the sync |
 //! | `copying` | takes files from other folders of this device instead of fetching them |
 //! | `clocks`, `full_disk`, `restored` | handle a wrong clock, a full disk and a restored state directory |
-//! | `health`, `logs`, `traffic`, `net_report`, `overview` | report how the device is doing |
+//! | `conditions`, `health`, `logs`, `traffic`, `net_report`, `overview` | report how the device is doing |
 
 mod clocks;
 pub(crate) mod commands;
 mod compat;
+mod conditions;
 mod copying;
 mod full_disk;
 mod health;
@@ -115,6 +116,7 @@ pub(crate) struct Node {
     pub(crate) network: Network,
     pub(crate) serving: Serving,
     pub(crate) health: Health,
+    logged: conditions::Logged,
     pub(crate) health_totals: HealthTotals,
     pub(crate) traffic: Traffic,
     /// When neighbours are next chosen. `None` without a large space.
@@ -177,6 +179,7 @@ impl Node {
             network: Network::default(),
             serving: Serving::default(),
             health: Health::default(),
+            logged: conditions::Logged::new(),
             health_totals: HealthTotals::default(),
             traffic: Traffic::default(),
             neighbours_at: None,
@@ -328,6 +331,7 @@ impl Node {
                 self.set_wall_clock(unix_ms);
                 upkeep::keep_store_small(&mut self.cx, &self.spaces, self.is_disk_full);
                 upkeep::keep_checkpoints(&mut self.cx, &mut self.spaces, self.is_disk_full);
+                conditions::log(self);
                 self.health.measure(&mut self.cx, &self.spaces, &self.peers);
                 self.limits.renew(&mut self.cx, &mut self.spaces);
                 overview::keep_overview(&mut self.cx, &self.spaces, &self.discovery, &self.limits);

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::context::Context;
 use crate::network::discovery::Discovery;
-use crate::node::commands::{backups, held, overwrites, sharing};
+use crate::node::commands::{backups, overwrites, sharing};
 use crate::node::limits::Limits;
-use crate::node::{Node, pausing};
+use crate::node::{Node, conditions, pausing};
 use crate::space::spaces::Spaces;
 use crate::space::{Space, settings_key};
 
@@ -61,7 +61,6 @@ fn overview(cx: &Context, spaces: &Spaces, discovery: &Discovery, limits: &Limit
         bytes_sent: 0,
         connected: 0,
         in_sync_with: 0,
-        problems: Vec::new(),
         devices: Vec::new(),
         ..space.report().status(cx)
     };
@@ -90,12 +89,12 @@ pub(crate) fn has_large_space(spaces: &Spaces) -> bool {
 
 /// Returns the present answers to the calls of `cosync status`. No space is called up to date.
 pub(crate) fn interim_answers(node: &mut Node) -> Vec<(Call, Response)> {
-    let mut status = node.status();
-    for space in status.spaces.iter_mut().filter(|space| space.state == SpaceState::UpToDate) {
+    let mut report = conditions::report(node);
+    for space in report.status.spaces.iter_mut().filter(|space| space.state == SpaceState::UpToDate) {
         space.state = SpaceState::Scanning;
     }
     let others = other_answers(&node.cx, &node.spaces, &node.discovery, &node.limits);
-    let frozen = others.into_iter().chain([(Request::Status, Reply::Status(status))]);
+    let frozen = others.into_iter().chain([(Request::Status, Reply::Status(report.status.clone()))]);
     let query = OverwritesQuery::default();
     let masses = overwrites::answer(&mut node.cx, &mut node.spaces, &query);
     let masses = masses.map(|masses| (Call::Overwrites(query), Response::Overwrites(masses)));
@@ -103,28 +102,10 @@ pub(crate) fn interim_answers(node: &mut Node) -> Vec<(Call, Response)> {
     let query = BackupsQuery::default();
     let backups = backups::list(&node.cx, &mut node.spaces, &query);
     let backups = backups.map(|backups| (Call::Backups(query), Response::Backups(backups)));
-    let held = node.spaces.values().filter(|it| it.files.deletions.is_holding()).filter_map(|space| {
-        let query = cs_proto::build!(api::HeldQuery { space: Some(space.id.to_string()) });
-        let page = held::page(&node.cx, &node.spaces, &query).ok()?;
-        Some((Call::HeldPage(query), Response::HeldPage(page)))
-    });
     frozen
         .map(|(request, reply)| (request.into(), reply.into()))
         .chain(masses)
         .chain(backups)
-        .chain([offers])
-        .chain(held)
+        .chain([offers, (Call::Conditions, Response::Conditions(report))])
         .collect()
-}
-
-pub(crate) type Concerns = (Vec<api::Space>, Vec<api::Offer>, Vec<api::MassOverwrite>);
-
-pub(crate) fn concerns(node: &mut Node) -> Concerns {
-    let mut spaces = node.status_of_spaces();
-    for status in spaces.iter_mut().filter(|status| status.conflicts > 0) {
-        let open = node.spaces.find(Some(&status.id)).map_or(0, |id| node.spaces[&id].merging.count_open());
-        status.conflicts = status.conflicts.saturating_sub(open);
-    }
-    let masses = overwrites::answer(&mut node.cx, &mut node.spaces, &OverwritesQuery::default());
-    (spaces, crate::node::introductions::list_offers(node).received, masses.unwrap_or_default().overwrites)
 }

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{NodeId, OpId, Signed, SpaceId, Unverified};
-use cs_proto::api::PathProblem;
+use cs_proto::api::{Condition, ConditionKind, Subject};
+use cs_proto::build;
 use cs_proto::wire::{ABILITY_SUCCESSION, Frame, Succession};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -17,9 +18,11 @@ use crate::base::fault::Fault;
 use crate::node::joining::MAX_WELCOME;
 use crate::node::peers::{Peer, Peers};
 use crate::replica::eras::proposal::Proposal;
+use crate::replica::eras::shut_out;
 use crate::replica::eras::{era_of, id_of, is_in_era, key_of};
 use crate::replica::members::Members;
 use crate::replica::replication::credentials::in_parts;
+use crate::space::spaces::Spaces;
 use crate::space::{Space, succession};
 
 /// What connected peers have announced and sent, by peer and space.
@@ -178,17 +181,41 @@ pub(crate) fn send(cx: &mut Context, peer: &Peer, space: SpaceId, what: Successi
     }
 }
 
-/// Names the connected members that cannot follow the successor of a space, for `status`.
-pub(crate) fn too_old(cx: &Context, peers: &Peers, members: &Members) -> Option<PathProblem> {
+/// Names the connected members that cannot follow the successor of a space.
+pub(crate) fn too_old(cx: &Context, peers: &Peers, members: &Members) -> Option<Condition> {
     members.graph.succession()?;
     let old = peers.iter().filter(|(id, peer)| {
         peer.has_spaces() && peer.abilities & ABILITY_SUCCESSION == 0 && members.is_member(id)
     });
     let names: Vec<String> = old.map(|(id, _)| cx.called(id)).collect();
-    let why = format!(
-        "These run an older cosync, and get nothing since the space was taken over: {}. Upgrade them, and run \
-         `cosync follow` there. A device may instead run `cosync leave`, and join with a new invitation.",
+    let text = format!(
+        "These run an older cosync, and get nothing since the space was taken over: {}.",
         names.join(", ")
     );
-    (!names.is_empty()).then(|| PathProblem { path: String::new(), why })
+    let remedy = "Upgrade them, and run `cosync follow` there. A device may instead run `cosync leave`, and join \
+                  with a new invitation.";
+    (!names.is_empty()).then(|| Condition::new(ConditionKind::DeviceOutdated, text).with_remedy(remedy))
+}
+
+/// Names each device that a succession has shut out in the last 30 days, and that still has other spaces.
+pub(crate) fn left_open(cx: &Context, spaces: &Spaces) -> Vec<Condition> {
+    const REMINDER_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+    let recent = spaces.listed().map(|space| &space.replica.members.graph).filter(|graph| {
+        graph.succession().is_some_and(|it| cx.unix_ms() < it.unix_ms.saturating_add(REMINDER_MS))
+    });
+    let condition = |lost: &NodeId| {
+        let mut open = spaces.readable();
+        open.retain(|space| space.replica.members.other_devices().any(|it| it == *lost));
+        open.first()?;
+        let names = Vec::from_iter(open.iter().map(|space| format!("`{}`", space.name))).join(", ");
+        let id = lost.short();
+        let condition =
+            Condition::new(ConditionKind::LeftOpen, format!("The device {id} still has access to {names}."))
+                .with_remedy(format!("If it is lost, run `cosync succeed --all-spaces --without {id}`."));
+        Some(build!(Condition {
+            name: cx.called(lost),
+            ..condition.about(Subject::Device(lost.to_string()))
+        }))
+    };
+    BTreeSet::from_iter(recent.flat_map(shut_out)).into_iter().filter_map(condition).collect()
 }

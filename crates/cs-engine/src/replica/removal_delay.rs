@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cs_identity::control::ControlGraph;
 use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed, SpaceId};
-use cs_proto::api::KeepWith;
+use cs_proto::api::{Condition, ConditionKind, KeepWith};
 use cs_proto::wire::{Keeping, Listed, Message, PurgeNote, PurgeSays, SHORTENING, Set};
 use minicbor::bytes::ByteVec;
 
@@ -206,10 +206,11 @@ impl RemovalDelay {
     }
 
     /// Returns what the user of such a device should do.
-    pub(crate) fn notice(&self, cx: &Context) -> Option<String> {
+    pub(crate) fn notice(&self, cx: &Context) -> Option<Condition> {
         let text = "The recovery key or its keeper was revoked, so this device gets only what the keeper still \
-                    holds. If a thief did that, run `cosync succeed --without DEVICE` for the stolen device.";
-        self.is_recovered(cx).then(|| text.to_owned())
+                    holds.";
+        let remedy = "If a thief did that, run `cosync succeed --without DEVICE` for the stolen device.";
+        self.is_recovered(cx).then(|| Condition::new(ConditionKind::NoAccess, text).with_remedy(remedy))
     }
 
     /// Returns the hold that a keeper has reported, in seconds.

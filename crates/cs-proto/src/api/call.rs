@@ -132,6 +132,8 @@ pub enum Call {
     HeldPage(super::HeldQuery),
     /// Lists what a folder holds back, or lets it pass. A [`Response::Withheld`] answers it.
     Withheld(super::WithheldQuery),
+    /// Asks for the status, and for what is wrong or waits. A [`Response::Conditions`] answers it.
+    Conditions,
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -226,4 +228,6 @@ pub enum Response {
     Bytes(Vec<u8>),
     /// What a folder held back.
     Withheld(super::Withheld),
+    /// The status and the conditions.
+    Conditions(super::Conditions),
 }

@@ -26,6 +26,12 @@ pub struct Event {
     pub text: String,
     /// Whether a person has to act or decide.
     pub needs_you: bool,
+    /// The kind of the condition that has begun, if that is the event.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<super::ConditionKind>,
+    /// For a condition, a text that names no command, as for a notification.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<String>,
 }
 
 impl Event {
@@ -40,6 +46,8 @@ impl Event {
             author: None,
             text: text.into(),
             needs_you,
+            condition: None,
+            summary: None,
         }
     }
 

@@ -10,8 +10,11 @@ mod build;
 mod call;
 mod checks;
 mod choosing;
+mod condition_kinds;
+mod conditions;
 mod content;
 mod creating;
+mod demands;
 mod dht;
 mod documents;
 mod events;
@@ -50,9 +53,13 @@ pub use browsing::{
 pub use call::{Call, Response};
 pub use checks::{CheckProgress, CheckQuery, CheckTicket, Checked, HandOverProgress, HandOverQuery};
 pub use choosing::{Candidate, choose_space};
+pub use condition_kinds::{ConditionKind, Severity};
+pub use conditions::{Condition, Conditions, Subject};
 pub use content::{Conflict, Entry, HeldDeletion, HeldPage, HeldQuery, LogEntry, Version};
 pub use creating::{Create, Upload, Uploaded, UserFile};
 pub use cs_objects::{Credentials, Place};
+#[doc(hidden)]
+pub use demands::{Demands, Payload};
 pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
 pub use documents::{Cursor, Present, Show, ShowStep, Write};
 pub use events::Event;

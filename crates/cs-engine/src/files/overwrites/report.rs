@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use cs_identity::{NodeId, SpaceId};
+use cs_proto::api::{Condition, ConditionKind};
 use cs_proto::{api, build};
 
 use crate::base::context::Context;
@@ -48,12 +49,15 @@ impl Overwrites {
     }
 
     /// Returns the decision that a person must make if new content does not fit on the disk.
-    pub(crate) fn no_room_notice(&self, paths: &Paths) -> Option<String> {
+    pub(crate) fn no_room_notice(&self, paths: &Paths) -> Option<Condition> {
         let text = "The disk has no room for both the new content and the versions before a mass overwrite, so \
-                    the new content waits. Make room, or decide: `cosync overwrites` shows how to undo the \
-                    overwrite, and `cosync overwrites accept` allows removing the old versions.";
+                    the new content waits.";
+        let remedy = "Make room, or decide: `cosync overwrites` shows how to undo the overwrite, and \
+                      `cosync overwrites accept` allows removing the old versions.";
         self.spared().next()?;
-        paths.is_disk_full().then(|| text.to_owned())
+        paths
+            .is_disk_full()
+            .then(|| Condition::new(ConditionKind::OldVersionsAtRisk, text).with_remedy(remedy))
     }
 }
 

@@ -5,21 +5,18 @@
 //! - Until the history has arrived after a join, and until the first scan has ended, a path that is
 //!   missing may still come. A request that depends on it waits, and never says that it is not there.
 
-use std::slice::from_ref;
 use std::time::Duration;
 
 use cs_folder::RelPath;
 use cs_identity::BlindPath;
-use cs_proto::api::{
-    Call, InviteWith, Known, KnownQuery, Problem, ProblemCode, Request, Until, Wait, WithText,
-};
+use cs_proto::api::{Call, Demands, Known, KnownQuery, Problem, ProblemCode};
 use cs_proto::build;
 
 use crate::base::answer::rel_path;
 use crate::base::ports::CommandId;
 use crate::base::text::show;
+use crate::node::Node;
 use crate::node::commands::bounds;
-use crate::node::{Node, full_disk};
 use crate::space::Space;
 use crate::space::spaces::Spaces;
 
@@ -30,72 +27,6 @@ pub(crate) struct Deferred {
     id: CommandId,
     call: Call,
     pub(crate) until: Duration,
-}
-
-/// Returns the space of a request, and the paths that it needs. An empty list means all paths.
-fn needs(call: &Call) -> Option<(Option<&str>, &[String])> {
-    let request = match call {
-        Call::Request(request) | Call::Text(WithText { rest: request, .. }) => request,
-        Call::Past(query) => return Some((query.space.as_deref(), query.path.as_slice())),
-        Call::Version(query) => return Some((query.space.as_deref(), from_ref(&query.path))),
-        Call::Write(asked) => return Some((asked.space.as_deref(), from_ref(&asked.path))),
-        Call::Wait(Wait { space, until: Until::Arrived(path), .. }) => {
-            return Some((space.as_deref(), from_ref(path)));
-        }
-        _ => return None,
-    };
-    let (space, paths) = match request {
-        Request::Want { space, paths } | Request::Delete { space, paths } => (space, paths.as_slice()),
-        Request::PutEach { space, path, .. } if path.trim_matches('/').is_empty() => (space, &[][..]),
-        Request::Get { space, path }
-        | Request::PutEach { space, path, .. }
-        | Request::Read { space, path }
-        | Request::Put { space, path, .. }
-        | Request::Merge { space, path, .. }
-        | Request::Set { space, path, .. }
-        | Request::Content { space, path, .. }
-        | Request::Difference { space, path, .. }
-        | Request::Restore { space, path, .. }
-        | Request::Layout { space, path } => (space, from_ref(path)),
-        Request::Absent { space, .. } | Request::Relocate { space, .. } | Request::Purge { space, .. } => {
-            (space, &[][..])
-        }
-        _ => return None,
-    };
-    Some((space.as_deref(), paths))
-}
-
-/// Returns the space of a request whose answer depends on whether paths exist, and these paths. An
-/// empty path means any.
-fn looks_up(call: &Call) -> Option<(Option<&str>, &[String])> {
-    let (space, paths) = match call {
-        Call::Request(request) | Call::Text(WithText { rest: request, .. }) => match request {
-            Request::Get { space, path }
-            | Request::Read { space, path }
-            | Request::Set { space, path, .. }
-            | Request::Merge { space, path, .. }
-            | Request::Content { space, path, .. }
-            | Request::Difference { space, path, .. }
-            | Request::Restore { space, path, .. }
-            | Request::Layout { space, path }
-            | Request::Purge { space, path }
-            | Request::Relocate { space, from: path, .. }
-            | Request::List { space, prefix: path }
-            | Request::Log { space, path: Some(path), .. }
-            | Request::Conflicts { space, path: Some(path) }
-            | Request::InviteWith(InviteWith { space, path: Some(path), .. }) => (space, from_ref(path)),
-            Request::Delete { space, paths } | Request::Free { space, paths, .. } => {
-                (space, paths.as_slice())
-            }
-            _ => return None,
-        },
-        Call::Write(asked) if asked.if_absent => (&asked.space, from_ref(&asked.path)),
-        Call::ListPage(query) => (&query.space, from_ref(&query.path)),
-        Call::Version(query) => (&query.space, from_ref(&query.path)),
-        Call::Past(query) => (&query.space, query.path.as_slice()),
-        _ => return None,
-    };
-    Some((space.as_deref(), paths))
 }
 
 /// Returns which of some paths each space knows now.
@@ -127,12 +58,13 @@ impl Node {
     pub(crate) fn take_call(&mut self, id: CommandId, call: Call) {
         // The user may just have made room on the disk, so the next commit does not wait.
         self.commit_retry_at = None;
-        if full_disk::is_question(&call) {
-            self.questions.insert(id);
-        } else {
+        let demands = call.demands();
+        if demands.writes {
             self.waits.revision += 1;
+        } else {
+            self.questions.insert(id);
         }
-        match bounds::check(&call) {
+        match bounds::check(&demands) {
             Ok(()) => self.run_or_defer(Deferred { id, call, until: self.cx.now + PATIENCE }),
             Err(problem) => self.cx.outbox.answer(id, Err(problem)),
         }
@@ -162,7 +94,7 @@ impl Node {
     }
 
     fn still_coming(&self, call: &Call) -> Option<Unknown> {
-        let (named, paths) = looks_up(call)?;
+        let Demands { space: named, looks_up: paths @ [_, ..], .. } = call.demands() else { return None };
         let space = self.spaces.get(&self.spaces.find(named).ok()?)?;
         // A folder that joins is scanned only after the history has arrived.
         let scans = space.files.is_scanning()
@@ -190,7 +122,7 @@ impl Node {
 
     /// Asks for the operations that a request needs. Returns whether some may still be missing.
     fn widen_for(&mut self, call: &Call) -> bool {
-        let Some((named, paths)) = needs(call) else { return false };
+        let Demands { space: named, needs: Some(paths), .. } = call.demands() else { return false };
         let space = self.spaces.find(named).ok().and_then(|id| self.spaces.get_mut(&id));
         let Some(space) = space.filter(|space| !space.replica.scope.known.is_whole()) else { return false };
         let replica = &space.replica;

@@ -7,8 +7,10 @@ use cs_proto::api::{Finding, Level, Reply};
 use crate::base::answer::{Answer, not_found};
 use crate::network::relays;
 use crate::node::health::healing;
-use crate::node::people::vouching;
-use crate::node::{Node, clocks};
+use crate::node::{Node, clocks, conditions};
+
+/// The most conditions of one kind in a row.
+const SHOWN: usize = 20;
 
 impl Node {
     pub(crate) fn doctor(&self, subject: Option<&str>) -> Answer {
@@ -17,8 +19,10 @@ impl Node {
         for space in
             self.spaces.listed().filter(|s| asked(&s.name) || asked(&s.id.to_string()) || asked("folder"))
         {
-            findings.extend(space.report().findings(&self.cx));
-            findings.extend(vouching::findings(&self.cx, &self.spaces, space));
+            let all = conditions::of_space(self, space);
+            let shown = all.chunk_by(|a, b| a.kind == b.kind).flat_map(|run| run.iter().take(SHOWN));
+            findings.extend(shown.map(conditions::finding));
+            findings.extend(space.report().findings(&self.cx, &all));
         }
         let is_asked = |peer: &&NodeId| {
             let is_called = |name: String| subject.is_some_and(|asked| name.eq_ignore_ascii_case(asked));
@@ -44,14 +48,7 @@ impl Node {
         if asked("clock") {
             findings.extend(clocks::clock_findings(&self.cx, &self.peers));
         }
-        for (device, warning) in self.claims.warnings() {
-            let subject = self.cx.called(&device);
-            let advice = Some(
-                "Find out which machine belongs to its owner. The other one must join again, with its own key."
-                    .into(),
-            );
-            findings.push(Finding { level: Level::Problem, subject, finding: warning.to_owned(), advice });
-        }
+        findings.extend(conditions::of_device(self).iter().map(conditions::finding));
         if asked("dht") {
             // Without a subject, only findings that need a person are shown.
             let findings_of_dht = self.discovery.findings().into_iter();

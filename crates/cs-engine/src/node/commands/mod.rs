@@ -15,7 +15,7 @@ mod copies;
 mod deferring;
 mod doctor;
 mod documents;
-pub(crate) mod held;
+mod held;
 mod left_behind;
 mod listing;
 pub(crate) mod overwrites;
@@ -46,7 +46,7 @@ use cs_proto::api::{
 use cs_proto::build;
 use cs_proto::ticket::{TicketError, TicketWith};
 
-use crate::backup::{self, KeeperTerms};
+use crate::backup::KeeperTerms;
 use crate::base::answer::{Answer, done, not_found, rel_path};
 use crate::base::changes;
 use crate::base::ports::CommandId;
@@ -56,11 +56,10 @@ use crate::history::entries;
 use crate::node::joining::entering::Entry;
 use crate::node::joining::recovery::Recovery;
 use crate::node::joining::{Joining, Means, recovery_keys};
-use crate::node::people::{builds, devices, trust, vouching};
+use crate::node::people::{builds, devices, trust};
 use crate::node::stores::{attaching, seeking};
-use crate::node::succession::too_old;
-use crate::node::{Node, clocks, introductions, pausing, restored};
-use crate::space::{Space, guests};
+use crate::node::{Node, conditions, introductions, pausing, restored};
+use crate::space::guests;
 
 impl Node {
     fn call(&mut self, id: CommandId, call: Call) {
@@ -98,6 +97,7 @@ impl Node {
             Call::Version(query) => {
                 browsing::version(&self.cx, &self.spaces, query).map(|it| Response::Stored(it.into()))
             }
+            Call::Conditions => Ok(Response::Conditions(conditions::report(self))),
             Call::Traffic => Ok(Response::Traffic { devices: self.traffic.report(&self.peers) }),
             Call::Rewind(asked) => {
                 past::rewind(&mut self.cx, &mut self.spaces, &asked).map(Response::Rewound)
@@ -201,6 +201,8 @@ impl Node {
                 self.discovery.ask_dht(cx, device, id, &ask)
             }
             Request::Logs { all, device, since_s, level } => {
+                conditions::log(self);
+                let Self { cx, spaces, .. } = self;
                 self.gatherings.logs(cx, spaces, &self.peers, id, (since_s, level.as_deref()), (all, device))
             }
             Request::Settle { space, path, base64, seen } => {
@@ -244,7 +246,7 @@ impl Node {
     fn answer(&mut self, request: Request) -> Answer {
         let Self { cx, spaces, .. } = self;
         match request {
-            Request::Status => Ok(Reply::Status(self.status())),
+            Request::Status => Ok(Reply::Status(conditions::report(self).status)),
             Request::Invite { space, access, expires_s, history } => {
                 let id = spaces.find(space.as_deref())?;
                 self.invite(id, Terms { access: Some(access), expires_s, history, until: None })
@@ -382,7 +384,9 @@ impl Node {
             }
             Request::Resume { space } => self.pause(space.as_deref(), false),
             Request::Doctor { subject } => self.doctor(subject.as_deref()),
-            Request::Health => self.health.report(cx, spaces, &self.peers),
+            Request::Health => {
+                self.health.report(&self.cx, &self.spaces, &self.peers, conditions::indicator(self))
+            }
             Request::HealthOfAll => self.health_totals.health_of_all(cx, spaces, &self.peers, &self.health),
             Request::Want { space, paths } => parts::choose_parts(cx, spaces, space.as_deref(), &paths, true),
             Request::Skip { space, paths } => {
@@ -400,7 +404,7 @@ impl Node {
         }
     }
 
-    pub(crate) fn status(&self) -> Status {
+    pub(super) fn status_without_problems(&self) -> Status {
         let peers = self.peers.iter().map(|(node, peer)| cs_proto::api::Peer {
             name: None,
             node: node.to_string(),
@@ -428,17 +432,8 @@ impl Node {
         }
     }
 
-    pub(crate) fn status_of_spaces(&self) -> Vec<cs_proto::api::Space> {
-        let status = |space: &Space| {
-            let mut status = space.report().status(&self.cx);
-            status.problems.extend(too_old(&self.cx, &self.peers, &space.replica.members));
-            status.problems.extend(clocks::clock_problems(&self.cx, &self.peers, space));
-            status.problems.extend(backup::outdated_problems(&self.cx, &space.replica, &space.seen));
-            status.problems.extend(guests::guest_problems(&self.cx, &self.spaces, space));
-            vouching::add_notices(&self.cx, &self.spaces, space, &mut status.devices);
-            status
-        };
-        let mut spaces: Vec<_> = self.spaces.listed().map(status).collect();
+    fn status_of_spaces(&self) -> Vec<cs_proto::api::Space> {
+        let mut spaces: Vec<_> = self.spaces.listed().map(|space| space.report().status(&self.cx)).collect();
         spaces.sort_by(|a, b| a.name.cmp(&b.name));
         trust::name_devices(&self.cx, spaces.iter_mut().flat_map(|space| &mut space.devices));
         spaces

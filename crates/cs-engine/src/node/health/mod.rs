@@ -10,7 +10,7 @@ pub(crate) mod upkeep;
 
 use std::time::Duration;
 
-use cs_proto::api::{Health as Report, HealthHour, Reply};
+use cs_proto::api::{Health as Report, HealthHour, Indicator, Reply};
 use cs_proto::build;
 use cs_transport::net::PathKind;
 use minicbor::{Decode, Encode};
@@ -151,10 +151,20 @@ impl Health {
     }
 
     /// Returns the indicators and the last week, for `health`.
-    pub(crate) fn report(&self, cx: &Context, spaces: &Spaces, peers: &Peers) -> Answer {
+    pub(crate) fn report(
+        &self,
+        cx: &Context,
+        spaces: &Spaces,
+        peers: &Peers,
+        needs_you: Indicator,
+    ) -> Answer {
         let now = self.present_hour(cx, spaces, peers);
-        let indicators =
-            indicators::LIST.iter().zip(&now.values).map(|(one, value)| one.with(*value)).collect();
+        let indicators = indicators::LIST
+            .iter()
+            .zip(&now.values)
+            .map(|(one, value)| one.with(*value))
+            .chain([needs_you])
+            .collect();
         let (connected, devices) = (now.connected, now.members);
         let kept = cx.store.local_prefix(HOUR).into_iter();
         let mut hours: Vec<Hour> = kept.filter_map(|(_, bytes)| minicbor::decode(&bytes).ok()).collect();

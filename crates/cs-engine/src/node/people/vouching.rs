@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cs_identity::trust::{Explanation, Level, NotTrusted, WebOfTrust};
 use cs_identity::{NodeId, SpaceId};
-use cs_proto::api::{self, Finding};
+use cs_proto::api::{Condition, ConditionKind, Subject};
 
 use crate::base::context::{Context, SUGGESTED};
 use crate::node::people::trust::web_of_trust;
@@ -117,7 +117,7 @@ pub(crate) fn keep_suggested_names(cx: &mut Context, spaces: &Spaces) {
 }
 
 /// Returns a notice for each new member of a space whom nobody trusted has admitted or vouches for.
-fn notices(cx: &Context, spaces: &Spaces, space: &Space) -> BTreeMap<NodeId, String> {
+pub(crate) fn notices(cx: &Context, spaces: &Spaces, space: &Space) -> Vec<Condition> {
     let members = &space.replica.members;
     let is_new = |who: &NodeId| {
         let since = cx.store.count(&[NEW, space.id.as_bytes(), who.as_bytes()].concat());
@@ -130,28 +130,17 @@ fn notices(cx: &Context, spaces: &Spaces, space: &Space) -> BTreeMap<NodeId, Str
         let by = members.granters_of(&who).last().map(|by| format!(", admitted by {}", cx.called(by)));
         let (name, id) = (cx.called(&who), who.short());
         let text = format!(
-            "{name} is a new member{}, and nobody whom you trust vouches for it. If you know it, run `cosync trust \
-             {id}`. Otherwise `cosync revoke {id}` on a manager ends its access.",
+            "{name} is a new member{}, and nobody whom you trust vouches for it.",
             by.unwrap_or_default()
         );
-        (who, text)
+        let remedy = format!(
+            "If you know it, run `cosync trust {id}`. Otherwise `cosync revoke {id}` on a manager ends its access."
+        );
+        Condition::new(ConditionKind::NewMember, text)
+            .with_remedy(remedy)
+            .about(Subject::Device(who.to_string()))
     };
     let is_unvouched =
         |who: &NodeId| !is_trusted(who) && !members.granters_of(who).iter().any(&mut is_trusted);
     members.readers().into_iter().filter(is_new).filter(is_unvouched).map(notice).collect()
-}
-
-/// Adds the notices of new members to the devices that `status` lists.
-pub(crate) fn add_notices(cx: &Context, spaces: &Spaces, space: &Space, devices: &mut [api::DeviceHolding]) {
-    let mut notices = notices(cx, spaces, space);
-    for device in devices {
-        device.unvouched = device.node.parse().ok().and_then(|node: NodeId| notices.remove(&node));
-    }
-}
-
-/// Returns the notices of new members for `doctor`, also those about recovery keys.
-pub(crate) fn findings(cx: &Context, spaces: &Spaces, space: &Space) -> impl Iterator<Item = Finding> {
-    let finding =
-        |finding| Finding { level: api::Level::Waiting, subject: space.name.clone(), finding, advice: None };
-    notices(cx, spaces, space).into_values().map(finding)
 }

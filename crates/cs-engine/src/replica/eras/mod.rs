@@ -15,6 +15,7 @@ pub(crate) mod proposal;
 
 use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{NodeId, OpId, Signed, SpaceId};
+use cs_proto::api::{Condition, ConditionKind};
 use cs_proto::wire::Key32;
 use minicbor::{Decode, Encode};
 
@@ -175,30 +176,33 @@ impl Eras {
         cx.store.put_local(&key(space), &bytes);
     }
 
-    /// Returns what the user must decide or do, for `status` and `doctor`.
-    pub(crate) fn notice(&self, cx: &Context, members: &Members) -> Option<String> {
+    /// Returns what the user must decide or do.
+    pub(crate) fn notice(&self, cx: &Context, members: &Members) -> Option<Condition> {
         if self.awaited(&members.graph).is_some() {
-            return Some(
-                "This space continues as soon as a device that follows its successor connects.".into(),
-            );
+            let text = "This space continues as soon as a device that follows its successor connects.";
+            return Some(Condition::new(ConditionKind::Succession, text));
         }
         let open = self.proposals().iter().filter(|it| it.decision == Decision::Open);
         if let Some(asks) = open.max_by_key(|it| it.halts) {
             let waits = if asks.halts { " Nothing is synced until you decide." } else { "" };
             let by = node_of(asks.author).map_or_else(String::new, |by| cx.called(&by));
-            return Some(format!("{by} asks to take over this space.{waits} `cosync follow` shows more."));
+            let text = format!("{by} asks to take over this space.{waits}");
+            return Some(
+                Condition::new(ConditionKind::Succession, text).with_remedy("`cosync follow` shows more."),
+            );
         }
         let has_taken_over = members.graph.succession().is_some_and(|it| it.author == cx.me);
         let lacks_key = || members.marked_keys().next().is_some() && members.valid_recovery_keys().is_empty();
         if has_taken_over && lacks_key() && !members.all_keepers().is_empty() {
-            return Some(
-                "No recovery key opens this space any more. Run `cosync device recovery-key`.".into(),
-            );
+            let lack =
+                Condition::new(ConditionKind::BackupAtRisk, "No recovery key opens this space any more.");
+            return Some(lack.with_remedy("Run `cosync device recovery-key`."));
         }
         let is_gone = members.may_invite(cx).is_ok() && members.has_root_left();
-        let text = "The device that created this space has left, and its key still has all rights. `cosync \
-                    succeed` ends them.";
-        is_gone.then(|| text.to_owned())
+        let text = "The device that created this space has left, and its key still has all rights.";
+        is_gone.then(|| {
+            Condition::new(ConditionKind::Succession, text).with_remedy("`cosync succeed` ends them.")
+        })
     }
 }
 

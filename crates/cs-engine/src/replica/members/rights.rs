@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_identity::control::{Action, Policy, Statement};
 use cs_identity::wire::whole;
 use cs_identity::{Area, BlindPath, NodeId, OpId, Rights, Signed};
-use cs_proto::api::Access;
+use cs_proto::api::{Access, Condition, ConditionKind};
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
@@ -139,13 +139,13 @@ impl Members {
 
     /// Says that the statements of all managers have forked. Nobody can then admit a key or begin
     /// an epoch, so the space may take no more edits.
-    pub(crate) fn no_manager_notice(&self) -> Option<String> {
+    pub(crate) fn no_manager_notice(&self) -> Option<Condition> {
         let text = "All managers of this space were copied or restored from a backup, and can no longer \
-                    manage it. New edits may stay on their device. Run `cosync succeed` on one device, \
-                    and `cosync follow` on the others.";
+                    manage it. New edits may stay on their device.";
+        let remedy = "Run `cosync succeed` on one device, and `cosync follow` on the others.";
         let can_manage = |(who, _): (NodeId, Rights)| self.managing_grant_of(&who).is_ok();
         (self.graph.forks().next().is_some() && !self.members_without_spare_keys().any(can_manage))
-            .then(|| text.to_owned())
+            .then(|| Condition::new(ConditionKind::NoManager, text).with_remedy(remedy))
     }
 }
 

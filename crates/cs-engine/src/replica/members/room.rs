@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use cs_identity::Signed;
 use cs_identity::control::{Action, MAX_POLICIES_OF_A_PREFIX, MAX_STATEMENTS, Statement};
+use cs_proto::api::{Condition, ConditionKind};
 use cs_proto::wire::SHORTENING;
 
 use crate::base::context::Context;
@@ -71,9 +72,9 @@ impl Limit {
         match percent {
             ..75 => None,
             75..100 => Some(format!(
-                "This space has used three quarters of its room for {what}. When that is full, {stops}. {SUCCEED}"
+                "This space has used three quarters of its room for {what}. When that is full, {stops}."
             )),
-            _ => Some(format!("This space has no more room for {what}, so {stops}. {SUCCEED}")),
+            _ => Some(format!("This space has no more room for {what}, so {stops}.")),
         }
     }
 }
@@ -106,11 +107,12 @@ fn most_policies(replica: &Replica) -> usize {
 }
 
 /// Warns a manager of the limit that is nearest, and names the way on.
-pub(crate) fn notice(cx: &Context, replica: &Replica) -> Option<String> {
+pub(crate) fn notice(cx: &Context, replica: &Replica) -> Option<Condition> {
     let depth = replica.members.depth_of(&cx.me)?;
     let (percent, limit) = Limit::ALL.map(|it| (it.used(replica), it)).into_iter().max_by_key(|it| it.0)?;
-    limit.notice(percent).or_else(|| {
+    let nearest = limit.notice(percent).map(|text| Condition::new(ConditionKind::Succession, text));
+    nearest.map(|it| it.with_remedy(SUCCEED)).or_else(|| {
         let what = "The right to manage was passed on so often that this device can hardly use it.";
-        (depth < LEAST_DEPTH).then(|| format!("{what} {RENEW}"))
+        (depth < LEAST_DEPTH).then(|| Condition::new(ConditionKind::Succession, what).with_remedy(RENEW))
     })
 }

@@ -19,6 +19,7 @@ use std::time::Duration;
 use cs_folder::{Content, RelPath};
 use cs_identity::control::{DocumentId, Verdict};
 use cs_identity::{NodeId, OpId, Rights};
+use cs_proto::api::{Condition, ConditionKind};
 
 use crate::base::context::Context;
 use crate::base::key::Key;
@@ -163,7 +164,7 @@ impl Signer {
     }
 
     /// Names the edits that no writer has endorsed, and says what helps. `None` if there are none.
-    pub(crate) fn fork_notice(&self, replica: &Replica) -> Option<String> {
+    pub(crate) fn fork_notice(&self, replica: &Replica) -> Option<Condition> {
         let advice = if !self.endorsement.waiting.is_empty() && endorsements(replica) + 1 >= MAX_ENDORSEMENTS
         {
             "They are too many to be confirmed. `cosync log PATH` lists the versions of a file, and `cosync restore` \
@@ -173,10 +174,9 @@ impl Signer {
         };
         let paths = Vec::from_iter(&self.endorsement.waiting);
         (!paths.is_empty()).then(|| {
-            format!(
-                "A device was copied or restored from a backup, and some edits do not count: {}. {advice}",
-                named(&paths)
-            )
+            let what = "A device was copied or restored from a backup, and some edits do not count";
+            Condition::new(ConditionKind::ChangesUncounted, format!("{what}: {}.", named(&paths)))
+                .with_remedy(advice)
         })
     }
 

@@ -9,6 +9,8 @@
 
 use std::time::Duration;
 
+use cs_proto::api::{Condition, ConditionKind};
+
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::replica::Replica;
@@ -37,9 +39,11 @@ impl Signer {
     }
 
     /// Tells a manager why it cannot change members now.
-    pub(crate) fn restored_notice(&self, cx: &Context, replica: &Replica) -> Option<String> {
-        (self.is_restored && replica.members.may_invite(cx).is_ok())
-            .then(|| format!("This device cannot invite or revoke yet: {}.", Fault::Restored))
+    pub(crate) fn restored_notice(&self, cx: &Context, replica: &Replica) -> Option<Condition> {
+        (self.is_restored && replica.members.may_invite(cx).is_ok()).then(|| {
+            let text = format!("This device cannot invite or revoke yet: {}.", Fault::Restored);
+            Condition::new(ConditionKind::Restored, text).with_remedy(ADVICE)
+        })
     }
 }
 

@@ -33,7 +33,7 @@ use std::path::{Path, PathBuf};
 
 use cs_folder::{Content, Lodging, RelPath};
 use cs_identity::{NodeId, Rights, SpaceId};
-use cs_proto::api::{PathProblem, Problem, ProblemCode};
+use cs_proto::api::{Condition, ConditionKind, Problem, ProblemCode};
 
 use crate::backup::stores;
 use crate::base::answer::not_found;
@@ -237,11 +237,11 @@ fn may_empty(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, places: &[PathB
 
 /// Returns a problem if another device of the outer space has deleted or renamed the directory
 /// of the inner space, or if a former device of the outer space could read what is passed on.
-pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Vec<PathProblem> {
+pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Vec<Condition> {
     if bridge::is_lost(inner) {
         let why = "The device that made this bridge for older devices has lost its access, and still syncs with them. \
                    Run `cosync leave` on each of them, and join with a new invitation.";
-        return vec![PathProblem { path: String::new(), why: why.to_owned() }];
+        return vec![Condition::new(ConditionKind::Guests, why)];
     }
     if let Some(who) = inner.guest_share.stranger {
         let why = format!(
@@ -250,7 +250,7 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
             cx.called(&who),
             who.short()
         );
-        return vec![PathProblem { path: String::new(), why }];
+        return vec![Condition::new(ConditionKind::Guests, why)];
     }
     if inner.guest_share.has_lost_dir {
         let why = format!(
@@ -258,7 +258,7 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
              {}` gives them all that is in DIR.",
             inner.name
         );
-        return vec![PathProblem { path: String::new(), why }];
+        return vec![Condition::new(ConditionKind::Guests, why)];
     }
     let is_there = |state: &FolderState| !matches!(state, FolderState::Failed(_));
     let Some(dir) = inner.files.dir.as_deref().filter(|_| is_there(&inner.files.state)) else {
@@ -270,14 +270,11 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
         let is_ready = outer.files.state == FolderState::Ready;
         (is_gone && is_ready).then(|| {
             let (name, outer) = (show(&path), &outer.name);
-            PathProblem {
-                path: String::new(),
-                why: format!(
+            Condition::new(ConditionKind::Guests, format!(
                     "Another device of `{outer}` deleted or renamed `{name}`, so guests get nothing new. After a \
                      renaming, `cosync move DIR` continues with the new directory. `cosync restore {name} -s {outer}` \
                      brings it back."
-                ),
-            }
+                ))
         })
     };
     spaces.values().filter_map(problem).collect()

@@ -1,37 +1,20 @@
-//! Explains the state of a space for `doctor`, with advice.
+//! Explains the state of a space for `doctor`. Whatever needs a person is a condition, and not here.
 
 use cs_identity::Rights;
-use cs_proto::api::{self, Level};
+use cs_proto::api::{self, Condition, ConditionKind, Level};
 
-use crate::backup::{is_keeper, recoverable};
+use crate::backup::is_keeper;
 use crate::base::context::Context;
-use crate::base::text::{counted, show};
-use crate::files::{self, FolderState};
+use crate::base::text::counted;
 use crate::replica::logs::FORKED;
-use crate::replica::members::room;
 use crate::replica::replication::summaries::NO_FOLDER;
 use crate::replica::signer::WAITS_FOR_CLOCK;
-use crate::replica::signer::restored::ADVICE;
-use crate::space::reports::{REFUSED, REPLACED, Report};
+use crate::space::reports::Report;
 
 impl Report<'_> {
-    /// Returns what `doctor` reports about the space.
-    pub(crate) fn findings(&self, cx: &Context) -> Vec<api::Finding> {
+    /// Returns what `doctor` adds to the conditions of the space.
+    pub(crate) fn findings(&self, cx: &Context, conditions: &[Condition]) -> Vec<api::Finding> {
         let mut findings = Findings { subject: self.name.to_owned(), said: Vec::new() };
-        self.folder_findings(&mut findings);
-        for notice in self.files.concern_notices().chain(cx.store.damage_notice()) {
-            findings.say(Level::Problem, notice, None);
-        }
-        self.access_findings(cx, &mut findings);
-        self.sync_findings(cx, &mut findings);
-        self.peer_findings(cx, &mut findings);
-        if findings.said.is_empty() {
-            findings.say(Level::Fine, "All is well.".into(), None);
-        }
-        findings.said
-    }
-
-    fn folder_findings(&self, findings: &mut Findings) {
         if self.paused {
             findings.say(
                 Level::Waiting,
@@ -39,57 +22,31 @@ impl Report<'_> {
                 Some("`cosync resume` continues the sync."),
             );
         }
-        if let FolderState::Failed(why) = &self.files.state {
-            findings.say(Level::Problem, why.clone(), None);
+        // A short outage of a backup is not a condition yet.
+        if conditions.iter().all(|it| it.kind != ConditionKind::BackupAtRisk) {
+            for notice in self.copies.store_notices(cx).chain(self.copies.room().notice(cx)) {
+                findings.say(Level::Waiting, notice, None);
+            }
         }
-        for notice in self.files.notice.iter().chain(&self.files.paths.cloud_notice()) {
-            findings.say(Level::Waiting, notice.clone(), None);
+        self.role_findings(cx, &mut findings);
+        self.fork_findings(cx, &mut findings);
+        self.sync_findings(cx, &mut findings);
+        self.change_findings(cx, &mut findings);
+        self.peer_findings(cx, &mut findings);
+        if findings.said.is_empty() && conditions.is_empty() {
+            findings.say(Level::Fine, "All is well.".into(), None);
         }
-        for (path, why) in self.files.paths.failures().take(20) {
-            findings.say(Level::Problem, format!("{}: {why}", show(path)), None);
-        }
-        for (path, _) in self.files.paths.refused().take(20) {
-            findings.say(Level::Waiting, format!("{}: {REFUSED}.", show(path)), None);
-        }
-        for path in self.files.paths.replaced().take(20) {
-            findings.say(Level::Waiting, format!("{}: {REPLACED}.", show(path)), None);
-        }
-        for (path, why) in self.projection.hidden_documents(self.places, self.files).take(20) {
-            findings.say(Level::Waiting, format!("{}: {why}.", show(path)), None);
-        }
-        let held = self.files.deletions.count_held(self.tree) as u64;
-        if held > 0 {
-            let finding = format!(
-                "{} held back: this may be a mistake, and the content has no other copy.",
-                counted(held, "deletion by others is", "deletions by others are")
-            );
-            let advice = "`cosync deletions list` names them; `cosync deletions accept` deletes here \
-                          too, `cosync deletions restore` brings them back everywhere.";
-            findings.say(Level::Waiting, finding, Some(advice));
-        }
-        if self.listing.count_conflicts() > 0 {
-            let finding = format!(
-                "Files that were changed on two devices at once: {}.",
-                self.listing.count_conflicts()
-            );
-            findings.say(Level::Waiting, finding, Some("`cosync conflicts` lists them."));
-        }
+        findings.said
     }
 
-    fn access_findings(&self, cx: &Context, findings: &mut Findings) {
+    fn role_findings(&self, cx: &Context, findings: &mut Findings) {
         let mine = self.replica.members.rights_of(cx, &cx.me);
-        if let Some([why, advice]) = self.lost_access(cx) {
-            findings.say(Level::Problem, why.into(), Some(advice));
-        } else if let Some(notice) = self.keepers.stop_notice() {
-            findings.say(Level::Problem, notice, None);
-        } else if self.keepers.is_keeper() {
+        if self.lost_access(cx).is_some() || self.keepers.stop_notice().is_some() {
+            return;
+        }
+        if self.keepers.is_keeper() {
             let finding = "This device stores the space for others, and cannot read it.";
             findings.say(Level::Fine, finding.into(), None);
-            if let Some(failure) = self.keepers.failure_notice() {
-                let advice = "Check that its disk works and has room. A directory in the state directory is made \
-                              again by `cosync down` and `cosync up`.";
-                findings.say(Level::Problem, failure, Some(advice));
-            }
             if let spoiled @ 1.. = self.keepers.store().counters().spoiled {
                 let pieces = counted(spoiled, "piece was", "pieces were");
                 let finding = format!("Since the start, {pieces} damaged or missing on its disk.");
@@ -105,13 +62,14 @@ impl Report<'_> {
         } else if !mine.contains(Rights::WRITE) {
             findings.say(Level::Fine, "This device may read only; its own edits stay here.".into(), None);
         }
-        if let Some(notice) = self.replica.members.no_manager_notice() {
-            findings.say(Level::Problem, notice, None);
-        }
+    }
+
+    /// A fork stays in the history for ever, so it is not a condition.
+    fn fork_findings(&self, cx: &Context, findings: &mut Findings) {
         for who in self.replica.forked(cx) {
             let whose = if who == cx.me { "This device".to_owned() } else { cx.called(&who) };
             findings.say(
-                Level::Problem,
+                Level::Waiting,
                 format!("{whose}: {FORKED} What both sides wrote is kept, as conflicts where they differ."),
                 Some("After a restored backup, do nothing. Otherwise `cosync revoke` it, and let its owner join again."),
             );
@@ -119,7 +77,7 @@ impl Report<'_> {
                 && self.replica.members.rights_of(cx, &who).contains(Rights::MANAGE)
             {
                 findings.say(
-                    Level::Problem,
+                    Level::Waiting,
                     format!(
                         "{whose} can no longer invite or remove devices, since both of its copies did that."
                     ),
@@ -138,40 +96,14 @@ impl Report<'_> {
             };
             findings.say(Level::Waiting, finding.into(), Some(advice));
         }
-        if let Some(notice) = self.signer.restored_notice(cx, self.replica) {
-            findings.say(Level::Waiting, notice, Some(ADVICE));
-        }
-        if let Some(notice) = self.stranded_notice() {
-            findings.say(
-                Level::Waiting,
-                notice,
-                Some(
-                    "It comes when a device that has it is back. If none has it any more, `cosync restore PATH` \
-                     brings back the version before, and `cosync rm PATH` deletes the file.",
-                ),
-            );
-        }
-        if let Some(notice) = recoverable::partial_recovery_notice(self.replica) {
-            findings.say(Level::Problem, notice, None);
-        }
         let notices = [
-            self.replica.eras.notice(cx, &self.replica.members),
-            self.replica.removal_delay.notice(cx),
-            room::notice(cx, self.replica),
-            self.copies.nowhere_notice(),
-            self.signer.fork_notice(self.replica),
-            files::View::new(self.tree, self.replica).rollback_notice(cx),
-            recoverable::recovery_warning(cx, self.replica, self.keepers.is_keeper()),
-        ];
-        let of_keepers = [
             self.keepers.too_few_keepers_notice(&self.replica.members),
             self.keepers.crowded_place_notice(&self.replica.members, self.links),
+            self.pruning.notice(cx),
         ];
-        let of_history = [self.pruning.notice(cx), self.left_behind_notice(cx), self.old_versions_notice()];
-        for notice in notices.into_iter().chain(of_keepers).chain(of_history).flatten() {
+        for notice in notices.into_iter().flatten() {
             findings.say(Level::Waiting, notice, None);
         }
-        self.change_findings(cx, findings);
     }
 
     /// Reports changes that wait.
@@ -193,13 +125,6 @@ impl Report<'_> {
             let drafts = counted(self.replica.drafts.len() as u64, "change is", "changes are");
             let finding = format!("{drafts} not shared yet, since {why}.");
             findings.say(Level::Waiting, finding, Some(advice));
-        }
-        if let Some(notice) = self.early_notice() {
-            findings.say(
-                Level::Waiting,
-                notice,
-                Some("If this device's clock is behind, correct it. They then count at once."),
-            );
         }
         if self.replica.waiting.len() > 0 {
             findings.say(
@@ -224,28 +149,6 @@ impl Report<'_> {
     }
 
     fn peer_findings(&self, cx: &Context, findings: &mut Findings) {
-        for keeper in
-            self.replica.members.all_keepers().iter().filter(|keeper| self.keepers.distrusts(keeper))
-        {
-            let finding = format!(
-                "{} is a keeper, and cannot show content that it claims to have. It does not count, and gets \
-                 nothing new.",
-                cx.called(keeper)
-            );
-            let advice = "Check its disk. If this lasts, `cosync revoke` it, and add another keeper: \
-                          `cosync invite --keeper`.";
-            findings.say(Level::Problem, finding, Some(advice));
-        }
-        for notice in self
-            .copies
-            .room()
-            .notice(cx)
-            .into_iter()
-            .chain(self.copies.disproved_notice(cx))
-            .chain(self.copies.store_notices(cx))
-        {
-            findings.say(Level::Problem, notice, None);
-        }
         let summary = self.copies.summary;
         for (peer, link) in self.links.iter() {
             let is_keeper = is_keeper(link.rights);
@@ -281,14 +184,8 @@ impl Report<'_> {
             } else {
                 String::new()
             };
-            let finding = format!("{} {state}{files}", cx.called(peer));
-            match self.copies.device(cx, peer) {
-                api::DeviceHolding { needs_help: true, trouble: Some(trouble), .. } => {
-                    let advice = "`cosync doctor` on that device says what to do.";
-                    findings.say(Level::Waiting, format!("{finding}: {trouble}."), Some(advice));
-                }
-                _ => findings.say(Level::Fine, format!("{finding}."), None),
-            }
+            let level = if self.copies.device(cx, peer).needs_help { Level::Waiting } else { Level::Fine };
+            findings.say(level, format!("{} {state}{files}.", cx.called(peer)), None);
         }
     }
 }

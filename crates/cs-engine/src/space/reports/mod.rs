@@ -1,18 +1,17 @@
 //! Describes a space for `status`, `doctor`, `ls`, `conflicts` and `who`. Everything here only reads.
 
+mod conditions;
 mod findings;
 mod listing;
 
 pub(crate) use listing::Listing;
 
-use cs_folder::RelPath;
 use cs_identity::Rights;
 use cs_proto::api::{self, SpaceState};
 use cs_proto::wire::Set;
 
-use crate::backup::{Keepers, recoverable};
+use crate::backup::Keepers;
 use crate::base::context::Context;
-use crate::base::text::{counted, named, show};
 use crate::documents::Documents;
 use crate::documents::projection::{Places, Projection};
 use crate::files::tree::Tree;
@@ -20,16 +19,11 @@ use crate::files::{self, Files, FolderState};
 use crate::history::purging::Purging;
 use crate::history::{copies, pruning};
 use crate::replica::Replica;
-use crate::replica::members::{access_name, room};
+use crate::replica::members::access_name;
 use crate::replica::replication::Links;
 use crate::replica::replication::link::Link;
 use crate::replica::replication::summaries::for_link;
 use crate::replica::signer::Signer;
-use crate::replica::signer::restored::ADVICE;
-
-/// Shown for a change that this device had no right to make.
-pub(crate) const REFUSED: &str = "this device may only read here, so your change stays on it until the next version comes; \
-                       `cosync revert` drops it";
 
 /// Shown for a space in which this device has no rights, with advice.
 const REVOKED: [&str; 2] = [
@@ -60,10 +54,6 @@ const FORGOTTEN: [&str; 2] = [
      share` again.",
 ];
 
-/// Shown after another version replaced a change that this device had no right to make.
-pub(crate) const REPLACED: &str = "another device changed it, so your change, which this device had no right to share, was moved \
-                        to the old versions: `.cosync/kept/list` of the folder names it; `cosync revert` ends this notice";
-
 /// The parts of a space that have something to tell its user.
 pub(crate) struct Report<'a> {
     pub(crate) replica: &'a Replica,
@@ -85,7 +75,7 @@ pub(crate) struct Report<'a> {
 }
 
 impl Report<'_> {
-    /// Returns the space as `status` shows it.
+    /// Returns the space as `status` shows it. The node adds the problems.
     pub(crate) fn status(&self, cx: &Context) -> api::Space {
         let totals = self.tree.totals();
         let mine = self.copies.summary;
@@ -109,7 +99,7 @@ impl Report<'_> {
             operations: self.replica.operations.len() as u64,
             connected: connected().count() as u64,
             in_sync_with: in_sync.count() as u64,
-            problems: self.problems(cx),
+            problems: Vec::new(),
             devices: self.copies.devices(cx),
             files_elsewhere: self.tree.absent().files,
             keeps: self.keepers.store().use_of_room().map(|(used, room)| api::Keeps::new(used, room)),
@@ -172,120 +162,5 @@ impl Report<'_> {
             }
             _ => SpaceState::UpToDate,
         }
-    }
-
-    fn problems(&self, cx: &Context) -> Vec<api::PathProblem> {
-        let locked_out = self.lost_access(cx).map(|why| why.join(" "));
-        let folder = match &self.files.state {
-            FolderState::Failed(why) => Some(why.clone()),
-            _ => None,
-        };
-        let notices = [
-            self.replica.eras.notice(cx, &self.replica.members),
-            self.replica.removal_delay.notice(cx),
-            locked_out,
-            folder,
-            cx.store.damage_notice(),
-            self.files.notice.clone(),
-            self.files.paths.cloud_notice(),
-            self.keepers.stop_notice(),
-            self.keepers.disks.damage_notice().filter(|_| self.links.is_empty()),
-            self.early_notice(),
-            self.question(),
-            self.stranded_notice(),
-            self.copies.nowhere_notice(),
-            self.signer.fork_notice(self.replica),
-            self.replica.members.no_manager_notice(),
-            room::notice(cx, self.replica),
-            recoverable::partial_recovery_notice(self.replica),
-            self.signer.restored_notice(cx, self.replica).map(|notice| format!("{notice} {ADVICE}")),
-            files::View::new(self.tree, self.replica).rollback_notice(cx),
-            self.files.overwrites.no_room_notice(&self.files.paths),
-            self.left_behind_notice(cx),
-            self.old_versions_notice(),
-        ];
-        let of_backup = if self.paused { Vec::new() } else { self.copies.backup_notices(cx, self.lag) };
-        let notices = notices
-            .into_iter()
-            .flatten()
-            .chain(self.files.concern_notices())
-            .chain(of_backup)
-            .map(|why| api::PathProblem { path: String::new(), why });
-        let paths = self.files.paths.failures().map(|(path, why)| (path, why.as_str()));
-        let refused = self.files.paths.refused().map(|(path, _)| (path, REFUSED));
-        let replaced = self.files.paths.replaced().map(|path| (path, REPLACED));
-        let paths = paths
-            .chain(refused)
-            .chain(replaced)
-            .chain(self.projection.hidden_documents(self.places, self.files))
-            .take(100);
-        let paths = paths.map(|(path, why)| api::PathProblem { path: show(path), why: why.to_owned() });
-        let waits = self.files.long_waits(cx.now, self.tree).filter(|_| !self.paused);
-        let waits = waits.map(|(path, why)| api::PathProblem { path: show(path), why });
-        notices.chain(paths).chain(waits).collect()
-    }
-
-    /// Names the changes that wait for a decision since their author was revoked.
-    fn left_behind_notice(&self, cx: &Context) -> Option<String> {
-        let waiting = self.tree.left_behind.waiting(self.tree);
-        let waiting =
-            waiting.filter(|(path, left)| !self.purging.covers(&self.replica.prefix_of(path), left.clock));
-        let (paths, authors): (Vec<&RelPath>, Vec<_>) =
-            waiting.map(|(path, left)| (path, left.author)).unzip();
-        let author =
-            authors.first().filter(|_| self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE))?;
-        Some(format!(
-            "Changes of {} do not count, since it was revoked by a device that did not have them: {}. \
-             `cosync restore --revoked` shows them, and accepts or declines them.",
-            cx.called(author),
-            named(&paths)
-        ))
-    }
-
-    /// Warns before the room for old versions shortens a retention that a person has set, if no keeper has them.
-    fn old_versions_notice(&self) -> Option<String> {
-        let text = "Old versions take nearly all their room on this device, so some will go before the retention ends. \
-                    Raise the setting `old-versions`, or add a keeper: `cosync invite --keeper`.";
-        let members = &self.replica.members;
-        let is_set = || members.stated_policies().values().any(|policy| policy.retention_days.is_some());
-        (self.files.old_versions.is_tight && members.all_keepers().is_empty() && is_set())
-            .then(|| text.to_owned())
-    }
-
-    /// Returns the notice that `join` waits for the user's answer. `None` if it does not.
-    fn question(&self) -> Option<String> {
-        let text = "`cosync join` asks what to do with files here that differ from the space's. After 10 minutes \
-                    without an answer, both versions are kept.";
-        (self.files.joining.is_asking() && self.files.state == FolderState::Ready).then(|| text.to_owned())
-    }
-
-    /// Names the files whose content no connected device has, or no member at all. `None` if there
-    /// are none.
-    pub(crate) fn stranded_notice(&self) -> Option<String> {
-        let is_last = self.listing.files_wanted() > 0
-            && self.links.is_empty()
-            && self.replica.members.other_devices().next().is_none()
-            && self.replica.members.all_keepers().is_empty();
-        let lacks_content = |path: &&RelPath| self.tree.is_unsettled(path);
-        let (stranded, place): (Vec<&RelPath>, _) = match is_last {
-            true => (self.files.paths.applying().filter(lacks_content).collect(), "device that is left"),
-            false => (self.files.paths.stranded().collect(), "connected device"),
-        };
-        (!stranded.is_empty())
-            .then(|| format!("The newest version of these files is on no {place}: {}.", named(&stranded)))
-    }
-
-    /// Returns the notice that some changes are dated in the future. `None` if there are none.
-    pub(crate) fn early_notice(&self) -> Option<String> {
-        let count = counted(self.replica.early.len() as u64, "change", "changes");
-        let verb = match self.replica.early.len() {
-            0 => return None,
-            1 => "is",
-            _ => "are",
-        };
-        Some(format!(
-            "{count} by others {verb} dated more than a day ahead of this device's clock, and {verb} not in \
-             the folder before that time."
-        ))
     }
 }
