@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cs_daemon::{Handle, Home, http};
-use cs_proto::api::{Call, Create, Ours, Problem, ProblemCode, Reply, Request, Response, Status, Until};
+use cs_proto::api::{
+    Call, Conditions, Create, Ours, Problem, ProblemCode, Reply, Request, Response, Status, Until,
+};
 use cs_proto::build;
 use futures::future::join_all;
 
@@ -149,6 +151,19 @@ impl Node {
     pub async fn status(&self) -> Result<Status, Problem> {
         let Reply::Status(status) = self.ask(Request::Status).await? else { return Err(other_version()) };
         Ok(status)
+    }
+
+    /// Returns the status, and everything that is wrong or waits.
+    ///
+    /// # Errors
+    /// `NotRunning`.
+    pub async fn conditions(&self) -> Result<Conditions, Problem> {
+        match self.call(Call::Conditions).await {
+            Ok(Response::Conditions(conditions)) => Ok(conditions),
+            Err(problem) if problem.code == ProblemCode::NotRunning => Err(problem),
+            // An older node does not know the request.
+            _ => self.status().await.map(Conditions::from),
+        }
     }
 
     /// Sends any request. The command line can do nothing that these cannot.

@@ -13,7 +13,7 @@ pub(crate) mod waiting;
 
 use cs_client::{Node, Query, Space};
 use cs_daemon::{Home, http};
-use cs_proto::api::{Call, Problem, Reply, Request, Response, Status};
+use cs_proto::api::{Call, Conditions, Problem, Reply, Request, Response, Status};
 
 use crate::text::live;
 use crate::text::output::Output;
@@ -64,6 +64,11 @@ impl Client {
     /// Sends one query to the running node.
     pub(crate) async fn query<Q: Query>(&self, query: Q) -> Result<Q::Answer, Problem> {
         self.patiently(self.line().query(query)).await
+    }
+
+    /// Asks the running node for its status and its conditions.
+    pub(crate) async fn conditions(&self) -> Result<Conditions, Problem> {
+        self.patiently(self.line().conditions()).await
     }
 
     /// Asks the running node for its status.

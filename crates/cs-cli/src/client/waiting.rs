@@ -40,14 +40,14 @@ pub(crate) async fn told(
 /// Returns whether a path has a problem.
 pub(crate) async fn first_sync(live: &mut Live, line: &Node, space: &str) -> Result<bool, Problem> {
     let has_gaps = loop {
-        let Reply::Status(mut status) = line.ask(Request::Status).await? else { return Ok(false) };
-        status.spaces.retain(|s| s.id == space);
-        match status.spaces.first() {
+        let mut report = line.conditions().await?;
+        report.status.spaces.retain(|s| s.id == space);
+        match report.status.spaces.first() {
             // The state is about this device. Others may still lack content.
             Some(s) if s.state == SpaceState::UpToDate => {
                 break s.problems.iter().any(|it| !it.path.is_empty());
             }
-            Some(_) => live.status(&status),
+            Some(_) => live.status(&report),
             None => break false,
         }
         tokio::time::sleep(live.interval()).await;

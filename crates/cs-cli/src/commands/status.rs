@@ -2,12 +2,11 @@
 
 use std::io::IsTerminal;
 
-use cs_proto::api::{BackupsQuery, HeldPage, HeldQuery, Problem, Reply, Request, Space};
-use cs_proto::build;
+use cs_proto::api::{BackupsQuery, ConditionKind, Problem, Reply, Request, Safety, Severity, Space};
 use serde_json::Value;
 
 use crate::client::{Client, moved, spaces};
-use crate::commands::{offers, overwrites, service, succession};
+use crate::commands::{offers, overwrites, service};
 use crate::text::show;
 use crate::text::show::limits::WAITS;
 use crate::text::show::status::Details;
@@ -16,11 +15,18 @@ use crate::text::words::{now_ms, safe, wrapped};
 /// Shows the state of one space, or of all. An older node refuses some of the requests, and their lines
 /// are left out.
 pub(crate) async fn run(client: &Client, named: Option<String>) -> Result<(), Problem> {
-    let mut status = client.status().await?;
+    let mut report = client.conditions().await?;
     if named.is_some() {
-        status.spaces = vec![spaces::one_of(status.spaces, named.as_deref())?];
+        let space = spaces::one_of(report.status.spaces, named.as_deref())?;
+        report
+            .conditions
+            .retain(|it| it.is_in(&space) || it.space.is_none() && it.kind != ConditionKind::Offer);
+        report.status.spaces = vec![space];
     }
-    let (mut notes, mut object) = (moved::hints(&status), serde_json::json!(Reply::Status(status.clone())));
+    let status = &report.status;
+    let mut notes = moved::hints(status);
+    let mut object = serde_json::json!(Reply::Status(status.clone()));
+    object["conditions"] = serde_json::json!(report.conditions);
     add_pauses(client, &status.spaces, (&mut notes, &mut object)).await;
     let files_not_backed_up = add_backups(client, &status.spaces, (&mut notes, &mut object)).await;
     let mut urgent = String::new();
@@ -33,30 +39,30 @@ pub(crate) async fn run(client: &Client, named: Option<String>) -> Result<(), Pr
     if client.out.is_json() {
         return client.out.own("status", object, "");
     }
-    urgent.extend(succession::left_open(client, &status.spaces).await.iter().map(|line| safe(line) + "\n"));
     if !starts && !status.spaces.is_empty() {
         notes += service::OFF;
-    }
-    for space in status.spaces.iter_mut().filter(|space| space.held_deletions > 0) {
-        count_only_files(client, space).await;
     }
     let name = match client.ask(Request::ThisDevice).await {
         Ok(Reply::ThisDevice { name, .. }) => name,
         _ => None,
     };
-    let details =
-        Details { name, needs_user: !urgent.is_empty(), notes: urgent + &notes, files_not_backed_up };
-    let text = show::status::text(&status, &details, now_ms());
+    let details = Details { name, notes: urgent + &notes, files_not_backed_up };
+    let text = show::status::text(&report, &details, now_ms());
     // In a pipe, each sentence stays in one line, where `grep` finds it.
     client.out.text(&if std::io::stdout().is_terminal() { wrapped(&text) } else { text })
 }
 
-/// Leaves directories out of the number of held deletions, unless there is nothing else.
-async fn count_only_files(client: &Client, space: &mut Space) {
-    if let Ok(HeldPage { files: files @ 1.., .. }) =
-        client.query(build!(HeldQuery { space: Some(space.id.clone()) })).await
-    {
-        space.held_deletions = files;
+/// Adds the faults of a whole space to the report of `cosync safe`, unless that has them.
+pub(super) async fn note_risks(client: &Client, named: Option<&str>, safety: &Safety) {
+    let Ok(report) = client.conditions().await else { return };
+    let Ok(space) = spaces::one_of(report.status.spaces, named) else { return };
+    let risks = report
+        .conditions
+        .iter()
+        .filter(|it| it.is_in(&space) && it.severity == Severity::Fault && it.path().is_none());
+    let said = [&safety.warning, &safety.no_room, &safety.why_not_backed_up].map(Option::as_ref);
+    for text in risks.map(ToString::to_string).filter(|text| !said.contains(&Some(text))) {
+        client.out.note(&format!("note: {}", safe(&text)));
     }
 }
 

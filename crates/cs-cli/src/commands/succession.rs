@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_proto::api::{
-    Follow, Problem, ProblemCode, Space, Succeed, Successor, SuccessorMember, SuccessorState,
+    ConditionKind, Follow, Problem, ProblemCode, Succeed, Successor, SuccessorMember, SuccessorState,
 };
 use cs_proto::build;
 
@@ -16,9 +16,6 @@ use crate::text::{input, live};
 /// How long `follow` waits for the statements of the successor.
 const WAIT: Duration = Duration::from_secs(20);
 
-/// How long after a succession `status` names the spaces that a lost device still has.
-const REMINDER_MS: u64 = 30 * 24 * 60 * 60 * 1000;
-
 /// Runs `cosync succeed` for one space.
 pub(crate) async fn succeed(client: &Client, asked: args::Succeed) -> Result<(), Problem> {
     let query = build!(Succeed { space: asked.space.space, without: asked.without });
@@ -27,7 +24,9 @@ pub(crate) async fn succeed(client: &Client, asked: args::Succeed) -> Result<(),
     }
     let done = take_over(client, query).await?;
     let mut lines = next_steps(std::slice::from_ref(&done));
-    lines.extend(left_open(client, &client.status().await?.spaces).await);
+    let all = client.conditions().await?.conditions;
+    let left_open = all.iter().filter(|it| it.kind == ConditionKind::LeftOpen);
+    lines.extend(left_open.map(|it| format!("{}: {it}", it.name)));
     let text: String = lines.iter().map(|line| format!("{}\n", safe(line))).collect();
     client.out.own("successor", serde_json::json!(done), &text)
 }
@@ -60,30 +59,6 @@ pub(super) async fn confirm(
 
 pub(super) async fn take_over(client: &Client, query: Succeed) -> Result<Successor, Problem> {
     Ok(*client.query(build!(Succeed { confirmed: true, ..query })).await?)
-}
-
-/// Returns lines about each device that a succession has shut out, and that still has other spaces.
-pub(super) async fn left_open(client: &Client, spaces: &[Space]) -> Vec<String> {
-    // An older node does not know this request. A node that starts would let it wait.
-    let asked = tokio::time::timeout(Duration::from_secs(1), client.line().query(Follow::default())).await;
-    let mut all = asked.ok().and_then(Result::ok).unwrap_or_default().successors;
-    all.retain(|it| {
-        it.state == SuccessorState::Followed && now_ms() < it.unix_ms.saturating_add(REMINDER_MS)
-    });
-    let mut lines = Vec::new();
-    for lost in united(&all, |it| &it.shut_out) {
-        let has =
-            spaces.iter().filter(|it| it.keeps.is_none() && it.devices.iter().any(|it| it.node == lost.node));
-        let has: Vec<String> = has.map(|space| format!("`{}`", space.name)).collect();
-        if !has.is_empty() {
-            lines.push(format!("The {} still has access to {}.", named(&lost), has.join(", ")));
-            lines.push(format!(
-                "If it is lost, run `cosync succeed --all-spaces --without {}`.",
-                short(&lost.node)
-            ));
-        }
-    }
-    lines
 }
 
 /// Returns the members in one list of all successions, each once.

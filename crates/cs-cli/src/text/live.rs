@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use cs_proto::api::{Problem, Space, SpaceState, Status};
+use cs_proto::api::{Condition, ConditionKind, Conditions, Problem, Space, SpaceState, Status};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::text::output::Output;
@@ -140,7 +140,7 @@ impl Live {
     }
 
     /// Shows the state of every space.
-    pub(crate) fn status(&mut self, status: &Status) {
+    pub(crate) fn status(&mut self, Conditions { status, conditions, .. }: &Conditions) {
         let now = Instant::now();
         let meters = &mut self.meters;
         meters.retain(|id, _| status.spaces.iter().any(|s| s.id == *id));
@@ -148,7 +148,11 @@ impl Live {
         for space in &status.spaces {
             let meter = meters.entry(space.id.clone()).or_insert_with(|| Meter::new(space, now));
             meter.update(space, now);
-            lines.push(if self.bar.is_some() { meter.line(space) } else { quiet_line(space) });
+            lines.push(if self.bar.is_some() {
+                meter.line(space, conditions)
+            } else {
+                quiet_line(space, conditions)
+            });
         }
         if lines.is_empty() {
             lines.push(format!(
@@ -159,11 +163,11 @@ impl Live {
         self.busy =
             status.spaces.iter().any(|s| matches!(s.state, SpaceState::Scanning | SpaceState::Syncing));
         self.set(&lines.join("\n  "), self.busy);
-        self.repeat_progress(status, now);
+        self.repeat_progress(status, conditions, now);
     }
 
     /// Prints the progress of a long transfer now and then, if the output is not a terminal.
-    fn repeat_progress(&mut self, status: &Status, now: Instant) {
+    fn repeat_progress(&mut self, status: &Status, conditions: &[Condition], now: Instant) {
         let receiving = || status.spaces.iter().filter(|s| s.bytes_wanted > 0);
         if self.bar.is_some() || receiving().next().is_none() {
             self.progress_said_at = None;
@@ -176,7 +180,7 @@ impl Live {
         self.progress_said_at = Some(now);
         for space in receiving() {
             if let Some(meter) = self.meters.get(&space.id) {
-                self.out.progress(&meter.line(space));
+                self.out.progress(&meter.line(space, conditions));
             }
         }
     }
@@ -192,12 +196,12 @@ impl Live {
 }
 
 /// Describes a space without numbers that change all the time.
-fn quiet_line(space: &Space) -> String {
+fn quiet_line(space: &Space, conditions: &[Condition]) -> String {
     let state = match space.state {
         SpaceState::Syncing if space.files_wanted > 0 => "receiving".to_owned(),
-        _ => show::state(space),
+        _ => show::state(space, conditions),
     };
-    format!("{}: {state}{}{}", safe(&space.name), company(space, ", "), attention(space))
+    format!("{}: {state}{}{}", safe(&space.name), company(space, ", "), attention(space, conditions))
 }
 
 /// Describes the connected devices. Empty if there are none, since the state shows that.
@@ -206,19 +210,22 @@ fn company(space: &Space, separator: &str) -> String {
 }
 
 /// Lists conflicts, held deletions and problems.
-fn attention(space: &Space) -> String {
+fn attention(space: &Space, conditions: &[Condition]) -> String {
     let mut text = String::new();
-    if space.conflicts > 0 {
-        text.push_str(&format!(", {}", count(space.conflicts, "conflict", "conflicts")));
+    let mut problems = 0;
+    for condition in conditions.iter().filter(|it| it.is_in(space) && it.needs_you()) {
+        match condition.kind {
+            ConditionKind::Conflicts => {
+                text += &format!(", {}", count(condition.count, "conflict", "conflicts"))
+            }
+            ConditionKind::HeldDeletions => {
+                text += &format!(", {} held back", count(condition.count, "deletion", "deletions"))
+            }
+            _ => problems += 1,
+        }
     }
-    if space.held_deletions > 0 {
-        text.push_str(&format!(", {} held back", count(space.held_deletions, "deletion", "deletions")));
-    }
-    if !space.problems.is_empty() {
-        text.push_str(&format!(
-            ", {} (`cosync doctor`)",
-            count(space.problems.len() as u64, "problem", "problems")
-        ));
+    if problems > 0 {
+        text += &format!(", {} (`cosync doctor`)", count(problems, "problem", "problems"));
     }
     text
 }
@@ -257,7 +264,7 @@ impl Meter {
         }
     }
 
-    fn line(&self, space: &Space) -> String {
+    fn line(&self, space: &Space, conditions: &[Condition]) -> String {
         let name = safe(&space.name);
         let mut text = if space.bytes_wanted > 0 {
             let done = space.bytes_received.saturating_sub(self.begun);
@@ -272,13 +279,13 @@ impl Meter {
             )
         } else {
             let files = count(space.files, "file", "files");
-            format!("{name}  {}  {files}, {}", show::state(space), size(space.bytes))
+            format!("{name}  {}  {files}, {}", show::state(space, conditions), size(space.bytes))
         };
         text.push_str(&company(space, "  "));
         if self.sending_rate >= 1.0 {
             text.push_str(&format!("  sending {}", rate(self.sending_rate)));
         }
-        text.push_str(&attention(space));
+        text.push_str(&attention(space, conditions));
         text
     }
 }
@@ -336,7 +343,7 @@ mod tests {
         let start = Instant::now();
         let mut meter = Meter::new(&space(500, 4000), start);
         meter.update(&space(1500, 3000), start + Duration::from_secs(1));
-        let line = meter.line(&space(1500, 3000));
+        let line = meter.line(&space(1500, 3000), &[]);
         assert_eq!(
             line,
             "notes  [#####...............]  25 %  1.0 kB of 4.0 kB  1.0 kB/s  3 s left  1 other device connected"
@@ -349,7 +356,7 @@ mod tests {
         let mut meter = Meter::new(&space(0, 100), start);
         meter.update(&space(100, 0), start + Duration::from_secs(1));
         meter.update(&space(100, 300), start + Duration::from_secs(2));
-        assert!(meter.line(&space(100, 300)).contains("0 B of 300 B"));
+        assert!(meter.line(&space(100, 300), &[]).contains("0 B of 300 B"));
     }
 
     #[test]

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 
 use cs_folder::RelPath;
 use cs_identity::{Rights, SpaceId};
-use cs_proto::api::{Candidate, Problem, ProblemCode, choose_space};
+use cs_proto::api::{Candidate, ConditionKind, Problem, ProblemCode, choose_space};
 use cs_proto::wire::MAX_SPACES;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::files::FolderState;
 use crate::space::{Space, guests};
 
 /// The spaces of this device, by their IDs.
@@ -49,7 +50,10 @@ impl Spaces {
     /// Returns the space with this name, if this device may add a file to its folder.
     pub(crate) fn find_writable(&self, cx: &Context, named: Option<&str>) -> Result<SpaceId, Problem> {
         let space = &self[&self.find(named)?];
-        if space.files.dir.is_none() || space.files.has_failed() {
+        if let FolderState::Failed(why) = &space.files.state {
+            return Err(Problem::new(ProblemCode::Folder, ConditionKind::FolderFailed.summary(), why));
+        }
+        if space.files.dir.is_none() {
             space.files.check_ready()?;
         }
         let may_write = space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);

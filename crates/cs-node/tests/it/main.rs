@@ -1,6 +1,7 @@
 //! Tests of the `cosync` command: real processes on loopback, each with its own state directory.
 
 mod background;
+mod conditions;
 mod demo;
 mod dht;
 mod documents;

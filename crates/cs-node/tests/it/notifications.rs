@@ -117,7 +117,8 @@ fn both_devices_tell_of_held_deletions_and_one_of_its_stopped_folder() {
     record(&a, &lab.path("told-a"));
     record(&b, &lab.path("told-b"));
     names.iter().for_each(|name| fs::remove_file(copy.join(name)).unwrap());
-    until_text(&lab.path("told-a"), "notes: 30 deletions wait");
+    let told = until_text(&lab.path("told-a"), "notes: 30 deletions wait");
+    assert!(told.contains("notes: 30 deletions wait for you. Open cosync, and choose Decide."), "{told}");
     until_text(&lab.path("told-b"), "holds back the deletion of many files");
     a.json(&["deletions", "restore"]);
     until("the hold has ended", || b.space()["devices"][0]["holds_deletions"].is_null().then_some(()));

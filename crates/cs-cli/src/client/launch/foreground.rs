@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cs_daemon::{Handle, Starting, http};
 use cs_engine::Event;
-use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response};
+use cs_proto::api::{Call, Problem, ProblemCode, Request, Response};
 use cs_store::{Recovery, StoreError};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
@@ -151,7 +151,7 @@ impl Running {
                     Ok(Response::Revision { last }) => Some(last),
                     _ => None,
                 };
-                (revision, handle.ask(Request::Status).await)
+                (revision, handle.call(Call::Conditions).await)
             };
             tokio::select! {
                 _ = self.signals.next() => return self.stop(client).await,
@@ -172,9 +172,9 @@ impl Running {
                     (look_at, shown) = (Instant::now(), None);
                 }
                 (revision, status) = status, if !is_quiet => {
-                    if let Ok(Reply::Status(status)) = status {
-                        notices.drain(..).for_each(|notice| self.live.say(&trace::with_names(&notice, &status)));
-                        self.live.status(&status);
+                    if let Ok(Response::Conditions(report)) = status {
+                        notices.drain(..).for_each(|notice| self.live.say(&trace::with_names(&notice, &report.status)));
+                        self.live.status(&report);
                     }
                     look_at = Instant::now() + self.live.interval();
                     // An idle node is asked again only after a change.

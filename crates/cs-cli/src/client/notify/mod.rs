@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cs_client::Node;
 use cs_daemon::Home;
-use cs_proto::api::{Event, Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{ConditionKind, Event, Problem, ProblemCode, Reply, Request};
 use hyper::Uri;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
@@ -80,14 +80,16 @@ pub(crate) async fn device_name(node: &Node) -> String {
 /// Adds the newest files to the event of a conflict.
 async fn name_conflicts(node: &Node, event: &mut Event) {
     let request = Request::Conflicts { space: event.space.clone(), path: None };
-    if event.event == "conflict"
+    if event.condition == Some(ConditionKind::Conflicts)
         && let Ok(Reply::Conflicts { mut conflicts }) = node.ask(request).await
         && !conflicts.is_empty()
     {
         conflicts.sort_by_key(|conflict| conflict.versions.iter().map(|it| it.unix_ms).max());
         let names = Vec::from_iter(conflicts.iter().rev().take(NAMED).map(|it| &*it.path)).join(", ");
         let more = if conflicts.len() > NAMED { " and others" } else { "" };
-        event.text = format!("{names}{more} changed on two devices. {}", event.text);
+        for text in event.summary.iter_mut().chain([&mut event.text]) {
+            *text = format!("{names}{more} changed on two devices. {text}");
+        }
     }
 }
 
@@ -102,13 +104,9 @@ pub(crate) struct Notice {
 impl Notice {
     pub(crate) async fn new(node: &Node, event: Event) -> Self {
         let space = event.space.as_ref().map(|space| format!("{space}: ")).unwrap_or_default();
-        let page = match &*event.event {
-            "conflict" | "held-deletions" | "mass-overwrite" | "space-offered" => {
-                " Or open cosync, and choose Decide."
-            }
-            _ => "",
-        };
-        let text = safe(&format!("{space}{}{page}", event.text));
+        let is_on_page = event.needs_you && event.condition.is_some();
+        let page = if is_on_page { " Open cosync, and choose Decide." } else { "" };
+        let text = safe(&format!("{space}{}{page}", event.summary.as_ref().unwrap_or(&event.text)));
         // Another device chooses the name of a space, and a program must not take it for an option.
         let text = text.trim_start_matches('-').chars().take(TEXT_CHARS).collect();
         Self { title: format!("cosync on {}", device_name(node).await), text, event }

@@ -40,6 +40,7 @@ pub(crate) async fn safe(client: &Client, asked: Safe) -> Result<(), Problem> {
             "`cosync ls` lists what there is.",
         ));
     }
+    super::status::note_risks(client, space.as_deref(), &safety).await;
     let verdict = if asked.backup { backup_verdict(&safety) } else { Ok(()) }
         .and_then(|()| verdict(&safety, sample_ppm > 0));
     if safety.files == 0

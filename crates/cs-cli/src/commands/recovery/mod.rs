@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use cs_client::{Node, other_version};
 use cs_proto::api::{
-    BackupsQuery, Call, Problem, ProblemCode, RecoverWith, Recoverable, Reply, Request, Space, SpaceState,
+    BackupsQuery, Call, ConditionKind, Problem, ProblemCode, RecoverWith, Recoverable, Reply, Request, Space,
+    SpaceState,
 };
 use cs_proto::build;
 use cs_proto::ticket::RecoveryKey;
@@ -70,7 +71,7 @@ async fn copy_all(reader: &Client, asked: &Recover, with: &RecoverWith, at: &At)
         let copied = async {
             let state = until_read(reader, space).await?;
             with_notices(reader, &state, copy::run(reader, &order)).await?;
-            check_up_to_date(&state)?;
+            check_up_to_date(&reader.line(), &state).await?;
             check_all_read(&reader.line(), &state).await
         };
         problems.extend(copied.await.err());
@@ -252,7 +253,7 @@ impl Recovery<'_> {
             let state = until_rest(client, self.line, self.live, &space.space).await?;
             copied.iter().try_for_each(Copied::check_newest)?;
             self.check_files(&state).await?;
-            check_up_to_date(&state)?;
+            check_up_to_date(self.line, &state).await?;
             check_all_read(self.line, &state).await?;
             let files = count(state.files - state.files_elsewhere + state.documents, "file is", "files are");
             client.out.note(&format!("`{}` is restored: {files} back.", safe(&name)));
@@ -310,10 +311,10 @@ impl Recovery<'_> {
 /// Shows the progress of a space until it is up to date, or makes no more progress.
 async fn until_rest(client: &Client, line: &Node, live: &mut Live, id: &str) -> Result<Space, Problem> {
     let space = live::wait(PATIENCE, async || {
-        let mut status = line.status().await?;
-        status.spaces.retain(|space| space.id == id);
-        live.status(&status);
-        let space = status.spaces.pop().ok_or_else(|| {
+        let mut report = line.conditions().await?;
+        report.status.spaces.retain(|space| space.id == id);
+        live.status(&report);
+        let space = report.status.spaces.pop().ok_or_else(|| {
             Problem::new(ProblemCode::Failed, "This device has left the space.", "Run this command again.")
         })?;
         // A scan always counts as progress.
@@ -335,10 +336,11 @@ async fn until_rest(client: &Client, line: &Node, live: &mut Live, id: &str) -> 
 const CONTINUE: &str = "Start the other keepers or name their directories with `--from`, and run this command again. \
                         What came back stays.";
 
-fn check_up_to_date(space: &Space) -> Result<(), Problem> {
-    if let Some(held) = space.problems.iter().find(|it| it.why.contains("your decision about its conflict")) {
-        let what =
-            format!("`{}` of `{}` is not back yet: it has changed on two devices.", held.path, space.name);
+async fn check_up_to_date(line: &Node, space: &Space) -> Result<(), Problem> {
+    let all = line.conditions().await?.conditions;
+    let undecided = all.iter().find(|it| it.is_in(space) && it.kind == ConditionKind::PathUndecided);
+    if let Some(path) = undecided.and_then(|it| it.path()) {
+        let what = format!("`{}` of `{}` is not back yet: it has changed on two devices.", path, space.name);
         return Err(Problem::new(
             ProblemCode::NeedsDecision,
             what,

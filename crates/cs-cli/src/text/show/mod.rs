@@ -14,9 +14,9 @@ pub(crate) mod status;
 use std::time::Duration;
 
 use cs_proto::api::{
-    Builds, Conflict, Device, DeviceHolding, Entry, Event, Finding, Freed, Health, HeldDeletion, Indicator,
-    Invitation, Invited, Level, LogEntry, Logs, Member, PathPolicy, RECOVERY_KEY, Reply, Space, SpaceHealth,
-    SpaceState, Uses,
+    Builds, Condition, ConditionKind, Conditions, Conflict, Device, DeviceHolding, Entry, Event, Finding,
+    Freed, Health, HeldDeletion, Indicator, Invitation, Invited, Level, LogEntry, Logs, Member, PathPolicy,
+    RECOVERY_KEY, Reply, Space, SpaceHealth, SpaceState, Uses,
 };
 
 use crate::text::input::ticket;
@@ -31,7 +31,7 @@ const NAMED: usize = 20;
 /// Returns the whole text of a reply, with its line breaks.
 pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
     match reply {
-        Reply::Status(status) => status::text(status, &status::Details::default(), now_ms),
+        Reply::Status(status) => status::text(&Conditions::from(status.clone()), &status::Details::default(), now_ms),
         Reply::Invited(invited) => invitation(invited, now_ms),
         Reply::Joined { name, .. } => format!("Joined `{}`.\n", safe(name)),
         Reply::Comparison(comparison) => comparison::summary(comparison),
@@ -76,14 +76,14 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
 }
 
 /// Returns the state of a space in a word or two.
-pub(crate) fn state(space: &Space) -> String {
+pub(crate) fn state(space: &Space, conditions: &[Condition]) -> String {
     match space.state {
         SpaceState::Scanning => "scanning the folder".to_owned(),
         SpaceState::Syncing if space.files_wanted > 0 => {
             format!("receiving {}", count(space.files_wanted, "file", "files"))
         }
         SpaceState::Syncing => "comparing".to_owned(),
-        SpaceState::UpToDate if is_held(space) => "waiting for you".to_owned(),
+        SpaceState::UpToDate if is_held(space, conditions) => "waiting for you".to_owned(),
         SpaceState::UpToDate => "up to date".to_owned(),
         SpaceState::Alone => "nobody connected".to_owned(),
         SpaceState::Paused => "paused".to_owned(),
@@ -93,12 +93,15 @@ pub(crate) fn state(space: &Space) -> String {
 
 /// Returns the description of a side of a conflict. Only the values of documents can be very long.
 pub(crate) fn side(what: &str) -> String {
-    if what.starts_with("git repository") { safe(what) } else { brief(what) }
+    if serde_json::from_str::<serde_json::Value>(what).is_err() { safe(what) } else { brief(what) }
 }
 
 /// Whether changes of others stay out of the folder until a person acts.
-pub(crate) fn is_held(space: &Space) -> bool {
-    space.held_deletions > 0 || space.problems.iter().any(|it| it.why.starts_with("it waits for"))
+pub(crate) fn is_held(space: &Space, conditions: &[Condition]) -> bool {
+    use ConditionKind::{HeldDeletions, PathUndecided, PathWaits};
+    conditions
+        .iter()
+        .any(|it| it.is_in(space) && matches!(it.kind, HeldDeletions | PathUndecided | PathWaits))
 }
 
 /// Returns how many other devices are connected, and how many of them have everything. In a large space,

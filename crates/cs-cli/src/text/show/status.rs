@@ -1,6 +1,6 @@
 //! The text of `cosync status`: the verdict, the spaces, what waits for the user, and the devices.
 
-use cs_proto::api::{Space, SpaceState, Status};
+use cs_proto::api::{Condition, ConditionKind as Kind, Conditions, Space, SpaceState, Status};
 
 use super::{devices, holding, state};
 use crate::text::words::{WIDTH, called, count, safe, short, size, table, wrapped};
@@ -12,17 +12,24 @@ pub(crate) struct Details {
     pub(crate) name: Option<String>,
     /// Further lines about the spaces.
     pub(crate) notes: String,
-    /// Whether one of these lines asks the user to act.
-    pub(crate) needs_user: bool,
     pub(crate) files_not_backed_up: u64,
 }
 
-pub(crate) fn text(status: &Status, details: &Details, now_ms: u64) -> String {
+pub(crate) fn text(
+    Conditions { status, conditions, .. }: &Conditions,
+    details: &Details,
+    now_ms: u64,
+) -> String {
     let is_one = status.spaces.len() == 1;
-    let worries: String = status.spaces.iter().map(|space| worries(space, is_one, now_ms)).collect();
+    let mut worries: String =
+        status.spaces.iter().map(|space| worries(space, conditions, is_one, now_ms)).collect();
+    // The notes have the offers, with their commands.
+    for condition in conditions.iter().filter(|it| it.space.is_none() && it.kind != Kind::Offer) {
+        worries += &(safe(&format!("{}: {condition}", condition.name)) + "\n");
+    }
     let parts = [
-        verdict(&status.spaces, details),
-        spaces(&status.spaces),
+        verdict(&status.spaces, conditions, details),
+        spaces(&status.spaces, conditions),
         worries + &details.notes,
         wrapped(&peers(status)),
         wrapped(&this_device(status, details.name.as_deref())),
@@ -32,8 +39,8 @@ pub(crate) fn text(status: &Status, details: &Details, now_ms: u64) -> String {
 }
 
 /// Returns the most urgent fact about all spaces.
-fn verdict(spaces: &[Space], details: &Details) -> String {
-    let sum = |of: fn(&Space) -> u64| spaces.iter().map(of).sum::<u64>();
+fn verdict(spaces: &[Space], conditions: &[Condition], details: &Details) -> String {
+    let sum = |kind| conditions.iter().filter(|it| it.kind == kind).map(|it| it.count).sum::<u64>();
     let are = |state| match spaces.iter().filter(|space| space.state == state).count() {
         0 => None,
         some => Some(count(some as u64, "space is", "spaces are")),
@@ -43,12 +50,13 @@ fn verdict(spaces: &[Space], details: &Details) -> String {
         "No spaces yet: `cosync share DIR` makes one, `cosync join CODE DIR` joins one.".to_owned()
     } else if let Some(some) = are(SpaceState::Stopped) {
         format!("Needs you: {some} stopped.")
-    } else if let conflicts @ 1.. = sum(|it| it.conflicts) {
+    } else if let conflicts @ 1.. = sum(Kind::Conflicts) {
         format!("Needs you: {}.", count(conflicts, "conflict", "conflicts"))
-    } else if sum(|it| it.held_deletions) > 0 {
+    } else if sum(Kind::HeldDeletions) > 0 {
         "Needs you: another device has deleted many files.".to_owned()
-    } else if details.needs_user || sum(|it| it.problems.len() as u64) > 0 || others().any(|it| it.needs_help)
-    {
+    } else if sum(Kind::DeviceHoldsDeletions) > 0 {
+        "Needs you: another device holds back deletions.".to_owned()
+    } else if conditions.iter().any(Condition::needs_you) {
         "Needs you: see the lines below the table.".to_owned()
     } else if let Some(some) = are(SpaceState::Paused) {
         format!("{some} paused.")
@@ -60,18 +68,20 @@ fn verdict(spaces: &[Space], details: &Details) -> String {
         format!("This device is up to date, but the backup lacks {}.", count(files, "file", "files"))
     } else if others().any(|device| !device.complete) {
         "This device is up to date. Another one does not have everything.".to_owned()
+    } else if conditions.iter().any(|it| it.kind != Kind::Ignored) {
+        "This device is up to date, except for what the lines below the table name.".to_owned()
     } else {
         "Everything is up to date.".to_owned()
     }
 }
 
 /// Returns a row for each space, with its devices below it. A folder that does not fit goes there too.
-fn spaces(spaces: &[Space]) -> String {
+fn spaces(spaces: &[Space], conditions: &[Condition]) -> String {
     let mut rows = vec![["SPACE", "STATE", ">FILES", ">SIZE"].map(str::to_owned).to_vec()];
     rows.extend(spaces.iter().map(|space| match space.keeps {
         // A keeper knows what it stores, but not the files.
-        Some(keeps) => vec![safe(&space.name), state(space), "-".to_owned(), size(keeps.used)],
-        None => vec![safe(&space.name), state(space), space.files.to_string(), size(space.bytes)],
+        Some(keeps) => vec![safe(&space.name), state(space, conditions), "-".to_owned(), size(keeps.used)],
+        None => vec![safe(&space.name), state(space, conditions), space.files.to_string(), size(space.bytes)],
     }));
     let table = table(&rows);
     let Some((head, rows)) = table.split_once('\n').filter(|_| !spaces.is_empty()) else {
@@ -109,7 +119,7 @@ fn this_device(status: &Status, name: Option<&str>) -> String {
 
 /// Lists the problems and decisions that wait for the user, one line each. The proposed commands
 /// name the space, unless it is the only one (`is_one`).
-fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
+fn worries(space: &Space, conditions: &[Condition], is_one: bool, now_ms: u64) -> String {
     let name = safe(&space.name);
     let named = match space.name.contains(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)) {
         _ if is_one => String::new(),
@@ -130,28 +140,35 @@ fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
         let more = count(more as u64, "more device lacks", "more devices lack");
         text.push_str(&format!("{name}: {more} something: `cosync who{named}` lists all.\n"));
     }
-    let mut unvouched = space.devices.iter().filter_map(|device| device.unvouched.as_deref());
-    unvouched
-        .by_ref()
-        .take(LINES_MAX)
-        .for_each(|notice| text.push_str(&format!("{name}: {}\n", safe(notice))));
-    if unvouched.next().is_some() {
-        text.push_str(&format!("{name}: `cosync doctor` names more such members.\n"));
+    let mut new_members = 0;
+    let mut others = Vec::new();
+    for condition in conditions.iter().filter(|it| it.is_in(space)) {
+        new_members += usize::from(condition.kind == Kind::NewMember);
+        match condition.kind {
+            Kind::Conflicts | Kind::Merging => {
+                let conflicts = count(condition.count, "file was", "files were");
+                let what = if condition.count == 1 { "shows it" } else { "lists them" };
+                text += &format!(
+                    "{name}: {conflicts} changed on two devices at once.\n  `cosync conflicts{named}` {what}.\n"
+                );
+            }
+            Kind::HeldDeletions => {
+                let held = count(condition.count, "deletion by others is", "deletions by others are");
+                text += &format!(
+                    "{name}: {held} held back.\n  `cosync deletions{named}` lists the files, and your choices.\n"
+                );
+            }
+            Kind::NewMember if new_members > LINES_MAX => {}
+            // The notes have these, with their times.
+            Kind::MassOverwrite => {}
+            _ => others.push(condition),
+        }
     }
-    if space.conflicts > 0 {
-        let conflicts = count(space.conflicts, "file was", "files were");
-        let what = if space.conflicts == 1 { "shows it" } else { "lists them" };
-        text.push_str(&format!(
-            "{name}: {conflicts} changed on two devices at once.\n  `cosync conflicts{named}` {what}.\n"
-        ));
+    text += &problems(&name, &others);
+    if new_members > LINES_MAX {
+        text += &format!("{name}: `cosync doctor` names more new members.\n");
     }
-    if space.held_deletions > 0 {
-        let held = count(space.held_deletions, "deletion by others is", "deletions by others are");
-        text.push_str(&format!(
-            "{name}: {held} held back.\n  `cosync deletions{named}` lists the files, and your choices.\n"
-        ));
-    }
-    text + &problems(space)
+    text
 }
 
 /// The core reports at most this many paths with problems for a space.
@@ -163,28 +180,29 @@ const LINES_MAX: usize = 3;
 /// The most devices that `status` names as lacking something.
 const DEVICES_MAX: usize = 8;
 
-/// Lists what is wrong with single paths. Many paths with the same problem share a line.
-fn problems(space: &Space) -> String {
-    let name = safe(&space.name);
-    let mut by_reason: Vec<(&str, Vec<&str>)> = Vec::new();
-    for problem in &space.problems {
-        match by_reason.iter_mut().find(|(why, _)| *why == problem.why) {
-            Some((_, paths)) => paths.push(&problem.path),
-            None => by_reason.push((problem.why.as_str(), vec![problem.path.as_str()])),
+/// Gives each condition a line. Many paths with the same problem share a line.
+fn problems(name: &str, conditions: &[&Condition]) -> String {
+    let mut by_reason: Vec<(String, Vec<&str>)> = Vec::new();
+    for condition in conditions {
+        let why = condition.to_string();
+        let path = condition.path().unwrap_or_default();
+        match by_reason.iter_mut().find(|(known, _)| *known == why) {
+            Some((_, paths)) => paths.push(path),
+            None => by_reason.push((why, vec![path])),
         }
     }
     let mut text = String::new();
     for (why, paths) in by_reason {
         if let Some(more) = paths.len().checked_sub(LINES_MAX).filter(|more| *more > 0) {
             let named: Vec<String> = paths.iter().take(LINES_MAX).map(|path| safe(path)).collect();
-            let least = if space.problems.len() >= PROBLEMS_MAX { "at least " } else { "" };
+            let least = if conditions.len() >= PROBLEMS_MAX { "at least " } else { "" };
             let more = count(more as u64, "other", "others");
-            text.push_str(&format!("{name}: {} and {least}{more}: {}\n", named.join(", "), safe(why)));
+            text.push_str(&format!("{name}: {} and {least}{more}: {}\n", named.join(", "), safe(&why)));
             continue;
         }
         for path in paths {
             let path = if path.is_empty() { String::new() } else { format!("{}: ", safe(path)) };
-            text.push_str(&format!("{name}: {path}{}\n", safe(why)));
+            text.push_str(&format!("{name}: {path}{}\n", safe(&why)));
         }
     }
     text

@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cs_client::other_version;
-use cs_proto::api::{Conflict, Difference, HeldPage, HeldQuery, Problem, Reply, Request, Space, Version};
+use cs_proto::api::{
+    Condition, ConditionKind, Conditions, Conflict, Difference, HeldPage, HeldQuery, Problem, Reply, Request,
+    Space, Version,
+};
 use cs_proto::build;
 use maud::{Markup, html};
 use serde_json::json;
@@ -31,8 +34,8 @@ const PATIENCE: Duration = Duration::from_millis(500);
 pub(super) type Differences = BTreeMap<(String, String), Arc<Difference>>;
 
 pub(super) async fn page(node: &Arc<Shared>) -> Result<Markup, Problem> {
-    let status = node.status().await?;
-    let mut parts = notices::all(node, &status).await;
+    let Conditions { status, conditions, .. } = node.line().conditions().await?;
+    let mut parts = notices::all(node, &conditions).await;
     for space in &status.spaces {
         let named = || Some(space.id.clone());
         if let Ok(Reply::Conflicts { conflicts }) =
@@ -54,13 +57,8 @@ pub(super) async fn page(node: &Arc<Shared>) -> Result<Markup, Problem> {
         {
             parts.push(held(space, &page));
         }
-        parts.extend(space.problems.iter().map(|problem| {
-            html! { section.card {
-                h2 { (safe(&space.name)) @if !problem.path.is_empty() { ": " (safe(&problem.path)) } }
-                p { (prose(&problem.why)) }
-            } }
-        }));
     }
+    parts.extend(conditions.iter().filter(|it| it.needs_you()).filter_map(card));
     Ok(html! {
         h1 { @if parts.is_empty() { "Nothing needs you" } @else { "What needs you" } }
         @if parts.is_empty() {
@@ -156,9 +154,21 @@ fn conflict(node: &Shared, space: &Space, conflict: &Conflict) -> Markup {
     }
 }
 
-/// Returns how many things in a space need a person.
-pub(super) fn waiting(space: &Space) -> u64 {
-    space.conflicts + space.held_deletions + space.problems.len() as u64
+/// Returns how many things need a person.
+pub(super) fn waiting(conditions: &[Condition]) -> u64 {
+    conditions.iter().filter(|it| it.needs_you()).map(|it| it.count).sum()
+}
+
+/// Shows a condition, unless it has a card with buttons.
+fn card(condition: &Condition) -> Option<Markup> {
+    use ConditionKind::{Conflicts, HeldDeletions, MassOverwrite, NewMember, Offer};
+    if matches!(condition.kind, Conflicts | HeldDeletions | MassOverwrite | NewMember | Offer) {
+        return None;
+    }
+    Some(html! { section.card {
+        h2 { (safe(&condition.name)) @if let Some(path) = condition.path() { ": " (safe(path)) } }
+        p { (prose(&condition.to_string())) }
+    } })
 }
 
 /// Returns the bytes of a version, if it is a file.

@@ -63,7 +63,7 @@ pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &Visitor) -
             }
         }
     });
-    let waiting: u64 = node.status().await.iter().flat_map(|it| &it.spaces).map(decisions::waiting).sum();
+    let waiting = node.line().conditions().await.map_or(0, |it| decisions::waiting(&it.conditions));
     // The script moves these facts into the head.
     let device = device_name(&node.line()).await;
     html! { (page) template data-device=(device) data-waiting=(waiting) data-only-files[has_only_files] {} }

@@ -1,6 +1,9 @@
 //! News from other devices that the user should act on: offers, takeovers and mass overwrites.
 
-use cs_proto::api::{Follow, MassOverwrite, Offer, OverwritesQuery, Status, Successor, SuccessorState};
+use cs_proto::api::{
+    Condition, ConditionKind, Follow, MassOverwrite, Offer, OverwritesQuery, Subject, Successor,
+    SuccessorState,
+};
 use maud::{Markup, html};
 
 use crate::commands::{offers, proposal};
@@ -16,7 +19,7 @@ use crate::web::widgets::{ago, button, careful, counted, folder_field, prose};
 const SHOWN: usize = 5;
 
 /// Returns a card for each notice.
-pub(super) async fn all(node: &Shared, status: &Status) -> Vec<Markup> {
+pub(super) async fn all(node: &Shared, conditions: &[Condition]) -> Vec<Markup> {
     let mut cards = Vec::new();
     if let Ok(all) = node.line().query(Follow::default()).await {
         cards.extend(all.successors.iter().filter(|it| it.state == SuccessorState::Open).map(successor));
@@ -24,15 +27,14 @@ pub(super) async fn all(node: &Shared, status: &Status) -> Vec<Markup> {
     if let Ok(all) = node.line().query(OverwritesQuery::default()).await {
         cards.extend(all.overwrites.iter().rev().filter(|it| it.is_news).take(SHOWN).map(overwrite));
     }
-    let devices = status.spaces.iter().flat_map(|space| &space.devices);
-    let unvouched = devices.filter_map(|device| Some((&device.node, device.unvouched.as_ref()?))).take(SHOWN);
-    cards.extend(unvouched.map(|(id, notice)| {
-        html! {
+    for new in conditions.iter().filter(|it| it.kind == ConditionKind::NewMember).take(SHOWN) {
+        let Subject::Device(id) = &new.subject else { continue };
+        cards.push(html! {
             p.card.notice {
-                (prose(notice)) " " a href=(Route::new("devices", id, "")) { "Look at this device." }
+                (prose(&new.to_string())) " " a href=(Route::new("devices", id, "")) { "Look at this device." }
             }
-        }
-    }));
+        });
+    }
     cards.extend(offers::list(&node.line()).await.unwrap_or_default().received.iter().map(offer));
     cards
 }

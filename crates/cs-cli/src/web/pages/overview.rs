@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cs_proto::api::{Call, Entry, Problem, Reply, Request, Response, Safety, Space, SpaceState};
+use cs_proto::api::{
+    Call, Condition, ConditionKind, Conditions, Entry, Problem, Reply, Request, Response, Safety, Space,
+    SpaceState,
+};
 use maud::{Markup, html};
 use serde_json::json;
 
@@ -47,10 +50,10 @@ struct Device {
 }
 
 pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
-    let status = node.status().await?;
+    let Conditions { status, conditions, .. } = node.line().conditions().await?;
     let notices = html! {
         @for join in &status.joining { p.card.sentence { "joining: " (prose(join)) } }
-        @for notice in notices::all(node, &status).await { (notice) }
+        @for notice in notices::all(node, &conditions).await { (notice) }
     };
     if status.spaces.is_empty() {
         return Ok(html! { (start::welcome()) (notices) });
@@ -67,12 +70,13 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     }
     let missed = match node.ask(Request::Health).await? {
         Reply::Health(health) => {
-            health.indicators.iter().filter(|indicator| !indicator.is_met).count() as u64
+            // The headline has the things that need the user.
+            health.indicators.iter().filter(|it| !it.is_met && it.name != "needs-you").count() as u64
         }
         _ => 0,
     };
     let devices = devices(node, &folders).await;
-    let (tone, headline, advice) = verdict(&folders);
+    let (tone, headline, advice) = verdict(&folders, &conditions);
     Ok(html! {
         div class=(format!("verdict {}", tone.names().0)) {
             (icon(tone.names().1))
@@ -96,7 +100,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
         }
         table.card.rows {
             (head("Folder", html! { th { "Copies" } (actions_heading()) }))
-            tbody { @for folder in &folders { (folder_row(folder)) } }
+            tbody { @for folder in &folders { (folder_row(folder, &conditions)) } }
         }
         div.heading { h2 { "Devices" } a.button href="#/devices" { "Add a device" } }
         @if devices.is_empty() { p.card.faint { "No other device has joined yet." } }
@@ -119,9 +123,11 @@ fn head(first: &str, last: Markup) -> Markup {
 }
 
 /// Returns the most urgent fact about all spaces, and what follows from it.
-fn verdict(folders: &[Folder<'_>]) -> (Tone, String, Markup) {
+fn verdict(folders: &[Folder<'_>], conditions: &[Condition]) -> (Tone, String, Markup) {
     let sum = |of: fn(&Folder<'_>) -> u64| folders.iter().map(of).sum::<u64>();
-    let waits = sum(|it| decisions::waiting(it.space));
+    let waits = decisions::waiting(conditions);
+    let needs_you_here =
+        conditions.iter().any(|it| it.needs_you() && it.kind != ConditionKind::DeviceTrouble);
     let stuck = folders.iter().flat_map(|it| &it.space.devices).find(|device| device.needs_help);
     let paused = sum(|it| u64::from(it.space.state == SpaceState::Paused));
     let only_here = sum(|it| it.safety.as_ref().map_or(0, |it| it.only_here + it.unaccounted));
@@ -130,7 +136,7 @@ fn verdict(folders: &[Folder<'_>]) -> (Tone, String, Markup) {
     let wanted = sum(|it| it.space.files_wanted);
     let unkept =
         sum(|it| it.safety.as_ref().map_or(0, |it| it.not_backed_up.unwrap_or(0) - it.on_unplugged_disk));
-    if waits > 0 {
+    if needs_you_here {
         let advice = html! { a href="#/decide" { "See what waits for you." } };
         (Tone::Bad, counted(waits, "thing needs you", "things need you"), advice)
     } else if let Some(device) = stuck {
@@ -174,11 +180,11 @@ fn verdict(folders: &[Folder<'_>]) -> (Tone, String, Markup) {
     }
 }
 
-fn folder_row(Folder { space, rate, safety, arriving }: &Folder<'_>) -> Markup {
+fn folder_row(Folder { space, rate, safety, arriving }: &Folder<'_>, conditions: &[Condition]) -> Markup {
     let is_paused = space.state == SpaceState::Paused;
     let request = json!({ "request": if is_paused { "resume" } else { "pause" }, "space": space.id });
     let tone = match space.state {
-        SpaceState::UpToDate if show::is_held(space) => Tone::Warn,
+        SpaceState::UpToDate if show::is_held(space, conditions) => Tone::Warn,
         SpaceState::UpToDate => Tone::Good,
         SpaceState::Scanning | SpaceState::Syncing => Tone::Busy,
         SpaceState::Alone | SpaceState::Paused => Tone::Quiet,
@@ -199,7 +205,7 @@ fn folder_row(Folder { space, rate, safety, arriving }: &Folder<'_>) -> Markup {
                 }
             }
             td {
-                @if space.conflicts == 0 || space.state != SpaceState::UpToDate { div { (state(tone, &show::state(space))) } }
+                @if space.conflicts == 0 || space.state != SpaceState::UpToDate { div { (state(tone, &show::state(space, conditions))) } }
                 @if space.conflicts > 0 {
                     a href="#/decide" { (state(Tone::Bad, &counted(space.conflicts, "conflict", "conflicts"))) }
                 }
@@ -386,7 +392,11 @@ mod tests {
             space[field] = value;
             let space: Space = serde_json::from_value(space).expect("a space as the node reports it");
             let safety = only_here.map(|only_here| build!(Safety { only_here }));
-            verdict(&[Folder { space: &space, rate: Rate::default(), safety, arriving: Vec::new() }]).1
+            verdict(
+                &[Folder { space: &space, rate: Rate::default(), safety, arriving: Vec::new() }],
+                &Condition::shown_by(&space),
+            )
+            .1
         };
         let full = json!([{ "node": "abc", "name": "nas", "connected": true, "complete": false, "needs_help": true }]);
         assert_eq!(said("files", json!(1), Some(0)), "Everything is safe");
@@ -399,6 +409,6 @@ mod tests {
         let (space, safety) =
             (&serde_json::from_value(well.clone()).unwrap(), Some(build!(Safety { not_backed_up: Some(2) })));
         let behind = Folder { space, rate: Rate::default(), safety, arriving: Vec::new() };
-        assert_eq!(verdict(&[behind]).1, "2 files are not backed up yet");
+        assert_eq!(verdict(&[behind], &[]).1, "2 files are not backed up yet");
     }
 }
