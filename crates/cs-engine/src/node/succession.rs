@@ -206,6 +206,7 @@ pub(crate) fn left_open(cx: &Context, spaces: &Spaces) -> Vec<Condition> {
     let condition = |lost: &NodeId| {
         let mut open = spaces.readable();
         open.retain(|space| space.replica.members.other_devices().any(|it| it == *lost));
+        open.sort_by_key(|space| &space.name);
         open.first()?;
         let names = Vec::from_iter(open.iter().map(|space| format!("`{}`", space.name))).join(", ");
         let id = lost.short();
