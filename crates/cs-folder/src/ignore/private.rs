@@ -1,8 +1,9 @@
 //! Keeps a file that was ignored private, until somebody on this device releases it.
 //!
 //! A scan asks about each new or changed path that no rule names. That path becomes *private* if a rule
-//! has named it since the last scan, or if one of its identities was ignored at another
-//! path. It is then ignored like any other. `edits` decides when taking out a pattern releases it.
+//! has named it since the last scan, if one of its identities was ignored at another path, or if the system
+//! has reported its rename from one. It is then ignored like any other.
+//! `edits` decides when taking out a pattern releases it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +27,9 @@ const COPY: &[u8] = b"private";
 /// A private path is forgotten when this many full scans have missed it. A save removes it only briefly.
 const MISSES_MAX: u8 = 3;
 
+/// A file that leaves an ignored directory this soon after its creation was a draft, like those of a Maildir.
+const DRAFT_NS: i64 = 2_000_000_000;
+
 #[derive(Debug, Default)]
 pub(super) struct Private {
     /// Each path, with the number of scans that have missed it.
@@ -37,6 +41,8 @@ pub(super) struct Private {
     unmet: BTreeSet<u64>,
     /// Those that were not met before that either.
     long_unmet: BTreeSet<u64>,
+    /// The new names of ignored paths, as the system has reported them, each with the first name.
+    renamed: BTreeMap<RelPath, RelPath>,
     /// The last directory that this scan has asked for, with its inode.
     last_dir: Option<(RelPath, u64)>,
 }
@@ -62,17 +68,25 @@ impl Private {
     /// Returns the numbers by which a file is known after a rename, each with the path whose time of creation
     /// confirms it. One is its inode. The other is its name in its directory, since a save may change the inode.
     fn identities(&mut self, vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> Vec<(u64, RelPath)> {
-        if stat.inode == 0 {
-            return Vec::new();
-        }
-        let in_dir = path.parent().and_then(|dir| {
+        let inode = (stat.inode != 0).then(|| (stat.inode, path.clone()));
+        inode.into_iter().chain(self.name_in_dir(vfs, path)).collect()
+    }
+
+    /// Returns the second of these. The top, and a directory without an inode, are known only by their paths.
+    fn name_in_dir(&mut self, vfs: &impl Vfs, path: &RelPath) -> Option<(u64, RelPath)> {
+        let number = |inode: u64, name: &[u8]| {
+            let hash = blake3::hash(&[&inode.to_le_bytes(), name].concat());
+            u64::from_le_bytes(hash.as_bytes().as_chunks().0[0])
+        };
+        if let Some(dir) = path.parent() {
             if self.last_dir.as_ref().is_none_or(|(last, _)| *last != dir) {
                 self.last_dir = Some((dir.clone(), vfs.stat(&dir).ok()?.inode));
             }
-            let hash = blake3::hash(&[&self.last_dir.as_ref()?.1.to_le_bytes(), path.name()].concat());
-            Some((u64::from_le_bytes(hash.as_bytes().as_chunks().0[0]), dir))
-        });
-        std::iter::once((stat.inode, path.clone())).chain(in_dir).collect()
+            if let Some((_, inode @ 1..)) = self.last_dir {
+                return Some((number(inode, path.name()), dir));
+            }
+        }
+        Some((number(0, path.as_bytes()), path.clone()))
     }
 
     pub(super) fn release(&mut self, path: &RelPath) {
@@ -83,6 +97,7 @@ impl Private {
     /// Stores the paths at the end of a scan. Returns whether they have changed.
     pub(super) fn save(&mut self, vfs: &impl Vfs, index: &mut Index) -> Result<bool, IndexError> {
         self.released.clear();
+        self.renamed.retain(|path, _| !is_gone(vfs, path));
         self.last_dir = None;
         if self.is_changed {
             let list =
@@ -104,6 +119,7 @@ impl IgnoreRules {
         path: &RelPath,
         stat: &Stat,
     ) -> Result<bool, IndexError> {
+        self.private.renamed.remove(path);
         let mut is_new = false;
         for (number, witness) in self.private.identities(vfs, path, stat) {
             self.private.unmet.remove(&number);
@@ -114,6 +130,29 @@ impl IgnoreRules {
             }
         }
         Ok(is_new)
+    }
+
+    /// Notes a rename that the system has reported. It counts if a scan has left out the old name, or a
+    /// directory above it.
+    pub(crate) fn note_rename(&mut self, vfs: &impl Vfs, index: &mut Index, from: RelPath, to: RelPath) {
+        let below = self.private.renamed.range(&from..).map(|(path, _)| path).take_while(|it| from.holds(it));
+        for path in Vec::from_iter(below.cloned()) {
+            let first = self.private.renamed.remove(&path);
+            self.private.renamed.extend(path.moved(&from, &to).zip(first));
+        }
+        let was_ignored = if from.parent().is_some_and(|dir| self.ignores_at_any_depth(&dir, true)) {
+            !is_fresh(vfs, &to)
+        } else {
+            // If the index cannot be read, the file stays private.
+            let is_known = |(number, _)| !matches!(index.ignored(number), Ok(None));
+            self.ignores(&from, is_dir(vfs, &to)) && self.private.name_in_dir(vfs, &from).is_none_or(is_known)
+        };
+        if to.parent().is_some_and(|dir| self.ignores_at_any_depth(&dir, true)) {
+            // No scan comes here, and a later rename is judged by itself.
+            self.private.renamed.remove(&to);
+        } else if was_ignored {
+            self.private.renamed.entry(to).or_insert(from);
+        }
     }
 
     /// Decides about a new or changed path that no rule names. Returns whether it is private from now on.
@@ -133,13 +172,14 @@ impl IgnoreRules {
                     .map(|before| (number, has_moved(&before, path, vfs.created_ns(&witness)))),
             );
         }
-        if !was_named && known.is_empty() {
+        let is_renamed = self.private.renamed.remove(path).is_some_and(|from| !is_draft_of(&from, path));
+        if !was_named && !is_renamed && known.is_empty() {
             return Ok(false);
         }
         let synced = index.entry(path)?.filter(Entry::is_present);
         let has_news = synced.as_ref().is_none_or(|entry| !entry.still_has(stat));
         // Programs save a synced file by way of an ignored one.
-        let has_moved = synced.is_none() && known.iter().any(|(_, has_moved)| *has_moved);
+        let has_moved = synced.is_none() && (is_renamed || known.iter().any(|(_, has_moved)| *has_moved));
         let is_released =
             path.ancestors().chain([path.clone()]).any(|it| self.private.released.contains(&it));
         let is_private = (was_named && has_news || has_moved) && !is_released;
@@ -209,8 +249,19 @@ fn has_moved(before: &IgnoredInode, path: &RelPath, created_ns: Option<i64>) -> 
     let has_same_name = before.path.name() == path.name();
     // File systems use the number of a removed inode again.
     let is_same = before.created_ns.map_or(has_same_name, |at| created_ns == Some(at));
-    let was_draft = has_saving_ending(&before.path) || may_name(before.path.as_bytes(), false);
-    is_same && before.path != *path && (has_same_name || !was_draft)
+    is_same && before.path != *path && !is_draft_of(&before.path, path)
+}
+
+fn is_draft_of(old: &RelPath, new: &RelPath) -> bool {
+    old.name() != new.name() && (has_saving_ending(old) || may_name(old.as_bytes(), false))
+}
+
+/// Whether a file was created just before its last rename.
+fn is_fresh(vfs: &impl Vfs, path: &RelPath) -> bool {
+    vfs.stat(path).is_ok_and(|stat| {
+        let age_ns = stat.ctime_ns.saturating_sub(vfs.created_ns(path).unwrap_or(stat.mtime_ns));
+        stat.kind == Kind::File && (0..DRAFT_NS).contains(&age_ns)
+    })
 }
 
 pub(super) fn is_dir(vfs: &impl Vfs, path: &RelPath) -> bool {

@@ -287,6 +287,30 @@ fn a_rename_releases_nothing_but_a_finished_download() {
 }
 
 #[test]
+fn a_reported_rename_releases_nothing_but_a_draft() {
+    let mut peer = with_files(&[(IGNORE_FILE, b".*\n!.cosyncignore\ntmp/")]);
+    assert_sends(&mut peer, &[], &[".env", "tmp/diary", "tmp/album/photo"]);
+    (0..3).for_each(|_| peer.tick());
+    peer.vfs.remove_all(&path(".env"));
+    [".env", ".copy.x7Qa", "tmp/mail"].iter().for_each(|name| assert!(peer.vfs.put(&path(name), b"new")));
+    let renames = [
+        (".env", "aside"),
+        ("aside", "env"),
+        ("tmp/diary", "diary"),
+        ("tmp/album", "album"),
+        (".copy.x7Qa", "copy"),
+        ("tmp/mail", "mail"),
+    ];
+    for (from, to) in renames {
+        peer.vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
+    }
+    let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
+    renames.iter().for_each(|(from, to)| rules.note_rename(vfs, index, path(from), path(to)));
+    assert_eq!(private(&mut peer), ["album", "diary", "env"]);
+    assert_sends(&mut peer, &["copy", "mail"], &["env", "diary", "album/photo"]);
+}
+
+#[test]
 fn the_private_directory_of_any_shared_folder_is_reserved_in_any_case_of_its_letters() {
     let names = [".cosync", ".COSYNC/tmp/x", "copy/.Cosync/kept", ".cosyncignore", "a/cosync"];
     assert_eq!(names.map(|name| is_reserved(&path(name))), [true, true, true, false, false]);

@@ -53,3 +53,18 @@ fn a_new_pattern_counts_its_files_and_warns_if_there_is_none() {
     assert!(said.contains("Warning: `Scans [2025]` matches no file"), "{said}");
     assert!(said.contains(r"`Scans \[2025]` matches 2 files"), "{said}");
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn an_ignored_file_stays_private_if_it_is_saved_and_renamed_at_once() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let notes = lab.folder("notes", &[(".cosyncignore", ".env"), (".env", "old")]);
+    a.share(&notes, &[]);
+    until("the first scan", || (a.space()["files"] == 1).then_some(()));
+    fs::write(lab.path("draft"), "new").unwrap();
+    fs::rename(lab.path("draft"), notes.join(".env")).unwrap();
+    fs::rename(notes.join(".env"), notes.join("settings")).unwrap();
+    until("its notice", || a.space().to_string().contains("any more: settings").then_some(()));
+    assert_eq!(a.space()["files"], 1);
+}

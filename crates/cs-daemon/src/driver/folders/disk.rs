@@ -95,6 +95,7 @@ impl Running {
             worker.set_outer_rules(outer_rules(dir));
         }
         let turn = turns.take();
+        detector.pass_renames(worker);
         let has_worked = worker.step(unix_ms(), &mut |event| reporter.report(event));
         drop(turn);
         detector.follow(worker);

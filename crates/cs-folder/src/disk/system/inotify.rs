@@ -95,8 +95,8 @@ impl EventSource {
         });
         path_if_new.into_iter().try_for_each(|dir| self.watch_below(dir))?;
         Ok(Some(match (has(ReadFlags::MOVED_FROM), has(ReadFlags::MOVED_TO)) {
-            (true, _) => Seen::Left(path),
-            (_, true) => Seen::Came(path),
+            (true, _) => Seen::Left(path, event.cookie() as usize),
+            (_, true) => Seen::Came(path, event.cookie() as usize),
             _ => Seen::Changed(path),
         }))
     }

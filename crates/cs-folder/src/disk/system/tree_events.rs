@@ -48,7 +48,7 @@ impl EventSource {
         for event in self.events.try_iter() {
             match event {
                 Ok(event) if !event.need_rescan() => {
-                    event.paths.iter().filter_map(|path| self.meaning(event.kind, path)).for_each(&mut *see);
+                    event.paths.iter().filter_map(|path| self.meaning(&event, path)).for_each(&mut *see);
                 }
                 // On Windows, an error also ends the watch.
                 _ => see(Seen::Lost),
@@ -56,20 +56,20 @@ impl EventSource {
         }
     }
 
-    fn meaning(&self, kind: EventKind, place: &Path) -> Option<Seen> {
+    fn meaning(&self, event: &Event, place: &Path) -> Option<Seen> {
         use {EventKind::Modify, ModifyKind::Name};
         if place == self.root {
             // The root was renamed, removed or unmounted. Another directory may be there.
-            return matches!(kind, EventKind::Remove(_) | Modify(Name(_))).then_some(Seen::Lost);
+            return matches!(event.kind, EventKind::Remove(_) | Modify(Name(_))).then_some(Seen::Lost);
         }
         let Some(path) = RelPath::inside(&self.root, place) else { return Some(Seen::Lost) };
         let is_dir = || place.symlink_metadata().is_ok_and(|found| found.is_dir());
-        match kind {
+        match event.kind {
             // Windows also reports the new time of a directory whose entry has changed. A scan of
             // it would include everything below it.
             Modify(ModifyKind::Any) if cfg!(windows) && is_dir() => None,
-            Modify(Name(RenameMode::From)) => Some(Seen::Left(path)),
-            Modify(Name(RenameMode::To)) => Some(Seen::Came(path)),
+            Modify(Name(RenameMode::From)) => Some(Seen::Left(path, event.tracker().unwrap_or(0))),
+            Modify(Name(RenameMode::To)) => Some(Seen::Came(path, event.tracker().unwrap_or(0))),
             _ => Some(Seen::Changed(path)),
         }
     }

@@ -13,10 +13,10 @@ const MAX_PATHS: usize = 4096;
 #[derive(Debug)]
 pub(crate) enum Seen {
     Changed(RelPath),
-    /// The old name of a rename.
-    Left(RelPath),
+    /// The old name of a rename, and the number that the system has given to that rename.
+    Left(RelPath, usize),
     /// Its new name.
-    Came(RelPath),
+    Came(RelPath, usize),
     /// Events were lost, a watch has ended, or the root has moved. The watcher must be replaced.
     Lost,
 }
@@ -34,10 +34,11 @@ pub(super) struct Gathering {
 
 impl Gathering {
     pub(super) fn add(&mut self, now: Instant, seen: Seen) {
-        let departures = i64::from(matches!(seen, Seen::Left(_))) - i64::from(matches!(seen, Seen::Came(_)));
+        let departures =
+            i64::from(matches!(seen, Seen::Left(..))) - i64::from(matches!(seen, Seen::Came(..)));
         match seen {
             Seen::Lost => self.is_all = true,
-            Seen::Changed(path) | Seen::Left(path) | Seen::Came(path) => match is_reserved(&path) {
+            Seen::Changed(path) | Seen::Left(path, _) | Seen::Came(path, _) => match is_reserved(&path) {
                 true if path.as_bytes() != LOCAL_IGNORE_FILE.as_bytes() => return,
                 false if self.paths.len() < MAX_PATHS => drop(self.paths.insert(path)),
                 _ => self.is_all = true,
@@ -86,9 +87,9 @@ mod tests {
 
     #[test]
     fn the_old_name_of_a_rename_waits_for_the_new_one() {
-        assert_eq!(report([Seen::Left(path("a"))]), None);
+        assert_eq!(report([Seen::Left(path("a"), 1)]), None);
         let both = Dirty::Paths(["a", "b"].map(path).into());
-        assert_eq!(report([Seen::Left(path("a")), Seen::Came(path("b"))]), Some(both));
+        assert_eq!(report([Seen::Left(path("a"), 1), Seen::Came(path("b"), 1)]), Some(both));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Watches the real directory. Reports changed paths shortly after their last change.
 
 mod gathering;
+mod pairing;
 mod thread;
 
 use std::collections::BTreeSet;
@@ -13,6 +14,7 @@ use crate::disk::system::{EventSource, cause_event};
 use crate::values::{MARKER, RelPath, own};
 use gathering::Gathering;
 pub(crate) use gathering::Seen;
+use pairing::Pairing;
 use thread::Served;
 
 /// The paths to scan.
@@ -58,7 +60,7 @@ impl Default for Debounce {
 /// Watches a directory until dropped. All watchers share one thread.
 pub struct Watcher {
     _served: Served,
-    _watch: Arc<Mutex<Watch>>,
+    watch: Arc<Mutex<Watch>>,
     marker: PathBuf,
     signs: Arc<Signs>,
 }
@@ -90,10 +92,22 @@ impl Watcher {
     ) -> Result<Self, WatchError> {
         let root = root.canonicalize().map_err(|_| WatchError::RootMissing)?;
         let (source, gathering, signs) = (EventSource::open(&root)?, Gathering::default(), Arc::default());
-        let watch = Watch { source, gathering, debounce, signs: Arc::clone(&signs), tell: Box::new(tell) };
+        let watch = Watch {
+            source,
+            gathering,
+            pairing: Pairing::default(),
+            debounce,
+            signs: Arc::clone(&signs),
+            tell: Box::new(tell),
+        };
         let watch = Arc::new(Mutex::new(watch));
         let served = Served::new(&watch).map_err(|_| WatchError::Unsupported)?;
-        Ok(Self { _served: served, _watch: watch, marker: own(&[MARKER]).place_in(&root), signs })
+        Ok(Self { _served: served, watch, marker: own(&[MARKER]).place_in(&root), signs })
+    }
+
+    /// Returns the old and new names of the renames since the last call. They wait for no pause.
+    pub(crate) fn take_renames(&self) -> Vec<(RelPath, RelPath)> {
+        std::mem::take(&mut lock(&self.watch).pairing.renames)
     }
 
     /// Returns whether some directories may have no watch any more.
@@ -113,7 +127,7 @@ impl Watcher {
 
     #[cfg(all(test, target_os = "linux"))]
     pub(crate) fn plant_blindness(&mut self) {
-        lock(&self._watch).source.plant_blindness();
+        lock(&self.watch).source.plant_blindness();
     }
 }
 
@@ -121,6 +135,7 @@ impl Watcher {
 struct Watch {
     source: EventSource,
     gathering: Gathering,
+    pairing: Pairing,
     debounce: Debounce,
     signs: Arc<Signs>,
     tell: Box<dyn FnMut(Dirty) + Send>,
@@ -132,6 +147,7 @@ impl Watch {
         self.source.drain(&mut |seen| {
             self.signs.is_silent.store(false, Ordering::Relaxed);
             self.signs.has_lost.fetch_or(matches!(seen, Seen::Lost), Ordering::Relaxed);
+            self.pairing.add(&seen);
             self.gathering.add(Instant::now(), seen);
         });
         self.gathering.take(Instant::now(), self.debounce).into_iter().for_each(&mut self.tell);
@@ -167,7 +183,7 @@ mod tests {
             fs::create_dir_all(temp.path().join(dir)).expect("a disk");
         }
         let (sender, seen) = mpsc::channel();
-        let _watcher = Watcher::start(&root, Debounce::default(), move |dirty| drop(sender.send(dirty)));
+        let watcher = Watcher::start(&root, Debounce::default(), move |dirty| drop(sender.send(dirty)));
         assert_eq!([".cosync", ".cosync/tmp"].map(|dir| is_watched(&root.join(dir))), [true, false]);
         let wait_for = |path: &str| {
             let path = RelPath::new(path).expect("a path");
@@ -183,6 +199,8 @@ mod tests {
             fs::write(root.join(&file), from).expect("a disk");
             wait_for(&file);
         }
+        let renames = watcher.iter().flat_map(Watcher::take_renames).map(|(from, to)| format!("{from} {to}"));
+        assert_eq!(Vec::from_iter(renames), ["a b", "b new/c", "new/c a"]);
         fs::remove_dir_all(root.join("a")).expect("a disk");
         fs::create_dir_all(root.join("a/deep")).expect("a disk");
         fs::write(root.join("done"), "").expect("a disk");

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use crate::disk::system::{identity, is_remote};
 use crate::disk::{Debounce, Dirty, Vfs, WatchError, Watcher};
+use crate::folder::Folder;
 use crate::worker::Worker;
 use schedule::Schedule;
 
@@ -108,6 +109,15 @@ impl Detector {
     /// step of its worker. Checks are then as frequent as the folder needs them.
     pub fn follow(&mut self, worker: &mut Worker<impl Vfs>) {
         self.schedule.follow(worker, self.started_at.elapsed());
+    }
+
+    /// Passes on the renames that the system has reported. Call this before each step of the worker, so
+    /// that an ignored file stays private even if no scan has seen its inode.
+    pub fn pass_renames(&self, worker: &mut Worker<impl Vfs>) {
+        let Folder { rules, vfs, index, .. } = &mut worker.folder;
+        for (from, to) in self.watcher.iter().flat_map(Watcher::take_renames) {
+            rules.note_rename(vfs, index, from, to);
+        }
     }
 
     /// Returns the time until the next [`Detector::check`].
