@@ -60,11 +60,16 @@ impl Entry {
         }
     }
 
-    /// Returns whether another directory has taken the place of this one. It may have got the same inode. Then
-    /// only the time of creation shows that, which `stat_to_store` adds.
+    /// Returns whether another directory has taken the place of this one. It may have got the same inode, or
+    /// have none. Then only the time of creation shows that, which `stat_to_store` adds.
     pub(crate) fn is_other_dir(&self, stat: &Stat) -> bool {
-        let is_newer = |was: Stat| was.inode != 0 && was.ctime_ns != 0 && was.ctime_ns < stat.ctime_ns;
-        let is_other = |was: Stat| was.kind == Kind::Dir && (was.inode != stat.inode || is_newer(was));
+        let has_other_age = |was: Stat| match was.inode {
+            _ if was.ctime_ns == 0 || stat.ctime_ns == 0 => false,
+            // FAT stores local times, in steps of 10 ms. So another time zone shifts them by quarters of an hour.
+            0 => was.ctime_ns.abs_diff(stat.ctime_ns) / 10_000_000 % (15 * 60 * 100) > 0,
+            _ => was.ctime_ns < stat.ctime_ns,
+        };
+        let is_other = |was: Stat| was.kind == Kind::Dir && (was.inode != stat.inode || has_other_age(was));
         stat.kind == Kind::Dir && self.stat.is_some_and(is_other)
     }
 
@@ -270,4 +275,20 @@ fn take_versions(input: &mut &[u8]) -> Result<Vec<Version>, DecodeError> {
         *input = rest;
     }
     Ok(versions)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_inodes_a_directory_is_known_by_its_age_in_any_time_zone() {
+        let dir = |created_ms: i64| {
+            let ctime_ns = created_ms * 1_000_000;
+            Stat { kind: Kind::Dir, size: 0, mtime_ns: 0, ctime_ns, inode: 0, foreign: false, mode: 0 }
+        };
+        let entry = Entry { stat: Some(dir(5_004)), ..Entry::tombstone(Vec::new()) };
+        let are_others = [0, 5_000, 3_605_004, 4_000, 6_000].map(|at| entry.is_other_dir(&dir(at)));
+        assert_eq!(are_others, [false, false, false, true, true]);
+    }
 }
