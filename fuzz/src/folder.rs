@@ -17,6 +17,7 @@ pub(crate) const TARGETS: &[Target] = &[
     Target::new("folder_git_index", git_index, git_index_seeds),
     Target::new("folder_ignore", ignore, ignore_seeds),
     Target::new("folder_kept_list", kept_list, kept_list_seeds),
+    Target::new("folder_lists", lists, lists_seeds),
     Target::new("folder_pack", pack, pack_seeds),
     Target::new("folder_packed_refs", git_refs, git_refs_seeds),
 ];
@@ -82,6 +83,28 @@ pub fn kept_list(bytes: &[u8]) -> bool {
     assert_eq!(count_old_files(&vfs), 1, "earlier lines spoil the last one");
     put("list", bytes);
     count_old_files(&vfs) == 0
+}
+
+/// Opens a folder with these bytes as its lists of private and of damaged files. Accepts them if a file stays private.
+pub fn lists(bytes: &[u8]) -> bool {
+    let vfs = MemVfs::new();
+    for (name, bytes) in [(".cosync/private", bytes), (".cosync/damage", bytes), ("a", b"text")] {
+        assert!(vfs.put(&RelPath::new(name).expect("a plain name"), bytes));
+    }
+    let options =
+        Options { chunk_key: ChunkKey::new([1; 32]), marker: [2; 16], retention: Retention::default() };
+    let index = Index::in_memory().expect("it needs no disk");
+    let mut folder = Folder::adopt(vfs, index, options).expect("no list keeps a folder closed");
+    let changed = folder.scan(Scope::All, 0, &mut drop).expect("no list stops a scan").changed;
+    assert_eq!(changed == 0, folder.private_paths().any(|path| path.as_bytes() == b"a"));
+    changed == 0
+}
+
+/// A private path, which is also the key of a record of damage.
+pub fn lists_seeds() -> Vec<Vec<u8>> {
+    let mut seed = b"pa\0\x01".to_vec();
+    Content::Dir.encode(&mut seed);
+    vec![seed]
 }
 
 /// Reads a pack of old versions. No prefix of a pack is one.
