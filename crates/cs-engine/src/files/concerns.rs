@@ -124,11 +124,25 @@ impl View<'_> {
 
     /// Whether each version of a path comes from the folder of one of the `own` devices, or of a trusted one.
     pub(crate) fn is_trusted(&self, cx: &Context, own: &BTreeSet<NodeId>, path: &RelPath) -> bool {
-        sides(self.tree, path).all(|Head { id, author, .. }| {
-            let is_known =
-                *author == cx.me || own.contains(author) || cx.store.local(&self.trust_key(author)).is_some();
-            is_known && self.replica.stored_version(cx, id).is_some_and(|version| !version.may_be_copied())
-        })
+        sides(self.tree, path).all(|version| self.trusts(cx, own, version))
+    }
+
+    /// Whether a version is of such a device, or has the data that the folder has at its path.
+    pub(crate) fn is_known_program(
+        &self,
+        cx: &Context,
+        own: &BTreeSet<NodeId>,
+        path: &RelPath,
+        version: &Head,
+    ) -> bool {
+        self.trusts(cx, own, version)
+            || self.content_on_disk(cx, path).is_some_and(|it| it.same_data(&version.content))
+    }
+
+    fn trusts(&self, cx: &Context, own: &BTreeSet<NodeId>, Head { id, author, .. }: &Head) -> bool {
+        let is_known =
+            *author == cx.me || own.contains(author) || cx.store.local(&self.trust_key(author)).is_some();
+        is_known && self.replica.stored_version(cx, id).is_some_and(|version| !version.may_be_copied())
     }
 
     fn trust_key(&self, device: &NodeId) -> Vec<u8> {

@@ -40,3 +40,30 @@ fn an_earlier_folder_is_listed_copied_put_back_and_undone() {
     a.json(&done["undo"].as_str().unwrap().split(' ').skip(1).chain(["--yes"]).collect::<Vec<_>>());
     assert_eq!(fs::read(notes.join("text")).unwrap(), b"bad");
 }
+
+#[test]
+fn a_copy_of_the_past_has_no_hook_that_was_never_allowed() {
+    let lab = Lab::new();
+    let [a, b] = ["a", "b"].map(|name| lab.node(name));
+    let [hook, config] = [".git/hooks/pre-commit", ".git/config"];
+    let work = lab.path("work");
+    fs::create_dir_all(work.join(".git/hooks")).unwrap();
+    for (name, text) in
+        [(".git/HEAD", "ref: refs/heads/main"), (hook, "run"), (config, "[core]\nbare = false")]
+    {
+        fs::write(work.join(name), text).unwrap();
+    }
+    b.join(&a.share(&work, &[])["invitation"], &lab.path("other"));
+    until_file(&lab.path("other").join(config), "[core]\nbare = false");
+    let is_waiting = || b.space().to_string().contains(hook);
+    until("the hook waits", || is_waiting().then_some(()));
+    let at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
+    fs::remove_file(work.join(hook)).unwrap();
+    fs::write(work.join(config), "[core]").unwrap();
+    until_file(&lab.path("other").join(config), "[core]");
+    until("the hook is gone", || (!is_waiting()).then_some(()));
+    for (node, copy, has_hook) in [(a, lab.path("own"), true), (b, lab.path("foreign"), false)] {
+        node.json(&["restore", "--at", &at, "--to", copy.to_str().unwrap()]);
+        assert_eq!([hook, config].map(|name| copy.join(name).exists()), [has_hook, true]);
+    }
+}

@@ -104,6 +104,9 @@ pub struct PastEntry {
     /// path of the query itself has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub renamed_from: Option<(String, u64)>,
+    /// Whether it is a hook or a file of settings of git, which the user has neither written nor allowed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_untrusted: bool,
 }
 
 /// Why a rewind leaves a path as it is.

@@ -1,8 +1,9 @@
 //! The calls `Past` and `Rewind`. Each does a bounded part of the work, so the node keeps syncing.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_folder::{Content, FileVersion, RelPath};
+use cs_folder::{Content, FileVersion, RelPath, git_may_run};
 use cs_identity::{NodeId, Rights};
 use cs_proto::api::{
     Obstacle, PastEntry, PastPage, PastQuery, PastSelection, Problem, ProblemCode, Rewind, RewindStep,
@@ -23,6 +24,7 @@ use crate::files::tree::{Head, PathNode};
 use crate::history::restore::{Past, Restoration};
 use crate::node::commands::absent::layout_of;
 use crate::node::commands::left_behind;
+use crate::node::people::devices::own_devices;
 use crate::space::spaces::Spaces;
 use crate::space::{Space, groups};
 
@@ -47,6 +49,7 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
     }
     let (past, until) = (space.past(), end_of(query.at_unix_ms));
     let (mut page, mut bytes, mut name) = (build!(PastPage { now_unix_ms: cx.unix_ms() }), 0, cx.namer());
+    let own = LazyCell::new(|| own_devices(cx, spaces).1);
     let mass = space.files.overwrites.after(query.at_unix_ms);
     let paths = match (&top, query.select) {
         // One file of a group can be listed and printed alone.
@@ -66,7 +69,13 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
             around.chain([path.clone()]).find_map(|it| past.groups.whole(&it)).map(|whole| whole.root);
         let last = past.last_change(&path);
         page.now_unix_ms = page.now_unix_ms.max(last.map_or(0, |(clock, _)| clock >> 16));
-        let describe = |state: &State, origin| describe(&past, &space.projection, &path, state, origin);
+        let controls_git = !cx.is_reader && group.as_ref().is_some_and(|root| git_may_run(root, &path, None));
+        let is_known = |head: &Head| space.file_view().is_known_program(cx, &own, &path, head);
+        let describe = |state: &State, origin| {
+            let mut entry = describe(&past, &space.projection, &path, state, origin);
+            entry.is_untrusted = controls_git && matches!(state, State::File(head) if !is_known(head));
+            entry
+        };
         let entry = match query.select {
             PastSelection::Deleted if past.exists(&path) => None,
             PastSelection::Deleted => past.before_deletion(cx, &path).map(|state| describe(&state, last)),

@@ -140,6 +140,28 @@ fn risks(vfs: &impl Vfs, control: &RelPath, path: &RelPath, file: &RelPath) -> V
     }
     // A link, or a file that cannot be read, equals no other.
     let Some(text) = read_whole(vfs, file, CONFIG_MAX) else { return vec![file.to_string()] };
+    risks_of_text(control, path, &text, &|dir| is_git_dir(vfs, dir))
+}
+
+/// Returns whether git could run a program because of a file in the git directory `root`. Without the `text`,
+/// returns whether that depends on it.
+#[must_use]
+pub fn git_may_run(root: &RelPath, path: &RelPath, text: Option<&[u8]>) -> bool {
+    let inner =
+        Vec::from_iter(path.ancestors().chain([path.clone()]).filter(|it| it != root && root.holds(it)));
+    let is_ref = inner.first().is_some_and(|top| matches!(top.name(), b"refs" | b"logs"));
+    let is_inside = |dir: Option<&RelPath>| dir.is_some_and(|dir| root.holds(dir));
+    let is_risky =
+        |control| text.is_none_or(|text| !risks_of_text(control, path, text, &is_inside).is_empty());
+    !is_ref && inner.iter().filter(|it| GIT_CONTROLS.contains(&&*folded(it.name()))).any(is_risky)
+}
+
+fn risks_of_text(
+    control: &RelPath,
+    path: &RelPath,
+    text: &[u8],
+    is_git_dir: &dyn Fn(Option<&RelPath>) -> bool,
+) -> Vec<String> {
     let lines = || text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     let name = folded(path.name());
     let is_risky = match (&*folded(control.name()), &*name) {
@@ -151,9 +173,9 @@ fn risks(vfs: &impl Vfs, control: &RelPath, path: &RelPath, file: &RelPath) -> V
         _ if path != control => false,
         ("commondir", _) => {
             let main = path.parent().and_then(|it| it.parent()).map(|it| it.parent());
-            text.trim_ascii_end() != b"../.." || !main.is_some_and(|main| is_git_dir(vfs, main.as_ref()))
+            text.trim_ascii_end() != b"../.." || !main.is_some_and(|main| is_git_dir(main.as_ref()))
         }
-        _ => return risky_git_settings(&text, path.ancestors().count()),
+        _ => return risky_git_settings(text, path.ancestors().count()),
     };
     Vec::from_iter(is_risky.then(|| text.escape_ascii().to_string()))
 }

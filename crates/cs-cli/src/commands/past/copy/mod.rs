@@ -8,13 +8,15 @@ mod target;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use cs_client::Space;
+use cs_folder::{RelPath, git_may_run};
 use cs_proto::api::{
     Obstacle, PastEntry, PastSelection, Problem, ProblemCode, Reply, Request, WithheldAction,
 };
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::commands::past::content::in_order;
+use crate::commands::past::content::{append_to, in_order, obstacle_of, read};
 use crate::commands::past::{Pages, Skipped, moments};
 use crate::commands::withheld;
 use crate::text::input::moment::{At, local};
@@ -233,13 +235,16 @@ impl Copier<'_> {
     }
 
     async fn write(&mut self, round: &mut Round, mut entries: Vec<PastEntry>) -> Result<(), Problem> {
-        for entry in entries.extract_if(.., |entry| self.programs.contains(&entry.path)) {
-            let path = safe(&entry.path);
-            self.client
-                .out
-                .note(&format!("note: {path} is left out, since it waits for `cosync conflicts allow`."));
-        }
         let (source, places) = (self.client.space(self.space.clone()), round.stage.places.clone());
+        for entry in entries.iter().filter(|entry| entry.is_untrusted) {
+            if runs_program(&source, entry).await? {
+                self.programs.push(entry.path.clone());
+            }
+        }
+        for entry in entries.extract_if(.., |entry| self.programs.contains(&entry.path)) {
+            let why = "git would run a program that you have not allowed. `cosync cat` shows it";
+            self.client.out.note(&format!("note: {} is left out, since {why}.", safe(&entry.path)));
+        }
         // Jobs begin in order, so a directory gets its mode before it gets content.
         let job = |source, entry: PastEntry| {
             let begun = places.begin(&entry);
@@ -264,6 +269,24 @@ impl Copier<'_> {
 
     fn pages(&self, top: Option<String>, unix_ms: u64) -> Pages {
         Pages::new(self.space.clone(), top, unix_ms, PastSelection::Existing)
+    }
+}
+
+/// Whether git could run a program because of an entry of a git directory.
+async fn runs_program(source: &Space, entry: &PastEntry) -> Result<bool, Problem> {
+    /// A larger file counts as a program.
+    const READ_MAX: u64 = 1 << 20;
+    let [Ok(root), Ok(path)] = [unit(entry), &entry.path].map(|it| RelPath::new(it.as_str())) else {
+        return Ok(true);
+    };
+    match entry.kind.as_deref() {
+        Some("directory") => Ok(false),
+        Some("file") if entry.layout.size <= READ_MAX => {
+            let mut text = Vec::new();
+            let obstacle = obstacle_of(read(source, entry, append_to(&mut text)).await)?;
+            Ok(obstacle.is_some() || git_may_run(&root, &path, Some(&text)))
+        }
+        _ => Ok(true),
     }
 }
 
