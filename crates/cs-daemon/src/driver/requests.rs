@@ -16,7 +16,7 @@ impl Driver {
             return self.folders.scan(&space, answer);
         }
         if let Call::Upload(piece) = call {
-            return match self.core.find_writable(piece.space.as_deref()) {
+            return match self.core.permit_upload(&piece) {
                 Ok(space) => self.folders.upload(&space, piece, answer),
                 Err(problem) => drop(answer.send(Err(problem))),
             };

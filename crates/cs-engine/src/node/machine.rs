@@ -301,6 +301,14 @@ impl<D: Disk> NodeCore<D> {
         self.node.spaces.find_writable(&self.node.cx, named)
     }
 
+    /// Returns the space into whose folder a driver may write a piece of an upload.
+    ///
+    /// # Errors
+    /// Those of [`Self::find_writable`], or why the file that it would replace must stay for now.
+    pub fn permit_upload(&self, piece: &cs_proto::api::Upload) -> Result<SpaceId, Problem> {
+        self.node.spaces.permit_upload(&self.node.cx, piece)
+    }
+
     /// Sets how many idle sessions the transport has parked to save memory, for `doctor`.
     pub fn set_parked(&mut self, sessions: usize) {
         self.node.parked = sessions;

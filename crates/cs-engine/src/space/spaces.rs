@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 
 use cs_folder::RelPath;
 use cs_identity::{Rights, SpaceId};
-use cs_proto::api::{Candidate, ConditionKind, Problem, ProblemCode, choose_space};
+use cs_proto::api::{Candidate, ConditionKind, Problem, ProblemCode, Upload, choose_space};
 use cs_proto::wire::MAX_SPACES;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::base::text::show;
 use crate::files::FolderState;
+use crate::files::reasons::Intent;
 use crate::space::{Space, guests};
 
 /// The spaces of this device, by their IDs.
@@ -58,6 +60,23 @@ impl Spaces {
         }
         let may_write = space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
         if may_write { Ok(space.id) } else { Err(Fault::Forbidden.into()) }
+    }
+
+    /// The same for a piece of an upload. One that replaces a file waits for what any other write waits for.
+    pub(crate) fn permit_upload(&self, cx: &Context, piece: &Upload) -> Result<SpaceId, Problem> {
+        let space = &self[&self.find_writable(cx, piece.space.as_deref())?];
+        let path = piece.path.as_deref().and_then(|path| RelPath::new(path).ok());
+        if let Some(path) = path.filter(|_| piece.replaces && space.files.is_open())
+            && let Some(wait) = space.files.foresee(&space.tree, Intent::Write, &path)
+        {
+            let what = format!("`{}` cannot be replaced now: {wait}.", show(&path));
+            return Err(Problem::new(
+                ProblemCode::Folder,
+                what,
+                "Try again. `cosync status` names what waits.",
+            ));
+        }
+        Ok(space.id)
     }
 
     pub(crate) fn named_or_all(&self, named: Option<&str>) -> Result<Vec<SpaceId>, Problem> {

@@ -68,10 +68,7 @@ fn place(vfs: &impl Vfs, partial: &RelPath, path: &RelPath, replaces: bool) -> R
                 && vfs.stat(path)?.kind == Kind::File
                 && resumable::are_equal(vfs, partial, path) != Ok(true)
             {
-                match vfs.rename(partial, path, Rename::Exchange) {
-                    Err(VfsError::Unsupported) => {}
-                    exchanged => return exchanged,
-                }
+                return vfs.rename(partial, path, Rename::Exchange);
             }
             vfs.remove_file(partial)
         }
