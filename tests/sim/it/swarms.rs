@@ -4,36 +4,22 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use cs_sim::{Feature, Generator, OPEN, Outcome, Script, open_kind, run, seeds};
+use cs_sim::{Feature, Generator, Outcome, Script, run, seeds};
 
 /// Time limit for all members to become equal after the last fault.
 const LIMIT: Duration = Duration::from_secs(600);
 
-/// Runs worlds of a preset, and returns the outcomes of those that meet no open kind of fault.
+/// Runs worlds of a preset.
 fn worlds(preset: &str, nodes: usize, steps: usize, seeds: impl Iterator<Item = u64>) -> Vec<Outcome> {
     let generator = Generator { features: Feature::preset(preset), nodes: Some(nodes), steps };
     assert!(generator.features.is_some(), "{preset} is not a preset");
     let outcome = |seed| {
-        let script = generator.script(seed);
-        let result = run(&script, LIMIT, false).inspect_err(|violation| {
-            let replay =
-                format!("cargo xtask sim --seed {seed} --nodes {nodes} --steps {steps} --{preset} --shrink");
-            assert!(open_kind(&script, violation).is_some(), "{violation}\nreplay: {replay}");
-        });
-        result.ok()
+        let replay =
+            format!("cargo xtask sim --seed {seed} --nodes {nodes} --steps {steps} --{preset} --shrink");
+        run(&generator.script(seed), LIMIT, false)
+            .unwrap_or_else(|violation| panic!("{violation}\nreplay: {replay}"))
     };
-    seeds.filter_map(outcome).collect()
-}
-
-/// Returns the scripts in a directory, each with its name.
-fn scripts(dir: &str) -> Vec<(String, Script)> {
-    let files =
-        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir)).unwrap().map(|it| it.unwrap().path());
-    let script = |file: &Path| fs::read_to_string(file).unwrap().parse().unwrap();
-    files
-        .filter(|file| file.is_file())
-        .map(|it| (it.file_stem().unwrap().display().to_string(), script(&it)))
-        .collect()
+    seeds.map(outcome).collect()
 }
 
 #[test]
@@ -69,20 +55,10 @@ fn equal_seeds_give_equal_worlds() {
 #[test]
 #[cfg(feature = "long-tests")]
 fn the_scripts_of_mended_faults_pass() {
-    for (name, script) in scripts("scripts") {
-        assert_eq!(run(&script, LIMIT, false).err(), None, "{name}");
-    }
-}
-
-/// So each of these checks is known to find a real fault.
-#[test]
-#[cfg(feature = "long-tests")]
-fn the_script_of_each_open_kind_shows_it() {
-    let scripts = scripts("scripts/open");
-    assert_eq!(scripts.len(), OPEN.len());
-    for (name, script) in scripts {
-        let violation = run(&script, LIMIT, false).expect_err(&name);
-        assert_eq!(open_kind(&script, &violation), Some(name.as_str()), "{violation}");
+    for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts")).unwrap() {
+        let file = entry.unwrap().path();
+        let script: Script = fs::read_to_string(&file).unwrap().parse().unwrap();
+        assert_eq!(run(&script, LIMIT, false).err(), None, "{}", file.display());
     }
 }
 

@@ -3,6 +3,7 @@
 use cs_folder::{RelPath, Rename, Vfs};
 use cs_proto::api::{Reply, Request, Space};
 
+use crate::model::may_be_ignored;
 use crate::world::World;
 
 impl World {
@@ -33,14 +34,18 @@ impl World {
     }
 
     /// Deletes missing files whose only copy may be gone. Either their author was restored or
-    /// revoked, or a user chose a side of a conflict that another user had just overwritten.
+    /// revoked, or a user chose a side of a conflict that another user had just overwritten. Or
+    /// the file is ignored where its content was.
     fn delete_missing(&mut self, node: usize, space: &Space) -> bool {
         let revoked = self.ledger.revoked.iter().map(|(_, node)| node);
         let gone: Vec<String> =
             revoked.chain(&self.ledger.set_back).map(|author| self.id(*author).to_string()).collect();
         let entries = self.entries(node, &space.id).into_iter();
         let is_chosen = |path: &String| self.ledger.decided.contains(path) || path.contains(" (version ");
-        let missing = entries.filter(|it| it.pending && (gone.contains(&it.author) || is_chosen(&it.path)));
+        let is_ignored = |path: &str| self.ledger.has_ignore_files && may_be_ignored(path);
+        let missing = entries.filter(|it| {
+            it.pending && (gone.contains(&it.author) || is_chosen(&it.path) || is_ignored(&it.path))
+        });
         let paths: Vec<String> = missing.map(|entry| entry.path).collect();
         if let Some(stamps) = &mut self.ledger.stamps {
             paths.iter().for_each(|path| stamps.decided(path));

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cs_sim::{Script, Violation, open_kind, run, shrink};
+use cs_sim::{Script, Violation, run, shrink};
 use options::Options;
 use report::Report;
 
@@ -85,16 +85,13 @@ impl Search {
             }
             Err(violation) => violation,
         };
-        let open = open_kind(script, &violation);
-        let verdict = open.map_or_else(|| "FAILED".to_owned(), |name| format!("open ({name})"));
-        let mut text = format!("seed {seed}: {verdict}: {violation}\n");
+        let mut text = format!("seed {seed}: FAILED: {violation}\n");
         if self.options.script.is_none() {
             text += &format!("  features: {:?}\n", generator.features(seed));
             text += &format!("  replay: cargo xtask sim --seed {seed}{typed} --shrink --trace\n");
         }
         print!("{text}");
-        // An open kind has its script already.
-        if *shrinks && is_new && (self.options.seeds == 1 || open.is_none()) {
+        if *shrinks && is_new {
             self.print_shrunk(script, &violation);
         }
     }

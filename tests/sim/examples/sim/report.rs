@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_sim::{Outcome, Script, Violation, open_kind};
+use cs_sim::{Outcome, Script, Violation};
 
 #[derive(Default)]
 pub(crate) struct Report {
@@ -18,7 +18,6 @@ pub(crate) struct Report {
 /// The first of several failures that look alike.
 struct Finding {
     violation: Violation,
-    open_kind: Option<&'static str>,
     seed: u64,
     after: Duration,
     worlds: usize,
@@ -42,27 +41,25 @@ impl Report {
             }
             Err(violation) => violation.clone(),
         };
-        let open_kind = open_kind(script, &violation);
-        let is_alike = |it: &&mut Finding| it.open_kind == open_kind && it.violation.is_like(&violation);
+        let is_alike = |it: &&mut Finding| it.violation.is_like(&violation);
         if let Some(known) = self.findings.iter_mut().find(is_alike) {
             known.worlds += 1;
             return false;
         }
-        self.findings.push(Finding { violation, open_kind, seed: script.seed, after, worlds: 1 });
+        self.findings.push(Finding { violation, seed: script.seed, after, worlds: 1 });
         true
     }
 
-    /// Counts the failures that no open kind explains.
     pub(crate) fn failed(&self) -> usize {
-        self.findings.iter().filter(|it| it.open_kind.is_none()).map(|it| it.worlds).sum()
+        self.findings.iter().map(|it| it.worlds).sum()
     }
 
     pub(crate) fn print(&self, took: Duration) {
         if !self.findings.is_empty() {
             println!("\nworlds  minute  {:>14}  finding", "first seed");
         }
-        for Finding { violation, open_kind, seed, after, worlds } in &self.findings {
-            let what = open_kind.map_or_else(|| violation.to_string(), |name| format!("open: {name}"));
+        for Finding { violation, seed, after, worlds } in &self.findings {
+            let what = violation.to_string();
             println!("{worlds:6}  {:6.1}  {seed:14}  {what:.100}", after.as_secs_f64() / 60.0);
         }
         println!("\nworlds       {} in {:.0} s", self.worlds, took.as_secs_f64());
@@ -72,12 +69,6 @@ impl Report {
             let unreached = Vec::from_iter(actions.chain(cs_engine::unreached_decisions()));
             println!("not reached  {}", if unreached.is_empty() { "-".into() } else { unreached.join(" ") });
         }
-        let found: usize = self.findings.iter().map(|it| it.worlds).sum();
-        let failed = self.failed();
-        println!(
-            "{} passed, {failed} failed, {} met an open kind of fault",
-            self.worlds - found,
-            found - failed
-        );
+        println!("{} passed, {} failed", self.worlds - self.failed(), self.failed());
     }
 }

@@ -273,6 +273,7 @@ impl Stage {
                 && (self.agree_to_stores()?
                     || self.repeat_recoveries()?
                     || self.replace_damaged_files()
+                    || self.take_over_for_guests()?
                     || self.mend_folders()?
                     || self.world.follow_advice()
                     || self.has_odd_names)

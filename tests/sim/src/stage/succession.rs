@@ -8,6 +8,7 @@ use cs_proto::build;
 use super::members::Role;
 use super::{Stage, dir};
 use crate::Violation;
+use crate::generator::GUEST_SPACE;
 
 /// The time in which each member must get the successor, once the faults have ended.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -23,14 +24,34 @@ impl Stage {
         if without.is_some_and(|who| !self.may_lose(node, space, who)) {
             return false;
         }
+        self.take_over(node, (space, &id), without)
+    }
+
+    /// Takes over the space of guests on a host whose `status` advises that.
+    pub(super) fn take_over_for_guests(&mut self) -> Result<bool, Violation> {
+        let Some(id) = self.spaces.get(&GUEST_SPACE).cloned() else { return Ok(false) };
+        for (node, space) in self.world.members().remove(&id).unwrap_or_default() {
+            let is_named = |who: &usize| {
+                let advice = format!("--without {}", self.world.id(*who).short());
+                space.problems.iter().any(|it| it.why.contains(&advice))
+            };
+            let lost = (0..self.world.len()).find(is_named);
+            if lost.is_some() && self.take_over(node, (GUEST_SPACE, &id), lost) {
+                return self.follow_everywhere().map(|()| true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn take_over(&mut self, node: usize, (space, id): (usize, &str), without: Option<usize>) -> bool {
         let named = without.map(|who| self.world.id(who).to_string());
         let asked =
-            build!(Succeed { space: Some(id.clone()), without: Vec::from_iter(named), confirmed: true });
+            build!(Succeed { space: Some(id.to_owned()), without: Vec::from_iter(named), confirmed: true });
         let Some(Ok(Response::Successor(done))) = self.world.call_now(node, Call::Succeed(asked)) else {
             return false;
         };
         self.successors.insert(space, (node, done.code));
-        without.into_iter().for_each(|who| self.note_gone(&id, space, who));
+        without.into_iter().for_each(|who| self.note_gone(id, space, who));
         self.backups.remove(&node);
         true
     }

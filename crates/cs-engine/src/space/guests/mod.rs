@@ -244,9 +244,12 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
         return vec![Condition::new(ConditionKind::Guests, why)];
     }
     if let Some(who) = inner.guest_share.stranger {
+        // No device can revoke the one that has created a space.
+        let is_root = inner.replica.members.graph.root() == Some(who);
+        let command = if is_root { "succeed --all-spaces --without" } else { "revoke" };
         let why = format!(
             "{} has access here, but no longer to the folder around this one. So no changes are passed on until \
-             `cosync revoke {}` has ended that.",
+             `cosync {command} {}` has ended that.",
             cx.called(&who),
             who.short()
         );
