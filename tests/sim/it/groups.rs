@@ -401,6 +401,32 @@ fn work_on_a_repository_and_a_database_follows_their_rename() {
 }
 
 #[test]
+fn work_follows_a_rename_and_stays_out_of_the_clone_that_has_the_old_name() {
+    let mut world = devices(27, &[Access::Write]);
+    let rename_and_clone = |device: &mut Device<'_>| {
+        let files = device.0.directory(0, "/d").unwrap().contents();
+        rename(device);
+        device.0.run_for(10 * SECOND).unwrap();
+        for (at, (.., bytes)) in files.iter().filter(|(at, it)| path("p").holds(at) && !it.2.is_empty()) {
+            put(device.0, 0, &at.to_string(), bytes);
+        }
+        device.checkpoint(7);
+    };
+    apart(&mut world, rename_and_clone, work);
+    converge(&mut world);
+    for node in 0..2 {
+        let mut device = Device(&mut world, node);
+        assert_eq!(device.conflicts(), [""; 0]);
+        assert_eq!(
+            ["q/.git/refs", "p/.git/refs"].map(|it| device.reachable(it)),
+            [[1, 2].into(), [1].into()]
+        );
+        assert_eq!(["q/file2", "p/file2"].map(|it| device.text(it).is_some()), [true, false]);
+        assert_eq!(["base", "db"].map(|it| device.database(it)), [(1, Some(2)), (7, None)]);
+    }
+}
+
+#[test]
 #[cfg(feature = "long-tests")]
 fn edits_that_are_found_after_the_rename_of_their_repository_has_arrived_follow_it() {
     let (mut world, names) =

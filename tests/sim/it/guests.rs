@@ -423,6 +423,46 @@ fn a_share_follows_its_directory_through_one_swap_after_another() {
     }
 }
 
+#[test]
+fn guests_get_no_file_that_was_saved_in_the_directory_whose_name_theirs_has_taken() {
+    for how in [Rename::Exchange, Rename::NoReplace] {
+        let (mut world, _) = world_with_guest(384, Access::Write);
+        put(&mut world, 0, "next/first", b"for members");
+        world.run_for(5 * SECOND).unwrap();
+        world.partition(|node| node == 1);
+        if how == Rename::NoReplace {
+            world.edit(0, "/d", &["next"], |vfs| vfs.remove_all(&path("next")));
+            world.run_for(5 * SECOND).unwrap();
+        }
+        world.edit(0, "/d", &[PART, "next"], |vfs| vfs.rename(&path(PART), &path("next"), how).unwrap());
+        world.run_for(20 * SECOND).unwrap();
+        put(&mut world, 1, "next/secret", b"for members");
+        write(&mut world, 1, "b", b"two");
+        world.run_for(5 * SECOND).unwrap();
+        world.heal();
+        run_while_the_secret_holds(&mut world);
+        assert_eq!(read(&world, GUEST, "b").unwrap(), "two");
+    }
+}
+
+#[test]
+fn a_share_follows_once_if_two_devices_make_the_same_swap() {
+    let (mut world, _) = world_with_guest(385, Access::Write);
+    put(&mut world, 0, "next/secret", b"for members");
+    world.run_for(5 * SECOND).unwrap();
+    world.partition(|node| node == 1);
+    for node in [0, 1] {
+        world.edit(node, "/d", &[PART, "next"], |vfs| {
+            vfs.rename(&path(PART), &path("next"), Rename::Exchange).unwrap();
+        });
+        world.run_for(10 * SECOND).unwrap();
+    }
+    world.heal();
+    put(&mut world, 0, "next/b", b"two");
+    run_while_the_secret_holds(&mut world);
+    assert_eq!(["a", "b"].map(|name| read(&world, GUEST, name).unwrap()), ["one", "two"]);
+}
+
 #[track_caller]
 fn run_while_the_secret_holds(world: &mut World) {
     for _ in 0..6000 {

@@ -112,6 +112,30 @@ fn freed_files_follow_the_rename_of_their_directory_and_are_not_fetched() {
 
 /// NODE-24.
 #[test]
+fn freed_files_follow_a_rename_that_comes_with_an_edit() {
+    let mut world = world_with_half_an_album(61);
+    put(&mut world, 1, "album/note", b"first");
+    world.run_for(3 * SECOND).unwrap();
+    world.edit(1, "/d", &["album", "trip"], |vfs| {
+        vfs.rename(&path("album"), &path("trip"), Rename::NoReplace).unwrap();
+        vfs.put(&path("trip/note"), b"second");
+    });
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!([0, 1].map(|node| has(&world, node, "trip/away").is_some()), [true, false]);
+
+    world.partition(|node| node == 0);
+    world.edit(0, "/d", &["trip/away", "best"], |vfs| {
+        vfs.rename(&path("trip/away"), &path("best"), Rename::NoReplace).unwrap();
+    });
+    world.run_for(3 * SECOND).unwrap();
+    put(&mut world, 0, "best", b"retouched");
+    world.run_for(60 * SECOND).unwrap();
+    world.converge(300 * SECOND).unwrap();
+    assert_eq!(has(&world, 1, "best"), None);
+}
+
+/// NODE-24.
+#[test]
 fn freed_files_stay_if_their_directory_is_deleted_and_another_one_is_made() {
     let mut world = world_with_half_an_album(62);
     put(&mut world, 1, "trip/here", b"another file");

@@ -682,3 +682,56 @@ fn an_ignored_file_follows_its_directory_when_another_takes_its_place() {
     world.run_for(60 * SECOND).unwrap();
     assert_eq!(["old/.env", "live/.env"].map(|name| files(&world, 1)[name].clone()), ["of one", "of two"]);
 }
+
+/// Returns two devices with a file in each of the directories `live` and `next`, which cannot reach each other.
+fn apart_with_two_directories() -> World {
+    let mut world = world_with(33, 1, "live/one", ADA);
+    put(&mut world, 0, "next/two", BEN.as_bytes());
+    meet(&mut world);
+    world.partition(|node| node == 0);
+    world
+}
+
+fn swap(world: &mut World, node: usize) {
+    world.edit(node, "/d", &["live", "next"], |vfs| {
+        vfs.rename(&path("live"), &path("next"), Rename::Exchange).unwrap();
+    });
+    scan(world);
+}
+
+#[test]
+fn new_files_follow_a_directory_whose_name_is_used_again() {
+    for name in ["next", "old"] {
+        let mut world = apart_with_two_directories();
+        if name == "next" {
+            swap(&mut world, 0);
+        } else {
+            rename(&mut world, 0, "live", "old");
+            scan(&mut world);
+            rename(&mut world, 0, "next", "live");
+        }
+        put(&mut world, 1, "live/new", b"new");
+        put(&mut world, 1, "live/inner/deep", b"deep");
+        meet(&mut world);
+        put(&mut world, 1, "live/later", b"later");
+        let [one, new, deep] = ["one", "new", "inner/deep"].map(|file| format!("{name}/{file}"));
+        let expected =
+            [(&*one, ADA), (&new, "new"), (&deep, "deep"), ("live/two", BEN), ("live/later", "later")];
+        ends_with(&mut world, &expected);
+    }
+}
+
+#[test]
+fn the_same_swap_on_two_devices_happens_once() {
+    let mut world = apart_with_two_directories();
+    put(&mut world, 0, "live/page", b"first");
+    put(&mut world, 0, "next/page", b"second");
+    meet(&mut world);
+    world.partition(|node| node == 0);
+    swap(&mut world, 0);
+    swap(&mut world, 1);
+    ends_with(
+        &mut world,
+        &[("next/one", ADA), ("next/page", "first"), ("live/two", BEN), ("live/page", "second")],
+    );
+}

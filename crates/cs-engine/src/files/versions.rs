@@ -1,34 +1,14 @@
 //! Lists and describes the versions of a file.
 
 use cs_folder::{Content, RelPath};
-use cs_identity::control::Verdict;
 use cs_proto::api;
 
 use crate::base::context::Context;
-use crate::files::renames::{RENAMES_MAX, renamed_from};
+use crate::files::renames::former_names;
 use crate::files::tree::{Head, Tree};
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
-
-/// Returns the names that a file had before, the last one first. Each comes with the hybrid time of the file's
-/// last version there.
-pub(crate) fn former_names(
-    cx: &Context,
-    replica: &Replica,
-    path: &RelPath,
-) -> impl Iterator<Item = (RelPath, u64)> {
-    let before = move |(name, until): &(RelPath, u64)| {
-        let stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(name)));
-        let (id, old) = stored.iter().rev().filter(|it| it.clock <= *until).find_map(|operation| {
-            let Body::File(file) = replica.open_body(operation)? else { return None };
-            let old = renamed_from(cx, replica, &file)?;
-            (replica.verdict(&operation.facts(operation.id())) == Verdict::Valid).then_some(old)
-        })?;
-        Some((old.path, replica.latest(cx, &[id])?))
-    };
-    std::iter::successors(Some((path.clone(), u64::MAX)), before).skip(1).take(RENAMES_MAX)
-}
 
 /// Returns the versions of a file, also under its former names. The newest comes first.
 pub(crate) fn lineage(

@@ -13,9 +13,9 @@ use cs_proto::api::Obstacle;
 
 use crate::base::context::Context;
 use crate::documents::State;
+use crate::files::renames::former_names;
 use crate::files::renames::renamed_from;
 use crate::files::tree::{Head, PathNode, winner};
-use crate::files::versions::former_names;
 use crate::history::restore::Past;
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;

@@ -90,6 +90,7 @@ impl Space {
                 self.write(cx, FileVersion::new(dir, Content::Dir), deps)?;
             }
         }
+        let version = self.file_view().with_directory(cx, version);
         let is_late = self.files.is_scanning()
             && self.files.joining.ours().is_none()
             && !self.files.groups.is_inner(&change.path);

@@ -187,7 +187,7 @@ impl Space {
         for dir in deleted.directories() {
             let has_absent = self.tree.walk(dir).any(|(_, node)| !node.is_gone())
                 || self.absent().documents_in(dir).next().is_some();
-            let to = has_absent.then(|| deleted.new_name(cx, &self.tree, dir)).flatten();
+            let to = has_absent.then(|| deleted.new_name(cx, self.file_view(), dir)).flatten();
             if let Some(to) = to.filter(|to| self.may_follow(cx, dir, to)) {
                 // If this fails, the files stay under the old name.
                 let _ = self.relocate(cx, dir, &to);

@@ -3,6 +3,7 @@
 //! ```text
 //! kind 5, moved  = what(1 byte) number(8 bytes, little-endian) path      see `Departure`
 //! kind 10, origin = has_rename(1 byte: 0 or 1) [id id] id+               see `Origin`
+//! kind 14, directory = clock(8 bytes, little-endian)                      see `FileVersion::saved_in`
 //! ```
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
@@ -12,6 +13,7 @@ use crate::values::{FileVersion, RelPath, Version};
 
 const MOVED: u16 = 5;
 const ORIGIN: u16 = 10;
+const DIRECTORY: u16 = 14;
 
 /// What has left a path for another one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -94,6 +96,17 @@ impl FileVersion {
             }
             _ => None,
         }
+    }
+
+    /// Adds which version of its directory the author's folder held, by the hybrid time of that.
+    #[must_use]
+    pub fn saved_in(self, clock: u64) -> Self {
+        self.with_extension(DIRECTORY, clock.to_le_bytes().to_vec())
+    }
+
+    /// Returns the time of [`Self::saved_in`].
+    pub fn directory_clock(&self) -> Option<u64> {
+        Some(u64::from_le_bytes(self.extension(DIRECTORY)?.try_into().ok()?))
     }
 
     fn with_fitting(self, kind: u16, bytes: Vec<u8>) -> Self {

@@ -3,10 +3,11 @@
 use cs_folder::{Content, FileVersion, RelPath};
 
 use crate::base::context::Context;
+use crate::files::View;
 use crate::files::groups::kinds::{DOT_GIT, Kind, Role};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Weight, device};
-use crate::files::groups::sides::{Write, content, data, has_same_data, ids};
+use crate::files::groups::sides::{Write, content, data, has_same_data, ids, is_of};
 use crate::files::groups::{Members, with_mark};
 use crate::files::merging::beside::beside;
 use crate::files::tree::Head;
@@ -21,6 +22,19 @@ impl Members<'_> {
             .filter(|it| it.content == Content::Deleted)?;
         let to = self.view.present_name(cx, &anchor, deletion.clock.saturating_sub(1))?;
         if self.kind == Kind::Git { to.parent() } else { Some(to) }
+    }
+
+    /// The same if that side has also given the old name to another group, such as a clone.
+    pub(super) fn root_before_reuse(&self, cx: &Context, [renamed, other]: [&Sealed; 2]) -> Option<RelPath> {
+        let View { replica, tree, .. } = self.view;
+        let top =
+            if self.root.name() == DOT_GIT { self.root.parent()? } else { self.kind.anchor(self.root)? };
+        let versions = file_versions(cx, replica, tree, &top);
+        let rename = versions
+            .iter()
+            .find(|it| is_of(renamed, it) && !is_of(other, it) && self.view.is_departure(cx, &it.id))?;
+        let to = self.view.present_name(cx, &top, rename.clock.saturating_sub(1)).filter(|to| *to != top)?;
+        if top.holds(self.root) { self.root.moved(&top, &to) } else { to.parent() }
     }
 
     /// Returns the versions that repeat the changes of the first side in `target`, which the second side has
@@ -83,15 +97,13 @@ impl Members<'_> {
             return None;
         }
         let to = self.new_root(cx, tip)?;
-        let is_as_renamed = |head: &Head| {
-            self.view.replica.stored_version(cx, &head.id).is_some_and(|it| it.origin().is_some())
-        };
         let mut writes = Vec::new();
         self.visit(self.kind.inner(self.root), |path, node, role| {
             let own = node.heads().iter().find(|it| it.author == cx.me && it.content != Content::Deleted);
             let Some((own, new)) = own.zip(path.moved(self.root, &to)) else { return };
             let there = tree.node(&new).map(|node| node.heads()).unwrap_or_default();
-            let is_free = there.iter().all(|it| it.content == Content::Deleted || is_as_renamed(it));
+            let is_free =
+                there.iter().all(|it| it.content == Content::Deleted || self.view.is_arrival(cx, &it.id));
             // A setting that both have changed becomes a conflict.
             if (is_free && role != Role::State || role == Role::Setting)
                 && !there.iter().any(|it| it.content.same_data(&own.content))

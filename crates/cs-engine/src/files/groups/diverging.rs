@@ -137,10 +137,12 @@ impl Review<'_, '_> {
         if was_judged && self.progress.is_contested {
             return None;
         }
-        let (to, renamed, changed) = match sides {
-            [_, _] => (0..2).find_map(|at| Some((members.new_root(cx, sides[at])?, at, sides[1 - at])))?,
-            _ => return None,
-        };
+        let &[first, second] = sides else { return None };
+        let (to, renamed, changed) =
+            [[first, second], [second, first]].into_iter().enumerate().find_map(|(at, pair)| {
+                let to = members.new_root(cx, pair[0]).or_else(|| members.root_before_reuse(cx, pair))?;
+                Some((to, at, pair[1]))
+            })?;
         let is_complete = |it: &Members<'_>| {
             it.ledger.tips().len() == 1
                 && it.ledger.open().next().is_none()

@@ -36,7 +36,7 @@ pub(super) fn has_same_data(a: Option<&Content>, b: Option<&Content>) -> bool {
 
 /// Whether a side has a version. The author of its seal has gone on from there, so all its own
 /// versions count.
-fn is_of(side: &Sealed, head: &Head) -> bool {
+pub(super) fn is_of(side: &Sealed, head: &Head) -> bool {
     head.author == side.author || side.covers(&head.author, head.clock)
 }
 

@@ -80,7 +80,10 @@ impl Following {
             }
             return;
         };
-        if node.heads().len() > 1 || self.dirs.above(tree, path).is_some() {
+        if node.heads().len() > 1
+            || self.dirs.above(tree, path).is_some()
+            || node.winner().is_some_and(|head| self.dirs.may_be_replaced(tree, path, head))
+        {
             self.queue.insert(path.clone(), ());
         }
     }

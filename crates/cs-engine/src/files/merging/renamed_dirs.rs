@@ -9,8 +9,10 @@ use cs_identity::wire::{put_bytes, take_bytes};
 use crate::base::context::Context;
 use crate::base::pages::Sparse;
 use crate::base::pages::packing::{Authors, Packed, take_id};
+use crate::files::View;
+use crate::files::groups::root_stated_by;
 use crate::files::merging::history::MAX_NAMES;
-use crate::files::tree::Tree;
+use crate::files::tree::{Head, Tree};
 
 /// A user has noticed the rename of a directory after this time, in milliseconds.
 const NOTICED_MS: u64 = 60_000;
@@ -124,16 +126,48 @@ impl RenamedDirs {
     /// Returns the name of a version after all renames of its directories, and the first of these
     /// renames. `None` also if two devices moved two directories into each other.
     pub(super) fn resolve(&self, tree: &Tree, path: &RelPath, clock: u64) -> Option<(RelPath, OpId)> {
-        let is_due = |(dir, it): &(RelPath, &RenamedDir)| {
-            clock > it.stays_until && !self.new.holds(dir) && !self.own_new.holds(dir)
-        };
-        let (_, first) = self.above(tree, path).filter(is_due)?;
+        let (_, first) = self.above(tree, path).filter(|(dir, it)| self.is_due(dir, it, clock))?;
         let mut name = path.clone();
         for _ in 0..MAX_NAMES {
             let Some((dir, renamed)) = self.above(tree, &name) else { return Some((name, first.deletion)) };
             name = name.moved(&dir, &renamed.to)?;
         }
         None
+    }
+
+    /// The same if another directory has the old name now. A member of a group moves only with that.
+    pub(super) fn resolve_replaced(
+        &self,
+        cx: &Context,
+        view: View<'_>,
+        path: &RelPath,
+        head: &Head,
+    ) -> Option<(RelPath, OpId)> {
+        if !self.may_be_replaced(view.tree, path, head)
+            || root_stated_by(&view.replica.stored_version(cx, &head.id)?).is_some()
+        {
+            return None;
+        }
+        view.outdated_dirs(cx, path, head).into_iter().find_map(|dir| {
+            let renamed = self.dirs.get(&dir.path).filter(|it| self.is_due(&dir.path, it, dir.entry))?;
+            let name = view.present_name(cx, &dir.path, dir.seen).filter(|name| *name != dir.path)?;
+            Some((path.moved(&dir.path, &name)?, renamed.deletion))
+        })
+    }
+
+    /// Whether another device has put a directory in the place of a renamed one above a version.
+    pub(super) fn may_be_replaced(&self, tree: &Tree, path: &RelPath, head: &Head) -> bool {
+        let is_of_another = |dir: &RelPath| {
+            tree.node(dir)
+                .is_some_and(|it| it.is_dir() && it.heads().iter().all(|it| it.author != head.author))
+        };
+        !self.dirs.is_empty()
+            && path.ancestors().any(|dir| self.dirs.get(&dir).is_some() && is_of_another(&dir))
+    }
+
+    /// Whether an entry of this hybrid time follows the rename of a directory now.
+    fn is_due(&self, dir: &RelPath, renamed: &RenamedDir, clock: u64) -> bool {
+        clock > renamed.stays_until && !self.new.holds(dir) && !self.own_new.holds(dir)
     }
 }
 

@@ -10,8 +10,8 @@ use crate::files::deletions::guard::QUIET;
 use crate::files::groups::Groups;
 use crate::files::overwrites::measure::ticks;
 use crate::files::overwrites::{Mass, Overwrites};
+use crate::files::renames::former_names;
 use crate::files::tree::Tree;
-use crate::files::versions::former_names;
 
 impl Overwrites {
     /// Returns the mass that began after this last moment before it, in Unix milliseconds.

@@ -11,13 +11,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{ChunkId, Content, Departure, FileVersion, RelPath};
-use cs_identity::OpId;
+use cs_folder::{ChunkId, Departure, FileVersion, RelPath};
 use minicbor::bytes::ByteVec;
 
 use crate::base::context::Context;
 use crate::base::watched::Watched;
 use crate::files::plan::Permit;
+use crate::files::renames::{former_names, guesses};
 use crate::files::selection::Selection;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::history::selective_sync::following::Deleted;
@@ -31,10 +31,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// directory before it reports the deletions.
 const WAIT: Duration = Duration::from_secs(10);
 const BYTES_A_SECOND: u64 = 32 << 20;
-
-/// The deletion may also arrive before the new file. Both count as a rename if their times differ
-/// by at most this: an hour, in units of the hybrid clock.
-const TOGETHER: u64 = (60 * 60_000) << 16;
 
 /// The most bytes of wanted paths that are stored. They share one fact of the store with the parts.
 const STORED_BYTES: usize = 256 << 10;
@@ -140,7 +136,18 @@ impl Moved {
         if new.is_empty() {
             return false;
         }
-        let former = former_names(cx, replica, tree, &new);
+        let parts = tree.selection();
+        let marked = |(path, _): &(RelPath, Head)| {
+            let is_absent = |name: &RelPath| tree.node(name).is_some_and(|it| !it.has_content_here());
+            let mut names = former_names(cx, replica, path).map(|(name, _)| name);
+            let from =
+                names.find(|name| !parts.keeps(name) && parts.has_gap(path, name) && is_absent(name))?;
+            Some((path.clone(), from))
+        };
+        let mut former = BTreeMap::from_iter(new.values().flatten().filter_map(marked));
+        if former.len() < new.values().flatten().count() {
+            former = guesses::unkept_names(cx, replica, tree, &new).into_iter().chain(former).collect();
+        }
         for (path, head) in new.into_values().flatten() {
             let Some(from) = former.get(&path) else { continue };
             let until = cx.now + WAIT + Duration::from_secs(head.content.size() / BYTES_A_SECOND);
@@ -165,49 +172,6 @@ impl Moved {
         self.look_at = (!self.waiting.is_empty()).then_some(cx.now + LOOK_EVERY);
         (parts != *tree.selection() && parts.fits()).then_some(parts)
     }
-}
-
-/// Finds new files whose content is, or was, under another name that is not kept. `new` has the
-/// candidates, by their first chunk.
-fn former_names(
-    cx: &Context,
-    replica: &Replica,
-    tree: &Tree,
-    new: &BTreeMap<ChunkId, Vec<(RelPath, Head)>>,
-) -> BTreeMap<RelPath, RelPath> {
-    let parts = tree.selection();
-    let mut found = BTreeMap::new();
-    for (from, node) in tree.iter() {
-        let Some(winner) = node.winner().filter(|_| node.on_disk.is_empty() && !parts.keeps(&from)) else {
-            continue;
-        };
-        let is_near = |(_, head): &(RelPath, Head)| {
-            head.author == winner.author && head.clock.abs_diff(winner.clock) <= TOGETHER
-        };
-        let content = match &winner.content {
-            Content::Deleted if new.values().flatten().any(is_near) => {
-                content_before(cx, replica, &winner.id)
-            }
-            Content::Deleted => None,
-            content => Some(content.clone()),
-        };
-        let Some(content) = content else { continue };
-        let same = content.refs().first().and_then(|first| new.get(&first.id)).into_iter().flatten();
-        let same =
-            same.filter(|(path, head)| head.content.same_bytes(&content) && parts.has_gap(path, &from));
-        found.extend(same.map(|(path, _)| (path.clone(), from.clone())));
-    }
-    found
-}
-
-/// Returns what a path held before this deletion, which may repeat an earlier one.
-fn content_before(cx: &Context, replica: &Replica, version: &OpId) -> Option<Content> {
-    let deletion = replica.stored_operation(cx, version)?;
-    deletion
-        .deps
-        .iter()
-        .filter_map(|before| replica.content_of(cx, before))
-        .find(|it| *it != Content::Deleted)
 }
 
 /// Returns the path that is no longer kept after `from` was renamed to `path`. It is the whole

@@ -179,7 +179,8 @@ fn is_shared(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
 }
 
 /// Whether a content may belong to a directory whose place the part has taken, as in a swap. Its files leave
-/// one by one. So the outer space must have got that very content since.
+/// one by one, and a device that has not seen the rename may add more. So the outer space must have got that
+/// very content since, for the directory of the part.
 fn may_be_of_predecessor(
     cx: &Context,
     spaces: &Spaces,
@@ -188,14 +189,18 @@ fn may_be_of_predecessor(
 ) -> bool {
     let Some(place) = part.guest_share.place() else { return false };
     let Some((outer, dir)) = spaces.get(&place.outer).zip(place.dir()) else { return false };
-    let Some(until) = outer.file_view().predecessor_until(cx, dir, part.guest_share.dir_since) else {
-        return false;
+    let Ok(there) = RelPath::under(Some(dir), path.as_bytes()) else { return false };
+    let view = outer.file_view();
+    let since = part.guest_share.dir_since;
+    let held = || outer.tree.node(&there).into_iter().flat_map(|node| node.sides_on_disk());
+    let is_left_over = view
+        .predecessor_until(cx, dir, since)
+        .is_some_and(|until| !held().any(|it| it.clock > until && is_alike(&it.content, content)));
+    let is_saved_elsewhere = || {
+        let mut dirs = held().flat_map(|head| view.outdated_dirs(cx, &there, head));
+        dirs.any(|it| it.seen < since && dir.holds(&it.path) && view.is_replaced(cx, &it))
     };
-    let node = RelPath::under(Some(dir), path.as_bytes()).ok().and_then(|path| outer.tree.node(&path));
-    let is_newer = node.is_some_and(|node| {
-        node.sides_on_disk().any(|it| it.clock > until && is_alike(&it.content, content))
-    });
-    !is_newer && !part.tree.node(path).is_some_and(|node| node.shows(content))
+    (is_left_over || is_saved_elsewhere()) && !part.tree.node(path).is_some_and(|node| node.shows(content))
 }
 
 /// Compares contents of two spaces, whose chunks have different names.

@@ -1,16 +1,23 @@
 //! Follows a version through the renames of its file, by the marks of the stored versions (NODE-54).
 //!
 //! Each step leads from one version to another. So chains, swaps and names that are used again are alike.
+//! The store finds a version by its ID, so the marks need no index of their own.
+//!
+//! `directories` tells the directories of one name apart. `guesses` finds the renames that have no marks.
+
+mod directories;
+pub(crate) mod guesses;
 
 use cs_folder::{Content, Departure, FileVersion, RelPath};
 use cs_identity::OpId;
+use cs_identity::control::Verdict;
 
 use crate::base::context::Context;
 use crate::files::View;
 use crate::files::merging::renamed::fingerprint;
 use crate::files::tree::{Head, PathNode};
-use crate::files::versions::file_versions;
-use crate::replica::drafts::Edit;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
 
 /// The most renames in a row that are followed.
@@ -37,6 +44,25 @@ pub(crate) fn renamed_from(
     Some((old, replica.stored_version(cx, &old)?))
 }
 
+/// Returns the names that a file had before, the last one first. Each comes with the hybrid time of the file's
+/// last version there.
+pub(crate) fn former_names(
+    cx: &Context,
+    replica: &Replica,
+    path: &RelPath,
+) -> impl Iterator<Item = (RelPath, u64)> {
+    let before = move |(name, until): &(RelPath, u64)| {
+        let stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(name)));
+        let (id, old) = stored.iter().rev().filter(|it| it.clock <= *until).find_map(|operation| {
+            let Body::File(file) = replica.open_body(operation)? else { return None };
+            let old = renamed_from(cx, replica, &file)?;
+            (replica.verdict(&operation.facts(operation.id())) == Verdict::Valid).then_some(old)
+        })?;
+        Some((old.path, replica.latest(cx, &[id])?))
+    };
+    std::iter::successors(Some((path.clone(), u64::MAX)), before).skip(1).take(RENAMES_MAX)
+}
+
 impl View<'_> {
     /// Returns the last name of what a path had at a hybrid time. `None` if it was not renamed since.
     pub(crate) fn last_name(&self, cx: &Context, path: &RelPath, since: u64) -> Option<NewName> {
@@ -56,7 +82,7 @@ impl View<'_> {
         let name = self.present_name(cx, path, self.held_since(cx, path)?).filter(|name| name != path)?;
         let versions = self.tree.node(&name).map(PathNode::winning).unwrap_or_default();
         // The mark of a replaced directory follows the rename on its author's disk. In a swap, no name is free.
-        let is_taken = |id| self.replica.stored_version(cx, id).is_some_and(|it| it.origin().is_some());
+        let is_taken = |id| self.is_arrival(cx, id);
         let stays = |head: &Head| {
             head.content == Content::Dir && (head.author == cx.me || versions.iter().any(is_taken))
         };
@@ -71,6 +97,16 @@ impl View<'_> {
         // The name may have an old deletion, from before the file came.
         let newest = self.tree.node(&name.path).and_then(PathNode::winner);
         newest.is_none_or(|it| it.content == Content::Deleted && it.clock < name.since)
+    }
+
+    /// Whether a version has taken a file or directory to another name.
+    pub(crate) fn is_departure(&self, cx: &Context, version: &OpId) -> bool {
+        self.replica.stored_version(cx, version).is_some_and(|it| it.departure().is_some())
+    }
+
+    /// Whether a version has come from another name.
+    pub(crate) fn is_arrival(&self, cx: &Context, version: &OpId) -> bool {
+        self.replica.stored_version(cx, version).is_some_and(|it| it.origin().is_some())
     }
 
     fn held_since(&self, cx: &Context, path: &RelPath) -> Option<u64> {
@@ -103,45 +139,6 @@ impl View<'_> {
         old.is_some_and(|(_, old)| {
             self.versions_after(cx, &old.path, name.since.saturating_sub(1)).any(|(at, _)| at == name.since)
         })
-    }
-
-    /// If the directory that came to a name at `since` has replaced another, returns the time of that one's last file.
-    pub(crate) fn predecessor_until(&self, cx: &Context, dir: &RelPath, since: u64) -> Option<u64> {
-        let newest = self.tree.node(dir)?.winner().filter(|it| it.clock != since)?;
-        match self.replica.stored_version(cx, &newest.id)?.departure()? {
-            (Departure::Dir { stays_until }, _) => Some(stays_until),
-            _ => None,
-        }
-    }
-
-    /// Whether the directory that a path had at a hybrid time was deleted, and another one has got its name.
-    /// The later names of that other one are not its own.
-    pub(crate) fn has_other_dir(&self, cx: &Context, path: &RelPath, since: u64) -> bool {
-        let first = NewName { path: path.clone(), since };
-        let names = Vec::from_iter(
-            std::iter::successors(Some(first), |name| self.next_name(cx, name)).take(RENAMES_MAX),
-        );
-        let ends = names.iter().skip(1).map(|next| next.since).chain([u64::MAX]);
-        names.iter().zip(ends).any(|(name, until)| self.is_name_reused(cx, name, until))
-    }
-
-    fn is_name_reused(&self, cx: &Context, NewName { path: dir, since }: &NewName, until: u64) -> bool {
-        let drafts = self.replica.drafts.of(dir).into_iter().filter_map(|(_, draft)| match &draft.edit {
-            Edit::File(version) if draft.clock > *since => Some((draft.clock, version.clone())),
-            _ => None,
-        });
-        let deletions =
-            self.versions_after(cx, dir, *since).chain(drafts).filter(|(_, it)| it.content != Content::Dir);
-        let Some(deleted_at) = deletions.map(|(at, _)| at).min() else { return false };
-        let is_dir = |id: &OpId| self.replica.content_of(cx, id) == Some(Content::Dir);
-        let continues = |id: &OpId| {
-            self.replica.stored_version(cx, id).is_some_and(|it| it.is_restored())
-                || self.replica.stored_operation(cx, id).is_some_and(|it| it.deps.iter().any(is_dir))
-        };
-        let is_new = |it: &Head| {
-            it.content == Content::Dir && (deleted_at..until).contains(&it.clock) && !continues(&it.id)
-        };
-        file_versions(cx, self.replica, self.tree, dir).iter().any(is_new)
     }
 
     /// Returns the last versions of a path that are later than a hybrid time, each with its time.
