@@ -3,14 +3,12 @@
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::{Deref, DerefMut};
-use std::sync::Arc;
 
 use cs_proto::api::{Call, ProblemCode, Reply, Request, Response, Write};
 use cs_proto::build;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::sync::Mutex;
 
 use crate::versions::{leave_unknown, united};
 use crate::{Changes, Error, Presence, Space, other_version, schema_of};
@@ -38,8 +36,6 @@ use crate::{Changes, Error, Presence, Space, other_version, schema_of};
 pub struct Doc<T> {
     space: Space,
     path: String,
-    /// Lets the edits of all clones happen one after the other.
-    turn: Arc<Mutex<()>>,
     kind: PhantomData<fn() -> T>,
 }
 
@@ -56,7 +52,7 @@ pub struct Snapshot<T> {
 
 impl<T: Serialize + DeserializeOwned> Doc<T> {
     pub(crate) fn new(space: Space, path: &str) -> Self {
-        Self { space, path: path.to_owned(), turn: Arc::default(), kind: PhantomData }
+        Self { space, path: path.to_owned(), kind: PhantomData }
     }
 
     /// Returns the present value. Right after a join, it waits for the document.
@@ -71,12 +67,13 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
         Ok(Snapshot { value, stored, known, version, conflicts })
     }
 
-    /// Reads the value, lets `edit` change it, and saves that. Returns what `edit` returns.
+    /// Reads the value, lets `edit` change it, and saves that. Returns what `edit` returns. Each edit
+    /// through one [`Node`](crate::Node) and its clones sees the edits before it.
     ///
     /// # Errors
     /// As for [`Self::read`] and [`Self::save`].
     pub async fn edit<R>(&self, edit: impl FnOnce(&mut T) -> R) -> Result<R, Error> {
-        let _turn = self.turn.lock().await;
+        let _turn = self.space.node.turns.take((self.space.name.clone(), self.path.clone())).await;
         let mut snapshot = self.read().await?;
         let result = edit(&mut snapshot);
         self.save(snapshot).await.map(|()| result)
@@ -190,12 +187,7 @@ impl<T> DerefMut for Snapshot<T> {
 
 impl<T> Clone for Doc<T> {
     fn clone(&self) -> Self {
-        Self {
-            space: self.space.clone(),
-            path: self.path.clone(),
-            turn: Arc::clone(&self.turn),
-            kind: PhantomData,
-        }
+        Self { space: self.space.clone(), path: self.path.clone(), kind: PhantomData }
     }
 }
 

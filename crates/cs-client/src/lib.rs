@@ -13,6 +13,7 @@ mod presence;
 mod queries;
 mod schema;
 mod space;
+mod turns;
 mod versions;
 
 pub use blobs::BlobId;

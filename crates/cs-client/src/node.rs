@@ -12,6 +12,7 @@ use futures::future::join_all;
 
 use crate::blobs::BLOBS;
 use crate::embedded::{Builder, Running};
+use crate::turns::Turns;
 use crate::{Error, Query, Space, other_version};
 
 /// How long [`Node::close`] waits for a connected device that takes nothing.
@@ -29,6 +30,7 @@ pub struct Node {
     /// The state directory.
     dir: Arc<Path>,
     running: Option<Arc<Running>>,
+    pub(crate) turns: Arc<Turns>,
 }
 
 #[derive(Clone, Debug)]
@@ -55,16 +57,26 @@ impl Node {
     /// Returns a client of the node that runs for a state directory, such as `cosync up`. Each request
     /// connects to its socket, and fails with `NotRunning` while there is no node.
     pub fn connect(home: &Home) -> Self {
-        Self { line: Line::Socket(home.socket().into()), dir: home.path().into(), running: None }
+        Self {
+            line: Line::Socket(home.socket().into()),
+            dir: home.path().into(),
+            running: None,
+            turns: Arc::default(),
+        }
     }
 
     /// Returns a client of a [`Driver`](cs_daemon::Driver) that this program runs on `home`.
     pub fn of_driver(home: &Home, handle: Handle) -> Self {
-        Self { line: Line::Own(handle), dir: home.path().into(), running: None }
+        Self { line: Line::Own(handle), dir: home.path().into(), running: None, turns: Arc::default() }
     }
 
     pub(crate) fn embedded(dir: &Path, handle: Handle, running: Running) -> Self {
-        Self { line: Line::Own(handle), dir: dir.into(), running: Some(Arc::new(running)) }
+        Self {
+            line: Line::Own(handle),
+            dir: dir.into(),
+            running: Some(Arc::new(running)),
+            turns: Arc::default(),
+        }
     }
 
     /// Whether the node runs in this program.

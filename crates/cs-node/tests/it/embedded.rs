@@ -158,3 +158,17 @@ async fn an_application_keeps_members_that_it_does_not_know_and_its_errors_name_
     })
     .await;
 }
+
+#[tokio::test]
+async fn edits_through_separate_handles_see_each_other() -> Result<(), Error> {
+    let space = local().open_in_memory().await?.create("shop").await?;
+    let orders = space.doc_or_default::<u32>("orders.json").await?;
+    let mut tasks = tokio::task::JoinSet::new();
+    for _ in 0..20 {
+        let handle = space.doc::<u32>("orders.json");
+        tasks.spawn(async move { in_time(handle.edit(|count| *count += 1)).await });
+    }
+    tasks.join_all().await;
+    assert_eq!(*orders.read().await?, 20);
+    Ok(())
+}
