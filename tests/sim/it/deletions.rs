@@ -157,6 +157,21 @@ fn held_deletions_survive_a_restart_and_a_larger_folder() {
 }
 
 #[test]
+fn a_decision_right_after_a_start_never_claims_that_nothing_is_held() {
+    let gone = names("", 30);
+    let mut world = pair(42, &gone);
+    gone.iter().for_each(|name| remove(&mut world, 0, name));
+    world.run_for(10 * SECOND).unwrap();
+    world.kill(1);
+    world.start_after(1, SECOND);
+    let answer = (0..2000).find_map(|_| {
+        world.run_for(SECOND / 100).unwrap();
+        world.ask_now(1, Request::Deletions { space: None, accept: false })?.ok()
+    });
+    assert_eq!(answer, Some(Reply::Done { message: "30 files are back on all devices.".into() }));
+}
+
+#[test]
 #[cfg(feature = "long-tests")]
 fn deletions_are_released_when_the_same_content_is_back_under_another_name() {
     let names = names("old/", 40);

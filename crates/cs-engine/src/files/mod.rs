@@ -314,4 +314,13 @@ impl Files {
         };
         Err(Problem::new(ProblemCode::Folder, what, hint))
     }
+
+    /// Fails if no deletion is held back only because the guard has not looked yet, as after a start.
+    pub(crate) fn check_deletions_known(&self) -> Result<(), Problem> {
+        if self.deletions.is_holding() || !self.is_scanning() && self.deletions.decide_at.is_none() {
+            return Ok(());
+        }
+        let what = "It is not known yet whether deletions are held back.";
+        Err(Problem::new(ProblemCode::Folder, what, "Try again when `cosync status` names them."))
+    }
 }

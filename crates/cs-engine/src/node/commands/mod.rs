@@ -525,6 +525,7 @@ impl Node {
         let only: Option<Vec<RelPath>> =
             paths.map(|paths| paths.into_iter().map(rel_path).collect::<Result<_, _>>()).transpose()?;
         let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
+        space.files.check_deletions_known()?;
         let count = space.decide_held(&mut self.cx, accept, only.as_deref())?;
         match (count, accept) {
             (0, _) if only.is_some() => Err(not_found(
