@@ -161,6 +161,7 @@ impl Stage {
         if before_end > end / 2 || self.world.machines[node].disk_is_full {
             return false;
         }
+        self.successors.values_mut().for_each(|it| it.may_be_lost |= it.root == node);
         self.world.restart_with_salvage(node);
         disk.flip_bit(&log, 8 * (end - before_end))
     }

@@ -105,7 +105,7 @@ impl Stage {
 
     pub(super) fn revoke(&mut self, node: usize, space: usize, who: usize) -> bool {
         // A device that has not followed yet could revoke the new root.
-        let is_root = self.successors.get(&space).is_some_and(|(root, _)| *root == who);
+        let is_root = self.successors.get(&space).is_some_and(|it| it.root == who);
         let Some(id) = self.space_of(node, space).filter(|_| !is_root && self.may_lose(node, space, who))
         else {
             return false;

@@ -46,7 +46,7 @@ pub(crate) struct Stage {
     /// The recovery keys, the newest first. Keepers may not have heard of that one yet.
     paper_keys: Vec<String>,
     /// For each space, the last machine that has taken it over, and its code.
-    successors: BTreeMap<usize, (usize, String)>,
+    successors: BTreeMap<usize, succession::Succession>,
     moments: Vec<Moment>,
     /// The paths that a user has asked to purge.
     purged: Vec<String>,

@@ -123,7 +123,9 @@ impl Stage {
         if ledger.held.contains(id) && self.model.deletions < 2 {
             return Err(Breach::FalseAlarm.at(node, "deletions are held back"));
         }
-        match conflicts.iter().find(|path| self.model.editors(path).len() < 2) {
+        // A file that is saved in the place of a freed one conflicts with that, whoever wrote it.
+        let is_alone = |editors: BTreeSet<usize>| editors.len() < 2 && editors.is_disjoint(&ledger.freeing);
+        match conflicts.iter().find(|path| is_alone(self.model.editors(path))) {
             Some(path) => Err(Breach::FalseAlarm.at(node, &format!("{path} is in conflict"))),
             None => Ok(()),
         }

@@ -13,6 +13,16 @@ use crate::generator::GUEST_SPACE;
 /// The time in which each member must get the successor, once the faults have ended.
 const LIMIT: Duration = Duration::from_secs(300);
 
+/// The last succession of a space.
+#[derive(Clone, Debug)]
+pub(super) struct Succession {
+    pub(super) root: usize,
+    code: String,
+    without: Option<usize>,
+    /// Whether the log of the root was damaged since. That may have taken the only copy.
+    pub(super) may_be_lost: bool,
+}
+
 impl Stage {
     pub(super) fn succeed(&mut self, node: usize, space: usize, without: Option<usize>) -> bool {
         let Some(id) = self.space_of(node, space) else { return false };
@@ -50,7 +60,8 @@ impl Stage {
         let Some(Ok(Response::Successor(done))) = self.world.call_now(node, Call::Succeed(asked)) else {
             return false;
         };
-        self.successors.insert(space, (node, done.code));
+        self.successors
+            .insert(space, Succession { root: node, code: done.code, without, may_be_lost: false });
         without.into_iter().for_each(|who| self.note_gone(id, space, who));
         self.backups.remove(&node);
         true
@@ -58,7 +69,7 @@ impl Stage {
 
     /// Confirms the last successor of a space on a machine. Returns whether it follows that now.
     pub(super) fn follow_successor(&mut self, node: usize, space: usize) -> bool {
-        let Some((_, code)) = self.successors.get(&space).cloned() else { return false };
+        let Some(Succession { code, .. }) = self.successors.get(&space).cloned() else { return false };
         let asked = build!(Follow { space: self.spaces.get(&space).cloned(), code: Some(code.clone()) });
         let Some(Ok(Response::Successors(all))) = self.world.call_now(node, Call::Follow(asked)) else {
             return false;
@@ -70,11 +81,14 @@ impl Stage {
     /// were admitted in a former era, and have no access.
     pub(super) fn follow_everywhere(&mut self) -> Result<(), Violation> {
         let end = self.world.now() + LIMIT;
-        for (space, (root, _)) in self.successors.clone() {
+        for (space, Succession { root, without, .. }) in self.successors.clone() {
             let id = self.spaces[&space].clone();
             while let Some(node) = self.last_to_follow(&id, space, root) {
                 if self.world.now() > end {
                     return Err(Violation::Diverged(format!("n{node} cannot follow n{root}")));
+                }
+                if self.successors[&space].may_be_lost && self.world.now() > end - LIMIT / 2 {
+                    self.take_over(root, (space, &id), without);
                 }
                 self.world.run_for(Duration::from_secs(2))?;
             }

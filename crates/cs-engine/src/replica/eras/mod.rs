@@ -174,13 +174,16 @@ impl Eras {
     fn keep(&self, cx: &mut Context, space: &SpaceId) {
         let bytes = minicbor::to_vec(&self.choice).expect("writing to a vector cannot fail");
         cx.store.put_local(&key(space), &bytes);
+        // It is written together with its succession. If damage took both, the thief would be back.
+        cx.store.has_single_copy = true;
     }
 
     /// Returns what the user must decide or do.
     pub(crate) fn notice(&self, cx: &Context, members: &Members) -> Option<Condition> {
         if self.awaited(&members.graph).is_some() {
             let text = "This space continues as soon as a device that follows its successor connects.";
-            return Some(Condition::new(ConditionKind::Succession, text));
+            let remedy = "If none is left, or a damaged disk has lost it, run `cosync succeed` again.";
+            return Some(Condition::new(ConditionKind::Succession, text).with_remedy(remedy));
         }
         let open = self.proposals().iter().filter(|it| it.decision == Decision::Open);
         if let Some(asks) = open.max_by_key(|it| it.halts) {
