@@ -76,8 +76,10 @@ impl<D: Disk> Store<D> {
             _lock: lock,
         };
         if opened.recovery.index == IndexState::Rebuilt {
-            // The index has the only other copy of the local facts (STORE-8). A failure leaves the log as it is.
-            let _ = store.write_index();
+            // The index has the only other copy of the local facts (STORE-8). A full disk must still open.
+            if let Err(StoreError::Failed(kind) | StoreError::Read(kind)) = store.write_index() {
+                return Err(OpenError::Io(kind));
+            }
         } else {
             store.checkpoint_if_due();
         }
