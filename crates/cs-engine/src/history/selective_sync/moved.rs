@@ -125,11 +125,11 @@ impl Moved {
         permits: &[Permit],
     ) -> bool {
         let mut new: BTreeMap<ChunkId, Vec<(RelPath, Head)>> = BTreeMap::new();
-        for permit in permits.iter().filter(|permit| tree.may_be_absent(permit.content())) {
+        for permit in permits.iter().filter(|permit| tree.selection().has_gaps_around(permit.path())) {
             let path = permit.path();
             let head = tree.node(path).filter(|node| node.on_disk.is_empty()).and_then(PathNode::winner);
             let (Some(first), Some(head)) = (permit.content().refs().first(), head) else { continue };
-            if tree.selection().has_gaps_around(path) && !self.is_fetched(path) {
+            if !self.is_fetched(path) {
                 new.entry(first.id).or_default().push((path.clone(), head.clone()));
             }
         }
@@ -145,7 +145,11 @@ impl Moved {
             Some((path.clone(), from))
         };
         let mut former = BTreeMap::from_iter(new.values().flatten().filter_map(marked));
-        if former.len() < new.values().flatten().count() {
+        if new
+            .values()
+            .flatten()
+            .any(|(path, head)| !former.contains_key(path) && tree.may_be_absent(&head.content))
+        {
             former = guesses::unkept_names(cx, replica, tree, &new).into_iter().chain(former).collect();
         }
         for (path, head) in new.into_values().flatten() {
