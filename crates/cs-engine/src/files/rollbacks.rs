@@ -56,7 +56,8 @@ impl View<'_> {
                 "Earlier versions have replaced these files on all devices, as after a backup was copied into the \
                  folder: {}.",
 named(&paths));
-Condition::new(ConditionKind::RolledBack, text).with_remedy("`cosync log` lists all that changed, and `cosync restore PATH...` undoes it.")
+let remedy = "`cosync log` lists all that changed, and `cosync restore PATH...` undoes it.";
+Condition::new(ConditionKind::RolledBack, text).with_remedy(remedy)
         })
     }
 }

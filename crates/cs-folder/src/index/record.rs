@@ -66,7 +66,7 @@ impl Entry {
         let has_other_age = |was: Stat| match was.inode {
             _ if was.ctime_ns == 0 || stat.ctime_ns == 0 => false,
             // FAT stores local times, in steps of 10 ms. So another time zone shifts them by quarters of an hour.
-            0 => was.ctime_ns.abs_diff(stat.ctime_ns) / 10_000_000 % (15 * 60 * 100) > 0,
+            0 => !(was.ctime_ns.abs_diff(stat.ctime_ns) / 10_000_000).is_multiple_of(15 * 60 * 100),
             _ => was.ctime_ns < stat.ctime_ns,
         };
         let is_other = |was: Stat| was.kind == Kind::Dir && (was.inode != stat.inode || has_other_age(was));

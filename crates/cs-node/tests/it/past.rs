@@ -4,7 +4,7 @@ use std::fs;
 
 use cs_node::api::Rewind;
 
-use crate::harness::{Lab, until, until_file};
+use crate::harness::{Lab, Node, until, until_file};
 
 #[test]
 fn an_earlier_folder_is_listed_copied_put_back_and_undone() {
@@ -58,12 +58,14 @@ fn a_copy_of_the_past_has_no_hook_that_was_never_allowed() {
     let is_waiting = || b.space().to_string().contains(hook);
     until("the hook waits", || is_waiting().then_some(()));
     let at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
+    let copied = |node: &Node, copy: &str| {
+        node.json(&["restore", "--at", &at, "--to", lab.path(copy).to_str().unwrap()]);
+        [hook, config].map(|name| lab.path(copy).join(name).exists())
+    };
+    assert_eq!(copied(&a, "own"), [true, true]);
     fs::remove_file(work.join(hook)).unwrap();
     fs::write(work.join(config), "[core]").unwrap();
     until_file(&lab.path("other").join(config), "[core]");
     until("the hook is gone", || (!is_waiting()).then_some(()));
-    for (node, copy, has_hook) in [(a, lab.path("own"), true), (b, lab.path("foreign"), false)] {
-        node.json(&["restore", "--at", &at, "--to", copy.to_str().unwrap()]);
-        assert_eq!([hook, config].map(|name| copy.join(name).exists()), [has_hook, true]);
-    }
+    assert_eq!(copied(&b, "foreign"), [false, true]);
 }
