@@ -33,8 +33,8 @@ pub struct Inspection {
     segments: Vec<Segment>,
     /// The share of each shard that is read, from 0 to 1.
     share: f64,
-    /// Chooses the blocks. A second attempt reads the same ones.
-    seed: [u8; 32],
+    /// Where that share begins, out of `u32::MAX`.
+    start: u32,
     /// The segments that no keeper has named so far.
     unknown: BTreeSet<Segment>,
     visits: BTreeMap<NodeId, Visit>,
@@ -103,9 +103,16 @@ impl Inspection {
         };
         let visits = roster.trusted_offers(cx.links()).map(|(id, offer)| (id, visit(offer.losses))).collect();
         let unknown = segments.iter().copied().collect();
-        let mut inspection = Self { segments, share, seed: cx.random(), unknown, visits };
+        let start = u32::from_le_bytes(*cx.random().first_chunk().expect("32 bytes"));
+        let mut inspection = Self { segments, share, start, unknown, visits };
         inspection.advance(cx, roster);
         inspection
+    }
+
+    /// Has the share of each shard begin at `start` out of `u32::MAX`, and not at a random place.
+    #[must_use]
+    pub fn starting_at(self, start: u32) -> Self {
+        Self { start, ..self }
     }
 
     /// Takes an answer, if this inspection has asked for it.
@@ -130,9 +137,9 @@ impl Inspection {
             }
             Step::Info(attempt, shards) => match info_of(&attempt.segment, answer.data.clone()) {
                 Some(info) => {
-                    let chance = blake3::keyed_hash(&self.seed, &attempt.segment);
-                    let chance = u64::from_le_bytes(*chance.as_bytes().first_chunk().expect("32 bytes"));
-                    visit.plan_blocks(attempt, shards, &Arc::new(info), self.share, chance);
+                    let blocks = u64::from(info.shard_length()).div_ceil(BLOCK as u64);
+                    let first = (u64::from(self.start) * blocks) >> 32;
+                    visit.plan_blocks(attempt, shards, &Arc::new(info), self.share, first);
                     None
                 }
                 None => Some((attempt, None)),
@@ -195,9 +202,9 @@ impl Visit {
         }
     }
 
-    fn plan_blocks(&mut self, of: Attempt, shards: u64, info: &Arc<SegmentInfo>, share: f64, chance: u64) {
+    fn plan_blocks(&mut self, of: Attempt, shards: u64, info: &Arc<SegmentInfo>, share: f64, first: u64) {
         for shard in shards_in(shards) {
-            for piece in sample(shard, info.shard_length(), share, chance).into_iter().rev() {
+            for piece in sample(shard, info.shard_length(), share, first).into_iter().rev() {
                 self.left.push_front(Step::Blocks(of, piece, info.clone()));
             }
         }
@@ -237,12 +244,12 @@ impl Visit {
     }
 }
 
-/// Returns the pieces that cover a share of a shard: a run of blocks that begins at a random one,
+/// Returns the pieces that cover a share of a shard: a run of blocks that begins at the `first`,
 /// and continues at the start of the shard. So each block has the same chance.
-fn sample(shard: usize, length: u32, share: f64, chance: u64) -> Vec<Piece> {
+fn sample(shard: usize, length: u32, share: f64, first: u64) -> Vec<Piece> {
     let blocks = length.div_ceil(BLOCK as u32);
     let count = ((f64::from(blocks) * share).ceil() as u32).min(blocks);
-    let first = if count == blocks { 0 } else { (chance % u64::from(blocks)) as u32 };
+    let first = if count == blocks { 0 } else { (first % u64::from(blocks)) as u32 };
     let pieces = |run: Range<u32>| {
         let end = length.min(run.end * BLOCK as u32);
         let offsets = (run.start * BLOCK as u32..end).step_by(MAX_PART);

@@ -1,7 +1,10 @@
 //! Seeds in which the node works with a keeper, or keeps a segment itself.
 
 use cs_identity::{Rights, Signed};
-use cs_proto::wire::{FoundChunk, Frame, Freeing, HandOver, Keeping, Message, Outcome, Storing};
+use cs_proto::build;
+use cs_proto::wire::{
+    BackupReport, FoundChunk, Frame, Freeing, HandOver, Keeping, Message, Outcome, Storing,
+};
 use cs_store::segment::{Coding, Label, Packer, object_name};
 
 use super::device::{ADMITTED, MEMBER, STRANGER};
@@ -12,7 +15,7 @@ use super::user::{FREE, HAND_OVER, VERIFY};
 use crate::identity::{key, node};
 
 pub(super) fn seeds() -> Vec<Steps> {
-    vec![round_trip(), review(), handover(), discarding()]
+    vec![round_trip(), review(), report(), handover(), discarding()]
 }
 
 /// The keeper stores a file. The user frees it, so the node reads it back.
@@ -51,6 +54,12 @@ fn review() -> Steps {
         reviewed,
         vec![COMMAND, VERIFY],
     ])
+}
+
+/// The member has found the backup complete.
+fn report() -> Steps {
+    let report = build!(BackupReport { seen_unix_ms: 1, complete_unix_ms: Some(1), verified: Some((1, 2)) });
+    with_keeper([later(storing(Storing::Report { store: None, report }))])
 }
 
 fn handover() -> Steps {

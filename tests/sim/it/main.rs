@@ -74,6 +74,7 @@ mod sabotage;
 mod salvaging;
 mod segments;
 mod set_back;
+mod several_backups;
 mod shard_machines;
 mod shortening;
 mod snapshots;

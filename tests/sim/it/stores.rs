@@ -19,21 +19,21 @@ use crate::succession::{paper_key, revoke, succeed};
 use crate::verifying::check;
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
+pub(crate) const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-const SIZE: usize = 300_000;
+pub(crate) const SIZE: usize = 300_000;
 
 /// A space with the file `work` in a store. The other devices have not agreed to that store.
-struct Backup {
-    world: World,
+pub(crate) struct Backup {
+    pub(crate) world: World,
     space: String,
     key: String,
-    address: &'static str,
+    pub(crate) address: &'static str,
 }
 
 impl Backup {
-    fn new(seed: u64, address: &'static str, others: &[Access]) -> Self {
+    pub(crate) fn new(seed: u64, address: &'static str, others: &[Access]) -> Self {
         let (mut world, space) = world_of(seed, others);
         attach(&mut world, 0, address, None).unwrap();
         put(&mut world, 0, "work", &work());
@@ -44,7 +44,7 @@ impl Backup {
     }
 
     /// Destroys all machines, and returns a file as a new one gets it from the store.
-    fn recovered(&mut self, name: &str) -> Option<Vec<u8>> {
+    pub(crate) fn recovered(&mut self, name: &str) -> Option<Vec<u8>> {
         (0..self.world.len()).for_each(|node| self.world.destroy(node));
         let (node, stores) = (add_machine(&mut self.world), vec![self.world.place_of(self.address)]);
         let asked = build!(RecoverWith {
@@ -73,7 +73,7 @@ fn work() -> Vec<u8> {
     content(1, SIZE)
 }
 
-fn attach(
+pub(crate) fn attach(
     world: &mut World,
     node: usize,
     address: &str,
@@ -84,16 +84,16 @@ fn attach(
 }
 
 /// Attaches the bucket without typing credentials.
-fn agree(world: &mut World, node: usize) -> Result<Response, ProblemCode> {
+pub(crate) fn agree(world: &mut World, node: usize) -> Result<Response, ProblemCode> {
     let asked = build!(AttachStore { place: Place::new(BUCKET) });
     world.call(node, Call::AttachStore(asked.into())).unwrap().map_err(|problem| problem.code)
 }
 
-fn notices(world: &mut World, node: usize) -> String {
+pub(crate) fn notices(world: &mut World, node: usize) -> String {
     world.spaces(node).remove(0).problems.into_iter().map(|problem| problem.why).collect()
 }
 
-fn days_later(world: &mut World, days: u32) {
+pub(crate) fn days_later(world: &mut World, days: u32) {
     world.advance_clocks(days * DAY);
     world.run_for(65 * MINUTE).unwrap();
 }
@@ -120,7 +120,7 @@ fn unread(world: &mut World, node: usize) -> u64 {
 }
 
 /// Writes a file that has its name as content.
-fn save(world: &mut World, name: &str) {
+pub(crate) fn save(world: &mut World, name: &str) {
     put(world, 0, name, name.as_bytes());
     world.run_for(20 * SECOND).unwrap();
 }

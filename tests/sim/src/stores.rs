@@ -37,7 +37,7 @@ pub enum StoreFault {
 }
 
 /// A disk or a bucket.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct ObjectStore {
     /// Its objects by name.
     pub objects: BTreeMap<String, StoredObject>,
@@ -47,6 +47,8 @@ pub struct ObjectStore {
     pub secret: String,
     /// How many requests it has got.
     pub requests: u64,
+    /// How many bytes were read from it.
+    pub downloaded: usize,
     folders: BTreeSet<String>,
 }
 
@@ -71,6 +73,15 @@ impl ObjectStore {
         self.objects.retain(|_, object| object.survives_deletion(unix_ms));
     }
 
+    fn lacks_folder_of(&self, request: &Request) -> bool {
+        let (Request::List { prefix: name, .. } | Request::Put { name, .. } | Request::Get { name, .. }) =
+            request
+        else {
+            return false;
+        };
+        !self.folders.iter().any(|folder| name.starts_with(folder))
+    }
+
     fn run(&mut self, request: Request, unix_ms: u64) -> Result<Reply, Failure> {
         let until = |lock: Duration| unix_ms + lock.as_millis() as u64;
         match request {
@@ -84,7 +95,9 @@ impl ObjectStore {
             Request::Get { name, version, range } => {
                 let bytes = &self.find(&name, version)?.bytes;
                 let [start, end] = [range.start, range.end].map(|at| bytes.len().min(at as usize));
-                return Ok(Reply::Bytes(bytes[start..end].to_vec()));
+                let part = bytes[start..end].to_vec();
+                self.downloaded += part.len();
+                return Ok(Reply::Bytes(part));
             }
             Request::List { prefix, versions } => {
                 let all = self
@@ -168,6 +181,7 @@ impl World {
         let result = match (store.fault, luck) {
             (StoreFault::Away, _) => Err(away),
             (StoreFault::OnlyAt(other), _) if other != node => Err(away),
+            _ if place.bucket().is_none() && store.lacks_folder_of(&request) => Err(away),
             _ if !is_allowed => Err(Failure::Credentials),
             (StoreFault::Flaky, 0) => Err(Failure::Cut),
             (StoreFault::Flaky, 1) => store.run(request, unix_ms).and(Err(Failure::TimedOut)),

@@ -16,6 +16,7 @@ mod ignoring;
 pub(crate) mod internet;
 pub(crate) mod invited;
 mod keeping;
+mod later_folders;
 mod limits;
 mod listing;
 mod lost;

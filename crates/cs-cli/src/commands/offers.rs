@@ -16,6 +16,9 @@ use crate::text::words::{now_ms, safe, short, when};
 /// How long a command waits until a server has taken a space.
 const TAKE_LIMIT: Duration = Duration::from_secs(20);
 
+/// How long the offer of a space to a server holds, in seconds.
+pub(super) const TO_SERVER_S: u64 = 24 * 60 * 60;
+
 /// Returns the member or server with this name.
 pub(crate) async fn find(line: &Node, device: &str) -> Result<Recipient, Problem> {
     line.query(build!(OfferQuery { device: device.to_owned() })).await

@@ -30,9 +30,6 @@ const PORT: u16 = 4040;
 /// time between two looks.
 const MAPPING_LOOKS: (u32, Duration) = (15, Duration::from_millis(200));
 
-/// How long the offer of a space to a server holds, in seconds.
-const OFFER_S: u64 = 24 * 60 * 60;
-
 pub(crate) async fn serve(client: &Client, mut serve: Serve) -> Result<(), Problem> {
     let dir = serve.terms.dir.as_deref().map(|dir| place::to_join(&client.home, dir)).transpose()?;
     let file = Config::read(&client.home.config())?;
@@ -133,7 +130,8 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
         return stores::attach(client, attach).await;
     }
     let pasted = input::ticket::of_server(&attach.line);
-    let query = build!(AttachQuery { line: pasted, limit_s: attach.search.limit_s() });
+    let query =
+        build!(AttachQuery { line: pasted, is_for_all: !attach.hub_only, limit_s: attach.search.limit_s() });
     let search = &attach.search;
     serving::with_node(
         client,
@@ -144,10 +142,12 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
             let name = safe(&attached.server.name);
             let mut text =
                 format!("{name} is a server of this device now, with {} of room.\n", size(attached.room));
-            if !attach.hub_only {
+            if attach.hub_only {
+                text += &format!("`cosync share DIR --with {name}` has it keep a folder.\n");
+            } else {
                 text += &send_all(client, line, &attached.server).await?;
+                text += "It also gets the folders that you share later.\n";
             }
-            text += &format!("`cosync share DIR --with {name}` has it keep another folder.\n");
             client.out.own("attached", json!(attached), &text)
         },
     )
@@ -163,7 +163,7 @@ async fn send_all(client: &Client, line: &cs_client::Node, server: &Recipient) -
             text += &format!("Only a device that manages `{}` can send it there.\n", safe(&space.name));
             continue;
         }
-        let invite = Request::InviteKeeper { space: Some(space.id.clone()), expires_s: OFFER_S };
+        let invite = Request::InviteKeeper { space: Some(space.id.clone()), expires_s: offers::TO_SERVER_S };
         text += &offers::offer(client, line, (&space.id, &space.name), server, invite).await?;
     }
     Ok(text)

@@ -10,7 +10,9 @@ use crate::client::launch::options::Node;
 use crate::client::launch::{background, problems, serving};
 use crate::client::{Client, moved, waiting};
 use crate::commands::args::{Accept, Join, Share, Up};
-use crate::commands::{comparison, ignoring, internet, invited, offers, own_files, proposal, service};
+use crate::commands::{
+    comparison, ignoring, internet, invited, later_folders, offers, own_files, proposal, service,
+};
 use crate::system::place;
 use crate::text::config::Config;
 use crate::text::input::ticket;
@@ -59,6 +61,7 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
             }
             let (access, is_first) =
                 (invited::access(client, &share.access, &recipients).await, service::is_first(line).await);
+            let before = line.status().await?.spaces;
             let request =
                 Request::Share { folder: folder.clone(), name: share.name, access, expires_s, history };
             let mut reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
@@ -70,8 +73,15 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
                 service::offer(client).await;
             }
             let until = if line.is_embedded() { format!("{UNTIL}\n") } else { String::new() };
-            let mut head =
-                format!("Sharing {} as `{}`.\n{until}\n", words::safe(&folder), words::safe(&invited.name));
+            let backups = match before.iter().all(|space| space.id != invited.space) {
+                true => later_folders::back_up(client, line, invited, &recipients).await,
+                false => String::new(),
+            };
+            let mut head = format!(
+                "Sharing {} as `{}`.\n{backups}{until}\n",
+                words::safe(&folder),
+                words::safe(&invited.name)
+            );
             if recipients.is_empty() {
                 return invited::print(client, line, &reply, &head, (1, share.qr)).await;
             }

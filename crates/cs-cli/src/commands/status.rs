@@ -88,8 +88,11 @@ async fn add_backups(client: &Client, spaces: &[Space], (text, object): (&mut St
         if backup.not_backed_up.is_some() || backup.complete_since_unix_ms + DAY_MS < now_ms() {
             text.push_str(&format!("{}: {}.\n", safe(&spaces[at].name), show::copies::backup(&backup)));
         }
+        text.extend(
+            backup.each.iter().map(|it| format!("  {}\n", show::copies::single_backup(it, now_ms()))),
+        );
         object["spaces"][at]["backup"] = serde_json::json!(backup);
-        lacking += backup.not_backed_up.unwrap_or(0) - backup.on_unplugged_disk;
+        lacking += backup.lacking();
     }
     lacking
 }

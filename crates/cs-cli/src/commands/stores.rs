@@ -118,11 +118,19 @@ async fn attach_all(
             space: Some(space.id.clone()),
             place: place.clone(),
             hold_s: options.hold,
-            is_new: options.new
+            is_new: options.new,
+            is_move: options.is_move,
+            is_for_all: options.space.is_none() && !adds_none && !options.is_move
         });
         let answer =
             live::patiently(client.out, "trying the store", stores(line, Call::AttachStore(asked.into())))
                 .await;
+        // A move takes only the spaces that the copy has.
+        let has_others = !attached.is_empty() || spaces.last() != Some(space);
+        if options.is_move && has_others && answer.as_ref().is_err_and(|it| it.code == ProblemCode::NotFound)
+        {
+            continue;
+        }
         let store = answer
             .inspect_err(|_| text.lines().for_each(|done| client.out.note(done)))?
             .pop()
@@ -142,7 +150,7 @@ async fn attach_all(
         );
     }
     if known.is_empty() {
-        text += "`cosync status` shows the progress. For a folder that you share later, run this command with `--space`.\n\
+        text += "`cosync status` shows the progress.\n\
                  Without a device, only the key from `cosync device recovery-key` can read the backup.\n";
     }
     client.out.own("stores", json!({ "stores": attached }), &text)?;
@@ -188,7 +196,7 @@ fn warn_of_same_disk(client: &Client, spaces: &[Space], place: &Place) {
     }
 }
 
-async fn stores(line: &Node, call: Call) -> Result<Vec<Store>, Problem> {
+pub(super) async fn stores(line: &Node, call: Call) -> Result<Vec<Store>, Problem> {
     match line.call(call).await? {
         Response::Stores { stores } => Ok(stores),
         _ => Err(other_version()),

@@ -17,6 +17,9 @@ use crate::base::context::Context;
 /// space's ID and the segment's name follow.
 const SOUND: &[u8] = b"kept-sound/";
 
+/// The key prefix of segments that only old versions need, and that are not renewed since those expire soon.
+const EXPIRING: &[u8] = b"kept-expiring/";
+
 /// The key prefix of segments with a chunk that does not open. The same IDs follow.
 const BROKEN: &[u8] = b"kept-broken/";
 
@@ -59,18 +62,19 @@ impl Looked {
         held.survives = held.survives.max(found.total.map(|total| total.saturating_sub(found.enough)));
     }
 
-    /// Whether a store has all that it should have of the chunk, in a segment that passes `counts`. That is
-    /// enough to read it, unless the code has more shards than there are `machines` (NODE-145).
+    /// Whether the keepers that `belong` to one backup can give the chunk, from a segment that passes `counts`.
+    /// A code with more shards than `whole_up_to` is not meant for that (NODE-145).
     pub(super) fn is_complete_in(
         &self,
-        store: &NodeId,
-        machines: usize,
+        belong: impl Fn(&NodeId) -> bool,
+        whole_up_to: usize,
         counts: impl Fn(&Segment) -> bool,
     ) -> bool {
         self.segments.iter().filter(|(segment, _)| counts(segment)).any(|(_, held)| {
             let total = usize::from(held.enough) + usize::from(held.survives.unwrap_or(0));
-            let is_spread = held.enough > 1 && total > machines;
-            is_spread || held.shards.get(store).is_some_and(|it| it.count_ones() >= held.enough.max(1).into())
+            let own = held.shards.iter().filter(|(keeper, _)| belong(keeper));
+            let shards = own.fold(0, |all, (_, shards)| all | shards);
+            held.enough > 1 && total > whole_up_to || shards.count_ones() >= held.enough.max(1).into()
         })
     }
 
@@ -114,6 +118,31 @@ pub(super) fn broken_segments(cx: &Context, space: &SpaceId) -> BTreeSet<Segment
 pub(super) fn sound_segments(cx: &Context, space: &SpaceId) -> Vec<Segment> {
     let rows = cx.store.local_prefix(&sound_key(space, &[]));
     rows.iter().filter_map(|(key, _)| key.last_chunk().copied()).collect()
+}
+
+/// Returns the segments of all versions that the retention keeps.
+pub(super) fn promised_segments(cx: &Context, space: &SpaceId) -> Vec<Segment> {
+    let rows = cx.store.local_prefix(&[EXPIRING, space.as_bytes()].concat());
+    let mut all = BTreeSet::from_iter(sound_segments(cx, space));
+    all.extend(rows.iter().filter_map(|(key, _)| key.last_chunk()));
+    all.into_iter().collect()
+}
+
+/// Stops asking about a segment that no keeper has.
+pub(super) fn forget_segment(cx: &mut Context, space: &SpaceId, segment: &Segment) {
+    for prefix in [SOUND, EXPIRING] {
+        cx.store.remove_local(&[prefix, space.as_bytes(), segment].concat());
+    }
+}
+
+pub(super) fn set_expiring(cx: &mut Context, space: &SpaceId, mut segments: BTreeSet<Segment>) {
+    let prefix = [EXPIRING, space.as_bytes()].concat();
+    for (key, _) in cx.store.local_prefix(&prefix) {
+        if key.last_chunk().is_none_or(|segment: &Segment| !segments.remove(segment)) {
+            cx.store.remove_local(&key);
+        }
+    }
+    segments.iter().for_each(|segment| cx.store.put_local(&[&prefix[..], segment].concat(), &[]));
 }
 
 /// Removes the notes about segments that are no longer in use.

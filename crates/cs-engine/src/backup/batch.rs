@@ -76,8 +76,8 @@ pub(super) struct File {
     /// `None` if the keepers lack a chunk.
     pub(super) margin: Option<Margin>,
     pub(super) holders: KeeperFilter,
-    /// The stores that lack none of its chunks.
-    pub(super) complete_in: KeeperFilter,
+    /// The backups that lack none of its chunks, one bit each.
+    pub(super) complete_in: u64,
     /// Whether its chunks are sent if keepers need them.
     pub(super) may_send: bool,
     /// Whether this device has sent a chunk of it.
@@ -137,7 +137,7 @@ impl Batch {
             age: *age,
             margin: Some(Margin::MAX),
             holders: KeeperFilter::default(),
-            complete_in: KeeperFilter::ALL,
+            complete_in: u64::MAX,
             may_send: self.kind != Kind::Check,
             has_sent: false,
             is_shared: false,
@@ -161,11 +161,11 @@ impl Batch {
     }
 
     /// Notes how well a chunk of the page is kept. A file is kept as well as its worst chunk.
-    pub(super) fn note_kept(&mut self, looked: &Looked, margin: Option<Margin>, complete_in: KeeperFilter) {
+    pub(super) fn note_kept(&mut self, looked: &Looked, margin: Option<Margin>, complete_in: u64) {
         for at in &looked.files {
             let file = &mut self.files[*at];
             file.margin = file.margin.min(margin);
-            file.complete_in.intersect(complete_in);
+            file.complete_in &= complete_in;
         }
     }
 

@@ -10,7 +10,7 @@ use cs_folder::{ChunkId, Content, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_keeper::{Answer, Findings, Inspection, Segment};
 
-use crate::backup::answers::{sound_key, sound_segments};
+use crate::backup::answers::{forget_segment, promised_segments};
 use crate::backup::client::Client;
 use crate::backup::lookup::{Lists, Lookup, ReadChunk, sealed_names};
 use crate::backup::uploads::Uploads;
@@ -20,6 +20,12 @@ use crate::base::context::Context;
 
 /// How long a check waits for a search. One that reads content waits as long as answers arrive.
 const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The key prefix of where the next sample begins, out of `u32::MAX`. The space's ID follows.
+const SAMPLE_START: &[u8] = b"kept-sample/";
+
+/// The key prefix of the keepers whose last loss no check has looked into. The IDs of space and keeper follow.
+const HAS_LOST: &[u8] = b"kept-lost/";
 
 /// What a check does.
 pub(crate) struct CheckPlan {
@@ -40,12 +46,36 @@ pub(super) struct Checks(BTreeMap<u64, Check>);
 struct Check {
     number: u64,
     plan: CheckPlan,
+    sample: Sample,
     step: Step,
     /// Until when disks and buckets may take what they lack. `None` while they are being listed.
     writes_until: Option<Duration>,
     /// What [`Verifying`] could not read.
     lacking: BTreeMap<OpId, ChunkId>,
     findings: Vec<(NodeId, Findings)>,
+}
+
+/// A range on a circle of all `u32`. Each begins where the last one has ended, so that they cover everything.
+#[derive(Clone, Copy)]
+pub(super) struct Sample {
+    start: u32,
+    length: u32,
+}
+
+impl Sample {
+    fn next(cx: &Context, space: &SpaceId, share: f64) -> Self {
+        let start = cx.store.count(&[SAMPLE_START, space.as_bytes()].concat()) as u32;
+        Self { start, length: (share * f64::from(u32::MAX)) as u32 }
+    }
+
+    pub(super) fn contains(self, point: u32) -> bool {
+        point.wrapping_sub(self.start) <= self.length
+    }
+
+    fn note_read(self, cx: &mut Context, space: &SpaceId) {
+        let end = u64::from(self.start.wrapping_add(self.length));
+        cx.store.put_local(&[SAMPLE_START, space.as_bytes()].concat(), &end.to_le_bytes());
+    }
 }
 
 enum Step {
@@ -83,6 +113,7 @@ impl Keepers {
             number,
             Check {
                 number,
+                sample: Sample::next(cx, &view.id, plan.share),
                 plan,
                 step: Step::Confirming(search),
                 writes_until: None,
@@ -186,10 +217,12 @@ impl Check {
         client: &mut Client,
         uploads: &mut Uploads,
     ) -> bool {
-        let share = self.plan.share;
+        let (share, start) = (self.plan.share, self.sample.start);
         let inspect = |cx: &mut Context, client: &mut Client, segments: Vec<Segment>| {
             Step::Inspecting(
-                client.run(cx, view, |cx, roster| Inspection::begin(cx, roster, segments, share)),
+                client
+                    .run(cx, view, |cx, roster| Inspection::begin(cx, roster, segments, share))
+                    .starting_at(start),
             )
         };
         if let Step::Confirming(search) | Step::Repairing(search) = &mut self.step
@@ -205,7 +238,7 @@ impl Check {
                     let named = versions.iter().flat_map(|(_, content)| content.refs());
                     Step::Listing(lists, named.map(|chunk| chunk.id).collect())
                 }
-                None => inspect(cx, client, sound_segments(cx, &view.id)),
+                None => inspect(cx, client, promised_segments(cx, &view.id)),
             },
             Step::Listing(lists, chunks) => {
                 chunks.extend(lists.poll(cx.now, client).into_iter().filter_map(|(_, ids)| ids).flatten());
@@ -229,7 +262,7 @@ impl Check {
                 let has_lost = heed(cx, view, client, uploads, inspection);
                 if share > 0.0 {
                     let verifying =
-                        Verifying::begin(cx, view, client, self.number, self.plan.top.take(), share);
+                        Verifying::begin(cx, view, client, self.number, self.plan.top.clone(), self.sample);
                     Step::Verifying(verifying.into(), has_lost, uploads.broken.len())
                 } else {
                     end(cx, view, client, uploads, has_lost)
@@ -247,13 +280,38 @@ impl Check {
                     return false;
                 }
                 self.lacking = std::mem::take(&mut verifying.lacking);
-                end(cx, view, client, uploads, *has_lost || is_broken)
+                let has_lost = *has_lost || is_broken;
+                if ended == Some(true) && self.plan.top.is_none() {
+                    self.sample.note_read(cx, &view.id);
+                    self.blame_earlier_losses(cx, &view.id);
+                }
+                end(cx, view, client, uploads, has_lost)
             }
             Step::Repairing(_) => Step::Over,
             Step::Over => return false,
         };
         true
     }
+
+    /// Reports a loss that a keeper has found by itself, if versions are still missing. Without a loss, they
+    /// were replaced before any keeper got them.
+    fn blame_earlier_losses(&mut self, cx: &mut Context, space: &SpaceId) {
+        for (keeper, found) in &mut self.findings {
+            let key = loss_key(space, keeper);
+            if cx.store.local(&key).is_some() && (!self.lacking.is_empty() || self.plan.share >= 1.0) {
+                found.has_lost |= !self.lacking.is_empty();
+                cx.store.remove_local(&key);
+            }
+        }
+    }
+}
+
+pub(super) fn note_loss(cx: &mut Context, space: &SpaceId, keeper: &NodeId) {
+    cx.store.put_local(&loss_key(space, keeper), &[]);
+}
+
+fn loss_key(space: &SpaceId, keeper: &NodeId) -> Vec<u8> {
+    [HAS_LOST, space.as_bytes(), keeper.as_bytes()].concat()
 }
 
 /// Updates the confirmations after an inspection.
@@ -269,7 +327,7 @@ fn heed(
         uploads.forget_confirmed(cx, view.replica, client);
     } else if answered >= view.replica.members.all_keepers().len() && !inspection.unknown().is_empty() {
         // Another device has stored their chunks in new segments, or a purge has removed them.
-        inspection.unknown().iter().for_each(|segment| cx.store.remove_local(&sound_key(&view.id, segment)));
+        inspection.unknown().iter().for_each(|segment| forget_segment(cx, &view.id, segment));
     } else {
         return false;
     }

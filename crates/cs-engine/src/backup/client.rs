@@ -10,6 +10,7 @@ use cs_identity::{NodeId, OpId};
 use cs_keeper::{Event, Output, Query, Records, Roster, Segment};
 
 use crate::backup::guesses::Guesses;
+use crate::backup::resealing::Originals;
 use crate::backup::{Action, View};
 use crate::base::archive::Archive;
 use crate::base::context::Context;
@@ -24,6 +25,7 @@ pub(super) struct Client {
     pub(super) tasks: VecDeque<Task>,
     pub(super) actions: Vec<Action>,
     pub(super) guesses: Guesses,
+    pub(super) originals: Originals,
 }
 
 /// Why this device has asked a keeper.

@@ -21,6 +21,7 @@ use cs_proto::wire::Listed;
 
 use crate::backup::View;
 use crate::backup::answers::Margin;
+use crate::backup::backups::{BackupId, Numbering};
 use crate::backup::batch::File;
 use crate::backup::client::Client;
 use crate::backup::sender::default_code;
@@ -57,6 +58,7 @@ const AGE_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 #[derive(Default)]
 pub(super) struct Confirmed {
     records: BTreeMap<u64, Record>,
+    pub(super) numbering: Numbering,
     /// All paths with an open version, and perhaps some more. `None` if they are many, or not known.
     pub(super) open_paths: Option<BTreeSet<RelPath>>,
     /// How often records have changed since the start.
@@ -77,8 +79,8 @@ pub(super) struct Confirmed {
 pub(crate) struct Record {
     pub(crate) margin: Margin,
     pub(crate) holders: KeeperFilter,
-    /// The stores that lack none of its chunks.
-    pub(crate) complete_in: KeeperFilter,
+    /// The backups that lack none of its chunks, as bits of the [`Numbering`].
+    pub(super) complete_in: u64,
     /// When they answered, in seconds since 1970. The store has whole minutes.
     unix_s: u32,
     is_doubted: bool,
@@ -94,19 +96,7 @@ impl Record {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct KeeperFilter(u64);
 
-impl<'a> FromIterator<&'a NodeId> for KeeperFilter {
-    fn from_iter<T: IntoIterator<Item = &'a NodeId>>(keepers: T) -> Self {
-        Self(keepers.into_iter().fold(0, |bits, keeper| bits | Self::bits(keeper)))
-    }
-}
-
 impl KeeperFilter {
-    pub(super) const ALL: Self = Self(u64::MAX);
-
-    pub(super) fn intersect(&mut self, other: Self) {
-        self.0 &= other.0;
-    }
-
     pub(super) fn insert(&mut self, keeper: &NodeId) {
         self.0 |= Self::bits(keeper);
     }
@@ -158,22 +148,19 @@ impl Confirmed {
             let (minute, keepers) = rest.split_first_chunk()?;
             // A short row does not have the number of keepers, so they are asked again.
             let margin = Margin { spare, keepers: *keepers.first().unwrap_or(&spare.saturating_add(1)) };
-            // Without a filter in the row, any keeper may be a holder. A single filter stands for both.
-            // Released versions read the holders from the end of the row.
-            let (_, filters) = keepers.as_rchunks();
-            let filter = |bytes: Option<&[u8; 8]>| {
-                bytes.map_or(KeeperFilter::ALL, |it| KeeperFilter(u64::from_le_bytes(*it)))
-            };
+            // Released versions read the holders from the end of the row. Without them, any keeper may be one.
+            let mut words = keepers.as_rchunks().1.iter().rev().map(|it| u64::from_le_bytes(*it));
             let record = Record {
                 margin,
-                holders: filter(filters.last()),
-                complete_in: filter(filters.first()),
+                holders: KeeperFilter(words.next().unwrap_or(u64::MAX)),
+                complete_in: words.next().unwrap_or(0),
                 unix_s: u32::from_le_bytes(*minute).saturating_mul(60),
                 is_doubted: keepers.is_empty(),
             };
             Some((u64::from_le_bytes(*key.last_chunk()?), record))
         };
         let rows = cx.store.local_prefix(&[RECORD, space.as_bytes()].concat());
+        self.numbering = Numbering::load(cx, space);
         self.records = rows.into_iter().filter_map(record).collect();
     }
 
@@ -197,7 +184,7 @@ impl Confirmed {
                     &[margin.spare][..],
                     &minute.to_le_bytes(),
                     &[margin.keepers],
-                    &complete_in.0.to_le_bytes(),
+                    &complete_in.to_le_bytes(),
                     &holders.0.to_le_bytes(),
                 ]
                 .concat(),
@@ -244,7 +231,7 @@ impl Confirmed {
         }
         let (possible, are_all_here) =
             (possible_spare(view.replica), client.roster.expected_back(view, cx.unix_ms()).is_empty());
-        let Self { records, doubt_at, doubts, .. } = self;
+        let Self { records, numbering, doubt_at, doubts, .. } = self;
         *doubts += u32::from(is_due);
         let mut has_weak = false;
         for record in records.values_mut().filter(|record| usize::from(record.margin.spare) < possible) {
@@ -252,8 +239,10 @@ impl Confirmed {
             record.is_doubted |= are_all_here;
             has_weak = true;
         }
-        for store in client.stores(view.links) {
-            for record in records.values_mut().filter(|record| !record.complete_in.may_contain(&store)) {
+        let members = &view.replica.members;
+        let connected = BackupId::among(members, &client.roster.trusted(view.links));
+        for bit in connected.into_iter().filter(|_| members.has_stores()).map(|it| numbering.bit(it)) {
+            for record in records.values_mut().filter(|record| record.complete_in & bit == 0) {
                 (record.is_doubted, has_weak) = (true, true);
             }
         }

@@ -12,7 +12,7 @@ use crate::backup::client::{Question, Task};
 use crate::backup::downloads::Route;
 use crate::backup::lookup::{Origin, ReadChunk};
 use crate::backup::sweep::Sweep;
-use crate::backup::{Action, Keepers, View, confirmed, renewal};
+use crate::backup::{Action, Keepers, View, checks, confirmed, renewal};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::holders::Holders;
@@ -39,7 +39,9 @@ impl Keepers {
             self.store_soon(cx.now);
         }
         self.reservations.forget_ended(cx.now);
-        if self.renewal.take_check(cx.now, view.has_all_keepers(&self.client.roster)) {
+        // Disks take turns, and a visit may be short. So none is waited for.
+        let accounted = self.connected(view.links).len() + self.stores.unplugged().count();
+        if self.renewal.take_check(cx.now, accounted >= view.replica.members.all_keepers().len()) {
             self.heed_lost(cx, view);
             let is_idle = self.uploads.sweep.is_none() && self.is_search_over();
             if self.renewal.begins(cx, view, &self.client, is_idle) {
@@ -113,6 +115,9 @@ impl Keepers {
                 view.send_storing(cx, from, Storing::Reviewed { number, was_damaged });
             }
             Storing::Reviewed { number, was_damaged } => self.checks.take_review(from, number, was_damaged),
+            Storing::Report { store, report } if rights.contains(Rights::WRITE) => {
+                self.reports.take(cx, view.replica, store, report);
+            }
             Storing::Discard { segment, better } if rights.contains(Rights::MANAGE) => {
                 self.stop_if_missing(cx, view);
                 let better: Vec<_> = split_ids(&better).collect();
@@ -148,6 +153,7 @@ impl Keepers {
         data: Option<Vec<u8>>,
     ) {
         self.take_list_part(cx.now, &ReadChunk { origin: Origin::Folder, id, data: data.as_deref() });
+        self.mending.take_chunk(cx, view, &mut self.client, &id, data.as_deref());
         self.uploads.take_own_chunk(cx, view, &mut self.client, id, data);
     }
 
@@ -201,7 +207,9 @@ impl Keepers {
     pub(crate) fn finish(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders) -> Vec<Action> {
         self.run_tasks(cx, view, holders);
         self.uploads.sender.coded.drain(..).for_each(|segment| self.mending.note_new(cx.now, view, segment));
-        if self.mending.advance(cx, view, &mut self.client, !self.uploads.sender.is_idle()) {
+        // A search finds out what the folder can give in the place of a bucket.
+        let must_wait = !self.uploads.sender.is_idle() || view.has_bucket() && self.uploads.is_busy(cx.now);
+        if self.mending.advance(cx, view, &mut self.client, must_wait) {
             self.uploads.look_again(cx.now);
         }
         std::mem::take(&mut self.client.actions)
@@ -258,7 +266,7 @@ impl Keepers {
                 self.on_offer(cx, view, from, offer, before, number);
             }
             Event::Gone(keeper) => {
-                self.store_came_or_went(cx.now, view, &keeper);
+                self.keeper_came_or_went(cx.now, view);
                 self.downloads.read_more(cx, &mut Route { view, client: &mut self.client, holders });
                 self.uploads.on_reserved(cx, view, &mut self.client, keeper, None);
                 if self.uploads.sender.stop_sending_to(&keeper) {
@@ -329,8 +337,12 @@ impl Keepers {
             uploads.rest(if view.has_all_keepers(&client.roster) { cx.now } else { cx.now + OTHERS_LIMIT });
             uploads.confirmed.doubt_soon(cx.now);
             self.renewal.keeper_connected(cx.now, client);
+            if uploads.confirmed.numbering.add(cx, &view.id, &client.stores(view.links)) {
+                uploads.forget_confirmed(cx, view.replica, client);
+            }
         }
         if confirmed::note_offer(cx, &view.id, &from, offer.losses, number) {
+            checks::note_loss(cx, &view.id, &from);
             uploads.forget_confirmed(cx, view.replica, client);
             // Only a renewal looks for old versions.
             self.renewal.renew_now(cx, &view.id);
@@ -344,13 +356,13 @@ impl Keepers {
             self.mending.plan(view, cx.now);
         }
         if before.is_none() {
-            self.store_came_or_went(cx.now, view, &from);
+            self.keeper_came_or_went(cx.now, view);
         }
     }
 
-    /// Asks about all files again. Disks take turns, so the records must name those that are here.
-    fn store_came_or_went(&mut self, now: Duration, view: &View<'_>, keeper: &NodeId) {
-        if view.replica.members.is_store(keeper) && view.replica.members.all_keepers().len() > 1 {
+    /// Asks about all files again. The records must name the backups that can give them now.
+    fn keeper_came_or_went(&mut self, now: Duration, view: &View<'_>) {
+        if view.replica.members.has_stores() && view.replica.members.all_keepers().len() > 1 {
             self.uploads.look_again(now);
         }
     }

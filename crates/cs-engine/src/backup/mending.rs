@@ -7,16 +7,18 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use cs_folder::ChunkId;
 use cs_identity::{NodeId, OpId, Rights};
 use cs_keeper::{Answer, Claims, Query, Segment, info_of, time_to_send, union};
 use cs_proto::wire::Outcome;
 use cs_store::segment::{MAX_SEGMENT, SegmentInfo, object_name};
 
 use crate::backup::View;
-use crate::backup::answers::sound_segments;
+use crate::backup::answers::promised_segments;
 use crate::backup::client::Client;
 use crate::backup::lookup::{Found, Lookup};
-use crate::backup::sender::machines;
+use crate::backup::resealing::Resealing;
+use crate::backup::sender::whole_up_to;
 use crate::backup::whole_shards::WholeShards;
 use crate::base::context::{Context, at_the_latest};
 
@@ -40,6 +42,7 @@ pub(super) struct Mending {
     step: Option<(Step, Duration)>,
     /// The keepers that were sent a shard in this round, or had no room for it.
     tried: BTreeSet<(NodeId, Segment, usize)>,
+    has_begun: bool,
     has_copied: bool,
     /// The bytes that were copied, and the segments that were asked about.
     pub(super) progress: (u64, u64),
@@ -53,6 +56,7 @@ enum Step {
     Info(Job, (NodeId, u32)),
     /// The info was sent. A keeper that refuses the segment does so before its shard is read.
     Offered(Job, SegmentInfo),
+    Resealing(Job, SegmentInfo, Box<Resealing>),
     Reading(Job, SegmentInfo, WholeShards),
     Sent(Job, u32),
 }
@@ -67,6 +71,38 @@ struct Job {
 impl Job {
     fn object(&self, shard: Option<usize>) -> [u8; 32] {
         object_name(&OpId::from_bytes(self.segment), shard)
+    }
+
+    /// Asks keepers for the parts of the shard that the folder did not give, once that has answered.
+    fn read(
+        self,
+        cx: &mut Context,
+        view: &View<'_>,
+        client: &mut Client,
+        info: SegmentInfo,
+        own: Box<Resealing>,
+    ) -> Option<Step> {
+        if !own.is_over() {
+            return Some(Step::Resealing(self, info, own));
+        }
+        let wanted = self.shard..self.shard + 1;
+        let shards =
+            WholeShards::ask(cx, view, client, (self.segment, &info), &self.claims, wanted, &own.data)?;
+        Some(self.send(cx, view, client, info, shards))
+    }
+
+    /// Sends the shard, once all its parts are here.
+    fn send(
+        self,
+        cx: &mut Context,
+        view: &View<'_>,
+        client: &mut Client,
+        info: SegmentInfo,
+        shards: WholeShards,
+    ) -> Step {
+        let Some(bytes) = shards.bytes() else { return Step::Reading(self, info, shards) };
+        client.run(cx, view, |cx, _| cx.send_object(self.to, self.object(Some(self.shard)), &bytes));
+        Step::Sent(self, info.shard_length())
     }
 }
 
@@ -97,18 +133,21 @@ impl Mending {
         }
     }
 
-    /// Begins the next step, unless this device `is_sending` new segments. Returns whether a round has
+    /// Begins the next step, unless it `must_wait` for the uploads. Returns whether a round has
     /// ended that has copied something.
     pub(super) fn advance(
         &mut self,
         cx: &mut Context,
         view: &View<'_>,
         client: &mut Client,
-        is_sending: bool,
+        must_wait: bool,
     ) -> bool {
         self.rests_until.take_if(|at| *at <= cx.now);
         let is_due = self.round_at.take_if(|at| *at <= cx.now).is_some();
         if !is_due && !self.is_busy() {
+            if std::mem::take(&mut self.has_begun) && std::mem::take(&mut client.originals).is_full() {
+                self.plan(view, cx.now + SETTLING);
+            }
             return std::mem::take(&mut self.has_copied);
         }
         let keepers = client.roster.trusted(view.links);
@@ -123,19 +162,20 @@ impl Mending {
             // Each device has an order of its own, so that two rarely copy the same shard.
             let order = cx.random();
             (self.left, self.incomplete, self.tried) =
-                (sound_segments(cx, &view.id), VecDeque::new(), BTreeSet::new());
+                (promised_segments(cx, &view.id), VecDeque::new(), BTreeSet::new());
             self.left.sort_by_cached_key(|segment| *blake3::keyed_hash(&order, segment).as_bytes());
         }
         if self.step.is_none()
             && self.is_busy()
             && self.rests_until.is_none()
-            && !is_sending
+            && !must_wait
             && cx.sending.all != Some(0)
         {
             let (step, names): (fn(Lookup) -> Step, _) = match self.incomplete.pop_front() {
                 Some(segment) => (Step::One, vec![segment]),
                 None => (Step::Page, self.left.split_off(self.left.len().saturating_sub(PAGE))),
             };
+            self.has_begun = true;
             self.progress.1 += names.len() as u64;
             let mut lookup = Lookup::new(keepers, names);
             lookup.advance(cx, view, client);
@@ -162,6 +202,7 @@ impl Mending {
         let next = match step {
             Step::Page(lookup) => {
                 let mut jobs = self.jobs(cx, view, client, lookup);
+                jobs.retain(|job| !client.originals.leaves_out(&job.segment));
                 let first = usize::from(cx.random()[0]) * jobs.len() / 256;
                 jobs.rotate_left(first);
                 self.incomplete.extend(jobs.iter().map(|job| job.segment));
@@ -183,23 +224,32 @@ impl Mending {
                 }
             }
             Step::Reading(job, info, mut shards) => {
-                match (shards.take(cx.now, client, &info, answer), shards.bytes()) {
-                    (Some(false), _) => {
-                        self.plan(view, cx.now + RETRY_AFTER);
-                        None
-                    }
-                    (_, Some(bytes)) => {
-                        client.run(cx, view, |cx, _| {
-                            cx.send_object(job.to, job.object(Some(job.shard)), &bytes)
-                        });
-                        Some(Step::Sent(job, info.shard_length()))
-                    }
-                    (_, None) => Some(Step::Reading(job, info, shards)),
+                if shards.take(cx.now, client, &info, answer) == Some(false) {
+                    return self.plan(view, cx.now + RETRY_AFTER);
                 }
+                Some(job.send(cx, view, client, info, shards))
             }
             other => Some(other),
         };
         self.step = next.map(|step| (step, until));
+    }
+
+    /// Takes a chunk that the folder has read, if it belongs to this work.
+    pub(super) fn take_chunk(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        client: &mut Client,
+        id: &ChunkId,
+        content: Option<&[u8]>,
+    ) {
+        self.step = match self.step.take() {
+            Some((Step::Resealing(job, info, mut own), until)) => {
+                own.take(view, client, id, content);
+                job.read(cx, view, client, info, own).map(|step| (step, until))
+            }
+            other => other,
+        };
     }
 
     /// Takes a keeper's answer about any object that this device has sent.
@@ -217,15 +267,8 @@ impl Mending {
         let Some((step, until)) = self.step.take() else { return };
         let next = match step {
             Step::Offered(job, info) if of == (job.to, job.object(None)) && outcome == Outcome::Kept => {
-                let shards = WholeShards::ask(
-                    cx,
-                    view,
-                    client,
-                    (job.segment, &info),
-                    &job.claims,
-                    job.shard..job.shard + 1,
-                );
-                shards.map(|shards| Step::Reading(job, info, shards))
+                let own = Resealing::begin(view, client, &job.segment, &info);
+                job.read(cx, view, client, info, own.into())
             }
             Step::Sent(job, length)
                 if of == (job.to, job.object(Some(job.shard))) && outcome == Outcome::Kept =>
@@ -254,6 +297,7 @@ impl Mending {
     fn jobs(&mut self, cx: &Context, view: &View<'_>, client: &Client, lookup: Lookup) -> Vec<Job> {
         let are_all_here = client.roster.expected_back(view, cx.unix_ms()).is_empty();
         let is_store = |keeper: &NodeId| view.replica.members.is_store(keeper);
+        let whole_up_to = whole_up_to(&view.replica.members);
         let leaver = self.leaving.as_ref().map(|(keeper, _)| *keeper);
         let job = |(segment, Found { mut claims, enough, total, .. })| {
             claims.retain(|_, shards| *shards != 0);
@@ -270,7 +314,7 @@ impl Mending {
             // The shard that seems to be missing may be on a keeper that is away.
             let missing =
                 (0..total.min(64).into()).find(|shard| staying & 1 << shard == 0).filter(|_| are_all_here);
-            let is_whole = machines(&view.replica.members) >= total.into();
+            let is_whole = whole_up_to >= total.into();
             let needed_by = |it: &NodeId| match claims.get(it).copied().unwrap_or(0) {
                 has if suffice(has) => None,
                 has if is_store(it) && is_whole => Some(has.trailing_ones() as usize),

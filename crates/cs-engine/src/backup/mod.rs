@@ -25,6 +25,7 @@
 //! | `disks` | reads such vaults for a recovery |
 //! | `stores` | knows where the disks and buckets are that count as keepers |
 //! | `mending` | copies shards to and from them |
+//! | `resealing` | makes such shards from the folder |
 //! | `whole_shards` | reads shards for that, and for `repacking` |
 //! | `search` | chooses the files about which keepers are asked next |
 //! | `batch` | has these files, and their chunks page by page |
@@ -35,6 +36,8 @@
 //! | `packing` | compresses chunks before they are sealed |
 //! | `sender` | packs chunks into segments, and sends their shards |
 //! | `confirmed` | knows which versions the keepers have confirmed |
+//! | `backups` | tells the disks, the buckets and the machines apart |
+//! | `reports` | remembers what each of these had, and informs the other devices |
 //! | `sweep` | finds what is in use, and packs half-empty segments again |
 //! | `renewal` | reports weekly what is in use, so that keepers can remove the rest |
 //! | `clearing` | removes the chunks of a purged path from keepers |
@@ -53,6 +56,7 @@
 
 mod advice;
 mod answers;
+mod backups;
 mod batch;
 mod checks;
 mod clearing;
@@ -73,6 +77,8 @@ pub(crate) mod purged_segments;
 pub(crate) mod recoverable;
 mod renewal;
 mod repacking;
+mod reports;
+mod resealing;
 mod reservations;
 mod search;
 mod sender;
@@ -108,6 +114,7 @@ use uploads::Uploads;
 use vault::VaultState;
 
 pub(crate) use answers::is_sound;
+pub(crate) use backups::BackupId;
 pub(crate) use checks::CheckPlan;
 pub(crate) use clearing::Order;
 pub(crate) use confirmed::{RECENT, Record, possible_spare};
@@ -116,6 +123,7 @@ pub(crate) use disks::KeeperDisk;
 pub(crate) use downloads::KEEPERS;
 pub(crate) use history::Items;
 pub(crate) use packing::outdated_problems;
+pub(crate) use sender::spreads_over_stores;
 pub(crate) use terms::KeeperTerms;
 pub(crate) use view::{OldVersion, View, patience_ms};
 
@@ -128,6 +136,7 @@ pub(crate) struct Keepers {
     downloads: Downloads,
     pub(crate) disks: Disks,
     pub(crate) stores: stores::StoreNews,
+    pub(crate) reports: reports::Reports,
     mending: mending::Mending,
     renewal: Renewal,
     clearing: Clearing,
@@ -166,6 +175,7 @@ impl Keepers {
     /// Loads the confirmations and the distrusted keepers of earlier runs.
     pub(crate) fn load(&mut self, cx: &Context, replica: &Replica) {
         self.uploads.confirmed.load(cx, &replica.id);
+        self.reports.load(cx, &replica.id);
         self.uploads.broken = answers::broken_segments(cx, &replica.id);
         self.client.roster.load(&cx.store, &replica.id, replica.members.all_keepers());
     }
@@ -175,9 +185,10 @@ impl Keepers {
         self.client.roster.connected(links)
     }
 
-    /// Returns the disks and buckets among them.
-    pub(crate) fn connected_stores(&self, links: &Links) -> Vec<NodeId> {
-        self.client.stores(links)
+    /// Whether one backup has confirmed all chunks of a version.
+    pub(crate) fn is_complete_in(&self, version: &OpId, backup: BackupId) -> bool {
+        self.record(version)
+            .is_some_and(|it| it.complete_in & self.uploads.confirmed.numbering.bit(backup) != 0)
     }
 
     /// Returns [`KEEPERS`] and its window if a keeper is connected, or its disk is being read.

@@ -65,6 +65,20 @@ impl Sealer {
     }
 }
 
+/// Returns a chunk as a [`Sealer`] has sealed it earlier, judged by the `length` of the result.
+pub(super) fn seal_again(
+    secret: &StorageSecret,
+    key: &ChunkKey,
+    compressor: &mut Compressor,
+    content: &[u8],
+    length: usize,
+) -> Option<Vec<u8>> {
+    let frames = compressor.pack(content).into_iter().chain(plain_frame(content));
+    let packed = frames.map(|frame| secret.seal_packed(key, content, &padded(frame)));
+    let all = packed.chain(std::iter::once_with(|| secret.seal(key, content)));
+    all.map(|sealed| sealed.bytes).find(|bytes| bytes.len() == length)
+}
+
 /// Returns the content of a sealed chunk, plain or packed.
 pub(super) fn open(secret: &StorageSecret, key: &ChunkKey, id: &ChunkId, sealed: &[u8]) -> Option<Vec<u8>> {
     secret.open(key, id, sealed).or_else(|_| secret.open_packed(key, id, sealed, unpack)).ok()

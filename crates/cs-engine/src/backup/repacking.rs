@@ -147,7 +147,7 @@ impl Repacking {
                         _ if self.wanted.is_empty() => return Some(Outcome::Emptied),
                         Then::Read if sender.keepers_have_room(view, client, self.wanted_bytes(info)) => {
                             let (of, data) = ((self.segment, info), 0..info.coding.data());
-                            WholeShards::ask(cx, view, client, of, &self.claims, data)
+                            WholeShards::ask(cx, view, client, of, &self.claims, data, &[])
                                 .map_or(Step::Failed, Step::Reading)
                         }
                         Then::Wait => Step::Sending { ask_at: cx.now + ASK_EVERY },

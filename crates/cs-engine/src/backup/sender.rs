@@ -211,7 +211,7 @@ impl Sender {
         let is_ready = |keeper: &NodeId| !self.late.contains(keeper);
         // Every store gets a copy, so that it is a whole backup by itself (NODE-145). Of a coded segment it
         // gets the first shard here, and `mending` adds the others.
-        let is_whole = coding.is_copies() || machines(&view.replica.members) >= coding.total();
+        let is_whole = coding.is_copies() || whole_up_to(&view.replica.members) >= coding.total();
         self.coded.extend((!coding.is_copies()).then(|| object_name(&id, Some(0))));
         let (stores, others): (Vec<_>, Vec<_>) =
             client.roster.trusted_offers(view.links).partition(|(it, _)| is_whole && view.links[it].is_store);
@@ -304,8 +304,21 @@ pub(super) fn default_code(members: &Members, keepers: usize) -> AnyCode {
     AnyCode::for_nodes(keepers.min(machines(members)))
 }
 
+/// Whether a policy asks for more shards than there are machines, so that stores hold single shards.
+pub(crate) fn spreads_over_stores(members: &Members) -> bool {
+    let wanted = members.stated_policies().into_values().filter_map(|it| it.redundancy);
+    let mut codes = wanted.map(|it| code_of_policy(members, Some((it.data, it.parity))));
+    members.has_stores()
+        && codes.any(|code| code.data_shards() > 1 && code.total_shards() > machines(members))
+}
+
+/// Returns the most shards of a code of which each store gets enough to be read alone.
+pub(super) fn whole_up_to(members: &Members) -> usize {
+    if spreads_over_stores(members) { machines(members) } else { usize::MAX }
+}
+
 /// Returns the number of keepers that are no stores.
-pub(super) fn machines(members: &Members) -> usize {
+fn machines(members: &Members) -> usize {
     members.all_keepers().iter().filter(|it| !members.is_store(it)).count()
 }
 

@@ -30,6 +30,12 @@ pub(crate) const MAX_TERMS: usize = 16 << 10;
 pub(crate) struct StoreTerms {
     pub(crate) place: Place,
     pub(crate) hold_s: u64,
+    /// How many times a manager has moved it.
+    #[serde(default)]
+    pub(crate) moves: u32,
+    /// Whether its owner wants later folders in it.
+    #[serde(default)]
+    pub(crate) is_for_all: bool,
 }
 
 impl StoreTerms {
@@ -45,6 +51,24 @@ pub(crate) struct StoreRecord {
     pub(crate) is_agreed: bool,
     /// The statement whose box was taken last.
     pub(crate) statement: Option<[u8; 32]>,
+}
+
+impl StoreRecord {
+    /// Takes the terms that a manager has stated. Only one that `is_own` can send this device to another place.
+    fn updated(self, mut terms: StoreTerms, is_own: bool) -> Self {
+        if terms.moves < self.terms.moves {
+            return self;
+        }
+        let stays = self.is_agreed && (terms.moves == self.terms.moves || self.statement.is_none());
+        terms.is_for_all = stays && self.terms.is_for_all || is_own && terms.is_for_all;
+        if stays {
+            let stated = std::mem::replace(&mut terms.place, self.terms.place);
+            if stated.address == terms.place.address {
+                terms.place.credentials = stated.credentials.or(terms.place.credentials);
+            }
+        }
+        Self { terms, is_agreed: stays || is_own, statement: self.statement }
+    }
 }
 
 /// What passes between a space and the stand-ins of its stores, besides messages.
@@ -200,15 +224,10 @@ pub(crate) fn learn(
         if known.statement != Some(id)
             && let Some(box_key) = box_key(key, &statement.author)
             && let Ok(plain) = epoch::open_operation(&box_key, area.to_string().as_bytes(), &sealed)
-            && let Ok(mut terms) = serde_json::from_slice::<StoreTerms>(&plain)
+            && let Ok(terms) = serde_json::from_slice::<StoreTerms>(&plain)
         {
-            if known.is_agreed {
-                // No statement sends a device to another directory or server than its user has agreed to.
-                let stated = std::mem::replace(&mut terms.place, known.terms.place).credentials;
-                terms.place.credentials = stated.or(terms.place.credentials);
-            }
-            let is_agreed = known.is_agreed || is_own(cx, &statement.author);
-            keep(cx, &area, Some(&StoreRecord { terms, is_agreed, statement: Some(id) }));
+            let record = known.updated(terms, is_own(cx, &statement.author));
+            keep(cx, &area, Some(&StoreRecord { statement: Some(id), ..record }));
         }
     }
 }
@@ -276,7 +295,7 @@ fn statements(replica: &Replica) -> impl Iterator<Item = (Area, &Signed<Statemen
     })
 }
 
-fn box_key(key: &Key, other: &NodeId) -> Option<PathKey> {
+pub(crate) fn box_key(key: &Key, other: &NodeId) -> Option<PathKey> {
     let secret = blake3::derive_key("cosync 2026 box with the terms of a store", &*key.shared_with(other)?);
     Some(EpochRoot::generate(secret).root_key())
 }

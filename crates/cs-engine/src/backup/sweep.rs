@@ -19,7 +19,7 @@ use cs_store::segment::MAX_SEGMENT;
 use crate::backup::client::{Client, Question, Task};
 use crate::backup::packing::{has_packed, most_packed};
 use crate::backup::uploads::Uploads;
-use crate::backup::{View, renewal};
+use crate::backup::{View, answers, renewal};
 use crate::base::context::Context;
 use crate::base::troubles::Improved;
 
@@ -28,6 +28,8 @@ use crate::base::troubles::Improved;
 pub(super) struct Sweep {
     /// The segments in use, each with the most bytes and the number of its chunks that are in use.
     in_use: BTreeMap<Segment, (u64, u64)>,
+    /// The segments of old versions that expire before keepers would remove them.
+    pub(super) expiring: BTreeSet<Segment>,
     /// A keeper that has the info of a segment.
     holders: BTreeMap<Segment, NodeId>,
     /// The segments whose chunks count as missing.
@@ -120,7 +122,7 @@ impl Uploads {
             Step::Weighing { emptied }
                 if emptied < sweep.emptied.len() && sweep.repeats < SEGMENTS_OF_CHUNK =>
             {
-                (sweep.in_use, sweep.found) = Default::default();
+                (sweep.in_use, sweep.expiring, sweep.found) = Default::default();
                 (sweep.step, sweep.repeats) = (Step::Finding, sweep.repeats + 1);
                 self.sweep = Some(sweep);
                 self.look_for_all(cx.now, client);
@@ -133,6 +135,8 @@ impl Uploads {
                     weights().map(|it| it.0).sum(),
                     weights().map(|it| it.1).sum(),
                 );
+                sweep.expiring.retain(|segment| !sweep.in_use.contains_key(segment));
+                answers::set_expiring(cx, &view.id, sweep.expiring);
                 renewal::note_complete_since(cx, &view.id, sweep.lost_until);
                 client.tasks.push_back(Task::Renew(sweep.in_use.into_keys().collect()));
             }

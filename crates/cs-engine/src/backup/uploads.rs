@@ -19,6 +19,7 @@ use cs_keeper::{Query, Segment};
 use cs_proto::wire::{FoundChunk, split_ids};
 
 use crate::backup::answers::{Looked, Margin, is_sound, note_sound};
+use crate::backup::backups::BackupId;
 use crate::backup::batch::{self, Batch, Kind, Version};
 use crate::backup::client::{Client, Question, Task};
 use crate::backup::confirmed::Confirmed;
@@ -26,7 +27,7 @@ use crate::backup::duplicates::Duplicates;
 use crate::backup::packing::{Sealer, outdated_readers};
 use crate::backup::reservations::{REPEAT_EVERY, Reserver};
 use crate::backup::search::{self, SEARCH_AFTER, Search};
-use crate::backup::sender::{Sender, machines, possible_survival};
+use crate::backup::sender::{Sender, possible_survival, whole_up_to};
 use crate::backup::sweep::Sweep;
 use crate::backup::{Action, View};
 use crate::base::context::Context;
@@ -117,6 +118,7 @@ impl Uploads {
     /// Asks the keepers about all files again, from the first one on.
     pub(super) fn look_for_all(&mut self, now: Duration, client: &mut Client) {
         self.confirmed.doubt_all();
+        client.originals = Default::default();
         self.search.abort();
         self.drop_batches(client);
         self.store_soon(now, client);
@@ -360,7 +362,9 @@ impl Uploads {
         let Some(mut batch) = self.batch.take() else { return };
         let least = possible_survival(view, client, batch.wanted);
         let may_read_back = cx.receiving.all != Some(0) && !view.has_full_writer();
-        let (stores, machines) = (client.stores(view.links), machines(&view.replica.members));
+        let members = &view.replica.members;
+        let (backups, whole_up_to) =
+            (BackupId::among(members, &client.roster.trusted(view.links)), whole_up_to(members));
         batch.names.clear();
         let mut needed = Vec::new();
         for looked in std::mem::take(&mut batch.page).into_values() {
@@ -373,11 +377,18 @@ impl Uploads {
                 continue;
             }
             let (margin, segment) = looked.readable(counts).unzip();
-            let complete_in = stores
-                .iter()
-                .filter(|store| looked.is_complete_in(store, machines, |it| self.is_readable(it)));
-            batch.note_kept(&looked, margin, complete_in.collect());
-            if let Some(sweep) = self.sweep.as_mut().filter(|_| is_in_use) {
+            let complete = backups.iter().filter(|backup| {
+                let belong = |keeper: &NodeId| BackupId::of(members, keeper) == **backup;
+                looked.is_complete_in(belong, whole_up_to, |it| self.is_readable(it))
+            });
+            let complete_in = complete.fold(0, |bits, backup| bits | self.confirmed.numbering.bit(*backup));
+            batch.note_kept(&looked, margin, complete_in);
+            if (complete_in.count_ones() as usize) < backups.len() && view.has_bucket() {
+                looked.segments.keys().for_each(|it| client.originals.note(*it, looked.chunk.id));
+            }
+            if let Some(sweep) = self.sweep.as_mut().filter(|_| !is_in_use) {
+                sweep.expiring.extend(segment);
+            } else if let Some(sweep) = &mut self.sweep {
                 sweep.note(&looked.chunk, segment);
                 if is_kept && let [file] = &batch.files[..] {
                     sweep.note_found(&file.path, looked.chunk.id);

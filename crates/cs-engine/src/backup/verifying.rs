@@ -12,6 +12,7 @@ use cs_proto::wire::{ABILITY_REVIEW, Storing};
 
 use crate::backup::View;
 use crate::backup::batch;
+use crate::backup::checks::Sample;
 use crate::backup::client::{Client, Task};
 use crate::backup::confirmed::Confirmed;
 use crate::backup::lookup::{Lists, Origin, ReadChunk};
@@ -28,8 +29,8 @@ pub(super) struct Verifying {
     top: Option<RelPath>,
     /// The last path that was planned. `None` before the first, and `Some(None)` after the last.
     last: Option<Option<RelPath>>,
-    /// A chunk is read if the beginning of its ID, plus the first number, is at most the second.
-    sample: (u32, u32),
+    /// A chunk is read if the beginning of its ID is in this range.
+    sample: Sample,
     lists: Lists,
     planned: VecDeque<(OpId, ChunkId)>,
     /// The first bytes of the chunks that were planned lately. Versions of a file share most chunks.
@@ -45,19 +46,18 @@ pub(super) struct Verifying {
 }
 
 impl Verifying {
-    /// Begins to read a `share` of the chunks at and below `top`.
+    /// Begins to read a sample of the chunks at and below `top`.
     pub(super) fn begin(
         cx: &mut Context,
         view: &View<'_>,
         client: &Client,
         number: u64,
         top: Option<RelPath>,
-        share: f64,
+        sample: Sample,
     ) -> Self {
         let mut reviewing = BTreeSet::from_iter(client.roster.trusted(view.links));
         reviewing.retain(|keeper| view.links[keeper].can(ABILITY_REVIEW));
         reviewing.iter().for_each(|keeper| view.send_storing(cx, *keeper, Storing::Review { number }));
-        let sample = (start_of(&cx.random()), (share * f64::from(u32::MAX)) as u32);
         let (lists, planned, known, reading, lacking, damaged) = Default::default();
         Self {
             top,
@@ -132,8 +132,8 @@ impl Verifying {
     }
 
     fn plan(&mut self, version: OpId, chunks: impl Iterator<Item = ChunkId>) {
-        let (turn, most) = self.sample;
-        let chosen = chunks.filter(|id| start_of(id).wrapping_add(turn) <= most);
+        let sample = self.sample;
+        let chosen = chunks.filter(|id| sample.contains(start_of(id)));
         let new = chosen.filter(|id| self.known.insert(std::array::from_fn(|at| id[at])));
         self.planned.extend(new.map(|id| (version, id)));
     }

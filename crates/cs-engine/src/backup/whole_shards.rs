@@ -12,7 +12,7 @@ use cs_store::segment::{Piece, SegmentInfo};
 use crate::backup::View;
 use crate::backup::client::Client;
 use crate::backup::flow::Flow;
-use crate::backup::sources::ShardRead;
+use crate::backup::sources::{ShardRead, Source};
 use crate::base::context::Context;
 
 pub(super) struct WholeShards {
@@ -24,6 +24,7 @@ pub(super) struct WholeShards {
 
 impl WholeShards {
     /// Asks for some shards, or for what they are computed from. `None` if too few shards are left.
+    /// Where a `guess` of the data shards is right, nothing is asked.
     pub(super) fn ask(
         cx: &mut Context,
         view: &View<'_>,
@@ -31,6 +32,7 @@ impl WholeShards {
         (segment, info): (Segment, &SegmentInfo),
         claims: &Claims,
         shards: Range<usize>,
+        guess: &[u8],
     ) -> Option<Self> {
         let (length, speed) = (info.shard_length(), |_: &NodeId| Flow::default().speed(Duration::ZERO));
         let pieces = |shard| {
@@ -40,14 +42,18 @@ impl WholeShards {
         let mut claims = claims.clone();
         claims.retain(|keeper, _| client.roster.offers().contains_key(keeper));
         let part = |piece| ShardRead::plan(info, &claims, &piece, true, speed);
-        let parts: Vec<ShardRead> = shards.flat_map(pieces).map(part).collect::<Option<_>>()?;
+        let mut parts: Vec<ShardRead> = shards.flat_map(pieces).map(part).collect::<Option<_>>()?;
         let mut open = BTreeMap::new();
-        for (part, sources) in parts.iter().map(|part| &part.sources).enumerate() {
-            for (source, places) in sources.iter().map(|source| &source.places).enumerate() {
+        for (part, sources) in parts.iter_mut().map(|part| &mut part.sources).enumerate() {
+            for (source, Source { places, bytes }) in sources.iter_mut().enumerate() {
                 let cost = |it: &NodeId| {
                     (client.roster.distrusts(it), view.links.get(it).map(|link| link.is_bucket))
                 };
                 let (keeper, piece) = *places.iter().min_by_key(|(keeper, _)| cost(keeper))?;
+                *bytes = guessed(info, guess, piece).map(<[u8]>::to_vec);
+                if bytes.is_some() {
+                    continue;
+                }
                 open.insert(
                     client.ask_directly(cx, view, keeper, Query::Piece(segment, piece)),
                     (part, source, piece),
@@ -83,4 +89,11 @@ impl WholeShards {
         let all = || self.parts.iter().map(ShardRead::bytes).collect::<Option<Vec<_>>>();
         self.open.is_empty().then(|| all().unwrap_or_default().concat())
     }
+}
+
+/// Returns a piece out of a guess of the data shards, if it has the right hashes.
+fn guessed<'a>(info: &SegmentInfo, guess: &'a [u8], piece: Piece) -> Option<&'a [u8]> {
+    let row = if info.coding.is_copies() { 0 } else { piece.shard };
+    let start = row * info.shard_length() as usize + piece.offset as usize;
+    guess.get(start..start + piece.length as usize).filter(|it| info.is_intact(piece.shard, piece.offset, it))
 }

@@ -35,6 +35,7 @@ pub(crate) fn of_space(node: &Node, space: &Space) -> Vec<Condition> {
     all.extend(succession::too_old(cx, peers, &space.replica.members));
     all.extend(clocks::clock_problems(cx, peers, space));
     all.extend(guests::guest_problems(cx, spaces, space));
+    all.extend(no_backup(node, space));
     all.extend(vouching::notices(cx, spaces, space));
     for mass in overwrites::list(cx, space, spaces.len() > 1).into_iter().filter(|mass| mass.is_news) {
         let text = format!("{} has overwritten {} files.", mass.by, mass.files);
@@ -44,6 +45,19 @@ pub(crate) fn of_space(node: &Node, space: &Space) -> Vec<Condition> {
         );
     }
     all.into_iter().map(|it| it.in_space(&space.id, &space.name)).collect()
+}
+
+/// Reports an own folder without a backup, beside others that have one. A directory of guests is in its outer space.
+fn no_backup(Node { cx, spaces, .. }: &Node, space: &Space) -> Option<Condition> {
+    let is_own = |it: &Space| it.files.dir.is_some() && it.replica.members.may_invite(cx).is_ok();
+    let has_backup = |it: &Space| !it.replica.members.all_keepers().is_empty();
+    let is_left_out = !has_backup(space)
+        && is_own(space)
+        && space.guest_share.place().is_none()
+        && spaces.values().any(|other| has_backup(other) && is_own(other));
+    let remedy =
+        "`cosync attach PLACE --space NAME` adds a disk or a bucket, and `cosync invite --keeper` a machine.";
+    is_left_out.then(|| Condition::new(Kind::NoBackup, Kind::NoBackup.summary()).with_remedy(remedy))
 }
 
 /// Returns the conditions that belong to no single space.

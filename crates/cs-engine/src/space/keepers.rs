@@ -14,6 +14,7 @@ use crate::base::fault::Fault;
 use crate::base::holders::Holders;
 use crate::files::FolderState;
 use crate::files::gate::Instruction;
+use crate::history::copies::Check;
 use crate::history::restore::Past;
 use crate::history::retention::Schedule;
 use crate::space::Space;
@@ -64,6 +65,9 @@ impl Space {
     pub(crate) fn on_keepers_timeout(&mut self, cx: &mut Context) {
         self.read_rules(cx);
         self.with_keepers(cx, Keepers::on_timeout);
+        if self.keepers.reports.take_look(cx.now) {
+            report_backups(self, cx, None);
+        }
     }
 
     pub(crate) fn on_keeping(&mut self, cx: &mut Context, peer: NodeId, what: Keeping) -> Result<(), Fault> {
@@ -159,4 +163,24 @@ impl Space {
             self.take_operations(cx, some.iter().map(|bytes| bytes.as_slice()));
         }
     }
+}
+
+/// Notes what the backups in reach have, and informs the other devices.
+pub(crate) fn report_backups(space: &mut Space, cx: &mut Context, check: Option<&Check>) {
+    if space.keepers.is_keeper() || cx.is_reader || space.replica.members.all_keepers().is_empty() {
+        return;
+    }
+    let mut copies = space.copies();
+    copies.check = check;
+    let is_steady = space.keepers.is_search_over() && !space.keepers.connected(&space.links).is_empty();
+    let lag = match check {
+        Some(check) if check.query.path.is_none() => copies.lag_at(cx, None),
+        None if is_steady => copies.lag(cx, &space.lag),
+        _ => None,
+    };
+    let summary = copies.summary;
+    for (backup, report) in lag.map(|lag| copies.backup_reports(cx, &lag)).unwrap_or_default() {
+        space.keepers.reports.set(cx, &space.id, backup, report);
+    }
+    space.keepers.reports.send(cx, &space.replica, &space.links, &summary);
 }

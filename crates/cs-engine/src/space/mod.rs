@@ -24,7 +24,7 @@ mod folder;
 pub(crate) mod groups;
 pub(crate) mod guests;
 mod holes;
-mod keepers;
+pub(crate) mod keepers;
 mod local_edits;
 pub(crate) mod merge;
 mod messages;

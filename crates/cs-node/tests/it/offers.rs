@@ -85,7 +85,7 @@ fn a_server_takes_spaces_only_from_devices_with_its_line_and_all_share_its_room(
 
     laptop.json(&["down"]);
     laptop.up(&[]);
-    laptop.json(&["share", lab.folder("photos", &[("b", "picture")]).to_str().unwrap(), "--with", &id]);
+    laptop.json(&["share", lab.folder("photos", &[("b", "picture")]).to_str().unwrap()]);
     until("both spaces in one room", || match rooms(&server)[..] {
         [(a @ 1.., room_a), (b @ 1.., room_b)] => {
             (room_a + b == 1_500_000 && room_b + a == 1_500_000).then_some(())

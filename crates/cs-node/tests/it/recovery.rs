@@ -176,3 +176,38 @@ fn a_new_key_names_the_disks_that_it_does_not_open_yet() {
     let said = device.run(&["device", "recovery-key"]).err;
     assert!(said.contains("away/backup") && !said.contains("here/backup"), "{said}");
 }
+
+/// NODE-122, NODE-144.
+#[test]
+fn a_later_folder_reaches_a_disk_that_was_away_and_comes_back_by_its_name() {
+    let lab = Lab::new();
+    let (device, disk) = (lab.node("device"), lab.folder("usb", &[]).join("backup"));
+    device.share(&lab.folder("notes", &[("one", "one")]), &[]);
+    device.json(&["attach", disk.to_str().unwrap()]);
+    let key = device.json(&["device", "recovery-key"])["key"].as_str().unwrap().to_owned();
+    until_backed_up(&device);
+    fs::rename(&disk, lab.path("unplugged")).unwrap();
+    let said = device.run(&["share", lab.folder("photos", &[("two", "two")]).to_str().unwrap()]).out;
+    assert!(said.contains("gets a backup of `photos`"), "{said}");
+    assert_eq!((device.run(&["safe", "--backup", "-s", "photos"]).code, disk.exists()), (1, false));
+
+    fs::rename(lab.path("unplugged"), &disk).unwrap();
+    until_backed_up(&device);
+    let options = ["--at", "now", "--from", disk.to_str().unwrap()];
+    assert_eq!(recover(&lab, &lab.node("new"), &key, "back", &options), 0);
+    assert_eq!(fs::read_to_string(lab.path("back/photos/two")).unwrap(), "two");
+}
+
+#[test]
+fn all_views_name_a_folder_without_a_backup_beside_one_that_has_one() {
+    let lab = Lab::new();
+    let (device, disk) = (lab.node("device"), lab.folder("usb", &[]).join("backup"));
+    device.share(&lab.folder("notes", &[]), &[]);
+    device.json(&["attach", disk.to_str().unwrap(), "--space", "notes"]);
+    let photos = lab.folder("photos", &[]);
+    for command in [&["share", photos.to_str().unwrap()][..], &["status"], &["doctor"], &["safe", "--backup"]]
+    {
+        let done = device.run(command);
+        assert!((done.out + &done.err).contains("has no backup"), "{command:?}");
+    }
+}

@@ -36,6 +36,10 @@ pub struct Backup {
     pub not_backed_up: Option<u64>,
     /// How many of these were on a disk when it was last plugged in, within the last week.
     pub on_unplugged_disk: u64,
+    /// How many more of these may be in a backup that this device does not reach.
+    pub unknown: u64,
+    /// Each disk, each bucket, and the keeper machines.
+    pub each: Vec<SingleBackup>,
     /// Why not, and what to do.
     pub why: Option<String>,
     /// The policy, as the text of a [`Retention`](crate::api::Retention).
@@ -47,6 +51,58 @@ pub struct Backup {
     pub unread: u64,
     /// The moments that stay until they are released, in Unix milliseconds, by their names.
     pub moments: BTreeMap<String, u64>,
+}
+
+impl Backup {
+    /// Returns the number of files that a backup is known to lack.
+    #[must_use]
+    pub fn lacking(&self) -> u64 {
+        self.not_backed_up.unwrap_or(0).saturating_sub(self.on_unplugged_disk + self.unknown)
+    }
+}
+
+/// One disk, one bucket, or all keeper machines of a space together. Times are in Unix milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct SingleBackup {
+    /// The ID of the disk or bucket. `None` for the machines.
+    pub store: Option<String>,
+    /// Its address, or the names of the machines.
+    pub name: String,
+    /// Whether this device can use it now.
+    pub reach: BackupReach,
+    /// How many of the present files it would not bring back. `None` if that is not known.
+    pub lacking: Option<u64>,
+    /// Whether a policy gives it only some shards, so that it needs the other keepers.
+    pub is_part: bool,
+    /// When a device last reached it.
+    pub seen_unix_ms: Option<u64>,
+    /// When it was last known to have every file.
+    pub complete_unix_ms: Option<u64>,
+    /// The IDs of the recovery keys that are known to open it, the newest first.
+    pub keys: Vec<String>,
+    /// Whether the space has a newer key than these.
+    pub lacks_newest_key: bool,
+    /// When a check last read it and found no fault.
+    pub verified_unix_ms: Option<u64>,
+    /// How many millionths of it that check has read.
+    pub verified_ppm: u32,
+}
+
+/// Whether this device can use a [`SingleBackup`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum BackupReach {
+    /// It answers.
+    Connected,
+    /// It should work, and does not. That fails a check.
+    Unusable,
+    /// It is unplugged, or only other devices use it.
+    #[default]
+    #[serde(other)]
+    Away,
 }
 
 /// The options of [`Call::NameMoment`](crate::api::Call::NameMoment).

@@ -95,6 +95,7 @@ kinds! {
 
     // Backups
     BackupAtRisk: Fault, LISTED, "The backup is at risk.";
+    NoBackup: Notice, APART, "This folder has no backup, unlike others.";
     CopyDisproved: Fault, APART, "A device or keeper cannot show content that it claims to have.";
     NoRecoveryKey: Action, APART, "The backup needs a new recovery key.";
     RecoveryIncomplete: Fault, LISTED, "The recovery is not complete.";

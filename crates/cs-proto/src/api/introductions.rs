@@ -46,6 +46,9 @@ pub struct Recipient {
     pub is_keeper: bool,
     /// Whether there is a session with it.
     pub connected: bool,
+    /// Whether it is a server to which `cosync share` sends each new folder.
+    #[serde(default)]
+    pub is_for_all: bool,
 }
 
 /// The open offers, and the servers of this device.
@@ -121,6 +124,9 @@ pub struct ServerLine {
 pub struct AttachQuery {
     /// The text that `cosync serve` printed.
     pub line: String,
+    /// Whether `cosync share` sends it later folders.
+    #[serde(default)]
+    pub is_for_all: bool,
     /// The time limit in seconds.
     #[serde(default)]
     pub limit_s: Option<u64>,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Checked, DeviceHolding};
+use crate::api::{BackupReach, Checked, DeviceHolding, SingleBackup};
 
 /// The options of [`Call::Copies`](crate::api::Call::Copies).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +107,12 @@ pub struct Safety {
     /// How many of these were on a disk when it was last plugged in, within the last week.
     #[serde(default)]
     pub on_unplugged_disk: u64,
+    /// How many more of these may be in a backup that this device does not reach.
+    #[serde(default)]
+    pub backup_unknown: u64,
+    /// Each disk, each bucket, and the keeper machines.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<SingleBackup>,
     /// Why not, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why_not_backed_up: Option<String>,
@@ -147,10 +153,19 @@ impl Safety {
         self.only_here == 0 && self.unaccounted == 0 && self.unchecked.is_none()
     }
 
-    /// Returns whether every file would come back after the loss of all devices.
+    /// Returns whether every file would come back after the loss of all devices, from each backup that
+    /// should be in reach.
     #[must_use]
     pub fn is_backed_up(&self) -> bool {
-        self.not_backed_up == Some(0) && self.unchecked.is_none()
+        self.not_backed_up == Some(0)
+            && self.unchecked.is_none()
+            && self.backups.iter().all(|it| it.reach != BackupReach::Unusable)
+    }
+
+    /// Returns the number of files that a backup is known to lack.
+    #[must_use]
+    pub fn lacking_in_backup(&self) -> u64 {
+        self.not_backed_up.unwrap_or(0).saturating_sub(self.on_unplugged_disk + self.backup_unknown)
     }
 
     /// Counts a file that keepers have confirmed. `spare` keepers may be lost without losing it.

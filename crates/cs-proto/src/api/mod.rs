@@ -46,7 +46,7 @@ mod waiting;
 mod withheld;
 
 pub use absent::{Absent, AbsentEntry, Layout};
-pub use backup::{Backup, Backups, BackupsQuery, NameMoment};
+pub use backup::{Backup, BackupReach, Backups, BackupsQuery, NameMoment, SingleBackup};
 pub use browsing::{
     BrowsePage, BrowseQuery, BrowseView, Known, KnownQuery, ListPage, ListQuery, Traffic, VersionQuery,
 };

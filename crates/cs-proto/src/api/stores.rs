@@ -16,8 +16,14 @@ pub struct AttachStore {
     pub place: Place,
     /// For how many seconds a bucket locks what is in use. Without it, a store keeps the hold that it has.
     pub hold_s: Option<u64>,
-    /// Whether this is a further disk, at the path of one that is away.
+    /// Whether this is a further store: at the path of a disk that is away, or with a copy of another store.
     pub is_new: bool,
+    /// Whether the place has a copy of a store, and replaces that store.
+    pub is_move: bool,
+    /// Whether `cosync share` gives it later folders too.
+    pub is_for_all: bool,
+    /// The ID of a store of another space, instead of all that describes a place. A disk may be away.
+    pub same_as: Option<String>,
 }
 
 /// A store of a space, as this device knows it.
@@ -36,6 +42,9 @@ pub struct Store {
     pub is_agreed: bool,
     /// For how many seconds it locks what is in use.
     pub hold_s: u64,
+    /// Whether `cosync share` gives it later folders too.
+    #[serde(default)]
+    pub is_for_all: bool,
     /// What its owner should know, as whole sentences. Only the answer to an attachment has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

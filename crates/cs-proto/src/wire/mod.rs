@@ -40,7 +40,7 @@ pub use presence::{ABILITY_PRESENCE, Presence};
 pub use purging::{MAX_NOTES, PurgeNote, PurgeSays};
 pub use retiring::{HandOver, PurgedSegments};
 pub use shortening::{Fate, Listed, MAX_LISTED, SHORTENING};
-pub use storing::{ABILITY_REVIEW, Storing};
+pub use storing::{ABILITY_BACKUP_REPORTS, ABILITY_REVIEW, BackupReport, Storing};
 pub use succession::{ABILITY_HOLD, ABILITY_SUCCESSION, Hold, Succession};
 pub use swarm::{ABILITY_SWARM, Swarm};
 

@@ -1,12 +1,15 @@
 //! Messages with which devices and keepers see to it that content is stored once (NODE-46, NODE-47).
 
-use minicbor::bytes::ByteVec;
+use minicbor::bytes::{ByteArray, ByteVec};
 use minicbor::{Decode, Encode};
 
 use super::{Key32, MAX_NAMES};
 
 /// Ability of the sender of a `Hello`: it answers [`Storing::Review`].
 pub const ABILITY_REVIEW: u64 = 1 << 29;
+
+/// Ability of the sender of a `Hello`: it understands [`Storing::Report`].
+pub const ABILITY_BACKUP_REPORTS: u64 = 1 << 30;
 
 /// A message between a device and a keeper. Lists have up to [`MAX_NAMES`] names of 32 bytes.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
@@ -64,17 +67,53 @@ pub enum Storing {
         #[n(1)]
         was_damaged: bool,
     },
+    /// Informs another device about one backup (NODE-146). It needs [`ABILITY_BACKUP_REPORTS`].
+    #[n(5)]
+    Report {
+        /// The disk or bucket. `None` for the keeper machines.
+        #[n(0)]
+        store: Option<Key32>,
+        /// What is known of it.
+        #[n(1)]
+        report: BackupReport,
+    },
+}
+
+/// What a device found when it last reached a backup. Times are in Unix milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct BackupReport {
+    /// When that was.
+    #[n(0)]
+    pub seen_unix_ms: u64,
+    /// The fingerprint of that device's operations, if the backup had every file.
+    #[n(1)]
+    pub operations: Option<ByteArray<16>>,
+    /// When it last had every file.
+    #[n(2)]
+    pub complete_unix_ms: Option<u64>,
+    /// The recovery keys that open it, the newest first.
+    #[n(3)]
+    pub keys: Vec<Key32>,
+    /// When a check last read it without a fault, and how many millionths of it.
+    #[n(4)]
+    pub verified: Option<(u64, u32)>,
+}
+
+impl BackupReport {
+    /// The most keys in a report.
+    pub const MAX_KEYS: usize = 16;
 }
 
 impl Storing {
     pub(crate) fn is_within_limits(&self) -> bool {
-        let (Self::Reserve { names, .. }
-        | Self::Reserved { taken: names, .. }
-        | Self::Discard { better: names, .. }) = self
-        else {
-            return true;
-        };
-        names.len() % 32 == 0 && names.len() <= 32 * MAX_NAMES
+        match self {
+            Self::Reserve { names, .. }
+            | Self::Reserved { taken: names, .. }
+            | Self::Discard { better: names, .. } => names.len() % 32 == 0 && names.len() <= 32 * MAX_NAMES,
+            Self::Report { report, .. } => report.keys.len() <= BackupReport::MAX_KEYS,
+            Self::Review { .. } | Self::Reviewed { .. } => true,
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use cs_store::Disk;
 use super::members::Role;
 use super::{Stage, dir};
 use crate::world::World;
-use crate::{Breach, StoreFault, Violation};
+use crate::{BUCKET, Breach, StoreFault, Violation};
 
 const SECOND: Duration = Duration::from_secs(1);
 const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1000;
@@ -161,13 +161,25 @@ impl Stage {
         Ok(lacking)
     }
 
-    /// If a device says that all is backed up, reads a store that it reaches, without any other.
+    /// If a device says that all is backed up, or that one store is complete, reads that store without any other.
     pub(super) fn drill(&mut self, node: usize, store: &str, lost: usize) -> Result<bool, Violation> {
         let fault = self.world.stores.get(store).filter(|it| !it.objects.is_empty()).map(|it| it.fault);
-        let Some(fault @ (StoreFault::None | StoreFault::Slow)) = fault else { return Ok(false) };
+        // A disk may be unplugged. With each other fault, the store is whole or the check fails.
+        let is_unplugged =
+            |it: &StoreFault| store != BUCKET && matches!(it, StoreFault::Away | StoreFault::OnlyAt(_));
+        let Some(fault) = fault else { return Ok(false) };
         let Some(id) = self.space_of(node, 0) else { return Ok(false) };
         let Some(key) = self.paper_keys.first().cloned() else { return Ok(false) };
-        if !self.has_agreed(node, store) || !self.safety(node, &id)?.is_some_and(|it| it.is_backed_up()) {
+        let Some(safety) = self.safety(node, &id)? else { return Ok(false) };
+        let has_passed = safety.is_backed_up() && self.has_agreed(node, store) && !is_unplugged(&fault);
+        // A report on a disk that is away cannot know of later damage.
+        let is_called_complete = self.world.ledger.damages == 0
+            && safety.unchecked.is_none()
+            && safety
+                .backups
+                .iter()
+                .any(|it| it.name == store && it.lacking == Some(0) && !it.lacks_newest_key);
+        if !has_passed && !is_called_complete {
             return Ok(false);
         }
         let possessions = self.possessions(node, 0, &id);

@@ -4,28 +4,38 @@ use cs_proto::api::{AttachStore, Call, Response};
 use cs_proto::build;
 
 use super::Stage;
-use crate::{DISK, Violation};
+use crate::{DISK, StoreFault, Violation};
 
 impl Stage {
     pub(super) fn attach(&mut self, node: usize, space: usize, store: &str) -> Result<bool, Violation> {
+        self.attach_with(node, space, build!(AttachStore { place: self.world.place_of(store) }))
+    }
+
+    fn attach_with(&mut self, node: usize, space: usize, asked: AttachStore) -> Result<bool, Violation> {
         let runs =
             self.world.is_up(node) && self.world.machines[node].process.iter().all(|it| !it.is_leaving);
         let Some(id) = self.space_of(node, space).filter(|_| runs && !self.world.machines[node].disk_is_full)
         else {
             return Ok(false);
         };
-        let asked = build!(AttachStore { space: Some(id), place: self.world.place_of(store) });
+        let asked = build!(AttachStore { space: Some(id), ..asked });
         Ok(self.world.call(node, Call::AttachStore(asked.into()))?.is_ok())
     }
 
     pub(super) fn copy_disk(&mut self, node: usize) -> Result<bool, Violation> {
         const COPY: &str = "/copy";
-        let objects = self.world.store(DISK).objects.clone();
-        if objects.is_empty() || self.world.stores.contains_key(COPY) {
+        let copy = self.world.store(DISK).clone();
+        if copy.objects.is_empty() || self.world.stores.contains_key(COPY) {
             return Ok(false);
         }
-        self.world.store(COPY).objects = objects;
-        self.attach(node, 0, COPY)
+        *self.world.store(COPY) = copy;
+        self.world.store(COPY).fault = StoreFault::None;
+        let asked = build!(AttachStore { place: self.world.place_of(COPY), is_new: true });
+        let is_attached = self.has_agreed(node, DISK) && self.attach_with(node, 0, asked)?;
+        if !is_attached {
+            self.world.stores.remove(COPY);
+        }
+        Ok(is_attached)
     }
 
     /// Has each user agree to the stores that managers have added. Returns whether any had not yet.

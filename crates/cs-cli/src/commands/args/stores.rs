@@ -39,9 +39,12 @@ pub(crate) struct StoreOptions {
     /// backup. Nobody can end a lock early
     #[arg(long, value_name = "TIME", value_parser = hold)]
     pub(crate) hold: Option<u64>,
-    /// Begin a backup in a directory that looks as if its disk were not mounted
+    /// Begin a further backup, although the place has a copy of one, or looks as if its disk were not mounted
     #[arg(long)]
     pub(crate) new: bool,
+    /// Use a copy of a backup in the place of its original, on all devices
+    #[arg(long = "move", conflicts_with = "new")]
+    pub(crate) is_move: bool,
     #[command(flatten)]
     pub(crate) bucket: Bucket,
 }

@@ -130,16 +130,16 @@ impl Drop for Waiting {
 }
 
 fn backup_verdict(safety: &Safety) -> Result<(), Problem> {
+    let why = safety.why_not_backed_up.clone().unwrap_or_default();
     let (what, hint) = match safety.not_backed_up {
+        Some(0) if !why.is_empty() => ("One of the backups cannot be used.".to_owned(), why),
+        Some(files @ 1..) if files == safety.backup_unknown => ("No backup is in reach.".to_owned(), why),
         Some(0) => {
             let Some((name, path)) = safety.incomplete_moments.first_key_value() else { return Ok(()) };
             let hint = "Run this on a device that still has that version. Otherwise `cosync policy release` gives the moment up.";
             (format!("The keepers lack `{path}` as it was at the moment `{name}`."), hint.to_owned())
         }
-        Some(files) => (
-            format!("{} not backed up.", count(files, "file is", "files are")),
-            safety.why_not_backed_up.clone().unwrap_or_default(),
-        ),
+        Some(files) => (format!("{} not backed up.", count(files, "file is", "files are")), why),
         None if safety.keepers.is_empty() => (
             "This space has no backup.".to_owned(),
             "`cosync attach` adds a disk or a bucket, and `cosync invite --keeper` adds a keeper.".to_owned(),
@@ -170,6 +170,14 @@ fn verdict(safety: &Safety, is_verified: bool) -> Result<(), Problem> {
         (
             format!("No device is known to have {}.", count(safety.unaccounted, "file", "files")),
             "`cosync ls` marks what is not here or in conflict. Connect a device that has it.",
+        )
+    } else if safety.old_versions_lacking > 0 && safety.checked.iter().any(|it| it.damaged && it.is_keeper) {
+        (
+            format!(
+                "The backup was damaged, and lacks {}.",
+                count(safety.old_versions_lacking, "old version", "old versions")
+            ),
+            "Check the disks that the report names. A device that still has these versions sends them again.",
         )
     } else if is_verified && safety.checked.iter().any(|member| member.damaged) {
         (

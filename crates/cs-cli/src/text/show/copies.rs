@@ -1,6 +1,6 @@
 //! The report of `cosync safe`, as text.
 
-use cs_proto::api::{Backup, Checked, Keeper, Safety};
+use cs_proto::api::{Backup, BackupReach, CheckQuery, Checked, Keeper, Safety, SingleBackup};
 
 use crate::text::input::moment::local;
 use crate::text::show;
@@ -44,6 +44,8 @@ pub(crate) fn text(safety: &Safety) -> String {
         }
         text.push('\n');
         text.push_str(&keepers_table(&safety.keepers));
+        text.push_str(if safety.backups.is_empty() { "" } else { "\n" });
+        text.extend(safety.backups.iter().map(|it| single_backup(it, words::now_ms()) + "\n"));
     }
     let checked: String = safety.checked.iter().filter_map(checked).collect();
     if !checked.is_empty() {
@@ -66,7 +68,12 @@ fn verdicts(safety: &Safety) -> String {
         files => format!("no, {} not", count(files, "file", "files")),
     };
     let second = unless(safety.only_here + safety.unaccounted);
-    let backup = safety.not_backed_up.map_or("no".to_owned(), unless);
+    let backup = match safety.not_backed_up {
+        None => "no".to_owned(),
+        Some(0) if safety.why_not_backed_up.is_some() => "not in each backup".to_owned(),
+        Some(files @ 1..) if files == safety.backup_unknown => "not known".to_owned(),
+        Some(files) => unless(files),
+    };
     let why = safety.why_not_backed_up.as_ref().map_or(String::new(), |why| format!(". {}", printable(why)));
     let old = match safety.old_versions_lacking {
         0 => String::new(),
@@ -77,13 +84,45 @@ fn verdicts(safety: &Safety) -> String {
 
 /// Says whether a space is backed up, and how far back it can be restored.
 pub(crate) fn backup(backup: &Backup) -> String {
-    let state = match backup.not_backed_up.map(|files| files - backup.on_unplugged_disk) {
+    let state = match backup.not_backed_up.map(|_| backup.lacking()) {
         None => "no backup".to_owned(),
+        Some(0) if backup.unknown > 0 => "no backup is in reach of this device".to_owned(),
         Some(0) if backup.on_unplugged_disk > 0 => "on a disk that is unplugged".to_owned(),
         Some(0) => "backed up".to_owned(),
         Some(files) => format!("{} not backed up yet", count(files, "file is", "files are")),
     };
     format!("{state}; versions go back to {:.10}", local(backup.complete_since_unix_ms))
+}
+
+/// Says of one backup how new it is, which key opens it, and when it was verified.
+pub(crate) fn single_backup(backup: &SingleBackup, now_ms: u64) -> String {
+    let name = printable(&backup.name);
+    let reach = match (backup.reach, backup.seen_unix_ms) {
+        (BackupReach::Connected, _) => String::new(),
+        (BackupReach::Unusable, _) => "cannot be used now; ".to_owned(),
+        (_, Some(seen)) => format!("not here, seen {}; ", when(seen, now_ms)),
+        (_, None) => return format!("{name}: not here, and no device has reported on it"),
+    };
+    let lacks = |files| format!("lacks {}", count(files, "file", "files"));
+    let complete = match (backup.lacking, backup.complete_unix_ms.map(|at| when(at, now_ms))) {
+        (Some(0), _) => "complete".to_owned(),
+        (Some(files), Some(then)) => format!("{}, last complete {then}", lacks(files)),
+        (Some(files), None) => lacks(files),
+        (None, Some(then)) => format!("last complete {then}"),
+        (None, None) => "not known to be complete".to_owned(),
+    };
+    let part = if backup.is_part { " with the other keepers" } else { "" };
+    let key = match backup.keys.first().map(|key| words::short(key)) {
+        None => "no key is known to open it".to_owned(),
+        Some(key) if backup.lacks_newest_key => format!("needs the older key {key}"),
+        Some(key) => format!("opens with key {key}"),
+    };
+    let verified = match backup.verified_unix_ms.map(|at| when(at, now_ms)) {
+        None => "not verified".to_owned(),
+        Some(then) if backup.verified_ppm == CheckQuery::ALL => format!("verified {then}"),
+        Some(then) => format!("{}% verified {then}", f64::from(backup.verified_ppm) / 1e4),
+    };
+    format!("{name}: {reach}{complete}{part}; {key}; {verified}")
 }
 
 /// Says what a check has found on a device or keeper. `None` if there is nothing to say.

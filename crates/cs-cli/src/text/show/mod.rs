@@ -136,7 +136,9 @@ pub(crate) fn holding(device: &DeviceHolding, now_ms: u64) -> String {
                 if known == 1 { "file" } else { "files" }
             )
         }
-        (_, Some(_), Some(_)) => "lacks the newest changes".to_owned(),
+        (_, Some(_), Some(_)) if device.connected => "lacks the newest changes".to_owned(),
+        // It may have got them from a keeper since.
+        (_, Some(_), Some(_)) => "has not confirmed the newest changes".to_owned(),
         _ if device.trouble.is_some() => String::new(),
         _ => "has not reported what it has".to_owned(),
     };

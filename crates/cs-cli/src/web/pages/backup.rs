@@ -77,6 +77,7 @@ fn copies(space: &Space, safety: Option<&Safety>, backup: Option<&Backup>, serve
             } }
             @if let Some(it) = backup {
                 p { "This folder: " (show::copies::backup(it)) ". " (prose(it.why.as_deref().unwrap_or_default())) }
+                @for one in &it.each { p.faint { (show::copies::single_backup(one, words::now_ms())) } }
             }
             ul.items { @for one in keepers { (keeper(space, one)) } }
             div.buttons.start {

@@ -134,8 +134,8 @@ fn verdict(folders: &[Folder<'_>], conditions: &[Condition]) -> (Tone, String, M
     let unchecked =
         sum(|it| it.safety.as_ref().map_or(it.space.keeps.is_none(), |it| it.unchecked.is_some()).into());
     let wanted = sum(|it| it.space.files_wanted);
-    let unkept =
-        sum(|it| it.safety.as_ref().map_or(0, |it| it.not_backed_up.unwrap_or(0) - it.on_unplugged_disk));
+    let unkept = sum(|it| it.safety.as_ref().map_or(0, Safety::lacking_in_backup));
+    let without_backup = conditions.iter().filter(|it| it.kind == ConditionKind::NoBackup).count() as u64;
     if needs_you_here {
         let advice = html! { a href="#/decide" { "See what waits for you." } };
         (Tone::Bad, counted(waits, "thing needs you", "things need you"), advice)
@@ -169,6 +169,9 @@ fn verdict(folders: &[Folder<'_>], conditions: &[Condition]) -> (Tone, String, M
     } else if unkept > 0 {
         let advice = html! { "Each has a second copy. " a href="#/backup" { "See what the backup lacks." } };
         (Tone::Warn, counted(unkept, "file is", "files are") + " not backed up yet", advice)
+    } else if without_backup > 0 {
+        let advice = html! { "Each file has a second copy. " a href="#/backup" { "Add a backup." } };
+        (Tone::Warn, counted(without_backup, "folder has", "folders have") + " no backup", advice)
     } else if folders.iter().all(|it| it.space.keeps.is_some()) {
         (Tone::Good, "This device stores backups".to_owned(), html! { "It cannot read them." })
     } else {
@@ -205,7 +208,9 @@ fn folder_row(Folder { space, rate, safety, arriving }: &Folder<'_>, conditions:
                 }
             }
             td {
-                @if space.conflicts == 0 || space.state != SpaceState::UpToDate { div { (state(tone, &show::state(space, conditions))) } }
+                @if space.conflicts == 0 || space.state != SpaceState::UpToDate {
+                    div { (state(tone, &show::state(space, conditions))) }
+                }
                 @if space.conflicts > 0 {
                     a href="#/decide" { (state(Tone::Bad, &counted(space.conflicts, "conflict", "conflicts"))) }
                 }

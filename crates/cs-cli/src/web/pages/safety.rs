@@ -48,9 +48,7 @@ pub(super) async fn of_path(node: &Shared, space: &Space, path: &str) -> Option<
 pub(super) fn verdict(safety: Option<&Safety>) -> Markup {
     match safety {
         None => mark(Tone::Quiet, "Checking"),
-        Some(it) if it.is_safe() && it.not_backed_up > Some(it.on_unplugged_disk) => {
-            mark(Tone::Warn, "Not backed up")
-        }
+        Some(it) if it.is_safe() && it.lacking_in_backup() > 0 => mark(Tone::Warn, "Not backed up"),
         Some(it) if it.is_safe() => mark(Tone::Good, "Safe"),
         Some(it) if it.unchecked.is_some() => mark(Tone::Warn, "Not checked"),
         Some(it) if it.only_here > 0 => mark(Tone::Warn, "One copy"),

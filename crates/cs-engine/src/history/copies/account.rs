@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cs_identity::{NodeId, OpId};
 
-use crate::backup::recoverable;
+use crate::backup::{BackupId, recoverable};
 use crate::base::context::Context;
 use crate::history::copies::View;
 use crate::history::copies::items::Item;
@@ -189,12 +189,19 @@ impl Account {
         Some(Kept { keepers, spare, unix_ms: record.unix_ms(), doubt })
     }
 
-    /// Whether a store has the operation of an item, and the content of all its sides.
-    pub(super) fn is_complete_in(&self, view: &View<'_>, item: &Item, store: &NodeId) -> bool {
-        let sides =
+    /// Returns the backups that have a keeper which counts.
+    pub(super) fn backups(&self, view: &View<'_>) -> Vec<BackupId> {
+        BackupId::among(&view.replica.members, &Vec::from_iter(self.keepers.iter().map(|keeper| keeper.id)))
+    }
+
+    /// Whether one backup has the operation of an item, and the content of all its sides.
+    pub(super) fn is_complete_in(&self, view: &View<'_>, item: &Item, backup: BackupId) -> bool {
+        let mut sides =
             item.version.iter().filter(|_| item.size > 0).chain(item.losers.iter().map(|(_, side)| side));
-        self.keepers.iter().any(|keeper| keeper.id == *store && keeper.has(item.clock, 0))
-            && sides.filter_map(|side| view.keepers.record(side)).all(|it| it.complete_in.may_contain(store))
+        let mut keepers =
+            self.keepers.iter().filter(|it| BackupId::of(&view.replica.members, &it.id) == backup);
+        keepers.any(|keeper| keeper.has(item.clock, 0))
+            && sides.all(|side| view.keepers.is_complete_in(side, backup))
     }
 
     /// Whether one reader can open both the operations of an item and its chunks on keepers.

@@ -1,14 +1,15 @@
 //! Decides whether a space *is backed up*: the keepers and a recovery key bring back every file (NODE-126).
 //!
 //! Other devices do not count for that, since a mistake reaches all of them. People take a disk or bucket
-//! for a whole backup, so each one that is in reach must have every file.
+//! for a whole backup, so each backup that is in reach must have every file.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_folder::RelPath;
 use cs_identity::NodeId;
 
-use crate::backup::{patience_ms, recoverable};
+use crate::backup::{BackupId, patience_ms, recoverable};
 use crate::base::context::Context;
 use crate::base::text::counted;
 use crate::history::copies::View;
@@ -26,7 +27,15 @@ const TO_CATCH_UP: Duration = Duration::from_secs(10 * 60);
 pub(crate) struct Lag {
     pub(crate) files: u64,
     pub(crate) on_unplugged_disk: u64,
-    pub(crate) why: Option<String>,
+    /// The files that may be in a backup that this device cannot ask.
+    pub(crate) unknown: u64,
+    /// The files that each backup in reach lacks.
+    pub(super) each: BTreeMap<BackupId, u64>,
+    /// When they were counted, in Unix milliseconds.
+    pub(super) unix_ms: u64,
+    /// The fingerprint of the operations then. `None` if some files may have been left out.
+    pub(super) operations: Option<[u8; 16]>,
+    doubt: Option<Doubt>,
     /// Whether keepers lack a file of this device that is older than an hour.
     has_old: bool,
 }
@@ -41,54 +50,100 @@ impl View<'_> {
         cache.get(cx, self, || self.lag_at(cx, None))
     }
 
-    pub(super) fn lag_at(&self, cx: &Context, only: Option<&RelPath>) -> Option<Lag> {
+    pub(crate) fn lag_at(&self, cx: &Context, only: Option<&RelPath>) -> Option<Lag> {
         let keepers = self.replica.members.all_keepers();
         if keepers.is_empty() || self.keepers.is_keeper() {
             return None;
         }
-        let (account, mut lag, mut doubt) = (Account::of_keepers(cx, self, &[]), Lag::default(), None);
+        let account = Account::of_keepers(cx, self, &[]);
+        let is_whole = only.is_none() && self.replica.has_opened_all() && self.files.check_ready().is_ok();
+        let mut lag = Lag {
+            each: account.backups(self).into_iter().map(|backup| (backup, 0)).collect(),
+            unix_ms: cx.unix_ms(),
+            operations: (is_whole && !self.summary.scanning).then_some(self.summary.operations),
+            ..Lag::default()
+        };
         let disks = Vec::from_iter(self.keepers.stores.unplugged().filter(|disk| self.is_recent(cx, disk)));
         let with_disks = disks.first().map(|_| Account::of_keepers(cx, self, &disks));
-        let (stores, mut behind) = (self.keepers.connected_stores(self.links), None);
+        let is_single = BackupId::all(&self.replica.members).len() == 1;
+        let is_blind = lag.each.is_empty() && recoverable::why_unusable(cx, self.replica, &keepers).is_none();
+        let is_elsewhere = keepers.iter().any(|keeper| self.is_used_elsewhere(keeper));
         for item in self.items(only) {
             let copies = account.copies(cx, self, &item);
             let is_unsent =
                 item.size > 0 && item.version.is_some_and(|it| self.keepers.record(&it).is_none());
             lag.has_old |= is_unsent && item.is_here && (item.clock >> 16) + HOUR_MS < cx.unix_ms();
-            let lacking = stores.iter().find(|it| copies.exist() && !account.is_complete_in(self, &item, it));
-            behind = behind.or(lacking);
-            lag.files += u64::from(!copies.exist() || lacking.is_some());
-            let is_unplugged = |it: &Account| !copies.exist() && it.copies(cx, self, &item).exist();
-            lag.on_unplugged_disk += u64::from(with_disks.as_ref().is_some_and(is_unplugged));
-            doubt = doubt.or(copies.kept.and_then(|kept| kept.doubt));
+            let mut is_lacking = !copies.exist();
+            for (backup, lacking) in &mut lag.each {
+                if !copies.exist() || !is_single && !account.is_complete_in(self, &item, *backup) {
+                    *lacking += 1;
+                    is_lacking = true;
+                }
+            }
+            lag.files += u64::from(is_lacking);
+            if !copies.exist() && with_disks.as_ref().is_some_and(|it| it.copies(cx, self, &item).exist()) {
+                lag.on_unplugged_disk += 1;
+            } else if is_blind && item.version.is_some() && (is_elsewhere || !is_unsent) {
+                lag.unknown += 1;
+            }
+            lag.doubt = lag.doubt.or(copies.kept.and_then(|kept| kept.doubt));
         }
-        debug_assert!(lag.on_unplugged_disk <= lag.files, "a disk that is away does not count as a backup");
-        let away = keepers.iter().find(|keeper| !self.links.contains_key(keeper));
-        let complaint = self.store_notices(cx).next().or_else(|| {
-            let store = behind?;
-            let advice = if self.room().full.contains(store) {
-                "It is full"
-            } else {
-                "Keep it connected, and try again"
-            };
-            Some(format!("{} lacks files that another backup has. {advice}.", cx.called(store)))
-        });
-        lag.why =
-            (lag.files > 0).then(|| match (recoverable::why_unusable(cx, self.replica, &keepers), away) {
-                (Some(why), _) => why,
-                _ if complaint.is_some() => complaint.unwrap_or_default(),
-                (_, Some(keeper)) if self.replica.members.is_store(keeper) => {
-                    format!("{} is away, and its copies count again when it is back.", cx.called(keeper))
-                }
-                (_, Some(keeper)) => format!("The keeper {} is not connected.", cx.called(keeper)),
-                _ if doubt == Some(Doubt::NoReader) => {
-                    "The recovery key cannot read all of them. Make a new one: `cosync device recovery-key`."
-                        .to_owned()
-                }
-                _ if !self.room().full.is_empty() => "A keeper is full.".to_owned(),
-                _ => "The keepers have not confirmed them yet.".to_owned(),
-            });
+        debug_assert!(
+            lag.on_unplugged_disk + lag.unknown <= lag.files,
+            "a backup that is away does not count"
+        );
         Some(lag)
+    }
+
+    /// Whether another device may have written to a store since this one last reached it.
+    fn is_used_elsewhere(&self, keeper: &NodeId) -> bool {
+        let reported_ms = self.keepers.reports.of(BackupId::Store(*keeper)).seen_unix_ms;
+        self.replica.members.is_store(keeper)
+            && self.replica.members.other_devices().next().is_some()
+            && self.seen.of(keeper).is_none_or(|seen| seen.unix_ms < reported_ms)
+    }
+
+    /// Returns why a check of the backup fails, and what to do. `None` if it passes.
+    pub(crate) fn why_not_backed_up(&self, cx: &Context, lag: &Lag) -> Option<String> {
+        let members = &self.replica.members;
+        let unusable = BackupId::all(members).into_iter().find_map(|backup| self.why_unusable(cx, backup));
+        if lag.files == 0 {
+            return unusable;
+        }
+        let keepers = members.all_keepers();
+        if let Some(why) = recoverable::why_unusable(cx, self.replica, &keepers).or(unusable) {
+            return Some(why);
+        }
+        let has_best = lag.each.values().any(|lacking| *lacking < lag.files);
+        let behind = lag.each.iter().max_by_key(|(_, lacking)| **lacking).filter(|_| has_best);
+        let is_missed = |it: &&NodeId| {
+            !members.is_store(it) || lag.each.is_empty() || lag.doubt == Some(Doubt::TooFewPieces)
+        };
+        let away = keepers.iter().filter(is_missed).find(|keeper| !self.links.contains_key(keeper));
+        let is_full = !self.room().full.is_empty();
+        Some(match (behind, away) {
+            (Some((backup, _)), _) => {
+                let advice = if is_full { "Make room there" } else { "Keep it connected, and try again" };
+                format!("{} lacks files that another backup has. {advice}.", self.name_of(cx, *backup))
+            }
+            (_, Some(store)) if members.is_store(store) => self.why_away(cx, store),
+            (_, Some(keeper)) => format!("The keeper {} is not connected.", cx.called(keeper)),
+            _ if lag.doubt == Some(Doubt::NoReader) => {
+                "The recovery key cannot read all of them. Make a new one: `cosync device recovery-key`."
+                    .to_owned()
+            }
+            _ if is_full => "A keeper is full.".to_owned(),
+            _ => "The keepers have not confirmed them yet.".to_owned(),
+        })
+    }
+
+    fn why_away(&self, cx: &Context, store: &NodeId) -> String {
+        let name = cx.called(store);
+        match self.keepers.stores.complaint(store) {
+            Some(complaint) => format!("The keeper {name} {complaint}."),
+            None if self.is_used_elsewhere(store) => format!("Only the device that has {name} can check it."),
+            None => format!("{name} is away, and its copies count again when it is back."),
+        }
     }
 
     /// Names the keepers that are full, gone or behind. Each text stays the same while its cause lasts,
@@ -156,7 +211,9 @@ impl View<'_> {
             let seen = self.seen.of(keeper).filter(|_| !self.neighbours.distant.contains(keeper))?;
             if self.replica.members.is_store(keeper) {
                 let text = "has been away for more than a week. Plug it in, or revoke it";
-                return (!self.is_within(cx, seen.unix_ms)).then(|| at_risk(text));
+                let seen_ms =
+                    seen.unix_ms.max(self.keepers.reports.of(BackupId::Store(*keeper)).seen_unix_ms);
+                return (!self.is_within(cx, seen_ms)).then(|| at_risk(text));
             }
             // With no connection at all, this device may be the one that is away.
             let hours = (patience_ms(seen.usual_absence_ms()) / HOUR_MS).max(if self.links.is_empty() {

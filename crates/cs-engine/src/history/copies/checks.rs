@@ -46,6 +46,8 @@ pub(crate) struct Check {
     pub(crate) query: CopiesQuery,
     /// `None` if no content is read.
     proving: Option<Proving>,
+    /// How much of the content is read, from 0 to 1.
+    share: f64,
     /// What keepers have shown so far.
     keepers: Vec<(NodeId, Findings)>,
     began_at: Duration,
@@ -96,7 +98,7 @@ impl View<'_> {
             let all = account.devices.iter().map(|device| device.id).filter(connected);
             Proving::new(all, sample(with_content().filter_map(wanted).collect(), share, chance))
         });
-        (Check { query, proving, keepers: Vec::new(), began_at: cx.now, asked_at: cx.now }, plan)
+        (Check { query, proving, share, keepers: Vec::new(), began_at: cx.now, asked_at: cx.now }, plan)
     }
 }
 
@@ -261,6 +263,13 @@ impl Check {
             proving.devices.get(member).is_none_or(|device| device.is_incomplete)
                 && !self.keepers.iter().any(|(keeper, found)| keeper == member && !found.is_incomplete)
         })
+    }
+
+    /// Returns how many millionths it has read of some keepers, if they all had no fault.
+    pub(super) fn found_intact(&self, keepers: &[NodeId]) -> Option<u32> {
+        let is_intact =
+            |keeper| self.keepers.iter().any(|(id, it)| id == keeper && !it.has_lost && !it.is_incomplete);
+        (self.share > 0.0 && keepers.iter().all(is_intact)).then(|| (self.share * 1e6).round() as u32)
     }
 
     pub(super) fn has_proved(&self, device: &NodeId, version: &OpId) -> bool {

@@ -18,6 +18,7 @@
 //! | `account` | has the rules for one item |
 //! | `safety` | adds up the items, for `safe`, `leave` and `revoke` |
 //! | `backup` | does the same for the keepers alone, and names those that fail |
+//! | `single` | describes each disk, each bucket, and the keeper machines |
 //! | `cached` | keeps the figures of `backup` and `risk` while nothing changes |
 //! | `devices` | describes each device, for `status` and `who` |
 //! | `room` | finds the keepers that are full |
@@ -35,6 +36,7 @@ mod proving;
 mod risk;
 mod room;
 mod safety;
+mod single;
 
 use std::time::Duration;
 

@@ -32,7 +32,10 @@ impl View<'_> {
     }
 
     fn bytes_to_repair(&self, cx: &Context) -> u64 {
-        let Some(others) = self.replica.members.all_keepers().len().checked_sub(1) else { return 0 };
+        // A store that is away may have anything.
+        let mut keepers = self.replica.members.all_keepers();
+        keepers.retain(|it| !self.replica.members.is_store(it) || self.links.contains_key(it));
+        let Some(others) = keepers.len().checked_sub(1) else { return 0 };
         let is_weak = |node: &PathNode| {
             self.keepers.confirmation(node).is_none_or(|record| others > 0 && record.margin.spare == 0)
         };

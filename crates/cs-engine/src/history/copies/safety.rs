@@ -48,7 +48,10 @@ impl View<'_> {
         safety.examples = here.examples;
         if let Some(lag) = self.lag_at(cx, only) {
             safety.on_unplugged_disk = lag.on_unplugged_disk;
-            (safety.not_backed_up, safety.why_not_backed_up) = (Some(lag.files), lag.why);
+            safety.backup_unknown = lag.unknown;
+            safety.not_backed_up = Some(lag.files);
+            safety.why_not_backed_up = self.why_not_backed_up(cx, &lag);
+            safety.backups = self.single_backups(cx, &lag);
         }
         safety.whole_on = whole_on.iter().map(NodeId::to_string).collect();
         safety.warning = recoverable::recovery_warning(cx, self.replica, self.keepers.is_keeper())
@@ -169,6 +172,9 @@ impl View<'_> {
         let (account, item) = (Account::without(cx, self, Some(cx.me)), self.item_at(path));
         if item.as_ref().is_some_and(|item| account.is_needed_from_devices(cx, self, item)) {
             return Some("a device without the history may still need it, and cannot read it from keepers");
+        }
+        if item.as_ref().is_some_and(|item| self.is_awaited_by_disk(cx, item.clock >> 16)) {
+            return Some("a disk that is away does not have it yet: plug that in first");
         }
         let kept = item.and_then(|item| account.copies(cx, self, &item).kept);
         Some(match kept.map_or(Some(Doubt::NoOperation), |kept| kept.doubt)? {

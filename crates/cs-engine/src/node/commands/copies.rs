@@ -14,6 +14,7 @@ use crate::base::context::Context;
 use crate::history::copies::{Channels, Check};
 use crate::node::people::trust;
 use crate::space::Space;
+use crate::space::keepers::report_backups;
 use crate::space::spaces::Spaces;
 
 /// Reports what would be lost with this device.
@@ -93,6 +94,7 @@ pub(super) fn continue_check(
     if have_keepers_ended && check.has_all_proofs() && !(has_witnesses && check.is_young(cx.now)) {
         let check = space.checks.end(cx, &id, &space.tree, number).expect("it was just polled");
         let lacking = space.keepers.end_check(cx, &id, number);
+        report_backups(space, cx, Some(&check));
         let mut safety = report(cx, space, &check.query, Some(&check))?;
         space.past().note_lacking(cx, &lacking, &space.merging.rules().moments, &mut safety);
         progress.safety = Some(Box::new(safety));

@@ -274,14 +274,15 @@ fn offer(node: &mut Node, query: &OfferQuery) -> Result<Recipient, Problem> {
     Ok(recipient(node, &id))
 }
 
-fn recipient(Node { cx, spaces, peers, .. }: &Node, id: &NodeId) -> Recipient {
+fn recipient(Node { cx, spaces, peers, introductions, .. }: &Node, id: &NodeId) -> Recipient {
     let is_keeper =
         !spaces.values().any(|space| space.replica.members.rights_of(cx, id).contains(Rights::READ));
     build!(Recipient {
         node: id.to_string(),
         name: cx.called(id),
         is_keeper,
-        connected: peers.contains_key(id)
+        connected: peers.contains_key(id),
+        is_for_all: introductions.servers.is_for_all(cx, id)
     })
 }
 

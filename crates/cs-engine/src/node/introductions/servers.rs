@@ -21,6 +21,9 @@ use crate::node::peers::Peers;
 /// The key prefix of a server's addresses, followed by its ID. A forgotten server has none.
 const SERVER: &[u8] = b"server/";
 
+/// The key prefix of the servers that get each new folder. The ID follows.
+const FOR_ALL: &[u8] = b"server-for-all/";
+
 /// The time between two dials of a server that has not answered.
 const DIAL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -38,6 +41,7 @@ struct Asked {
     line: TicketWith,
     /// Whether the server was a hub of this device before.
     was_hub: bool,
+    is_for_all: bool,
     deadline: Duration,
     dial_at: Duration,
     /// The session on which the proof was sent.
@@ -59,6 +63,10 @@ impl Servers {
 
     pub(crate) fn contacts(&self) -> impl Iterator<Item = Contact> {
         self.all.iter().map(|(id, addrs)| Contact { id: *id, addrs: addrs.clone() })
+    }
+
+    pub(super) fn is_for_all(&self, cx: &Context, id: &NodeId) -> bool {
+        self.all.contains_key(id) && cx.store.count(&[FOR_ALL, id.as_bytes()].concat()) > 0
     }
 
     /// Returns the only server with this name, or with this beginning of its ID.
@@ -96,7 +104,15 @@ impl Servers {
         let was_hub = discovery.hubs.known().iter().any(|hub| hub.id == line.inviter);
         discovery.bootstrap_from(cx, vec![Contact { id: line.inviter, addrs: line.addrs.clone() }]);
         let deadline = cx.now + time_limit(query.limit_s);
-        self.asked.push(Asked { command, line, was_hub, deadline, dial_at: cx.now, proven_on: None });
+        self.asked.push(Asked {
+            command,
+            line,
+            was_hub,
+            is_for_all: query.is_for_all,
+            deadline,
+            dial_at: cx.now,
+            proven_on: None,
+        });
         Ok(())
     }
 
@@ -149,12 +165,14 @@ impl Servers {
         cx.hear_name(&id, &name);
         cx.store.put_local(&key_of(&id), &minicbor::to_vec(&addrs).expect("writing to a vector cannot fail"));
         discovery.moved(cx, Moved::Bootstrap(Contact { id, addrs: addrs.clone() }));
+        cx.store.put_local(&[FOR_ALL, id.as_bytes()].concat(), &u64::from(asked.is_for_all).to_le_bytes());
         self.all.insert(id, addrs);
         let server = build!(Recipient {
             node: id.to_string(),
             name: cx.called(&id),
             is_keeper: true,
-            connected: true
+            connected: true,
+            is_for_all: asked.is_for_all
         });
         cx.respond(asked.command, Ok(Response::Attached(build!(Attached { server, room }))));
     }

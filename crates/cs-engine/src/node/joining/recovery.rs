@@ -132,10 +132,14 @@ impl Recovery {
             .filter(|id| !self.spaces.values().any(|it| guests::records::is_part_of(&it.graph, id)))
     }
 
-    /// Returns the name that a space had when the key was made. Keepers do not know names.
+    /// Returns the name that a space had when the key got it. Keepers do not know names.
     fn name_of(&self, id: &SpaceId) -> String {
         let named = self.key.spaces.iter().find(|(space, name)| space == id && !name.is_empty());
-        named.map_or_else(|| format!("space-{}", &id.to_string()[..6]), |(_, name)| name.clone())
+        let later = || super::recovery_keys::read_name(&self.key.secret, id, &self.spaces.get(id)?.graph);
+        named
+            .map(|(_, name)| name.clone())
+            .or_else(later)
+            .unwrap_or_else(|| format!("space-{}", &id.to_string()[..6]))
     }
 
     /// Proves to a peer that this device has the key, once in each session.

@@ -13,12 +13,14 @@ use cs_identity::{NodeId, Rights, SecretKey, Signed, SpaceId};
 use cs_proto::api::{Problem, ProblemCode, Reply};
 use cs_proto::build;
 use cs_proto::ticket::{MAX_ADDRS, PaperKey, RecoveryKey, RecoveryProof};
-use cs_proto::wire::{ABILITY_HOLD, ABILITY_SUCCESSION, Frame, Hold, Message, Refusal};
+use cs_proto::wire::{ABILITY_HOLD, ABILITY_SUCCESSION, Frame, Hold, MAX_NAME, Message, Refusal};
 use cs_transport::wire::Lane;
 
 use crate::backup::recoverable::NAMED;
+use crate::backup::stores::box_key;
 use crate::base::answer::Answer;
 use crate::base::context::Context;
+use crate::base::key::Key;
 use crate::network::discovery::Discovery;
 use crate::node::peers::{Peer, Peers};
 use crate::node::succession::Exchange;
@@ -100,6 +102,18 @@ pub(super) fn read_label(secret: &SecretKey, statement: &Statement) -> Option<Re
     String::from_utf8(epoch::open_operation(&label_key(secret), &[], body).ok()?).ok()?.parse().ok()
 }
 
+/// Returns the name of a space that is newer than the key. Its creator has sealed that for the key (NODE-122).
+pub(super) fn read_name(secret: &SecretKey, space: &SpaceId, graph: &ControlGraph) -> Option<String> {
+    graph.extensions(KEY_LABEL, Rights::MANAGE).find_map(|statement| {
+        let Action::Extension { body, .. } = &statement.action else { return None };
+        let shared = box_key(&Key::new(secret.clone()), &statement.author)?;
+        let name = String::from_utf8(epoch::open_operation(&shared, space.as_bytes(), body).ok()?).ok()?;
+        // Any manager could have chosen it, and it may become the name of a directory.
+        let is_plain = name.chars().all(|it| it.is_alphanumeric() || " -_.".contains(it));
+        (is_plain && name.starts_with(char::is_alphanumeric) && name.len() <= MAX_NAME).then_some(name)
+    })
+}
+
 /// Returns the spaces that this device manages. Fails if a key would not open all of them.
 fn spaces_for_recovery_key(cx: &Context, spaces: &Spaces) -> Result<Vec<SpaceId>, Problem> {
     // The files of a part come back with its outer space.
@@ -141,6 +155,10 @@ pub(crate) fn entrust_to_recovery_key(cx: &mut Context, spaces: &mut Spaces, id:
     if let (Some(key), Some(space)) = (key, spaces.get_mut(&id)) {
         // If this fails, the space gets no recovery key until the user makes a new one.
         let _ = recovery_key::add(space, cx, key, cx.store.local(LABEL));
+        if let Some(shared) = box_key(&cx.key, &key) {
+            let body = epoch::seal_operation(&shared, id.as_bytes(), space.name.as_bytes());
+            let _ = space.state(cx, Action::Extension { kind: KEY_LABEL, body });
+        }
         let named = cx.store.local(&[NAMED, cx.me.as_bytes()].concat()).unwrap_or_default();
         cx.store.put_local(&[NAMED, id.as_bytes()].concat(), &named);
     }

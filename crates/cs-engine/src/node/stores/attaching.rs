@@ -12,6 +12,7 @@ use cs_proto::api::{self, AttachStore, KeepWith, Problem, ProblemCode, Response}
 use cs_proto::build;
 
 use crate::backup::stores::{self, MAX_TERMS, StoreRecord, StoreTerms};
+use crate::base::answer::not_found;
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
 use crate::node::Node;
@@ -25,11 +26,15 @@ pub(super) struct Attaching {
     known: Option<Area>,
     /// The store that is being tried.
     chosen: Option<(Area, StoreTerms)>,
+    warnings: Vec<String>,
 }
 
 /// Begins to attach a store. The command is answered later.
 pub(crate) fn begin(node: &mut Node, command: CommandId, mut asked: AttachStore) -> Result<(), Problem> {
     let (space, place) = (node.spaces.find(asked.space.as_deref())?, &mut asked.place);
+    if let Some(store) = &asked.same_as {
+        return begin_as(node, command, space, store);
+    }
     let refuse = |what: &str, hint: &str| Err(Problem::new(ProblemCode::Usage, what, hint));
     if asked.hold_s > Some(KeepWith::MAX_HOLD_S) {
         return refuse("A hold is at most a year.", "For example: `--hold 14d`.");
@@ -38,7 +43,11 @@ pub(crate) fn begin(node: &mut Node, command: CommandId, mut asked: AttachStore)
             "A disk cannot lock what it stores.",
             "Leave `--hold` out, and unplug the disk between backups.",
         );
-    } else if (StoreTerms { place: place.clone(), hold_s: u64::MAX }).to_bytes().len() > MAX_TERMS {
+    } else if (StoreTerms { place: place.clone(), hold_s: u64::MAX, ..StoreTerms::default() })
+        .to_bytes()
+        .len()
+        > MAX_TERMS
+    {
         return refuse("The address or the credentials are too long.", "Check what you have pasted.");
     } else if place.bucket().is_none()
         && node
@@ -61,18 +70,49 @@ pub(crate) fn begin(node: &mut Node, command: CommandId, mut asked: AttachStore)
         place.ca_bundle = place.ca_bundle.take().or(known.ca_bundle);
         place.credentials = place.credentials.take().or(known.credentials);
     }
-    let attaching = Attaching { command, space, asked, known: known.map(|(area, _)| area), chosen: None };
+    let attaching = Attaching {
+        command,
+        space,
+        asked,
+        known: known.map(|(area, _)| area),
+        chosen: None,
+        warnings: Vec::new(),
+    };
     Box::new(attaching).ask(node, Request::Folders);
+    Ok(())
+}
+
+/// Begins to attach the store of another space. A disk gets the new folder when it is next there.
+fn begin_as(node: &mut Node, command: CommandId, space: SpaceId, store: &str) -> Result<(), Problem> {
+    node.spaces[&space].replica.members.may_invite(&node.cx)?;
+    let mut all = stores::records(&node.cx, None).into_iter();
+    let (other, StoreRecord { terms, .. }) = all
+        .find(|(area, record)| record.is_agreed && area.keeper().to_string() == store)
+        .ok_or_else(|| not_found("This device uses no such store.".to_owned(), "`cosync who` lists them."))?;
+    let (area, asked) = (Area::new(space, other.seed), build!(AttachStore { place: terms.place.clone() }));
+    let request = Request::Prepare { folder: area.to_string(), tries_lock: terms.hold_s > 0 };
+    let attaching = Box::new(Attaching {
+        command,
+        space,
+        asked,
+        known: None,
+        chosen: Some((area, terms)),
+        warnings: Vec::new(),
+    });
+    match attaching.asked.place.bucket() {
+        Some(_) => attaching.ask(node, request),
+        None => attaching.take_reply(node, Ok(Reply::Done)),
+    }
     Ok(())
 }
 
 /// Lists the stores of all spaces, or one of them.
 pub(crate) fn list(cx: &Context, only: Option<Area>) -> Response {
     let shown = |(area, StoreRecord { terms, is_agreed, .. }): (Area, _)| {
-        let StoreTerms { mut place, hold_s } = terms;
+        let StoreTerms { mut place, hold_s, is_for_all, .. } = terms;
         let (space, node) = (area.space.to_string(), area.keeper().to_string());
         let has_credentials = place.credentials.take().is_some();
-        build!(api::Store { space, node, place, has_credentials, is_agreed, hold_s })
+        build!(api::Store { space, node, place, has_credentials, is_agreed, hold_s, is_for_all })
     };
     let all = stores::records(cx, None).into_iter();
     Response::Stores {
@@ -92,16 +132,15 @@ impl Attaching {
     }
 
     pub(super) fn take_reply(mut self: Box<Self>, node: &mut Node, result: Result<Reply, Failure>) {
-        let warnings = match &result {
-            Ok(Reply::Cautions(found)) => found.iter().map(ToString::to_string).collect(),
-            _ => Vec::new(),
-        };
+        if let Ok(Reply::Cautions(found)) = &result {
+            self.warnings.extend(found.iter().map(ToString::to_string));
+        }
         match self.step(node, result) {
             Ok(Some(request)) => self.ask(node, request),
             Ok(None) => {
                 let mut response = list(&node.cx, self.chosen.map(|(area, _)| area));
                 if let Response::Stores { stores } = &mut response {
-                    stores.iter_mut().for_each(|store| store.warnings.clone_from(&warnings));
+                    stores.iter_mut().for_each(|store| store.warnings.clone_from(&self.warnings));
                 }
                 node.cx.respond(self.command, Ok(response));
             }
@@ -117,12 +156,18 @@ impl Attaching {
             result.map_err(failed)?;
             return finish(node, area, terms).map(|()| None);
         }
-        let area = self.choose(node, &areas_in(result).map_err(failed)?)?;
+        let found = areas_in(result).map_err(failed)?;
+        let area = self.choose(node, &found)?;
+        let former = self.other_place(node, &area);
+        if let Some(copied) = found.iter().find(|it| it.space == self.space && !found.contains(&area)) {
+            self.warnings
+                .push(format!("It is filled from the start, so its copied folder {copied} can be deleted."));
+        }
         let (cx, members) = (&node.cx, &node.spaces[&self.space].replica.members);
-        let before_s =
-            stores::records(cx, Some(&self.space)).get(&area).map_or(0, |record| record.terms.hold_s);
-        let hold_s = self.asked.hold_s.unwrap_or(before_s);
-        if (hold_s != before_s || !members.is_member(&area.keeper())) && members.may_invite(cx).is_err() {
+        let before = stores::records(cx, Some(&self.space)).remove(&area).unwrap_or_default().terms;
+        let hold_s = self.asked.hold_s.unwrap_or(before.hold_s);
+        if (hold_s != before.hold_s || !members.is_member(&area.keeper())) && members.may_invite(cx).is_err()
+        {
             let what = "Only a device that manages the space can add a store, or change its hold.";
             return Err(Problem::new(
                 ProblemCode::Forbidden,
@@ -130,7 +175,21 @@ impl Attaching {
                 "`cosync who` lists the managers and the stores.",
             ));
         }
-        self.chosen = Some((area, StoreTerms { place: self.asked.place.clone(), hold_s }));
+        let has_moved = self.asked.is_move;
+        let terms = StoreTerms {
+            place: self.asked.place.clone(),
+            hold_s: if self.asked.place.bucket().is_some() { hold_s } else { 0 },
+            moves: before.moves.saturating_add(u32::from(has_moved && members.may_invite(cx).is_ok())),
+            is_for_all: before.is_for_all || self.asked.is_for_all,
+        };
+        self.warnings.extend(former.map(|Place { address, .. }| match has_moved {
+            true => format!("It replaces {address}. Keep that until `cosync safe --backup --verify` passes."),
+            false => format!(
+                "It counts as the backup that was at {address}. If it is a copy of that, attach the original again, \
+                 and then this one with `--new`."
+            ),
+        }));
+        self.chosen = Some((area, terms));
         match members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
             true => Ok(Some(Request::Prepare { folder: area.to_string(), tries_lock: hold_s > 0 })),
             false => self.step(node, Ok(Reply::Done)),
@@ -140,8 +199,19 @@ impl Attaching {
     fn choose(&self, node: &mut Node, found: &BTreeSet<Area>) -> Result<Area, Problem> {
         let (members, place) = (&node.spaces[&self.space].replica.members, &self.asked.place);
         let own = found.iter().filter(|area| area.space == self.space);
-        match (own.max_by_key(|area| members.is_member(&area.keeper())), self.known) {
-            (Some(area), _) => return Ok(*area),
+        let is_here = |area: &Area| self.other_place(node, area).is_none();
+        let best = own.max_by_key(|it| {
+            (members.is_member(&it.keeper()), is_here(it), self.original(node, it).is_none())
+        });
+        match (best.filter(|area| is_here(area) || !self.asked.is_new), self.known) {
+            (Some(area), _) => {
+                let original = self.original(node, area).filter(|_| !self.asked.is_move);
+                return original.map_or(Ok(*area), |original| Err(is_copy(place, &original)));
+            }
+            (None, _) if self.asked.is_move => {
+                let what = format!("{} has no copy of a backup.", place.address);
+                return Err(not_found(what, "Copy the backup there first, or leave `--move` out."));
+            }
             (None, Some(area)) if place.bucket().is_some() => return Ok(area),
             _ => {}
         }
@@ -159,11 +229,42 @@ impl Attaching {
             ));
         }
         // A place is the same keeper in all its spaces.
-        let sibling = found.first().or(others.first().filter(|_| place.bucket().is_some()));
+        let sibling = found
+            .iter()
+            .filter(|it| is_here(it))
+            .max_by_key(|it| others.contains(it))
+            .or(others.first().filter(|_| place.bucket().is_some()));
         let seed =
             sibling.map_or_else(|| *node.cx.random().first_chunk().expect("32 bytes"), |area| area.seed);
         Ok(Area::new(self.space, seed))
     }
+
+    /// Returns where this device knows a store to be, unless that is the place which is being attached.
+    fn other_place(&self, node: &Node, area: &Area) -> Option<Place> {
+        let StoreRecord { terms, is_agreed, .. } =
+            stores::records(&node.cx, Some(&area.space)).remove(area)?;
+        let (known, place) = (terms.place, &self.asked.place);
+        (known.address != place.address || is_agreed && known.endpoint != place.endpoint).then_some(known)
+    }
+
+    /// Returns the store of which the place has a copy. A disk that is not at its path may only be mounted here.
+    fn original(&self, node: &Node, area: &Area) -> Option<Place> {
+        let state = node.spaces[&self.space].keepers.stores.states.get(&area.keeper());
+        let is_there = node.spaces[&self.space].links.contains_key(&area.keeper())
+            || state.is_some_and(|it| it.failure.is_some_and(|failure| failure != Failure::Absent));
+        self.other_place(node, area)
+            .filter(|other| is_there || other.bucket().or(self.asked.place.bucket()).is_some())
+    }
+}
+
+fn is_copy(place: &Place, original: &Place) -> Problem {
+    let server = original.endpoint.as_ref().map(|url| format!(" at {url}")).unwrap_or_default();
+    let what = format!("{} has a copy of the backup in {}{server}.", place.address, original.address);
+    Problem::new(
+        ProblemCode::Usage,
+        what,
+        "Add `--move` to use it in the place of that one, or `--new` to use both.",
+    )
 }
 
 /// Remembers a store that works. A manager admits it, and gives the members what is new to them.
@@ -172,8 +273,8 @@ fn finish(node: &mut Node, area: Area, terms: StoreTerms) -> Result<(), Problem>
     let before = stores::records(cx, Some(&area.space)).remove(&area).unwrap_or_default();
     let members = &space.replica.members;
     if members.may_invite(cx).is_ok() {
-        let is_same = (&before.terms.place.credentials, before.terms.hold_s)
-            == (&terms.place.credentials, terms.hold_s);
+        let stated = |it: &StoreTerms| (it.place.credentials.clone(), it.hold_s, it.moves, it.is_for_all);
+        let is_same = stated(&before.terms) == stated(&terms);
         let readers = match is_same && members.is_member(&area.keeper()) {
             true => stores::uninformed(&space.replica, &area),
             false => members.readers(),

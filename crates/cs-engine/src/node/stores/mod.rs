@@ -81,6 +81,8 @@ enum Asker {
     StandIn(Area, SessionId, u64),
     Attaching(Box<Attaching>),
     Seeking(CommandId, Box<Place>),
+    /// Looks whether a disk is there that does not have this area yet, and makes the area.
+    Founding(Area),
 }
 
 impl Requests {
@@ -113,6 +115,7 @@ pub(crate) fn on_reply(node: &mut Node, number: u64, result: Result<Reply, Failu
         }
         Some(Asker::Attaching(attaching)) => attaching.take_reply(node, result),
         Some(Asker::Seeking(command, place)) => seeking::take_folders(node, command, &place, result),
+        Some(Asker::Founding(area)) => node.stores.found(&mut node.cx, area, result),
         None => {}
     }
 }
@@ -138,6 +141,19 @@ impl Stores {
         let of_slot =
             |slot: &Slot| slot.session.as_ref().map_or(slot.retry_at, |it| it.stand_in.poll_timeout());
         self.continue_at.or_else(|| self.slots.values().filter_map(of_slot).min())
+    }
+
+    /// Makes the area of a later space, if the disk at its path has the other spaces of that store.
+    fn found(&mut self, cx: &mut Context, area: Area, result: Result<Reply, Failure>) {
+        let Some(slot) = self.slots.get_mut(&area) else { return };
+        if matches!(result, Ok(Reply::Done | Reply::Cautions(_))) {
+            slot.retry_at = None;
+        } else if areas_in(result)
+            .is_ok_and(|all| !all.contains(&area) && all.iter().any(|it| it.seed == area.seed))
+        {
+            let request = Request::Prepare { folder: area.to_string(), tries_lock: false };
+            self.requests.ask(cx, slot.record.terms.place.clone(), request, None, Asker::Founding(area));
+        }
     }
 
     /// Takes new terms from the statements, and makes the slots match the records.
@@ -314,6 +330,18 @@ impl Slot {
             }
             Err(failure) => {
                 let has_worked = self.retry_at.is_none_or(|at| session.is_linked && at + self.pause < cx.now);
+                let is_new = |it: &Space| {
+                    it.seen.of(&self.keeper).is_none() && it.replica.members.may_invite(cx).is_ok()
+                };
+                if failure == Failure::Absent && space.as_deref().is_some_and(is_new) {
+                    requests.ask(
+                        cx,
+                        self.record.terms.place.clone(),
+                        Request::Folders,
+                        None,
+                        Asker::Founding(area),
+                    );
+                }
                 self.end(cx, space);
                 self.pause = if has_worked || failure == Failure::Absent {
                     PAUSE.0

@@ -62,9 +62,15 @@ pub(super) fn take_folders(
         Err(failure) => return node.cx.respond(command, Err(problem(place, failure))),
     };
     let wanted = &seeking.asked.space;
-    for area in areas.into_iter().filter(|area| wanted.is_empty() || *wanted == area.space.to_string()) {
-        let record =
-            StoreRecord { terms: StoreTerms { place: place.clone(), hold_s: 0 }, ..StoreRecord::default() };
+    for area in areas.iter().copied().filter(|area| wanted.is_empty() || *wanted == area.space.to_string()) {
+        // A store that began as a copy still has the folder of its original, which must not hide that.
+        if seeking.areas.contains(&area) && areas.iter().filter(|it| it.space == area.space).count() > 1 {
+            continue;
+        }
+        let record = StoreRecord {
+            terms: StoreTerms { place: place.clone(), ..StoreTerms::default() },
+            ..StoreRecord::default()
+        };
         if let Some(mut before) =
             node.stores.slots.insert(area, Slot { is_sought: true, ..Slot::new(&area, record) })
         {
