@@ -77,8 +77,10 @@ impl<D: Disk> Store<D> {
         };
         if opened.recovery.index == IndexState::Rebuilt {
             // The index has the only other copy of the local facts (STORE-8). A full disk must still open.
-            if let Err(StoreError::Failed(kind) | StoreError::Read(kind)) = store.write_index() {
-                return Err(OpenError::Io(kind));
+            match store.write_index() {
+                Ok(()) | Err(StoreError::DiskFull) => {}
+                Err(StoreError::Failed(kind) | StoreError::Read(kind)) => return Err(OpenError::Io(kind)),
+                Err(_) => return Err(OpenError::Io(std::io::ErrorKind::Other)),
             }
         } else {
             store.checkpoint_if_due();
