@@ -118,7 +118,8 @@ async fn act(mut command: Command, mut space: Option<String>, client: &Client) -
     }
     let several = match command.subject() {
         Some(subject) => locate::locate(client, subject).await?,
-        None if space.is_some() => {
+        // `attach` reads the option itself, and the current directory chooses nothing for it.
+        None if space.is_some() && !matches!(command, Command::Attach(_)) => {
             return Err(Problem::new(
                 ProblemCode::Usage,
                 "This command is not about one space.",
