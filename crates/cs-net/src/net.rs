@@ -104,7 +104,8 @@ impl Net {
     /// node closes in the background. Further calls return the same result.
     ///
     /// # Errors
-    /// [`Error::Undelivered`] in three cases:
+    /// [`Error::Undelivered`] in four cases:
+    /// - The close had to abort an incomplete [`Stream`].
     /// - A connected peer did not acknowledge the data of a stream. If a peer was lost earlier,
     ///   only the stream's own `shutdown` reports that.
     /// - No neighbour has taken a message that this node sent to a topic in the last minute.

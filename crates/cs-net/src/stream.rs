@@ -27,6 +27,10 @@ const OPENING: Duration = crate::connect::LIMIT;
 /// A write waits while the peer has 1 MiB unread. `shutdown` ends the sending direction, and waits
 /// until the peer has acknowledged all or has dropped its end. After a drop, the rest is still
 /// sent. A read fails if the connection is lost before the peer has ended the stream.
+///
+/// A part must not look like the whole. So a drop or [`Net::close`] [aborts](Self::abort) the stream
+/// if its last write did not take all bytes, as when `write_all` is cancelled. A drop in a panic does
+/// too. For data of several writes, see [`require_shutdown`](Self::require_shutdown).
 #[derive(Debug)]
 pub struct Stream {
     channel: Channel,
@@ -64,6 +68,17 @@ impl Stream {
     #[must_use]
     pub fn peer(&self) -> NodeId {
         self.channel.peer
+    }
+
+    /// Ends both directions at once, and discards what is under way. The peer's reads fail.
+    pub fn abort(self) {
+        self.channel.stream.abort();
+    }
+
+    /// Lets only `shutdown` end the stream in order. A drop or a close before it aborts the stream.
+    /// Use it if the writer can be cancelled or fail between two writes, as `tokio::io::copy` can.
+    pub fn require_shutdown(&mut self) {
+        self.channel.stream.require_shutdown();
     }
 
     fn inner(self: Pin<&mut Self>) -> Pin<&mut cs_transport::net::Stream> {

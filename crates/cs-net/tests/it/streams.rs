@@ -157,3 +157,71 @@ fn a_close_fails_if_a_killed_peer_lacks_data() {
         assert!(matches!(alice.close().await, Err(Error::Undelivered)));
     });
 }
+
+/// Returns a node, its stream, and the other end of that stream.
+async fn upload() -> (Net, cs_net::Stream, cs_net::Stream) {
+    let (alice, bob) = (node(1).await, node(2).await);
+    let mut listener = bob.listen("a").unwrap();
+    let mut here = alice.connect(bob.ticket(), "a").await.unwrap();
+    here.write_all(b"a part").await.unwrap();
+    (alice, here, listener.accept().await.unwrap())
+}
+
+fn cancel_a_write(stream: &mut cs_net::Stream) {
+    assert!(futures::FutureExt::now_or_never(stream.write_all(&vec![1; 2 << 20])).is_none());
+}
+
+async fn assert_cut_off(mut stream: cs_net::Stream) {
+    assert!(soon(stream.read_to_end(&mut Vec::new())).await.is_err());
+    assert!(stream.read(&mut [0]).await.is_err(), "a second read finds no end either");
+}
+
+#[tokio::test]
+async fn a_drop_after_a_cancelled_write_is_not_an_end() {
+    let (alice, mut here, there) = upload().await;
+    cancel_a_write(&mut here);
+    drop(here);
+    assert_cut_off(there).await;
+    alice.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_close_during_a_write_is_not_an_end() {
+    let (alice, mut here, there) = upload().await;
+    cancel_a_write(&mut here);
+    assert!(matches!(alice.close().await, Err(Error::Undelivered)));
+    assert_cut_off(there).await;
+}
+
+#[tokio::test]
+async fn a_panic_of_the_writer_is_not_an_end() {
+    let (_alice, here, there) = upload().await;
+    let writer = tokio::spawn(async move {
+        let _held = here;
+        std::panic::resume_unwind(Box::new(()))
+    });
+    assert!(writer.await.is_err());
+    assert_cut_off(there).await;
+}
+
+#[tokio::test]
+async fn an_abort_is_not_an_end() {
+    let (_alice, here, there) = upload().await;
+    here.abort();
+    assert_cut_off(there).await;
+}
+
+#[tokio::test]
+async fn a_stream_that_requires_a_shutdown_ends_only_by_one() {
+    let (_alice, mut here, there) = upload().await;
+    here.require_shutdown();
+    here.write_all(b"more").await.unwrap();
+    drop(here);
+    assert_cut_off(there).await;
+
+    let (alice, mut here, mut there) = upload().await;
+    here.require_shutdown();
+    here.shutdown().await.unwrap();
+    alice.close().await.unwrap();
+    assert_eq!(there.read_to_end(&mut Vec::new()).await.unwrap(), 6);
+}

@@ -30,15 +30,36 @@ const ABORTED: VarInt = VarInt::from_u32(0);
 /// `shutdown` ends the sending direction. It waits until the peer has acknowledged all, or has
 /// dropped its end. After a drop, the rest is still sent, and [`Endpoint::close_within`] waits for
 /// it.
+///
+/// A part must not look like the whole. So a drop or a close [aborts](Self::abort) the stream if its
+/// last write did not take all bytes, as when `write_all` is cancelled. A drop in a panic does too.
 pub struct Stream {
     /// Shared with the task that ends it when the session is closed.
-    sender: Arc<Mutex<SendStream>>,
+    sender: Arc<Mutex<Sender>>,
     receiver: RecvStream,
+    /// The error of a read. noq reports a reset once, and then the end of the stream.
+    failed: Option<io::ErrorKind>,
     stopped: Option<Stopped>,
-    /// Tells that task of an abort by a message, and of a drop by its own drop.
-    aborted: oneshot::Sender<()>,
+    /// Tells that task of the drop.
+    _dropped: oneshot::Sender<()>,
     /// Keeps the session from being parked.
     _open: Arc<()>,
+}
+
+/// The sending direction, and whether it may end in order.
+struct Sender {
+    stream: SendStream,
+    state: State,
+    requires_shutdown: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    /// The last write took all its bytes.
+    Written,
+    Writing,
+    Finished,
+    Aborted,
 }
 
 // An `Event` has always had these traits. A panic of the caller leaves no stream half changed.
@@ -91,41 +112,89 @@ pub(super) async fn deliver(shared: &Shared, link: &Link, mut sender: SendStream
 impl Stream {
     /// Returns `None`, and resets the stream, if the session is closing.
     fn new(link: &Link, sender: SendStream, receiver: RecvStream) -> Option<Self> {
-        let sender = Arc::new(Mutex::new(sender));
-        let (aborted, dropped) = oneshot::channel();
+        let sender =
+            Arc::new(Mutex::new(Sender { stream: sender, state: State::Written, requires_shutdown: false }));
+        let (held, dropped) = oneshot::channel();
         let (kept, mut closing) = (sender.clone(), link.lanes.closing());
         let open = link.lanes.adopt(async move {
             tokio::select! {
                 biased;
-                is_aborted = dropped => if is_aborted.is_ok() { return true },
+                _ = dropped => {}
                 _ = closing.wait_for(|closing| *closing) => {}
             }
-            finish(&kept).await.is_ok()
+            let stopped = match &mut *lock(&kept) {
+                sender if sender.state == State::Aborted => return true,
+                sender if sender.is_incomplete() => {
+                    sender.abort();
+                    return false;
+                }
+                sender => sender.finish(),
+            };
+            stopped.await.is_ok()
         });
         let Some(open) = open else {
-            let _ = lock(&sender).reset(ABORTED);
+            lock(&sender).abort();
             return None;
         };
-        Some(Self { sender, receiver, stopped: None, aborted, _open: open })
+        Some(Self { sender, receiver, failed: None, stopped: None, _dropped: held, _open: open })
     }
 
     /// Ends both directions at once, and discards what is under way. The peer's reads fail, and no
     /// close waits for this stream.
     pub fn abort(self) {
-        let _ = lock(&self.sender).reset(ABORTED);
-        let _ = self.aborted.send(());
+        lock(&self.sender).abort();
+    }
+
+    /// Lets only `shutdown` end the stream in order. A drop or a close before it aborts the stream.
+    /// Use it if the writer can be cancelled or fail between two writes.
+    pub fn require_shutdown(&mut self) {
+        lock(&self.sender).requires_shutdown = true;
     }
 }
 
-/// Ends a stream, and returns the wait for the peer.
-fn finish(sender: &Mutex<SendStream>) -> Stopped {
-    let mut sender = lock(sender);
-    // An error means that it has been ended before.
-    let _ = sender.finish();
-    Box::pin(sender.stopped())
+impl Drop for Stream {
+    fn drop(&mut self) {
+        let mut sender = lock(&self.sender);
+        sender.requires_shutdown |= std::thread::panicking();
+        if sender.is_incomplete() {
+            sender.abort();
+        }
+    }
 }
 
-fn lock(sender: &Mutex<SendStream>) -> MutexGuard<'_, SendStream> {
+impl Sender {
+    fn is_incomplete(&self) -> bool {
+        self.state == State::Writing || (self.state == State::Written && self.requires_shutdown)
+    }
+
+    fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let poll = AsyncWrite::poll_write(Pin::new(&mut self.stream), cx, bytes);
+        if matches!(self.state, State::Written | State::Writing) && !bytes.is_empty() {
+            self.state = match poll {
+                Poll::Pending => State::Writing,
+                Poll::Ready(Ok(taken)) if taken < bytes.len() => State::Writing,
+                // After an error, the peer reads no more.
+                Poll::Ready(_) => State::Written,
+            };
+        }
+        poll
+    }
+
+    /// Ends the stream, and returns the wait for the peer.
+    fn finish(&mut self) -> Stopped {
+        self.state = State::Finished;
+        // An error means that it has been ended before.
+        let _ = self.stream.finish();
+        Box::pin(self.stream.stopped())
+    }
+
+    fn abort(&mut self) {
+        self.state = State::Aborted;
+        let _ = self.stream.reset(ABORTED);
+    }
+}
+
+fn lock(sender: &Mutex<Sender>) -> MutexGuard<'_, Sender> {
     sender.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -135,13 +204,17 @@ impl AsyncRead for Stream {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        AsyncRead::poll_read(Pin::new(&mut self.receiver), cx, buffer)
+        if let Some(kind) = self.failed {
+            return Poll::Ready(Err(kind.into()));
+        }
+        let read = ready!(AsyncRead::poll_read(Pin::new(&mut self.receiver), cx, buffer));
+        Poll::Ready(read.inspect_err(|error| self.failed = Some(error.kind())))
     }
 }
 
 impl AsyncWrite for Stream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        AsyncWrite::poll_write(Pin::new(&mut *lock(&self.sender)), cx, bytes)
+        lock(&self.sender).poll_write(cx, bytes)
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -150,7 +223,11 @@ impl AsyncWrite for Stream {
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { sender, stopped, .. } = self.get_mut();
-        let result = ready!(stopped.get_or_insert_with(|| finish(sender)).as_mut().poll(cx));
+        let mut sender = lock(sender);
+        if sender.state == State::Aborted {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        let result = ready!(stopped.get_or_insert_with(|| sender.finish()).as_mut().poll(cx));
         *stopped = None;
         Poll::Ready(result.map(drop).map_err(io::Error::from))
     }
