@@ -2,22 +2,23 @@
 //!
 //! A dial tries the addresses of the ticket, and asks other nodes to forward signals for hole
 //! punching. If that fails or takes long, the peer's current ticket is looked up in the DHT, and
-//! dialled too.
+//! dialled too. Such a *search* belongs to the node, so it continues if its caller gives up.
 
 use core::net::SocketAddr;
 use core::time::Duration;
+use std::sync::Arc;
 
 use cs_identity::NodeId;
 use cs_transport::net::{DialId, Endpoint, Via};
 use futures::FutureExt;
 use futures::future::select_ok;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::sync::{oneshot, watch};
+use tokio::time::{sleep, sleep_until, timeout};
 
 use crate::driver::Command;
 use crate::net::{Shared, lock};
-use crate::sessions::Lease;
+use crate::sessions::{DOUBT, FRESH, Lease};
 use crate::stream::Channel;
 use crate::ticket::MAX_HOMES;
 use crate::wire::{ACCEPTED, Opening};
@@ -32,9 +33,6 @@ const PAUSE_MOST: Duration = Duration::from_secs(2);
 const HEAD_START: Duration = Duration::from_secs(1);
 /// Time limit of a lookup. It waits for ever if no node of the DHT answers.
 const LOOKUP: Duration = Duration::from_secs(5);
-/// While a session does not answer, the peer is sought at this interval. It may have restarted at
-/// another address.
-const DOUBT: Duration = Duration::from_secs(3);
 /// The first pause before a bootstrap node is dialled again.
 const RETURN: Duration = Duration::from_secs(1);
 
@@ -42,7 +40,7 @@ const RETURN: Duration = Duration::from_secs(1);
 type Start = fn(&Endpoint, NodeId, Vec<SocketAddr>, Vec<Via>) -> DialId;
 
 /// Opens a stream, with as many attempts as fit into the time limit.
-pub(crate) async fn persist(shared: &Shared, to: &Ticket, opening: &Opening) -> Result<Channel, Error> {
+pub(crate) async fn persist(shared: &Arc<Shared>, to: &Ticket, opening: &Opening) -> Result<Channel, Error> {
     let attempts = async {
         let mut pause = PAUSE_FIRST;
         loop {
@@ -57,20 +55,28 @@ pub(crate) async fn persist(shared: &Shared, to: &Ticket, opening: &Opening) -> 
 }
 
 /// Tries once to open a stream. The caller must limit the time.
-pub(crate) async fn attempt(shared: &Shared, to: &Ticket, opening: &Opening) -> Result<Channel, Error> {
-    let lease = session(shared, to).await?;
+pub(crate) async fn attempt(shared: &Arc<Shared>, to: &Ticket, opening: &Opening) -> Result<Channel, Error> {
+    let is_known = lock(&shared.sessions).lease(&to.id()).is_some();
+    if !is_known {
+        search(shared, to, Endpoint::dial).await;
+    }
+    let lease = lock(&shared.sessions).lease(&to.id()).ok_or(Error::Unreachable)?;
     let open = async {
         let mut stream = shared.endpoint.open_stream(lease.session).await.ok()?;
         stream.write_all(&opening.to_bytes()).await.ok()?;
         let mut opened = Unanswered(Some(stream));
         let answer = opened.0.as_mut()?.read_u8().await.ok()?;
+        lock(&shared.sessions).answered(to);
         Some((opened.0.take()?, answer))
     };
+    let doubt_at = lock(&shared.sessions).ask(to);
     let doubt = async {
+        // A session that was just opened is in no doubt, whatever its address.
+        if is_known { sleep_until(doubt_at) } else { sleep(DOUBT) }.await;
         loop {
-            sleep(DOUBT).await;
             // A new session ends the stream, and the next attempt uses it.
-            let _ = seek(shared, to, Endpoint::redial).await;
+            search(shared, to, Endpoint::redial).await;
+            sleep(DOUBT).await;
         }
     };
     let opened = tokio::select! {
@@ -112,12 +118,32 @@ pub(crate) async fn stay_connected(shared: &Shared, home: Via) {
     }
 }
 
-async fn session(shared: &Shared, to: &Ticket) -> Result<Lease, Error> {
-    let known = lock(&shared.sessions).lease(&to.id());
-    match known {
-        Some(lease) => Ok(lease),
-        None => seek(shared, to, Endpoint::dial).await,
+/// Waits until the peer is found, or a search has failed.
+async fn search(shared: &Arc<Shared>, to: &Ticket, start: Start) {
+    let (mut running, is_new) = share_search(shared, to, start);
+    // The lookup of an earlier call may have come before the peer's start.
+    if !is_new && timeout(FRESH, running.changed()).await.is_err() {
+        (running, _) = share_search(shared, to, start);
     }
+    let _ = running.changed().await;
+}
+
+/// Starts a search, unless a fresh one runs. Returns what closes at its end, and whether it is new.
+fn share_search(shared: &Arc<Shared>, to: &Ticket, start: Start) -> (watch::Receiver<()>, bool) {
+    let (running, is_new) = lock(&shared.sessions).search(to);
+    if is_new {
+        let (node, to, mut running) = (shared.clone(), to.clone(), running.clone());
+        let chore = async move {
+            tokio::select! {
+                biased;
+                _ = running.changed() => {}
+                _ = seek(&node, &to, start) => lock(&node.sessions).end_search(to.id(), &running),
+            }
+        };
+        // An error means that the node has closed, which ends the caller too.
+        let _ = shared.commands.send(Command::Chore(chore.boxed()));
+    }
+    (running, is_new)
 }
 
 /// Dials by the ticket and by the DHT, and returns the first session.

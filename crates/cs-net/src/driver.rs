@@ -23,6 +23,8 @@ const FLUSH: Duration = Duration::from_secs(10);
 pub(crate) enum Command {
     /// Looks up a node's ticket in the DHT.
     Find(NodeId, oneshot::Sender<Ticket>),
+    /// Runs a task that a close need not wait for.
+    Chore(BoxFuture<'static, ()>),
     /// Runs a topic. It ends when the node closes, and returns whether all was delivered.
     Topic(BoxFuture<'static, bool>),
 }
@@ -80,6 +82,7 @@ impl Driver {
                 Some(event) = self.events.recv() => self.handle(event),
                 Some(command) = self.commands.recv() => match command {
                     Command::Find(id, found) => self.directory.find(id, found),
+                    Command::Chore(chore) => drop(self.chores.spawn(chore)),
                     Command::Topic(topic) => drop(self.topics.spawn(topic)),
                 },
                 Some(ended) = self.topics.join_next() => self.is_delivered &= matches!(ended, Ok(true)),
@@ -98,7 +101,7 @@ impl Driver {
     fn handle(&mut self, event: Event) {
         match event {
             Event::Up { session, peer, addr, dialled, .. } => {
-                lock(&self.shared.sessions).up(peer, session, dialled.is_some());
+                lock(&self.shared.sessions).up(peer, session, addr, dialled.is_some());
                 self.directory.introduce(peer, addr);
             }
             Event::Down { session, peer, .. } => lock(&self.shared.sessions).down(&peer, session),

@@ -61,7 +61,7 @@ impl Net {
 
     /// Opens a stream to a peer that [listens](Self::listen) for `protocol`. `peer` is a
     /// [`Ticket`], or a [`NodeId`] that is looked up in the DHT. All streams to a peer share one
-    /// session.
+    /// session. If the call is cancelled, the search for the peer continues, and serves the next call.
     ///
     /// # Errors
     /// [`Error::Unreachable`] after trying for 20 s, also if the peer accepts no more streams for

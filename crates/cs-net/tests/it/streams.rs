@@ -225,3 +225,46 @@ async fn a_stream_that_requires_a_shutdown_ends_only_by_one() {
     alice.close().await.unwrap();
     assert_eq!(there.read_to_end(&mut Vec::new()).await.unwrap(), 6);
 }
+
+/// Kills a peer, and starts it on another port. Returns how many calls of 200 ms then fail. The
+/// clock is paused while they are counted.
+fn short_calls_that_miss_a_restarted_peer(has_session: bool, has_new_ticket: bool) -> usize {
+    let here = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let (server, (there, bob)) = (here.block_on(node(3)), mortal(2));
+    // The server forwards no signals to the peer, which has another bootstrap node.
+    let home = here.block_on(builder(4).bootstrap(server.ticket()).relay().bind()).unwrap();
+    let alice = here.block_on(builder(1).bootstrap(server.ticket()).bind()).unwrap();
+    let old = bob.ticket();
+    if has_session {
+        here.block_on(ping(&alice, &old));
+    }
+    drop(there);
+    here.block_on(async {
+        tokio::time::pause();
+        tokio::spawn(crate::topics::tick());
+        let again = builder(2).bootstrap(home.ticket()).bind().await.unwrap();
+        let (_listener, ticket) =
+            (again.listen("a").unwrap(), if has_new_ticket { again.ticket() } else { old });
+        for missed in 0..100 {
+            if let Ok(Ok(_)) = timeout(Duration::from_millis(200), alice.connect(&ticket, "a")).await {
+                return missed;
+            }
+        }
+        panic!("the peer is not found");
+    })
+}
+
+#[test]
+fn short_calls_dial_a_new_address_at_once() {
+    assert!(short_calls_that_miss_a_restarted_peer(true, true) < 10);
+}
+
+#[test]
+fn short_calls_doubt_a_silent_session_together() {
+    short_calls_that_miss_a_restarted_peer(true, false);
+}
+
+#[test]
+fn short_calls_with_an_old_ticket_reach_the_dht() {
+    assert!(short_calls_that_miss_a_restarted_peer(false, false) < 45, "before the dial fails at 10 s");
+}

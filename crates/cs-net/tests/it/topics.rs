@@ -44,7 +44,7 @@ impl Member {
 
 /// Lets a paused clock advance in small steps, and only while no node has work. All nodes share one thread,
 /// so in real time a busy machine would make them miss each other's time limits.
-async fn tick() {
+pub(crate) async fn tick() {
     loop {
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
     }
