@@ -19,6 +19,9 @@ use crate::{Error, Net};
 
 /// Streams that may wait for a listener. Further peers wait for their answer.
 const BACKLOG: usize = 128;
+/// Further streams that a peer in a topic may open, for each name that is in use here: one that
+/// runs, and one that ends. So the application sets the bound, and not the peer.
+const STREAMS_PER_NAME: u32 = 2;
 /// Time limit for a peer's opening, and for a place in the backlog.
 const OPENING: Duration = crate::connect::LIMIT;
 
@@ -164,9 +167,12 @@ async fn find_place(
     let (kind, length) = (channel.stream.read_u8().await?, channel.stream.read_u8().await?);
     let mut name = vec![0; length.into()];
     channel.stream.read_exact(&mut name).await?;
-    let listener = Opening::from_bytes(&[&[kind, length], &name[..]].concat())
-        .and_then(|opening| lock(&shared.listeners).0.get(&opening).cloned())
-        .filter(|(claim, _)| claim.strong_count() > 0);
-    let Some((_, listener)) = listener else { return Ok(None) };
+    let Some(opening) = Opening::from_bytes(&[&[kind, length], &name[..]].concat()) else { return Ok(None) };
+    let listener = lock(&shared.listeners).0.get(&opening).cloned();
+    let Some((_, listener)) = listener.filter(|(claim, _)| claim.strong_count() > 0) else { return Ok(None) };
+    if opening.is_topic() {
+        let names = u32::try_from(lock(&shared.listeners).0.len()).unwrap_or(u32::MAX);
+        shared.endpoint.allow_streams(channel.peer, names.saturating_mul(STREAMS_PER_NAME)).await;
+    }
     Ok(listener.reserve_owned().await.ok())
 }

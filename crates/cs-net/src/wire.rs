@@ -39,6 +39,10 @@ impl Opening {
         Self::new(TOPIC, name)
     }
 
+    pub(crate) fn is_topic(&self) -> bool {
+        self.kind == TOPIC
+    }
+
     fn new(kind: u8, name: &str) -> Option<Self> {
         u8::try_from(name.len()).is_ok().then(|| Self { kind, name: name.to_owned() })
     }

@@ -217,3 +217,24 @@ async fn a_forged_or_republished_message_is_not_delivered() {
     alice.hear(&expected).await;
     assert_eq!(alice.has, BTreeSet::from(expected));
 }
+
+#[tokio::test(start_paused = true)]
+async fn many_topics_with_one_peer_leave_room_for_streams() {
+    tokio::spawn(tick());
+    let (alice, bob) = (node(1).await, node(2).await);
+    let (mut topics, mut streams) = (Vec::new(), Vec::new());
+    for name in (0..1000).map(|number| format!("room {number}")) {
+        topics.push((bob.topic(&name, []).unwrap(), alice.topic(&name, [bob.ticket()]).unwrap()));
+    }
+    for (_, here) in &topics {
+        soon(here.joined()).await.unwrap();
+    }
+    for (there, here) in topics.iter_mut().step_by(50) {
+        here.send("hi").await.unwrap();
+        assert_eq!(soon(there.recv()).await.unwrap().bytes, b"hi");
+    }
+    let _listener = bob.listen("a").unwrap();
+    for _ in 0..100 {
+        streams.push(alice.connect(bob.ticket(), "a").await.unwrap());
+    }
+}

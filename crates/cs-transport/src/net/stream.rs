@@ -8,6 +8,7 @@ use core::task::{Context, Poll, ready};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use cs_identity::NodeId;
 use noq::{RecvStream, SendStream, StoppedError, VarInt};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
@@ -73,6 +74,15 @@ impl Endpoint {
     /// arrive as [`Event::Stream`]. Without this call, they are refused.
     pub fn accept_streams(&self) {
         self.shared().accepts_streams.store(true, Ordering::Relaxed);
+    }
+
+    /// Lets a peer have `more` byte streams open beyond the usual 100, until the session ends or is
+    /// parked. It replaces the number of an earlier call. The peer learns of free places only when
+    /// they are an eighth of its limit.
+    pub async fn allow_streams(&self, peer: NodeId, more: u32) {
+        if let Some(link) = parking::link_with(self.shared(), &peer).await {
+            link.connection.set_max_concurrent_bi_streams(more.saturating_add(ASKS + STREAMS).into());
+        }
     }
 
     /// Opens a byte stream. It waits while the peer's limit of streams is reached. If the peer
