@@ -17,6 +17,7 @@ mod topic;
 pub mod wire;
 
 pub use builder::{Builder, generate_key};
+pub use cs_gossip::MessageId;
 pub use cs_identity::{NodeId, SecretKey};
 pub use error::Error;
 pub use net::Net;

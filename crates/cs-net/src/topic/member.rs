@@ -55,7 +55,7 @@ pub(super) struct Member {
     /// The links on which a peer became a neighbour, and whether the last one ended in order.
     neighbourly: (BTreeSet<u64>, bool),
     inbox: Weak<Mutex<Inbox>>,
-    has_neighbour: watch::Sender<bool>,
+    neighbours: watch::Sender<Vec<NodeId>>,
 }
 
 impl Member {
@@ -64,7 +64,7 @@ impl Member {
         opening: Arc<Opening>,
         seeds: Vec<Ticket>,
         inbox: Weak<Mutex<Inbox>>,
-        has_neighbour: watch::Sender<bool>,
+        neighbours: watch::Sender<Vec<NodeId>>,
         seed: [u8; 32],
     ) -> Self {
         let (me, started) = (shared.endpoint.node_id(), Instant::now());
@@ -96,7 +96,7 @@ impl Member {
             unheard: Unheard::default(),
             neighbourly: (BTreeSet::new(), true),
             inbox,
-            has_neighbour,
+            neighbours,
         }
     }
 
@@ -264,8 +264,9 @@ impl Member {
                 Output::Event(_) => {}
             }
         }
-        let has = self.gossip.neighbours().next().is_some();
-        self.has_neighbour.send_if_modified(|had| core::mem::replace(had, has) != has);
+        if !self.gossip.neighbours().eq(self.neighbours.borrow().iter().copied()) {
+            self.neighbours.send_replace(self.gossip.neighbours().collect());
+        }
         if self.published_at.take_if(|at| at.elapsed() >= KEPT).is_some() {
             self.unheard = Unheard::default();
         }
@@ -297,15 +298,14 @@ impl Member {
 
     /// Verifies a payload. Only a valid one reaches the application and other nodes.
     fn deliver(&mut self, origin: NodeId, id: MessageId, payload: Vec<u8>) {
-        let (way, lane, nonce) = (Way::Pushed, LANE, NONCE);
-        let expected = Broadcast { origin, nonce, lane, hops: 0, way, tree: 0, lifetime_ms: 0, payload };
+        let expected = broadcast(origin, payload);
         let message = self.opening.verify(&origin, &expected.payload).filter(|_| expected.id() == id);
         let _ = self.gossip.validate(self.now(), id, message.map_or(Verdict::Reject, |_| Verdict::Accept));
         // After a restart, a catch-up also brings this node's own messages.
         if let Some((message, inbox)) = message.zip(self.inbox.upgrade())
             && origin != self.shared.endpoint.node_id()
         {
-            lock(&inbox).push(origin, message.to_vec());
+            lock(&inbox).push(id, origin, message.to_vec());
         }
     }
 
@@ -324,5 +324,19 @@ impl Drop for Member {
         if let Some(inbox) = self.inbox.upgrade() {
             lock(&inbox).end();
         }
+    }
+}
+
+/// Returns the only broadcast that may carry a signed message.
+pub(super) fn broadcast(origin: NodeId, payload: Vec<u8>) -> Broadcast {
+    Broadcast {
+        origin,
+        nonce: NONCE,
+        lane: LANE,
+        hops: 0,
+        way: Way::Pushed,
+        tree: 0,
+        lifetime_ms: 0,
+        payload,
     }
 }

@@ -9,11 +9,12 @@ use core::task::{Context, Poll, Waker};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
+use cs_gossip::MessageId;
 use cs_identity::NodeId;
 use futures::{FutureExt, StreamExt};
 use tokio::sync::{mpsc, watch};
 
-use self::member::Member;
+use self::member::{Member, broadcast};
 use crate::builder::random;
 use crate::driver::Command;
 use crate::net::lock;
@@ -36,7 +37,7 @@ const OUTBOX: usize = 16;
 pub struct Topic {
     sender: Sender,
     inbox: Arc<Mutex<Inbox>>,
-    has_neighbour: watch::Receiver<bool>,
+    neighbours: watch::Receiver<Vec<NodeId>>,
 }
 
 /// Sends to a topic from another task. Clones are cheap.
@@ -52,6 +53,9 @@ pub struct Sender {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Message {
+    /// The same on all nodes, and different for each call of `send`. Use it to skip the messages
+    /// that arrive again after a new join.
+    pub id: MessageId,
     /// The node that signed it for this topic.
     pub from: NodeId,
     /// What that node sent.
@@ -63,7 +67,7 @@ pub struct Message {
 /// A reader that is slow must not stop the forwarding to others, so this drops the oldest messages.
 #[derive(Debug, Default)]
 struct Inbox {
-    messages: VecDeque<(NodeId, Vec<u8>)>,
+    messages: VecDeque<Message>,
     bytes: usize,
     missed: u64,
     has_ended: bool,
@@ -73,14 +77,14 @@ struct Inbox {
 pub(crate) fn join(net: &Net, opening: Opening, peers: Vec<Ticket>) -> Result<Topic, Error> {
     let (claim, channels) = stream::claim(&net.shared, opening.clone())?;
     let (opening, inbox) = (Arc::new(opening), Arc::default());
-    let ((outbox, unsent), (joined, has_neighbour)) = (mpsc::channel(OUTBOX), watch::channel(false));
+    let ((outbox, unsent), (joined, neighbours)) = (mpsc::channel(OUTBOX), watch::channel(Vec::new()));
     let member =
         Member::new(net.shared.clone(), opening.clone(), peers, Arc::downgrade(&inbox), joined, random()?);
     net.shared
         .commands
         .send(Command::Topic(member.run(channels, unsent).boxed()))
         .map_err(|_| Error::Closed)?;
-    Ok(Topic { sender: Sender { opening, outbox, _claim: claim, net: net.clone() }, inbox, has_neighbour })
+    Ok(Topic { sender: Sender { opening, outbox, _claim: claim, net: net.clone() }, inbox, neighbours })
 }
 
 impl Topic {
@@ -95,6 +99,14 @@ impl Topic {
         self.sender.send(message).await
     }
 
+    /// Does the same as [`send`](Self::send), and returns the [`Message::id`] that others see.
+    ///
+    /// # Errors
+    /// The same as [`send`](Self::send).
+    pub async fn send_with_id(&self, message: impl AsRef<[u8]>) -> Result<MessageId, Error> {
+        self.sender.send_with_id(message).await
+    }
+
     /// Waits for the next message. Returns `None` after the node was closed. It is safe to cancel.
     pub async fn recv(&mut self) -> Option<Message> {
         self.next().await
@@ -105,7 +117,29 @@ impl Topic {
     /// # Errors
     /// [`Error::Closed`].
     pub async fn joined(&self) -> Result<(), Error> {
-        self.has_neighbour.clone().wait_for(|has| *has).await.map(drop).map_err(|_| Error::Closed)
+        self.neighbours.clone().wait_for(|all| !all.is_empty()).await.map(drop).map_err(|_| Error::Closed)
+    }
+
+    /// Returns the nodes with which this one exchanges messages directly, ascending. They are at
+    /// most nine, so not all nodes of a large topic.
+    #[must_use]
+    pub fn neighbours(&self) -> Vec<NodeId> {
+        self.neighbours.borrow().clone()
+    }
+
+    /// Yields the [neighbours](Self::neighbours) at once, and after each change. A slow reader gets
+    /// only the latest ones. It ends when the node has left the topic.
+    pub fn neighbour_changes(&self) -> impl futures::Stream<Item = Vec<NodeId>> + Send + Unpin + use<> {
+        let mut neighbours = self.neighbours.clone();
+        neighbours.mark_changed();
+        Box::pin(
+            futures::stream::unfold(neighbours, |mut neighbours| async move {
+                neighbours.changed().await.ok()?;
+                let latest = neighbours.borrow_and_update().clone();
+                Some((latest, neighbours))
+            })
+            .fuse(),
+        )
     }
 
     /// Returns a handle that sends while another task receives.
@@ -120,11 +154,8 @@ impl futures::Stream for Topic {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Message>> {
         let mut inbox = lock(&self.inbox);
-        let next = inbox.pop().map(|(from, bytes)| Message {
-            from,
-            bytes,
-            missed: core::mem::take(&mut inbox.missed),
-        });
+        let next =
+            inbox.pop().map(|message| Message { missed: core::mem::take(&mut inbox.missed), ..message });
         if next.is_none() && !inbox.has_ended {
             inbox.reader = Some(cx.waker().clone());
             return Poll::Pending;
@@ -139,26 +170,36 @@ impl Sender {
     /// # Errors
     /// The same as [`Topic::send`].
     pub async fn send(&self, message: impl AsRef<[u8]>) -> Result<(), Error> {
+        self.send_with_id(message).await.map(drop)
+    }
+
+    /// Does the same as [`Topic::send_with_id`].
+    ///
+    /// # Errors
+    /// The same as [`Topic::send`].
+    pub async fn send_with_id(&self, message: impl AsRef<[u8]>) -> Result<MessageId, Error> {
         if message.as_ref().len() > MAX_MESSAGE {
             return Err(Error::TooLong);
         }
         let signed = self.opening.sign(&self.net.shared.key, random()?, message.as_ref());
-        self.outbox.send(signed).await.map_err(|_| Error::Closed)
+        let broadcast = broadcast(self.net.id(), signed);
+        let id = broadcast.id();
+        self.outbox.send(broadcast.payload).await.map(|()| id).map_err(|_| Error::Closed)
     }
 }
 
 impl Inbox {
-    fn push(&mut self, from: NodeId, bytes: Vec<u8>) {
+    fn push(&mut self, id: MessageId, from: NodeId, bytes: Vec<u8>) {
         self.bytes += bytes.len() + OVERHEAD;
-        self.messages.push_back((from, bytes));
+        self.messages.push_back(Message { id, from, bytes, missed: 0 });
         while self.bytes > INBOX_BYTES && self.pop().is_some() {
             self.missed += 1;
         }
         self.wake();
     }
 
-    fn pop(&mut self) -> Option<(NodeId, Vec<u8>)> {
-        self.messages.pop_front().inspect(|(_, bytes)| self.bytes -= bytes.len() + OVERHEAD)
+    fn pop(&mut self) -> Option<Message> {
+        self.messages.pop_front().inspect(|message| self.bytes -= message.bytes.len() + OVERHEAD)
     }
 
     fn end(&mut self) {

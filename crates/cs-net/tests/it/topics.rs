@@ -6,6 +6,7 @@ use cs_gossip::wire::{Broadcast, Lane, Message, Way};
 use cs_net::wire::Opening;
 use cs_net::{Error, Net, NodeId, Topic};
 use cs_transport::net::{Endpoint, EndpointConfig, Event};
+use futures::StreamExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::streams::{echo, mortal, ping};
@@ -236,5 +237,32 @@ async fn many_topics_with_one_peer_leave_room_for_streams() {
     let _listener = bob.listen("a").unwrap();
     for _ in 0..100 {
         streams.push(alice.connect(bob.ticket(), "a").await.unwrap());
+    }
+}
+
+#[tokio::test]
+async fn a_topic_names_neighbours_that_come_and_go() {
+    let alice = Member::new(node(1).await, None);
+    let mut changes = alice.topic.neighbour_changes();
+    assert_eq!(changes.next().await, Some(vec![]));
+    let bob = Member::new(node(2).await, Some(&alice));
+    assert_eq!(soon(changes.next()).await, Some(vec![bob.net.id()]));
+    assert_eq!(alice.topic.neighbours(), [bob.net.id()]);
+    drop(bob);
+    assert_eq!(soon(changes.next()).await, Some(vec![]));
+    alice.net.close().await.unwrap();
+    assert_eq!(changes.next().await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn equal_messages_have_different_ids_that_stay_after_a_new_join() {
+    tokio::spawn(tick());
+    let (alice, bob) = (Member::new(node(1).await, None), node(2).await);
+    let send = async || alice.topic.send_with_id("same").await.unwrap();
+    let sent = BTreeSet::from([send().await, send().await]);
+    assert_eq!(sent.len(), 2);
+    for _ in 0..2 {
+        let topic = bob.topic("room", [alice.net.ticket()]).unwrap();
+        assert_eq!(soon(topic.take(2).map(|message| message.id).collect::<BTreeSet<_>>()).await, sent);
     }
 }
