@@ -1,4 +1,4 @@
-//! Runs the DHT: publishes this node's ticket, and finds those of others.
+//! Runs the DHT: publishes this node's ticket and the records of its topics, and finds those of others.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use cs_dht::{Config, Contact, Dht, Event, Input, LookupId, Mode, MutableValue, Output, RpcId};
+use cs_dht::{
+    Config, Contact, Dht, Event, Input, Key, LookupId, Mode, MutableValue, Output, ProviderRecord, RpcId,
+};
 use cs_identity::{NodeId, Signed};
 use cs_transport::net::{NatMapping, NatReport, RpcToken};
 use futures::future::BoxFuture;
@@ -22,6 +24,9 @@ use crate::net::Shared;
 const SALT: &[u8] = b"cs-net ticket";
 /// Time limit of a request. The DHT takes no later answers.
 const REQUEST: Duration = Duration::from_secs(5);
+/// The most records of topics that a node publishes. Nodes of the DHT hold 256 records for a subnet,
+/// and tickets must still fit.
+const TOPIC_RECORDS: usize = 64;
 
 /// A request, the peer that was asked, and its answer if one came.
 type Answered = (RpcId, NodeId, Option<Vec<u8>>);
@@ -34,6 +39,8 @@ pub(crate) struct Directory {
     is_public: bool,
     requests: FuturesUnordered<BoxFuture<'static, Answered>>,
     lookups: BTreeMap<LookupId, (NodeId, oneshot::Sender<Ticket>)>,
+    stores: BTreeMap<LookupId, oneshot::Sender<()>>,
+    provider_lookups: BTreeMap<LookupId, oneshot::Sender<Vec<Signed<ProviderRecord>>>>,
     /// The ticket that is published. `None` if its record expires.
     published: Option<Ticket>,
     seq: u64,
@@ -43,6 +50,7 @@ impl Directory {
     pub(crate) fn new(shared: Arc<Shared>, is_public: bool, seed: [u8; 32]) -> Self {
         let mut config = Config::new(unix_ms());
         config.mode = if is_public { Mode::Server } else { Mode::Client };
+        config.publications_max = 1 + TOPIC_RECORDS;
         let me = shared.endpoint.node_id();
         let mut dht = Dht::new(config, me, Duration::ZERO, seed).expect("the default settings are valid");
         if !shared.homes.is_empty() {
@@ -50,8 +58,18 @@ impl Directory {
             dht.bootstrap(Duration::ZERO, homes.collect());
         }
         let (started, requests, lookups) = (Instant::now(), FuturesUnordered::new(), BTreeMap::new());
-        let mut directory =
-            Self { shared, dht, started, is_public, requests, lookups, published: None, seq: 0 };
+        let mut directory = Self {
+            shared,
+            dht,
+            started,
+            is_public,
+            requests,
+            lookups,
+            stores: BTreeMap::new(),
+            provider_lookups: BTreeMap::new(),
+            published: None,
+            seq: 0,
+        };
         directory.refresh();
         directory
     }
@@ -77,6 +95,23 @@ impl Directory {
     pub(crate) fn find(&mut self, id: NodeId, found: oneshot::Sender<Ticket>) {
         if let Ok(lookup) = self.dht.get(self.started.elapsed(), &id, SALT) {
             self.lookups.insert(lookup, (id, found));
+        }
+    }
+
+    pub(crate) fn provide(&mut self, record: Signed<ProviderRecord>, stored: oneshot::Sender<()>) {
+        if let Ok(lookup) = self.dht.provide(self.started.elapsed(), record) {
+            self.stores.insert(lookup, stored);
+        }
+    }
+
+    pub(crate) fn find_providers(
+        &mut self,
+        key: [u8; 32],
+        found: oneshot::Sender<Vec<Signed<ProviderRecord>>>,
+    ) {
+        match self.dht.find_providers(self.started.elapsed(), key) {
+            Ok(lookup) => drop(self.provider_lookups.insert(lookup, found)),
+            Err(_) => drop(found.send(self.dht.providers_held(key).cloned().collect())),
         }
     }
 
@@ -150,7 +185,20 @@ impl Directory {
                         let _ = found.send(ticket);
                     }
                 }
-                Output::Event(Event::Expiring { .. }) => {
+                Output::Event(Event::Providers { lookup, key, mut records, .. }) => {
+                    if let Some(found) = self.provider_lookups.remove(&lookup) {
+                        records.extend(self.dht.providers_held(*key.as_bytes()).cloned());
+                        let _ = found.send(records);
+                    }
+                }
+                Output::Event(Event::Stored { lookup, replicas, .. }) => {
+                    if let Some(stored) = self.stores.remove(&lookup).filter(|_| replicas > 0) {
+                        let _ = stored.send(());
+                    }
+                }
+                Output::Event(Event::Expiring { key, .. })
+                    if key == Key::of_mutable(&self.shared.endpoint.node_id(), SALT) =>
+                {
                     self.published = None;
                     self.refresh();
                 }
@@ -160,6 +208,6 @@ impl Directory {
     }
 }
 
-fn unix_ms() -> u64 {
+pub(crate) fn unix_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }

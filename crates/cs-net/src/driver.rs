@@ -3,16 +3,18 @@
 use core::time::Duration;
 use std::sync::{Arc, Mutex};
 
-use cs_identity::{NodeId, SecretKey};
+use cs_dht::ProviderRecord;
+use cs_identity::{NodeId, SecretKey, Signed};
 use cs_transport::net::{Endpoint, Event, Events, Via};
 use futures::future::BoxFuture;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use crate::directory::Directory;
 use crate::net::{Shared, lock};
 use crate::stream::{self, Channel, Listeners};
+use crate::topic::rendezvous::TURNS;
 use crate::{Net, Ticket, connect};
 
 /// Interval at which idle sessions are closed, and the published ticket is checked.
@@ -23,6 +25,10 @@ const FLUSH: Duration = Duration::from_secs(10);
 pub(crate) enum Command {
     /// Looks up a node's ticket in the DHT.
     Find(NodeId, oneshot::Sender<Ticket>),
+    /// Publishes a record in the DHT. The answer comes only if a peer has stored it.
+    Provide(Box<Signed<ProviderRecord>>, oneshot::Sender<()>),
+    /// Looks up the records under a key of the DHT.
+    Providers([u8; 32], oneshot::Sender<Vec<Signed<ProviderRecord>>>),
     /// Runs a task that a close need not wait for.
     Chore(BoxFuture<'static, ()>),
     /// Runs a topic. It ends when the node closes, and returns whether all was delivered.
@@ -51,7 +57,16 @@ pub(crate) fn start(
 ) -> Net {
     let (sender, commands) = mpsc::unbounded_channel();
     let (closing, sessions, listeners) = (watch::Sender::new(false), Mutex::default(), Mutex::default());
-    let shared = Arc::new(Shared { endpoint, key, homes, commands: sender, closing, sessions, listeners });
+    let shared = Arc::new(Shared {
+        endpoint,
+        key,
+        homes,
+        commands: sender,
+        closing,
+        sessions,
+        listeners,
+        rendezvous_turns: Semaphore::new(TURNS),
+    });
     let mut chores = JoinSet::new();
     for home in shared.homes.clone() {
         let shared = shared.clone();
@@ -82,6 +97,8 @@ impl Driver {
                 Some(event) = self.events.recv() => self.handle(event),
                 Some(command) = self.commands.recv() => match command {
                     Command::Find(id, found) => self.directory.find(id, found),
+                    Command::Provide(record, stored) => self.directory.provide(*record, stored),
+                    Command::Providers(key, found) => self.directory.find_providers(key, found),
                     Command::Chore(chore) => drop(self.chores.spawn(chore)),
                     Command::Topic(topic) => drop(self.topics.spawn(topic)),
                 },

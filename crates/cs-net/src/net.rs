@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cs_identity::{NodeId, SecretKey};
 use cs_transport::net::{Endpoint, Via};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::driver::Command;
 use crate::sessions::Sessions;
@@ -38,6 +38,7 @@ pub(crate) struct Shared {
     pub(crate) closing: watch::Sender<bool>,
     pub(crate) sessions: Mutex<Sessions>,
     pub(crate) listeners: Mutex<Listeners>,
+    pub(crate) rendezvous_turns: Semaphore,
 }
 
 impl Net {
@@ -85,7 +86,8 @@ impl Net {
     }
 
     /// Joins a topic through any of `peers` that is in it. The first node passes none. This returns
-    /// at once, and the node keeps trying them; see [`Topic::joined`].
+    /// at once, and the node keeps trying them; see [`Topic::joined`]. If they have left, it finds
+    /// the rest of their group in the DHT.
     ///
     /// Everybody who knows the name can join. For a private topic, put a long random part into it,
     /// and name only peers that may learn it.

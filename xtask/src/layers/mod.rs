@@ -14,7 +14,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("cs-transport", &["cs-identity", "cs-crypto"]),
     ("cs-dht", &["cs-identity"]),
     ("cs-gossip", &["cs-identity"]),
-    ("cs-net", &["cs-identity", "cs-transport", "cs-dht", "cs-gossip"]),
+    ("cs-net", &["cs-identity", "cs-crypto", "cs-transport", "cs-dht", "cs-gossip"]),
     ("cs-crdt", &[]),
     ("cs-store", &["cs-identity"]),
     ("cs-erasure", &[]),

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Inbox;
 use super::link::{Link, News, Report};
+use super::rendezvous::{ABSENT_MAX, Rendezvous};
 use super::unheard::Unheard;
 use crate::net::{Shared, lock};
 use crate::stream::Channel;
@@ -56,6 +57,8 @@ pub(super) struct Member {
     neighbourly: (BTreeSet<u64>, bool),
     inbox: Weak<Mutex<Inbox>>,
     neighbours: watch::Sender<Vec<NodeId>>,
+    /// The last neighbours that left or were lost, the latest first.
+    gone: watch::Sender<Vec<NodeId>>,
 }
 
 impl Member {
@@ -97,6 +100,7 @@ impl Member {
             neighbourly: (BTreeSet::new(), true),
             inbox,
             neighbours,
+            gone: watch::Sender::default(),
         }
     }
 
@@ -108,6 +112,16 @@ impl Member {
     ) -> bool {
         let shared = self.shared.clone();
         let mut closing = core::pin::pin!(shared.closing());
+        let opening = self.opening.clone();
+        let (sender, mut found) = mpsc::channel(1);
+        let rendezvous = Rendezvous {
+            shared: &shared,
+            opening: &opening,
+            seeds: self.seeds.keys().copied().take(ABSENT_MAX).collect(),
+            neighbours: self.neighbours.subscribe(),
+            gone: self.gone.subscribe(),
+        };
+        let mut rendezvous = rendezvous.run(sender).boxed();
         // `Some` once the node leaves.
         let mut leave_at = None;
         loop {
@@ -128,6 +142,8 @@ impl Member {
                         None => leave_at = Some(Instant::now() + LINGER),
                     }
                 }
+                never = &mut rendezvous => match never {},
+                Some(member) = found.recv() => self.connect(member),
                 Some(report) = self.reports.1.recv() => self.handle(report),
                 Some(channel) = channels.recv() => self.link(channel, false),
                 Some((peer, channel)) = self.connects.next() => self.connected(peer, channel),
@@ -136,6 +152,7 @@ impl Member {
                 () = sleep_until(leave_at.unwrap_or(self.started)), if leave_at.is_some() => break,
             }
         }
+        drop(rendezvous);
         channels.close();
         core::iter::from_fn(|| channels.try_recv().ok()).for_each(|channel| channel.stream.abort());
         let is_passed_on = outbox.is_empty() && self.held.is_none() && self.unheard.is_empty();
@@ -183,6 +200,8 @@ impl Member {
             News::Read(bytes) => {
                 let handled =
                     self.gossip.handle_input(self.now(), Input::Message { from: peer, bytes: &bytes });
+                // A message can replace a neighbour that stays in the topic. Gossip then remembers it.
+                self.note_neighbours(|gossip, former| gossip.known_peers().all(|known| known != former));
                 // All nodes have the same limit for payloads, so no honest one exceeds it.
                 if matches!(handled, Err(PeerFault::Malformed(_) | PeerFault::Payload)) {
                     self.input(Input::Blame { peer });
@@ -264,12 +283,22 @@ impl Member {
                 Output::Event(_) => {}
             }
         }
-        if !self.gossip.neighbours().eq(self.neighbours.borrow().iter().copied()) {
-            self.neighbours.send_replace(self.gossip.neighbours().collect());
-        }
+        self.note_neighbours(|_, _| true);
         if self.published_at.take_if(|at| at.elapsed() >= KEPT).is_some() {
             self.unheard = Unheard::default();
         }
+    }
+
+    /// Reports a change of neighbours. `is_gone` decides whether a former one is out of the topic.
+    fn note_neighbours(&mut self, is_gone: impl Fn(&Gossip, NodeId) -> bool) {
+        if self.gossip.neighbours().eq(self.neighbours.borrow().iter().copied()) {
+            return;
+        }
+        let now = self.gossip.neighbours().collect::<Vec<_>>();
+        let before = self.neighbours.send_replace(now.clone());
+        let gone = before.into_iter().filter(|peer| is_gone(&self.gossip, *peer));
+        let gone = gone.chain(self.gone.borrow().clone()).filter(|peer| !now.contains(peer));
+        self.gone.send_replace(gone.take(ABSENT_MAX).collect());
     }
 
     fn publish(&mut self) {

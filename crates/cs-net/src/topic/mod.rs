@@ -2,6 +2,7 @@
 
 mod link;
 mod member;
+pub(crate) mod rendezvous;
 mod unheard;
 
 use core::pin::Pin;

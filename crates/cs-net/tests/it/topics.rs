@@ -266,3 +266,30 @@ async fn equal_messages_have_different_ids_that_stay_after_a_new_join() {
         assert_eq!(soon(topic.take(2).map(|message| message.id).collect::<BTreeSet<_>>()).await, sent);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_ticket_leads_to_its_own_group_after_its_node_has_left() {
+    tokio::spawn(tick());
+    let server = node(100).await;
+    let start = async |seed, through: Option<&Member>| {
+        let member = Member::new(builder(seed).bootstrap(server.ticket()).bind().await.unwrap(), through);
+        if through.is_some() {
+            soon(member.topic.joined()).await.unwrap();
+        }
+        member
+    };
+    // Two groups use one name. One loses its first node, and the other its second one.
+    let (alice, carol) = (start(1, None).await, start(3, None).await);
+    let (bob, dave) = (start(2, Some(&alice)).await, start(4, Some(&carol)).await);
+    let mut running = Vec::new();
+    for (seed, gone, mut stays) in [(10, alice, bob), (20, dave, carol)] {
+        gone.net.close().await.unwrap();
+        let mut late = start(seed, Some(&gone)).await;
+        stays.hear(&[late.say("late").await]).await;
+        stays.net.close().await.unwrap();
+        let mut later = start(seed + 1, Some(&gone)).await;
+        late.hear(&[later.say("later").await]).await;
+        assert_eq!(late.has.len(), 2, "nothing comes from the other group");
+        running.push((late, later));
+    }
+}
