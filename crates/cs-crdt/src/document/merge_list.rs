@@ -7,7 +7,7 @@ use core::ops::Range;
 use crate::{
     actor::Dot,
     change::Kind,
-    diff::{diff, equal_ends},
+    diff::{Search, diff_by_text, equal_ends},
     document::observe::index_of,
     document::transaction::{Transaction, below},
     fault::EditError,
@@ -26,7 +26,8 @@ impl Transaction<'_> {
         }
         let [have, want] = [Part(&shown), want].map(|list| list.entries().collect::<Vec<_>>());
         let key = Key::choose(&[&have, &want]);
-        let origins = origins(&key, &have, &want, equal_ends(&have, &want), || diff(&have, &want));
+        let hunks = || diff_by_text(&mut Search::new(0), &have, &want, |part| part.0);
+        let origins = origins(&key, &have, &want, equal_ends(&have, &want), hunks);
         let mut pair = |(origin, want): (&Origin, &Part<'_>)| match *origin {
             Origin::Replaces(old) => {
                 let (dot, have) = (*dots.get(old)?, *have.get(old)?);

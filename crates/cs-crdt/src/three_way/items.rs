@@ -7,9 +7,9 @@ use alloc::{
 
 use super::{
     rows::Names,
-    script::Search,
     tree::{Body, Entries, Node},
 };
+use crate::diff::Search;
 use crate::identity::{Field, Item, Key, Origin, Shape, origins, unique};
 
 /// Names the items of a list. An item of the base is named by its index. Returns `None` if the list

@@ -8,9 +8,9 @@ use super::{
     lines::changed,
     merged::{Open, Part},
     rows::{Row, by_key, entries, rows},
-    script::Search,
     tree::{Entries, Entry, Kinds, Node, Tree},
 };
+use crate::diff::Search;
 
 /// Merges two versions of a JSON file that both come from `base`: objects key by key, lists item by
 /// item.

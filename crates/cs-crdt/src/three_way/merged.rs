@@ -3,11 +3,8 @@
 use alloc::{format, string::String, vec::Vec};
 use core::{fmt, ops::Range};
 
-use super::{
-    MergeError,
-    lines::{Frame, Numbers},
-    script::Search,
-};
+use super::{MergeError, lines::Frame};
+use crate::diff::{Numbers, Search};
 
 /// A merged file. Places that both sides changed differently are conflicts until they are settled.
 #[derive(Clone, Debug)]

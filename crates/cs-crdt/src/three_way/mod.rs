@@ -29,7 +29,6 @@ mod json;
 mod lines;
 mod merged;
 mod rows;
-mod script;
 mod show;
 mod text;
 mod tree;

@@ -3,11 +3,8 @@
 use alloc::{string::String, vec::Vec};
 use core::{fmt, ops::Range};
 
-use super::{
-    MAX_LINES, MAX_SIZE, MergeError,
-    lines::{Frame, Numbers},
-    script::Search,
-};
+use super::{MAX_LINES, MAX_SIZE, MergeError, lines::Frame};
+use crate::diff::{Numbers, Search};
 
 /// Unchanged lines that are shown around changed ones.
 const CONTEXT: usize = 3;

@@ -5,12 +5,11 @@ use core::{iter::Peekable, ops::Range};
 
 use super::{
     Conflict, MAX_LINES, MAX_SIZE, MergeError, Merged, Place,
-    lines::{Encoding, Frame, Numbers},
+    lines::{Encoding, Frame},
     merged::{Open, Part},
-    script::Search,
     weave::weave,
 };
-use crate::diff::Hunk;
+use crate::diff::{Hunk, Numbers, Search};
 
 /// Maximum depth of the recursion that merges the rest of a region again.
 const LEVELS_MAX: usize = 8;

@@ -7,7 +7,7 @@
 use alloc::{vec, vec::Vec};
 use core::ops::Range;
 
-use crate::diff::Hunk;
+use super::Hunk;
 
 /// How many times, recursively, a part is divided at items that occur once. Deeper parts are only
 /// matched with few edits.
@@ -31,6 +31,11 @@ impl Search {
     /// Makes a search for items that are numbers less than `kinds`.
     pub(crate) fn new(kinds: usize) -> Self {
         Self { once: vec![Occurrence::default(); kinds], steps: STEPS_MAX }
+    }
+
+    /// Makes room for items that are numbers less than `kinds`.
+    pub(super) fn allow(&mut self, kinds: usize) {
+        self.once.resize(kinds, Occurrence::default());
     }
 
     /// Turns `old` into `new`: hunks in order, with at least one equal item between two of them. An
@@ -153,7 +158,7 @@ impl<'a> Pair<'a, '_> {
 
 /// The longest run of pairs whose second numbers ascend. The first numbers of all pairs ascend
 /// already.
-fn longest_ascending(pairs: &[(u32, u32)]) -> Vec<(u32, u32)> {
+pub(super) fn longest_ascending(pairs: &[(u32, u32)]) -> Vec<(u32, u32)> {
     // `ends` has, for each length, the pair that ends such a run with the lowest number. `before`
     // has, for each pair, the one before it in its run.
     let mut ends: Vec<usize> = Vec::new();
@@ -289,7 +294,7 @@ impl Hunk {
         }
     }
 
-    fn shifted(&self, by: usize) -> Self {
+    pub(super) fn shifted(&self, by: usize) -> Self {
         Self { old: self.old.start + by..self.old.end + by, new: self.new.start + by..self.new.end + by }
     }
 }
