@@ -5,6 +5,7 @@
 mod compaction;
 mod crashes;
 mod damage;
+mod journals;
 mod make;
 mod properties;
 mod scenarios;
