@@ -2,12 +2,14 @@
 
 mod numbers;
 mod search;
+mod text;
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::ops::Range;
 
 pub(crate) use numbers::Numbers;
 pub(crate) use search::Search;
+pub(crate) use text::splices;
 
 /// Replaces a range of the old items by a range of the new ones.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use alloc::{string::String, vec::Vec};
 
 use crate::{
     change::{Action, Kind},
-    diff::{Hunk, diff},
+    diff::splices,
     document::transaction::{Transaction, below},
     fault::EditError,
     id::Id,
@@ -119,11 +119,14 @@ impl Transaction<'_> {
 
     fn merge_text(&mut self, hops: &[Hop], want: &str) -> Result<(), EditError> {
         let shown = self.slot(hops).and_then(|slot| self.shown(slot, hops));
-        let have: Vec<char> = shown.iter().filter_map(Value::as_str).flat_map(str::chars).collect();
-        let want: Vec<char> = want.chars().collect();
-        for Hunk { old, new } in diff(&have, &want).into_iter().rev() {
-            let text: String = want.get(new).unwrap_or_default().iter().collect();
-            self.splice_at(hops, old, &text)?;
+        let have = shown.as_ref().and_then(Value::as_str).unwrap_or_default();
+        for (range, text) in splices(have, want).into_iter().rev() {
+            // A new word goes inside the old one. What others type next to it then keeps its side.
+            let inside = range.start + usize::from(range.len() > 1 && !text.is_empty());
+            self.splice_at(hops, inside..range.end, text)?;
+            if range.start < inside {
+                self.splice_at(hops, range.start..inside, "")?;
+            }
         }
         Ok(())
     }

@@ -243,7 +243,8 @@ impl Document {
 
     /// Makes the document equal to `value` by few edits, so that concurrent edits of other places
     /// survive. Existing containers keep their kind. So an array updates a list or a set, a string
-    /// updates a text, and a number updates a counter.
+    /// updates a text, and a number updates a counter. A text is compared by lines and words
+    /// (CRDT-32). That is a guess, so use `splice` if you know the edit.
     ///
     /// Records in an array are matched by the fields that identify them, such as an ID or a title
     /// (CRDT-29). A record with another title and no ID is a new record. So concurrent edits of the

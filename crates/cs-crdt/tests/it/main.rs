@@ -28,6 +28,7 @@ mod trimming;
 mod undo;
 mod updates;
 mod versions;
+mod whole_texts;
 #[cfg(feature = "crdts")]
 mod with_crdts;
 mod with_git;
