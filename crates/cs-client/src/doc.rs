@@ -23,7 +23,7 @@ use crate::{Changes, Error, Presence, Space, other_version, schema_of};
 /// | struct | merge field by field |
 /// | map | merge key by key; a value in it that one device edits and another removes stays whole |
 /// | `Vec`, set | all insertions and removals count; give items an `id` field that never changes |
-/// | [`Text`](crate::Text) | merge by character |
+/// | [`Text`](crate::Text) | merge by character; a change is found by comparing lines, and then words |
 /// | [`Counter`](crate::Counter) | add up |
 /// | `String` | merge if they are in different lines, and are otherwise as below |
 /// | enum, `Option`, tuple, array, number, [`Whole`](crate::Whole) | the latest is shown; see [`Snapshot::conflicts`] |

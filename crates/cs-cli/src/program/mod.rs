@@ -115,11 +115,13 @@ fn carry_out(args: Args, out: Output) -> Result<(), Problem> {
 async fn act(mut command: Command, mut space: Option<String>, client: &Client) -> Result<(), Problem> {
     if let Command::Doctor { subject: subject @ None } = &mut command {
         *subject = space.take();
+    } else if let Command::Attach(attach) = &mut command {
+        // The current directory chooses no space for it.
+        attach.store.space = space.take();
     }
     let several = match command.subject() {
         Some(subject) => locate::locate(client, subject).await?,
-        // `attach` reads the option itself, and the current directory chooses nothing for it.
-        None if space.is_some() && !matches!(command, Command::Attach(_)) => {
+        None if space.is_some() => {
             return Err(Problem::new(
                 ProblemCode::Usage,
                 "This command is not about one space.",
