@@ -68,7 +68,7 @@ impl Builder {
     pub async fn open(self, dir: impl Into<PathBuf>) -> Result<Node, Error> {
         let home = Home::find(Some(dir.into())).map_err(failed)?;
         let dir = home.path().to_owned();
-        start(&dir, async move || {
+        let node = start(&dir, async move || {
             let (driver, handle, _) = Driver::open(&home, self.0, Box::new(|_| {})).await?;
             match http::listen(&home.socket()) {
                 Ok(listener) => drop(tokio::spawn(http::serve(listener, handle.clone()))),
@@ -78,7 +78,9 @@ impl Builder {
             }
             Ok((driver, handle))
         })
-        .await
+        .await?;
+        node.follow_state_dir().await?;
+        Ok(node)
     }
 
     /// Opens a node with a new key that keeps everything in memory.

@@ -213,6 +213,19 @@ impl Node {
         }
     }
 
+    /// Finds the blobs of spaces without a folder again, after the state directory has moved.
+    pub(crate) async fn follow_state_dir(&self) -> Result<(), Error> {
+        for space in self.status().await?.spaces {
+            let Some(before) = space.folder.as_deref().map(Path::new) else { continue };
+            let is_private = before.parent().is_some_and(|above| above.ends_with(PRIVATE));
+            let now = self.dir.join(PRIVATE).join(before.file_name().unwrap_or_default());
+            if is_private && now != before && now.is_dir() {
+                self.ask(Request::Move { space: Some(space.id), folder: now.display().to_string() }).await?;
+            }
+        }
+        Ok(())
+    }
+
     fn private_dir(&self) -> Result<String, Error> {
         let dir = self.dir.join(PRIVATE).join(format!("{:016x}", random()));
         let not_text = |dir| Error::new(ProblemCode::Usage, format!("The path {dir:?} is not UTF-8."));

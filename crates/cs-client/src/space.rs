@@ -1,6 +1,8 @@
 //! One space: its members, its documents, and waits for other devices.
 
-use cs_proto::api::{Access, Arrival, Call, Entry, Layout, Problem, Reply, Request, Response, Until, Wait};
+use cs_proto::api::{
+    Access, Arrival, Call, Entry, Layout, Member, Problem, Reply, Request, Response, Until, Wait,
+};
 use cs_proto::build;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -40,6 +42,35 @@ impl Space {
         let invite = |space| Request::Invite { space, access, expires_s: INVITATION_S, history: None };
         let Reply::Invited(invited) = self.ask(invite).await? else { return Err(other_version().into()) };
         Ok(invited.invitation)
+    }
+
+    /// Returns the devices and keepers of the space, also this one.
+    ///
+    /// # Errors
+    /// `NotRunning`.
+    pub async fn members(&self) -> Result<Vec<Member>, Error> {
+        match self.ask(|space| Request::Who { space }).await? {
+            Reply::Members { members } => Ok(members),
+            _ => Err(other_version().into()),
+        }
+    }
+
+    /// Ends the access of the device with this ID. It keeps what it has, and gets nothing new.
+    ///
+    /// # Errors
+    /// `NotFound`. `Forbidden` unless this device manages the space.
+    pub async fn revoke(&self, device: &str) -> Result<(), Error> {
+        self.ask(|space| Request::Revoke { space, node: device.to_owned() }).await?;
+        Ok(())
+    }
+
+    /// Removes the space from this device. Call [`Self::delivered`] first, or its last edits may be lost.
+    ///
+    /// # Errors
+    /// `Forbidden` if this is the only manager, and there are other devices.
+    pub async fn leave(self) -> Result<(), Error> {
+        self.ask(|space| Request::Leave { space }).await?;
+        Ok(())
     }
 
     /// Waits until this device has received what another one has, once since it started. Returns at

@@ -97,7 +97,8 @@ async fn a_node_in_this_program_shares_documents_and_blobs_and_keeps_them() {
         assert!(local().open(lab.path("state")).await.unwrap_err().to_string().contains("another node"));
         node.close().await?;
 
-        let node = local().open(lab.path("state")).await?;
+        std::fs::rename(lab.path("state"), lab.path("moved")).unwrap();
+        let node = local().open(lab.path("moved")).await?;
         let space = node.space("todo").await?.expect("it is stored");
         let list = space.doc::<List>("list.json");
         assert_eq!(list.edit(|it| it.notes.pop()).await?, Some('!'));
@@ -107,6 +108,27 @@ async fn a_node_in_this_program_shares_documents_and_blobs_and_keeps_them() {
             ("oat milk", 9 << 20)
         );
         node.close().await
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_program_lists_members_revokes_one_and_leaves() {
+    in_time(async {
+        let (first, second) = (local().open_in_memory().await?, local().open_in_memory().await?);
+        let ours = first.create("todo").await?;
+        second.join(&ours.invite(Access::Write).await?).await?.caught_up().await?;
+        let id = second.status().await?.node;
+        let may_write = async || {
+            Ok::<_, Error>(ours.members().await?.iter().any(|it| it.node == id && it.access == "write"))
+        };
+        assert!(may_write().await?);
+        assert_eq!(ours.clone().leave().await.unwrap_err().code(), ProblemCode::Forbidden);
+        ours.revoke(&id).await?;
+        assert!(!may_write().await?);
+        ours.leave().await?;
+        assert!(first.spaces().await?.is_empty());
+        Ok(())
     })
     .await;
 }
