@@ -106,3 +106,18 @@ fn a_place_may_be_as_deep_as_a_document_and_no_deeper() {
         Request::Merge { space: None, path: "doc".into(), base: "a,".repeat(50_000), value: json!(1) };
     assert_eq!(world.ask_now(0, merge).unwrap().unwrap_err().code, ProblemCode::Usage);
 }
+
+#[test]
+#[cfg(feature = "long-tests")]
+fn a_list_right_after_a_join_is_complete() {
+    const FILES: usize = 3000;
+    let (mut world, _) = world_of(7, &[]);
+    (0..FILES).for_each(|number| put(&mut world, 0, &format!("d/{number}"), b""));
+    let node = world.add_machine();
+    world.run_for(Duration::from_secs(30)).unwrap();
+    let invited = invite(&mut world, 0, Access::Write);
+    world.ask(node, join(invited.invitation)).unwrap().unwrap();
+    let list = world.ask(node, Request::List { space: None, prefix: "d".into() }).unwrap();
+    let Ok(Reply::Entries { entries }) = list else { panic!("{list:?}") };
+    assert_eq!(entries.iter().filter(|it| it.kind == "file").count(), FILES);
+}

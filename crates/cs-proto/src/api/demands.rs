@@ -18,6 +18,8 @@ pub struct Demands<'a> {
     pub needs: Option<&'a [String]>,
     /// The paths on whose existence the answer depends. An empty path means any.
     pub looks_up: &'a [String],
+    /// Whether it depends on all that is below them.
+    pub lists: bool,
     /// A list of paths, whose length is limited.
     pub paths: &'a [String],
     /// Names of versions.
@@ -100,7 +102,7 @@ fn of_request(request: &Request) -> Demands<'_> {
         Difference { space, path, from, to } => {
             Demands { versions: [from.as_ref(), to.as_ref()], ..read.opening(space, from_ref(path)) }
         }
-        List { space, prefix } => read.looking_up(space, from_ref(prefix)),
+        List { space, prefix } => Demands { lists: true, ..read.looking_up(space, from_ref(prefix)) },
         Log { space, path, .. } | Conflicts { space, path } => read.looking_up(space, path.as_slice()),
         Absent { space, .. } => read.needing(space, ALL_PATHS),
         PutEach { space, path, .. } if path.trim_matches('/').is_empty() => upload.needing(space, ALL_PATHS),

@@ -4,6 +4,7 @@
 //!   member has sent their operations (NODE-40). `ls` and `log` only show what is here.
 //! - Until the history has arrived after a join, and until the first scan has ended, a path that is
 //!   missing may still come. A request that depends on it waits, and never says that it is not there.
+//!   The request `list` waits for the whole history, since a part of it would look complete.
 
 use std::time::Duration;
 
@@ -94,7 +95,9 @@ impl Node {
     }
 
     fn still_coming(&self, call: &Call) -> Option<Unknown> {
-        let Demands { space: named, looks_up: paths @ [_, ..], .. } = call.demands() else { return None };
+        let Demands { space: named, looks_up: paths @ [_, ..], lists, .. } = call.demands() else {
+            return None;
+        };
         let space = self.spaces.get(&self.spaces.find(named).ok()?)?;
         // A folder that joins is scanned only after the history has arrived.
         let scans = space.files.is_scanning()
@@ -111,7 +114,10 @@ impl Node {
             "" => Some(None),
             _ => rel_path(path.clone()).ok().map(Some),
         };
-        let missing = paths.iter().filter_map(parsed).find(|path| !knows(space, path.as_ref()))?;
+        let missing = match lists && space.is_new {
+            true => None,
+            false => paths.iter().filter_map(parsed).find(|path| !knows(space, path.as_ref()))?,
+        };
         let what = missing
             .map_or_else(|| "what the space has".to_owned(), |it| format!("whether `{}` exists", show(&it)));
         let hint = "Try again when `cosync status` shows that the space is up to date.";
