@@ -46,7 +46,7 @@ impl View<'_> {
         base: &[OpId],
         chosen: Option<Access>,
     ) -> (FileVersion, Vec<OpId>) {
-        let base = self.replica.drafts.resolve(base);
+        let base = self.replica.eras.dropped.behind(self.replica.drafts.resolve(base));
         let is_here = |version: &OpId| cx.store.has(version) || self.replica.drafts.get(version).is_some();
         let mut deps: Vec<OpId> = base.iter().copied().filter(is_here).collect();
         if self.has_lost(&base) {

@@ -50,7 +50,7 @@ impl Files {
                 continue;
             }
             self.paths.edit(&path, |state| state.is_unrecorded = false);
-            if view.is_unrecorded(&path) {
+            if view.is_unrecorded(&path) || view.holds_dropped(&path) {
                 self.edited(&path);
                 self.send(cx, Instruction::report(path));
             }
@@ -62,6 +62,13 @@ impl View<'_> {
     fn is_unrecorded(&self, path: &RelPath) -> bool {
         self.tree.node(path).is_some_and(|node| node.needs_change() && self.has_lost(&node.on_disk))
             && self.replica.is_in_scope(path)
+    }
+
+    /// Whether the folder has a version of an era that was given up, since its statements were lost.
+    fn holds_dropped(&self, path: &RelPath) -> bool {
+        self.tree
+            .node(path)
+            .is_some_and(|node| node.on_disk.iter().any(|id| self.replica.eras.dropped.contains(id)))
     }
 
     /// Whether a version of a path names a lost statement. It cannot count until a peer returns that.
