@@ -329,9 +329,10 @@ impl Node {
             Input::Command { id, request } => self.take_call(id, request.into()),
             Input::WallClock { unix_ms } => {
                 self.set_wall_clock(unix_ms);
+                // It reads, so it comes before the steps that free memory and close files.
+                conditions::log(self);
                 upkeep::keep_store_small(&mut self.cx, &self.spaces, self.is_disk_full);
                 upkeep::keep_checkpoints(&mut self.cx, &mut self.spaces, self.is_disk_full);
-                conditions::log(self);
                 self.health.measure(&mut self.cx, &self.spaces, &self.peers);
                 self.limits.renew(&mut self.cx, &mut self.spaces);
                 overview::keep_overview(&mut self.cx, &self.spaces, &self.discovery, &self.limits);
