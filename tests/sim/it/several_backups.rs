@@ -178,3 +178,18 @@ fn a_file_is_freed_only_when_both_rotated_disks_have_it() {
     world.run_for(MINUTE).unwrap();
     assert_eq!(free(world, 0, "film", 1).files, 1);
 }
+
+#[test]
+fn a_lost_old_version_stays_visible_after_the_check_that_found_it() {
+    let world = &mut Backup::new(7610, DISK, &[]).world;
+    save(world, "work");
+    assert!(check(world, None, CheckQuery::ALL).is_backed_up());
+    let largest = world.store(DISK).objects.values_mut().max_by_key(|it| it.bytes.len()).unwrap();
+    largest.bytes[SIZE / 2] ^= 1;
+    for sample_ppm in [CheckQuery::ALL, 1] {
+        check(world, None, sample_ppm);
+        world.run_for(MINUTE).unwrap();
+        let (_, line) = status(world, 0, DISK);
+        assert_eq!((line.has_lost_versions, line.verified_unix_ms), (true, None));
+    }
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
 use cs_client::{Node, other_version};
+use cs_identity::SpaceId;
 use cs_keeper::stand_in::Area;
 use cs_proto::api::{
     AttachStore, Call, Credentials, Entry, Place, Problem, ProblemCode, Response, Space, Store,
@@ -89,11 +90,18 @@ async fn attach_all(
         Some(named) => spaces = vec![spaces::one_of(spaces, Some(named))?],
         None => spaces.retain(|it| it.keeps.is_none() && (has_it(it) || it.access == "manage")),
     }
+    let inside = take_inner(&mut spaces, |it| place.bucket().is_some() && !has_it(it));
     // The writers of a space get the credentials. So a command that renews them, or agrees, adds no space.
     let adds_none = place.bucket().is_some() && !known.is_empty() && options.space.is_none();
-    let mut left_out = Vec::from_iter(spaces.extract_if(.., |it| adds_none && !has_it(it)));
+    // A further bucket gets no space that its user has kept out of the first.
+    let in_buckets = Vec::from_iter(all.iter().filter(|it| it.place.bucket().is_some() && it.is_agreed));
+    let is_further = place.bucket().is_some() && options.space.is_none() && !in_buckets.is_empty();
+    let is_kept_out =
+        |space: &Space| is_further && !options.is_move && in_buckets.iter().all(|it| it.space != space.id);
+    let mut left_out =
+        Vec::from_iter(spaces.extract_if(.., |it| (adds_none || is_kept_out(it)) && !has_it(it)));
     let mut inner = Vec::new();
-    for space in take_inner(&mut spaces, |it| place.bucket().is_some() && !has_it(it)) {
+    for space in inside {
         match is_covered(client, &spaces, &space).await {
             true => inner.push(space),
             false => left_out.push(space),
@@ -107,7 +115,12 @@ async fn attach_all(
         complete(&mut place)?;
     }
     note_profile(client, &place);
-    if spaces.is_empty() {
+    if spaces.is_empty() && !left_out.is_empty() {
+        return Err(usage(
+            "All who may write in a space get the keys of its bucket.",
+            "Name the space with `--space`.",
+        ));
+    } else if spaces.is_empty() {
         let what =
             "Only a device that manages a space can add a disk or a bucket to it, and this one manages none.";
         return Err(Problem::new(ProblemCode::Forbidden, what, "`cosync share DIR` makes a folder a space."));
@@ -141,14 +154,7 @@ async fn attach_all(
             &format!("{name}{server} keeps `{}`.{}\n", safe(&space.name), keeping::held(Some(store.hold_s)));
         attached.push(store);
     }
-    for space in left_out.iter().map(|it| safe(&it.name)) {
-        text += &format!("It does not keep `{space}`. To add that space, name it with `--space`.\n");
-    }
-    for space in inner.iter().map(|it| safe(&it.name)) {
-        text += &format!(
-            "`{space}` is kept as a part of the folder around it, so that its guests get no credentials.\n"
-        );
-    }
+    text += &why_not_attached(&left_out, &inner);
     if known.is_empty() {
         text += "`cosync status` shows the progress.\n\
                  Without a device, only the key from `cosync device recovery-key` can read the backup.\n";
@@ -159,6 +165,19 @@ async fn attach_all(
     }
     warn_of_same_disk(client, &spaces, &place);
     Ok(())
+}
+
+fn why_not_attached(left_out: &[Space], inner: &[Space]) -> String {
+    let mut text = String::new();
+    for space in left_out.iter().map(|it| safe(&it.name)) {
+        text += &format!("It does not keep `{space}`. `--space` adds it, and gives its writers the keys.\n");
+    }
+    for space in inner.iter().map(|it| safe(&it.name)) {
+        text += &format!(
+            "`{space}` is kept as a part of the folder around it, so that its guests get no credentials.\n"
+        );
+    }
+    text
 }
 
 /// Takes out the spaces whose folders lie inside those of the others.
@@ -218,7 +237,13 @@ pub(crate) fn sources(from: &[PathBuf], options: &Bucket) -> Result<(Vec<String>
         let top = dir.parent().filter(|_| area(&dir).is_some()).unwrap_or(&dir);
         let found =
             Vec::from_iter(entries(top).chain([top.to_owned()]).filter(|it| areas(it).next().is_some()));
-        keepers.extend(found.is_empty().then(|| dir.display().to_string()));
+        // A server has a directory for each space.
+        let is_of_space = |it: &PathBuf| {
+            it.file_name().is_some_and(|name| name.to_string_lossy().parse::<SpaceId>().is_ok())
+        };
+        let served = Vec::from_iter(entries(&dir).filter(is_of_space));
+        keepers.extend((found.is_empty() && served.is_empty()).then(|| dir.display().to_string()));
+        keepers.extend(served.iter().map(|it| it.display().to_string()));
         stores.extend(found.iter().map(|it| Place::new(it.to_string_lossy())));
     }
     Ok((keepers, stores))

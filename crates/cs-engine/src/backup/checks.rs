@@ -73,7 +73,7 @@ impl Sample {
     }
 
     fn note_read(self, cx: &mut Context, space: &SpaceId) {
-        let end = u64::from(self.start.wrapping_add(self.length));
+        let end = u64::from(self.start.wrapping_add(self.length).wrapping_add(1));
         cx.store.put_local(&[SAMPLE_START, space.as_bytes()].concat(), &end.to_le_bytes());
     }
 }

@@ -39,9 +39,7 @@ impl Keepers {
             self.store_soon(cx.now);
         }
         self.reservations.forget_ended(cx.now);
-        // Disks take turns, and a visit may be short. So none is waited for.
-        let accounted = self.connected(view.links).len() + self.stores.unplugged().count();
-        if self.renewal.take_check(cx.now, accounted >= view.replica.members.all_keepers().len()) {
+        if self.renewal.take_check(cx.now, self.awaits_none(view)) {
             self.heed_lost(cx, view);
             let is_idle = self.uploads.sweep.is_none() && self.is_search_over();
             if self.renewal.begins(cx, view, &self.client, is_idle) {
@@ -323,6 +321,7 @@ impl Keepers {
         before: Option<Offer>,
         number: Option<u64>,
     ) {
+        let awaits_none = self.awaits_none(view);
         let Self { client, uploads, .. } = self;
         if before.is_some_and(|before| offer.free < before.free) {
             uploads.confirmed.keeper_has_more(cx.now);
@@ -334,7 +333,7 @@ impl Keepers {
             self.changed_at = cx.now;
             // A sample may have failed only because this keeper was away.
             uploads.unsound.clear();
-            uploads.rest(if view.has_all_keepers(&client.roster) { cx.now } else { cx.now + OTHERS_LIMIT });
+            uploads.rest(if awaits_none { cx.now } else { cx.now + OTHERS_LIMIT });
             uploads.confirmed.doubt_soon(cx.now);
             self.renewal.keeper_connected(cx.now, client);
             if uploads.confirmed.numbering.add(cx, &view.id, &client.stores(view.links)) {
@@ -358,6 +357,13 @@ impl Keepers {
         if before.is_none() {
             self.keeper_came_or_went(cx.now, view);
         }
+    }
+
+    /// Whether all keepers are connected, except for unplugged disks. Those take turns, and a visit may be short.
+    fn awaits_none(&self, view: &View<'_>) -> bool {
+        let connected = self.connected(view.links);
+        let unplugged = self.stores.unplugged().filter(|disk| !connected.contains(disk));
+        connected.len() + unplugged.count() >= view.replica.members.all_keepers().len()
     }
 
     /// Asks about all files again. The records must name the backups that can give them now.

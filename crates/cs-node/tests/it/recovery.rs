@@ -211,3 +211,24 @@ fn all_views_name_a_folder_without_a_backup_beside_one_that_has_one() {
         assert!((done.out + &done.err).contains("has no backup"), "{command:?}");
     }
 }
+
+/// NODE-144.
+#[test]
+fn a_move_takes_the_folders_that_are_newer_than_the_copy() {
+    let lab = Lab::new();
+    let (device, disk, copy) = (lab.node("device"), lab.folder("usb", &[]), lab.folder("copy", &[]));
+    device.share(&lab.folder("notes", &[("one", "one")]), &[]);
+    device.json(&["attach", disk.to_str().unwrap()]);
+    let key = device.json(&["device", "recovery-key"])["key"].as_str().unwrap().to_owned();
+    fs::create_dir(copy.join(fs::read_dir(&disk).unwrap().next().unwrap().unwrap().file_name())).unwrap();
+    device.json(&["share", lab.folder("photos", &[("two", "two")]).to_str().unwrap()]);
+    until_backed_up(&device);
+    device.json(&["attach", copy.to_str().unwrap(), "--move", "--space", "notes"]);
+    until_backed_up(&device);
+    let options = ["--at", "now", "--from", copy.to_str().unwrap()];
+    assert_eq!(recover(&lab, &lab.node("new"), &key, "back", &options), 0);
+    assert_eq!(
+        ["back/notes/one", "back/photos/two"].map(|it| fs::read_to_string(lab.path(it)).unwrap()),
+        ["one", "two"]
+    );
+}

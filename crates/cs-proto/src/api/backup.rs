@@ -84,6 +84,8 @@ pub struct SingleBackup {
     pub keys: Vec<String>,
     /// Whether the space has a newer key than these.
     pub lacks_newest_key: bool,
+    /// Whether the last check could not read old versions that it should have.
+    pub has_lost_versions: bool,
     /// When a check last read it and found no fault.
     pub verified_unix_ms: Option<u64>,
     /// How many millionths of it that check has read.

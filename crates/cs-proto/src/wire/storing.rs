@@ -95,7 +95,7 @@ pub struct BackupReport {
     /// The recovery keys that open it, the newest first.
     #[n(3)]
     pub keys: Vec<Key32>,
-    /// When a check last read it without a fault, and how many millionths of it.
+    /// When a check last read it, and how many millionths of it. 0 means that old versions are lost.
     #[n(4)]
     pub verified: Option<(u64, u32)>,
 }
@@ -103,6 +103,12 @@ pub struct BackupReport {
 impl BackupReport {
     /// The most keys in a report.
     pub const MAX_KEYS: usize = 16;
+
+    /// Returns whether the last check could not read old versions.
+    #[must_use]
+    pub fn has_lost_versions(&self) -> bool {
+        matches!(self.verified, Some((_, 0)))
+    }
 }
 
 impl Storing {

@@ -29,7 +29,7 @@ pub(crate) struct Safe {
     /// starts its repair
     #[arg(long)]
     pub(crate) verify: bool,
-    /// Verify only a random share of the content: 5%
+    /// Verify only a share of the content, and the next one at the next run: 5%
     #[arg(long, value_name = "PERCENT", value_parser = millionths)]
     pub(crate) sample: Option<u32>,
 }

@@ -136,7 +136,8 @@ fn backup_verdict(safety: &Safety) -> Result<(), Problem> {
         Some(files @ 1..) if files == safety.backup_unknown => ("No backup is in reach.".to_owned(), why),
         Some(0) => {
             let Some((name, path)) = safety.incomplete_moments.first_key_value() else { return Ok(()) };
-            let hint = "Run this on a device that still has that version. Otherwise `cosync policy release` gives the moment up.";
+            let hint = "Connect all backups at once, so that they fill each other. Or run this on a device that \
+                        has that version. If none has it, `cosync policy release` gives the moment up.";
             (format!("The keepers lack `{path}` as it was at the moment `{name}`."), hint.to_owned())
         }
         Some(files) => (format!("{} not backed up.", count(files, "file is", "files are")), why),

@@ -22,6 +22,8 @@ pub(crate) fn text(safety: &Safety) -> String {
     }
     if safety.keepers.is_empty() {
         text.push_str("No keeper stores this space: `cosync invite --keeper` adds one.\n");
+    } else if safety.backup_unknown > 0 && safety.files_kept == 0 {
+        text.push_str(&format!("\n{}", keepers_table(&safety.keepers)));
     } else {
         text.push_str(&format!(
             "Keepers have {} of {}, {}.\n",
@@ -38,15 +40,16 @@ pub(crate) fn text(safety: &Safety) -> String {
                 size(safety.bytes - safety.bytes_kept)
             ));
         }
-        if let Some(spare) = safety.may_be_lost {
+        // Several backups have a line each.
+        if let Some(spare) = safety.may_be_lost.filter(|_| safety.backups.len() < 2) {
             let away = safety.keepers.iter().filter(|keeper| !keeper.connected && !keeper.distrusted).count();
             text.push_str(&margin(spare, away as u64));
         }
         text.push('\n');
         text.push_str(&keepers_table(&safety.keepers));
-        text.push_str(if safety.backups.is_empty() { "" } else { "\n" });
-        text.extend(safety.backups.iter().map(|it| single_backup(it, words::now_ms()) + "\n"));
     }
+    text.push_str(if safety.backups.is_empty() { "" } else { "\n" });
+    text.extend(safety.backups.iter().map(|it| single_backup(it, words::now_ms()) + "\n"));
     let checked: String = safety.checked.iter().filter_map(checked).collect();
     if !checked.is_empty() {
         text.push_str(&format!("\n{checked}"));
@@ -105,6 +108,10 @@ pub(crate) fn single_backup(backup: &SingleBackup, now_ms: u64) -> String {
     };
     let lacks = |files| format!("lacks {}", count(files, "file", "files"));
     let complete = match (backup.lacking, backup.complete_unix_ms.map(|at| when(at, now_ms))) {
+        (Some(1..), None) if backup.keys.is_empty() => {
+            return format!("{name}: {reach}no recovery key opens it yet");
+        }
+        (Some(0), _) if backup.reach != BackupReach::Connected => "had every file".to_owned(),
         (Some(0), _) => "complete".to_owned(),
         (Some(files), Some(then)) => format!("{}, last complete {then}", lacks(files)),
         (Some(files), None) => lacks(files),
@@ -118,6 +125,7 @@ pub(crate) fn single_backup(backup: &SingleBackup, now_ms: u64) -> String {
         Some(key) => format!("opens with key {key}"),
     };
     let verified = match backup.verified_unix_ms.map(|at| when(at, now_ms)) {
+        None if backup.has_lost_versions => "lacks old versions".to_owned(),
         None => "not verified".to_owned(),
         Some(then) if backup.verified_ppm == CheckQuery::ALL => format!("verified {then}"),
         Some(then) => format!("{}% verified {then}", f64::from(backup.verified_ppm) / 1e4),

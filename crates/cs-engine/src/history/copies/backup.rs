@@ -11,7 +11,7 @@ use cs_identity::NodeId;
 
 use crate::backup::{BackupId, patience_ms, recoverable};
 use crate::base::context::Context;
-use crate::base::text::counted;
+use crate::base::text::{counted, show};
 use crate::history::copies::View;
 use crate::history::copies::account::{Account, Doubt};
 use crate::history::copies::cached::{Cached, HOUR_MS};
@@ -36,6 +36,8 @@ pub(crate) struct Lag {
     /// The fingerprint of the operations then. `None` if some files may have been left out.
     pub(super) operations: Option<[u8; 16]>,
     doubt: Option<Doubt>,
+    /// A conflict, and another device that alone has one of its sides.
+    lone_side: Option<(RelPath, NodeId)>,
     /// Whether keepers lack a file of this device that is older than an hour.
     has_old: bool,
 }
@@ -86,6 +88,9 @@ impl View<'_> {
             } else if is_blind && item.version.is_some() && (is_elsewhere || !is_unsent) {
                 lag.unknown += 1;
             }
+            if let Some(author) = copies.lone_author.filter(|author| *author != cx.me) {
+                lag.lone_side = Some((item.path, author));
+            }
             lag.doubt = lag.doubt.or(copies.kept.and_then(|kept| kept.doubt));
         }
         debug_assert!(
@@ -133,7 +138,16 @@ impl View<'_> {
                     .to_owned()
             }
             _ if is_full => "A keeper is full.".to_owned(),
-            _ => "The keepers have not confirmed them yet.".to_owned(),
+            _ => lag.lone_side.as_ref().map_or(
+                "The keepers have not confirmed them yet.".to_owned(),
+                |(path, by)| {
+                    format!(
+                        "`{}` is in conflict, and only {} has one side. Decide it: `cosync conflicts`.",
+                        show(path),
+                        cx.called(by)
+                    )
+                },
+            ),
         })
     }
 

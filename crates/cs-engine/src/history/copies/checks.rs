@@ -10,7 +10,7 @@ use std::time::Duration;
 use cs_folder::{ChunkId, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_keeper::Findings;
-use cs_proto::api::{Checked, CopiesQuery};
+use cs_proto::api::{Checked, CopiesQuery, Safety};
 use cs_proto::build;
 use cs_proto::wire::Message;
 
@@ -48,6 +48,8 @@ pub(crate) struct Check {
     proving: Option<Proving>,
     /// How much of the content is read, from 0 to 1.
     share: f64,
+    /// Whether the backup lacks a version that it had, or that a named moment needs.
+    pub(super) has_lost_versions: bool,
     /// What keepers have shown so far.
     keepers: Vec<(NodeId, Findings)>,
     began_at: Duration,
@@ -98,7 +100,18 @@ impl View<'_> {
             let all = account.devices.iter().map(|device| device.id).filter(connected);
             Proving::new(all, sample(with_content().filter_map(wanted).collect(), share, chance))
         });
-        (Check { query, proving, share, keepers: Vec::new(), began_at: cx.now, asked_at: cx.now }, plan)
+        (
+            Check {
+                query,
+                proving,
+                share,
+                has_lost_versions: false,
+                keepers: Vec::new(),
+                began_at: cx.now,
+                asked_at: cx.now,
+            },
+            plan,
+        )
     }
 }
 
@@ -263,6 +276,13 @@ impl Check {
             proving.devices.get(member).is_none_or(|device| device.is_incomplete)
                 && !self.keepers.iter().any(|(keeper, found)| keeper == member && !found.is_incomplete)
         })
+    }
+
+    /// Takes the old versions and named moments that it could not read.
+    pub(crate) fn note_lacking(&mut self, lacking: &Safety) {
+        let has_damage = self.keepers.iter().any(|(_, found)| found.has_lost);
+        self.has_lost_versions =
+            !lacking.incomplete_moments.is_empty() || has_damage && lacking.old_versions_lacking > 0;
     }
 
     /// Returns how many millionths it has read of some keepers, if they all had no fault.

@@ -1,7 +1,7 @@
 //! Judges each backup alone: by what it confirms if it is in reach, and else by the last report (NODE-146).
 
 use cs_identity::NodeId;
-use cs_proto::api::{BackupReach, SingleBackup};
+use cs_proto::api::{BackupReach, CheckQuery, Condition, ConditionKind, SingleBackup};
 use cs_proto::build;
 use cs_proto::wire::{BackupReport, Key32};
 
@@ -35,11 +35,25 @@ impl View<'_> {
                 complete_unix_ms: report.complete_unix_ms,
                 keys: keys.map(|key| key.to_string()).collect(),
                 lacks_newest_key: newest_key.is_some_and(|key| !report.keys.contains(&key)),
-                verified_unix_ms: report.verified.map(|(unix_ms, _)| unix_ms),
+                has_lost_versions: report.has_lost_versions(),
+                verified_unix_ms: report.verified.filter(|(_, ppm)| *ppm > 0).map(|(unix_ms, _)| unix_ms),
                 verified_ppm: report.verified.map_or(0, |(_, ppm)| ppm),
             })
         };
         BackupId::all(members).into_iter().map(describe).collect()
+    }
+
+    /// Names the backups whose last check could not read old versions.
+    pub(crate) fn lost_version_notices(&self, cx: &Context) -> Vec<Condition> {
+        let notice = |backup| {
+            let text =
+                format!("The last check could not read some old versions from {}.", self.name_of(cx, backup));
+            Condition::new(ConditionKind::CopyDisproved, text).with_remedy(
+                "Connect the other backups and devices, and run `cosync safe --backup --verify` again.",
+            )
+        };
+        let all = BackupId::all(&self.replica.members).into_iter();
+        all.filter(|backup| self.keepers.reports.of(*backup).has_lost_versions()).map(notice).collect()
     }
 
     /// Returns new reports on the backups in reach.
@@ -68,7 +82,12 @@ impl View<'_> {
         if *lacking == 0 {
             report.complete_unix_ms = Some(lag.unix_ms);
             let ppm = self.check.and_then(|check| check.found_intact(&keepers));
+            // A sample may miss what an earlier check has found lost.
+            let ppm = ppm.filter(|ppm| *ppm == CheckQuery::ALL || !report.has_lost_versions());
             report.verified = ppm.map(|ppm| (cx.unix_ms(), ppm)).or(report.verified);
+        }
+        if self.check.is_some_and(|check| check.has_lost_versions) {
+            report.verified = Some((cx.unix_ms(), 0));
         }
         report
     }

@@ -36,6 +36,9 @@ fn report(
         (check, check.map_or(within(query), |it| it.within(cx.now, within(query))));
     let path = query.path.clone().map(|it| space.tree.path_shown_as(it)).transpose()?;
     let mut safety = copies.safety(cx, path.as_ref());
+    if let Some(why) = safety.why_not_backed_up.as_mut().filter(|_| space.paused) {
+        *why = "The space is paused, and reaches no backup. Run `cosync resume`.".to_owned();
+    }
     if query.each {
         safety.each = copies.safety_of_each(cx, path.as_ref());
     }
@@ -92,11 +95,15 @@ pub(super) fn continue_check(
     })?;
     let mut progress = build!(CheckProgress { ticket: ticket.clone(), members: check.members(cx) });
     if have_keepers_ended && check.has_all_proofs() && !(has_witnesses && check.is_young(cx.now)) {
-        let check = space.checks.end(cx, &id, &space.tree, number).expect("it was just polled");
+        let mut check = space.checks.end(cx, &id, &space.tree, number).expect("it was just polled");
         let lacking = space.keepers.end_check(cx, &id, number);
+        let mut old = Safety::default();
+        space.past().note_lacking(cx, &lacking, &space.merging.rules().moments, &mut old);
+        check.note_lacking(&old);
         report_backups(space, cx, Some(&check));
         let mut safety = report(cx, space, &check.query, Some(&check))?;
-        space.past().note_lacking(cx, &lacking, &space.merging.rules().moments, &mut safety);
+        safety.old_versions_lacking = old.old_versions_lacking;
+        safety.incomplete_moments = old.incomplete_moments;
         progress.safety = Some(Box::new(safety));
     }
     Ok(progress)

@@ -306,7 +306,8 @@ impl Recovery {
             return Problem::new(
                 ProblemCode::BadInvitation,
                 "This key does not open the space any more: it was revoked, or the space is kept elsewhere.",
-                "Use the newest key. A device that still has the space can also invite this one.",
+                "Use the newest key, or an older one for a disk that was away. A device that still has the space \
+                 can also invite this one.",
             );
         }
         Problem::new(

@@ -87,7 +87,9 @@ fn begin_as(node: &mut Node, command: CommandId, space: SpaceId, store: &str) ->
     node.spaces[&space].replica.members.may_invite(&node.cx)?;
     let mut all = stores::records(&node.cx, None).into_iter();
     let (other, StoreRecord { terms, .. }) = all
-        .find(|(area, record)| record.is_agreed && area.keeper().to_string() == store)
+        .find(|(area, record)| {
+            record.is_agreed && is_in_use(node, area) && area.keeper().to_string() == store
+        })
         .ok_or_else(|| not_found("This device uses no such store.".to_owned(), "`cosync who` lists them."))?;
     let (area, asked) = (Area::new(space, other.seed), build!(AttachStore { place: terms.place.clone() }));
     let request = Request::Prepare { folder: area.to_string(), tries_lock: terms.hold_s > 0 };
@@ -154,14 +156,16 @@ impl Attaching {
         let failed = |failure| problem(&self.asked.place, failure);
         if let Some((area, terms)) = self.chosen.clone() {
             result.map_err(failed)?;
+            self.move_other_spaces(node, area)?;
             return finish(node, area, terms).map(|()| None);
         }
         let found = areas_in(result).map_err(failed)?;
         let area = self.choose(node, &found)?;
         let former = self.other_place(node, &area);
         if let Some(copied) = found.iter().find(|it| it.space == self.space && !found.contains(&area)) {
-            self.warnings
-                .push(format!("It is filled from the start, so its copied folder {copied} can be deleted."));
+            self.warnings.push(format!(
+                "Keep its copied folder {copied} until `cosync safe --backup --verify` passes."
+            ));
         }
         let (cx, members) = (&node.cx, &node.spaces[&self.space].replica.members);
         let before = stores::records(cx, Some(&self.space)).remove(&area).unwrap_or_default().terms;
@@ -175,14 +179,8 @@ impl Attaching {
                 "`cosync who` lists the managers and the stores.",
             ));
         }
-        let has_moved = self.asked.is_move;
-        let terms = StoreTerms {
-            place: self.asked.place.clone(),
-            hold_s: if self.asked.place.bucket().is_some() { hold_s } else { 0 },
-            moves: before.moves.saturating_add(u32::from(has_moved && members.may_invite(cx).is_ok())),
-            is_for_all: before.is_for_all || self.asked.is_for_all,
-        };
-        self.warnings.extend(former.map(|Place { address, .. }| match has_moved {
+        let terms = self.placed(node, &area, StoreTerms { hold_s, ..before });
+        self.warnings.extend(former.map(|Place { address, .. }| match self.asked.is_move {
             true => format!("It replaces {address}. Keep that until `cosync safe --backup --verify` passes."),
             false => format!(
                 "It counts as the backup that was at {address}. If it is a copy of that, attach the original again, \
@@ -198,7 +196,11 @@ impl Attaching {
 
     fn choose(&self, node: &mut Node, found: &BTreeSet<Area>) -> Result<Area, Problem> {
         let (members, place) = (&node.spaces[&self.space].replica.members, &self.asked.place);
-        let own = found.iter().filter(|area| area.space == self.space);
+        // A copy may be older than this space, and still is a copy of its store.
+        let records = stores::records(&node.cx, Some(&self.space));
+        let used =
+            records.iter().filter(|(area, it)| it.is_agreed && found.iter().any(|it| it.seed == area.seed));
+        let own = found.iter().filter(|area| area.space == self.space).chain(used.map(|(area, _)| area));
         let is_here = |area: &Area| self.other_place(node, area).is_none();
         let best = own.max_by_key(|it| {
             (members.is_member(&it.keeper()), is_here(it), self.original(node, it).is_none())
@@ -239,6 +241,31 @@ impl Attaching {
         Ok(Area::new(self.space, seed))
     }
 
+    /// Gives a store its new place in all other spaces too. It has one name, and its user may erase the old place.
+    fn move_other_spaces(&self, node: &mut Node, moved: Area) -> Result<(), Problem> {
+        let Some(former) = self.other_place(node, &moved) else { return Ok(()) };
+        for (area, StoreRecord { terms, is_agreed, .. }) in stores::records(&node.cx, None) {
+            let is_there =
+                (&terms.place.address, &terms.place.endpoint) == (&former.address, &former.endpoint);
+            if area != moved && area.seed == moved.seed && is_agreed && is_there && is_in_use(node, &area) {
+                finish(node, area, self.placed(node, &area, terms))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the terms of a store at the place that is being attached.
+    fn placed(&self, node: &Node, area: &Area, terms: StoreTerms) -> StoreTerms {
+        let is_stated =
+            self.asked.is_move && node.spaces[&area.space].replica.members.may_invite(&node.cx).is_ok();
+        StoreTerms {
+            place: self.asked.place.clone(),
+            hold_s: if self.asked.place.bucket().is_some() { terms.hold_s } else { 0 },
+            moves: terms.moves.saturating_add(is_stated.into()),
+            is_for_all: terms.is_for_all || self.asked.is_for_all,
+        }
+    }
+
     /// Returns where this device knows a store to be, unless that is the place which is being attached.
     fn other_place(&self, node: &Node, area: &Area) -> Option<Place> {
         let StoreRecord { terms, is_agreed, .. } =
@@ -255,6 +282,10 @@ impl Attaching {
         self.other_place(node, area)
             .filter(|other| is_there || other.bucket().or(self.asked.place.bucket()).is_some())
     }
+}
+
+fn is_in_use(node: &Node, area: &Area) -> bool {
+    node.spaces.get(&area.space).is_some_and(|space| space.replica.members.is_member(&area.keeper()))
 }
 
 fn is_copy(place: &Place, original: &Place) -> Problem {

@@ -143,7 +143,7 @@ impl Stores {
         self.continue_at.or_else(|| self.slots.values().filter_map(of_slot).min())
     }
 
-    /// Makes the area of a later space, if the disk at its path has the other spaces of that store.
+    /// Makes a missing area, as for a later space, if the disk at its path has the other spaces of that store.
     fn found(&mut self, cx: &mut Context, area: Area, result: Result<Reply, Failure>) {
         let Some(slot) = self.slots.get_mut(&area) else { return };
         if matches!(result, Ok(Reply::Done | Reply::Cautions(_))) {
@@ -330,10 +330,8 @@ impl Slot {
             }
             Err(failure) => {
                 let has_worked = self.retry_at.is_none_or(|at| session.is_linked && at + self.pause < cx.now);
-                let is_new = |it: &Space| {
-                    it.seen.of(&self.keeper).is_none() && it.replica.members.may_invite(cx).is_ok()
-                };
-                if failure == Failure::Absent && space.as_deref().is_some_and(is_new) {
+                let manages = |it: &Space| it.replica.members.may_invite(cx).is_ok();
+                if failure == Failure::Absent && space.as_deref().is_some_and(manages) {
                     requests.ask(
                         cx,
                         self.record.terms.place.clone(),

@@ -71,6 +71,7 @@ impl Report<'_> {
         if !self.paused {
             all.extend(self.copies.backup_notices(cx, self.lag).into_iter().map(of(Kind::BackupAtRisk)));
         }
+        all.extend(self.copies.lost_version_notices(cx));
         let lacks_key = recoverable::recovery_warning(cx, self.replica, self.keepers.is_keeper());
         all.extend(lacks_key.map(of(Kind::NoRecoveryKey)));
         all.extend(self.copies.disproved_notice(cx).map(of(Kind::CopyDisproved)));
