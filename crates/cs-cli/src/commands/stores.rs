@@ -63,16 +63,6 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
     serving::with_node(client, &search.node, search.wait.no_wait, work).await
 }
 
-/// Returns the places of the attached disks that are not there.
-pub(super) async fn absent_disks(line: &Node) -> BTreeSet<String> {
-    let mut all = stores(line, Call::Stores).await.unwrap_or_default();
-    all.retain(|it| {
-        it.place.bucket().is_none()
-            && areas(it.place.address.as_ref()).all(|area| area.keeper().to_string() != it.node)
-    });
-    all.into_iter().map(|it| it.place.address).collect()
-}
-
 async fn attach_all(
     client: &Client,
     line: &Node,

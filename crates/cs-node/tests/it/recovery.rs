@@ -175,6 +175,8 @@ fn a_new_key_names_the_disks_that_it_does_not_open_yet() {
     fs::rename(lab.path("away"), lab.path("unplugged")).unwrap();
     let said = device.run(&["device", "recovery-key"]).err;
     assert!(said.contains("away/backup") && !said.contains("here/backup"), "{said}");
+    device.json(&["pause"]);
+    assert!(device.run(&["device", "recovery-key"]).err.contains("here/backup"));
 }
 
 /// NODE-122, NODE-144.

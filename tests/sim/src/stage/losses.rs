@@ -9,6 +9,7 @@ use cs_proto::api::{
     Call, CheckQuery, CopiesQuery, RecoverWith, Reply, Request, Response, Safety, Space, SpaceState,
 };
 use cs_proto::build;
+use cs_proto::ticket::RecoveryKey;
 use cs_store::Disk;
 
 use super::members::Role;
@@ -169,19 +170,22 @@ impl Stage {
             |it: &StoreFault| store != BUCKET && matches!(it, StoreFault::Away | StoreFault::OnlyAt(_));
         let Some(fault) = fault else { return Ok(false) };
         let Some(id) = self.space_of(node, 0) else { return Ok(false) };
-        let Some(key) = self.paper_keys.first().cloned() else { return Ok(false) };
+        let Some(newest) = self.paper_keys.first().cloned() else { return Ok(false) };
         let Some(safety) = self.safety(node, &id)? else { return Ok(false) };
         let has_passed = safety.is_backed_up() && self.has_agreed(node, store) && !is_unplugged(&fault);
+        let line = safety.backups.iter().find(|it| it.name == store && !it.lacks_newest_key);
         // A report on a disk that is away cannot know of later damage.
         let is_called_complete = self.world.ledger.damages == 0
             && safety.unchecked.is_none()
-            && safety
-                .backups
-                .iter()
-                .any(|it| it.name == store && it.lacking == Some(0) && !it.lacks_newest_key);
+            && line.is_some_and(|it| it.lacking == Some(0));
         if !has_passed && !is_called_complete {
             return Ok(false);
         }
+        // The device may not have heard of the newest key.
+        let id_of = |key: &String| key.parse::<RecoveryKey>().ok().map(|it| it.secret.node_id().to_string());
+        let named =
+            self.paper_keys.iter().find(|key| id_of(key).as_ref() == line.and_then(|it| it.keys.first()));
+        let key = named.cloned().unwrap_or(newest);
         let possessions = self.possessions(node, 0, &id);
         let reader = self.world.add_machine();
         self.world.store(store).fault = StoreFault::OnlyAt(reader);

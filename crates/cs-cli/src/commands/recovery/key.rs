@@ -1,31 +1,37 @@
 //! Makes a recovery key, and reads one from the command line.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::time::Duration;
 
-use cs_proto::api::{Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{BackupReach, BackupsQuery, Problem, ProblemCode, Reply, Request};
 use cs_proto::ticket::{PaperKey, RecoveryKey, TypedKey};
 
 use crate::client::Client;
-use crate::commands::stores;
 use crate::text::input::{self, question};
+use crate::text::live;
 use crate::text::output::Output;
 use crate::text::words::safe;
+
+/// How long a new key may take to reach the next backup.
+const TO_REACH_BACKUPS: Duration = Duration::from_secs(10);
 
 /// Runs `cosync device recovery-key`, and offers to check the copy on paper.
 pub(crate) async fn make(client: &Client) -> Result<(), Problem> {
     let reply = client.ask(Request::RecoveryKey).await?;
     client.out.reply(&reply)?;
-    for disk in stores::absent_disks(&client.line()).await {
+    let Reply::RecoveryKey { key, .. } = &reply else { return Ok(()) };
+    let key = read(client.out, key)?.0;
+    for backup in not_opened(client, &key).await {
         client.out.note(&format!(
-            "warning: a disk for {} is not plugged in here. This key opens it only after its next backup, so keep \
-             your old key until then.",
-            safe(&disk)
+            "warning: this key does not open {} yet. Keep your old key until `cosync status` says that it does.",
+            safe(&backup)
         ));
     }
-    let (Reply::RecoveryKey { key, .. }, true) = (&reply, question::is_welcome(client.out)) else {
+    if !question::is_welcome(client.out) {
         return Ok(());
-    };
-    let made = read(client.out, key)?.0.secret.node_id();
+    }
+    let made = key.secret.node_id();
     let prompt = "\nTo check your paper, type its groups in one line. Enter skips that:";
     while let Some(typed) = question::line(prompt).await.filter(|typed| !typed.is_empty()) {
         match typed.parse::<TypedKey>() {
@@ -38,6 +44,23 @@ pub(crate) async fn make(client: &Client) -> Result<(), Problem> {
         }
     }
     Ok(())
+}
+
+/// Lets the backups in reach take a new key, and returns the names of those that lack it.
+async fn not_opened(client: &Client, key: &RecoveryKey) -> BTreeSet<String> {
+    let id = key.secret.node_id().to_string();
+    let lacking = live::wait(TO_REACH_BACKUPS, async || {
+        let mut backups = client.query(BackupsQuery::default()).await?.backups;
+        backups.retain(|backup| key.spaces.iter().any(|(space, _)| space.to_string() == backup.space));
+        let lacking =
+            Vec::from_iter(backups.into_iter().flat_map(|it| it.each).filter(|it| !it.keys.contains(&id)));
+        let awaited = lacking.iter().filter(|it| it.reach != BackupReach::Away).count();
+        Ok((lacking, (awaited > 0).then_some(awaited)))
+    });
+    // An older node does not know the request.
+    let lacking =
+        live::patiently(client.out, "sending the key to the backups", lacking).await.unwrap_or_default();
+    lacking.into_iter().map(|backup| backup.name).collect()
 }
 
 /// Joins the groups of a key that was typed without quotes. Turns `device recover KEY DIR` into
