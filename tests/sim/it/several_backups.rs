@@ -193,3 +193,15 @@ fn a_lost_old_version_stays_visible_after_the_check_that_found_it() {
         assert_eq!((line.has_lost_versions, line.verified_unix_ms), (true, None));
     }
 }
+
+#[test]
+fn status_names_a_deletion_that_a_lock_has_withstood() {
+    let world = &mut Backup::new(7611, BUCKET, &[]).world;
+    attach(world, 0, BUCKET, Some(24 * 60 * MINUTE)).unwrap();
+    world.run_for(MINUTE).unwrap();
+    assert_eq!(notices(world, 0), "");
+    let unix_ms = world.unix_ms(0);
+    world.store(BUCKET).wipe(unix_ms);
+    check(world, None, 0);
+    assert!(notices(world, 0).contains("somebody has deleted"));
+}

@@ -99,6 +99,8 @@ pub(crate) struct StoreState {
     pub(crate) is_written: bool,
     /// Whether it has a later succession than this device follows.
     pub(crate) has_successor: bool,
+    /// Whether another program has deleted content, which is still there as older versions of objects.
+    pub(crate) has_foreign_deletions: bool,
     /// The pages of its history that are damaged, and that this device has never read.
     pub(crate) unreadable: usize,
     /// The changes that its pages name, and that neither it nor this device has. Each stands for a page.

@@ -248,6 +248,9 @@ impl Look {
         Vec::from_iter(shelf.segments())
             .iter()
             .for_each(|segment| shelf.forget_if_gone(device, site, segment));
+        if self.plan.is_survey {
+            shelf.note_hidden(device, site);
+        }
         let is_needed = |name: &&String| {
             ShardName::parse(name)
                 .is_some_and(|it| !shelf.has(&it.segment) || self.plan.doubted.contains(&it.segment))

@@ -338,6 +338,11 @@ impl StandIn {
         self.state.log.gaps.len()
     }
 
+    /// Whether another program has deleted content in use, which the bucket still has behind delete markers.
+    pub fn has_foreign_deletions(&self) -> bool {
+        self.state.shelf.has_foreign_deletions()
+    }
+
     /// Plans to repeat a failed read or list, if somebody waits for the store. Returns whether so.
     fn repeats(&mut self, now: Duration, number: u64, failure: Option<Failure>) -> bool {
         let Site { open, retries, settings, .. } = &mut self.state.site;

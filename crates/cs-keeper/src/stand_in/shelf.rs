@@ -43,6 +43,8 @@ pub(super) struct Shelf {
     /// Each purged segment, with the manager that has ordered that.
     purged: BTreeMap<Segment, NodeId>,
     pub(super) losses: u64,
+    /// The segments in use that were behind delete markers at the last survey.
+    hidden: Vec<Segment>,
 }
 
 impl Shelf {
@@ -78,6 +80,16 @@ impl Shelf {
 
     pub(super) fn is_leaving(&self, device: &dyn Device, segment: &Segment) -> bool {
         self.condemned.contains(segment) || self.purger(device, segment).is_some()
+    }
+
+    pub(super) fn note_hidden(&mut self, device: &dyn Device, site: &Site) {
+        let is_hidden = |segment: &Segment| site.under(segment_prefix(segment)).all(|(_, it)| it.is_hidden);
+        self.hidden = self.rows.keys().filter(|it| is_hidden(it) && device.relies_on(it)).copied().collect();
+    }
+
+    /// Whether content was deleted that no member has given up.
+    pub(super) fn has_foreign_deletions(&self) -> bool {
+        self.hidden.iter().any(|it| !self.condemned.contains(it) && !self.purged.contains_key(it))
     }
 
     /// Lists a segment and its chunks.

@@ -18,6 +18,7 @@ use crate::world::World;
 use crate::{BUCKET, Breach, StoreFault, Violation};
 
 const SECOND: Duration = Duration::from_secs(1);
+const CHECK_LIMIT: Duration = Duration::from_secs(30 * 60);
 const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1000;
 
 /// Something that a destroyed device had, or relied on.
@@ -109,7 +110,8 @@ impl Stage {
             0 => Call::Check(build!(CheckQuery { copies })),
             _ => Call::Check(build!(CheckQuery { copies, sample_ppm: CheckQuery::ALL })),
         };
-        loop {
+        let end = self.world.now() + CHECK_LIMIT;
+        while self.world.now() < end {
             call = match self.world.call_now(node, call).and_then(Result::ok) {
                 Some(Response::Check(progress)) if progress.safety.is_none() => {
                     Call::ContinueCheck(progress.ticket)
@@ -124,6 +126,7 @@ impl Stage {
             };
             self.world.run_for(SECOND / 4)?;
         }
+        Err(Violation::NoAnswer { node })
     }
 
     /// Reads the disks of all keepers on a machine without a network, whose clock is wrong by years.

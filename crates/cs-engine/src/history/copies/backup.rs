@@ -216,6 +216,8 @@ impl View<'_> {
                 && !self.links.contains_key(keeper)
                 && self.keepers.stores.is_out_of_reach(keeper);
             (!may_be_offline).then_some(complaint)?
+        } else if self.keepers.stores.states.get(keeper).is_some_and(|it| it.has_foreign_deletions) {
+            "has content that somebody has deleted. At the provider, change its key and remove the delete markers".to_owned()
         } else if self.links.contains_key(keeper) {
             self.keepers
                 .offer_of(keeper)

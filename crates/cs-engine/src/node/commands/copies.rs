@@ -76,6 +76,15 @@ pub(super) fn check(
     continue_check(cx, spaces, &build!(CheckTicket { space: id.to_string(), number }))
 }
 
+/// Ends a check that would wait for ever: with a full state directory, no request reaches a store (NODE-11).
+pub(super) fn check_no_stores(spaces: &Spaces, ticket: &CheckTicket) -> Result<(), Problem> {
+    if spaces[&spaces.find(Some(&ticket.space))?].replica.members.has_stores() {
+        let what = "The backup cannot be checked while the state directory is full.";
+        return Err(Problem::new(ProblemCode::Disk, what, "Make room on its disk, and try again."));
+    }
+    Ok(())
+}
+
 /// Reports how far a check is. The last answer has the report.
 pub(super) fn continue_check(
     cx: &mut Context,

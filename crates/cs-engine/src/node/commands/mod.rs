@@ -71,7 +71,11 @@ impl Node {
             Call::Copies(query) => copies::safe(&self.cx, &mut self.spaces, query).map(Response::from),
             Call::Check(query) => copies::check(&mut self.cx, &mut self.spaces, query).map(Response::Check),
             Call::ContinueCheck(ticket) => {
-                copies::continue_check(&mut self.cx, &mut self.spaces, &ticket).map(Response::Check)
+                let may_go_on =
+                    if self.is_disk_full { copies::check_no_stores(&self.spaces, &ticket) } else { Ok(()) };
+                may_go_on
+                    .and_then(|()| copies::continue_check(&mut self.cx, &mut self.spaces, &ticket))
+                    .map(Response::Check)
             }
             Call::HandOver(query) => {
                 copies::hand_over(&mut self.cx, &mut self.spaces, &query).map(Response::HandOver)

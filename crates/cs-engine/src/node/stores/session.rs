@@ -98,6 +98,7 @@ impl Session {
             is_behind: self.stand_in.is_behind(),
             is_written: self.settings.may_write && self.stand_in.refusal().is_none(),
             has_successor: self.has_successor,
+            has_foreign_deletions: self.stand_in.has_foreign_deletions(),
             unreadable: self.stand_in.count_unreadable(),
             gaps: self.stand_in.count_gaps(),
         }
