@@ -58,9 +58,7 @@ async fn not_opened(client: &Client, key: &RecoveryKey) -> BTreeSet<String> {
         Ok((lacking, (awaited > 0).then_some(awaited)))
     });
     // An older node does not know the request.
-    let lacking =
-        live::patiently(client.out, "sending the key to the backups", lacking).await.unwrap_or_default();
-    lacking.into_iter().map(|backup| backup.name).collect()
+    lacking.await.unwrap_or_default().into_iter().map(|backup| backup.name).collect()
 }
 
 /// Joins the groups of a key that was typed without quotes. Turns `device recover KEY DIR` into
