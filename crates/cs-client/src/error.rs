@@ -6,7 +6,10 @@ use cs_proto::api::{Problem, ProblemCode};
 
 /// Why a method failed. Its text is for the user of an application, and names no command of `cosync`.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Error {
+pub struct Error(Described);
+
+#[derive(Clone, PartialEq, Eq)]
+struct Described {
     problem: Problem,
     /// What failed, without the hint for users of the command line.
     text: String,
@@ -14,7 +17,7 @@ pub struct Error {
 
 impl Error {
     pub(crate) fn new(code: ProblemCode, message: String) -> Self {
-        Self { problem: Problem::new(code, &message, ""), text: message }
+        Self(Described { problem: Problem::new(code, &message, ""), text: message })
     }
 
     pub(crate) fn ended() -> Self {
@@ -23,20 +26,20 @@ impl Error {
 
     /// Returns the kind of the error, such as `NotFound`, `Unreachable` or `Forbidden`.
     pub fn code(&self) -> ProblemCode {
-        self.problem.code
+        self.0.problem.code
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&self.0.text)
     }
 }
 
 /// `main` prints this when it returns an error.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {self}", self.problem.code)
+        write!(f, "{:?}: {self}", self.0.problem.code)
     }
 }
 
@@ -48,13 +51,13 @@ impl From<Problem> for Error {
             ProblemCode::NotRunning => "The node does not run.".to_owned(),
             _ => problem.message.clone(),
         };
-        Self { problem, text }
+        Self(Described { problem, text })
     }
 }
 
 /// The problem has the node's advice for users of the command line.
 impl From<Error> for Problem {
     fn from(error: Error) -> Self {
-        error.problem
+        error.0.problem
     }
 }

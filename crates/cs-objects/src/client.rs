@@ -26,6 +26,10 @@ enum Kind {
     Bucket(Arc<Bucket>),
 }
 
+// Only the pool of connections lacks these, and a panic leaves no request half done in it.
+impl std::panic::UnwindSafe for Kind {}
+impl std::panic::RefUnwindSafe for Kind {}
+
 impl Client {
     /// Checks how a place is written. It touches neither disk nor network.
     ///
