@@ -128,7 +128,7 @@ async fn attach_all(
         let answer =
             live::patiently(client.out, "trying the store", stores(line, Call::AttachStore(asked.into())))
                 .await;
-        // A move takes only the spaces that the copy has.
+        // A move takes only the spaces that use the original.
         let has_others = !attached.is_empty() || spaces.last() != Some(space);
         if options.is_move && has_others && answer.as_ref().is_err_and(|it| it.code == ProblemCode::NotFound)
         {

@@ -123,7 +123,7 @@ impl Stage {
         if ledger.held.contains(id) && self.model.deletions < 2 {
             return Err(Breach::FalseAlarm.at(node, "deletions are held back"));
         }
-        // A file that is saved in the place of a freed one conflicts with that, whoever wrote it.
+        // A new file at the path of a freed file is a conflict, even if one device wrote both.
         let is_alone = |editors: BTreeSet<usize>| editors.len() < 2 && editors.is_disjoint(&ledger.freeing);
         match conflicts.iter().find(|path| is_alone(self.model.editors(path))) {
             Some(path) => Err(Breach::FalseAlarm.at(node, &format!("{path} is in conflict"))),

@@ -114,7 +114,7 @@ pub(crate) enum DeviceCommand {
     /// Print a key that brings everything back from keepers when all devices are gone
     ///
     /// Anybody who has the key can read and manage the spaces. Keep it on paper or in a safe.
-    /// After `cosync revoke`, it reads nothing new, but still what a disk or bucket had until then.
+    /// After `cosync revoke`, the key cannot read later changes. It still opens earlier files on a disk or bucket.
     RecoveryKey,
     /// Invite and revoke with a device that was restored from a backup, when all others are gone
     ///
