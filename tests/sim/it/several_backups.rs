@@ -186,8 +186,8 @@ fn a_lost_old_version_stays_visible_after_the_check_that_found_it() {
     assert!(check(world, None, CheckQuery::ALL).is_backed_up());
     let largest = world.store(DISK).objects.values_mut().max_by_key(|it| it.bytes.len()).unwrap();
     largest.bytes[SIZE / 2] ^= 1;
-    for sample_ppm in [CheckQuery::ALL, 1] {
-        check(world, None, sample_ppm);
+    for sample_ppm in [CheckQuery::ALL, 1, CheckQuery::ALL] {
+        assert_eq!(check(world, None, sample_ppm).backups[0].lacking_example.as_deref(), Some("work"));
         world.run_for(MINUTE).unwrap();
         let (_, line) = status(world, 0, DISK);
         assert_eq!((line.has_lost_versions, line.verified_unix_ms), (true, None));
@@ -204,4 +204,34 @@ fn status_names_a_deletion_that_a_lock_has_withstood() {
     world.store(BUCKET).wipe(unix_ms);
     check(world, None, 0);
     assert!(notices(world, 0).contains("somebody has deleted"));
+}
+
+#[test]
+fn a_backup_without_room_for_an_old_version_is_not_verified_by_another_that_has_it() {
+    let world = &mut Backup::new(7612, DISK, &[]).world;
+    put(world, 0, "film", &content(2, 3 << 20));
+    world.run_for(MINUTE).unwrap();
+    save(world, "film");
+    let keeper = add_machine(world);
+    keep_up_to(world, keeper, 2 << 20);
+    world.run_for(5 * MINUTE).unwrap();
+    let lines = check(world, None, CheckQuery::ALL).backups.into_iter();
+    let lines = lines.map(|it| (it.lacking, it.lacking_versions, it.verified_unix_ms.is_some()));
+    assert_eq!(Vec::from_iter(lines), [(Some(0), 1, false), (Some(0), 0, true)]);
+}
+
+#[test]
+fn a_rotated_disk_does_not_owe_a_version_that_came_and_went_while_it_was_away() {
+    const OTHER: &str = "/other";
+    let world = &mut Backup::new(7613, DISK, &[]).world;
+    world.store(DISK).fault = StoreFault::Away;
+    attach(world, 0, OTHER, None).unwrap();
+    put(world, 0, "film", &content(2, SIZE));
+    world.run_for(MINUTE).unwrap();
+    save(world, "film");
+    world.store(OTHER).fault = StoreFault::Away;
+    world.store(DISK).fault = StoreFault::None;
+    world.run_for(MINUTE).unwrap();
+    assert_eq!(check(world, None, CheckQuery::ALL).old_versions_lacking, 1);
+    assert!(status(world, 0, DISK).1.verified_unix_ms.is_some());
 }

@@ -109,6 +109,8 @@ pub enum Action {
     AllowDamage { node: usize, space: usize, path: String },
     /// A user copies the disk, and attaches the copy.
     CopyDisk { node: usize },
+    /// A user copies the disk, attaches the copy in its place, and puts the original away.
+    MoveDisk { node: usize },
     /// A user commits a new file. If the repository is missing, it is created first.
     Commit { node: usize, space: usize, path: String },
     /// A program changes a database, and may close it.

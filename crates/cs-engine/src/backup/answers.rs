@@ -63,7 +63,6 @@ impl Looked {
     }
 
     /// Whether the keepers that `belong` to one backup can give the chunk, from a segment that passes `counts`.
-    /// A code with more shards than `whole_up_to` is not meant for that (NODE-145).
     pub(super) fn is_complete_in(
         &self,
         belong: impl Fn(&NodeId) -> bool,
@@ -72,9 +71,7 @@ impl Looked {
     ) -> bool {
         self.segments.iter().filter(|(segment, _)| counts(segment)).any(|(_, held)| {
             let total = usize::from(held.enough) + usize::from(held.survives.unwrap_or(0));
-            let own = held.shards.iter().filter(|(keeper, _)| belong(keeper));
-            let shards = own.fold(0, |all, (_, shards)| all | shards);
-            held.enough > 1 && total > whole_up_to || shards.count_ones() >= held.enough.max(1).into()
+            is_complete(&held.shards, &belong, (held.enough, total), whole_up_to)
         })
     }
 
@@ -90,6 +87,18 @@ impl Looked {
         // longer renewed, and keepers remove them in time.
         self.segments.iter().filter(|(segment, _)| counts(segment)).filter_map(margin).max()
     }
+}
+
+/// Whether the keepers that `belong` to one backup have enough shards of a segment. A code with more shards
+/// than `whole_up_to` is not meant for that (NODE-145).
+pub(super) fn is_complete(
+    shards: &BTreeMap<NodeId, u64>,
+    belong: impl Fn(&NodeId) -> bool,
+    (enough, total): (u8, usize),
+    whole_up_to: usize,
+) -> bool {
+    let own = shards.iter().filter(|(keeper, _)| belong(keeper)).fold(0, |all, (_, shards)| all | shards);
+    enough > 1 && total > whole_up_to || own.count_ones() >= enough.max(1).into()
 }
 
 pub(super) fn sound_key(space: &SpaceId, segment: &[u8]) -> Vec<u8> {

@@ -9,12 +9,12 @@ use cs_identity::OpId;
 use cs_keeper::Segment;
 use cs_proto::wire::MAX_NAMES;
 
-use crate::backup::OldVersion;
 use crate::backup::answers::{Looked, Margin};
 use crate::backup::confirmed::KeeperFilter;
 use crate::backup::guesses::Guesses;
 use crate::backup::packing::most_packed;
 use crate::backup::sender::{CHUNK_OVERHEAD, Wanted};
+use crate::backup::{OldVersion, View};
 use crate::base::context::Context;
 use crate::files::tree::{Head, PathNode};
 use crate::replica::Replica;
@@ -105,6 +105,38 @@ pub(super) fn versions(node: &PathNode, old: Vec<OldVersion>) -> Vec<Version> {
     let mut all = Vec::from_iter(newest.chain(old));
     all.sort_by_key(|(head, age)| (age.is_some(), head.id));
     all
+}
+
+/// Goes through the [`versions`] at and below a path.
+pub(super) struct Walk {
+    top: Option<RelPath>,
+    last: Option<RelPath>,
+    is_over: bool,
+}
+
+impl Walk {
+    /// The most paths in one step.
+    const PATHS: usize = 4096;
+
+    pub(super) fn new(top: Option<RelPath>) -> Self {
+        Self { top, last: None, is_over: false }
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.is_over
+    }
+
+    pub(super) fn next_versions(&mut self, cx: &Context, view: &View<'_>) -> Vec<Version> {
+        let (top, last) = (self.top.as_ref(), self.last.as_ref());
+        let first =
+            top.filter(|_| last.is_none()).and_then(|it| Some((it.clone(), view.tree.node(it)?.clone())));
+        let paths = first.into_iter().chain(view.tree.after(last.or(top)));
+        let paths = paths.take_while(|(path, _)| !self.is_over && top.is_none_or(|top| top.holds(path)));
+        let paths = Vec::from_iter(paths.take(Self::PATHS));
+        self.is_over = paths.len() < Self::PATHS;
+        self.last = paths.last().map(|(path, _)| path.clone());
+        paths.iter().flat_map(|(path, node)| versions(node, (view.old_versions)(cx, path))).collect()
+    }
 }
 
 impl Batch {

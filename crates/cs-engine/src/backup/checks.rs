@@ -3,16 +3,17 @@
 //! A check inspects the segments that this device relies on. If it finds a loss, the device forgets
 //! its confirmations. The next search then sends the content again that keepers cannot rebuild.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_folder::{ChunkId, Content, RelPath};
+use cs_folder::{ChunkId, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_keeper::{Answer, Findings, Inspection, Segment};
 
 use crate::backup::answers::{forget_segment, promised_segments};
 use crate::backup::client::Client;
-use crate::backup::lookup::{Lists, Lookup, ReadChunk, sealed_names};
+use crate::backup::inventory::{Inventory, Owed};
+use crate::backup::lookup::ReadChunk;
 use crate::backup::uploads::Uploads;
 use crate::backup::verifying::Verifying;
 use crate::backup::{Keepers, View};
@@ -24,18 +25,13 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// The key prefix of where the next sample begins, out of `u32::MAX`. The space's ID follows.
 const SAMPLE_START: &[u8] = b"kept-sample/";
 
-/// The key prefix of the keepers whose last loss no check has looked into. The IDs of space and keeper follow.
-const HAS_LOST: &[u8] = b"kept-lost/";
-
 /// What a check does.
 pub(crate) struct CheckPlan {
     /// The share of each shard that is read, from 0 to 1.
     pub(crate) share: f64,
     /// Whether the keepers must first confirm all versions again.
     pub(crate) must_confirm: bool,
-    /// Only the segments of these versions are inspected. `None` means all segments.
-    pub(crate) only: Option<Vec<(OpId, Content)>>,
-    /// The path at and below which they are.
+    /// Only content at and below this path is read.
     pub(crate) top: Option<RelPath>,
 }
 
@@ -52,6 +48,7 @@ struct Check {
     writes_until: Option<Duration>,
     /// What [`Verifying`] could not read.
     lacking: BTreeMap<OpId, ChunkId>,
+    owed: Owed,
     findings: Vec<(NodeId, Findings)>,
 }
 
@@ -80,8 +77,7 @@ impl Sample {
 
 enum Step {
     Confirming(Search),
-    Listing(Lists, BTreeSet<ChunkId>),
-    Finding(Lookup),
+    Listing(Box<Inventory>),
     Inspecting(Inspection),
     /// Reads the history and the chunks, after an inspection that has found a loss or not. Also has the
     /// number of broken segments before.
@@ -118,6 +114,7 @@ impl Keepers {
                 step: Step::Confirming(search),
                 writes_until: None,
                 lacking: BTreeMap::new(),
+                owed: Owed::new(),
                 findings: Vec::new(),
             },
         );
@@ -145,19 +142,27 @@ impl Keepers {
         (check.findings.clone(), matches!(check.step, Step::Over) && !awaits_store)
     }
 
-    /// Ends a check. Returns the versions that it could not read, each with a missing chunk.
+    /// Ends a check. Returns the versions that it could not read, each with a missing chunk, and who owes which.
     pub(crate) fn end_check(
         &mut self,
         cx: &mut Context,
-        space: &SpaceId,
+        view: &View<'_>,
         number: u64,
-    ) -> BTreeMap<OpId, ChunkId> {
-        let lacking = self.checks.0.remove(&number).map(|check| check.lacking).unwrap_or_default();
-        if !lacking.is_empty() {
-            // This device may have them among its old versions.
-            self.renew_now(cx, space);
+    ) -> (BTreeMap<OpId, ChunkId>, Owed) {
+        let Some(Check { lacking, mut owed, .. }) = self.checks.0.remove(&number) else {
+            return Default::default();
+        };
+        let confirmed = &self.uploads.confirmed;
+        for (backup, versions) in &mut owed {
+            let bit = confirmed.numbering.bit(*backup);
+            versions.extend(lacking.keys().filter(|it| confirmed.once_in(cx, &view.id, it) & bit != 0));
         }
-        lacking
+        if !lacking.is_empty() || owed.values().any(|versions| !versions.is_empty()) {
+            // This device may have them among its old versions, or another backup has them.
+            self.renew_now(cx, &view.id);
+            self.mending.plan(view, cx.now);
+        }
+        (lacking, owed)
     }
 
     /// Ends all other checks.
@@ -180,13 +185,14 @@ impl Checks {
         cx: &mut Context,
         view: &View<'_>,
         client: &mut Client,
+        uploads: &Uploads,
         answer: &Answer,
     ) {
         for check in self.0.values_mut() {
             match &mut check.step {
-                Step::Finding(lookup) => {
-                    lookup.take(answer);
-                    lookup.advance(cx, view, client);
+                Step::Listing(inventory) => {
+                    inventory.take_answer(answer);
+                    inventory.advance(cx, view, client, uploads);
                 }
                 Step::Inspecting(inspection) => {
                     client.run(cx, view, |cx, roster| inspection.handle_answer(cx, roster, answer));
@@ -200,9 +206,8 @@ impl Checks {
         for check in self.0.values_mut() {
             if let Step::Verifying(verifying, ..) = &mut check.step {
                 verifying.take_chunk(now, client, read);
-            } else if let Step::Listing(lists, chunks) = &mut check.step {
-                lists.take(now, client, read);
-                chunks.extend(lists.poll(now, client).into_iter().filter_map(|(_, ids)| ids).flatten());
+            } else if let Step::Listing(inventory) = &mut check.step {
+                inventory.take_chunk(now, client, read);
             }
         }
     }
@@ -231,27 +236,19 @@ impl Check {
             return false;
         }
         self.step = match &mut self.step {
-            Step::Confirming(_) => match self.plan.only.take() {
-                Some(versions) => {
-                    let mut lists = Lists::default();
-                    versions.iter().for_each(|(version, content)| _ = lists.add(*version, content));
-                    let named = versions.iter().flat_map(|(_, content)| content.refs());
-                    Step::Listing(lists, named.map(|chunk| chunk.id).collect())
-                }
-                None => inspect(cx, client, promised_segments(cx, &view.id)),
-            },
-            Step::Listing(lists, chunks) => {
-                chunks.extend(lists.poll(cx.now, client).into_iter().filter_map(|(_, ids)| ids).flatten());
-                if !lists.is_empty() {
-                    return false;
-                }
-                Step::Finding(Lookup::new(client.roster.trusted(view.links), sealed_names(view, chunks)))
+            Step::Confirming(_) if share > 0.0 => {
+                Step::Listing(Inventory::begin(view, client, self.plan.top.clone()).into())
             }
-            Step::Finding(lookup) => {
-                if !lookup.advance(cx, view, client) {
+            Step::Confirming(_) => inspect(cx, client, promised_segments(cx, &view.id)),
+            Step::Listing(inventory) => {
+                if !inventory.advance(cx, view, client, uploads) {
                     return false;
                 }
-                inspect(cx, client, lookup.found.keys().copied().collect())
+                self.owed = std::mem::take(&mut inventory.owed);
+                if self.plan.top.is_none() {
+                    inventory.segments.extend(promised_segments(cx, &view.id));
+                }
+                inspect(cx, client, inventory.segments.iter().copied().collect())
             }
             Step::Inspecting(inspection) => {
                 client.run(cx, view, |cx, roster| inspection.advance(cx, roster));
@@ -283,7 +280,6 @@ impl Check {
                 let has_lost = *has_lost || is_broken;
                 if ended == Some(true) && self.plan.top.is_none() {
                     self.sample.note_read(cx, &view.id);
-                    self.blame_earlier_losses(cx, &view.id);
                 }
                 end(cx, view, client, uploads, has_lost)
             }
@@ -292,26 +288,6 @@ impl Check {
         };
         true
     }
-
-    /// Reports a loss that a keeper has found by itself, if versions are still missing. Without a loss, they
-    /// were replaced before any keeper got them.
-    fn blame_earlier_losses(&mut self, cx: &mut Context, space: &SpaceId) {
-        for (keeper, found) in &mut self.findings {
-            let key = loss_key(space, keeper);
-            if cx.store.local(&key).is_some() && (!self.lacking.is_empty() || self.plan.share >= 1.0) {
-                found.has_lost |= !self.lacking.is_empty();
-                cx.store.remove_local(&key);
-            }
-        }
-    }
-}
-
-pub(super) fn note_loss(cx: &mut Context, space: &SpaceId, keeper: &NodeId) {
-    cx.store.put_local(&loss_key(space, keeper), &[]);
-}
-
-fn loss_key(space: &SpaceId, keeper: &NodeId) -> Vec<u8> {
-    [HAS_LOST, space.as_bytes(), keeper.as_bytes()].concat()
 }
 
 /// Updates the confirmations after an inspection.

@@ -19,12 +19,12 @@ use cs_folder::RelPath;
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::wire::Listed;
 
-use crate::backup::View;
 use crate::backup::answers::Margin;
 use crate::backup::backups::{BackupId, Numbering};
 use crate::backup::batch::File;
 use crate::backup::client::Client;
 use crate::backup::sender::default_code;
+use crate::backup::{View, once_stored};
 use crate::base::context::{Context, at_the_latest};
 use crate::replica::Replica;
 
@@ -119,6 +119,12 @@ impl Confirmed {
         self.records.get(&Listed::short(version)).copied()
     }
 
+    /// Returns the bits of the backups that have ever had a version.
+    pub(super) fn once_in(&self, cx: &Context, space: &SpaceId, version: &OpId) -> u64 {
+        once_stored::backups(cx, space, Listed::short(version))
+            | self.record(version).map_or(0, |it| it.complete_in)
+    }
+
     /// Whether the keepers must be asked about a version.
     pub(super) fn is_open(&self, version: &OpId) -> bool {
         self.records.get(&Listed::short(version)).is_none_or(|record| record.is_doubted)
@@ -169,6 +175,8 @@ impl Confirmed {
         let File { ref version, margin, holders, complete_in, .. } = *file;
         let key = record_key(space, Listed::short(version));
         self.changes += 1;
+        let before = self.record(version).map_or(0, |it| it.complete_in);
+        once_stored::add(cx, space, Listed::short(version), before & !margin.map_or(0, |_| complete_in));
         let records = &mut self.records;
         if let Some(margin) = margin {
             let unix_s = u32::try_from(cx.unix_ms() / 1000).unwrap_or(u32::MAX);
@@ -201,7 +209,10 @@ impl Confirmed {
         let (doubted, others): (BTreeMap<_, _>, _) = records.partition(|(_, record)| record.is_doubted);
         self.records = others;
         self.changes += 1;
-        doubted.into_keys().for_each(|version| cx.store.remove_local(&record_key(space, version)));
+        for (version, record) in doubted {
+            once_stored::add(cx, space, version, record.complete_in);
+            cx.store.remove_local(&record_key(space, version));
+        }
     }
 
     /// Doubts the records that are due. Returns whether a search is needed.

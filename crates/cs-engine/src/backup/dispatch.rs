@@ -12,7 +12,7 @@ use crate::backup::client::{Question, Task};
 use crate::backup::downloads::Route;
 use crate::backup::lookup::{Origin, ReadChunk};
 use crate::backup::sweep::Sweep;
-use crate::backup::{Action, Keepers, View, checks, confirmed, renewal};
+use crate::backup::{Action, Keepers, View, confirmed, once_stored, renewal};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::holders::Holders;
@@ -283,7 +283,7 @@ impl Keepers {
     }
 
     fn on_answer(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders, answer: Answer) {
-        self.checks.take_answer(cx, view, &mut self.client, &answer);
+        self.checks.take_answer(cx, view, &mut self.client, &self.uploads, &answer);
         self.clearing.take_answer(cx.now, &mut self.client, &answer);
         self.mending.take_answer(cx, view, &mut self.client, &answer);
         let Answer { from, number, found, data, is_busy, .. } = answer;
@@ -338,10 +338,10 @@ impl Keepers {
             self.renewal.keeper_connected(cx.now, client);
             if uploads.confirmed.numbering.add(cx, &view.id, &client.stores(view.links)) {
                 uploads.forget_confirmed(cx, view.replica, client);
+                once_stored::retain(cx, &view.id, &Default::default());
             }
         }
         if confirmed::note_offer(cx, &view.id, &from, offer.losses, number) {
-            checks::note_loss(cx, &view.id, &from);
             uploads.forget_confirmed(cx, view.replica, client);
             // Only a renewal looks for old versions.
             self.renewal.renew_now(cx, &view.id);

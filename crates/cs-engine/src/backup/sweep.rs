@@ -19,7 +19,7 @@ use cs_store::segment::MAX_SEGMENT;
 use crate::backup::client::{Client, Question, Task};
 use crate::backup::packing::{has_packed, most_packed};
 use crate::backup::uploads::Uploads;
-use crate::backup::{View, answers, renewal};
+use crate::backup::{View, answers, once_stored, renewal};
 use crate::base::context::Context;
 use crate::base::troubles::Improved;
 
@@ -47,6 +47,8 @@ pub(super) struct Sweep {
     found: Option<(RelPath, BTreeSet<ChunkId>)>,
     /// When the last old version that keepers lack was replaced, in Unix milliseconds.
     pub(super) lost_until: u64,
+    /// The short IDs of all versions that are kept.
+    pub(super) versions: BTreeSet<u64>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -137,6 +139,7 @@ impl Uploads {
                 );
                 sweep.expiring.retain(|segment| !sweep.in_use.contains_key(segment));
                 answers::set_expiring(cx, &view.id, sweep.expiring);
+                once_stored::retain(cx, &view.id, &sweep.versions);
                 renewal::note_complete_since(cx, &view.id, sweep.lost_until);
                 client.tasks.push_back(Task::Renew(sweep.in_use.into_keys().collect()));
             }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use cs_folder::{ChunkId, RelPath};
 use cs_identity::{NodeId, OpId, Rights};
 use cs_keeper::{Query, Segment};
-use cs_proto::wire::{FoundChunk, split_ids};
+use cs_proto::wire::{FoundChunk, Listed, split_ids};
 
 use crate::backup::answers::{Looked, Margin, is_sound, note_sound};
 use crate::backup::backups::BackupId;
@@ -554,6 +554,9 @@ impl Uploads {
         let Some(batch) = self.batch.take() else { return };
         for file in batch.files {
             let is_sent = file.may_send && file.has_sent && !file.is_shared;
+            if let Some(sweep) = &mut self.sweep {
+                sweep.versions.insert(Listed::short(&file.version));
+            }
             match (file.age, &mut self.sweep) {
                 (None, _) => self.confirmed.note_answer(cx, &view.id, &file),
                 (Some(age), Some(sweep)) if file.margin.is_none() && !is_sent => {

@@ -11,24 +11,22 @@ use cs_identity::{NodeId, OpId};
 use cs_proto::wire::{ABILITY_REVIEW, Storing};
 
 use crate::backup::View;
-use crate::backup::batch;
+use crate::backup::batch::Walk;
 use crate::backup::checks::Sample;
 use crate::backup::client::{Client, Task};
 use crate::backup::confirmed::Confirmed;
 use crate::backup::lookup::{Lists, Origin, ReadChunk};
 use crate::base::context::Context;
 
-/// The most chunks that are being read, and the most paths whose chunks are planned in one step.
+/// The most chunks that are being read, and how many are planned ahead.
 const WINDOW: usize = 128;
-const PATHS: usize = 4096;
+const AHEAD: usize = 4096;
 
 /// The reading is given up if nothing arrives for this time.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) struct Verifying {
-    top: Option<RelPath>,
-    /// The last path that was planned. `None` before the first, and `Some(None)` after the last.
-    last: Option<Option<RelPath>>,
+    walk: Walk,
     /// A chunk is read if the beginning of its ID is in this range.
     sample: Sample,
     lists: Lists,
@@ -60,8 +58,7 @@ impl Verifying {
         reviewing.iter().for_each(|keeper| view.send_storing(cx, *keeper, Storing::Review { number }));
         let (lists, planned, known, reading, lacking, damaged) = Default::default();
         Self {
-            top,
-            last: None,
+            walk: Walk::new(top),
             sample,
             lists,
             planned,
@@ -94,40 +91,29 @@ impl Verifying {
         confirmed: &Confirmed,
     ) -> Option<bool> {
         self.reviewing.retain(|keeper| client.roster.offers().contains_key(keeper));
-        if self.planned.len() < PATHS {
+        if self.planned.len() < AHEAD {
             for (version, chunks) in self.lists.poll(cx.now, client) {
                 self.plan(version, chunks.into_iter().flatten());
             }
         }
-        if self.planned.len() < PATHS && self.lists.is_empty() && self.last != Some(None) {
+        if self.planned.len() < AHEAD && self.lists.is_empty() && !self.walk.is_over() {
             self.plan_paths(cx, view, confirmed);
             self.heard_at = cx.now;
         }
         self.read_more(client);
-        let is_read = self.last == Some(None) && self.lists.is_empty() && self.reading.is_empty();
+        let is_read = self.walk.is_over() && self.lists.is_empty() && self.reading.is_empty();
         let is_stuck =
             client.roster.offers().is_empty() || self.lists.is_empty() && self.heard_at + PATIENCE <= cx.now;
         (is_read && self.reviewing.is_empty()).then_some(true).or(is_stuck.then_some(false))
     }
 
     fn plan_paths(&mut self, cx: &Context, view: &View<'_>, confirmed: &Confirmed) {
-        let (top, last) = (self.top.clone(), self.last.replace(None).flatten());
-        let first = top
-            .iter()
-            .filter(|_| last.is_none())
-            .filter_map(|it| Some((it.clone(), view.tree.node(it)?.clone())));
-        let paths = first.chain(view.tree.after(last.as_ref().or(top.as_ref())));
         self.known.clear();
-        for (path, node) in
-            paths.take_while(|(path, _)| top.as_ref().is_none_or(|top| top.holds(path))).take(PATHS)
-        {
-            for (head, age) in batch::versions(&node, (view.old_versions)(cx, &path)) {
-                if age.is_some() || confirmed.record(&head.id).is_some() {
-                    self.plan(head.id, head.content.refs().iter().map(|chunk| chunk.id));
-                    self.lists.add(head.id, &head.content);
-                }
+        for (head, age) in self.walk.next_versions(cx, view) {
+            if age.is_some() || confirmed.record(&head.id).is_some() {
+                self.plan(head.id, head.content.refs().iter().map(|chunk| chunk.id));
+                self.lists.add(head.id, &head.content);
             }
-            self.last = Some(Some(path));
         }
     }
 

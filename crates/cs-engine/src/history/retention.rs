@@ -13,7 +13,7 @@ use cs_proto::api::{Retention, Safety};
 use cs_proto::wire::RETENTION_DAYS;
 use cs_store::Operation;
 
-use crate::backup::OldVersion;
+use crate::backup::{BackupId, OldVersion, Owed};
 use crate::base::context::Context;
 use crate::base::text::show;
 use crate::documents::State;
@@ -84,6 +84,19 @@ impl Schedule {
 }
 
 impl Past<'_> {
+    fn path_if_old(&self, cx: &Context, version: &OpId) -> Option<RelPath> {
+        let (FileVersion { path, .. }, _) = self.version(cx, version)?;
+        let heads = self.tree.node(&path).map(|node| node.heads()).unwrap_or_default();
+        heads.iter().all(|head| head.id != *version).then_some(path)
+    }
+
+    /// Returns the path of each old version that a backup owes.
+    pub(crate) fn owed_paths(&self, cx: &Context, owed: &Owed) -> BTreeMap<BackupId, Vec<RelPath>> {
+        owed.iter()
+            .map(|(backup, all)| (*backup, all.iter().filter_map(|it| self.path_if_old(cx, it)).collect()))
+            .collect()
+    }
+
     /// Adds to a report the old versions among those that keepers lack, and the named moments that need them.
     pub(crate) fn note_lacking(
         &self,
@@ -93,10 +106,7 @@ impl Past<'_> {
         safety: &mut Safety,
     ) {
         for (id, chunk) in lacking {
-            let Some((FileVersion { path, .. }, _)) = self.version(cx, id) else { continue };
-            if self.tree.node(&path).is_some_and(|node| node.heads().iter().any(|head| head.id == *id)) {
-                continue;
-            }
+            let Some(path) = self.path_if_old(cx, id) else { continue };
             safety.old_versions_lacking += 1;
             for (name, unix_ms) in moments {
                 if let Ok(State::File(then)) = self.state_at(cx, &path, unix_ms << 16 | 0xffff)

@@ -86,6 +86,11 @@ pub struct SingleBackup {
     pub lacks_newest_key: bool,
     /// Whether the last check could not read old versions that it should have.
     pub has_lost_versions: bool,
+    /// In the report of a check that reads: how many old versions it lacks that it once had, or that another
+    /// backup in reach has.
+    pub lacking_versions: u64,
+    /// The path of one of them.
+    pub lacking_example: Option<String>,
     /// When a check last read it and found no fault.
     pub verified_unix_ms: Option<u64>,
     /// How many millionths of it that check has read.

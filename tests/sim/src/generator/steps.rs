@@ -80,6 +80,7 @@ pub(super) const STEPS: &[Row] = &[
     (Stores, 6, disturb),
     (Stores, 6, |d| Disturb { store: d.store(), fault: StoreFault::None }),
     (CopiedStores, 1, |d| CopyDisk { node: d.node }),
+    (CopiedStores, 1, |d| MoveDisk { node: d.node }),
     (Drills, 3, |d| Drill { node: d.node, store: d.store(), lost: d.number() }),
     (Losses, 4, |d| Destroy { node: d.node, space: 0 }),
     (Losses, 2, |d| Lose { node: d.node, space: 0, by: d.one(&[Role::Device]) }),

@@ -19,13 +19,14 @@ use crate::{BUCKET, Breach, StoreFault, Violation};
 
 const SECOND: Duration = Duration::from_secs(1);
 const CHECK_LIMIT: Duration = Duration::from_secs(30 * 60);
+const WEEK_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 const YEAR_MS: i64 = 365 * 24 * 60 * 60 * 1000;
 
 /// Something that a destroyed device had, or relied on.
 #[derive(Debug)]
 enum Possession {
     Bytes(Vec<u8>),
-    /// The fingerprint of a file that the device had freed.
+    /// The fingerprint of a file that the device had freed or replaced.
     Freed(String),
     /// A key of a document.
     Key(String),
@@ -51,7 +52,7 @@ impl Stage {
         // A restored machine has forgotten what it reported, which is a second loss.
         let id = self.space_of(node, space).filter(|_| self.world.ledger.set_back.is_empty());
         let Some(id) = id else { return Ok(false) };
-        let Some(safety) = self.safety(node, &id)?.filter(Safety::is_safe) else { return Ok(false) };
+        let Some(safety) = self.safety(node, &id, false)?.filter(Safety::is_safe) else { return Ok(false) };
         let possessions = self.possessions(node, space, &id);
         for joined in self.world.spaces(node) {
             self.world.expel(&joined.id, node);
@@ -97,7 +98,7 @@ impl Stage {
     }
 
     /// Runs `cosync safe`. Only with `--verify` can it know of damage.
-    fn safety(&mut self, node: usize, id: &str) -> Result<Option<Safety>, Violation> {
+    fn safety(&mut self, node: usize, id: &str, verifies: bool) -> Result<Option<Safety>, Violation> {
         // The command scans first, as here.
         self.replace_damaged_files();
         self.world.scan(node)?;
@@ -107,7 +108,7 @@ impl Stage {
         let mut call = match self.world.ledger.damages {
             0 if self.world.stores.is_empty() => Call::Copies(copies),
             // Only a check looks for a disk that was just plugged in.
-            0 => Call::Check(build!(CheckQuery { copies })),
+            0 if !verifies => Call::Check(build!(CheckQuery { copies })),
             _ => Call::Check(build!(CheckQuery { copies, sample_ppm: CheckQuery::ALL })),
         };
         let end = self.world.now() + CHECK_LIMIT;
@@ -174,7 +175,8 @@ impl Stage {
         let Some(fault) = fault else { return Ok(false) };
         let Some(id) = self.space_of(node, 0) else { return Ok(false) };
         let Some(newest) = self.paper_keys.first().cloned() else { return Ok(false) };
-        let Some(safety) = self.safety(node, &id)? else { return Ok(false) };
+        let verifies = lost.is_multiple_of(2);
+        let Some(safety) = self.safety(node, &id, verifies)? else { return Ok(false) };
         let has_passed = safety.is_backed_up() && self.has_agreed(node, store) && !is_unplugged(&fault);
         let line = safety.backups.iter().find(|it| it.name == store && !it.lacks_newest_key);
         // A report on a disk that is away cannot know of later damage.
@@ -189,7 +191,12 @@ impl Stage {
         let named =
             self.paper_keys.iter().find(|key| id_of(key).as_ref() == line.and_then(|it| it.keys.first()));
         let key = named.cloned().unwrap_or(newest);
-        let possessions = self.possessions(node, 0, &id);
+        let mut possessions = self.possessions(node, 0, &id);
+        let has_old = safety.old_versions_lacking == 0 && line.is_some_and(|it| it.lacking_versions == 0);
+        if verifies && has_passed && has_old && safety.checked.iter().all(|it| !it.damaged && !it.incomplete)
+        {
+            possessions.extend(self.recent_versions(node, &id));
+        }
         let reader = self.world.add_machine();
         self.world.store(store).fault = StoreFault::OnlyAt(reader);
         self.world.partition(|machine| machine == reader);
@@ -273,6 +280,14 @@ impl Stage {
         all.extend(files.map(|(path, bytes)| (path, Possession::Bytes(bytes))));
         all.retain(|(path, _)| !self.is_purged(path) && !self.world.ledger.may_differ(path));
         all
+    }
+
+    /// Returns the versions of files that each retention keeps.
+    fn recent_versions(&mut self, node: usize, id: &str) -> Vec<(String, Possession)> {
+        let (mut log, now_ms) = (self.world.log(node, id, None), self.world.unix_ms(node));
+        log.retain(|it| it.what == "wrote" && !it.is_draft && it.unix_ms.abs_diff(now_ms) < WEEK_MS);
+        log.retain(|it| !self.is_purged(&it.path) && !self.world.ledger.may_differ(&it.path));
+        log.into_iter().map(|it| (it.path, Possession::Freed(it.content))).collect()
     }
 
     /// Restores the space on a new machine, if keepers accept a key.

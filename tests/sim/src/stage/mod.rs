@@ -160,6 +160,7 @@ impl Stage {
             Action::RejectDeletions { node, space } => self.reject_deletions(node % nodes, space),
             Action::AllowDamage { node, space, ref path } => self.allow_damage(node % nodes, space, path),
             Action::CopyDisk { node } => self.copy_disk(node % nodes)?,
+            Action::MoveDisk { node } => self.move_disk(node % nodes)?,
             Action::Rest => self.rest().map(|_| true)?,
             Action::Idle => self.idle()?,
             Action::Rewind { node, space, ago_ms } => self.rewind(node % nodes, space, ago_ms)?,

@@ -23,6 +23,18 @@ impl Stage {
     }
 
     pub(super) fn copy_disk(&mut self, node: usize) -> Result<bool, Violation> {
+        self.attach_copy(node, build!(AttachStore { is_new: true }))
+    }
+
+    pub(super) fn move_disk(&mut self, node: usize) -> Result<bool, Violation> {
+        let is_moved = self.attach_copy(node, build!(AttachStore { is_move: true }))?;
+        if is_moved {
+            self.world.stores.remove(DISK);
+        }
+        Ok(is_moved)
+    }
+
+    fn attach_copy(&mut self, node: usize, how: AttachStore) -> Result<bool, Violation> {
         const COPY: &str = "/copy";
         let copy = self.world.store(DISK).clone();
         if copy.objects.is_empty() || self.world.stores.contains_key(COPY) {
@@ -30,7 +42,7 @@ impl Stage {
         }
         *self.world.store(COPY) = copy;
         self.world.store(COPY).fault = StoreFault::None;
-        let asked = build!(AttachStore { place: self.world.place_of(COPY), is_new: true });
+        let asked = build!(AttachStore { place: self.world.place_of(COPY), ..how });
         let is_attached = self.has_agreed(node, DISK) && self.attach_with(node, 0, asked)?;
         if !is_attached {
             self.world.stores.remove(COPY);

@@ -129,13 +129,27 @@ impl Drop for Waiting {
     }
 }
 
+fn old_versions_verdict(safety: &Safety) -> Result<(), Problem> {
+    let lacking = safety.backups.iter().find_map(|it| Some((it, it.lacking_example.as_ref()?)));
+    let Some((backup, path)) = lacking else { return Ok(()) };
+    let versions = count(backup.lacking_versions, "old version", "old versions");
+    Err(Problem::new(
+        ProblemCode::Failed,
+        format!("{} lacks {versions}, such as one of `{path}`. It has all present files.", backup.name),
+        "Connect the other backups and devices, which send what they have, and check again in a few minutes. \
+         What none of them has fails each check until its retention ends: see `cosync policy`.",
+    ))
+}
+
 fn backup_verdict(safety: &Safety) -> Result<(), Problem> {
     let why = safety.why_not_backed_up.clone().unwrap_or_default();
     let (what, hint) = match safety.not_backed_up {
         Some(0) if !why.is_empty() => ("One of the backups cannot be used.".to_owned(), why),
         Some(files @ 1..) if files == safety.backup_unknown => ("No backup is in reach.".to_owned(), why),
         Some(0) => {
-            let Some((name, path)) = safety.incomplete_moments.first_key_value() else { return Ok(()) };
+            let Some((name, path)) = safety.incomplete_moments.first_key_value() else {
+                return old_versions_verdict(safety);
+            };
             let hint = "Connect all backups at once, so that they fill each other. Or run this on a device that \
                         has that version. If none has it, `cosync policy release` gives the moment up.";
             (format!("The keepers lack `{path}` as it was at the moment `{name}`."), hint.to_owned())

@@ -10,11 +10,11 @@ use std::time::Duration;
 use cs_folder::{ChunkId, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_keeper::Findings;
-use cs_proto::api::{Checked, CopiesQuery, Safety};
+use cs_proto::api::{Checked, CopiesQuery};
 use cs_proto::build;
 use cs_proto::wire::Message;
 
-use crate::backup::CheckPlan;
+use crate::backup::{BackupId, CheckPlan};
 use crate::base::context::Context;
 use crate::base::text::{NAMED, show};
 use crate::files::tree::Tree;
@@ -48,8 +48,8 @@ pub(crate) struct Check {
     proving: Option<Proving>,
     /// How much of the content is read, from 0 to 1.
     share: f64,
-    /// Whether the backup lacks a version that it had, or that a named moment needs.
-    pub(super) has_lost_versions: bool,
+    /// For each backup that was asked, the paths of the old versions that it should have, and lacks.
+    pub(crate) owed: BTreeMap<BackupId, Vec<RelPath>>,
     /// What keepers have shown so far.
     keepers: Vec<(NodeId, Findings)>,
     began_at: Duration,
@@ -73,13 +73,7 @@ impl View<'_> {
             let record = item.version.and_then(|version| self.keepers.record(&version));
             record.is_some_and(|record| !self.is_within(cx, record.unix_ms()))
         };
-        let content = |item: Item| Some((item.version?, self.replica.content_of(cx, &item.version?)?));
-        let plan = CheckPlan {
-            share,
-            must_confirm: reads || with_content().any(is_old),
-            only: (reads && only.is_some()).then(|| with_content().filter_map(content).collect()),
-            top: only.cloned(),
-        };
+        let plan = CheckPlan { share, must_confirm: reads || with_content().any(is_old), top: only.cloned() };
         let proving = reads.then(|| {
             let account = Account::without(cx, self, Some(cx.me));
             let connected = |id: &NodeId| !query.keepers_only && self.links.contains_key(id);
@@ -105,7 +99,7 @@ impl View<'_> {
                 query,
                 proving,
                 share,
-                has_lost_versions: false,
+                owed: BTreeMap::new(),
                 keepers: Vec::new(),
                 began_at: cx.now,
                 asked_at: cx.now,
@@ -276,13 +270,6 @@ impl Check {
             proving.devices.get(member).is_none_or(|device| device.is_incomplete)
                 && !self.keepers.iter().any(|(keeper, found)| keeper == member && !found.is_incomplete)
         })
-    }
-
-    /// Takes the old versions and named moments that it could not read.
-    pub(crate) fn note_lacking(&mut self, lacking: &Safety) {
-        let has_damage = self.keepers.iter().any(|(_, found)| found.has_lost);
-        self.has_lost_versions =
-            !lacking.incomplete_moments.is_empty() || has_damage && lacking.old_versions_lacking > 0;
     }
 
     /// Returns how many millionths it has read of some keepers, if they all had no fault.

@@ -1,12 +1,14 @@
 //! Judges each backup alone: by what it confirms if it is in reach, and else by the last report (NODE-146).
 
+use cs_folder::RelPath;
 use cs_identity::NodeId;
-use cs_proto::api::{BackupReach, CheckQuery, Condition, ConditionKind, SingleBackup};
+use cs_proto::api::{BackupReach, Condition, ConditionKind, SingleBackup};
 use cs_proto::build;
 use cs_proto::wire::{BackupReport, Key32};
 
 use crate::backup::{BackupId, spreads_over_stores};
 use crate::base::context::Context;
+use crate::base::text::show;
 use crate::history::copies::View;
 use crate::history::copies::backup::Lag;
 
@@ -36,11 +38,17 @@ impl View<'_> {
                 keys: keys.map(|key| key.to_string()).collect(),
                 lacks_newest_key: newest_key.is_some_and(|key| !report.keys.contains(&key)),
                 has_lost_versions: report.has_lost_versions(),
+                lacking_versions: self.owed_by(backup).len() as u64,
+                lacking_example: self.owed_by(backup).iter().min().map(show),
                 verified_unix_ms: report.verified.filter(|(_, ppm)| *ppm > 0).map(|(unix_ms, _)| unix_ms),
                 verified_ppm: report.verified.map_or(0, |(_, ppm)| ppm),
             })
         };
         BackupId::all(members).into_iter().map(describe).collect()
+    }
+
+    fn owed_by(&self, backup: BackupId) -> &[RelPath] {
+        self.check.and_then(|check| check.owed.get(&backup)).map_or(&[], Vec::as_slice)
     }
 
     /// Names the backups whose last check could not read old versions.
@@ -81,12 +89,13 @@ impl View<'_> {
         report.operations = (*lacking == 0).then(|| operations.into());
         if *lacking == 0 {
             report.complete_unix_ms = Some(lag.unix_ms);
-            let ppm = self.check.and_then(|check| check.found_intact(&keepers));
-            // A sample may miss what an earlier check has found lost.
-            let ppm = ppm.filter(|ppm| *ppm == CheckQuery::ALL || !report.has_lost_versions());
+            let ppm = self
+                .check
+                .filter(|check| check.owed.contains_key(&backup))
+                .and_then(|check| check.found_intact(&keepers));
             report.verified = ppm.map(|ppm| (cx.unix_ms(), ppm)).or(report.verified);
         }
-        if self.check.is_some_and(|check| check.has_lost_versions) {
+        if !self.owed_by(backup).is_empty() {
             report.verified = Some((cx.unix_ms(), 0));
         }
         report

@@ -105,14 +105,12 @@ pub(super) fn continue_check(
     let mut progress = build!(CheckProgress { ticket: ticket.clone(), members: check.members(cx) });
     if have_keepers_ended && check.has_all_proofs() && !(has_witnesses && check.is_young(cx.now)) {
         let mut check = space.checks.end(cx, &id, &space.tree, number).expect("it was just polled");
-        let lacking = space.keepers.end_check(cx, &id, number);
-        let mut old = Safety::default();
-        space.past().note_lacking(cx, &lacking, &space.merging.rules().moments, &mut old);
-        check.note_lacking(&old);
+        let (lacking, owed) =
+            space.with_keepers(cx, |keepers, cx, view, _| keepers.end_check(cx, view, number));
+        check.owed = space.past().owed_paths(cx, &owed);
         report_backups(space, cx, Some(&check));
         let mut safety = report(cx, space, &check.query, Some(&check))?;
-        safety.old_versions_lacking = old.old_versions_lacking;
-        safety.incomplete_moments = old.incomplete_moments;
+        space.past().note_lacking(cx, &lacking, &space.merging.rules().moments, &mut safety);
         progress.safety = Some(Box::new(safety));
     }
     Ok(progress)
