@@ -11,6 +11,7 @@ use crate::{
     actor::{Actor, Actors},
     change::Kind,
     document::Document,
+    document::transaction::COUNTER_MARK,
     id::Id,
     json::Json,
     path::{Path, Step},
@@ -321,7 +322,9 @@ impl Slot {
         }
         let mut known = alloc::collections::BTreeSet::new();
         for (dot, written) in self.written(actors) {
-            if known.insert(&written.scalar) {
+            let is_mark = matches!(&written.scalar, Scalar::String(it) if **it == *COUNTER_MARK);
+            let gives_way = !candidates.is_empty() && (is_mark || actors.id(dot.actor).is_default());
+            if !gives_way && known.insert(&written.scalar) {
                 candidates.push(Candidate {
                     value: written.scalar.clone().shown(),
                     kind: Kind::Register,

@@ -115,9 +115,9 @@ impl Document {
 
     /// Recursion is bounded by `MAX_DEPTH`.
     fn find_kinds(&self, slot: &Slot, at: &mut Pattern, found: &mut BTreeMap<Pattern, Option<Kind>>) {
-        let is_record = |slot: &Slot| slot.map().is_some_and(Map::has_status);
+        let is_record = |slot: &Slot| slot.map().is_some_and(Map::has_status) && slot.stamps().is_empty();
         let kind = match slot.kind() {
-            _ if slot.is_whole(&self.state.actors) => Some(Kind::Whole),
+            _ if slot.is_whole(&self.state.actors) || !slot.stamps().is_empty() => Some(Kind::Whole),
             Some(Kind::Map) if is_record(slot) => Some(Kind::Record),
             kind => {
                 kind.filter(|kind| matches!(kind, Kind::Text | Kind::Counter) && slot.long_strings() == 0)

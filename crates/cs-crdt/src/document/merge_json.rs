@@ -7,9 +7,9 @@ use alloc::{string::String, vec::Vec};
 
 use crate::{
     change::{Action, Kind},
-    diff::splices,
     document::transaction::{Transaction, below},
     fault::EditError,
+    guess::splices,
     id::Id,
     json::{Form, Json, Part},
     path::{Hop, Path, Step},
@@ -55,7 +55,8 @@ impl Transaction<'_> {
         let want = &part.to_value()?;
         match (kind, want) {
             (Kind::Text, Value::Scalar(Scalar::String(text)))
-                if self.slot(hops).is_some_and(|slot| slot.long_strings() == 0) =>
+                if self.slot(hops).is_some_and(|slot| slot.long_strings() == 0)
+                    && !self.is_plain_again(hops, text) =>
             {
                 self.merge_text(hops, text)
             }
@@ -117,18 +118,22 @@ impl Transaction<'_> {
         gone.iter().try_for_each(|child| self.remove_at(child))
     }
 
+    /// Whether `want` replaces most of a text that was a plain string. It must not mix with another such string.
+    fn is_plain_again(&self, hops: &[Hop], want: &str) -> bool {
+        let slot = self.slot(hops).filter(|slot| slot.conversions(&self.document.state.actors) > 0);
+        let have = slot
+            .and_then(Slot::text)
+            .filter(|_| self.named_kind(hops, false).is_none())
+            .map(|it| it.to_text());
+        have.is_some_and(|have| {
+            splices(&have, want).iter().map(|(_, new)| new.len()).sum::<usize>() > want.len() / 2
+        })
+    }
+
     fn merge_text(&mut self, hops: &[Hop], want: &str) -> Result<(), EditError> {
         let shown = self.slot(hops).and_then(|slot| self.shown(slot, hops));
         let have = shown.as_ref().and_then(Value::as_str).unwrap_or_default();
-        for (range, text) in splices(have, want).into_iter().rev() {
-            // A new word goes inside the old one. What others type next to it then keeps its side.
-            let inside = range.start + usize::from(range.len() > 1 && !text.is_empty());
-            self.splice_at(hops, inside..range.end, text)?;
-            if range.start < inside {
-                self.splice_at(hops, range.start..inside, "")?;
-            }
-        }
-        Ok(())
+        splices(have, want).into_iter().try_for_each(|(range, text)| self.splice_at(hops, range, text))
     }
 
     fn merge_set(&mut self, hops: &[Hop], want: &[&Scalar]) -> Result<(), EditError> {

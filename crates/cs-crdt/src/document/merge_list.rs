@@ -7,11 +7,10 @@ use core::ops::Range;
 use crate::{
     actor::Dot,
     change::Kind,
-    diff::{Search, diff_by_text, equal_ends},
     document::observe::index_of,
     document::transaction::{Transaction, below},
     fault::EditError,
-    identity::{Key, Origin, origins},
+    guess::{Origin, origins_of_parts, staying},
     json::{Form, Part},
     path::Hop,
     state::slot::Slot,
@@ -25,9 +24,7 @@ impl Transaction<'_> {
             return Ok(());
         }
         let [have, want] = [Part(&shown), want].map(|list| list.entries().collect::<Vec<_>>());
-        let key = Key::choose(&[&have, &want]);
-        let hunks = || diff_by_text(&mut Search::new(0), &have, &want, |part| part.0);
-        let origins = origins(&key, &have, &want, equal_ends(&have, &want), hunks);
+        let origins = origins_of_parts(&have, &want);
         let mut pair = |(origin, want): (&Origin, &Part<'_>)| match *origin {
             Origin::Replaces(old) => {
                 let (dot, have) = (*dots.get(old)?, *have.get(old)?);
@@ -40,7 +37,7 @@ impl Transaction<'_> {
         };
         let pairs: Vec<Option<usize>> = origins.iter().zip(&want).map(&mut pair).collect();
         self.remove_unpaired(hops, &dots, &pairs)?;
-        let stays = longest_ascent(&pairs);
+        let stays = staying(&pairs);
         let dot_of = |at: usize| pairs.get(at).copied().flatten().and_then(|old| dots.get(old)).copied();
         // For each wanted value, the next element that stays. New and moved elements go before it.
         let mut next: Vec<Option<Dot>> = vec![None; want.len()];
@@ -161,29 +158,4 @@ impl Transaction<'_> {
         let gap = slot.list().and_then(|list| list.runs.gap(index)).ok_or(EditError::OutOfRange)?;
         self.move_between(hops, element, gap.0, gap.1)
     }
-}
-
-/// Marks the elements that stay in place, so that the fewest move: the longest increasing
-/// subsequence.
-fn longest_ascent(pairs: &[Option<usize>]) -> Vec<bool> {
-    // For each length, the subsequence with the lowest end: that end, and its position.
-    let mut ends: Vec<(usize, usize)> = Vec::new();
-    let mut before: Vec<Option<usize>> = vec![None; pairs.len()];
-    for (at, old) in pairs.iter().enumerate() {
-        let Some(old) = old else { continue };
-        let length = ends.partition_point(|(end, _)| end < old);
-        let previous = length.checked_sub(1).and_then(|last| ends.get(last)).map(|end| end.1);
-        before.get_mut(at).into_iter().for_each(|before| *before = previous);
-        match ends.get_mut(length) {
-            Some(end) => *end = (*old, at),
-            None => ends.push((*old, at)),
-        }
-    }
-    let mut stays = vec![false; pairs.len()];
-    let mut at = ends.last().map(|end| end.1);
-    while let Some(item) = at {
-        stays.get_mut(item).into_iter().for_each(|stays| *stays = true);
-        at = before.get(item).copied().flatten();
-    }
-    stays
 }

@@ -73,14 +73,26 @@ impl Transaction<'_> {
             if step_of(hop).is_none_or(|key| key == STATUS) || self.record_rule(record).is_none() {
                 continue;
             }
-            let status = status_of(record);
-            let slot = self.slot(&status);
+            let slot = self.slot(&status_of(record));
             let is_new = |dot: Dot| dot.actor == self.me && dot.counter >= self.first;
             if !slot.and_then(Slot::parts).is_some_and(|parts| parts.flag.dots().any(is_new)) {
-                self.emit(&status, slot.map(Slot::seen).unwrap_or_default(), Action::Enable)?;
+                self.write_status(record, self.slot(record).map(Slot::stamps).unwrap_or_default())?;
             }
         }
         Ok(())
+    }
+
+    /// Sets the flag of a record, and writes its stamps if it is a variant (CRDT-34).
+    pub(super) fn write_status(
+        &mut self,
+        record: &[Hop],
+        stamps: impl IntoIterator<Item = i64>,
+    ) -> Result<(), EditError> {
+        let status = status_of(record);
+        self.emit(&status, self.slot(&status).map(Slot::seen).unwrap_or_default(), Action::Enable)?;
+        stamps
+            .into_iter()
+            .try_for_each(|stamp| self.emit(&status, Seen::default(), Action::Put(stamp.into())))
     }
 
     /// Writes the scalar at `hops` again, if it is inside a record. An undo calls this where it

@@ -26,7 +26,7 @@ impl Document {
 }
 
 impl Slot {
-    fn is_fragment(&self, kind: Kind) -> bool {
+    pub(super) fn is_fragment(&self, kind: Kind) -> bool {
         match kind {
             Kind::Map | Kind::List => self.was_removed(kind),
             Kind::Text => self.was_removed(kind) && self.long_strings() == 0,

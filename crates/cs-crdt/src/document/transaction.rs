@@ -9,6 +9,7 @@ use crate::{
     document::Document,
     document::large_edits::Spilled,
     document::plain_edit::key_of,
+    document::seeds::Seed,
     document::{observe, undo},
     fault::EditError,
     json::Json,
@@ -24,6 +25,9 @@ use crate::{
     whole::stored,
     wire::{MAX_COUNTER, MAX_DEPTH, MAX_KEY_BYTES},
 };
+
+/// The own mark of a counter that is an element of a list, which would otherwise count as removed (CRDT-31).
+pub(super) const COUNTER_MARK: &str = "\0counter";
 
 /// Edits that take effect together. Each edit sees the result of those before it.
 #[derive(Debug)]
@@ -63,6 +67,8 @@ pub struct Transaction<'a> {
     pub(crate) scalar_bytes_max: usize,
     /// The schema that names the kinds of new values (CRDT-31).
     pub(crate) followed: Option<Schema>,
+    /// The edits that must come first, as seeds (CRDT-33).
+    pub(super) seeds: Vec<Seed>,
 }
 
 impl<'a> Transaction<'a> {
@@ -91,6 +97,7 @@ impl<'a> Transaction<'a> {
             watched,
             scalar_bytes_max: usize::MAX,
             followed: None,
+            seeds: Vec::new(),
         }
     }
 
@@ -368,10 +375,30 @@ impl<'a> Transaction<'a> {
 
     /// Replaces all that is there by `value`.
     pub(crate) fn replace(&mut self, hops: &[Hop], value: &Value) -> Result<(), EditError> {
-        let slot = self.slot(hops);
-        let (seen, kind) = (slot.map(Slot::seen).unwrap_or_default(), self.kind_to_write(hops, slot));
+        self.replace_as(hops, value, self.kind_to_write(hops, self.slot(hops)))
+    }
+
+    pub(super) fn replace_as(
+        &mut self,
+        hops: &[Hop],
+        value: &Value,
+        kind: Option<Kind>,
+    ) -> Result<(), EditError> {
+        self.write_over(hops, self.slot(hops).map(Slot::seen).unwrap_or_default(), value, kind)
+    }
+
+    /// Writes a value in the place of the dots in `seen`.
+    pub(super) fn write_over(
+        &mut self,
+        hops: &[Hop],
+        seen: Seen,
+        value: &Value,
+        kind: Option<Kind>,
+    ) -> Result<(), EditError> {
         if let (Some(Kind::Counter), Some(total)) = (kind, value.as_i64()) {
-            if !seen.is_empty() {
+            if let Some(Hop::Element(_)) = hops.last() {
+                self.emit(hops, seen, Action::Put(COUNTER_MARK.into()))?;
+            } else if !seen.is_empty() {
                 self.emit(hops, seen, Action::Clear)?;
             }
             // The increment by zero shows that the counter was not removed (CRDT-31).

@@ -49,14 +49,16 @@ pub(crate) enum Field<'a> {
 }
 
 /// Where an item of the new version comes from. Each index of the old version is used at most once.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Origin {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Origin {
     /// It is this old item.
     Same(usize),
     /// It may be an edit of this old item, or another item.
     Perhaps(usize),
     /// It has the position of this old item, and another key.
     Replaces(usize),
+    /// No old item is this one.
     New,
 }
 

@@ -18,10 +18,10 @@ use alloc::{
 use crate::{
     actor::Dot,
     change::{Action, Change, Draft},
-    document::Document,
     document::history::{Entry, Purpose},
     document::transaction::Transaction,
-    fault::EditError,
+    document::{Document, Standing},
+    fault::{ChangeFault, EditError},
     path::Hop,
     state::apply::{apply_edit, hops_of},
     state::slot::Slot,
@@ -180,6 +180,33 @@ impl Document {
             }
         }
         change
+    }
+
+    /// Applies the changes of an edit that this device has made on an earlier version, so that [`undo`](Self::undo)
+    /// reverses it. Without [`keep_undo`](Self::keep_undo), or with a history or an observer, it only applies them.
+    ///
+    /// # Errors
+    /// As for [`apply`](Self::apply).
+    pub fn apply_own(&mut self, changes: &[Vec<u8>]) -> Result<(), ChangeFault> {
+        self.close_typing();
+        let mut steps = Vec::new();
+        for bytes in changes {
+            let mut change = Change::from_bytes(bytes)?;
+            let is_edit = matches!(self.standing(&change), Standing::Ready) && !change.author().is_seed();
+            self.adopt(&mut change);
+            if is_edit
+                && self.remembers(&change)
+                && self.history.is_none()
+                && self.watch.is_none()
+                && self.pending() == 0
+            {
+                steps.extend(self.redo_own(bytes, Purpose::Edit, &mut BTreeMap::new()).unwrap_or_default());
+            } else {
+                self.apply(bytes)?;
+            }
+        }
+        self.note_undo(0, steps);
+        Ok(())
     }
 
     /// Records a committed transaction of new edits.

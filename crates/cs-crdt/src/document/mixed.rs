@@ -1,0 +1,178 @@
+//! Finds values that concurrent edits have mixed, and makes a conflict of them (CRDT-34).
+//!
+//! A map is identified by its place, so two variants of an enum would become one map. Each variant therefore
+//! has a *stamp*: a number in its status, which each edit inside it writes again.
+
+use alloc::{collections::BTreeSet, vec::Vec};
+
+use crate::{
+    actor::{Actors, Dot},
+    change::{Action, Change, Kind},
+    document::Document,
+    document::record::is_status,
+    document::transaction::Transaction,
+    document::writer::Digest,
+    fault::EditError,
+    id::Id,
+    path::{Hop, Path, Step},
+    state::apply::hops_of,
+    state::context::Seen,
+    state::map::STATUS,
+    state::slot::Slot,
+    value::Scalar,
+};
+
+impl Document {
+    /// Returns the places at which a [variant](crate::Shape::Variant) or a list was replaced while another
+    /// replica edited in it, or at which two variants or conversions have met. Give each to
+    /// [`Transaction::separate`]. Takes time in proportion to the document.
+    pub fn mixed(&self) -> Vec<Path> {
+        let mut found = Vec::new();
+        self.state.root.find_mixed(&mut Path::root(), &self.state.actors, &mut found);
+        found
+    }
+
+    /// Whether an applied change has surely left the [`conflicts`](Self::conflicts), [`fragments`](Self::fragments),
+    /// [`quarantine`](Self::quarantine) and [`mixed`](Self::mixed) places as they were. It may have ended a conflict
+    /// if there `were_conflicts`. Takes time in proportion to the change.
+    pub fn is_undisputed(&self, change: &[u8], were_conflicts: bool) -> bool {
+        let Ok(mut change) = Change::from_bytes(change) else { return false };
+        let table: Option<Vec<u32>> = change.actors.iter().map(|it| self.state.actors.find(it)).collect();
+        let Some(table) = table else { return false };
+        change.translate(&table);
+        change.edits.iter().all(|edit| {
+            let mut hops = Vec::from_iter(hops_of(&change.places, edit.place).into_iter().cloned());
+            let is_status = is_status(&hops);
+            hops.truncate(hops.len() - usize::from(is_status));
+            self.undisputed_at(&hops).is_some_and(|slot| match edit.action {
+                Action::Splice { .. }
+                | Action::Insert { .. }
+                | Action::Move { .. }
+                | Action::Increment(_) => true,
+                Action::Remove { .. } => slot.kind() == Some(Kind::Text),
+                Action::Put(_) | Action::Enable if is_status => true,
+                Action::Put(_) => !were_conflicts && !slot.is_wide(),
+                _ => false,
+            })
+        })
+    }
+
+    /// Returns a place if it, and each place above it, shows one intact value.
+    fn undisputed_at(&self, hops: &[Hop]) -> Option<&Slot> {
+        let is_intact = |slot: &&Slot| {
+            let mut kinds = slot.kinds().into_iter().flatten();
+            let is_single =
+                kinds.next().is_some_and(|kind| !slot.is_fragment(kind)) && kinds.next().is_none();
+            is_single
+                && slot.register().len() <= 1
+                && slot.long_strings() == 0
+                && !slot.is_mixed(&self.state.actors)
+        };
+        hops.iter().try_fold(Some(&self.state.root).filter(is_intact)?, |slot, hop| {
+            let child = slot.at(core::slice::from_ref(hop)).filter(is_intact)?;
+            (matches!(hop, Hop::Key(_)) || child.is_element()).then_some(child)
+        })
+    }
+}
+
+impl Transaction<'_> {
+    /// Turns one of the [`mixed`](Document::mixed) places into a conflict of whole values. `sides` are the concurrent
+    /// versions, the oldest first. Does nothing unless they show all that is mixed there.
+    ///
+    /// # Errors
+    /// [`EditError::NotFound`].
+    pub fn separate(&mut self, path: &Path, sides: &[Document]) -> Result<(), EditError> {
+        let hops = self.document.resolve(path)?;
+        let slot = self.slot(&hops).ok_or(EditError::NotFound)?;
+        let kinds = [Kind::Map, Kind::List, Kind::Text, Kind::Counter];
+        let mixture = kinds.map(|kind| (kind, slot.held_in(kind)));
+        let edits = mixture.iter().flat_map(|(_, seen)| seen.iter());
+        let mut edits =
+            Vec::from_iter(edits.map(|(actor, counter)| (self.document.state.actors.id(actor), counter)));
+        let mut values = Vec::new();
+        for side in sides.iter().rev().filter(|side| side.kind(path) != Some(Kind::Register)) {
+            let (has, before) = (side.authors(path), edits.len());
+            edits.retain(|(actor, counter)| has.get(actor) < Some(counter));
+            values.extend(side.value(path).filter(|_| edits.len() < before));
+        }
+        if !edits.is_empty() {
+            return Ok(());
+        }
+        for (kind, seen) in mixture.into_iter().filter(|(_, seen)| !seen.is_empty()) {
+            self.emit(&hops, seen, Action::Drop(kind))?;
+        }
+        values
+            .iter()
+            .rev()
+            .try_for_each(|value| self.write_over(&hops, Seen::default(), value, Some(Kind::Whole)))
+    }
+
+    /// Writes a whole value beside what is at `path`, so that the two are a conflict.
+    ///
+    /// # Errors
+    /// As for [`set`](Self::set).
+    pub fn dispute(&mut self, path: &Path, value: &crate::Value) -> Result<(), EditError> {
+        let hops = self.open(path)?;
+        self.write_over(&hops, Seen::default(), value, Some(Kind::Whole))
+    }
+
+    /// Returns the stamp for a variant that replaces the content at `hops`. For a seed, all replicas get the same.
+    pub(super) fn new_stamp(&self, hops: &[Hop]) -> i64 {
+        let actors = &self.document.state.actors;
+        let replaced = self.slot(hops).map(Slot::seen).unwrap_or_default();
+        let names = replaced.iter().chain([(self.me, self.unix_ms)]);
+        let digests = names.map(|(actor, number)| {
+            Digest::default().bytes(&number.to_le_bytes()).bytes(&actors.id(actor).0).0
+        });
+        (digests.fold(0, u64::wrapping_add) >> 24).cast_signed()
+    }
+}
+
+impl Slot {
+    /// Returns the stamps of the variants here.
+    pub(super) fn stamps(&self) -> BTreeSet<i64> {
+        let status = self.map().filter(|map| map.has_status()).and_then(|map| map.child_at(&STATUS.into()));
+        let written = status.into_iter().flat_map(|status| status.register().iter());
+        written
+            .filter_map(|(_, it)| if let Scalar::Int(stamp) = it.scalar { Some(stamp) } else { None })
+            .collect()
+    }
+
+    /// Counts the seeds that have converted a value here into a list, a text or a counter.
+    pub(super) fn conversions(&self, actors: &Actors) -> usize {
+        let marks = self.list().map(|it| &it.presence).into_iter().chain(self.text().map(|it| &it.presence));
+        let counts =
+            self.parts().into_iter().flat_map(|it| it.counter.runs()).filter(|(.., each)| *each == 0);
+        let dots = marks.flat_map(|it| it.dots()).chain(counts.map(|(dot, ..)| dot));
+        dots.filter(|dot: &Dot| actors.id(dot.actor).is_conversion()).count()
+    }
+
+    fn is_mixed(&self, actors: &Actors) -> bool {
+        self.stamps().len() > usize::from(!self.was_removed(Kind::Map))
+            || self.list().is_some_and(|list| !list.is_live() && list.remains().next().is_some())
+            || self.conversions(actors) > 1 && self.long_strings() == 0
+    }
+
+    /// The dots of one kind of value here, also those in removed elements.
+    fn held_in(&self, kind: Kind) -> Seen {
+        let mut seen = self.seen_of(kind);
+        let list = self.list().filter(|_| kind == Kind::List);
+        list.into_iter().flat_map(|list| list.remains()).for_each(|(_, element)| element.note(&mut seen));
+        seen
+    }
+
+    /// Recursion is bounded by `MAX_DEPTH`.
+    fn find_mixed(&self, path: &mut Path, actors: &Actors, found: &mut Vec<Path>) {
+        if self.is_mixed(actors) {
+            return found.push(path.clone());
+        }
+        let members = self.map().filter(|map| map.is_live()).into_iter().flat_map(|map| map.children());
+        let members = members.filter(|(_, it)| it.is_wide()).map(|(key, it)| (Step::Key(key.into()), it));
+        let elements = self.list().into_iter().flat_map(|list| list.live_elements());
+        for (step, slot) in members.chain(elements.map(|(dot, it)| (Step::Node(Id::new(dot, actors)), it))) {
+            path.0.push(step);
+            slot.find_mixed(path, actors, found);
+            path.0.pop();
+        }
+    }
+}
