@@ -4,7 +4,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use cs_proto::api::{Call, Event, Reply, Watch};
+use cs_proto::api::{Call, Event, Patch, PatchedChange, PatchesQuery, Reply, Response, Watch};
 use cs_proto::build;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -22,6 +22,9 @@ pub struct Change {
     pub version: String,
     /// The ID of the device that made it.
     pub author: String,
+    /// What it did to the JSON, in the stream of a [`Doc`](crate::Doc). After missed changes, one patch sets the
+    /// whole value.
+    pub patches: Vec<Patch>,
 }
 
 /// Changes as they happen. The stream ends after an error, such as the end of the node.
@@ -36,6 +39,40 @@ impl Changes {
             Ok::<_, Error>(Some((stream::iter(events).map(change).map(Ok), (space, watch))))
         });
         Ok(Self(batches.try_flatten().boxed()))
+    }
+
+    pub(crate) async fn of_document(space: Space, query: PatchesQuery) -> Result<Self, Error> {
+        match space.node.call(Call::Patches(query.clone())).await? {
+            Response::Patches(now) => {
+                Ok(Self::after(space, build!(PatchesQuery { after: Some(now.at), ..query })))
+            }
+            _ => Self::start(space, &query.path).await,
+        }
+    }
+
+    pub(crate) fn after(space: Space, query: PatchesQuery) -> Self {
+        let batches = stream::try_unfold((space, query), |(space, mut query)| async {
+            let path = query.path.clone();
+            let Response::Patches(news) = space.node.call(Call::Patches(query.clone())).await? else {
+                // The path has become a file, whose changes have no patches.
+                let later = Self::start(space.clone(), &path).await?;
+                return Ok(Some((
+                    stream::iter([Ok(Change { path, ..Change::default() })]).chain(later).boxed(),
+                    (space, query),
+                )));
+            };
+            let change = move |PatchedChange { version, author, patches, .. }| {
+                Ok(Change {
+                    path: if version.is_empty() { String::new() } else { path.clone() },
+                    version,
+                    author,
+                    patches,
+                })
+            };
+            query.after = Some(news.at);
+            Ok::<_, Error>(Some((stream::iter(news.changes).map(change).boxed(), (space, query))))
+        });
+        Self(batches.try_flatten().boxed())
     }
 
     /// Waits for the next change. No change is lost if the future is dropped.
@@ -57,7 +94,7 @@ async fn news(space: &Space, watch: Watch) -> Result<(Vec<Event>, Watch), Error>
 
 fn change(event: Event) -> Change {
     let [path, version, author] = [event.path, event.version, event.author].map(Option::unwrap_or_default);
-    Change { path, version, author }
+    Change { path, version, author, patches: Vec::new() }
 }
 
 impl Stream for Changes {

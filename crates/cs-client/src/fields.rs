@@ -1,7 +1,7 @@
 //! Types for fields that merge in their own way. In JSON, each is the value that it wraps.
 
 use std::fmt;
-use std::ops::{AddAssign, Deref, DerefMut, Range, SubAssign};
+use std::ops::{AddAssign, Deref, DerefMut, SubAssign};
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 
@@ -11,56 +11,11 @@ pub(crate) const COUNTER: &str = "cosync::Counter";
 pub(crate) const WHOLE: &str = "cosync::Whole";
 
 /// Its error names the type, which `schema` sees in no other way inside a flattened field.
-fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    String::deserialize(from).map_err(|error| de::Error::custom(format_args!("{error} for {TEXT}")))
-}
-
 fn counter<'de, D: Deserializer<'de>>(from: D) -> Result<i64, D::Error> {
     i64::deserialize(from).map_err(|error| de::Error::custom(format_args!("{error} for {COUNTER}")))
 }
 
-/// A string that merges by character. Edit it as any `String`: only the difference is stored and sent.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename = "cosync::Text")]
-#[non_exhaustive]
-pub struct Text(#[serde(deserialize_with = "text")] String);
-
-impl Text {
-    /// Replaces a range of characters (Unicode scalar values). A range that goes past the end stops
-    /// there.
-    pub fn splice(&mut self, range: Range<usize>, text: &str) {
-        let byte = |index| self.0.char_indices().nth(index).map_or(self.0.len(), |(at, _)| at);
-        self.0.replace_range(byte(range.start)..byte(range.end.max(range.start)), text);
-    }
-}
-
-impl<S: Into<String>> From<S> for Text {
-    fn from(text: S) -> Self {
-        Self(text.into())
-    }
-}
-
-impl Deref for Text {
-    type Target = String;
-
-    fn deref(&self) -> &String {
-        &self.0
-    }
-}
-
-impl DerefMut for Text {
-    fn deref_mut(&mut self) -> &mut String {
-        &mut self.0
-    }
-}
-
-impl fmt::Display for Text {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// A number whose concurrent changes add up. As an item of a list, it needs a struct around it.
+/// A number whose concurrent changes add up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename = "cosync::Counter")]
 #[non_exhaustive]

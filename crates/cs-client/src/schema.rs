@@ -23,8 +23,7 @@ const WHOLE_STRUCTS: [&str; 4] = ["Duration", "SystemTime", "Range", "RangeInclu
 /// What a trace finds. A pattern is a JSON pointer in which `*` is any step.
 #[derive(Default)]
 struct Found<'a> {
-    /// The kind of each place, by its pattern.
-    rules: BTreeMap<String, &'static str>,
+    rules: Rules,
     /// One member of a flattened field for each pattern. serde reads them without their types.
     flattened: BTreeMap<String, &'a Value>,
 }
@@ -35,6 +34,14 @@ struct Found<'a> {
 /// # Errors
 /// If the value is not a `T`.
 pub fn schema_of<T: DeserializeOwned>(value: &Value) -> Result<Value, Error> {
+    let rules = rules_of::<T>(value)?.into_iter().map(|(path, kind)| json!({ "path": path, "kind": kind }));
+    Ok(json!({ "rules": Vec::from_iter(rules) }))
+}
+
+/// The kind of each place, by its pattern.
+pub(crate) type Rules = BTreeMap<String, &'static str>;
+
+pub(crate) fn rules_of<T: DeserializeOwned>(value: &Value) -> Result<Rules, Error> {
     let found = RefCell::default();
     T::deserialize(Tracer { value, pattern: String::new(), parent: Parent::Other, found: &found })?;
     let Found { mut rules, flattened } = found.take();
@@ -51,15 +58,15 @@ pub fn schema_of<T: DeserializeOwned>(value: &Value) -> Result<Value, Error> {
             _ => None,
         };
     }
-    let rules = rules.into_iter().map(|(path, kind)| json!({ "path": path, "kind": kind }));
-    Ok(json!({ "rules": Vec::from_iter(rules) }))
+    Ok(rules)
 }
 
 /// Returns a copy of `value` in which one member has another value, or is missing.
-fn replaced(value: &Value, member: &Value, with: Option<&Value>) -> Value {
+pub(crate) fn replaced(value: &Value, member: &Value, with: Option<&Value>) -> Value {
     let part =
         |it: &Value| if std::ptr::eq(it, member) { with.cloned() } else { Some(replaced(it, member, with)) };
     match value {
+        _ if std::ptr::eq(value, member) => with.cloned().unwrap_or_default(),
         Value::Object(members) => {
             members.iter().filter_map(|(key, it)| Some((key.clone(), part(it)?))).collect()
         }

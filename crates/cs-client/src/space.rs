@@ -1,12 +1,14 @@
 //! One space: its members, its documents, and waits for other devices.
 
 use cs_proto::api::{
-    Access, Arrival, Call, Entry, Layout, Member, Problem, Reply, Request, Response, Until, Wait,
+    Access, Arrival, Call, Entry, Layout, Member, Problem, RenameDocument, Reply, Request, Response, Until,
+    Wait,
 };
 use cs_proto::build;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::edit::Tree;
 use crate::{Changes, Doc, Error, Node, other_version};
 
 /// How long an invitation works.
@@ -97,7 +99,7 @@ impl Space {
     }
 
     /// The same as [`Self::doc`], and writes `T::default()` unless the document exists. After a join,
-    /// this waits until that is known.
+    /// this waits until that is known. If several devices write the same default, it counts once.
     ///
     /// # Errors
     /// As for [`Doc::put_if_absent`].
@@ -106,7 +108,8 @@ impl Space {
         T: Serialize + DeserializeOwned + Default,
     {
         let doc = self.doc(path);
-        doc.put_if_absent(&T::default()).await.map(|_| doc)
+        let default = Tree::of(&T::default());
+        doc.put_default(default).await.map(|()| doc)
     }
 
     /// Lists the documents, files and directories whose paths begin with `prefix`.
@@ -126,6 +129,18 @@ impl Space {
     /// `NotFound`, `Forbidden`.
     pub async fn delete(&self, path: &str) -> Result<(), Error> {
         self.ask(|space| Request::Delete { space, paths: vec![path.to_owned()] }).await?;
+        Ok(())
+    }
+
+    /// Gives a document another path, on all devices. If another device edits it at the same time, its value
+    /// stays under the old path, and is a conflict of the renamed document.
+    ///
+    /// # Errors
+    /// `NotFound`, `Forbidden`. `Usage` if something is at the new path, and `NeedsDecision` if it has a conflict.
+    pub async fn rename(&self, from: &str, to: &str) -> Result<(), Error> {
+        let asked =
+            build!(RenameDocument { space: self.name.clone(), path: from.to_owned(), to: to.to_owned() });
+        self.node.call(Call::RenameDocument(asked)).await?;
         Ok(())
     }
 

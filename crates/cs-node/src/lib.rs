@@ -4,8 +4,8 @@
 #![forbid(unsafe_code)]
 
 pub use cs_client::{
-    Access, BlobId, Builder, Change, Changes, Content, Counter, Cursor, Doc, Error, Node, Participant,
-    Presence, Snapshot, Space, Text, Whole, schema_of,
+    Access, BlobId, Builder, Change, Changes, Content, Counter, Cursor, Doc, Error, Node, Participant, Patch,
+    Patches, Place, Presence, Rivals, Snapshot, Space, Text, Whole, schema_of,
 };
 pub use cs_daemon::{Driver, Handle, Home, Named, NamedKind, Options, StartError, Starting, events, http};
 pub use cs_engine as core;

@@ -16,7 +16,7 @@ use crate::replica::typed::Typed;
 
 /// The most bytes of a change, so that an operation can hold it with the longest path. A larger
 /// edit becomes several changes.
-const MAX_CHANGE: usize = MAX_SEALED - (8 << 10);
+pub(super) const MAX_CHANGE: usize = MAX_SEALED - (8 << 10);
 
 /// Marks a change whose edit continues in another change (NODE-27). The mark is this value in the
 /// counter of the hybrid clock. Older nodes refuse any new field in an operation, but accept this
@@ -34,11 +34,19 @@ pub(crate) enum Unsigned {
     Nothing,
     /// A chain: the first change depends on `deps`, and each other on the one before it.
     Changes { changes: Vec<Vec<u8>>, deps: Vec<OpId> },
-    /// This device may not sign yet.
+    /// Only the values before and after the edit are stored.
     Draft { edit: Box<Edit>, deps: Vec<OpId> },
 }
 
 impl Unsigned {
+    pub(crate) fn of(changes: Vec<Vec<u8>>, deps: BTreeSet<OpId>) -> Self {
+        if changes.is_empty() {
+            Self::Nothing
+        } else {
+            Self::Changes { changes, deps: deps.into_iter().collect() }
+        }
+    }
+
     /// Notes in a draft how an application has made the edit.
     pub(crate) fn by(mut self, application: Option<&Typed>) -> Self {
         if let Self::Draft { edit, .. } = &mut self
@@ -52,25 +60,33 @@ impl Unsigned {
 
 impl Documents {
     /// Edits the place of a document that a JSON pointer names. The open document has the edit
-    /// at once, so a caller that cannot store it must [close](Self::close) the document.
+    /// at once, so a caller that cannot store it must [close](Self::close) the document. If the edit merges
+    /// a plain `value` there, long strings store only what changes.
     pub(crate) fn edit(
         &mut self,
         cx: &mut Context,
         replica: &Replica,
-        may_sign: bool,
+        as_changes: bool,
         path: &RelPath,
-        pointer: &str,
+        (pointer, value): (&str, Option<&Json>),
         edit: impl FnOnce(&mut Transaction<'_>, Path) -> Result<(), EditError>,
     ) -> Result<Unsigned, Fault> {
         let unix_ms = cx.edit_ms();
-        let deps = self.entry_ever(path).map(|entry| entry.heads.clone()).unwrap_or_default();
+        let deps = match as_changes {
+            true => self.heads(path).into_iter().collect(),
+            false => self.entry_ever(path).map(|entry| entry.heads.clone()).unwrap_or_default(),
+        };
         // Signing may settle other work, which must not find this document due for a snapshot.
         self.document(cx, replica, path)?;
         self.trim_documents(cx, replica);
         let document = self.document(cx, replica, path)?;
-        let base = (!may_sign).then(|| whole(document));
+        let base = (!as_changes).then(|| whole(document));
         let place = document.pointer(pointer)?;
-        let changes = match write(document, unix_ms, |tx| edit(tx, place)) {
+        let seeds = value.map_or(Ok(Vec::new()), |value| document.seed_texts(&place, value, MAX_CHANGE));
+        let written = seeds.and_then(|seeds| {
+            Ok(seeds.into_iter().chain(write(document, unix_ms, |tx| edit(tx, place))?).collect())
+        });
+        let changes: Vec<_> = match written {
             Ok(changes) => changes,
             Err(error) => {
                 self.close(path);
@@ -118,8 +134,6 @@ impl Documents {
             };
             return Ok(Unsigned::Draft { edit: Box::new(edit), deps: since.iter().copied().collect() });
         }
-        // The open document will lack these changes, so it is read again from the store.
-        self.close(path);
         let (mut document, deps) = self.document_since(cx, replica, path, since)?;
         let merged = merged(schema, base, &whole(&document), value)?;
         let changes =
@@ -152,6 +166,25 @@ pub(crate) fn write(
     (*document, changes) =
         taken.into_edited(unix_ms, MAX_CHANGE, |tx| edit(tx.follow(&Schema::default())))?;
     Ok(changes)
+}
+
+/// Makes the edit of a draft that is a value. Returns its changes.
+pub(crate) fn write_draft(
+    document: &mut Document,
+    unix_ms: u64,
+    draft: &Edit,
+) -> Result<Vec<Vec<u8>>, EditError> {
+    match draft {
+        Edit::Document { base, value: Some(value), typed, .. } => {
+            let schema = typed.as_ref().map(Typed::schema).unwrap_or_default();
+            let value = merged(&schema, base, &whole(document), value)?;
+            write(document, unix_ms, |tx| tx.follow(&schema).merge_from(Path::root(), &value))
+        }
+        Edit::Document { value: None, .. } if !document.is_empty() => {
+            write(document, unix_ms, |tx| tx.remove(Path::root()))
+        }
+        _ => Ok(Vec::new()),
+    }
 }
 
 /// Merges two values that were both made from `base`, as two replicas would. Where both changed the

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cs_crdt::wire::Change;
 use cs_crdt::{Document, Json, Path};
 use cs_folder::RelPath;
 use cs_identity::{OpId, Signed};
@@ -14,12 +15,11 @@ use crate::documents::edits::goes_on;
 use crate::documents::snapshots::History;
 use crate::documents::state::State;
 use crate::documents::version::Version;
-use crate::documents::{Documents, merged, whole, write};
+use crate::documents::{Documents, whole, write_draft};
 use crate::files::tree::resolve;
 use crate::replica::body::KIND_JSON;
-use crate::replica::drafts::Edit;
+use crate::replica::drafts::{Draft, Edit};
 use crate::replica::keys::document_id;
-use crate::replica::typed::Typed;
 use crate::replica::{Body, Replica};
 
 /// The most old values of a document that are compared with a file.
@@ -34,7 +34,7 @@ impl Documents {
         path: &RelPath,
         last: OpId,
     ) -> Result<Document, Fault> {
-        let (mut document, hidden) = (blank(cx), self.hidden_changes(replica, path)?);
+        let (mut document, hidden) = (blank(cx), self.hidden_in_history(cx, replica, path)?);
         for operation in self.each_change(cx, replica, path)? {
             replay(replica, &hidden, &mut document, &operation);
             if operation.id() == last {
@@ -61,11 +61,17 @@ impl Documents {
                 value = self.read_signed(cx, replica, path).ok()?.0.json(Path::root());
             }
         } else {
-            let (mut document, hidden) = (blank(cx), self.hidden_changes(replica, path).ok()?);
+            let (mut document, hidden) = (blank(cx), self.hidden_in_history(cx, replica, path).ok()?);
             for change in self.each_change(cx, replica, path).ok()?.filter(|change| change.clock <= until) {
                 replica.open_body(&change)?;
                 replay(replica, &hidden, &mut document, &change);
                 origin = origin.max(Some((change.clock, change.author)));
+            }
+            for (_, draft) in
+                drafts.iter().filter(|(_, it)| it.clock <= until && matches!(it.edit, Edit::Changes { .. }))
+            {
+                apply_draft(&mut document, draft);
+                origin = Some((draft.clock, cx.me));
             }
             value = document.json(Path::root());
         }
@@ -88,7 +94,7 @@ impl Documents {
         replica: &Replica,
         path: &RelPath,
     ) -> Result<(Document, usize), Fault> {
-        let (mut document, hidden) = (blank(cx), self.hidden_changes(replica, path)?);
+        let (mut document, hidden) = (blank(cx), self.hidden_in_history(cx, replica, path)?);
         if let Some(changes) = self.in_memory(path).filter(|_| hidden.is_empty()) {
             changes.iter().for_each(|change| _ = document.apply(change));
             return Ok((document, changes.len()));
@@ -113,28 +119,80 @@ impl Documents {
     ) -> Result<(Document, usize), Fault> {
         let (mut document, changes) = self.read_signed(cx, replica, path)?;
         for (_, draft) in replica.drafts.of(path) {
-            // The draft is visible only on this device. The change for others is made when it is
-            // signed.
-            let shown = match &draft.edit {
-                Edit::Document { typed: Some(typed), .. } if typed.if_absent && !document.is_empty() => {
-                    continue;
-                }
-                Edit::Document { base, value: Some(value), typed, .. } => {
-                    let schema = typed.as_ref().map(Typed::schema).unwrap_or_default();
-                    merged(&schema, base, &whole(&document), value).and_then(|value| {
-                        write(&mut document, cx.unix_ms(), |tx| {
-                            tx.follow(&schema).merge_from(Path::root(), &value)
-                        })
-                    })
-                }
-                Edit::Document { value: None, .. } => {
-                    write(&mut document, cx.unix_ms(), |tx| tx.remove(Path::root()))
-                }
-                Edit::File(_) => continue,
-            };
-            shown?;
+            apply_draft(&mut document, draft);
+            // The change of a value is visible only on this device. That for others is made when it is signed.
+            write_draft(&mut document, cx.unix_ms(), &draft.edit)?;
         }
         Ok((document, changes))
+    }
+
+    /// Returns a document with exactly the changes and drafts of a version, to edit it there.
+    pub(crate) fn replica_at(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        version: &Version,
+    ) -> Result<Document, Fault> {
+        let (mut seen, mut drafts) = (version.heads.clone(), Vec::new());
+        for (id, draft) in replica.drafts.of(path).into_iter().rev() {
+            if seen.remove(id) {
+                seen.extend(replica.drafts.resolve(&draft.deps));
+                drafts.push(draft);
+            }
+        }
+        let whole = if version.hidden.is_empty() { &seen } else { &BTreeSet::new() };
+        let History { start: mut document, mut changes, .. } = self.history_for(cx, replica, path, whole)?;
+        for change in changes.iter().rev() {
+            if seen.contains(&change.id()) {
+                seen.extend(&change.deps);
+            }
+        }
+        let hidden = &version.hidden | &self.hidden_changes(replica, path)?;
+        changes.retain(|change| seen.contains(&change.id()) || hidden.contains(&change.id()));
+        let hidden = without_twins(replica, &changes, hidden);
+        changes.iter().for_each(|change| _ = replay(replica, &hidden, &mut document, change));
+        drafts.into_iter().rev().for_each(|draft| apply_draft(&mut document, draft));
+        Ok(document)
+    }
+
+    /// Returns the version with this name, which may have drafts, and drafts that are signed by now.
+    pub(super) fn version_with_drafts(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        name: &str,
+    ) -> Option<Version> {
+        let named = Vec::from_iter(name.split(',').filter_map(|id| id.parse::<OpId>().ok()));
+        let document = document_id(KIND_JSON, &replica.blind_or_root(Some(path)).ok()?);
+        let is_here = |id: &OpId| match replica.drafts.get(id) {
+            Some(draft) => draft.path() == path,
+            None => cx.store.operation(id).is_some_and(|it| it.document == document),
+        };
+        let heads = replica.drafts.resolve(&named);
+        let others = Vec::from_iter(name.split(',').filter(|id| id.parse::<OpId>().is_err())).join(",");
+        let mut version = if others.is_empty() {
+            Version::default()
+        } else {
+            self.document_version(cx, replica, path, &others)?
+        };
+        version.heads.extend(&heads);
+        (heads.len() == named.len() && heads.iter().all(is_here)).then_some(version)
+    }
+
+    /// Returns the changes that are hidden when the whole history is applied.
+    fn hidden_in_history(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Result<BTreeSet<OpId>, Fault> {
+        let hidden = self.hidden_changes(replica, path)?;
+        if hidden.is_empty() {
+            return Ok(hidden);
+        }
+        Ok(without_twins(replica, &self.document_changes(cx, replica, path)?, hidden))
     }
 
     /// Returns all changes of a document, each after those that it names. Changes that are dated
@@ -181,7 +239,7 @@ impl Documents {
     /// document since.
     pub(crate) fn is_at_version(&self, replica: &Replica, path: &RelPath, name: &str) -> bool {
         self.entry(path).is_some()
-            && replica.drafts.of(path).is_empty()
+            && replica.drafts.last_of(path).is_none()
             && self.version_now(replica, path).to_string() == name
     }
 
@@ -225,6 +283,7 @@ impl Documents {
         // those outside this version are hidden.
         let past = past(&changes, version.heads.clone());
         hidden.extend(changes.iter().map(|change| change.id()).filter(|id| !past.contains(id)));
+        let hidden = without_twins(replica, &changes, hidden);
         for change in changes {
             replay(replica, &hidden, &mut document, &change);
         }
@@ -246,7 +305,7 @@ impl Documents {
         let own =
             changes.iter().filter(|change| replica.members.is_own(&change.author)).map(|change| change.id());
         let seen = since.iter().copied().chain(own).collect();
-        let hidden = self.hidden_changes(replica, path)?;
+        let hidden = without_twins(replica, &changes, self.hidden_changes(replica, path)?);
         let past = past(&changes, seen);
         for change in changes.iter().filter(|change| past.contains(&change.id())) {
             replay(replica, &hidden, &mut document, change);
@@ -314,6 +373,31 @@ pub(super) fn past(changes: &[Signed<Operation>], mut seen: BTreeSet<OpId>) -> B
         }
     }
     seen
+}
+
+fn apply_draft(document: &mut Document, draft: &Draft) {
+    if let Edit::Changes { changes, .. } = &draft.edit {
+        changes.iter().for_each(|change| _ = document.apply(change));
+    }
+}
+
+/// Takes out of `hidden` each seed that another operation has too. Otherwise their order would decide (CRDT-33).
+fn without_twins(
+    replica: &Replica,
+    changes: &[Signed<Operation>],
+    mut hidden: BTreeSet<OpId>,
+) -> BTreeSet<OpId> {
+    let seed = |operation: &Signed<Operation>| match replica.open_body(operation)? {
+        Body::Json { change, .. } => {
+            Change::from_bytes(&change).ok()?.author().is_seed().then_some((operation.id(), change))
+        }
+        Body::File(_) => None,
+    };
+    let seeds = Vec::from_iter(changes.iter().filter(|it| hidden.contains(&it.id())).filter_map(seed));
+    let others = changes.iter().filter(|it| !seeds.is_empty() && !hidden.contains(&it.id()));
+    let counting = BTreeSet::from_iter(others.filter_map(seed).map(|(_, change)| change));
+    seeds.iter().filter(|(_, change)| counting.contains(change)).for_each(|(id, _)| _ = hidden.remove(id));
+    hidden
 }
 
 /// Applies a change to a document. A change that is in `hidden` does not affect the visible

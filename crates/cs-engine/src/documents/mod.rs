@@ -7,7 +7,7 @@
 //! change needs them, the document is closed and read again from the store. So no edit is lost.
 //!
 //! An edit is made on the open document, which returns the change to sign. If this device may not
-//! sign yet, the new value and the old one become a draft.
+//! sign yet, that change becomes a draft. For an edit of a file, the new value and the old one do.
 //!
 //! | Module | What it does |
 //! |---|---|
@@ -18,6 +18,8 @@
 //! | `state` | has what a path held at some time |
 //! | `version` | names a version of a document |
 //! | `edits` | turns an edit into changes to sign |
+//! | `editor`, `editing`, `patches` | take the edits of programs, and give them patches and undo |
+//! | `rivals` | lists the values of each conflict, and chooses one |
 //! | `limits` | checks the keys of a value |
 //! | `survival` | keeps a whole record that one device edits while another removes it |
 //! | `lines` | merges edits of different lines of one string |
@@ -26,6 +28,8 @@
 //! | `sides` | shows documents as versions, and chooses a side of a conflict |
 //! | `projection` | shows each document as a file in the folder, and reads edits of that file |
 
+mod editing;
+pub(crate) mod editor;
 mod edits;
 mod first_changes;
 mod history;
@@ -33,16 +37,18 @@ pub(crate) mod limits;
 mod lines;
 pub(crate) mod list;
 mod open;
+pub(crate) mod patches;
 pub(crate) mod presence;
 pub(crate) mod projection;
 mod removed_records;
+pub(crate) mod rivals;
 pub(crate) mod sides;
 mod snapshots;
 mod state;
 mod survival;
 pub(crate) mod version;
 
-pub(crate) use edits::{Unsigned, merged, next_clock, write};
+pub(crate) use edits::{Unsigned, merged, next_clock, write, write_draft};
 pub(crate) use history::{before_last_edit, document_before};
 pub(crate) use removed_records::hidden_edits;
 pub(crate) use state::State;
@@ -57,12 +63,14 @@ use cs_store::Operation;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::documents::editing::Editings;
 use crate::documents::first_changes::FirstChanges;
 use crate::documents::list::{DocumentList, Entry};
 use crate::documents::open::Open;
 use crate::files::tree::resolve;
 use crate::replica::Replica;
 use crate::replica::body::deletes;
+use crate::replica::drafts::Draft;
 
 /// The most documents that are kept open. At this limit, the document that was opened first is
 /// closed.
@@ -83,8 +91,10 @@ pub(crate) struct Documents {
     firsts: FirstChanges,
     /// The bytes of all changes, or of the longest JSON text that was read.
     bytes: u64,
-    /// Documents that may have changed since [`Documents::take_changed`].
-    changed: BTreeSet<RelPath>,
+    /// Documents that may have changed since [`Documents::take_changed`], and whether their conflicts may have.
+    changed: BTreeMap<RelPath, bool>,
+    draft_heads: BTreeMap<RelPath, Vec<OpId>>,
+    editings: Editings,
     /// Documents with places for which two devices have chosen different values.
     pub(crate) in_conflict: BTreeSet<RelPath>,
     /// For each of them, the strings whose lines do not merge, by the IDs of their writes.
@@ -117,18 +127,82 @@ impl Documents {
         parts.retain(|part| !superseded.contains(part));
         parts.extend(edits::goes_on(operation.clock, change).then(|| operation.id()));
         self.unfinished.extend((!parts.is_empty()).then(|| (path.clone(), parts)));
-        self.changed.insert(path.clone());
-        let Some(at) = self.open.iter().rposition(|(p, _)| p == path) else { return };
-        if !self.open[at].1.apply(change) {
-            // The document is read again from the store, which leaves out changes that do not
-            // apply.
-            self.open.remove(at);
+        self.apply(path, (operation.id(), operation.author), &[change]);
+    }
+
+    /// Takes the changes of a draft. `deps` are the changes and drafts that it had seen.
+    pub(crate) fn add_draft(
+        &mut self,
+        path: &RelPath,
+        origin: (OpId, NodeId),
+        draft: &Draft,
+        changes: &[Vec<u8>],
+    ) {
+        let is_fork = self.heads(path).iter().any(|head| !draft.deps.contains(head));
+        let heads = self.draft_heads.entry(path.clone()).or_default();
+        heads.retain(|head| !draft.deps.contains(head));
+        heads.push(origin.0);
+        self.list.edit(path, |entry| {
+            let entry = entry.get_or_insert_default();
+            (entry.clock, entry.author) = (entry.clock.max(draft.clock), Some(origin.1));
+            entry.is_draft_gone = Some(draft.edit.deletes_document());
+            entry.was_forked |= is_fork;
+        });
+        self.apply(path, origin, &Vec::from_iter(changes.iter().map(Vec::as_slice)));
+    }
+
+    /// Gives the changes of an operation or draft to the open document, and to the programs that use it.
+    fn apply(&mut self, path: &RelPath, origin: (OpId, NodeId), changes: &[&[u8]]) {
+        let were_conflicts = self.in_conflict.contains(path);
+        let is_forked = self.list.get(path).is_some_and(|entry| entry.was_forked);
+        let (mut shown, mut is_undisputed) = (None, false);
+        if let Some((_, open)) = self.open.iter_mut().rfind(|(open, _)| open == path) {
+            if changes.iter().all(|change| open.apply(change)) {
+                let document = &mut open.document;
+                is_undisputed =
+                    is_forked && changes.iter().all(|it| document.is_undisputed(it, were_conflicts));
+                shown =
+                    Some(std::iter::from_fn(|| document.poll_patch()).filter_map(patches::shown).collect());
+            } else {
+                // The document is read again from the store, which leaves out changes that do not apply.
+                self.close(path);
+            }
         }
+        *self.changed.entry(path.clone()).or_default() |= !is_undisputed;
+        let heads = self.editings.all.get(path).filter(|it| !it.is_signing).map(|_| self.heads(path));
+        if let Some((editing, heads)) = self.editings.all.get_mut(path).zip(heads) {
+            editing.push(heads, Some(origin), changes.iter().map(|it| it.to_vec()).collect(), shown);
+        }
+    }
+
+    /// Returns the newest signed changes of a document, and the newest of its drafts that are changes.
+    pub(crate) fn heads(&self, path: &RelPath) -> BTreeSet<OpId> {
+        let signed = self.entry_ever(path).map(|entry| &entry.heads);
+        signed.into_iter().chain(self.draft_heads.get(path)).flatten().copied().collect()
+    }
+
+    /// Whether a program edits or watches a document. Its drafts must then be changes, and not values.
+    pub(crate) fn is_in_use(&self, path: &RelPath) -> bool {
+        self.editings.all.contains_key(path)
+    }
+
+    /// Tells programs that the drafts of a document have other names now. Call it after [`Self::hide_draft`].
+    pub(crate) fn note_signed(&mut self, path: &RelPath) {
+        let heads = self.heads(path);
+        if let Some(editing) = self.editings.all.get_mut(path) {
+            editing.is_signing = false;
+            editing.push(heads, None, Vec::new(), Some(Vec::new()));
+        }
+    }
+
+    /// Makes programs read a document again, since it has changed by something else than a change.
+    pub(crate) fn interrupt(&mut self, path: &RelPath) {
+        self.editings.all.remove(path);
     }
 
     /// Describes the changes that were added, in a way that does not depend on their order.
     pub(crate) fn describe(&self) -> String {
-        format!("{:?}", (self.bytes, &self.changed, &self.unfinished, &self.hidden))
+        format!("{:?}", (self.bytes, self.changed.keys(), &self.unfinished, &self.hidden))
     }
 
     /// Notes the length of a JSON text that is about to be read.
@@ -153,17 +227,19 @@ impl Documents {
         self.hidden.entry(operation.document).or_default().insert(operation.id());
         // Any document may hold this change, so all of them are read again without it.
         self.open.clear();
+        self.editings = Editings::default();
     }
 
-    /// Shows an edit of this device that is not signed yet.
+    /// Shows a draft that is a value.
     pub(crate) fn show_draft(&mut self, path: &RelPath, me: NodeId, clock: u64, is_gone: bool) {
         self.list.edit(path, |entry| {
             let entry = entry.get_or_insert_default();
             (entry.clock, entry.author) = (entry.clock.max(clock), Some(me));
             entry.is_draft_gone = Some(is_gone);
         });
+        self.interrupt(path);
         self.close(path);
-        self.changed.insert(path.clone());
+        self.changed.insert(path.clone(), true);
     }
 
     /// Hides the draft of a document, before the draft is signed or dropped.
@@ -171,12 +247,16 @@ impl Documents {
         if self.list.get(path).is_none() {
             return;
         }
+        self.draft_heads.remove(path);
+        if let Some(editing) = self.editings.all.get_mut(path) {
+            editing.is_signing = true;
+        }
         self.list.edit(path, |entry| match entry {
             Some(entry) if !entry.heads.is_empty() => entry.is_draft_gone = None,
             _ => *entry = None,
         });
         self.close(path);
-        self.changed.insert(path.clone());
+        self.changed.insert(path.clone(), true);
     }
 
     /// Returns the changes of a document that count, if they are all in memory.
@@ -214,16 +294,16 @@ impl Documents {
 
     /// Notes that a document may have changed.
     pub(crate) fn note_changed(&mut self, path: &RelPath) {
-        self.changed.insert(path.clone());
+        self.changed.insert(path.clone(), true);
     }
 
     /// Notes that the conflicts of all documents may end now.
     pub(crate) fn review_conflicts(&mut self) {
-        self.changed.extend(self.in_conflict.iter().cloned());
+        self.changed.extend(self.in_conflict.iter().map(|path| (path.clone(), true)));
     }
 
-    /// Returns the documents that may have changed since the last call.
-    pub(crate) fn take_changed(&mut self) -> BTreeSet<RelPath> {
+    /// Returns the documents that may have changed since the last call, and whether their conflicts may have.
+    pub(crate) fn take_changed(&mut self) -> BTreeMap<RelPath, bool> {
         std::mem::take(&mut self.changed)
     }
 
@@ -237,7 +317,10 @@ impl Documents {
         let at = match self.open.iter().rposition(|(p, _)| p == path) {
             Some(at) => at,
             None => {
-                let (document, changes) = self.read_document(cx, replica, path)?;
+                let (mut document, changes) = self.read_document(cx, replica, path)?;
+                if self.is_in_use(path) {
+                    document.observe();
+                }
                 if self.open.len() >= MAX_OPEN {
                     self.open.remove(0);
                 }
@@ -261,9 +344,10 @@ impl Documents {
     /// Trims the open documents that have had many changes, and stores their snapshots. No edit may
     /// be under way, since its document is ahead of the store.
     pub(crate) fn trim_documents(&mut self, cx: &mut Context, replica: &Replica) {
+        self.editings.tidy(cx.now);
         let mut all = std::mem::take(&mut self.open);
         for (path, open) in all.iter_mut().filter(|(_, open)| open.is_due()) {
-            let is_signed = replica.drafts.of(path).is_empty() && self.counts_fully(replica, path);
+            let is_signed = replica.drafts.last_of(path).is_none() && self.counts_fully(replica, path);
             open.trim(
                 |document| if is_signed { self.store_snapshot(cx, replica, path, document) } else { 0 },
             );

@@ -22,11 +22,14 @@ pub(crate) struct HiddenEdit {
     /// The JSON pointer to its list.
     pointer: String,
     authors: Vec<Actor>,
+    /// The edited parts of the record.
+    pub(super) value: Value,
 }
 
 /// A removed record, as the device that edited it last had it.
 #[derive(Debug)]
-pub(super) struct Record {
+pub(crate) struct Record {
+    pub(super) path: Path,
     pub(super) list: Path,
     /// The JSON pointer to its list.
     pointer: String,
@@ -41,7 +44,7 @@ pub(crate) fn hidden_edits(document: &Document) -> Vec<HiddenEdit> {
     let edits = removed.filter_map(|mut found| {
         let path = by_ids(document, &found.path)?;
         found.path.0.pop().filter(|last| matches!(last, Step::Node(_)))?;
-        Some(HiddenEdit { path, pointer: found.path.to_string(), authors: found.authors })
+        Some(HiddenEdit { path, pointer: found.path.to_string(), authors: found.authors, value: found.value })
     });
     edits.collect()
 }
@@ -113,6 +116,11 @@ impl Removals<'_> {
 }
 
 impl HiddenEdit {
+    /// Returns the JSON pointer to its list, and then the ID of the record.
+    pub(super) fn place(&self) -> String {
+        format!("{}{}", self.pointer, Path(self.path.0.last().cloned().into_iter().collect()))
+    }
+
     /// Returns the record, if this version of the document shows it.
     fn record(&self, document: &Document, version: OpId) -> Option<Record> {
         let mut list = self.path.clone();
@@ -120,6 +128,7 @@ impl HiddenEdit {
         let index =
             (0..document.len(&list)).find(|at| document.id_at(&list, *at).map(Step::Node) == element)?;
         Some(Record {
+            path: self.path.clone(),
             list,
             pointer: self.pointer.clone(),
             index,

@@ -36,7 +36,7 @@ pub(crate) struct Side {
     /// The edits of all sides in removed records.
     hidden: Vec<Path>,
     /// The removed records that this side has.
-    records: Vec<Record>,
+    pub(super) records: Vec<Record>,
     /// The records that another side has replaced, and that their editor has not completed yet.
     survivors: Vec<Survivor>,
 }
@@ -84,6 +84,8 @@ impl Documents {
                 authors.push(*author);
             }
         }
+        // A seed comes with an edit of a device, which stands for it.
+        authors.retain(|author| !author.is_seed());
         let changes = self.document_changes(cx, replica, path).unwrap_or_default();
         let edits = hidden_edits(&document);
         let device = |change: &Signed<Operation>| (change.id(), replica.members.device_of(&change.author));

@@ -24,7 +24,7 @@ type Fragment = (Path, Vec<Actor>);
 #[derive(Clone, Debug)]
 pub(crate) struct Survivor {
     pub(crate) place: Path,
-    value: Json,
+    pub(crate) value: Json,
     kinds: Schema,
     /// The device that made the newest edit.
     pub(crate) editor: NodeId,
@@ -68,7 +68,7 @@ impl Documents {
         let last = changes.iter().rev().map(|change| change.id()).find(|id| !deletions.contains(id))?;
         let version = Version { heads: [last].into(), hidden: BTreeSet::new() };
         let kinds = self.document_at(cx, replica, path, &version).ok()?.kinds();
-        (!kinds.rules.is_empty()).then(|| Typed::new(&kinds, false))
+        (!kinds.rules.is_empty()).then(|| Typed::new(&kinds))
     }
 
     /// Whether one device has deleted a document that another has edited, and has not written again.

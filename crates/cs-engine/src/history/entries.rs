@@ -95,9 +95,8 @@ pub(crate) fn operation_entry(
 /// Returns the log entry of a draft, without its time.
 pub(crate) fn draft_entry(replica: &Replica, id: &OpId, draft: &Draft) -> api::LogEntry {
     let (what, content) = match &draft.edit {
-        Edit::Document { value: Some(_), .. } => (EDITED, String::new()),
-        Edit::Document { value: None, .. } => (DELETED, String::new()),
         Edit::File(file) => (verb(&file.content), file.content.fingerprint()),
+        edit => (if edit.deletes_document() { DELETED } else { EDITED }, String::new()),
     };
     let entry = line(id, &replica.members.me, draft.path(), what.to_owned(), content);
     api::LogEntry { is_draft: true, ..entry }

@@ -14,6 +14,7 @@ use minicbor::{Decode, Encode};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::replica::Replica;
+use crate::replica::body::deletes;
 use crate::replica::typed::{Splices, Typed};
 
 /// The key prefix in the store, followed by the IDs of the space and of the draft.
@@ -26,8 +27,8 @@ pub(crate) struct Draft {
     /// The versions that the edit had seen. Some may be drafts.
     pub(crate) deps: Vec<OpId>,
     pub(crate) edit: Edit,
-    /// If later edits have extended it: its ID from before them, and their number.
-    extended: Option<(OpId, u32)>,
+    /// If later edits have extended it: its ID from before them.
+    extended: Option<OpId>,
 }
 
 /// The change that a draft makes.
@@ -36,16 +37,26 @@ pub(crate) enum Edit {
     /// A version of a file, directory or link.
     File(FileVersion),
     /// A document's value, and the value before the edit. The change is computed when the draft is
-    /// signed. If it were computed earlier, it would erase edits that the device has forgotten. A
+    /// signed. After a restore, the value may be one that this device has written and forgotten. A
     /// `value` of `None` deletes the document.
     Document { path: RelPath, base: Json, value: Option<Json>, typed: Option<Typed> },
+    /// The edit of a program, as the changes that are signed later. These come before the values of their path.
+    Changes { path: RelPath, changes: Vec<Vec<u8>> },
 }
 
 impl Edit {
     pub(crate) fn path(&self) -> &RelPath {
         match self {
             Self::File(file) => &file.path,
-            Self::Document { path, .. } => path,
+            Self::Document { path, .. } | Self::Changes { path, .. } => path,
+        }
+    }
+
+    pub(crate) fn deletes_document(&self) -> bool {
+        match self {
+            Self::File(_) => false,
+            Self::Document { value, .. } => value.is_none(),
+            Self::Changes { changes, .. } => changes.last().is_some_and(|it| deletes(it)),
         }
     }
 }
@@ -56,7 +67,7 @@ impl Draft {
     }
 
     pub(crate) fn id(&self, space: &SpaceId) -> OpId {
-        if let Some((id, _)) = self.extended {
+        if let Some(id) = self.extended {
             return id;
         }
         let bytes = [space.as_bytes().as_slice(), &self.to_bytes()].concat();
@@ -68,21 +79,27 @@ impl Draft {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let (file, document) = match &self.edit {
+        let deps = self.deps.iter().flat_map(|dep| *dep.as_bytes()).collect::<Vec<u8>>().into();
+        let mut row = Row { clock: self.clock, deps, file: None, document: None, changes: None };
+        match &self.edit {
             Edit::File(version) => {
                 let mut bytes = Vec::new();
                 version.encode(&mut bytes);
-                (Some(bytes.into()), None)
+                row.file = Some(bytes.into());
             }
             Edit::Document { path, base, value, typed } => {
                 let path = path.as_bytes().to_vec().into();
                 let value = value.as_ref().map(text).unwrap_or_default();
-                (None, Some(Document { path, base: text(base), value, typed: typed.clone() }))
+                row.document = Some(Document { path, base: text(base), value, typed: typed.clone() });
             }
-        };
-        let deps = self.deps.iter().flat_map(|dep| *dep.as_bytes()).collect::<Vec<u8>>().into();
-        minicbor::to_vec(Row { clock: self.clock, deps, file, document })
-            .expect("writing to a vector cannot fail")
+            Edit::Changes { path, changes } => {
+                row.changes = Some((
+                    path.as_bytes().to_vec().into(),
+                    changes.iter().cloned().map(ByteVec::from).collect(),
+                ));
+            }
+        }
+        minicbor::to_vec(row).expect("writing to a vector cannot fail")
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
@@ -95,7 +112,13 @@ impl Draft {
                 value: if document.value.is_empty() { None } else { Some(value(&document.value)?) },
                 typed: document.typed,
             },
-            (None, None) => return None,
+            (None, None) => {
+                let (path, changes) = row.changes?;
+                Edit::Changes {
+                    path: RelPath::new(path.as_slice()).ok()?,
+                    changes: changes.into_iter().map(Vec::from).collect(),
+                }
+            }
         };
         let deps = row.deps.as_chunks::<32>().0.iter().map(|id| OpId::from_bytes(*id)).collect();
         Some(Self::new(row.clock, deps, edit))
@@ -122,6 +145,9 @@ struct Row {
     file: Option<ByteVec>,
     #[n(3)]
     document: Option<Document>,
+    /// The path of a document, and its changes.
+    #[n(4)]
+    changes: Option<(ByteVec, Vec<ByteVec>)>,
 }
 
 #[derive(Encode, Decode)]
@@ -171,6 +197,21 @@ impl Drafts {
     pub(crate) fn of(&self, path: &RelPath) -> Vec<(&OpId, &Draft)> {
         let ids = self.by_path.get(path).into_iter().flatten();
         ids.filter_map(|(_, id)| self.waiting.get_key_value(id)).collect()
+    }
+
+    pub(crate) fn last_of(&self, path: &RelPath) -> Option<&Draft> {
+        self.waiting.get(&self.by_path.get(path)?.last()?.1)
+    }
+
+    /// Removes the last drafts of a document that are values, and returns them oldest first.
+    pub(crate) fn take_values(&mut self, path: &RelPath) -> Vec<(OpId, Draft)> {
+        let mut values = Vec::new();
+        while let Some(Draft { edit: Edit::Document { .. }, .. }) = self.last_of(path) {
+            let last = self.by_path.get_mut(path).and_then(BTreeSet::pop_last);
+            values.extend(last.and_then(|(_, id)| self.waiting.remove_entry(&id)));
+        }
+        values.reverse();
+        values
     }
 
     /// Removes all drafts, and returns them oldest first.
@@ -226,31 +267,13 @@ impl Replica {
         let mut draft = Draft::new(clock, deps, edit);
         // The clock may have been set back. Drafts are signed in the order of their times, and an
         // edit must not lose to an older side of a conflict.
-        let last = self.drafts.of(draft.path()).last().map(|(_, last)| last.clock);
+        let last = self.drafts.last_of(draft.path()).map(|last| last.clock);
         if let Some(seen) = last.max(self.latest(cx, &draft.deps)) {
             draft.clock = draft.clock.max(seen + 1);
         }
         let path = self.keys.blind(draft.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         self.members.graph.grant_for(&cx.me, &path, cx.unix_ms(), Rights::WRITE).ok_or(Fault::Forbidden)?;
         Ok(draft)
-    }
-
-    /// Adds an edit of an application to the last draft of its document, if it continues that one.
-    /// Returns the ID of the draft.
-    pub(crate) fn extend_draft(&mut self, cx: &mut Context, edit: &Edit, deps: &[OpId]) -> Option<OpId> {
-        let Edit::Document { path, base, value: Some(new), typed: Some(typed) } = edit else { return None };
-        let (_, id) = *self.drafts.by_path.get(path)?.last()?;
-        let last = self.drafts.waiting.get_mut(&id).filter(|last| last.deps == deps && !typed.if_absent)?;
-        let Edit::Document { value: Some(old), typed: Some(before), .. } = &mut last.edit else {
-            return None;
-        };
-        let number = last.extended.map_or(0, |(_, count)| count);
-        if before != typed || old != base || !Splices::of(&self.id, &id).add(cx, number, old, new) {
-            return None;
-        }
-        old.clone_from(new);
-        last.extended = Some((id, number + 1));
-        Some(id)
     }
 
     /// Writes a draft of the list to the store.
@@ -282,7 +305,7 @@ impl Replica {
         for draft in &mut drafts {
             let id = draft.id(&self.id);
             if let Edit::Document { value: Some(value), typed: Some(_), .. } = &mut draft.edit {
-                draft.extended = Splices::of(&self.id, &id).apply(cx, value).map(|count| (id, count));
+                draft.extended = Splices::of(&self.id, &id).apply(cx, value).map(|()| id);
             }
         }
         drafts.sort_by_key(|draft| draft.clock);

@@ -12,18 +12,16 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::text::show;
 use crate::documents::projection::text;
-use crate::documents::{Unsigned, hidden_edits, next_clock, sides};
+use crate::documents::{Unsigned, hidden_edits, sides};
 use crate::files::merging::beside::{Naming, beside};
 use crate::files::merging::renamed::departed;
 use crate::files::merging::rules::Rule;
 use crate::files::tree::PathNode;
 use crate::history::absent::{Absent, arrival};
 use crate::history::restore::{Past, Restoration};
-use crate::replica::Body;
-use crate::replica::body::KIND_JSON;
-use crate::replica::keys::document_id;
+use crate::replica::drafts::Edit;
 use crate::replica::typed::Typed;
-use crate::space::{Space, groups};
+use crate::space::{Space, groups, programs};
 
 impl Space {
     /// Changes the document at a path into `value` by the smallest edits. Returns `false` if it was
@@ -42,14 +40,19 @@ impl Space {
     ) -> Result<bool, Fault> {
         let former = typed.is_none().then(|| self.documents.former_kinds(cx, &self.replica, path)).flatten();
         let typed = typed.or(former.as_ref());
-        let (may_sign, schema) = (self.may_sign(cx), typed.map(Typed::schema).unwrap_or_default());
+        if typed.is_some() {
+            programs::fix_drafts(self, cx, path)?;
+        }
+        let as_changes = self.may_sign(cx) || typed.is_some() || self.documents.is_in_use(path);
+        let schema = typed.map(Typed::schema).unwrap_or_default();
+        let plain = Some(value).filter(|_| typed.is_none() && self.merging.rule(path) != Rule::Ask);
         let put = |tx: &mut Transaction<'_>, root| match value.is_null() && tx.value(&root).is_none() {
             // To `merge`, a document without a value is equal to `null`.
             true => tx.set(root, Value::NULL),
             false => tx.follow(&schema).merge_from(root, value),
         };
-        let unsigned = self.documents.edit(cx, &self.replica, may_sign, path, "", put)?;
-        self.store_edit(cx, path, unsigned.by(typed)).inspect_err(|_| self.documents.close(path))
+        let unsigned = self.documents.edit(cx, &self.replica, as_changes, path, ("", plain), put)?;
+        self.store_edit(cx, path, unsigned).inspect_err(|_| self.documents.close(path))
     }
 
     /// Applies an edit of an earlier version, given as the old value and the new one. Returns
@@ -85,30 +88,32 @@ impl Space {
         pointer: &str,
         edit: impl FnOnce(&mut Transaction<'_>, Path) -> Result<(), EditError>,
     ) -> Result<bool, Fault> {
-        let may_sign = self.may_sign(cx);
-        let unsigned = self.documents.edit(cx, &self.replica, may_sign, path, pointer, edit)?;
+        let as_changes = self.may_sign(cx) || self.documents.is_in_use(path);
+        let unsigned = self.documents.edit(cx, &self.replica, as_changes, path, (pointer, None), edit)?;
         self.store_edit(cx, path, unsigned).inspect_err(|_| self.documents.close(path))
     }
 
     /// Signs an edit, or keeps it as a draft. Returns `false` if it changes nothing.
-    fn store_edit(&mut self, cx: &mut Context, path: &RelPath, unsigned: Unsigned) -> Result<bool, Fault> {
-        let (changes, mut deps) = match unsigned {
+    pub(crate) fn store_edit(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        unsigned: Unsigned,
+    ) -> Result<bool, Fault> {
+        let (edit, deps) = match unsigned {
             Unsigned::Nothing => return Ok(false),
-            Unsigned::Draft { edit, deps } => {
-                let clock = cx.tick();
-                return self.draft(cx, *edit, deps, clock).map(|_| true);
+            Unsigned::Changes { changes, deps } if self.may_sign(cx) => {
+                let deps = self.replica.drafts.resolve(&deps);
+                return programs::sign_changes(self, cx, path, changes, deps).map(|_| true);
             }
-            Unsigned::Changes { changes, deps } => (changes, deps),
+            Unsigned::Changes { changes, deps } => (Edit::Changes { path: path.clone(), changes }, deps),
+            Unsigned::Draft { edit, deps } if self.documents.is_in_use(path) => {
+                return programs::draft_as_changes(self, cx, &edit, &deps);
+            }
+            Unsigned::Draft { edit, deps } => (*edit, deps),
         };
-        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        let own_end =
-            self.signer.own_end(cx, &self.replica, document_id(KIND_JSON, &blind)).map(|end| end.id);
-        let mut clock = self.replica.latest(cx, &[&deps, own_end.as_slice()].concat()).unwrap_or(0);
-        for (left, change) in (0..changes.len()).rev().zip(changes) {
-            clock = next_clock(cx, clock, left > 0);
-            deps = vec![self.sign_at(cx, Body::Json { path: path.clone(), change }, deps, clock)?];
-        }
-        Ok(true)
+        let clock = cx.tick();
+        self.draft(cx, edit, deps, clock).map(|_| true)
     }
 
     /// Writes again what was removed from a document while this device edited it.
@@ -124,6 +129,10 @@ impl Space {
 
         let mut survivors = self.documents.survivors(cx, &self.replica, path, places)?;
         survivors.retain(|survivor| survivor.editor == cx.me);
+        if let Some(whole) = survivors.iter().find(|it| it.place == Path::root()) {
+            // If that fails, the edit is still under the old name.
+            let _ = programs::dispute_renamed(self, cx, path, &whole.value);
+        }
         self.edit(cx, path, "", |tx, _| survivors.iter().try_for_each(|survivor| survivor.complete(tx)))?;
         // The records of lists in these places are new elements now, and have the edits of the old.
         let mut saved = hidden_edits(self.documents.document(cx, &self.replica, path)?);
@@ -235,7 +244,7 @@ impl Space {
         // An edit of a document that was only a draft applies to the one that exists now.
         let since = if since.is_empty() && !base.is_null() { &entry.heads } else { since };
         let since = since.iter().copied().collect();
-        if typed.if_absent { Ok(false) } else { self.put_since(cx, path, &since, (Some(typed), base, value)) }
+        self.put_since(cx, path, &since, (Some(typed), base, value))
     }
 
     /// Signs the edit of a draft: the change from `base` to `value`, or a deletion. `since` are the
@@ -349,7 +358,12 @@ impl Space {
     }
 
     /// Gives a document another name, on all devices.
-    fn rename_document(&mut self, cx: &mut Context, from: &RelPath, to: &RelPath) -> Result<(), Fault> {
+    pub(super) fn rename_document(
+        &mut self,
+        cx: &mut Context,
+        from: &RelPath,
+        to: &RelPath,
+    ) -> Result<(), Fault> {
         let Some(value) = self.documents.value(cx, &self.replica, from)? else {
             return Ok(());
         };
@@ -358,7 +372,7 @@ impl Space {
             self.state_readers(cx, to, access)?;
         }
         let kinds = self.documents.document(cx, &self.replica, from)?.kinds();
-        self.put_as(cx, to, (!kinds.rules.is_empty()).then(|| Typed::new(&kinds, false)).as_ref(), &value)?;
+        self.put_as(cx, to, (!kinds.rules.is_empty()).then(|| Typed::new(&kinds)).as_ref(), &value)?;
         self.delete_document(cx, from).map(drop)
     }
 }

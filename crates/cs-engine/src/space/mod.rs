@@ -30,6 +30,7 @@ pub(crate) mod merge;
 mod messages;
 mod operations;
 mod planning;
+pub(crate) mod programs;
 mod projection;
 pub(crate) mod recovery_key;
 mod removal;

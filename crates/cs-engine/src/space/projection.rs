@@ -43,12 +43,15 @@ impl Space {
     /// Updates the files of documents that have changed.
     pub(crate) fn render_documents(&mut self, cx: &mut Context) {
         self.decide_by_rules(cx);
-        for path in self.documents.take_changed() {
-            // If that fails, the edits are still in the log.
-            let _ = self.outlive_removals(cx, &path);
-            self.documents.note_conflict(cx, &self.replica, &path);
-            // If that fails, the conflict stays for a person.
-            let _ = self.merge_strings(cx, &path);
+        for (path, may_be_disputed) in self.documents.take_changed() {
+            if may_be_disputed {
+                // If these fail, the edits are still in the log.
+                let _ = super::programs::separate_mixed(self, cx, &path);
+                let _ = self.outlive_removals(cx, &path);
+                self.documents.note_conflict(cx, &self.replica, &path);
+                // If that fails, the conflict stays for a person.
+                let _ = self.merge_strings(cx, &path);
+            }
             self.project(cx, |it, cx, view| it.note_changed(cx, view, path));
         }
         self.documents.trim_documents(cx, &self.replica);

@@ -16,7 +16,7 @@ use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::{Draft, Edit};
 use crate::replica::keys::document_id;
 use crate::replica::replication::live::News;
-use crate::space::Space;
+use crate::space::{Space, programs};
 
 impl Space {
     /// Whether this device may sign here now. See [`crate::replica::signer::Signer::may_sign`].
@@ -94,19 +94,10 @@ impl Space {
         deps: Vec<OpId>,
         clock: u64,
     ) -> Result<OpId, Fault> {
-        let id = match self.replica.extend_draft(cx, &edit, &deps) {
-            Some(id) => {
-                self.documents.show_draft(edit.path(), cx.me, clock, false);
-                id
-            }
-            None => {
-                let draft = self.replica.new_draft(cx, edit, deps, clock)?;
-                self.files.groups.notice_draft(cx.now, draft.path());
-                let id = self.show_draft(draft);
-                self.replica.store_draft(cx, id);
-                id
-            }
-        };
+        let draft = self.replica.new_draft(cx, edit, deps, clock)?;
+        self.files.groups.notice_draft(cx.now, draft.path());
+        let id = self.show_draft(draft);
+        self.replica.store_draft(cx, id);
         let entry = || Some((entries::draft_entry(&self.replica, &id, self.replica.drafts.get(&id)?), None));
         if let Some((event, _)) = event_of(cx, &self.name, entry) {
             cx.changes.add(event, None);
@@ -133,6 +124,9 @@ impl Space {
             }
             Edit::Document { path, value, .. } => {
                 self.documents.show_draft(path, self.replica.members.me, draft.clock, value.is_none());
+            }
+            Edit::Changes { path, changes } => {
+                self.documents.add_draft(path, (id, self.replica.members.me), &draft, changes)
             }
         }
         self.replica.drafts.insert(id, draft);
@@ -168,6 +162,7 @@ impl Space {
                     break;
                 }
                 Err(fault) => {
+                    self.documents.interrupt(draft.path());
                     self.files.paths.fail(draft.path(), format!("this edit stays here: {fault}"));
                     Vec::new()
                 }
@@ -182,6 +177,7 @@ impl Space {
         // Each draft already caused an event when it was made.
         cx.changes.forget_after(last_change);
         self.arrivals = arrivals;
+        paths.iter().for_each(|path| self.documents.note_signed(path));
         self.documents.review_conflicts();
         self.confirm_signed(cx, paths);
         self.settle(cx);
@@ -206,8 +202,7 @@ impl Space {
         drafts.iter().filter_map(text).collect()
     }
 
-    /// Returns the operations that a draft became. Empty for a document, since the folder does not
-    /// use the IDs of a document's versions.
+    /// Returns the operations that a draft became. Empty for the value of a document, whose ID nothing uses.
     fn sign_draft(&mut self, cx: &mut Context, draft: &Draft) -> Result<Vec<OpId>, Fault> {
         match &draft.edit {
             Edit::File(file) => {
@@ -226,6 +221,11 @@ impl Space {
                 }
                 let clock = self.signer.clock_of_draft(cx, &self.replica, &file.path, &deps, draft.clock)?;
                 self.sign_at(cx, Body::File(file.clone()), deps, clock).map(|id| vec![id])
+            }
+            Edit::Changes { path, changes } => {
+                let mut deps = self.replica.drafts.resolve(&draft.deps);
+                deps.retain(|dep| cx.store.has(dep));
+                programs::sign_changes(self, cx, path, changes.clone(), deps)
             }
             Edit::Document { path, base, value: Some(value), typed: Some(typed) } => {
                 self.sign_typed(cx, path, &draft.deps, (typed, base, value)).map(|_| Vec::new())

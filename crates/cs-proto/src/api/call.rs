@@ -134,6 +134,23 @@ pub enum Call {
     Withheld(super::WithheldQuery),
     /// Asks for the status, and for what is wrong or waits. A [`Response::Conditions`] answers it.
     Conditions,
+    /// Reads one place of a document. A [`Response::Value`] or [`Response::File`] answers it.
+    Value(super::PlaceQuery),
+    /// Applies patches to a document. [`Response::Patches`] answers it, with the changes since the base.
+    Edit(super::Edit),
+    /// Reverses the last [`Call::Edit`] of a document on this node. [`Response::Patches`] answers it.
+    Undo(super::PatchesQuery),
+    /// Reverses the last [`Call::Undo`]. [`Response::Patches`] answers it.
+    Redo(super::PatchesQuery),
+    /// Waits for changes of a document after a version, but at most 20 seconds. Without a version, it does not
+    /// wait. [`Response::Patches`] or [`Response::File`] answers it.
+    Patches(super::PatchesQuery),
+    /// Lists the conflicts at and below a place of a document. [`Response::Rivals`] answers it.
+    Rivals(super::PlaceQuery),
+    /// Ends one conflict of a document. A [`Reply::Done`] answers it.
+    Choose(super::Choose),
+    /// Gives a document another path. A [`Reply::Done`] answers it.
+    RenameDocument(super::RenameDocument),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -230,4 +247,15 @@ pub enum Response {
     Withheld(super::Withheld),
     /// The status and the conditions.
     Conditions(super::Conditions),
+    /// One place of a document.
+    Value(super::ValueAt),
+    /// The changes of a document.
+    Patches(super::Patches),
+    /// The conflicts of a document.
+    Rivals {
+        /// One for each place.
+        conflicts: Vec<super::Rivals>,
+    },
+    /// The path is a file, and not a document. [`Request::Read`] and [`Call::Write`] work on JSON files too.
+    File,
 }

@@ -72,6 +72,14 @@ impl Call {
             Wait(super::Wait { space, until: Until::Arrived(path), .. }) => {
                 read.needing(space, from_ref(path))
             }
+            Self::Value(query) | Rivals(query) => read.opening(&query.space, from_ref(&query.path)),
+            Patches(query) => read.needing(&query.space, from_ref(&query.path)),
+            Edit(asked) => write.opening(&asked.space, from_ref(&asked.path)).at(asked.base.as_ref()),
+            Undo(query) | Redo(query) => write.needing(&query.space, from_ref(&query.path)),
+            Choose(asked) => write.opening(&asked.space, from_ref(&asked.path)),
+            RenameDocument(asked) => {
+                write.needing(&asked.space, ALL_PATHS).looking_up(&asked.space, from_ref(&asked.path))
+            }
             Create(asked) => Demands { paths: &asked.only, ..write },
             Show(asked) => Demands { cursors: &asked.cursors, ..write },
             Uses(query) => Demands { writes: query.invitation.is_some(), ..read },

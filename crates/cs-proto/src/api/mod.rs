@@ -17,6 +17,7 @@ mod creating;
 mod demands;
 mod dht;
 mod documents;
+mod editing;
 mod events;
 mod finding;
 mod health;
@@ -29,6 +30,7 @@ mod net;
 mod overwrites;
 mod parts;
 mod past;
+mod patch;
 mod pausing;
 mod people;
 mod problem;
@@ -62,6 +64,9 @@ pub use cs_objects::{Credentials, Place};
 pub use demands::{Demands, Payload};
 pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
 pub use documents::{Cursor, Present, Show, ShowStep, Write};
+pub use editing::{
+    Choose, Edit, PatchedChange, Patches, PatchesQuery, PlaceQuery, RenameDocument, Rivals, ValueAt,
+};
 pub use events::Event;
 pub use finding::{Finding, Level};
 pub use health::{Health, HealthHour, Indicator, SpaceHealth};
@@ -78,6 +83,7 @@ pub use net::{Net, NetCount, NetHolder, NetHub, NetPath, NetRelay, NetSession, P
 pub use overwrites::{MassOverwrite, MassOverwrites, OverwritesQuery};
 pub use parts::{Arrival, Freed, Stays};
 pub use past::{Obstacle, PastEntry, PastPage, PastQuery, PastSelection, Rewind, RewindStep, Rewound};
+pub use patch::{Kinds, Patch, ValueKind};
 pub use pausing::Pause;
 pub use people::{
     Access, Builds, Device, Invitation, InviteWith, Invited, Member, PathPolicy, RECOVERY_KEY, Recoverable,

@@ -247,7 +247,7 @@ impl Projection {
         let kinds = view.documents.document(cx, view.replica, &change.path).map(|it| it.kinds());
         if let Some(kinds) = kinds.ok().filter(|it| !it.rules.is_empty() && self.kinds_left.len() < MAX_LEFT)
         {
-            let (value, kinds) = (hash(&seen), Typed::new(&kinds, false));
+            let (value, kinds) = (hash(&seen), Typed::new(&kinds));
             self.kinds_left.push(KindsLeft { value, kinds, until: cx.now + MOVE_LIMIT });
         }
         if let Some(new) = self.moved.iter().find(|moved| moved.content.same_bytes(&shown.content)).cloned() {

@@ -142,7 +142,7 @@ impl View<'_> {
             return None;
         }
         let value = self.documents.value(cx, self.replica, path).ok()??;
-        let is_last = match self.replica.drafts.of(path).last().map(|(_, draft)| &draft.edit) {
+        let is_last = match self.replica.drafts.last_of(path).map(|draft| &draft.edit) {
             Some(Edit::Document { value: last, .. }) => last.as_ref() == Some(&value),
             _ => true,
         };
@@ -412,7 +412,7 @@ impl Projection {
     ) -> Option<ToPlace> {
         // After a start, this device may not know the newest changes. So it makes no new file
         // before another member has sent them.
-        let is_early = !round.is_caught_up && view.replica.drafts.of(path).is_empty();
+        let is_early = !round.is_caught_up && view.replica.drafts.last_of(path).is_none();
         let is_doubted = self.doubted.remove(path);
         let has_room = self.check_room(view, path);
         let shown = self.shown.get(path);
@@ -435,7 +435,7 @@ impl Projection {
             return None;
         };
         let is_current = shown.says(&view.documents.version_now(view.replica, path))
-            && view.replica.drafts.of(path).is_empty();
+            && view.replica.drafts.last_of(path).is_none();
         if !is_current || is_doubted {
             let content = shown.content.clone();
             self.read_text(cx, view, path, content, None);

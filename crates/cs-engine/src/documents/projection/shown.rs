@@ -115,7 +115,7 @@ impl Projection {
     ) -> Shown {
         let (version, is_said) = (
             view.documents.version_now(view.replica, path),
-            is_current && view.replica.drafts.of(path).is_empty(),
+            is_current && view.replica.drafts.last_of(path).is_none(),
         );
         let mut shown = Shown {
             id: OpId::from_bytes([0; 32]),
@@ -205,7 +205,7 @@ pub(super) fn shown_value(cx: &Context, view: &mut View<'_>, path: &RelPath, sho
     if let Some(value) = &shown.value {
         return Some(Json::clone(value));
     }
-    if view.replica.drafts.of(path).is_empty()
+    if view.replica.drafts.last_of(path).is_none()
         && view.documents.entry(path).is_some()
         && shown.says(&view.documents.version_now(view.replica, path))
     {

@@ -57,7 +57,7 @@ impl Totals {
     pub(crate) fn of_draft(draft: &Draft) -> Self {
         match &draft.edit {
             Edit::File(version) => Self::of(&version.content),
-            Edit::Document { value, .. } => Self { files: value.is_some().into(), bytes: 0 },
+            edit => Self { files: (!edit.deletes_document()).into(), bytes: 0 },
         }
     }
 

@@ -24,7 +24,7 @@ pub(super) fn write(
     command: CommandId,
     asked: Write,
 ) -> Result<Option<Response>, Problem> {
-    let typed = Typed::new(&schema_of(asked.schema.as_ref())?, asked.if_absent);
+    let typed = Typed::new(&schema_of(asked.schema.as_ref())?);
     let (id, path) = spaces.locate(asked.space.as_deref(), asked.path)?;
     let (is_file, is_new) = (is_file(spaces, id, &path), spaces[&id].documents.entry(&path).is_none());
     if asked.if_absent && (is_file || !is_new) {

@@ -1,6 +1,9 @@
 //! Requests about JSON values: `get`, `put`, `merge` and `set`. The path may be a document or a
 //! JSON file.
 
+use std::borrow::Cow;
+
+use cs_crdt::Document;
 use cs_folder::RelPath;
 use cs_identity::{Rights, SpaceId};
 use cs_proto::api::{MAX_PUT_EACH, Problem, ProblemCode, Reply, Request, Response, WithText};
@@ -119,7 +122,7 @@ pub(crate) fn put_each(
 }
 
 /// Returns the path of a document in a directory. Fails if a file has that path.
-fn document_path(spaces: &Spaces, id: SpaceId, dir: &str, name: &str) -> Result<RelPath, Problem> {
+pub(super) fn document_path(spaces: &Spaces, id: SpaceId, dir: &str, name: &str) -> Result<RelPath, Problem> {
     let usage = |what: String, hint: &str| Err(Problem::new(ProblemCode::Usage, what, hint));
     if name.is_empty() || name.starts_with('/') || name.ends_with('/') {
         return usage(format!("`{name}` is not the name of a document."), "Use keys such as `milk.json`.");
@@ -177,6 +180,23 @@ fn read(
     with_version: bool,
 ) -> Replied {
     let space = spaces.get_mut(&id).expect("it was located");
+    let (version, document) = readable(cx, space, rel)?;
+    let (at, value, text) = (version.to_string(), Value::Null, whole(&document).into());
+    let conflicts = document.conflicts().iter().map(|conflict| conflict.path.to_string()).collect();
+    let reply = match with_version {
+        true => Reply::Version { path, value, conflicts, at },
+        false => Reply::Document { path, value, conflicts },
+    };
+    Ok(WithText::new(reply, Some(text)))
+}
+
+/// Returns a document as readers see it, with its signed version.
+pub(super) fn readable<'a>(
+    cx: &Context,
+    space: &'a mut Space,
+    rel: &RelPath,
+) -> Result<(Version, Cow<'a, Document>), Problem> {
+    let path = show(rel);
     if space.documents.entry(rel).is_none() {
         return Err(not_found(
             format!("There is no document at `{path}`."),
@@ -191,22 +211,14 @@ fn read(
         ));
     }
     let mut version = space.documents.version_now(&space.replica, rel);
-    let edited;
-    let document = if space.documents.is_half_deleted(rel) && space.replica.drafts.of(rel).is_empty() {
+    let document = if space.documents.is_half_deleted(rel) && space.replica.drafts.last_of(rel).is_none() {
         // The deletion has left only the edited values. Their author will write the rest again.
         version.heads = space.documents.entry(rel).into_iter().flat_map(Entry::edits).collect();
-        edited = space.documents.document_at(cx, &space.replica, rel, &version)?;
-        &edited
+        Cow::Owned(space.documents.document_at(cx, &space.replica, rel, &version)?)
     } else {
-        &*space.documents.document(cx, &space.replica, rel)?
+        Cow::Borrowed(&*space.documents.document(cx, &space.replica, rel)?)
     };
-    let (at, value, text) = (version.to_string(), Value::Null, whole(document).into());
-    let conflicts = document.conflicts().iter().map(|conflict| conflict.path.to_string()).collect();
-    let reply = match with_version {
-        true => Reply::Version { path, value, conflicts, at },
-        false => Reply::Document { path, value, conflicts },
-    };
-    Ok(WithText::new(reply, Some(text)))
+    Ok((version, document))
 }
 
 fn change_document(

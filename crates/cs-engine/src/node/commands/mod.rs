@@ -15,6 +15,7 @@ mod copies;
 mod deferring;
 mod doctor;
 mod documents;
+mod editing;
 mod held;
 mod left_behind;
 mod listing;
@@ -155,6 +156,14 @@ impl Node {
             Call::Chunk { space, version, chunk } => {
                 absent::chunk(cx, spaces, Asker::Bytes(id), space.as_deref(), &version, &chunk);
             }
+            Call::Value(asked) => return editing::value(cx, spaces, asked).map(Some),
+            Call::Edit(asked) => return editing::edit(cx, spaces, asked).map(Some),
+            Call::Undo(asked) => return editing::turn(cx, spaces, asked, cs_crdt::Document::undo).map(Some),
+            Call::Redo(asked) => return editing::turn(cx, spaces, asked, cs_crdt::Document::redo).map(Some),
+            Call::Rivals(asked) => return editing::rivals(cx, spaces, asked).map(Some),
+            Call::Choose(asked) => return editing::choose(cx, spaces, asked).map(Some),
+            Call::RenameDocument(asked) => return editing::rename(cx, spaces, asked).map(Some),
+            Call::Patches(asked) => waits.patches(cx, spaces, id, asked)?,
             Call::Create(asked) => self.create_space(id, asked)?,
             Call::Wait(asked) => waits.wait(cx, spaces, id, asked)?,
             Call::Watch(asked) => waits.watch(cx, spaces, id, asked)?,

@@ -1,4 +1,4 @@
-//! Calls that are answered when something has happened: `Wait`, `Watch`, `Present` and `Revision`.
+//! Calls that are answered when something has happened: `Wait`, `Watch`, `Patches`, `Present` and `Revision`.
 //!
 //! The node looks at each of them after every input, so no client has to poll.
 
@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use cs_folder::RelPath;
 use cs_identity::{NodeId, Rights, SpaceId};
-use cs_proto::api::{Event, Problem, ProblemCode, Reply, Response, Until, Wait, Watch};
+use cs_proto::api::{Event, PatchesQuery, Problem, ProblemCode, Reply, Response, Until, Wait, Watch};
 
 use crate::base::answer::{not_found, rel_path};
 use crate::base::changes;
 use crate::base::context::Context;
 use crate::base::ports::CommandId;
 use crate::base::text::{show, span};
+use crate::node::commands::documents::is_file;
 use crate::replica::replication::summaries;
-use crate::space::Space;
 use crate::space::spaces::Spaces;
+use crate::space::{Space, programs};
 
 /// A client that waits for news gets an answer after this time, and asks again. So the node notices
 /// a client that has gone, and keeps recording changes for the others.
@@ -43,6 +44,7 @@ enum What {
     State(SpaceId, State),
     Changes { space: SpaceId, path: Option<RelPath>, after: Option<u64> },
     Present { space: SpaceId, path: RelPath, after: Option<u64> },
+    Patches { space: SpaceId, path: RelPath, after: Option<String> },
     Revision { after: Option<u64> },
 }
 
@@ -114,6 +116,18 @@ impl Waits {
         Ok(())
     }
 
+    pub(super) fn patches(
+        &mut self,
+        cx: &Context,
+        spaces: &Spaces,
+        command: CommandId,
+        asked: PatchesQuery,
+    ) -> Result<(), Problem> {
+        let (space, path) = spaces.locate(asked.space.as_deref(), asked.path)?;
+        self.add(cx, command, What::Patches { space, path, after: asked.after });
+        Ok(())
+    }
+
     pub(super) fn revision_after(&mut self, cx: &Context, command: CommandId, after: Option<u64>) {
         self.add(cx, command, What::Revision { after });
     }
@@ -170,6 +184,23 @@ impl Waiting {
                 }
                 let document = space.documents.document(cx, &space.replica, path)?;
                 Some(Response::Present { last, devices: space.presences.list(cx, path, document) })
+            }
+            What::Patches { space, path, .. }
+                if spaces.get(space).is_some() && is_file(spaces, *space, path) =>
+            {
+                Some(Response::File)
+            }
+            What::Patches { space, path, after } => {
+                let space = spaces.get_mut(space).ok_or_else(gone)?;
+                let is_arriving = space.documents.unfinished.contains_key(path);
+                let mut editor = programs::editor(space, cx, path)?;
+                editor.watch(cx)?;
+                let now = editor.version(cx)?;
+                if !is_over && after.as_ref().is_some_and(|after| after == now || is_arriving) {
+                    return Ok(None);
+                }
+                let after = after.take().unwrap_or_else(|| now.to_owned());
+                Some(Response::Patches(editor.patches_after(cx, &after)?))
             }
             What::State(space, state) => {
                 let space = spaces.get_mut(space).ok_or_else(gone)?;

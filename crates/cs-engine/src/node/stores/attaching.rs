@@ -181,7 +181,7 @@ impl Attaching {
         }
         let terms = self.placed(node, &area, StoreTerms { hold_s, ..before });
         self.warnings.extend(former.map(|Place { address, .. }| match self.asked.is_move {
-            true => format!("It replaces {address}. Keep that until `cosync safe --backup --verify` passes."),
+            true => format!("It replaces {address}. Keep that until `cosync safe --backup --verify` misses nothing."),
             false => format!(
                 "It counts as the backup that was at {address}. If it is a copy of that, attach the original again, \
                  and then this one with `--new`."

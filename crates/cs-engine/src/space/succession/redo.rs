@@ -12,9 +12,11 @@ use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
 use crate::base::context::Context;
+use crate::documents::version::Version;
 use crate::documents::{Documents, whole};
 use crate::replica::drafts::{Draft, Edit};
 use crate::replica::eras::dropped::Dropped;
+use crate::replica::typed::Typed;
 use crate::replica::{Body, Replica};
 
 /// The drafts that replace lost operations and earlier drafts.
@@ -53,7 +55,17 @@ impl Redo {
         }
         let mut waiting: Vec<_> = replica.drafts.iter().collect();
         waiting.sort_by_key(|(_, draft)| draft.clock);
+        let mut edited = BTreeSet::new();
         for (id, draft) in waiting {
+            if let Edit::Changes { path, .. } = &draft.edit {
+                // Changes may build on those that stop counting.
+                if let Some(draft) =
+                    edited.insert(path).then(|| as_values(cx, replica, documents, draft)).flatten()
+                {
+                    redo.add(cx, replica, dropped, *id, draft);
+                }
+                continue;
+            }
             let deps = replica.drafts.resolve(&draft.deps);
             redo.add(cx, replica, dropped, *id, Draft::new(draft.clock, deps, draft.edit.clone()));
         }
@@ -78,6 +90,23 @@ impl Redo {
         self.became.insert(id, draft.id(&replica.id));
         self.drafts.push(draft);
     }
+}
+
+/// Returns one draft with the values before and after all drafts of a document that are changes.
+fn as_values(cx: &Context, replica: &Replica, documents: &Documents, first: &Draft) -> Option<Draft> {
+    let path = first.path();
+    let signed = documents.version_now(replica, path);
+    let base = documents.value_at(cx, replica, path, &signed).ok()?;
+    let edited = documents
+        .replica_at(cx, replica, path, &Version { heads: documents.heads(path), ..signed.clone() })
+        .ok()?;
+    let edit = Edit::Document {
+        path: path.clone(),
+        base,
+        value: edited.json(Path::root()),
+        typed: Some(Typed::new(&edited.kinds())),
+    };
+    Some(Draft::new(first.clock, signed.heads.into_iter().collect(), edit))
 }
 
 /// Returns a draft for each series of `own` changes of a document. It has the values before and

@@ -1,0 +1,81 @@
+//! Lists the conflicts of a document place by place, for programs, and ends one of them.
+
+use cs_crdt::{Conflict, Document, EditError, Path, Transaction, Value};
+use cs_folder::RelPath;
+
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::documents::removed_records::{HiddenEdit, Record};
+use crate::documents::{Documents, hidden_edits};
+use crate::replica::Replica;
+
+/// One conflict.
+pub(crate) enum Dispute {
+    Values(Conflict),
+    /// With the whole record, if the history has it.
+    Removal(HiddenEdit, Option<Record>),
+}
+
+impl Dispute {
+    /// Returns all conflicts, without whole records.
+    pub(crate) fn all_in(document: &Document) -> impl Iterator<Item = Self> + use<> {
+        let removals = hidden_edits(document).into_iter().map(|edit| Self::Removal(edit, None));
+        document.conflicts().into_iter().map(Self::Values).chain(removals)
+    }
+
+    pub(crate) fn all(
+        cx: &Context,
+        documents: &mut Documents,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Result<Vec<Self>, Fault> {
+        let mut all = Vec::from_iter(Self::all_in(documents.document(cx, replica, path)?));
+        if all.iter().any(|it| matches!(it, Self::Removal(..))) {
+            let mut records =
+                Vec::from_iter(documents.sides(cx, replica, path).into_iter().flat_map(|side| side.records));
+            for dispute in &mut all {
+                if let Self::Removal(edit, record) = dispute {
+                    *record = records.extract_if(.., |it| it.path == edit.path).next();
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    pub(crate) fn place(&self) -> String {
+        match self {
+            Self::Values(conflict) => conflict.path.to_string(),
+            Self::Removal(edit, _) => edit.place(),
+        }
+    }
+
+    /// Returns the values. The first is shown.
+    pub(crate) fn values(&self) -> Vec<Value> {
+        match self {
+            Self::Values(conflict) => conflict.candidates.iter().map(|it| it.value.clone()).collect(),
+            Self::Removal(edit, record) => {
+                vec![Value::NULL, record.as_ref().map_or(&edit.value, |it| &it.value).clone()]
+            }
+        }
+    }
+
+    /// Keeps the value with this index.
+    pub(crate) fn choose(&self, tx: &mut Transaction<'_>, index: usize) -> Result<(), EditError> {
+        match self {
+            // The document must not become one whole value.
+            Self::Values(Conflict { path, candidates }) if *path == Path::root() => {
+                tx.resolve(path, &candidates[0])?;
+                tx.merge(path, &candidates[index].value)
+            }
+            Self::Values(Conflict { path, candidates }) => tx.resolve(path, &candidates[index]),
+            Self::Removal(edit, _) if index == 0 => tx.remove(&edit.path),
+            Self::Removal(edit, record) => {
+                let record = record.as_ref().ok_or(EditError::NotFound)?;
+                tx.remove(&edit.path)?;
+                let len =
+                    if let Some(Value::Array(items)) = tx.value(&record.list) { items.len() } else { 0 };
+                tx.insert(&record.list, record.index.min(len), record.value.clone())
+            }
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Stores the edits of programs, and keeps them through renames and replaced variants (NODE-147).
+
+use std::collections::BTreeSet;
+
+use cs_crdt::{Json, Path, Value};
+use cs_folder::{RESERVED, RelPath};
+use cs_identity::{OpId, Rights};
+
+use crate::base::context::Context;
+use crate::base::fault::Fault;
+use crate::base::text::show;
+use crate::documents::editor::Editor;
+use crate::documents::version::Version;
+use crate::documents::{Unsigned, next_clock, write_draft};
+use crate::replica::Body;
+use crate::replica::body::KIND_JSON;
+use crate::replica::drafts::Edit;
+use crate::replica::keys::document_id;
+use crate::space::Space;
+
+/// The most renames that an edit follows.
+const RENAMES: usize = 16;
+
+/// Returns a document for a program.
+pub(crate) fn editor<'a>(
+    space: &'a mut Space,
+    cx: &mut Context,
+    path: &'a RelPath,
+) -> Result<Editor<'a>, Fault> {
+    fix_drafts(space, cx, path)?;
+    Ok(Editor { documents: &mut space.documents, replica: &space.replica, path })
+}
+
+/// Signs a chain of changes. Returns the last one.
+pub(super) fn sign_changes(
+    space: &mut Space,
+    cx: &mut Context,
+    path: &RelPath,
+    changes: Vec<Vec<u8>>,
+    mut deps: Vec<OpId>,
+) -> Result<Vec<OpId>, Fault> {
+    let own_end = own_end(space, cx, path)?;
+    let mut clock = space.replica.latest(cx, &[&deps, own_end.as_slice()].concat()).unwrap_or(0);
+    for (left, change) in (0..changes.len()).rev().zip(changes) {
+        clock = next_clock(cx, clock, left > 0);
+        deps = vec![space.sign_at(cx, Body::Json { path: path.clone(), change }, deps, clock)?];
+    }
+    Ok(deps)
+}
+
+fn own_end(space: &Space, cx: &Context, path: &RelPath) -> Result<Option<OpId>, Fault> {
+    let blind = space.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+    Ok(space.signer.own_end(cx, &space.replica, document_id(KIND_JSON, &blind)).map(|end| end.id))
+}
+
+/// Turns the drafts of a document that are values into changes, on which further changes can build.
+pub(crate) fn fix_drafts(space: &mut Space, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
+    let mut values = space.replica.drafts.take_values(path).into_iter();
+    while let Some((id, draft)) = values.next() {
+        space.documents.close(path);
+        if let Err(fault) = draft_as_changes(space, cx, &draft.edit, &draft.deps) {
+            std::iter::once((id, draft)).chain(values).for_each(|(_, draft)| _ = space.show_draft(draft));
+            return Err(fault);
+        }
+        space.replica.remove_draft(cx, id);
+        if space.replica.drafts.last_of(path).is_none() {
+            space.documents.hide_draft(path);
+        }
+    }
+    Ok(())
+}
+
+/// Stores the edit from one value to another as changes. It had seen `deps`, and all edits of this device.
+pub(super) fn draft_as_changes(
+    space: &mut Space,
+    cx: &mut Context,
+    edit: &Edit,
+    deps: &[OpId],
+) -> Result<bool, Fault> {
+    let (path, replica) = (edit.path(), &space.replica);
+    let drafts = space.documents.heads(path).into_iter().filter(|head| replica.drafts.get(head).is_some());
+    let signed = deps.iter().copied().chain(own_end(space, cx, path)?).filter(|id| cx.store.has(id));
+    let version = Version { heads: signed.chain(drafts).collect(), hidden: BTreeSet::new() };
+    let mut document = space.documents.replica_at(cx, replica, path, &version)?;
+    let changes = write_draft(&mut document, cx.edit_ms(), edit)?;
+    space.store_edit(cx, path, Unsigned::of(changes, version.heads))
+}
+
+/// Makes a conflict of the values that concurrent edits have mixed (CRDT-34). Each writer does so at once, since
+/// a program may be unable to read the mixture.
+pub(super) fn separate_mixed(space: &mut Space, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
+    let Space { documents, replica, .. } = space;
+    let mut heads = Vec::from_iter(documents.heads(path));
+    let is_forked =
+        heads.len() > 1 && documents.entry(path).is_some_and(|it| it.was_forked && it.deletions.is_empty());
+    if !is_forked
+        || documents.unfinished.contains_key(path)
+        || !replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE)
+    {
+        return Ok(());
+    }
+    let places = documents.document(cx, replica, path)?.mixed();
+    if places.is_empty() {
+        return Ok(());
+    }
+    heads.sort_by_cached_key(|head| {
+        replica.drafts.get(head).map(|it| it.clock).or_else(|| replica.latest(cx, &[*head]))
+    });
+    let side = |head| {
+        documents.replica_at(cx, replica, path, &Version { heads: [head].into(), ..Version::default() })
+    };
+    let sides: Vec<_> = heads.into_iter().map(side).collect::<Result<_, _>>()?;
+    editor(space, cx, path)?.watch(cx)?;
+    space.edit(cx, path, "", |tx, _| places.iter().try_for_each(|place| tx.separate(place, &sides))).map(drop)
+}
+
+/// Renames a document, and notes that for devices that edit it at the same time.
+pub(crate) fn rename(space: &mut Space, cx: &mut Context, from: &RelPath, to: &RelPath) -> Result<(), Fault> {
+    editor(space, cx, from)?.watch(cx)?;
+    let value = space.documents.value(cx, &space.replica, from)?.unwrap_or_default();
+    space.edit(cx, &renames(), "", |tx, _| tx.set([&*show(from), &*show(to)], hash(&value)))?;
+    space.rename_document(cx, from, to)
+}
+
+/// If a deletion of `from` was a rename, makes `value` a conflict of the renamed document.
+pub(super) fn dispute_renamed(
+    space: &mut Space,
+    cx: &mut Context,
+    from: &RelPath,
+    value: &Json,
+) -> Result<(), Fault> {
+    let Space { documents, replica, .. } = space;
+    let renames = documents.document(cx, replica, &renames())?.to_json();
+    let names_after = |path: &RelPath| match renames.member(&show(path)) {
+        Some(Value::Object(all)) => {
+            all.iter().filter_map(|(to, hash)| Some((RelPath::new(to.as_str()).ok()?, hash))).collect()
+        }
+        _ => Vec::new(),
+    };
+    let was_deleted_with = |stated: &Value| {
+        let deletions = documents.entry(from).into_iter().flat_map(|entry| &entry.deletions);
+        deletions.filter_map(|id| cx.store.operation(id)).any(|deletion| {
+            let before = Version { heads: deletion.deps.iter().copied().collect(), ..Version::default() };
+            documents.value_at(cx, replica, from, &before).is_ok_and(|value| hash(&value) == *stated)
+        })
+    };
+    let first = names_after(from).into_iter().find(|(_, stated)| was_deleted_with(stated));
+    let mut names = std::iter::successors(first, |(path, _)| names_after(path).pop()).take(RENAMES);
+    let Some((to, _)) = names.find(|(path, _)| path != from && documents.entry(path).is_some()) else {
+        return Ok(());
+    };
+    space.edit(cx, &to, "", |tx, _| tx.dispute(&Path::root(), &value.to_value()?))?;
+    space.documents.note_conflict(cx, &space.replica, &to);
+    Ok(())
+}
+
+/// The document that maps each former path to its new ones, and those to the hash of the value at the rename.
+fn renames() -> RelPath {
+    RelPath::new(format!("{RESERVED}/renames")).expect("both names are valid")
+}
+
+fn hash(value: &Json) -> Value {
+    blake3::hash(value.as_str().as_bytes()).to_hex()[..16].into()
+}
