@@ -4,7 +4,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use cs_proto::api::{Call, ProblemCode, Until, Upload};
+use cs_proto::api::{Call, ProblemCode, Reply, Request, Until, Upload};
 use cs_proto::build;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -23,7 +23,8 @@ const PIECE: u64 = 1 << 20;
 pub struct BlobId(blake3::Hash);
 
 impl BlobId {
-    /// Returns the path of the blob in its space, for [`Space::delete`].
+    /// Returns the path of the blob in its space, for [`Space::delete`]. That frees its room on each device
+    /// without a folder, unless a policy keeps old versions.
     pub fn path(&self) -> String {
         format!("{BLOBS}/{self}")
     }
@@ -37,6 +38,7 @@ impl Space {
     pub async fn add_blob(&self, reader: impl AsyncRead) -> Result<BlobId, Error> {
         let unread = |error| Error::new(ProblemCode::Failed, format!("The blob cannot be read: {error}."));
         let (mut reader, mut hasher, upload) = (std::pin::pin!(reader), blake3::Hasher::new(), random());
+        let mut unfinished = Unfinished(Some((self.clone(), upload)));
         loop {
             let (offset, mut bytes) = (hasher.count(), Vec::new());
             let length = reader.as_mut().take(PIECE).read_to_end(&mut bytes).await.map_err(unread)?;
@@ -54,6 +56,7 @@ impl Space {
                 })))
                 .await?;
             if let Some(id) = id {
+                unfinished.0 = None;
                 return self.wait(Until::Arrived(id.path()), None).await.map(|_| id);
             }
         }
@@ -62,10 +65,28 @@ impl Space {
     /// Waits until a blob has arrived, and returns its bytes. They are checked against its name.
     ///
     /// # Errors
-    /// See [`Space`].
+    /// See [`Space`]. `NotFound` if it was deleted.
     pub async fn blob(&self, id: BlobId) -> Result<Content, Error> {
+        let log = self.ask(|space| Request::Log { space, path: Some(id.path()), limit: 1 }).await;
+        if matches!(log, Ok(Reply::Log { entries }) if !entries.is_empty()) {
+            // A blob with a history is not on its way, so this fails at once if it is deleted.
+            self.layout(&id.path()).await?;
+        }
         self.wait(Until::Arrived(id.path()), None).await?;
         Ok(self.content(&self.layout(&id.path()).await?).await?.verified(id.0))
+    }
+}
+
+/// Frees the room of an upload that has failed, or was cancelled.
+struct Unfinished(Option<(Space, u64)>);
+
+impl Drop for Unfinished {
+    fn drop(&mut self) {
+        if let (Some((space, upload)), Ok(runtime)) = (self.0.take(), tokio::runtime::Handle::try_current()) {
+            // An empty first piece drops the others. Otherwise the next start does.
+            let empty = Call::Upload(build!(Upload { space: space.name, upload }));
+            runtime.spawn(async move { space.node.call(empty).await });
+        }
     }
 }
 

@@ -79,7 +79,7 @@ impl Builder {
             Ok((driver, handle))
         })
         .await?;
-        node.follow_state_dir().await?;
+        node.listed().await?;
         Ok(node)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cs_daemon::{Handle, Home, http};
 use cs_proto::api::{
-    Call, Conditions, Create, Ours, Problem, ProblemCode, Reply, Request, Response, Status, Until,
+    self, Call, Conditions, Create, Ours, Problem, ProblemCode, Reply, Request, Response, Status, Until,
 };
 use cs_proto::build;
 use futures::future::join_all;
@@ -17,8 +17,6 @@ use crate::{Error, Query, Space, other_version};
 
 /// How long [`Node::close`] waits for a connected device that takes nothing.
 const FLUSH_LIMIT_S: u64 = 10;
-/// The directory in the state directory that has the blobs of spaces without a folder.
-const PRIVATE: &str = "spaces";
 
 /// A device: a key, and the spaces that it syncs. Cheap to clone.
 ///
@@ -110,7 +108,7 @@ impl Node {
     /// # Errors
     /// `NotRunning`.
     pub async fn space(&self, name: &str) -> Result<Option<Space>, Error> {
-        let mut spaces = self.status().await?.spaces.into_iter();
+        let mut spaces = self.listed().await?.into_iter();
         Ok(spaces.find(|it| it.name == name || it.id == name).map(|it| self.space_named(Some(it.id))))
     }
 
@@ -119,13 +117,7 @@ impl Node {
     /// # Errors
     /// `NotRunning`.
     pub async fn spaces(&self) -> Result<Vec<(String, Space)>, Error> {
-        Ok(self
-            .status()
-            .await?
-            .spaces
-            .into_iter()
-            .map(|it| (it.name, self.space_named(Some(it.id))))
-            .collect())
+        Ok(self.listed().await?.into_iter().map(|it| (it.name, self.space_named(Some(it.id)))).collect())
     }
 
     /// Returns a space without asking whether it exists: by its name, by the beginning of its ID, or
@@ -213,21 +205,26 @@ impl Node {
         }
     }
 
-    /// Finds the blobs of spaces without a folder again, after the state directory has moved.
-    pub(crate) async fn follow_state_dir(&self) -> Result<(), Error> {
-        for space in self.status().await?.spaces {
-            let Some(before) = space.folder.as_deref().map(Path::new) else { continue };
-            let is_private = before.parent().is_some_and(|above| above.ends_with(PRIVATE));
-            let now = self.dir.join(PRIVATE).join(before.file_name().unwrap_or_default());
-            if is_private && now != before && now.is_dir() {
-                self.ask(Request::Move { space: Some(space.id), folder: now.display().to_string() }).await?;
+    /// Returns the spaces. Finds the blobs of those without a folder again, if the state directory has moved.
+    pub(crate) async fn listed(&self) -> Result<Vec<api::Space>, Error> {
+        let spaces = self.status().await?.spaces;
+        for space in &spaces {
+            let Some(before) = space.folder.as_deref().map(Path::new).filter(|it| api::is_private_folder(it))
+            else {
+                continue;
+            };
+            let now =
+                api::private_folder(&self.dir, 0).with_file_name(before.file_name().unwrap_or_default());
+            if now.is_dir() && now.canonicalize().ok() != before.canonicalize().ok() {
+                self.ask(Request::Move { space: Some(space.id.clone()), folder: now.display().to_string() })
+                    .await?;
             }
         }
-        Ok(())
+        Ok(spaces)
     }
 
     fn private_dir(&self) -> Result<String, Error> {
-        let dir = self.dir.join(PRIVATE).join(format!("{:016x}", random()));
+        let dir = api::private_folder(&self.dir, random());
         let not_text = |dir| Error::new(ProblemCode::Usage, format!("The path {dir:?} is not UTF-8."));
         dir.into_os_string().into_string().map_err(not_text)
     }

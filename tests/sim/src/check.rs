@@ -217,21 +217,22 @@ impl World {
         };
         let base_value = Some(value.clone().into());
         value.insert(key.to_owned(), node.into());
-        // Every other key is written as an application writes it.
-        let put = match key.ends_with(['0', '2', '4', '6', '8']) {
-            true => Call::Write(Box::new(build!(Write {
+        // Most keys are written as an application writes them.
+        let put = match key.chars().last() {
+            Some('2' | '6' | '7') if base.is_some() => {
+                let set = api::Patch::Set { place: format!("/{key}"), value: node.into(), kinds: [].into() };
+                Call::Edit(build!(api::Edit { space: named, path: path.clone(), patches: vec![set] }))
+            }
+            Some('0' | '2' | '4' | '6' | '8') => Call::Write(Box::new(build!(Write {
                 space: named,
                 path: path.clone(),
                 value: value.into(),
                 base,
                 base_value
             }))),
-            false => Request::Put { space: named, path: path.clone(), value: value.into() }.into(),
+            _ => Request::Put { space: named, path: path.clone(), value: value.into() }.into(),
         };
-        let done = matches!(
-            self.call_now(node, put).map(|it| it.map(Response::into_reply)),
-            Some(Ok(Some(Reply::Done { .. })))
-        );
+        let done = matches!(self.call_now(node, put), Some(Ok(_)));
         if done && !self.ledger.renamed.contains(&path) {
             self.ledger.puts.push(Put { node, space: space.to_owned(), path, key: key.to_owned() });
         }

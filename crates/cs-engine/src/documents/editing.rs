@@ -49,22 +49,29 @@ pub(super) struct Editing {
 /// What has led from one version to the next. Signing drafts changes only the name of the version.
 #[derive(Debug, Default)]
 pub(super) struct Step {
-    pub(super) version: Version,
+    version: Version,
     name: String,
-    /// The operation or draft, and who made it.
-    pub(super) origin: Option<(OpId, NodeId)>,
+    pub(super) origin: Option<Origin>,
     changes: Vec<Vec<u8>>,
     /// `None` if the document was closed.
     pub(super) patches: Option<Vec<Patch>>,
 }
 
+/// An operation or a draft.
+#[derive(Debug)]
+pub(super) struct Origin {
+    pub(super) id: OpId,
+    pub(super) device: NodeId,
+    pub(super) deps: Vec<OpId>,
+}
+
 #[derive(Debug)]
 pub(super) struct Author {
     pub(super) document: Document,
-    /// The last step that it has taken.
+    /// It has all steps up to this one, and the changes in `ahead`.
     taken: usize,
-    /// The earliest step with all its edits. It cannot go back before that.
-    earliest: usize,
+    ahead: BTreeSet<OpId>,
+    heads: BTreeSet<OpId>,
     /// The bytes of its JSON when they were last counted, and of the changes since.
     pub(super) size: usize,
 }
@@ -131,7 +138,7 @@ impl Editing {
     pub(super) fn push(
         &mut self,
         heads: BTreeSet<OpId>,
-        origin: Option<(OpId, NodeId)>,
+        origin: Option<Origin>,
         changes: Vec<Vec<u8>>,
         patches: Option<Vec<Patch>>,
     ) {
@@ -144,7 +151,7 @@ impl Editing {
             self.steps[0].patches = None;
             self.bytes -= std::mem::take(&mut self.steps[0].changes).iter().map(Vec::len).sum::<usize>();
             if let Some(author) = &mut self.author {
-                (author.taken, author.earliest) = (author.taken - 1, author.earliest.saturating_sub(1));
+                author.taken -= 1;
             }
         }
     }
@@ -154,28 +161,78 @@ impl Editing {
         document.stop_observing();
         document.keep_undo();
         let size = whole(&document).as_str().len();
-        self.author = Some(Author { document, taken: self.last(), earliest: self.last(), size });
+        let heads = self.steps[self.last()].version.heads.clone();
+        self.author = Some(Author { document, taken: self.last(), ahead: BTreeSet::new(), heads, size });
     }
 
-    /// Brings the author to a step. Returns `false` if it is past that.
-    pub(super) fn advance(&mut self, to: usize) -> bool {
-        let Some(author) = &mut self.author else { return false };
-        while author.taken < to {
-            author.taken += 1;
-            for change in &self.steps[author.taken].changes {
-                author.size += change.len();
-                if !applies_fully(&mut author.document, change) {
-                    self.author = None;
-                    return false;
+    /// Gives the author all steps up to this one.
+    pub(super) fn advance(&mut self, to: usize) {
+        while let Some(next) = self.author.as_ref().map(|author| author.taken + 1).filter(|next| *next <= to)
+        {
+            self.take(next);
+            if let Some(author) = &mut self.author {
+                author.taken = next;
+                self.steps[next].origin.iter().for_each(|it| _ = author.ahead.remove(&it.id));
+                if author.ahead.is_empty() {
+                    author.heads.clone_from(&self.steps[next].version.heads);
                 }
             }
         }
-        author.taken == to && author.earliest <= to
     }
 
-    /// Notes that the steps now have the last edit of the author.
-    pub(super) fn note_stored(&mut self) {
-        let last = self.last();
-        self.author.iter_mut().for_each(|author| author.earliest = last);
+    /// Brings the author to the version with this name, and returns that. `None` if it has more already.
+    pub(super) fn reach(&mut self, name: &str) -> Option<BTreeSet<OpId>> {
+        if let Some(step) = self.find(name) {
+            self.advance(step);
+            let author =
+                self.author.as_ref().filter(|author| author.taken == step && author.ahead.is_empty());
+            return author.map(|author| author.heads.clone());
+        }
+        // A program that types ahead names its own last change, and leaves out those that came meanwhile.
+        let heads: BTreeSet<OpId> = name.split(',').map(|id| id.parse().ok()).collect::<Option<_>>()?;
+        let is_known =
+            |id: &OpId| self.steps.iter().rev().any(|it| it.origin.as_ref().is_some_and(|it| it.id == *id));
+        let author = self.author.as_ref()?;
+        let (steps, seen) = self.past(author, heads.clone());
+        if !author.heads.is_subset(&seen) || !heads.iter().all(|id| author.heads.contains(id) || is_known(id))
+        {
+            return None;
+        }
+        steps.into_iter().rev().for_each(|step| self.take(step));
+        self.author.is_some().then_some(heads)
+    }
+
+    /// Notes that the steps now end with the last edit of the author.
+    pub(super) fn note_stored(&mut self) -> Option<OpId> {
+        let own = self.steps[self.last()].origin.as_ref()?.id;
+        let steps = self.author.as_ref().map(|author| self.past(author, [own].into()).0);
+        steps.into_iter().flatten().rev().for_each(|step| self.take(step));
+        Some(own)
+    }
+
+    /// Returns the steps that the author needs for some changes, the last one first, and all that they name.
+    fn past(&self, author: &Author, mut seen: BTreeSet<OpId>) -> (Vec<usize>, BTreeSet<OpId>) {
+        let is_needed = |step: &usize| {
+            let origin = self.steps[*step].origin.as_ref();
+            let needed = origin.filter(|it| seen.contains(&it.id) && !author.ahead.contains(&it.id));
+            needed.map(|it| seen.extend(&it.deps)).is_some()
+        };
+        ((author.taken + 1..self.steps.len()).rev().filter(is_needed).collect(), seen)
+    }
+
+    /// Gives the author one step. Drops it if that needs something that it has forgotten.
+    fn take(&mut self, step: usize) {
+        let (Some(author), Step { origin: Some(origin), changes, .. }) =
+            (&mut self.author, &self.steps[step])
+        else {
+            return;
+        };
+        if author.ahead.insert(origin.id) {
+            author.heads.retain(|head| !origin.deps.contains(head));
+            author.heads.insert(origin.id);
+            author.size += changes.iter().map(Vec::len).sum::<usize>();
+            self.author
+                .take_if(|author| !changes.iter().all(|change| applies_fully(&mut author.document, change)));
+        }
     }
 }

@@ -1,8 +1,11 @@
 //! Makes the edits of programs, undoes them, and reports changes as patches (NODE-147).
 
+use std::collections::BTreeSet;
+
 use cs_crdt::wire::Change;
 use cs_crdt::{Document, EditError};
 use cs_folder::RelPath;
+use cs_identity::OpId;
 use cs_merge::json::from_document;
 use cs_proto::api::{Kinds, MAX_DOCUMENT, Patch, PatchedChange, Patches, Problem, ProblemCode};
 use cs_proto::build;
@@ -11,7 +14,7 @@ use crate::base::answer::not_found;
 use crate::base::context::Context;
 use crate::base::fault::{Fault, Limit};
 use crate::base::text::show;
-use crate::documents::editing::{Author, Editing, Step};
+use crate::documents::editing::{Author, Editing, Origin, Step};
 use crate::documents::edits::MAX_CHANGE;
 use crate::documents::version::Version;
 use crate::documents::{Documents, Unsigned, patches, whole};
@@ -39,23 +42,22 @@ impl Editor<'_> {
         patches: &[Patch],
     ) -> Result<Unsigned, Problem> {
         let unix_ms = cx.edit_ms();
-        let editing = self.editing(cx)?;
-        let step = editing.find(base).unwrap_or(editing.last());
-        editing.advance(step);
+        // A late change may end the author, which is then made anew.
+        let reached = self.editing(cx)?.reach(base);
         let editing = self.with_author(cx)?;
-        let (version, changes) = match editing.find(base).filter(|step| editing.advance(*step)) {
-            Some(step) => {
+        let (heads, changes) = match reached.or_else(|| editing.reach(base)) {
+            Some(heads) => {
                 let author = editing.author.as_mut().expect("it has advanced");
                 let changes = patched(&mut author.document, unix_ms, patches);
                 // After this error, it may have seeds that nobody stores.
                 editing.author.take_if(|_| matches!(changes, Err((EditError::TooLarge, _))));
-                (editing.step(step).version.clone(), changes.map_err(refusal)?)
+                (heads, changes.map_err(refusal)?)
             }
             None => self.edit_old(cx, unix_ms, base, patches)?,
         };
         self.check_size(cx, &changes)?;
         let now = self.documents.heads(self.path);
-        Ok(Unsigned::of(changes, if now.len() > HEADS { now } else { version.heads }))
+        Ok(Unsigned::of(changes, if now.len() > HEADS { now } else { heads }))
     }
 
     /// Edits a version that the author has passed. That takes time in proportion to the document.
@@ -65,7 +67,7 @@ impl Editor<'_> {
         unix_ms: u64,
         base: &str,
         patches: &[Patch],
-    ) -> Result<(Version, Vec<Vec<u8>>), Problem> {
+    ) -> Result<(BTreeSet<OpId>, Vec<Vec<u8>>), Problem> {
         let Self { replica, path, .. } = *self;
         let unknown = || {
             not_found(
@@ -79,7 +81,7 @@ impl Editor<'_> {
         if self.present_author(cx)?.document.apply_own(&changes).is_err() {
             self.editing(cx)?.author = None;
         }
-        Ok((version, changes))
+        Ok((version.heads, changes))
     }
 
     /// Undoes or redoes the last edit that still has an effect. Call [`Self::stored`] afterwards.
@@ -97,12 +99,11 @@ impl Editor<'_> {
         }
     }
 
-    pub(crate) fn stored(&mut self, result: Result<bool, Fault>) {
-        match (self.documents.editings.all.get_mut(self.path), result) {
-            (Some(editing), Ok(true)) => editing.note_stored(),
-            (Some(editing), Err(_)) => editing.author = None,
-            _ => {}
-        }
+    /// Returns the ID of the edit, if there was one.
+    pub(crate) fn stored(&mut self, result: Result<bool, Fault>) -> Option<OpId> {
+        let editing = self.documents.editings.all.get_mut(self.path)?;
+        editing.author.take_if(|_| result.is_err());
+        result.ok()?.then(|| editing.note_stored())?
     }
 
     /// Returns the name of the present version, and keeps the changes from now on.
@@ -125,8 +126,8 @@ impl Editor<'_> {
             Vec::from_iter((first.unwrap_or(editing.last())..editing.last()).map(|it| editing.step(it + 1)));
         let has_all = first.is_some() && steps.iter().all(|step| step.patches.is_some());
         let describe = |step: &Step| {
-            let (id, author) = step.origin?;
-            let (version, author) = (id.to_string(), replica.members.device_of(&author).to_string());
+            let Origin { id, device, .. } = step.origin.as_ref()?;
+            let (version, author) = (id.to_string(), replica.members.device_of(device).to_string());
             let patches = step.patches.iter().flatten().filter(|_| has_all).cloned().collect();
             Some(build!(PatchedChange { version, author, patches }))
         };

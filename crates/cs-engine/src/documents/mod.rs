@@ -63,7 +63,7 @@ use cs_store::Operation;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::documents::editing::Editings;
+use crate::documents::editing::{Editings, Origin};
 use crate::documents::first_changes::FirstChanges;
 use crate::documents::list::{DocumentList, Entry};
 use crate::documents::open::Open;
@@ -127,32 +127,40 @@ impl Documents {
         parts.retain(|part| !superseded.contains(part));
         parts.extend(edits::goes_on(operation.clock, change).then(|| operation.id()));
         self.unfinished.extend((!parts.is_empty()).then(|| (path.clone(), parts)));
-        self.apply(path, (operation.id(), operation.author), &[change]);
+        self.apply(
+            path,
+            Origin { id: operation.id(), device: operation.author, deps: superseded },
+            &[change],
+        );
     }
 
-    /// Takes the changes of a draft. `deps` are the changes and drafts that it had seen.
+    /// Takes the changes of a draft.
     pub(crate) fn add_draft(
         &mut self,
         path: &RelPath,
-        origin: (OpId, NodeId),
+        (id, device): (OpId, NodeId),
         draft: &Draft,
         changes: &[Vec<u8>],
     ) {
         let is_fork = self.heads(path).iter().any(|head| !draft.deps.contains(head));
         let heads = self.draft_heads.entry(path.clone()).or_default();
         heads.retain(|head| !draft.deps.contains(head));
-        heads.push(origin.0);
+        heads.push(id);
         self.list.edit(path, |entry| {
             let entry = entry.get_or_insert_default();
-            (entry.clock, entry.author) = (entry.clock.max(draft.clock), Some(origin.1));
+            (entry.clock, entry.author) = (entry.clock.max(draft.clock), Some(device));
             entry.is_draft_gone = Some(draft.edit.deletes_document());
             entry.was_forked |= is_fork;
         });
-        self.apply(path, origin, &Vec::from_iter(changes.iter().map(Vec::as_slice)));
+        self.apply(
+            path,
+            Origin { id, device, deps: draft.deps.clone() },
+            &Vec::from_iter(changes.iter().map(Vec::as_slice)),
+        );
     }
 
     /// Gives the changes of an operation or draft to the open document, and to the programs that use it.
-    fn apply(&mut self, path: &RelPath, origin: (OpId, NodeId), changes: &[&[u8]]) {
+    fn apply(&mut self, path: &RelPath, origin: Origin, changes: &[&[u8]]) {
         let were_conflicts = self.in_conflict.contains(path);
         let is_forked = self.list.get(path).is_some_and(|entry| entry.was_forked);
         let (mut shown, mut is_undisputed) = (None, false);

@@ -222,6 +222,12 @@ impl Files {
         }
     }
 
+    /// Whether the folder is the one in which cs-client keeps blobs. No person looks after it.
+    pub(crate) fn is_of_program(&self, tree: &Tree) -> bool {
+        self.dir.as_deref().is_some_and(cs_proto::api::is_private_folder)
+            && *tree.selection() != Default::default()
+    }
+
     /// Reopens a failed folder, even if the directory lacks the marker of the space. The user has
     /// confirmed that the directory belongs to this space.
     pub(crate) fn take_up(&mut self, cx: &mut Context, replica: &Replica) {

@@ -38,6 +38,10 @@ impl Files {
     pub(super) fn park(&mut self, now: Duration, tree: &mut Tree, path: &RelPath, wait: Wait) {
         match wait {
             Wait::Group if !self.is_stuck(path) => self.groups.notice(now, path),
+            Wait::Guard | Wait::Person if self.is_of_program(tree) => {
+                self.deletions.accept(path);
+                self.paths.cancel(path);
+            }
             Wait::Guard | Wait::Person => {
                 self.deletions.submit(now, path);
                 self.paths.cancel(path);

@@ -70,10 +70,11 @@ impl Schedule {
     }
 
     /// Returns for how long a folder keeps old versions. It does not thin them: only its room limits them.
-    pub(crate) fn age_in_folders(&self) -> Duration {
+    /// That of a program keeps none, unless a policy asks for them.
+    pub(crate) fn age_in_folders(&self, is_of_program: bool) -> Duration {
         let days =
             self.policies.values().map(Retention::longest).chain(self.moments.iter().map(|_| u32::MAX));
-        DAY * days.fold(Retention::LEAST_DAYS, u32::max)
+        DAY * days.fold(if is_of_program { 0 } else { Retention::LEAST_DAYS }, u32::max)
     }
 
     /// Returns the first state from a time on that is kept at `now_ms`.

@@ -262,8 +262,10 @@ impl Space {
     /// Tells the folder for how long old versions stay, if that may have changed.
     fn state_retention(&mut self, cx: &mut Context) {
         self.read_rules(cx);
-        self.files
-            .keep_for(cx, || Schedule::new(&self.replica, &self.merging.rules().moments).age_in_folders());
+        let is_of_program = self.files.is_of_program(&self.tree);
+        self.files.keep_for(cx, || {
+            Schedule::new(&self.replica, &self.merging.rules().moments).age_in_folders(is_of_program)
+        });
     }
 
     /// Runs what is due for the folder.

@@ -373,8 +373,9 @@ impl<F: Vfs> Keeping<'_, F> {
             }
             let Some(kept) = self.index.kept(source)? else { continue };
             // Only the last copy of a deleted file gets a warning. Otherwise every edited file
-            // would get one.
+            // would get one. A folder that keeps nothing has nobody to warn.
             if worth != Worth::Last
+                || age_max == 0
                 || self.old.room.had_notice((worth, source, &kept.path), unix_ms, NOTICE_MS)
             {
                 self.forget_kept(source, &kept)?;

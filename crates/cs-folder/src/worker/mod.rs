@@ -283,6 +283,10 @@ impl<F: Vfs> Worker<F> {
                 self.tell_concerns(tell)?;
             }
         }
+        if self.has_releases && self.folder.options.retention.age_max.is_zero() {
+            self.wake()?;
+            self.folder.keeping().drop_old(unix_ms + 1, 0)?;
+        }
         if std::mem::take(&mut self.has_releases) && self.folder.old.is_over_limit() {
             self.wake()?;
             self.folder.keeping().hold_limit(unix_ms)?;

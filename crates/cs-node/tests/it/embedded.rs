@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 
-use crate::harness::{Lab, until_file};
+use crate::harness::{Lab, until, until_file};
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 struct List {
@@ -17,11 +17,11 @@ struct List {
     picture: Option<BlobId>,
 }
 
-fn local() -> Builder {
+pub(crate) fn local() -> Builder {
     Node::builder().lan(false).port_mapping(false).listen(([127, 0, 0, 1], 0).into())
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> T {
+pub(crate) async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> T {
     tokio::time::timeout(Duration::from_secs(120), work).await.expect("it ends").unwrap()
 }
 
@@ -192,5 +192,41 @@ async fn edits_through_separate_handles_see_each_other() -> Result<(), Error> {
     }
     tasks.join_all().await;
     assert_eq!(*orders.read().await?, 20);
+    Ok(())
+}
+
+/// Returns the size of all files below a directory.
+fn size(dir: &std::path::Path) -> u64 {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    entries
+        .filter_map(|it| {
+            Some(if it.file_type().ok()?.is_dir() { size(&it.path()) } else { it.metadata().ok()?.len() })
+        })
+        .sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_blobs_and_cancelled_uploads_free_their_room_and_ask_nobody() -> Result<(), Error> {
+    const BLOB: usize = 100_000;
+    let lab = Lab::new();
+    let ours = local().open(lab.path("a")).await?.create("photos").await?;
+    let theirs = local().open(lab.path("b")).await?.join(&ours.invite(Access::Write).await?).await?;
+    let is_small = |state: &str| (size(&lab.path(state).join("spaces")) < BLOB as u64).then_some(());
+    let (mut noise, mut ids) = (vec![0; 40 * BLOB], Vec::new());
+    blake3::Hasher::new().finalize_xof().fill(&mut noise);
+    for blob in noise.chunks(BLOB) {
+        ids.push(ours.add_blob(blob).await?);
+    }
+    ours.delivered().await?;
+    assert_eq!(is_small("b"), None);
+    ours.delete("blobs").await?;
+    until("the room is free", || is_small("a").and(is_small("b")));
+    assert_eq!(theirs.blob(ids[0]).await.err().map(|it| it.code()), Some(ProblemCode::NotFound));
+
+    let ((_writer, silent), space) = (tokio::io::duplex(1), ours.clone());
+    let upload = tokio::spawn(async move { space.add_blob(noise.as_slice().chain(silent)).await });
+    until("a piece is written", || is_small("a").is_none().then_some(()));
+    upload.abort();
+    until("the pieces are gone", || is_small("a"));
     Ok(())
 }

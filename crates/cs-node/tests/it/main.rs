@@ -5,6 +5,7 @@ mod conditions;
 mod demo;
 mod dht;
 mod documents;
+mod editing;
 mod embedded;
 mod events;
 mod guests;

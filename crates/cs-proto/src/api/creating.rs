@@ -1,5 +1,7 @@
 //! Creating a space, and adding files to it, for programs that do not write to a folder themselves.
 
+use std::path::{Path, PathBuf};
+
 use data_encoding::BASE64;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
@@ -14,6 +16,19 @@ pub struct Create {
     /// The only paths that are written to the folder. Empty for all.
     #[serde(default)]
     pub only: Vec<String>,
+}
+
+/// Returns the folder of a space that has only documents and blobs, by a random number.
+#[doc(hidden)]
+pub fn private_folder(state_dir: &Path, number: u64) -> PathBuf {
+    state_dir.join("spaces").join(format!("{number:016x}"))
+}
+
+/// Whether a path has the form of a [`private_folder`].
+#[doc(hidden)]
+pub fn is_private_folder(dir: &Path) -> bool {
+    let number = dir.file_name().and_then(|name| u64::from_str_radix(name.to_str()?, 16).ok());
+    number.is_some_and(|number| dir.ends_with(private_folder(Path::new(""), number)))
 }
 
 /// One piece of a new file, for [`Call::Upload`](super::Call::Upload).

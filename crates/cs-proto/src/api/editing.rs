@@ -66,6 +66,9 @@ pub struct Patches {
     pub at: String,
     /// The changes, in order. If the node no longer has their patches, the last one sets the whole value.
     pub changes: Vec<PatchedChange>,
+    /// After an edit, the version that has only its base and that edit. A program can type on with it, and show
+    /// the changes of others later.
+    pub own: Option<String>,
 }
 
 /// One change of a document.

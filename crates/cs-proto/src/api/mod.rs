@@ -58,7 +58,7 @@ pub use choosing::{Candidate, choose_space};
 pub use condition_kinds::{ConditionKind, Severity};
 pub use conditions::{Condition, Conditions, Subject};
 pub use content::{Conflict, Entry, HeldDeletion, HeldPage, HeldQuery, LogEntry, Version};
-pub use creating::{Create, Upload, Uploaded, UserFile};
+pub use creating::{Create, Upload, Uploaded, UserFile, is_private_folder, private_folder};
 pub use cs_objects::{Credentials, Place};
 #[doc(hidden)]
 pub use demands::{Demands, Payload};

@@ -25,6 +25,7 @@ pub(super) fn start(home: &Home, job: Job) -> Option<Work> {
     let mut folder =
         opened.map_err(|it| reporter.send(Report::Event(opening_failed(&opening.dir, it)))).ok()?;
     folder.set_kept_limit(kept_limit);
+    crate::driver::uploads::tidy(folder.vfs(), &opening.dir);
     let mut worker = Worker::new(folder, &mut |event| reporter.report(event));
     worker.pace_versions();
     scrub_interval.inspect(|interval| worker.set_scrub_interval(*interval));

@@ -15,7 +15,7 @@ const ABANDONED_MS: i64 = 24 * 60 * 60 * 1000;
 pub(crate) fn write(vfs: &impl Vfs, piece: &Upload) -> Result<Option<RelPath>, Problem> {
     let (path, partial) = (piece.path.as_deref().map(parse).transpose()?, partial(piece));
     if piece.offset == 0 {
-        remove_abandoned(vfs, &partial);
+        remove_abandoned(vfs);
     } else if !vfs.stat(&partial).is_ok_and(|stat| stat.size == piece.offset) {
         let what = format!("The earlier pieces do not have {} bytes.", piece.offset);
         return Err(Problem::new(ProblemCode::Usage, what, "Begin again, at offset 0."));
@@ -84,9 +84,18 @@ fn make_parents(vfs: &impl Vfs, path: &RelPath) -> Result<(), VfsError> {
     })
 }
 
-fn remove_abandoned(vfs: &impl Vfs, partial: &RelPath) {
-    let dir = &partial.parent().expect("it is in the directory of uploads");
-    let is_old = |mtime_ns: i64| unix_ms().cast_signed() - mtime_ns / 1_000_000 > ABANDONED_MS;
+fn remove_abandoned(vfs: &impl Vfs) {
+    remove_older(vfs, ABANDONED_MS);
+}
+
+/// Removes the pieces that earlier runs have left. Only the uploads of people are resumed.
+pub(crate) fn tidy(vfs: &impl Vfs, dir: &std::path::Path) {
+    remove_older(vfs, if cs_proto::api::is_private_folder(dir) { i64::MIN } else { ABANDONED_MS });
+}
+
+fn remove_older(vfs: &impl Vfs, age_ms: i64) {
+    let dir = &partial(&Upload::default()).parent().expect("it is in the directory of uploads");
+    let is_old = |mtime_ns: i64| unix_ms().cast_signed() - mtime_ns / 1_000_000 > age_ms;
     for (name, _) in vfs.list(Some(dir)).into_iter().flatten().filter(|(_, stat)| is_old(stat.mtime_ns)) {
         // The next upload tries again.
         let _ = RelPath::new([dir.as_bytes(), b"/", &name].concat()).map(|path| vfs.remove_file(&path));

@@ -33,7 +33,7 @@ pub(crate) fn write(
     }
     let modified_ns = i64::try_from(file.modified_unix_ms).unwrap_or(0).saturating_mul(1_000_000);
     if piece.offset == 0 {
-        remove_abandoned(vfs, &partial);
+        remove_abandoned(vfs);
         if !begins_with(vfs, &partial, &piece.bytes) {
             let _ = vfs.remove_file(&partial);
         }

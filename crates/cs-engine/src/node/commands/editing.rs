@@ -4,8 +4,8 @@ use cs_folder::RelPath;
 use cs_identity::SpaceId;
 use cs_merge::json::from_document;
 use cs_proto::api::{
-    Choose, Edit, Patch, PatchesQuery, PlaceQuery, Problem, ProblemCode, RenameDocument, Response, Rivals,
-    ValueAt,
+    Choose, Edit, Patch, Patches, PatchesQuery, PlaceQuery, Problem, ProblemCode, RenameDocument, Response,
+    Rivals, ValueAt,
 };
 use cs_proto::build;
 
@@ -84,9 +84,9 @@ pub(super) fn turn(cx: &mut Context, spaces: &mut Spaces, asked: PatchesQuery, t
 
 fn store(cx: &mut Context, space: &mut Space, path: &RelPath, unsigned: Unsigned, after: &str) -> Answer {
     let stored = space.store_edit(cx, path, unsigned);
-    editor(space, cx, path)?.stored(stored);
+    let own = editor(space, cx, path)?.stored(stored).map(|id| id.to_string());
     finish_writing(cx, space, path, false, stored)?;
-    Ok(Response::Patches(editor(space, cx, path)?.patches_after(cx, after)?))
+    Ok(Response::Patches(build!(Patches { own, ..editor(space, cx, path)?.patches_after(cx, after)? })))
 }
 
 pub(super) fn rivals(cx: &Context, spaces: &mut Spaces, asked: PlaceQuery) -> Answer {

@@ -1,5 +1,9 @@
 //! Documents that an application writes with a schema (NODE-27, CRDT-30, CRDT-31).
 
+mod devices;
+mod laws;
+mod types;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -220,20 +224,21 @@ fn typing_in_an_item_of_a_list_keeps_the_item() {
 }
 
 #[test]
-fn a_default_that_was_written_offline_replaces_nothing() {
+fn a_document_that_was_created_offline_is_joined_with_that_of_another_device() {
     let (mut world, _) = world_of(5, &[Access::Write]);
     world.partition(|node| node == 0);
     restart(&mut world, 1);
-    let top = Card { state: State::Done { by: 7 }, ..Card::default() };
-    write(&mut world, 0, &Board { top: top.clone(), ..Board::default() }, Write::default());
-    world.run_for(SECOND).unwrap();
-    let if_absent = || build!(Write { if_absent: true });
-    assert_ne!(write(&mut world, 1, &Board::default(), if_absent()), Response::Exists);
-    edit(&mut world, 1, |it| it.likes += 1);
+    let create = |world: &mut World, node| {
+        write(
+            world,
+            node,
+            &Board { pairs: vec![(node, 0)], ..Board::default() },
+            build!(Write { if_absent: true }),
+        )
+    };
+    assert!((0..2).all(|node| create(&mut world, node) != Response::Exists));
     world.converge(LIMIT).unwrap();
-    assert_eq!(board(&mut world, 0), Board { top, likes: 1.into(), ..Board::default() });
-    assert_eq!(write(&mut world, 1, &Board::default(), if_absent()), Response::Exists);
-    assert_eq!(conflicts(&mut world, 0), []);
+    assert_eq!((board(&mut world, 0).pairs.len(), create(&mut world, 1)), (2, Response::Exists));
 }
 
 #[test]
