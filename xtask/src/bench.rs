@@ -48,6 +48,11 @@ const BENCHES: &[Bench] = &[
         about: "text, lists, trees, maps and undo, compared with automerge, yrs, loro and diamond-types",
     },
     Bench {
+        name: "typing",
+        home: Home::Peers,
+        about: "keystrokes between real nodes that store and send, compared with automerge and samod",
+    },
+    Bench {
         name: "identity",
         home: Home::Peers,
         about: "capabilities, compared with biscuit and UCAN; the web of trust under attack by sybils",

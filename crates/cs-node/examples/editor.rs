@@ -81,7 +81,7 @@ pub(crate) async fn edit(
                 Some('\x19') => _ = doc.redo().await?,
                 Some(key) => typed = view.press(key),
             },
-            change = changes.recv() => _ = change?,
+            change = changes.recv() => drop(change?),
             others = presence.recv() => {
                 view.others = others?.iter().flat_map(|it| &it.cursors).map(|it| it.index).collect();
                 continue;

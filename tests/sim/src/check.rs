@@ -8,7 +8,7 @@ use crate::{Breach, Violation};
 use cs_folder::Command;
 use cs_identity::SpaceId;
 use cs_proto::api::{self, Reply, Request, SpaceState};
-use cs_proto::api::{Call, Response, Write};
+use cs_proto::api::{Call, Write};
 use cs_proto::build;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
