@@ -162,10 +162,13 @@ impl View<'_> {
         plans
     }
 
-    /// Whether `side` has the data and the modification time of a version that only `other` follows.
+    /// Whether `side` has the data and the modification time of a version of `other` that it does not follow.
     /// That version then came in two ways, as from a guest through two hosts (NODE-84).
     fn is_copy_of_earlier(&self, cx: &Context, past: &Past, side: &Head, other: &Head) -> bool {
-        let is_same = |id: &OpId| self.replica.content_of(cx, id).is_some_and(|it| it == side.content);
+        let is_same = |id: &OpId| {
+            self.replica.content_of(cx, id).is_some_and(|it| it == side.content)
+                && past.is_one_file(*id, other.id)
+        };
         matches!(side.content, Content::File { .. })
             && past.within(other.id).difference(&past.within(side.id)).any(is_same)
     }
