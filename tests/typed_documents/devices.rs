@@ -83,7 +83,9 @@ impl Devices {
     }
 
     pub(crate) fn turn(&mut self, node: usize, call: fn(PatchesQuery) -> Call) {
-        self.call(node, call(build!(PatchesQuery { path: self.path.clone() })));
+        let call = call(build!(PatchesQuery { path: self.path.clone() }));
+        println!("n{node}: {call:?}");
+        self.call(node, call);
     }
 
     pub(crate) fn conflicts(&mut self, node: usize) -> Vec<Rivals> {

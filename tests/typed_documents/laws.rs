@@ -158,7 +158,7 @@ fn edits_merge_as_the_same_edits_on_a_document_do() {
 
 #[test]
 fn an_edit_is_in_the_value_or_in_a_conflict_unless_one_that_saw_it_has_replaced_it() {
-    for seed in seeds(1, 6) {
+    for seed in seeds(2, 6) {
         let (mut devices, mut chance) = (Devices::new(seed), Chance::new(seed, "edits"));
         let mut mirrors = [0, 1, 2].map(|node| {
             devices.disturb(&mut chance, node);
@@ -178,9 +178,16 @@ fn an_edit_is_in_the_value_or_in_a_conflict_unless_one_that_saw_it_has_replaced_
                 read = held.insert(node, read.clone()).unwrap_or(read);
             }
             let ((mut page, disputed), mirror) = (read, &mut mirrors[node]);
-            let before = marks(&*page);
-            change(&mut page, &mut chance, &mark(step));
-            devices.save(node, &page);
+            let mut before = marks(&*page);
+            if seed % 2 == 1 && chance.index(3) == 0 {
+                replaced.extend(marks(&devices.conflicts(node)));
+                before = marks(&*devices.read::<Page>(node));
+                devices.turn(node, [Call::Undo, Call::Undo, Call::Redo][chance.index(3)]);
+                page = devices.read(node);
+            } else {
+                change(&mut page, &mut chance, &mark(step));
+                devices.save(node, &page);
+            }
             written.extend(marks(&*page));
             replaced.extend(&(&before | &disputed) - &marks(&*page));
 
@@ -210,7 +217,7 @@ fn an_edit_is_in_the_value_or_in_a_conflict_unless_one_that_saw_it_has_replaced_
 
 #[test]
 fn each_edit_is_undone_and_redone_while_others_type() {
-    for seed in seeds(1, 2) {
+    for seed in seeds(4, 8) {
         let (mut devices, mut chance) = (Devices::new(seed), Chance::new(seed, "edits"));
         devices.begin(json!({ "theirs": "" }));
         devices.world.partition(|node| node == 0);

@@ -132,8 +132,12 @@ impl Slot {
     /// Returns the stamps of the variants here.
     pub(super) fn stamps(&self) -> BTreeSet<i64> {
         let status = self.map().filter(|map| map.has_status()).and_then(|map| map.child_at(&STATUS.into()));
-        let written = status.into_iter().flat_map(|status| status.register().iter());
-        written
+        status.map(Self::stamps_in_status).unwrap_or_default()
+    }
+
+    pub(super) fn stamps_in_status(&self) -> BTreeSet<i64> {
+        self.register()
+            .iter()
             .filter_map(|(_, it)| if let Scalar::Int(stamp) = it.scalar { Some(stamp) } else { None })
             .collect()
     }

@@ -38,7 +38,7 @@ impl Document {
         self.is_trimmed = true;
         self.restart_history();
         if let Some(undo) = &mut self.undo {
-            **undo = Default::default();
+            undo.clear();
         }
     }
 

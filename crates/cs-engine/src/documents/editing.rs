@@ -159,7 +159,7 @@ impl Editing {
     /// Makes an author from a copy of the present document.
     pub(super) fn begin_author(&mut self, mut document: Document) {
         document.stop_observing();
-        document.keep_undo();
+        document.keep_intact_undo();
         let size = whole(&document).as_str().len();
         let heads = self.steps[self.last()].version.heads.clone();
         self.author = Some(Author { document, taken: self.last(), ahead: BTreeSet::new(), heads, size });

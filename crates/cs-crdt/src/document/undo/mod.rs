@@ -4,6 +4,7 @@
 //! there. Removed characters come back as copies at their old positions, and name the characters
 //! that they stand for (CRDT-23).
 
+mod intact;
 mod plain;
 mod revive;
 mod step;
@@ -47,6 +48,8 @@ pub(crate) struct UndoStack {
     pub(crate) renamed: BTreeMap<Dot, Dot>,
     /// An empty draft, with the memory that the last undo used.
     draft: Draft,
+    /// See [`Document::keep_intact_undo`].
+    is_intact: bool,
 }
 
 /// One transaction: the counter of its first dot, and what its edits did.
@@ -57,6 +60,10 @@ pub(crate) struct Done {
 }
 
 impl UndoStack {
+    pub(crate) fn clear(&mut self) {
+        *self = Self { is_intact: self.is_intact, ..Self::default() };
+    }
+
     pub(crate) fn note(&mut self, done: Done) {
         if !done.steps.is_empty() {
             self.redo.clear();
@@ -139,6 +146,7 @@ impl Document {
         let from = if is_undo { &mut stack.undo } else { &mut stack.redo };
         let Some(mut done) = from.pop_back() else { return Ok(None) };
         let (renamed, draft) = (core::mem::take(&mut stack.renamed), core::mem::take(&mut stack.draft));
+        self.drop_outdated(&mut done.steps);
         let mut transaction = Transaction::new(self, unix_ms);
         if transaction.cannot_fail(&done.steps) {
             transaction.journal = None;
@@ -169,6 +177,7 @@ impl Document {
             let purpose = if is_undo { Purpose::Undo(done.first) } else { Purpose::Redo(done.first) };
             history.note_purpose(purpose, 0);
         }
+        let steps = self.by_values(steps);
         if let Some(stack) = &mut self.undo {
             stack.renamed = renamed;
             match (&change, is_undo) {
@@ -211,6 +220,7 @@ impl Document {
 
     /// Records a committed transaction of new edits.
     pub(crate) fn note_undo(&mut self, first: u64, steps: Vec<Step>) {
+        let steps = self.by_values(steps);
         if let Some(stack) = &mut self.undo {
             stack.note(Done { first, steps });
         }

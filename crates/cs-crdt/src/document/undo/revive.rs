@@ -89,6 +89,10 @@ impl Transaction<'_> {
             && self.slot(hops).and_then(Slot::parts).is_none_or(|p| p.counter.is_empty())
         {
             let total = parts.counter.total().clamp(i64::MIN.into(), i64::MAX.into()) as i64;
+            if total != 0 && parts.counter.runs().any(|(.., each)| each == 0) {
+                // That is its own mark (CRDT-31).
+                self.emit(hops, Seen::default(), Action::Increment(0))?;
+            }
             self.emit(hops, Seen::default(), Action::Increment(total))?;
         }
         // A record needs a flag of this undo: those of others may be removed at the same time.

@@ -11,7 +11,7 @@ use crate::{
     state::fold::Fold,
     state::marks::{Anchor, Mark},
     state::slot::Slot,
-    value::Scalar,
+    value::{Scalar, Value},
 };
 
 /// The effect of one edit, and its place.
@@ -25,6 +25,8 @@ pub(crate) struct Step {
 pub(crate) enum Did {
     /// Wrote to or cleared a place: its content before, and the dots that the edit removed.
     Replaced(Box<Slot>, Seen),
+    /// Wrote a whole value, or removed one: the content before, and the value afterwards. See `intact`.
+    Wrote(Box<Slot>, Box<Option<Value>>),
     /// `made`: the edit created the counter.
     Added {
         by: i64,

@@ -55,6 +55,7 @@ impl Transaction<'_> {
                 self.replaced = None;
                 result
             }
+            Did::Wrote(was, wrote) => self.unwrite(hops, was, (**wrote).as_ref()),
             Did::Added { by, made } => self.subtract(hops, *by, *made),
             Did::Member { member, was_in } => self.turn_member(hops, member, *was_in),
             Did::Inserted { first, count } => self.take_out(hops, *first, *count),

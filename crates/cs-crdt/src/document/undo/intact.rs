@@ -1,0 +1,104 @@
+//! An undo that leaves each value intact, so that a program can still read it as its type.
+//!
+//! An ordinary undo takes out the own edits one by one, which leaves half a record if others have edited it.
+//! This one takes a written value back as a whole, or not at all.
+
+use alloc::{collections::BTreeSet, vec::Vec};
+
+use super::step::{Did, Step};
+use crate::{
+    change::Action, document::Document, document::record::is_status, document::transaction::Transaction,
+    fault::EditError, path::Hop, state::slot::Slot, value::Value,
+};
+
+impl Document {
+    /// Does the same as [`keep_undo`](Self::keep_undo), for values that must keep their type. An undo then leaves a
+    /// written value as it is if others have edited in it. It changes nothing in a variant that others have replaced.
+    pub fn keep_intact_undo(&mut self) {
+        self.keep_undo();
+        self.undo.iter_mut().for_each(|stack| stack.is_intact = true);
+    }
+
+    /// Makes one step of each value that the last transaction has written.
+    pub(super) fn by_values(&self, steps: Vec<Step>) -> Vec<Step> {
+        if !self.undo.as_ref().is_some_and(|stack| stack.is_intact) {
+            return steps;
+        }
+        let (mut written, mut kept) = (BTreeSet::new(), Vec::new());
+        for Step { hops, did } in steps {
+            if is_within(&written, &hops) {
+                continue;
+            }
+            let did = match did {
+                Did::Replaced(was, _) if !is_status(&hops) => {
+                    written.insert(hops.clone());
+                    Did::Wrote(was, self.value_at(&hops).into())
+                }
+                Did::Inserted { first, count }
+                    if self.state.root.at(&hops).and_then(Slot::list).is_some() =>
+                {
+                    written
+                        .extend((0..count).map(|at| [&hops[..], &[Hop::Element(first.plus(at))]].concat()));
+                    did
+                }
+                other => other,
+            };
+            kept.push(Step { hops, did });
+        }
+        kept
+    }
+
+    /// Drops the steps in variants that have been replaced since.
+    pub(super) fn drop_outdated(&self, steps: &mut Vec<Step>) {
+        let outdated = |step: &Step| {
+            let (Did::Replaced(status, _), true) = (&step.did, is_status(&step.hops)) else { return None };
+            let (variant, then) = (step.hops.split_last()?.1, status.stamps_in_status());
+            let is_same = |now: &Slot| now.stamps() == then || now.map().is_some_and(|it| it.is_shelved());
+            (!then.is_empty() && !self.state.root.at(variant).is_some_and(is_same)).then(|| variant.to_vec())
+        };
+        let variants = BTreeSet::from_iter(steps.iter().filter_map(outdated));
+        steps.retain(|step| !step.hops.split_last().is_some_and(|(_, parent)| is_within(&variants, parent)));
+    }
+
+    fn value_at(&self, hops: &[Hop]) -> Option<Value> {
+        self.state.root.at(hops).filter(|slot| slot.is_live()).map(|slot| slot.to_json(&self.state.actors))
+    }
+}
+
+impl Transaction<'_> {
+    /// Reverses the write of a value, unless others have changed that.
+    pub(super) fn unwrite(
+        &mut self,
+        hops: &[Hop],
+        was: &Slot,
+        wrote: Option<&Value>,
+    ) -> Result<(), EditError> {
+        let (document, seen) = (&*self.document, self.slot(hops).map(Slot::seen).unwrap_or_default());
+        let others = seen.iter().filter(|(actor, _)| !document.is_own(*actor));
+        let others = Vec::from_iter(others.map(|(actor, _)| document.state.actors.id(actor)));
+        let now = document.value_at(hops);
+        // A conversion may be that of another replica's value.
+        let is_own = others.iter().all(|it| it.is_default() || it.is_conversion() && now.as_ref() == wrote);
+        if !is_own || now.is_some() != wrote.is_some() {
+            return Ok(());
+        }
+        // This step stands for the whole value in a redo.
+        Step::push(
+            &mut self.reverse,
+            hops,
+            Did::Replaced(
+                self.document.state.root.at(hops).cloned().unwrap_or_default().into(),
+                seen.clone(),
+            ),
+        );
+        if !seen.is_empty() {
+            self.emit(hops, seen, Action::Clear)?;
+        }
+        self.revive(hops, was)
+    }
+}
+
+fn is_within(places: &BTreeSet<Vec<Hop>>, hops: &[Hop]) -> bool {
+    !places.is_empty()
+        && (0..=hops.len()).filter_map(|len| hops.get(..len)).any(|above| places.contains(above))
+}
