@@ -105,7 +105,7 @@ fn read_keys(keys: &mpsc::Sender<char>) -> Option<()> {
             [0x1b, b'[', arrow @ b'A'..=b'D'] => {
                 keys.blocking_send(['↑', '↓', '→', '←'][usize::from(arrow - b'A')]).ok()?
             }
-            [0x1b] | [0x1b, b'['] | [0x1b, b'[', .., ..b'@'] => continue,
+            [0x1b] | [0x1b, b'['] | [0x1b, b'[', .., b'0'..=b';'] => continue,
             _ if str::from_utf8(&bytes).is_err_and(|it| it.error_len().is_none()) => continue,
             _ => keys.blocking_send(String::from_utf8_lossy(&bytes).chars().next()?).ok()?,
         }
