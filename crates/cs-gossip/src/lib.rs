@@ -41,6 +41,8 @@ mod shared;
 #[cfg(feature = "broadcast")]
 mod spanning_tree;
 #[cfg(feature = "broadcast")]
+mod stagger;
+#[cfg(feature = "broadcast")]
 mod survey;
 #[cfg(feature = "broadcast")]
 mod timers;

@@ -252,6 +252,18 @@ impl Gossip {
         self.tree.skips_catch_up = true;
     }
 
+    /// Pushes urgent payloads along the tree first, and to the other neighbours about `delay` later
+    /// (GOS-22). A neighbour that sends the payload in that time gets no copy. This is faster where
+    /// processors are the limit. Where links are, each hop takes up to 1.5 times `delay` longer.
+    ///
+    /// `delay` counts up to 1 s, and may differ between nodes. The default is zero, which pushes to
+    /// all at once. Each call sends the copies that wait. If you report [`Input::Backlog`], set zero
+    /// before you drain the queues to [`leave`](Self::leave).
+    pub fn stagger_urgent(&mut self, now: Duration, delay: Duration) {
+        self.advance(now);
+        self.tree.stagger.set_delay(&mut self.core, delay);
+    }
+
     /// Joins the topic through any of `seeds`. The node remembers them, and tries them again if it
     /// has no other peer. Can be called again with more seeds, and after [`leave`](Self::leave).
     pub fn join(&mut self, now: Duration, seeds: Vec<NodeId>) {
@@ -333,6 +345,7 @@ impl Gossip {
     /// Leaves the topic. Each neighbour gets the IDs of other peers, to replace this node.
     pub fn leave(&mut self, now: Duration) {
         self.advance(now);
+        self.tree.stagger.flush(&mut self.core);
         self.members.leave(&mut self.core);
         self.settle();
     }
@@ -387,6 +400,7 @@ impl Gossip {
                 Timer::Flush => tree.flush(core, members),
                 Timer::Missing(id) => tree.missing_due(core, members, id),
                 Timer::Expire => tree.expire(core),
+                Timer::Stagger => tree.stagger.flush(core),
             }
             self.settle();
         }

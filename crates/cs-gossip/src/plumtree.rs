@@ -3,7 +3,8 @@
 //! A node either *pushes* a payload to a neighbour, or only *announces* its ID. The lane and the
 //! size of the payload decide which (GOS-9):
 //!
-//! - Control and urgent payloads are pushed to every neighbour.
+//! - Control and urgent payloads are pushed to every neighbour. [`stagger`](crate::stagger) can
+//!   let the tree go first.
 //! - Normal payloads are pushed along a tree, and announced to the other neighbours.
 //! - Bulk payloads, and all payloads above `push_bytes`, are announced to every neighbour. Nodes
 //!   that lack them request them.
@@ -26,6 +27,7 @@ use crate::pull::{Announced, Came, Progress, Wanted};
 use crate::seen::Seen;
 use crate::serve::{Part, Requests};
 use crate::shared::{Change, Core, Misdeed};
+use crate::stagger::{Push, Stagger};
 use crate::survey;
 use crate::timers::Timer;
 use crate::wire::{Broadcast, Lane, Message, MessageId, Way};
@@ -43,6 +45,7 @@ pub(crate) struct Tree {
     slow: BTreeSet<NodeId>,
     announcements: Announcements,
     requests: Requests,
+    pub(crate) stagger: Stagger,
     pub(crate) skips_catch_up: bool,
     /// Neighbours that know this node's payload limit.
     informed: BTreeSet<NodeId>,
@@ -59,6 +62,7 @@ impl Tree {
             slow: BTreeSet::new(),
             announcements: Announcements::default(),
             requests: Requests::default(),
+            stagger: Stagger::default(),
             skips_catch_up: false,
             informed: BTreeSet::new(),
             limits: BTreeMap::new(),
@@ -89,7 +93,8 @@ impl Tree {
         }
         let lifetime_ms =
             lifetime.map_or(0, |span| u32::try_from(span.as_millis()).unwrap_or(u32::MAX).max(1));
-        let is_small = lane == Lane::Normal && payload.len() <= core.config.push_bytes;
+        let uses_tree = lane == Lane::Normal || self.stagger.applies_to(lane);
+        let is_small = uses_tree && payload.len() <= core.config.push_bytes;
         let tree = if is_small { survey::tree(core, members) } else { 0 };
         let (is_chosen, way) = (nonce.is_some(), Way::Pushed);
         let nonce = nonce.unwrap_or_else(|| core.nonce());
@@ -125,6 +130,7 @@ impl Tree {
         let in_tree = broadcast.lane == Lane::Normal && small && members.is_active(&from);
         if !self.seen.insert(id) {
             core.counters.duplicates += 1;
+            self.stagger.cancel(&from, id);
             if broadcast.way != Way::Pulled {
                 core.blames.push((from, Misdeed::Duplicate));
             }
@@ -139,6 +145,8 @@ impl Tree {
             if core.routes.came(&from, came == Came::OnRequest) {
                 survey::attach(core, members, core.routes.parent());
             }
+        } else if self.stagger.applies_to(broadcast.lane) {
+            core.routes.count(core.now);
         }
         if let Came::Late(asked) = came {
             asked.into_iter().for_each(|holder| unbridge(core, holder));
@@ -228,8 +236,13 @@ impl Tree {
             } else if (to_all || core.routes.carries(broadcast.tree, &peer, core.now))
                 && self.may_push(core, members, peer, lane)
             {
-                core.counters.pushed += 1;
-                core.send_until(peer, lane, bytes.clone(), expires_at);
+                let bytes = bytes.clone();
+                if self.stagger.applies_to(lane) {
+                    self.stagger.push(core, peer, broadcast.tree, Push { id, bytes, expires_at });
+                } else {
+                    core.counters.pushed += 1;
+                    core.send_until(peer, lane, bytes, expires_at);
+                }
                 members.suspect(core, peer);
             } else {
                 let listed = Listed { number, id, hops: broadcast.hops, bytes: broadcast.payload.len() };
@@ -400,6 +413,7 @@ impl Tree {
             Change::Down(peer) => {
                 survey::down(core, members, peer);
                 self.announcements.forget(&peer);
+                self.stagger.forget(&peer);
                 self.wanted.drop_deferred(&peer);
                 self.slow.remove(&peer);
                 self.informed.remove(&peer);

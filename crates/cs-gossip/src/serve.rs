@@ -88,8 +88,9 @@ fn answer(
     let (total, rest) = (bytes.len() as u32, bytes.get(offset as usize..).unwrap_or_default());
     for (number, chunk) in rest.chunks(MAX_CHUNK).take(BATCH / MAX_CHUNK).enumerate() {
         let offset = offset + (number * MAX_CHUNK) as u32;
+        let chunk = Message::Chunk { id, total, offset, bytes: chunk.to_vec() };
         // The parts of a batch are useless after a gap, so all are queued.
-        core.send_anyway(to, lane, &Message::Chunk { id, total, offset, bytes: chunk.to_vec() });
+        core.send_anyway(to, lane, chunk.to_bytes(), core.after(core.config.cache_limit));
     }
     true
 }

@@ -80,11 +80,10 @@ impl Core {
     }
 
     /// Sends a message even if its lane is full. The caller must bound how many it sends that way.
-    pub(crate) fn send_anyway(&mut self, to: NodeId, lane: Lane, message: &Message) {
-        let expires_at = self.after(self.config.cache_limit);
+    pub(crate) fn send_anyway(&mut self, to: NodeId, lane: Lane, bytes: Vec<u8>, expires_at: Duration) {
         match self.egress.get_mut(&to) {
-            Some(egress) => egress.push(lane, message.to_bytes(), expires_at),
-            None => self.hand_out(to, lane, message.to_bytes()),
+            Some(egress) => egress.push(lane, bytes, expires_at),
+            None => self.hand_out(to, lane, bytes),
         }
         self.release(to);
     }

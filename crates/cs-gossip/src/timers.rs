@@ -28,6 +28,8 @@ pub(crate) enum Timer {
     Missing(MessageId),
     /// Drop the oldest cached payload.
     Expire,
+    /// Send the spare copies of urgent payloads.
+    Stagger,
 }
 
 /// One deadline for each reason. A new one replaces the old one.

@@ -110,6 +110,8 @@ impl World {
     fn start(&self, node: usize) -> Node {
         let id = self.ids[node];
         let mut gossip = Gossip::new(Config::default(), id, Duration::ZERO, *id.as_bytes()).unwrap();
+        // Nodes with and without GOS-22 share a topic.
+        gossip.stagger_urgent(Duration::ZERO, TICK * (node as u32 % 3));
         gossip.join(Duration::ZERO, vec![self.ids[(node + 1) % self.ids.len()]]);
         Node { gossip, started: self.tick, has: BTreeSet::new(), unsent: VecDeque::new() }
     }

@@ -18,4 +18,6 @@ mod rules;
 #[cfg(feature = "broadcast")]
 mod scenarios;
 #[cfg(feature = "broadcast")]
+mod stagger;
+#[cfg(feature = "broadcast")]
 mod vectors;
