@@ -4,12 +4,10 @@
 //! punching. If that fails or takes long, the peer's current ticket is looked up in the DHT, and
 //! dialled too. Such a *search* belongs to the node, so it continues if its caller gives up.
 
-use core::net::SocketAddr;
 use core::time::Duration;
 use std::sync::Arc;
 
-use cs_identity::NodeId;
-use cs_transport::net::{DialId, Endpoint, Via};
+use cs_transport::net::{Endpoint, SessionId, Via};
 use futures::FutureExt;
 use futures::future::select_ok;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -36,8 +34,8 @@ const LOOKUP: Duration = Duration::from_secs(5);
 /// The first pause before a bootstrap node is dialled again.
 const RETURN: Duration = Duration::from_secs(1);
 
-/// [`Endpoint::dial`] or [`Endpoint::redial`].
-type Start = fn(&Endpoint, NodeId, Vec<SocketAddr>, Vec<Via>) -> DialId;
+/// The silent session that a search is to replace, if there is one.
+type Doubted = Option<SessionId>;
 
 /// Opens a stream, with as many attempts as fit into the time limit.
 pub(crate) async fn persist(shared: &Arc<Shared>, to: &Ticket, opening: &Opening) -> Result<Channel, Error> {
@@ -58,7 +56,7 @@ pub(crate) async fn persist(shared: &Arc<Shared>, to: &Ticket, opening: &Opening
 pub(crate) async fn attempt(shared: &Arc<Shared>, to: &Ticket, opening: &Opening) -> Result<Channel, Error> {
     let is_known = lock(&shared.sessions).lease(&to.id()).is_some();
     if !is_known {
-        search(shared, to, Endpoint::dial).await;
+        search(shared, to, None).await;
     }
     let lease = lock(&shared.sessions).lease(&to.id()).ok_or(Error::Unreachable)?;
     let open = async {
@@ -75,7 +73,7 @@ pub(crate) async fn attempt(shared: &Arc<Shared>, to: &Ticket, opening: &Opening
         if is_known { sleep_until(doubt_at) } else { sleep(DOUBT) }.await;
         loop {
             // A new session ends the stream, and the next attempt uses it.
-            search(shared, to, Endpoint::redial).await;
+            search(shared, to, Some(lease.session)).await;
             sleep(DOUBT).await;
         }
     };
@@ -107,7 +105,7 @@ pub(crate) async fn stay_connected(shared: &Shared, home: Via) {
         let known = lock(&shared.sessions).lease(&home.node);
         let lease = match known {
             Some(lease) => Ok(lease),
-            None => dial(shared, &home, Vec::new(), Endpoint::dial).await,
+            None => dial(shared, &home, Vec::new(), None).await,
         };
         if let Ok(lease) = lease {
             lease.ended().await;
@@ -119,17 +117,17 @@ pub(crate) async fn stay_connected(shared: &Shared, home: Via) {
 }
 
 /// Waits until the peer is found, or a search has failed.
-async fn search(shared: &Arc<Shared>, to: &Ticket, start: Start) {
-    let (mut running, is_new) = share_search(shared, to, start);
+async fn search(shared: &Arc<Shared>, to: &Ticket, doubted: Doubted) {
+    let (mut running, is_new) = share_search(shared, to, doubted);
     // The lookup of an earlier call may have come before the peer's start.
     if !is_new && timeout(FRESH, running.changed()).await.is_err() {
-        (running, _) = share_search(shared, to, start);
+        (running, _) = share_search(shared, to, doubted);
     }
     let _ = running.changed().await;
 }
 
 /// Starts a search, unless a fresh one runs. Returns what closes at its end, and whether it is new.
-fn share_search(shared: &Arc<Shared>, to: &Ticket, start: Start) -> (watch::Receiver<()>, bool) {
+fn share_search(shared: &Arc<Shared>, to: &Ticket, doubted: Doubted) -> (watch::Receiver<()>, bool) {
     let (running, is_new) = lock(&shared.sessions).search(to);
     if is_new {
         let (node, to, mut running) = (shared.clone(), to.clone(), running.clone());
@@ -137,7 +135,7 @@ fn share_search(shared: &Arc<Shared>, to: &Ticket, start: Start) -> (watch::Rece
             tokio::select! {
                 biased;
                 _ = running.changed() => {}
-                _ = seek(&node, &to, start) => lock(&node.sessions).end_search(to.id(), &running),
+                _ = seek(&node, &to, doubted) => lock(&node.sessions).end_search(to.id(), &running),
             }
         };
         // An error means that the node has closed, which ends the caller too.
@@ -147,18 +145,18 @@ fn share_search(shared: &Arc<Shared>, to: &Ticket, start: Start) -> (watch::Rece
 }
 
 /// Dials by the ticket and by the DHT, and returns the first session.
-async fn seek(shared: &Shared, to: &Ticket, start: Start) -> Result<Lease, Error> {
+async fn seek(shared: &Shared, to: &Ticket, doubted: Doubted) -> Result<Lease, Error> {
     let (failed, has_failed) = oneshot::channel::<()>();
-    let by_ticket = dial(shared, &to.node, forwarders(shared, to), start).inspect(|_| drop(failed));
+    let by_ticket = dial(shared, &to.node, forwarders(shared, to), doubted).inspect(|_| drop(failed));
     let by_dht = async {
         let _ = timeout(HEAD_START, has_failed).await;
         let (sender, found) = oneshot::channel();
         shared.commands.send(Command::Find(to.id(), sender)).map_err(|_| Error::Closed)?;
         let found = timeout(LOOKUP, found).await.ok().and_then(Result::ok).ok_or(Error::Unreachable)?;
-        match dial(shared, &found.node, forwarders(shared, &found), start).await {
+        match dial(shared, &found.node, forwarders(shared, &found), doubted).await {
             // A dial that was under way took the addresses, but not the forwarders.
             Err(_) if found.homes != to.homes => {
-                dial(shared, &found.node, forwarders(shared, &found), start).await
+                dial(shared, &found.node, forwarders(shared, &found), doubted).await
             }
             result => result,
         }
@@ -166,14 +164,16 @@ async fn seek(shared: &Shared, to: &Ticket, start: Start) -> Result<Lease, Error
     select_ok([by_ticket.boxed(), by_dht.boxed()]).await.map(|(lease, _)| lease)
 }
 
-async fn dial(shared: &Shared, to: &Via, forwarders: Vec<Via>, start: Start) -> Result<Lease, Error> {
+async fn dial(shared: &Shared, to: &Via, forwarders: Vec<Via>, doubted: Doubted) -> Result<Lease, Error> {
+    let start = if doubted.is_some() { Endpoint::redial } else { Endpoint::dial };
     let answer = {
         // The lock keeps the driver from handling the result before anybody waits for it.
         let mut sessions = lock(&shared.sessions);
         sessions.await_dial(to.node, start(&shared.endpoint, to.node, to.addrs.clone(), forwarders))
     };
     // A dial also fails if the peer's own dial has opened a session.
-    answer.await.ok().or_else(|| lock(&shared.sessions).lease(&to.node)).ok_or(Error::Unreachable)
+    let lease = answer.await.ok().or_else(|| lock(&shared.sessions).lease(&to.node));
+    lease.filter(|lease| Some(lease.session) != doubted).ok_or(Error::Unreachable)
 }
 
 /// Returns nodes that may have a session with the peer, best first: its bootstrap nodes, ours, and
