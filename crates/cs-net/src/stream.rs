@@ -50,7 +50,7 @@ pub(crate) struct Channel {
 }
 
 /// Receives the streams that peers open for one protocol. It accepts every peer, so check
-/// [`Stream::peer`] where that matters.
+/// [`Stream::peer`] where that matters. A drop aborts the streams that still wait.
 #[derive(Debug)]
 pub struct Listener {
     channels: mpsc::Receiver<Channel>,
@@ -125,12 +125,24 @@ impl Listener {
     }
 }
 
+impl Drop for Listener {
+    fn drop(&mut self) {
+        abort_backlog(&mut self.channels);
+    }
+}
+
 impl futures::Stream for Listener {
     type Item = Stream;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Stream>> {
         self.channels.poll_recv(cx).map(|channel| Some(Stream::new(channel?, self.net.clone())))
     }
+}
+
+/// Aborts the streams that nobody has accepted. Their peers would otherwise read an empty answer.
+pub(crate) fn abort_backlog(channels: &mut mpsc::Receiver<Channel>) {
+    channels.close();
+    core::iter::from_fn(|| channels.try_recv().ok()).for_each(|channel| channel.stream.abort());
 }
 
 /// Takes a name, for as long as the returned claim exists.

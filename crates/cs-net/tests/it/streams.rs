@@ -205,6 +205,15 @@ async fn a_panic_of_the_writer_is_not_an_end() {
 }
 
 #[tokio::test]
+async fn a_drop_of_the_listener_is_not_an_empty_answer() {
+    let (alice, bob) = (node(1).await, node(2).await);
+    let listener = bob.listen("a").unwrap();
+    let waiting = alice.connect(bob.ticket(), "a").await.unwrap();
+    drop(listener);
+    assert_cut_off(waiting).await;
+}
+
+#[tokio::test]
 async fn an_abort_is_not_an_end() {
     let (_alice, here, there) = upload().await;
     here.abort();
@@ -226,9 +235,19 @@ async fn a_stream_that_requires_a_shutdown_ends_only_by_one() {
     assert_eq!(there.read_to_end(&mut Vec::new()).await.unwrap(), 6);
 }
 
-/// Kills a peer, and starts it on another port. Returns how many calls of 200 ms then fail. The
-/// clock is paused while they are counted.
-fn short_calls_that_miss_a_restarted_peer(has_session: bool, has_new_ticket: bool) -> usize {
+/// How a caller names a restarted peer.
+#[derive(Clone, Copy, PartialEq)]
+enum By {
+    NewTicket,
+    OldTicket,
+    Id,
+    /// The old ticket, and the peer is at its old port again.
+    OldPort,
+}
+
+/// Kills a peer, and starts it again. Returns how many calls of 200 ms then fail. The clock is
+/// paused while they are counted.
+fn short_calls_that_miss_a_restarted_peer(has_session: bool, by: By) -> usize {
     let here = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let (server, (there, bob)) = (here.block_on(node(3)), mortal(2));
     // The server forwards no signals to the peer, which has another bootstrap node.
@@ -238,13 +257,22 @@ fn short_calls_that_miss_a_restarted_peer(has_session: bool, has_new_ticket: boo
     if has_session {
         here.block_on(ping(&alice, &old));
     }
-    drop(there);
+    drop((there, bob));
     here.block_on(async {
         tokio::time::pause();
         tokio::spawn(crate::topics::tick());
-        let again = builder(2).bootstrap(home.ticket()).bind().await.unwrap();
-        let (_listener, ticket) =
-            (again.listen("a").unwrap(), if has_new_ticket { again.ticket() } else { old });
+        let again = if by == By::OldPort {
+            Net::builder().key(crate::key(2)).address(old.addrs()[0])
+        } else {
+            builder(2).bootstrap(home.ticket())
+        };
+        let again = again.bind().await.unwrap();
+        let _listener = again.listen("a").unwrap();
+        let ticket = match by {
+            By::NewTicket => again.ticket(),
+            By::OldTicket | By::OldPort => old,
+            By::Id => old.id().into(),
+        };
         for missed in 0..100 {
             if let Ok(Ok(_)) = timeout(Duration::from_millis(200), alice.connect(&ticket, "a")).await {
                 return missed;
@@ -256,15 +284,28 @@ fn short_calls_that_miss_a_restarted_peer(has_session: bool, has_new_ticket: boo
 
 #[test]
 fn short_calls_dial_a_new_address_at_once() {
-    assert!(short_calls_that_miss_a_restarted_peer(true, true) < 10);
+    assert!(short_calls_that_miss_a_restarted_peer(true, By::NewTicket) < 10);
 }
 
 #[test]
 fn short_calls_doubt_a_silent_session_together() {
-    short_calls_that_miss_a_restarted_peer(true, false);
+    short_calls_that_miss_a_restarted_peer(true, By::OldTicket);
+}
+
+#[test]
+fn short_calls_find_a_restarted_peer_by_its_id() {
+    short_calls_that_miss_a_restarted_peer(true, By::Id);
+}
+
+#[test]
+fn short_calls_find_a_restarted_peer_at_its_old_port() {
+    short_calls_that_miss_a_restarted_peer(true, By::OldPort);
 }
 
 #[test]
 fn short_calls_with_an_old_ticket_reach_the_dht() {
-    assert!(short_calls_that_miss_a_restarted_peer(false, false) < 45, "before the dial fails at 10 s");
+    assert!(
+        short_calls_that_miss_a_restarted_peer(false, By::OldTicket) < 45,
+        "before the dial fails at 10 s"
+    );
 }
