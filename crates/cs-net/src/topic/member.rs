@@ -18,12 +18,15 @@ use super::link::{Link, News, Report};
 use super::rendezvous::{ABSENT_MAX, Rendezvous};
 use super::unheard::Unheard;
 use crate::net::{Shared, lock};
-use crate::stream::Channel;
+use crate::stream::{Channel, abort_backlog};
 use crate::wire::{MAX_SIGNED, Opening};
 use crate::{Ticket, connect};
 
 /// Messages are pushed to every neighbour. So none has to ask a node that is leaving.
 const LANE: Lane = Lane::Urgent;
+/// The head start of the tree before the other neighbours. It is long enough for a message to cross a
+/// local network, and short next to a round trip on the internet.
+const STAGGER: Duration = Duration::from_millis(6);
 /// The nonce of every broadcast. The signature then determines the ID, so that nobody can publish a
 /// message again under another one.
 const NONCE: u64 = 0;
@@ -79,6 +82,7 @@ impl Member {
             ..Config::default()
         };
         let mut gossip = Gossip::new(config, me, Duration::ZERO, seed).expect("the settings are valid");
+        gossip.stagger_urgent(Duration::ZERO, STAGGER);
         let seeds = seeds.into_iter().map(|ticket| (ticket.id(), ticket)).filter(|(id, _)| *id != me);
         let seeds = seeds.collect::<BTreeMap<_, _>>();
         gossip.join(Duration::ZERO, seeds.keys().copied().collect());
@@ -125,6 +129,10 @@ impl Member {
         // `Some` once the node leaves.
         let mut leave_at = None;
         loop {
+            if leave_at.is_some() {
+                // All copies must be in the links before a neighbour can confirm them.
+                self.gossip.stagger_urgent(self.now(), Duration::ZERO);
+            }
             self.carry_out();
             if leave_at.is_some() && outbox.is_empty() && !self.has_more_to_send() {
                 break;
@@ -153,8 +161,7 @@ impl Member {
             }
         }
         drop(rendezvous);
-        channels.close();
-        core::iter::from_fn(|| channels.try_recv().ok()).for_each(|channel| channel.stream.abort());
+        abort_backlog(&mut channels);
         let is_passed_on = outbox.is_empty() && self.held.is_none() && self.unheard.is_empty();
         self.leave().await && is_passed_on
     }

@@ -293,3 +293,44 @@ async fn a_ticket_leads_to_its_own_group_after_its_node_has_left() {
         running.push((late, later));
     }
 }
+
+#[test]
+fn a_ticket_leads_to_its_topic_after_its_node_was_killed() {
+    let here = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let (server, (there, alice)) = (here.block_on(node(100)), mortal(1));
+    let alice = Member::new(alice, None);
+    let start = async |seed| {
+        let member =
+            Member::new(builder(seed).bootstrap(server.ticket()).bind().await.unwrap(), Some(&alice));
+        soon(member.topic.joined()).await.unwrap();
+        member
+    };
+    let mut bob = here.block_on(start(2));
+    drop(there);
+    here.block_on(async {
+        tokio::time::pause();
+        tokio::spawn(tick());
+        let mut late = start(3).await;
+        bob.hear(&[late.say("late").await]).await;
+    });
+}
+
+/// One link of a triangle is off the tree, so its copies wait when the sender closes.
+#[tokio::test(start_paused = true)]
+async fn last_messages_arrive_if_the_node_between_leaves_too() {
+    tokio::spawn(tick());
+    for turn in 0..3 {
+        let alice = Member::new(node(1).await, None);
+        let mut all =
+            [Member::new(node(2).await, Some(&alice)), Member::new(node(3).await, Some(&alice)), alice];
+        for member in &all {
+            soon(member.topic.neighbour_changes().any(async |peers| peers.len() == 2)).await;
+        }
+        all.rotate_left(turn);
+        let [mut sender, mut stays, leaves] = all;
+        drop(leaves.topic);
+        let said = [sender.say([1; 4000]).await, sender.say([2; 4000]).await];
+        sender.net.close().await.unwrap();
+        stays.hear(&said).await;
+    }
+}
