@@ -8,10 +8,12 @@ use core::convert::Infallible;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use argon2::{Algorithm, Argon2, Params, Version};
 use cs_crypto::{aead, kdf};
 use cs_dht::ProviderRecord;
 use cs_identity::{NodeId, SecretKey, Signed};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::directory::unix_ms;
@@ -35,6 +37,9 @@ const RENEWAL: Duration = Duration::from_secs(10 * 60);
 /// limit the rate of requests, and lookups of peers must still pass.
 pub(crate) const TURNS: usize = 4;
 const PACE: Duration = Duration::from_millis(400);
+/// The cost of a meeting point, and so of each guess of a name by a node of the DHT.
+const MEMORY_KIB: u32 = 8 << 10;
+const PASSES: u32 = 2;
 
 pub(super) struct Rendezvous<'a> {
     pub(super) shared: &'a Shared,
@@ -55,14 +60,16 @@ impl Rendezvous<'_> {
     async fn advertise(&self) -> Infallible {
         let mut neighbours = self.neighbours.clone();
         let mut due = BTreeMap::new();
+        let mut points = BTreeMap::new();
         loop {
             let before = self.absent();
             neighbours.mark_unchanged();
             sleep(GRACE).await;
             due.retain(|_, at| *at > Instant::now());
+            points.retain(|peer, _| before.contains(peer));
             for peer in self.absent() {
                 if before.contains(&peer) && !due.contains_key(&peer) {
-                    let point = MeetingPoint::new(self.opening, &peer);
+                    let Some(point) = self.point(&mut points, peer).await else { continue };
                     let store = |stored| Command::Provide(point.record(&self.shared.key).into(), stored);
                     let pause = if self.ask(store).await.is_some() { RENEWAL } else { RETRY };
                     due.insert(peer, Instant::now() + pause);
@@ -76,12 +83,13 @@ impl Rendezvous<'_> {
     async fn search(&self, found: mpsc::Sender<NodeId>) -> Infallible {
         let mut neighbours = self.neighbours.clone();
         let mut pause = GRACE;
+        let mut points = BTreeMap::new();
         loop {
             sleep(pause.min(RETRY)).await;
             let _ = timeout(pause.saturating_sub(RETRY), neighbours.wait_for(Vec::is_empty)).await;
             pause = (pause * 2).min(RENEWAL);
             for seed in self.seeds.iter().take_while(|_| self.may_be_apart()) {
-                let point = MeetingPoint::new(self.opening, seed);
+                let Some(point) = self.point(&mut points, *seed).await else { continue };
                 let records = self.ask(|records| Command::Providers(point.key, records)).await;
                 let mut records = records.unwrap_or_default();
                 // The newest are the most likely to name a node that is still there.
@@ -92,6 +100,23 @@ impl Rendezvous<'_> {
                 }
             }
         }
+    }
+
+    /// Returns a meeting point from `known`, or computes it on another thread when it is this topic's
+    /// turn. Returns `None` if memory is short, or the runtime shuts down.
+    async fn point(
+        &self,
+        known: &mut BTreeMap<NodeId, MeetingPoint>,
+        absent: NodeId,
+    ) -> Option<MeetingPoint> {
+        if let Some(point) = known.get(&absent) {
+            return Some(*point);
+        }
+        let _turn = self.shared.rendezvous_turns.acquire().await.ok()?;
+        let opening = self.opening.clone();
+        let point = spawn_blocking(move || MeetingPoint::new(&opening, &absent)).await.ok()??;
+        known.insert(absent, point);
+        Some(point)
     }
 
     fn absent(&self) -> Vec<NodeId> {
@@ -116,18 +141,23 @@ impl Rendezvous<'_> {
 }
 
 /// The key in the DHT for a topic and an absent node, and the key that seals its records.
+#[derive(Clone, Copy)]
 struct MeetingPoint {
     key: [u8; 32],
     seal: [u8; 32],
 }
 
 impl MeetingPoint {
-    fn new(opening: &Opening, absent: &NodeId) -> Self {
-        let secret = kdf::extract(absent.as_bytes(), &opening.to_bytes());
-        Self {
+    fn new(opening: &Opening, absent: &NodeId) -> Option<Self> {
+        let cost = Params::new(MEMORY_KIB, PASSES, 1, None).expect("the cost is in range");
+        let mut secret = [0; 32];
+        Argon2::new(Algorithm::Argon2id, Version::V0x13, cost)
+            .hash_password_into(&opening.to_bytes(), absent.as_bytes(), &mut secret)
+            .ok()?;
+        Some(Self {
             key: *kdf::expand_key(&secret, &[b"cs-net meeting point v1"]),
             seal: *kdf::expand_key(&secret, &[b"cs-net meeting seal v1"]),
-        }
+        })
     }
 
     /// Returns a member's record. Its publisher is a key that is used only at this point.
@@ -160,10 +190,21 @@ fn nonce(publisher: &NodeId) -> &[u8; 24] {
 mod tests {
     use super::*;
 
+    /// The value comes from the reference implementation of Argon2, with the cost of PROTOCOL.md.
+    #[test]
+    fn a_meeting_point_has_the_documented_cost() {
+        let absent = SecretKey::from_bytes([1; 32]).node_id();
+        let point = MeetingPoint::new(&Opening::topic("room").unwrap(), &absent).unwrap();
+        let expected = "30fbf7346f1c56a3f0de3722e943872d7a9e77e46e3b566e066f8e4b67c5f783";
+        assert_eq!(data_encoding::HEXLOWER.encode(&point.key), expected);
+    }
+
     #[test]
     fn a_record_shows_its_member_only_with_the_name_and_the_absent_node() {
         let [member, absent, other] = [1, 2, 3].map(|seed| SecretKey::from_bytes([seed; 32]));
-        let at = |name, node: &SecretKey| MeetingPoint::new(&Opening::topic(name).unwrap(), &node.node_id());
+        let at = |name, node: &SecretKey| {
+            MeetingPoint::new(&Opening::topic(name).unwrap(), &node.node_id()).unwrap()
+        };
         let point = at("room", &absent);
         let record = point.record(&member);
         assert_eq!(point.member(&record), Some(member.node_id()));
