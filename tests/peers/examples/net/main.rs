@@ -1,6 +1,7 @@
 //! Compares cs-net with iroh and iroh-gossip on loopback: the time to connect, the throughput of a
 //! stream, and the delay of a broadcast. Both use their default settings, without relays and lookup
-//! services. They take turns, and the results are medians.
+//! services. They take turns, and the results are medians. cs-net always signs its broadcasts.
+//! iroh-gossip runs both without signatures and with an application that signs and checks.
 
 mod ours;
 mod peer;
@@ -8,6 +9,7 @@ mod peer;
 use std::time::{Duration, Instant};
 
 use cs_peers::{Better, Row};
+use rustix::time::{ClockId, clock_gettime};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
@@ -63,8 +65,22 @@ async fn exchange<N: Node>(bytes: usize) -> f64 {
     took
 }
 
-/// Returns the milliseconds until the last node has each message. Another node sends each.
-async fn broadcasts<N: Node>() -> Vec<f64> {
+/// The milliseconds that each message took.
+#[derive(Default)]
+struct Broadcasts {
+    /// Until the last node had it.
+    delays: Vec<f64>,
+    /// On the processors, for all nodes until the next message. That includes late copies.
+    cpu: Vec<f64>,
+}
+
+fn process_cpu_ms() -> f64 {
+    let time = clock_gettime(ClockId::ProcessCPUTime);
+    time.tv_sec as f64 * 1e3 + time.tv_nsec as f64 / 1e6
+}
+
+/// Measures the messages of a new topic. Another node sends each.
+async fn broadcasts<N: Node>(Broadcasts { delays, cpu }: &mut Broadcasts) {
     let (mut nodes, (sender, mut heard)) = (Vec::<N>::new(), unbounded_channel());
     for _ in 0..NODES {
         let mut node = N::bind().await;
@@ -72,8 +88,8 @@ async fn broadcasts<N: Node>() -> Vec<f64> {
         nodes.push(node);
     }
     tokio::time::sleep(SETTLE).await;
-    let mut delays = Vec::new();
     for number in 0..MESSAGES {
+        let cpu_before = process_cpu_ms();
         let began_at = Instant::now();
         nodes[usize::from(number) % NODES].broadcast(vec![number; 100]).await;
         for _ in 1..NODES {
@@ -82,9 +98,9 @@ async fn broadcasts<N: Node>() -> Vec<f64> {
         }
         delays.extend((number >= WARM_UP).then(|| began_at.elapsed().as_secs_f64() * 1e3));
         tokio::time::sleep(Duration::from_millis(20)).await;
+        cpu.extend((number >= WARM_UP).then(|| process_cpu_ms() - cpu_before));
     }
     futures::future::join_all(nodes.into_iter().map(N::close)).await;
-    delays
 }
 
 fn print(row: &str, metric: &str, unit: &str, better: Better, share: f64, both: &mut [Vec<f64>; 2]) {
@@ -97,7 +113,7 @@ fn print(row: &str, metric: &str, unit: &str, better: Better, share: f64, both: 
 
 #[tokio::main]
 async fn main() {
-    let [mut connects, mut rates, mut delays] = <[[Vec<f64>; 2]; 3]>::default();
+    let [mut connects, mut rates] = <[[Vec<f64>; 2]; 2]>::default();
     for _ in 0..CONNECTS {
         connects[0].push(exchange::<ours::Ours>(1).await * 1e3);
         connects[1].push(exchange::<peer::Iroh>(1).await * 1e3);
@@ -108,11 +124,19 @@ async fn main() {
         rates[1].push(STREAM_BYTES as f64 / 1e6 / exchange::<peer::Iroh>(STREAM_BYTES).await);
     }
     print("one stream of 256 MiB", "throughput", "MB/s", Better::More, 0.5, &mut rates);
+    let [mut ours, mut unsigned, mut signed] = <[Broadcasts; 3]>::default();
     for _ in 0..ROUNDS {
-        delays[0].extend(broadcasts::<ours::Ours>().await);
-        delays[1].extend(broadcasts::<peer::Iroh>().await);
+        broadcasts::<ours::Ours>(&mut ours).await;
+        broadcasts::<peer::Iroh>(&mut unsigned).await;
+        broadcasts::<peer::Iroh<true>>(&mut signed).await;
     }
-    for (metric, share) in [("delay, median", 0.5), ("delay, 95th percentile", 0.95)] {
-        print("100 bytes to the last of 20 nodes", metric, "ms", Better::Less, share, &mut delays);
+    for (row, theirs) in [
+        ("100 bytes to the last of 20 nodes", unsigned),
+        ("100 bytes to the last of 20 nodes, both sign", signed),
+    ] {
+        let mut delays = [ours.delays.clone(), theirs.delays];
+        print(row, "delay, median", "ms", Better::Less, 0.5, &mut delays);
+        print(row, "delay, 95th percentile", "ms", Better::Less, 0.95, &mut delays);
+        print(row, "CPU of all nodes", "ms", Better::Less, 0.5, &mut [ours.cpu.clone(), theirs.cpu]);
     }
 }

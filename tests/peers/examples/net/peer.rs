@@ -4,14 +4,15 @@ use futures::StreamExt;
 use iroh::address_lookup::memory::MemoryLookup;
 use iroh::endpoint::{Connection, presets};
 use iroh::protocol::{AcceptError, ProtocolHandler, Router};
-use iroh::{Endpoint, EndpointAddr, RelayMode};
+use iroh::{Endpoint, EndpointAddr, PublicKey, RelayMode, SecretKey, Signature};
 use iroh_gossip::api::{Event, GossipSender};
 use iroh_gossip::{Gossip, TopicId};
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::{Node, answer, ask};
 
-pub struct Iroh {
+/// With `SIGNS`, the application signs each message and checks those of others, as cs-net does.
+pub struct Iroh<const SIGNS: bool = false> {
     router: Router,
     gossip: Gossip,
     known: MemoryLookup,
@@ -30,14 +31,14 @@ impl ProtocolHandler for Answering {
     }
 }
 
-impl Iroh {
+impl<const SIGNS: bool> Iroh<SIGNS> {
     fn addr(&self) -> EndpointAddr {
         let endpoint = self.router.endpoint();
         EndpointAddr::new(endpoint.id()).with_ip_addr(endpoint.bound_sockets()[0])
     }
 }
 
-impl Node for Iroh {
+impl<const SIGNS: bool> Node for Iroh<SIGNS> {
     async fn bind() -> Self {
         let known = MemoryLookup::new();
         let builder =
@@ -69,13 +70,15 @@ impl Node for Iroh {
         tokio::spawn(async move {
             while let Some(Ok(event)) = receiver.next().await {
                 if let Event::Received(message) = event {
-                    let _ = heard.send(message.content[0]);
+                    let content = if SIGNS { verify(&message.content) } else { &message.content };
+                    let _ = heard.send(content[0]);
                 }
             }
         });
     }
 
     async fn broadcast(&self, message: Vec<u8>) {
+        let message = if SIGNS { sign(self.router.endpoint().secret_key(), &message) } else { message };
         self.sender
             .as_ref()
             .expect("it has joined")
@@ -87,4 +90,16 @@ impl Node for Iroh {
     async fn close(self) {
         self.router.shutdown().await.expect("no task has panicked");
     }
+}
+
+fn sign(key: &SecretKey, message: &[u8]) -> Vec<u8> {
+    [&key.public().as_bytes()[..], &key.sign(message).to_bytes(), message].concat()
+}
+
+fn verify(signed: &[u8]) -> &[u8] {
+    let (from, rest) = signed.split_first_chunk().expect("it has a key");
+    let (signature, message) = rest.split_first_chunk().expect("it has a signature");
+    let from = PublicKey::from_bytes(from).expect("the key is valid");
+    from.verify(message, &Signature::from_bytes(signature)).expect("the signature is valid");
+    message
 }
