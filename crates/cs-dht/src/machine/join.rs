@@ -11,6 +11,7 @@
 //!    nodes that join at the same time can form a separate network.
 //!
 //! If no bootstrap peer answers, the node tries again after 2 s. This wait doubles up to 64 s.
+//! A peer that was only introduced may be a client, which never answers. It is tried for a minute.
 //!
 //! If 8 requests in a row get no answer, the node assumes that it is offline. It returns to step 1,
 //! and also asks peers from its routing table.
@@ -22,6 +23,7 @@ use crate::timers::Timer;
 use crate::wire::{Ask, MAX_MESSAGE, Node};
 use alloc::vec::Vec;
 use core::time::Duration;
+use cs_identity::NodeId;
 
 /// Maximum number of bootstrap peers that are remembered.
 const SEEDS_MAX: usize = 64;
@@ -32,6 +34,8 @@ const KNOWN_MAX: usize = 16;
 /// The wait after the first attempt. It doubles up to [`BACKOFF_MAX`].
 const BACKOFF_MIN: Duration = Duration::from_secs(2);
 const BACKOFF_MAX: Duration = Duration::from_secs(64);
+/// Number of attempts that include the introduced peers.
+const INTRODUCED_ATTEMPTS: u32 = 5;
 /// How long a store waits for the first peer. After that, it reports zero replicas. The node keeps
 /// the record, and stores it after joining.
 const FIRST_PEER_LIMIT: Duration = Duration::from_secs(10);
@@ -47,6 +51,8 @@ const RESETTLE_SEEDS: usize = 3;
 #[derive(Debug, Default)]
 pub(crate) struct Join {
     seeds: Vec<Contact>,
+    /// The seeds that nobody has named as bootstrap peers.
+    introduced: Vec<NodeId>,
     stage: Stage,
     retry_at: Duration,
     attempts: u32,
@@ -89,6 +95,13 @@ impl Dht {
         }
     }
 
+    pub(crate) fn join_through_introduced(&mut self, contact: &Contact) {
+        let Join { seeds, introduced, .. } = &self.join;
+        let is_named = seeds.iter().any(|seed| seed.id == contact.id) && !introduced.contains(&contact.id);
+        self.join_through(alloc::vec![contact.clone()]);
+        self.join.introduced.extend((!is_named).then_some(contact.id));
+    }
+
     /// The bytes that a reply needs for its nodes (DHT-27). After its join, a node with a small table
     /// knows the whole network. The length of replies would be no measure, since peers choose that.
     pub(crate) fn room_for_nodes(&self) -> usize {
@@ -103,13 +116,15 @@ impl Dht {
     /// Remembers bootstrap peers, the newest first, with one entry for each peer.
     pub(crate) fn remember_seeds(&mut self, contacts: Vec<Contact>) {
         let me = self.me;
-        let seeds = &mut self.join.seeds;
+        let Join { seeds, introduced, .. } = &mut self.join;
         for mut contact in contacts.into_iter().filter(|contact| contact.id != me).take(SEEDS_MAX) {
             contact.addrs.truncate(SEED_ADDRS_MAX);
             seeds.retain(|known| known.id != contact.id);
+            introduced.retain(|id| *id != contact.id);
             seeds.insert(0, contact);
         }
         seeds.truncate(SEEDS_MAX);
+        introduced.retain(|id| seeds.iter().any(|seed| seed.id == *id));
     }
 
     /// Starts to join, and resets the waits between attempts.
@@ -123,7 +138,10 @@ impl Dht {
     fn call(&mut self) {
         self.timers.clear(self.join.retry_at, Timer::Rejoin);
         let mut nodes: Vec<Node> = Vec::new();
-        for seed in &self.join.seeds {
+        let Join { seeds, introduced, attempts, .. } = &self.join;
+        for seed in
+            seeds.iter().filter(|seed| *attempts < INTRODUCED_ATTEMPTS || !introduced.contains(&seed.id))
+        {
             nodes.extend(seed.addrs.iter().map(|addr| Node { id: seed.id, addr: *addr }));
         }
         nodes.extend(self.seeds(self.table.here()).into_iter().take(KNOWN_MAX));

@@ -215,7 +215,7 @@ impl Dht {
     pub fn introduce(&mut self, now: Duration, contact: &Contact) {
         self.advance_clock(now);
         if self.contacts().is_empty() {
-            return self.join_through(alloc::vec![contact.clone()]);
+            return self.join_through_introduced(contact);
         }
         for addr in &contact.addrs {
             self.consider(Node { id: contact.id, addr: *addr });

@@ -249,6 +249,26 @@ fn nodes_that_joined_through_an_isolated_node_find_the_others() {
     }
 }
 
+/// DHT-16.
+#[test]
+fn a_client_that_was_only_introduced_is_not_called_for_ever_but_a_bootstrap_peer_is() {
+    for is_named in [false, true] {
+        let mut net = Net::new(21);
+        let mut config = net.config();
+        config.mode = Mode::Client;
+        let (node, client) = (net.add(), net.add_with(config));
+        let met = net.contact(client);
+        if is_named {
+            net.with(node, |dht, now| dht.bootstrap(now, vec![met.clone()]));
+        }
+        net.with(node, |dht, now| dht.introduce(now, &met));
+        net.run(2 * MINUTE);
+        let before = net.dht(node).counters().requests_sent;
+        net.run(10 * MINUTE);
+        assert_eq!(net.dht(node).counters().requests_sent > before, is_named);
+    }
+}
+
 /// DHT-16. Devices of one person may join through different peers, and must still find each other.
 #[test]
 fn separate_networks_merge_when_two_of_their_nodes_meet() {
