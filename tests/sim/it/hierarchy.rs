@@ -281,3 +281,23 @@ fn a_clock_that_was_ahead_hides_no_later_state_and_doctor_knows_distant_devices(
     };
     assert!(findings[0].finding.starts_with("It runs"), "{findings:?}");
 }
+
+#[test]
+#[cfg(feature = "long-tests")]
+fn revoked_devices_that_keep_running_leave_the_tree() {
+    let mut world = fleet(7, 26, 0);
+    let (revoked, others): (Vec<usize>, _) = (MANAGER + 1..world.len()).partition(|node| node % 4 == 0);
+    for node in revoked {
+        let revoke = Request::Revoke { space: None, node: world.id(node).to_string() };
+        world.ask(MANAGER, revoke).unwrap().unwrap();
+    }
+    world.run_for(10 * SECOND).unwrap();
+    let (off, on) = others.split_at(others.len() / 2);
+    off.iter().for_each(|node| world.cut_power(*node));
+    world.run_for(3 * MINUTE).unwrap();
+    for &node in on {
+        let states = states(&mut world, node);
+        let is_seen = |other: &&usize| states[&world.id(**other).to_string()].through_others;
+        assert_eq!(off.iter().find(is_seen), None, "n{node}");
+    }
+}

@@ -119,6 +119,9 @@ impl Space {
             }
         }
         self.broadcast.review_link(cx, &mut self.links, &self.neighbours, peer);
+        if before.contains(Rights::READ) && !rights.contains(Rights::READ) {
+            self.census.peer_gone(cx, peer);
+        }
         if is_keeper(before) && !is_keeper(rights) {
             self.with_keepers(cx, |keepers, cx, view, _| keepers.peer_revoked(cx, view, peer));
         }
