@@ -5,10 +5,11 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::process::Command;
 
 use cs_proto::api::Access;
-use cs_tests::internet::{Internet, Kind};
+use cs_tests::internet::{Home, Internet, Kind};
 use cs_tests::real::{Setup, skipped, until};
 
 use crate::lab::{LIMIT, Lab, arrives, become_equal};
+use crate::shell::{Shell, invitation_in};
 
 /// Two namespaces and the cable between them. They are removed at the end.
 struct Cable {
@@ -95,4 +96,57 @@ fn a_node_that_stops_says_goodbye_to_the_local_network() {
     hears(false);
     assert!(node.stop().unwrap().success());
     hears(true);
+}
+
+/// Returns two devices of one home.
+fn neighbours(lab: &Lab, home: &Home) -> [Shell; 2] {
+    [0, 1].map(|at| Shell::new(lab, &format!("device{at}"), &home.hosts()[at]))
+}
+
+/// Shares a new folder, and returns the command that joins it by the code.
+fn offer(shell: &Shell, name: &str) -> String {
+    let said = shell.run(&format!("mkdir {name} && cosync share {name} --detach"));
+    let code = said.split_whitespace().find(|word| word.len() == 11 && word.find('-') == Some(5));
+    format!("cosync join {} {name} --detach", code.expect(&said))
+}
+
+fn block(shell: &Shell, packets: &str) {
+    let chain = "add table inet f; add chain inet f in { type filter hook input priority 0; }";
+    shell.run(&format!("nft '{chain}; add rule inet f in {packets} drop'"));
+}
+
+/// NODE-7.
+#[test]
+fn a_code_is_found_after_an_offer_and_by_a_device_that_missed_its_announcement() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let home = internet.home(Kind::Port, 2).unwrap();
+    let [inviter, joiner] = neighbours(&lab, &home);
+    joiner.run(&offer(&inviter, "notes"));
+    inviter.run(&format!("mkdir photos && cosync share photos --with {}", joiner.run("cosync id").trim()));
+    joiner.run(&offer(&inviter, "music"));
+    block(&joiner, "udp dport 5353");
+    joiner.run(&offer(&inviter, "films"));
+}
+
+#[test]
+fn a_join_names_the_address_and_the_firewall_of_an_inviter_that_does_not_answer() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let home = internet.home(Kind::Port, 2).unwrap();
+    let [inviter, joiner] = neighbours(&lab, &home);
+    block(&inviter, "udp dport != 5353 ct state new");
+    let said = joiner.try_run(&format!("{} --timeout 8s", offer(&inviter, "notes"))).unwrap_err();
+    assert!(said.contains(&format!("{}:", home.hosts()[0].v4()[0])) && said.contains("firewall"), "{said}");
+}
+
+#[test]
+fn an_invitation_has_the_real_address_of_a_machine_with_many_bridges() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let home = internet.home(Kind::Port, 2).unwrap();
+    let [inviter, joiner] = neighbours(&lab, &home);
+    for at in 0..14 {
+        inviter
+            .run(&format!("ip link add b{at} up type bridge && ip addr add 10.0.0.{}/32 dev b{at}", at + 1));
+    }
+    let said = inviter.run("mkdir notes && cosync share notes --detach --no-lan");
+    joiner.run(&format!("cosync join {} notes --detach --no-lan", invitation_in(&said).unwrap()));
 }

@@ -108,3 +108,26 @@ fn keep_names_the_router_as_the_cause_and_works_by_a_code_once_the_server_is_a_h
     assert_eq!(code.len(), 11, "{invited}");
     server.run(&format!("cosync keep {code} --room 1G"));
 }
+
+#[test]
+fn a_device_with_only_ipv6_joins_through_the_server_and_its_own_hub_stays_its_own() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let rented = ["team", "other"].map(|name| (name, internet.public(name, 1)));
+    let [team, other] = rented.each_ref().map(|(name, host)| Shell::new(&lab, name, host));
+    let homes = [("lead", Kind::Port), ("reader", Kind::Six)]
+        .map(|(name, kind)| (name, internet.home(kind, 1).unwrap()));
+    let [lead, reader] = homes.each_ref().map(|(name, home)| Shell::new(&lab, name, &home.hosts()[0]));
+    let attach = |server: &Shell| {
+        format!("cosync attach {}", invitation_in(&server.run("cosync serve --room 1G --detach")).unwrap())
+    };
+    lead.run("mkdir notes && cosync share notes --detach");
+    lead.run(&attach(&team));
+    let invited = lead.run("cosync invite --read-only");
+    reader.run(&format!("cosync join {} notes --detach", invitation_in(&invited).unwrap()));
+
+    reader.run(&format!("{} --hub-only", attach(&other)));
+    lead.run("echo later >notes/a");
+    reader.until("cat notes/a", "later");
+    let used = lead.run("cosync net");
+    assert!(!used.contains(&other.run("cosync id")[..8]), "{used}");
+}

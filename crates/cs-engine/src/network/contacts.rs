@@ -81,3 +81,16 @@ pub(crate) fn load(cx: &Context) -> Vec<Contact> {
     };
     contacts.into_iter().filter_map(contact).collect()
 }
+
+/// Returns one contact for each node that an invitation or a recovery key names.
+pub(crate) fn named<'a>(nodes: impl IntoIterator<Item = &'a (NodeId, SocketAddr)>) -> Vec<Contact> {
+    let mut contacts: Vec<Contact> = Vec::new();
+    for &(id, addr) in nodes {
+        match contacts.iter_mut().find(|it| it.id == id) {
+            Some(contact) if contact.addrs.contains(&addr) => {}
+            Some(contact) => contact.addrs.push(addr),
+            None => contacts.push(Contact { id, addrs: vec![addr] }),
+        }
+    }
+    contacts
+}

@@ -185,14 +185,19 @@ impl Discovery {
     }
 
     /// Returns nodes that an invitation may name: bootstrap nodes, and hubs that pass on signals to
-    /// this one.
+    /// this one. Their public addresses of the other family follow at the end.
     pub(crate) fn bootstrap_nodes(&self) -> Vec<(NodeId, SocketAddr)> {
         let homes = self.hubs.homes().filter(|hub| self.connected.contains(&hub.id));
         let mut nodes: Vec<(NodeId, SocketAddr)> = Vec::new();
+        let mut others = Vec::new();
         for contact in self.bootstrap.iter().chain(homes) {
             let is_new = !nodes.iter().any(|(id, _)| *id == contact.id);
-            nodes.extend(contact.addrs.first().filter(|_| is_new).map(|addr| (contact.id, *addr)));
+            let Some(first) = contact.addrs.first().filter(|_| is_new) else { continue };
+            let other = contact.addrs.iter().find(|it| it.is_ipv4() != first.is_ipv4() && is_global(it.ip()));
+            nodes.push((contact.id, *first));
+            others.extend(other.map(|addr| (contact.id, *addr)));
         }
+        nodes.extend(others);
         nodes
     }
 

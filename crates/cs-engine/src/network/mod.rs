@@ -12,7 +12,7 @@
 //! - `relays` finds relays that do not work.
 
 mod announcing;
-mod contacts;
+pub(crate) mod contacts;
 pub(crate) mod dht;
 mod dialling;
 pub(crate) mod discovery;

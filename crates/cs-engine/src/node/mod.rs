@@ -50,7 +50,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cs_dht::Contact;
 use cs_folder::{Event as FolderEvent, Why};
 use cs_identity::{NodeId, SecretKey, SpaceId};
 use cs_proto::api::{Call, Problem, ProblemCode};
@@ -64,6 +63,7 @@ use crate::base::event::Event;
 use crate::base::fault::Fault;
 use crate::base::ports::{CommandId, Effect, Input, Moved, Output};
 use crate::base::troubles::{Of, Trouble};
+use crate::network::contacts;
 use crate::network::discovery::{Discovery, Found};
 use crate::network::{public_hubs, relays};
 use crate::node::commands::{Creating, Deferred, Waits};
@@ -603,6 +603,7 @@ impl Node {
                     }
                 }
                 None => {
+                    join.unanswered = Some(addrs.clone());
                     self.discovery.dial(&mut self.cx, peer, addrs.clone());
                     self.discovery.look_up(&mut self.cx, peer);
                 }
@@ -618,9 +619,7 @@ impl Node {
             Means::Code(_) => return self.discovery.codes_changed(self.cx.now),
         };
         let (inviter, addrs) = (ticket.inviter, ticket.addrs.clone());
-        let nodes =
-            ticket.bootstrap.iter().map(|(id, addr)| Contact { id: *id, addrs: vec![*addr] }).collect();
-        self.discovery.bootstrap_from(&mut self.cx, nodes);
+        self.discovery.bootstrap_from(&mut self.cx, contacts::named(&ticket.bootstrap));
         self.introductions.changed(self.cx.now);
         self.candidate(inviter, addrs, Option::is_none);
     }

@@ -5,7 +5,7 @@
 //! about a space go to that space. This module handles the others: hellos, invitations, codes and
 //! joins.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ use crate::base::ports::SessionId;
 use crate::node::clocks::{self, JUMP_MS, TheirClock};
 use crate::node::joining::entering::Entry;
 use crate::node::joining::invitations::Invitation;
-use crate::node::joining::{Joining, recovery_keys, welcoming};
+use crate::node::joining::{Joining, asking, recovery_keys, welcoming};
 use crate::node::machine::PeerFault;
 use crate::node::people::{builds, vouching};
 use crate::node::serving::places;
@@ -57,6 +57,8 @@ pub(crate) struct Peer {
     /// The bytes that it has sent since they were last counted for `health`.
     pub(crate) received: u64,
     pub(crate) need: Need,
+    /// The rendezvous keys that it was asked for and has not answered, in order.
+    pub(crate) asked_codes: VecDeque<[u8; 32]>,
 }
 
 impl Peer {
@@ -97,6 +99,7 @@ impl Node {
                 time_asked_at: None,
                 received: 0,
                 need: Need::default(),
+                asked_codes: VecDeque::new(),
             },
         );
         self.discovery.connected(&mut self.cx, peer, addr);
@@ -145,7 +148,8 @@ impl Node {
             .filter_map(|space| space.links.get_mut(&peer))
             .for_each(|it| it.is_near = true);
         let offers = |sought: &[u8; 32]| codes.iter().any(|code| sought.starts_with(code));
-        self.candidate(peer, addrs, |sought| sought.as_ref().is_none_or(offers));
+        self.candidate(peer, addrs.clone(), |sought| sought.as_ref().is_none_or(offers));
+        asking::ask(self, peer, &addrs);
     }
 
     pub(crate) fn address_observed(&mut self, addr: SocketAddr) {
@@ -497,6 +501,9 @@ impl Node {
 
     fn on_code_answer(&mut self, peer: NodeId, answer: &[u8]) {
         let Some(&Peer { session, exporter, .. }) = self.peers.get(&peer) else { return };
+        if let Some(offered) = asking::answered(self, &peer) {
+            return self.candidate(peer, Vec::new(), |sought| *sought == Some(offered));
+        }
         if answer.is_empty() {
             if let Some(at) = self.joins.iter().position(|join| join.doubts(&peer)) {
                 self.cx.outbox.answer(self.joins.remove(at).command, Err(Joining::slip()));
@@ -562,6 +569,9 @@ impl Node {
     }
 
     fn on_refused(&mut self, peer: NodeId, why: Refusal, has_other_purpose: bool) {
+        if asking::answered(self, &peer).is_some() {
+            return;
+        }
         let Some(at) = self.joins.iter().position(|j| j.concerns(&peer)) else {
             return self.recovery_refused(&peer);
         };

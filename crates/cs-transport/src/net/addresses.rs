@@ -49,9 +49,14 @@ pub(crate) fn of_machine() -> Vec<IpAddr> {
     if let Ok(interfaces) = if_addrs::get_if_addrs() {
         return interfaces.iter().map(if_addrs::Interface::ip).collect();
     }
+    default_sources().chain([Ipv4Addr::LOCALHOST.into()]).collect()
+}
+
+/// Returns the sources of the default routes.
+fn default_sources() -> impl Iterator<Item = IpAddr> {
     // No network has the addresses for documentation (RFC 5737, RFC 3849).
     let distant = [Ipv4Addr::new(192, 0, 2, 1).into(), Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into()];
-    distant.into_iter().filter_map(source_toward).chain([Ipv4Addr::LOCALHOST.into()]).collect()
+    distant.into_iter().filter_map(source_toward)
 }
 
 /// Returns the address from which the system would send to `ip`. Sends nothing.
@@ -63,8 +68,8 @@ fn source_toward(ip: IpAddr) -> Option<IpAddr> {
 }
 
 /// Returns the addresses at which others on the network can reach this one. For a wildcard, these
-/// are the addresses of all interfaces, with loopback last. Link-local IPv6 is left out, because
-/// others do not know its scope.
+/// are the addresses of all interfaces. Those of the default routes are first, since users of the list cut it,
+/// and loopback is last. Link-local IPv6 is left out, because others do not know its scope.
 pub(crate) fn reachable(bound: SocketAddr) -> Vec<SocketAddr> {
     if !bound.ip().is_unspecified() {
         return vec![bound];
@@ -77,7 +82,8 @@ pub(crate) fn reachable(bound: SocketAddr) -> Vec<SocketAddr> {
         })
         .map(|ip| SocketAddr::new(ip, bound.port()))
         .collect::<Vec<_>>();
-    found.sort_by_key(|address| (address.ip().is_loopback(), *address));
+    let first = Vec::from_iter(default_sources());
+    found.sort_by_key(|address| (address.ip().is_loopback(), !first.contains(&address.ip()), *address));
     found.dedup();
     found
 }

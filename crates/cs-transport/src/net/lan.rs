@@ -148,6 +148,8 @@ impl LanDiscovery {
         let host = format!("{name}.local.");
         let info = ServiceInfo::new(SERVICE, &name, &host, "", port, txt).map_err(|_| LanError::Malformed)?;
         let mut info = info.enable_addr_auto();
+        // No other node has this name. A probe would take this node's next texts for a conflict, and rename it.
+        info.set_requires_probe(false);
         info.set_host_ttl(ADDRESS_TTL_S).map_err(|_| LanError::Malformed)?;
         let full_name = info.get_fullname().to_owned();
         self.daemon.register(info).map_err(|_| LanError::Unavailable)?;

@@ -178,11 +178,13 @@ pub(crate) fn on_news(node: &mut Node, now: Duration, meeting: u64, news: Intern
 pub(crate) fn on_message(node: &mut Node, from: NodeId, what: Introducing) {
     let Node { cx, spaces, peers, discovery, introductions, .. } = node;
     let Some(peer) = peers.get(&from) else { return };
-    let is_reader =
-        spaces.values().any(|space| space.replica.members.rights_of(cx, &from).contains(Rights::READ));
+    let has = |right| spaces.values().any(|space| space.replica.members.rights_of(cx, &from).contains(right));
+    let (is_reader, is_manager) = (has(Rights::READ), has(Rights::MANAGE));
     introductions.changed(cx.now);
     match what {
-        Introducing::Places(places) if is_reader => introductions.places.take(cx, discovery, places),
+        Introducing::Places(places) if is_reader => {
+            introductions.places.take(cx, discovery, places, is_manager)
+        }
         Introducing::Offers(offers) => on_offers(node, from, is_reader, offers),
         Introducing::Declined(id) => node.invitations.note_declined(cx, &id, from),
         Introducing::Attach(proof) => {

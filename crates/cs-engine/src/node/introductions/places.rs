@@ -22,7 +22,7 @@ const ADDRS_MAX: usize = 4;
 /// The most places that wait until their node is known as a member.
 const WAITING_MAX: usize = 64;
 
-/// Members can name hubs only while this device knows fewer than this.
+/// Managers can name hubs only while this device knows fewer than this.
 const HUBS_MAX: usize = 16;
 
 /// The places that were sent and received.
@@ -68,13 +68,19 @@ impl Places {
         }
     }
 
-    /// Takes the places that a member sent.
-    pub(super) fn take(&mut self, cx: &mut Context, discovery: &mut Discovery, places: Vec<Place>) {
+    /// Takes the places that a member sent. A hub learns the addresses of its users, so only a manager names one.
+    pub(super) fn take(
+        &mut self,
+        cx: &mut Context,
+        discovery: &mut Discovery,
+        places: Vec<Place>,
+        is_manager: bool,
+    ) {
         for Place { node, mut addrs, is_named_hub, .. } in places {
             let Some(id) = NodeId::from_bytes(&node.0).ok().filter(|id| *id != cx.me) else { continue };
             addrs.truncate(ADDRS_MAX);
             let known = discovery.hubs.known();
-            if is_named_hub && known.len() < HUBS_MAX && known.iter().all(|hub| hub.id != id) {
+            if is_named_hub && is_manager && known.len() < HUBS_MAX && known.iter().all(|hub| hub.id != id) {
                 discovery.bootstrap_from(cx, vec![Contact { id, addrs: addrs.clone() }]);
             }
             if self.waiting.len() >= WAITING_MAX {

@@ -11,6 +11,7 @@
 //! `entering` creates the space. `recovery` joins without
 //! an inviter, by one of the `recovery_keys`.
 
+pub(crate) mod asking;
 pub(crate) mod entering;
 pub(crate) mod invitations;
 pub(crate) mod recovery;
@@ -92,6 +93,9 @@ pub(crate) struct Joining {
     /// The peer that has said that its space uses the BitTorrent DHT (NODE-88).
     pub(crate) internet_by: Option<NodeId>,
     pub(crate) deadline: Duration,
+    /// The addresses of the last peer that was found and dialled, until it answers.
+    pub(crate) unanswered: Option<Vec<SocketAddr>>,
+    asking: asking::Asking,
     stage: Stage,
     /// The number of proofs that each peer got.
     proofs: BTreeMap<NodeId, usize>,
@@ -117,6 +121,8 @@ impl Joining {
             again: None,
             internet_by: None,
             deadline: now + time_limit(limit_s),
+            unanswered: None,
+            asking: asking::Asking::new(now),
             stage,
             proofs: BTreeMap::new(),
             last: None,
@@ -169,6 +175,7 @@ impl Joining {
         if !self.concerns(&peer) {
             return None;
         }
+        self.unanswered = None;
         match &self.means {
             Means::Invitation(ticket) => {
                 self.stage = Stage::Shown(peer);
@@ -385,6 +392,14 @@ impl Joining {
                 ProblemCode::Unreachable,
                 "The device that offers this code disconnected before it admitted this one.",
                 again,
+            ),
+            (None, Means::Code(_)) if self.unanswered.is_some() => Problem::new(
+                ProblemCode::Unreachable,
+                format!(
+                    "The device that offers this code was found, but does not answer at {}.",
+                    list(self.unanswered.as_deref().unwrap_or_default())
+                ),
+                "If cosync still runs there, a firewall is likely. Let that UDP port in, and join again: the code is not spent.",
             ),
             (None, Means::Code(code)) if !slips::is_checked(code) => Problem::new(
                 ProblemCode::Unreachable,

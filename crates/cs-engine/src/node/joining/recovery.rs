@@ -14,7 +14,6 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cs_dht::Contact;
 use cs_folder::RelPath;
 use cs_identity::control::{ControlGraph, Statement};
 use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed, SpaceId};
@@ -32,6 +31,7 @@ use crate::base::fault::Fault;
 use crate::base::key::Key;
 use crate::base::ports::{CommandId, SessionId};
 use crate::files::selection::Selection;
+use crate::network::contacts;
 use crate::node::Node;
 use crate::node::joining::entering::Entry;
 use crate::node::joining::recovery_keys::{meeting_point, read_label};
@@ -399,9 +399,8 @@ impl Node {
             // The secret alone names nobody, until a label is read. A bootstrap node may be a keeper.
             *has_addrs = !key.spaces.is_empty();
             let named = if *has_addrs { key.keepers.clone() } else { self.discovery.bootstrap_nodes() };
-            let node = |(id, addr): &(NodeId, SocketAddr)| Contact { id: *id, addrs: vec![*addr] };
             self.discovery
-                .bootstrap_from(&mut self.cx, key.keepers.iter().chain(&key.bootstrap).map(node).collect());
+                .bootstrap_from(&mut self.cx, contacts::named(key.keepers.iter().chain(&key.bootstrap)));
             named.iter().for_each(|(keeper, addr)| self.discovery.learn(&mut self.cx, *keeper, &[*addr]));
             keepers.extend(named.iter().map(|(keeper, _)| keeper));
         }
