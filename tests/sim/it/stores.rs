@@ -438,6 +438,23 @@ fn each_lost_or_damaged_object_costs_at_most_its_own_file() {
     }
 }
 
+/// A repair writes a second object for a shard. Its name may be before or after that of the damaged one.
+#[test]
+fn a_reader_finds_the_repaired_object_beside_the_damaged_one() {
+    let mut backup = Backup::new(7540, BUCKET, &[]);
+    let whole = backup.world.store(BUCKET).objects.clone();
+    for nonce in ["0", "f"].map(|digit| digit.repeat(16)) {
+        let mut objects = whole.clone();
+        for (name, mut damaged) in whole.clone().into_iter().filter(|(_, it)| it.bytes.len() > SIZE) {
+            damaged.bytes[SIZE / 2] ^= 1;
+            objects.insert(format!("{}{nonce}", &name[..name.len() - 16]), damaged);
+        }
+        assert!(objects.len() > whole.len());
+        backup.world.store(BUCKET).objects = objects;
+        assert!(backup.read(|world| cat(world, 1, "work", None)) == Some(work()), "{nonce}");
+    }
+}
+
 #[test]
 fn a_recovery_reports_lost_pages_and_gives_the_rest() {
     let mut backup = Backup::new(7522, BUCKET, &[]);

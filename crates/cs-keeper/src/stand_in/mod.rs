@@ -96,6 +96,8 @@ pub struct StandIn {
     quiet_at: Option<Duration>,
     /// The questions that wait for a look.
     held: VecDeque<Keeping>,
+    /// The segments that were read to choose among their objects, with the number of those.
+    checked: BTreeSet<(Segment, usize)>,
     in_use: BTreeSet<Segment>,
     /// The reviews that are answered when the log is whole again.
     reviewed: Vec<(u64, bool)>,
@@ -124,6 +126,7 @@ impl StandIn {
             changed_at: now,
             quiet_at: None,
             held: VecDeque::new(),
+            checked: BTreeSet::new(),
             in_use: BTreeSet::new(),
             reviewed: Vec::new(),
             offered: None,
@@ -145,6 +148,7 @@ impl StandIn {
     /// Takes a message that the device sends to this keeper.
     pub fn handle_input(&mut self, device: &mut dyn Device, what: Keeping) {
         match what {
+            Keeping::Read { object, .. } if self.awaits_check(&object.0) => self.held.push_back(what),
             Keeping::Read { number, object, offset, length, .. } => {
                 self.read(device, number, object.0, offset, length)
             }
@@ -369,6 +373,28 @@ impl StandIn {
         self.state.site.outbox.push_back(Output::Message(what));
     }
 
+    /// A repair leaves the damaged object beside the new one, and only the device that made it knows which is which.
+    /// So if several objects may have a shard, a look reads them first. Returns whether that look is still to end.
+    fn awaits_check(&mut self, object: &[u8; 32]) -> bool {
+        let (Some((_, Some(shard))), segment) = (parse_name(object), shard_name(object, 0)) else {
+            return false;
+        };
+        let mut objects = self.state.shelf.objects(&self.state.site, &segment);
+        objects.retain(|(_, shards, is_intact)| *is_intact && shards & 1 << shard != 0);
+        if objects.len() < 2 {
+            return false;
+        }
+        if self.checked.insert((segment, objects.len())) {
+            self.survey();
+            self.next.doubted.insert(segment);
+        }
+        self.look
+            .iter()
+            .map(|look| &look.plan)
+            .chain([&self.next])
+            .any(|plan| plan.doubted.contains(&segment))
+    }
+
     fn read(&mut self, device: &mut dyn Device, number: u32, object: [u8; 32], offset: u32, length: u32) {
         let (State { site, shelf, .. }, segment) = (&self.state, shard_name(&object, 0));
         let Some((_, Some(shard))) = parse_name(&object) else {
@@ -483,6 +509,9 @@ impl StandIn {
                 Keeping::Find { number, names, .. } => {
                     let chunks = self.state.shelf.find(device, &self.state.site, &names);
                     self.send(Keeping::Found { number, chunks });
+                }
+                Keeping::Read { number, object, offset, length, .. } => {
+                    self.read(device, number, object.0, offset, length)
                 }
                 Keeping::Renew { segments, is_last } => {
                     self.in_use.extend(split_ids(&segments));
