@@ -112,6 +112,7 @@ fn a_check_fails_for_a_damaged_old_version_that_another_backup_has() {
     let old = Vec::from_iter(world.store(BUCKET).objects.keys().filter(|it| it.contains("/data/")).cloned());
     ["work", "a/first"].iter().for_each(|name| save(world, name));
     days_later(world, 8);
+    check(world, None, CheckQuery::ALL);
     let objects = world.store(BUCKET).objects.iter_mut().filter(|(name, _)| old.contains(name));
     objects.for_each(|(_, object)| *object.bytes.last_mut().unwrap() ^= 1);
     let damaged = check(world, None, CheckQuery::ALL).checked.into_iter().filter(|it| it.damaged);
@@ -152,8 +153,10 @@ fn after_a_move_no_device_uses_the_original_and_the_copy_catches_up() {
     agree(world, 1).unwrap();
     *world.store(NEW) = world.store(BUCKET).clone();
     save(world, "between");
+    assert!(check(world, None, CheckQuery::ALL).backups[0].verified_unix_ms.is_some());
     attach_with(world, NEW, build!(AttachStore { is_move: true })).unwrap();
     world.run_for(MINUTE).unwrap();
+    assert_eq!(status(world, 0, NEW).1.verified_unix_ms, None);
     world.store(BUCKET).requests = 0;
     world.run_for(5 * MINUTE).unwrap();
     assert_eq!(world.store(BUCKET).requests, 0);

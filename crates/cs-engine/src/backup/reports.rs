@@ -61,8 +61,8 @@ impl Reports {
             return;
         }
         let row = minicbor::to_vec(&report).expect("writing to a vector cannot fail");
-        if (before.operations, &before.keys, before.verified)
-            == (report.operations, &report.keys, report.verified)
+        if (before.operations, &before.keys, before.verified, before.doubted_unix_ms)
+            == (report.operations, &report.keys, report.verified, report.doubted_unix_ms)
         {
             cx.store.jot_local(&key(space, backup), &row);
         } else {
@@ -70,6 +70,13 @@ impl Reports {
         }
         self.all.insert(backup, report);
         self.sent.retain(|(of, _)| *of != backup);
+    }
+
+    /// Notes that a store is at another place, where no check has read it.
+    pub(crate) fn note_moved(&mut self, cx: &mut Context, space: &SpaceId, store: NodeId) {
+        let mut report = self.of(BackupId::Store(store));
+        report.doubted_unix_ms = Some(cx.unix_ms());
+        self.set(cx, space, BackupId::Store(store), report);
     }
 
     /// Takes what is newer in the report of another device.
@@ -89,9 +96,16 @@ impl Reports {
         let verified = mine.verified.into_iter().chain(theirs.verified).filter(|(at, _)| is_past(at)).max();
         let complete_unix_ms =
             mine.complete_unix_ms.into_iter().chain(theirs.complete_unix_ms).filter(is_past).max();
+        let doubted_unix_ms =
+            mine.doubted_unix_ms.into_iter().chain(theirs.doubted_unix_ms).filter(is_past).max();
         let seen = |it: &BackupReport| Some(it.seen_unix_ms).filter(is_past);
         let newer = if seen(&theirs) > seen(&mine) { theirs } else { mine };
-        self.set(cx, &replica.id, backup, build!(BackupReport { verified, complete_unix_ms, ..newer }));
+        self.set(
+            cx,
+            &replica.id,
+            backup,
+            build!(BackupReport { verified, doubted_unix_ms, complete_unix_ms, ..newer }),
+        );
     }
 
     /// Sends each connected device the reports that it has not got. It must know the same keepers.

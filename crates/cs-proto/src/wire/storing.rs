@@ -98,6 +98,9 @@ pub struct BackupReport {
     /// When a check last read it, and how many millionths of it. 0 means that old versions are lost.
     #[n(4)]
     pub verified: Option<(u64, u32)>,
+    /// When it last moved, or a check found damage. Earlier checks no longer count.
+    #[n(5)]
+    pub doubted_unix_ms: Option<u64>,
 }
 
 impl BackupReport {

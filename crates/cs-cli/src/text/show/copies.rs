@@ -71,14 +71,16 @@ fn verdicts(safety: &Safety) -> String {
         files => format!("no, {} not", count(files, "file", "files")),
     };
     let second = unless(safety.only_here + safety.unaccounted);
+    let owed = safety.backups.iter().map(|it| it.lacking_versions).max().unwrap_or(0);
     let backup = match safety.not_backed_up {
         None => "no".to_owned(),
         Some(0) if safety.why_not_backed_up.is_some() => "not in each backup".to_owned(),
+        Some(0) if owed > 0 => "not all old versions".to_owned(),
         Some(files @ 1..) if files == safety.backup_unknown => "not known".to_owned(),
         Some(files) => unless(files),
     };
     let why = safety.why_not_backed_up.as_ref().map_or(String::new(), |why| format!(". {}", printable(why)));
-    let old = match safety.old_versions_lacking {
+    let old = match safety.old_versions_lacking.max(owed) {
         0 => String::new(),
         lacking => format!("Old versions:      keepers lack {lacking}. A device that has them sends them.\n"),
     };
@@ -112,6 +114,7 @@ pub(crate) fn single_backup(backup: &SingleBackup, now_ms: u64) -> String {
             return format!("{name}: {reach}no recovery key opens it yet");
         }
         (Some(0), _) if backup.reach != BackupReach::Connected => "had every file".to_owned(),
+        (Some(0), _) if backup.has_lost_versions => "has the present files".to_owned(),
         (Some(0), _) => "complete".to_owned(),
         (Some(files), Some(then)) => format!("{}, last complete {then}", lacks(files)),
         (Some(files), None) => lacks(files),

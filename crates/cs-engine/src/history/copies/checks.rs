@@ -279,6 +279,10 @@ impl Check {
         (self.share > 0.0 && keepers.iter().all(is_intact)).then(|| (self.share * 1e6).round() as u32)
     }
 
+    pub(super) fn found_loss(&self, keepers: &[NodeId]) -> bool {
+        self.keepers.iter().any(|(id, it)| it.has_lost && keepers.contains(id))
+    }
+
     pub(super) fn has_proved(&self, device: &NodeId, version: &OpId) -> bool {
         let prover = self.proving.as_ref().and_then(|proving| proving.devices.get(device));
         prover.is_some_and(|prover| prover.proved.contains(version))

@@ -23,6 +23,8 @@ impl View<'_> {
                 report.operations == Some(self.summary.operations.into()) && self.unshared().is_empty();
             let seen = backup.keepers(members).into_iter().filter_map(|it| Some(self.seen.of(&it)?.unix_ms));
             let keys = report.keys.iter().filter_map(|key| NodeId::from_bytes(&key.0).ok());
+            let verified =
+                report.verified.filter(|(unix_ms, ppm)| *ppm > 0 && Some(*unix_ms) > report.doubted_unix_ms);
             build!(SingleBackup {
                 store: backup.store().map(|store| store.to_string()),
                 name: self.name_of(cx, backup),
@@ -40,8 +42,8 @@ impl View<'_> {
                 has_lost_versions: report.has_lost_versions(),
                 lacking_versions: self.owed_by(backup).len() as u64,
                 lacking_example: self.owed_by(backup).iter().min().map(show),
-                verified_unix_ms: report.verified.filter(|(_, ppm)| *ppm > 0).map(|(unix_ms, _)| unix_ms),
-                verified_ppm: report.verified.map_or(0, |(_, ppm)| ppm),
+                verified_unix_ms: verified.map(|(unix_ms, _)| unix_ms),
+                verified_ppm: verified.map_or(0, |(_, ppm)| ppm),
             })
         };
         BackupId::all(members).into_iter().map(describe).collect()
@@ -83,6 +85,9 @@ impl View<'_> {
         if summaries.any(|it| it.control == self.summary.control && !it.scanning) {
             let keys = members.valid_recovery_keys().into_iter().rev().take(BackupReport::MAX_KEYS);
             report.keys = keys.map(|key| Key32(*key.as_bytes())).collect();
+        }
+        if self.check.is_some_and(|check| check.found_loss(&keepers)) {
+            report.doubted_unix_ms = Some(cx.unix_ms());
         }
         let Some(operations) = lag.operations else { return report };
         report.seen_unix_ms = lag.unix_ms;

@@ -315,6 +315,11 @@ fn finish(node: &mut Node, area: Area, terms: StoreTerms) -> Result<(), Problem>
             .try_for_each(|it| space.state(cx, it))?;
         space.admit(cx, area.keeper(), None, None, None)?;
     }
+    if terms.moves > before.terms.moves
+        || before.is_agreed && terms.place.address != before.terms.place.address
+    {
+        space.keepers.reports.note_moved(cx, &area.space, area.keeper());
+    }
     stores::keep(cx, &area, Some(&StoreRecord { terms, is_agreed: true, ..before }));
     (node.stores.is_review_due, space.keepers.stores.wants_survey) = (true, true);
     Ok(())
