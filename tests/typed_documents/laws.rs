@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::devices::Devices;
-use crate::restart;
+use crate::{LIMIT, restart};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -224,11 +224,19 @@ fn each_edit_is_undone_and_redone_while_others_type() {
         restart(&mut devices.world, 0);
         let mut states = vec![json!(Page::default())];
         for step in 0..40 {
-            let mut page = devices.read(0);
-            change(&mut page, &mut chance, &mark(step));
-            devices.save(0, &page);
-            assert_eq!(json!(*devices.read::<Page>(0)), json!(*page));
-            states.extend(page.patches().unwrap().first().map(|_| json!(*page)));
+            let (mut stored, mut patches, mut state) = (devices.stored(0), Vec::new(), Value::Null);
+            for part in 0..[1, 8][chance.index(2)] {
+                let mut page = Snapshot::new(stored.clone()).unwrap();
+                change(&mut page, &mut chance, &mark(8 * step + part));
+                assert!(page.patches().unwrap().iter().all(|patch| patch.apply(&mut stored.value)));
+                patches.extend(page.patches().unwrap());
+                state = json!(*page);
+            }
+            if states.last() != Some(&state) {
+                devices.apply(0, None, patches);
+                assert_eq!(json!(*devices.read::<Page>(0)), state);
+                states.push(state);
+            }
             devices.apply(
                 1,
                 None,
@@ -255,12 +263,10 @@ fn a_default_counts_once_and_competes_with_no_value() {
         for node in 0..3 {
             devices.world.partition(|other| other == node);
             devices.disturb(&mut chance, node);
+            // The last device has a newer program.
+            let tag = ["none", "none", "newer"][node];
             let kinds = [("/body", ValueKind::Text), ("/likes", ValueKind::Counter)];
-            devices.apply(
-                node,
-                None,
-                default(json!({ "body": "Welcome", "likes": 5, "tag": "none" }), &kinds),
-            );
+            devices.apply(node, None, default(json!({ "body": "Welcome", "likes": 5, "tag": tag }), &kinds));
             devices.edit(node, |note: &mut Note| {
                 note.body.push('!');
                 note.likes += 1;
@@ -316,4 +322,94 @@ fn a_program_types_ahead_of_the_changes_that_it_has_not_shown() {
         devices.meet();
     }
     assert_eq!(devices.stored(2).value, "xxx-abc");
+}
+
+fn patch(json: Value) -> Vec<Patch> {
+    vec![serde_json::from_value(json).unwrap()]
+}
+
+#[test]
+fn what_two_devices_rename_restore_or_bring_back_at_once_is_there_once() {
+    let value = json!({ "likes": 5, "in": { "body": "hi", "list": [1], "none": [] } });
+    let kinds = json!({ "/likes": "counter", "/in/body": "text" });
+    for seed in seeds(1, 2) {
+        let (mut devices, mut chance) = (Devices::new(seed), Chance::new(seed, "faults"));
+        for action in ["rename", "restore", "undo"] {
+            let (path, to) = (action.to_owned(), format!("{action}d"));
+            devices.path.clone_from(&path);
+            devices.apply(
+                0,
+                None,
+                patch(json!({ "op": "set", "place": "", "value": value, "kinds": kinds })),
+            );
+            if action == "restore" {
+                devices.apply(0, None, vec![Patch::Remove { place: String::new() }]);
+            }
+            devices.world.converge(LIMIT).unwrap();
+            for node in [0, 1] {
+                devices.world.partition(|other| other == 0);
+                if chance.index(2) == 0 {
+                    restart(&mut devices.world, node);
+                }
+                let path = path.clone();
+                if action == "rename" {
+                    devices.call(node, Call::RenameDocument(build!(RenameDocument { path, to: to.clone() })));
+                    devices.path.clone_from(&to);
+                } else if action == "restore" {
+                    devices
+                        .world
+                        .ask(node, Request::Restore { space: None, path, version: None })
+                        .unwrap()
+                        .unwrap();
+                } else {
+                    devices.apply(
+                        node,
+                        None,
+                        ["/likes", "/in"].map(|it| Patch::Remove { place: it.into() }).into(),
+                    );
+                    devices.turn(node, Call::Undo);
+                }
+            }
+            devices.meet();
+            assert_eq!((devices.stored(2).value, devices.conflicts(2)), (value.clone(), vec![]), "{action}");
+        }
+    }
+}
+
+#[test]
+fn a_place_that_is_set_keeps_its_kind_and_different_defaults_do_not_add_up() {
+    let mut devices = Devices::new(3);
+    devices.apply(
+        0,
+        None,
+        default(json!({ "n": 5, "w": [0] }), &[("/n", ValueKind::Counter), ("/w", ValueKind::Whole)]),
+    );
+    devices.meet();
+    devices.world.partition(|node| node == 0);
+    for node in [0, 1] {
+        devices.apply(node, None, patch(json!({ "op": "set", "place": "/n", "value": 6 })));
+        devices.apply(node, None, patch(json!({ "op": "set", "place": "/w", "value": [node + 1] })));
+        devices.apply(node, None, patch(json!({ "op": "default", "place": "/d", "value": [node] })));
+    }
+    devices.meet();
+    assert_eq!(devices.stored(0).value["n"], 7);
+    assert_eq!(Vec::from_iter(devices.conflicts(0).into_iter().map(|it| it.place)), ["/d", "/w"]);
+}
+
+#[test]
+fn an_undo_leaves_an_element_that_another_device_has_edited_or_moved() {
+    let mut devices = Devices::new(4);
+    devices.begin(json!([1, 2, 3]));
+    let edits = [
+        (1, json!({ "op": "insert", "place": "", "index": 3, "values": [4, {}, 5] })),
+        (1, json!({ "op": "move", "place": "", "from": 0, "to": 1 })),
+        (2, json!({ "op": "move", "place": "", "from": 1, "to": 2 })),
+        (2, json!({ "op": "set", "place": "/4/theirs", "value": 0 })),
+    ];
+    for (node, edit) in edits {
+        devices.apply(node, None, patch(edit));
+        devices.meet();
+    }
+    devices.turn(1, Call::Undo);
+    assert_eq!(devices.stored(1).value, json!([2, 3, 1, { "theirs": 0 }]));
 }

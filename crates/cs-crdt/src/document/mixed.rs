@@ -7,7 +7,7 @@ use alloc::{collections::BTreeSet, vec::Vec};
 
 use crate::{
     actor::{Actors, Dot},
-    change::{Action, Change, Kind},
+    change::{Action, Change, Kind, Made},
     document::Document,
     document::record::is_status,
     document::transaction::Transaction,
@@ -24,7 +24,7 @@ use crate::{
 
 impl Document {
     /// Returns the places at which a [variant](crate::Shape::Variant) or a list was replaced while another
-    /// replica edited in it, or at which two variants or conversions have met. Give each to
+    /// replica edited in it, or at which two variants, conversions or copies have met. Give each to
     /// [`Transaction::separate`]. Takes time in proportion to the document.
     pub fn mixed(&self) -> Vec<Path> {
         let mut found = Vec::new();
@@ -116,6 +116,37 @@ impl Transaction<'_> {
         self.write_over(&hops, Seen::default(), value, Some(Kind::Whole))
     }
 
+    /// Marks the document as a copy of an earlier value. If another replica writes a copy at the same time, their
+    /// lists, texts and counters are [`mixed`](Document::mixed), and need not stay doubled.
+    ///
+    /// # Errors
+    /// [`EditError::Exhausted`].
+    pub fn mark_as_copy(&mut self) -> Result<(), EditError> {
+        let mut places = Vec::from([Vec::new()]);
+        while let Some(hops) = places.pop() {
+            let Some(slot) = self.slot(&hops) else { continue };
+            let members =
+                slot.map().into_iter().flat_map(|map| map.live_children()).filter(|(_, it)| it.is_wide());
+            places.extend(members.map(|(key, _)| [&hops[..], &[Hop::Key(key.into())]].concat()));
+            let mark = match slot.kind() {
+                Some(Kind::List) if slot.list().is_some_and(|it| it.element_at(0).is_some()) => {
+                    Action::Make(Made::List)
+                }
+                Some(Kind::Text)
+                    if slot.long_strings() == 0 && slot.text().is_some_and(|it| it.len() > 0) =>
+                {
+                    Action::Make(Made::Text)
+                }
+                Some(Kind::Counter) if slot.parts().is_some_and(|it| it.counter.total() != 0) => {
+                    Action::Increment(0)
+                }
+                _ => continue,
+            };
+            self.emit(&hops, Seen::default(), mark)?;
+        }
+        Ok(())
+    }
+
     /// Returns the stamp for a variant that replaces the content at `hops`. For a seed, all replicas get the same.
     pub(super) fn new_stamp(&self, hops: &[Hop]) -> i64 {
         let actors = &self.document.state.actors;
@@ -142,19 +173,38 @@ impl Slot {
             .collect()
     }
 
-    /// Counts the seeds that have converted a value here into a list, a text or a counter.
-    pub(super) fn conversions(&self, actors: &Actors) -> usize {
+    /// Returns the own marks of the list, text or counter here. Those of one actor follow each other.
+    fn marks_of_makers(&self) -> impl Iterator<Item = Dot> {
         let marks = self.list().map(|it| &it.presence).into_iter().chain(self.text().map(|it| &it.presence));
         let counts =
             self.parts().into_iter().flat_map(|it| it.counter.runs()).filter(|(.., each)| *each == 0);
-        let dots = marks.flat_map(|it| it.dots()).chain(counts.map(|(dot, ..)| dot));
-        dots.filter(|dot: &Dot| actors.id(dot.actor).is_conversion()).count()
+        let counts = counts.flat_map(|(first, count, _)| (0..count.min(2)).map(move |at| first.plus(at)));
+        marks.flat_map(|it| it.dots()).chain(counts)
+    }
+
+    /// Counts the seeds that have converted a value here into a list, a text or a counter.
+    pub(super) fn conversions(&self, actors: &Actors) -> usize {
+        self.marks_of_makers().filter(|dot| actors.id(dot.actor).is_conversion()).count()
+    }
+
+    /// Counts the actors that have written a copy here, which has two marks, or a default that is not empty.
+    fn copies(&self, actors: &Actors) -> usize {
+        let is_content = |dot: Dot| {
+            self.text().is_some_and(|it| it.runs.contains(dot))
+                || self.list().is_some_and(|it| it.runs.contains(dot))
+                || self.parts().is_some_and(|it| it.counter.runs().any(|(first, ..)| first == dot))
+        };
+        let is_copy = |marks: &&[Dot]| match marks {
+            [only] => actors.id(only.actor).is_default() && is_content(only.plus(1)),
+            _ => true,
+        };
+        Vec::from_iter(self.marks_of_makers()).chunk_by(|a, b| a.actor == b.actor).filter(is_copy).count()
     }
 
     fn is_mixed(&self, actors: &Actors) -> bool {
         self.stamps().len() > usize::from(!self.was_removed(Kind::Map))
             || self.list().is_some_and(|list| !list.is_live() && list.remains().next().is_some())
-            || self.conversions(actors) > 1 && self.long_strings() == 0
+            || (self.conversions(actors) > 1 || self.copies(actors) > 1) && self.long_strings() == 0
     }
 
     /// The dots of one kind of value here, also those in removed elements.

@@ -15,7 +15,7 @@ use crate::{
     change::{Change, Kind},
     document::Document,
     document::shapes::{Shape, Shapes},
-    document::transaction::Transaction,
+    document::transaction::{Transaction, below},
     document::writer::{Digest, Writer},
     fault::EditError,
     id::Id,
@@ -33,6 +33,9 @@ const CONVERSION: [u8; 20] = *b"\0seed, a conversion\0";
 
 /// A plain string with this many bytes is not written again for a small edit.
 const LONG_PROSE: usize = 4 << 10;
+
+/// The most parts of a default that are seeds of their own. Each is a change and an actor.
+const PARTS_MAX: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct Seed {
@@ -275,7 +278,10 @@ impl Transaction<'_> {
         // A map would be shown before the whole value of another replica.
         let closed = |shape| if shape == Shape::Variant { Shape::Whole } else { shape };
         let shapes = shapes.iter().map(|(pointer, shape)| (pointer.clone(), closed(*shape))).collect();
-        self.try_out(Seed { family: DEFAULT, hops, value: value.clone(), shapes }, is_old)
+        let (mut frame, mut parts) = (value.clone(), Vec::new());
+        take_parts(&mut frame, &hops, &Path::root(), &shapes, &mut parts);
+        self.try_out(Seed { family: DEFAULT, hops, value: frame, shapes }, is_old)?;
+        parts.into_iter().try_for_each(|part| self.try_out(part, is_old))
     }
 
     /// Writes a seed as an ordinary edit. That is enough unless the place is older than this transaction.
@@ -315,6 +321,36 @@ impl Slot {
     fn is_scalar(&self) -> bool {
         self.kind() == Some(Kind::Register) || self.kind() == Some(Kind::Text) && self.long_strings() > 0
     }
+}
+
+/// Takes the lists, texts and counters with content out of a default, as seeds of their own. So they count once also
+/// if another replica's default has further members. Recursion is bounded by `MAX_DEPTH`.
+fn take_parts(value: &mut Value, hops: &[Hop], at: &Path, shapes: &Shapes, parts: &mut Vec<Seed>) {
+    let is_open = hops.len() < MAX_DEPTH && shapes.get(&at.to_string()) != Some(&Shape::Whole);
+    let (Value::Object(members), true) = (value, is_open) else { return };
+    members.retain(|key, member| {
+        let Ok(hops) = below(hops, key) else { return true };
+        let at = at.clone().key(key.as_str());
+        let pointer = at.to_string();
+        let has_content = match (shapes.get(&pointer), &*member) {
+            (Some(Shape::Text), text) => text.as_str().is_some_and(|it| !it.is_empty()),
+            (Some(Shape::Counter), count) => count.as_i64().is_some_and(|it| it != 0),
+            (None, Value::Array(values)) => !values.is_empty(),
+            _ => false,
+        };
+        if !has_content || parts.len() == PARTS_MAX {
+            take_parts(member, &hops, &at, shapes, parts);
+            return true;
+        }
+        let own = shapes.iter().filter_map(|(it, shape)| Some((it.strip_prefix(&pointer)?.into(), *shape)));
+        parts.push(Seed {
+            family: DEFAULT,
+            hops,
+            value: mem::replace(member, Value::NULL),
+            shapes: own.collect(),
+        });
+        false
+    });
 }
 
 /// Whether a string of words keeps nine tenths of its bytes, at its two ends.

@@ -7,12 +7,13 @@ use alloc::{
 };
 
 use crate::{
-    change::Kind,
-    document::transaction::{Transaction, below},
+    change::{Action, Kind},
+    document::transaction::{COUNTER_MARK, Transaction, below},
     fault::EditError,
     path::{Hop, Path, Step},
+    state::context::Seen,
     state::slot::Slot,
-    value::Value,
+    value::{Scalar, Value},
 };
 
 /// How one part of a value merges, if not as plain JSON.
@@ -36,13 +37,25 @@ pub enum Shape {
 pub type Shapes = BTreeMap<String, Shape>;
 
 impl Transaction<'_> {
-    /// Does the same as [`set`](Self::set), and gives the parts of the value their shapes.
+    /// Does the same as [`set`](Self::set), and gives the parts of the value their shapes. Unless they name another
+    /// one, a whole value stays whole, and a counter changes by the difference.
     ///
     /// # Errors
     /// As for [`set`](Self::set).
     pub fn set_shaped(&mut self, path: &Path, value: &Value, shapes: &Shapes) -> Result<(), EditError> {
         let hops = self.open(path)?;
-        self.write_shaped(&hops, value, shapes, &mut Path::root())?;
+        let slot = self.slot(&hops);
+        let difference = value.as_i64().and_then(|new| new.checked_sub(slot?.sole_count()?));
+        let shown = slot
+            .filter(|it| it.kind() == Some(Kind::Register))
+            .and_then(|it| it.winner(&self.document.state.actors));
+        let is_whole = shown.is_some_and(|(_, it)| it.scalar.whole_json().is_some());
+        match difference.filter(|_| shapes.values().all(|shape| *shape == Shape::Counter)) {
+            Some(0) => return Ok(()),
+            Some(by) => self.emit(&hops, Seen::default(), Action::Increment(by))?,
+            None if is_whole && shapes.is_empty() => self.replace_as(&hops, value, Some(Kind::Whole))?,
+            None => self.write_shaped(&hops, value, shapes, &mut Path::root())?,
+        }
         self.make_record_again(&hops)
     }
 
@@ -127,5 +140,16 @@ impl Transaction<'_> {
         });
         self.journal = journal;
         written
+    }
+}
+
+impl Slot {
+    /// Returns the value of the counter here, unless it is in a conflict.
+    fn sole_count(&self) -> Option<i64> {
+        let is_mark = |it: &Scalar| matches!(it, Scalar::String(text) if **text == *COUNTER_MARK);
+        let is_sole =
+            self.kinds().into_iter().flatten().filter(|it| *it != Kind::Register).eq([Kind::Counter])
+                && self.register().iter().all(|(_, it)| is_mark(&it.scalar));
+        self.parts().filter(|_| is_sole && !self.is_fragment(Kind::Counter))?.counter.total().try_into().ok()
     }
 }

@@ -41,6 +41,14 @@ impl Editor<'_> {
         base: &str,
         patches: &[Patch],
     ) -> Result<Unsigned, Problem> {
+        if let Some(pointer) = patches.iter().find_map(patches::wrong_kind) {
+            let what = format!("The kind of `{pointer}` does not fit its value.");
+            return Err(Problem::new(
+                ProblemCode::Usage,
+                what,
+                "Give a text a string, and a counter an integer.",
+            ));
+        }
         let unix_ms = cx.edit_ms();
         // A late change may end the author, which is then made anew.
         let reached = self.editing(cx)?.reach(base);

@@ -38,7 +38,8 @@ pub(crate) fn apply(tx: &mut Transaction<'_>, patch: &Patch) -> Result<(), EditE
         }
         Patch::Increment { place, by } => {
             let path = tx.reach(place, Some(Kind::Counter))?;
-            tx.increment(path, *by)
+            // An increment by zero would be a mark (CRDT-34).
+            if *by == 0 { Ok(()) } else { tx.increment(path, *by) }
         }
         _ => Err(EditError::WrongKind),
     }
@@ -51,6 +52,25 @@ pub(crate) fn values(patch: &Patch) -> &[serde_json::Value] {
         Patch::Insert { values, .. } => values,
         _ => &[],
     }
+}
+
+/// Returns the pointer of a text in a patch that is no string, or of a counter that is no integer.
+pub(super) fn wrong_kind(patch: &Patch) -> Option<&str> {
+    let (Patch::Set { kinds, .. } | Patch::Default { kinds, .. } | Patch::Insert { kinds, .. }) = patch
+    else {
+        return None;
+    };
+    let part = |pointer: &str| {
+        let Patch::Insert { values, .. } = patch else { return values(patch).first()?.pointer(pointer) };
+        let index = pointer.strip_prefix('/')?.split('/').next()?;
+        values.get(index.parse::<usize>().ok()?)?.pointer(&pointer[1 + index.len()..])
+    };
+    let is_wrong = |(pointer, kind): &(&String, &ValueKind)| match kind {
+        ValueKind::Text => part(pointer).is_some_and(|it| !it.is_string()),
+        ValueKind::Counter => part(pointer).is_some_and(|it| !it.is_i64()),
+        _ => false,
+    };
+    kinds.iter().find(is_wrong).map(|(pointer, _)| pointer.as_str())
 }
 
 /// Returns a patch of a document as programs get it. `None` if it changes no JSON.

@@ -38,21 +38,7 @@ impl Space {
         typed: Option<&Typed>,
         value: &Json,
     ) -> Result<bool, Fault> {
-        let former = typed.is_none().then(|| self.documents.former_kinds(cx, &self.replica, path)).flatten();
-        let typed = typed.or(former.as_ref());
-        if typed.is_some() {
-            programs::fix_drafts(self, cx, path)?;
-        }
-        let as_changes = self.may_sign(cx) || typed.is_some() || self.documents.is_in_use(path);
-        let schema = typed.map(Typed::schema).unwrap_or_default();
-        let plain = Some(value).filter(|_| typed.is_none() && self.merging.rule(path) != Rule::Ask);
-        let put = |tx: &mut Transaction<'_>, root| match value.is_null() && tx.value(&root).is_none() {
-            // To `merge`, a document without a value is equal to `null`.
-            true => tx.set(root, Value::NULL),
-            false => tx.follow(&schema).merge_from(root, value),
-        };
-        let unsigned = self.documents.edit(cx, &self.replica, as_changes, path, ("", plain), put)?;
-        self.store_edit(cx, path, unsigned).inspect_err(|_| self.documents.close(path))
+        write(self, cx, path, (typed, value), |_| Ok(()))
     }
 
     /// Applies an edit of an earlier version, given as the old value and the new one. Returns
@@ -292,7 +278,7 @@ impl Space {
                     self.files.paths.clear_failure(&path);
                     self.repeat(cx, FileVersion::new(path, content).as_restored(), deps)?;
                 }
-                Restoration::Document(Some(value)) => _ = self.put(cx, &path, &value)?,
+                Restoration::Document(Some(value)) => _ = put_copy(self, cx, &path, (None, &value))?,
                 Restoration::Document(None) => _ = self.delete_document(cx, &path)?,
             }
             restored.get_or_insert(id);
@@ -372,7 +358,42 @@ impl Space {
             self.state_readers(cx, to, access)?;
         }
         let kinds = self.documents.document(cx, &self.replica, from)?.kinds();
-        self.put_as(cx, to, (!kinds.rules.is_empty()).then(|| Typed::new(&kinds)).as_ref(), &value)?;
+        put_copy(self, cx, to, ((!kinds.rules.is_empty()).then(|| Typed::new(&kinds)).as_ref(), &value))?;
         self.delete_document(cx, from).map(drop)
     }
+}
+
+/// Writes a value that was at another path, or at this one before. Another device may do so at the same time.
+fn put_copy(
+    space: &mut Space,
+    cx: &mut Context,
+    path: &RelPath,
+    content: (Option<&Typed>, &Json),
+) -> Result<bool, Fault> {
+    let is_new = space.documents.entry(path).is_none();
+    write(space, cx, path, content, |tx| if is_new { tx.mark_as_copy() } else { Ok(()) })
+}
+
+fn write(
+    space: &mut Space,
+    cx: &mut Context,
+    path: &RelPath,
+    (typed, value): (Option<&Typed>, &Json),
+    finish: impl FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
+) -> Result<bool, Fault> {
+    let former = typed.is_none().then(|| space.documents.former_kinds(cx, &space.replica, path)).flatten();
+    let typed = typed.or(former.as_ref());
+    if typed.is_some() {
+        programs::fix_drafts(space, cx, path)?;
+    }
+    let as_changes = space.may_sign(cx) || typed.is_some() || space.documents.is_in_use(path);
+    let schema = typed.map(Typed::schema).unwrap_or_default();
+    let plain = Some(value).filter(|_| typed.is_none() && space.merging.rule(path) != Rule::Ask);
+    let put = |tx: &mut Transaction<'_>, root| match value.is_null() && tx.value(&root).is_none() {
+        // To `merge`, a document without a value is equal to `null`.
+        true => tx.set(root, Value::NULL),
+        false => tx.follow(&schema).merge_from(root, value).and_then(|()| finish(tx)),
+    };
+    let unsigned = space.documents.edit(cx, &space.replica, as_changes, path, ("", plain), put)?;
+    space.store_edit(cx, path, unsigned).inspect_err(|_| space.documents.close(path))
 }

@@ -3,17 +3,22 @@
 //! An ordinary undo takes out the own edits one by one, which leaves half a record if others have edited it.
 //! This one takes a written value back as a whole, or not at all.
 
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 
 use super::step::{Did, Step};
 use crate::{
-    change::Action, document::Document, document::record::is_status, document::transaction::Transaction,
-    fault::EditError, path::Hop, state::slot::Slot, value::Value,
+    actor::Dot, change::Action, document::Document, document::record::is_status,
+    document::transaction::Transaction, fault::EditError, path::Hop, state::slot::Slot, value::Value,
 };
 
 impl Document {
     /// Does the same as [`keep_undo`](Self::keep_undo), for values that must keep their type. An undo then leaves a
-    /// written value as it is if others have edited in it. It changes nothing in a variant that others have replaced.
+    /// written or inserted value as it is if others have edited in it, and an element where others have moved it.
+    /// It changes nothing in a variant that others have replaced.
     pub fn keep_intact_undo(&mut self) {
         self.keep_undo();
         self.undo.iter_mut().for_each(|stack| stack.is_intact = true);
@@ -21,7 +26,7 @@ impl Document {
 
     /// Makes one step of each value that the last transaction has written.
     pub(super) fn by_values(&self, steps: Vec<Step>) -> Vec<Step> {
-        if !self.undo.as_ref().is_some_and(|stack| stack.is_intact) {
+        if !self.has_intact_undo() {
             return steps;
         }
         let (mut written, mut kept) = (BTreeSet::new(), Vec::new());
@@ -32,7 +37,7 @@ impl Document {
             let did = match did {
                 Did::Replaced(was, _) if !is_status(&hops) => {
                     written.insert(hops.clone());
-                    Did::Wrote(was, self.value_at(&hops).into())
+                    Did::Wrote(was, Box::default())
                 }
                 Did::Inserted { first, count }
                     if self.state.root.at(&hops).and_then(Slot::list).is_some() =>
@@ -45,7 +50,33 @@ impl Document {
             };
             kept.push(Step { hops, did });
         }
+        self.note_written(&mut kept);
         kept
+    }
+
+    /// Gives each write its value: the present one, or the one that a later step has replaced with its parent.
+    fn note_written(&self, steps: &mut [Step]) {
+        let mut before = BTreeMap::from([(Vec::new(), &self.state.root)]);
+        for Step { hops, did } in steps.iter_mut().rev() {
+            match did {
+                Did::Wrote(was, wrote) => {
+                    let mut ways = (0..=hops.len()).rev().map(|len| hops.split_at(len));
+                    let slot = ways.find_map(|(above, rest)| Some(before.get(above)?.at(rest))).flatten();
+                    **wrote = slot.filter(|it| it.is_live()).map(|it| it.to_json(&self.state.actors));
+                    before.insert(hops.clone(), was);
+                }
+                Did::Elements(elements) => {
+                    before.extend(
+                        elements.iter().map(|(dot, was)| ([&hops[..], &[Hop::Element(*dot)]].concat(), was)),
+                    );
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn has_intact_undo(&self) -> bool {
+        self.undo.as_ref().is_some_and(|stack| stack.is_intact)
     }
 
     /// Drops the steps in variants that have been replaced since.
@@ -66,6 +97,25 @@ impl Document {
 }
 
 impl Transaction<'_> {
+    /// Reverses an insertion, except for the elements that others have edited.
+    pub(super) fn uninsert(&mut self, hops: &[Hop], first: Dot, count: u64) -> Result<(), EditError> {
+        let (document, list) = (&*self.document, self.slot(hops).and_then(Slot::list));
+        let is_other = |(actor, _)| !document.is_own(actor) && !document.state.actors.id(actor).is_seed();
+        let is_edited = |at: &u64| {
+            list.and_then(|it| it.element(first.plus(*at))).is_some_and(|it| it.seen().iter().any(is_other))
+        };
+        let mut start = 0;
+        for end in Vec::from_iter((0..count).filter(is_edited).chain([count])) {
+            self.take_out(hops, first.plus(start), end - start)?;
+            start = end + 1;
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_moved_by_others(&self, hops: &[Hop], element: Dot) -> bool {
+        self.slot(hops).and_then(Slot::rare).is_some_and(|rare| !self.is_own(rare.moves.item_of(element)))
+    }
+
     /// Reverses the write of a value, unless others have changed that.
     pub(super) fn unwrite(
         &mut self,

@@ -90,8 +90,11 @@ impl Transaction<'_> {
         {
             let total = parts.counter.total().clamp(i64::MIN.into(), i64::MAX.into()) as i64;
             if total != 0 && parts.counter.runs().any(|(.., each)| each == 0) {
-                // That is its own mark (CRDT-31).
+                // That is its own mark (CRDT-31). A second one makes it a copy (CRDT-34).
                 self.emit(hops, Seen::default(), Action::Increment(0))?;
+                if self.document.has_intact_undo() {
+                    self.emit(hops, Seen::default(), Action::Increment(0))?;
+                }
             }
             self.emit(hops, Seen::default(), Action::Increment(total))?;
         }

@@ -48,6 +48,7 @@ impl Transaction<'_> {
         if !self.is_reachable(hops) {
             return Ok(());
         }
+        let is_intact = self.document.has_intact_undo();
         match &step.did {
             Did::Replaced(was, seen) => {
                 self.replaced = Some(seen.clone());
@@ -58,6 +59,7 @@ impl Transaction<'_> {
             Did::Wrote(was, wrote) => self.unwrite(hops, was, (**wrote).as_ref()),
             Did::Added { by, made } => self.subtract(hops, *by, *made),
             Did::Member { member, was_in } => self.turn_member(hops, member, *was_in),
+            Did::Inserted { first, count } if is_intact => self.uninsert(hops, *first, *count),
             Did::Inserted { first, count } => self.take_out(hops, *first, *count),
             Did::Characters(slices) => {
                 slices.iter().try_for_each(|(first, text)| self.bring_back(hops, *first, text))
@@ -69,6 +71,7 @@ impl Transaction<'_> {
                 // A compaction may have dropped it.
                 if self.slot(&child).is_some() { self.revive(&child, was) } else { Ok(()) }
             }),
+            Did::Moved { element, .. } if is_intact && self.is_moved_by_others(hops, *element) => Ok(()),
             Did::Moved { element, item } => {
                 let right = self.slot(hops).and_then(Slot::list).and_then(|list| list.runs.after(*item));
                 right.map_or(Ok(()), |right| self.move_between(hops, *element, Some(*item), right))
@@ -212,7 +215,7 @@ impl Transaction<'_> {
     /// Removes items that this replica inserted, or their latest copies. Typed characters that are
     /// not copies become gone (CRDT-23). So if others removed them at the same time, their undo
     /// does not bring them back.
-    fn take_out(&mut self, hops: &[Hop], first: Dot, count: u64) -> Result<(), EditError> {
+    pub(super) fn take_out(&mut self, hops: &[Hop], first: Dot, count: u64) -> Result<(), EditError> {
         if let Some(text) = self.text_mut(hops) {
             text.runs.seek_dot(first);
         }
