@@ -15,6 +15,9 @@ use crate::{
     document::transaction::Transaction, fault::EditError, path::Hop, state::slot::Slot, value::Value,
 };
 
+/// The places of variants, with their stamps.
+type Variants = BTreeMap<Vec<Hop>, BTreeSet<i64>>;
+
 impl Document {
     /// Does the same as [`keep_undo`](Self::keep_undo), for values that must keep their type. An undo then leaves a
     /// written or inserted value as it is if others have edited in it, and an element where others have moved it.
@@ -79,16 +82,25 @@ impl Document {
         self.undo.as_ref().is_some_and(|stack| stack.is_intact)
     }
 
-    /// Drops the steps in variants that have been replaced since.
-    pub(super) fn drop_outdated(&self, steps: &mut Vec<Step>) {
-        let outdated = |step: &Step| {
+    /// Returns the variants in which steps have edited, and which have been replaced since.
+    pub(super) fn replaced_variants(&self, steps: &[Step]) -> Variants {
+        let replaced = |step: &Step| {
             let (Did::Replaced(status, _), true) = (&step.did, is_status(&step.hops)) else { return None };
             let (variant, then) = (step.hops.split_last()?.1, status.stamps_in_status());
-            let is_same = |now: &Slot| now.stamps() == then || now.map().is_some_and(|it| it.is_shelved());
-            (!then.is_empty() && !self.state.root.at(variant).is_some_and(is_same)).then(|| variant.to_vec())
+            (!then.is_empty() && !self.has_variant(variant, &then)).then(|| (variant.to_vec(), then))
         };
-        let variants = BTreeSet::from_iter(steps.iter().filter_map(outdated));
-        steps.retain(|step| !step.hops.split_last().is_some_and(|(_, parent)| is_within(&variants, parent)));
+        steps.iter().filter_map(replaced).collect()
+    }
+
+    /// Whether a step is in a replaced variant that the undo has not brought back so far.
+    pub(super) fn is_outdated(&self, step: &Step, replaced: &Variants) -> bool {
+        let mut above = (0..step.hops.len()).filter_map(|len| replaced.get_key_value(step.hops.get(..len)?));
+        above.any(|(variant, stamps)| !self.has_variant(variant, stamps))
+    }
+
+    fn has_variant(&self, hops: &[Hop], stamps: &BTreeSet<i64>) -> bool {
+        let is_same = |now: &Slot| now.stamps() == *stamps || now.map().is_some_and(|it| it.is_shelved());
+        self.state.root.at(hops).is_some_and(is_same)
     }
 
     fn value_at(&self, hops: &[Hop]) -> Option<Value> {

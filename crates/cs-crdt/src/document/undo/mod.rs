@@ -146,7 +146,6 @@ impl Document {
         let from = if is_undo { &mut stack.undo } else { &mut stack.redo };
         let Some(mut done) = from.pop_back() else { return Ok(None) };
         let (renamed, draft) = (core::mem::take(&mut stack.renamed), core::mem::take(&mut stack.draft));
-        self.drop_outdated(&mut done.steps);
         let mut transaction = Transaction::new(self, unix_ms);
         if transaction.cannot_fail(&done.steps) {
             transaction.journal = None;
