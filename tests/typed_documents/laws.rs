@@ -412,4 +412,10 @@ fn an_undo_leaves_an_element_that_another_device_has_edited_or_moved() {
     }
     devices.turn(1, Call::Undo);
     assert_eq!(devices.stored(1).value, json!([2, 3, 1, { "theirs": 0 }]));
+
+    devices.begin(json!([1, 2]));
+    devices.apply(1, None, vec![Patch::Move { place: String::new(), from: 0, to: 1 }]);
+    devices.meet();
+    devices.turn(0, Call::Undo);
+    assert_eq!(devices.stored(0).value, json!([2, 1]));
 }

@@ -92,10 +92,14 @@ impl Document {
         steps.iter().filter_map(replaced).collect()
     }
 
-    /// Whether a step is in a replaced variant that the undo has not brought back so far.
-    pub(super) fn is_outdated(&self, step: &Step, replaced: &Variants) -> bool {
-        let mut above = (0..step.hops.len()).filter_map(|len| replaced.get_key_value(step.hops.get(..len)?));
-        above.any(|(variant, stamps)| !self.has_variant(variant, stamps))
+    /// Whether a step is in a replaced variant. Forgets those that the undo has brought back meanwhile.
+    pub(super) fn is_outdated(&self, step: &Step, replaced: &mut Variants) -> bool {
+        (0..step.hops.len()).filter_map(|len| step.hops.get(..len)).any(|above| {
+            if replaced.get(above).is_some_and(|stamps| self.has_variant(above, stamps)) {
+                replaced.remove(above);
+            }
+            replaced.contains_key(above)
+        })
     }
 
     fn has_variant(&self, hops: &[Hop], stamps: &BTreeSet<i64>) -> bool {
@@ -136,12 +140,9 @@ impl Transaction<'_> {
         wrote: Option<&Value>,
     ) -> Result<(), EditError> {
         let (document, seen) = (&*self.document, self.slot(hops).map(Slot::seen).unwrap_or_default());
-        let others = seen.iter().filter(|(actor, _)| !document.is_own(*actor));
-        let others = Vec::from_iter(others.map(|(actor, _)| document.state.actors.id(actor)));
-        let now = document.value_at(hops);
-        // A conversion may be that of another replica's value.
-        let is_own = others.iter().all(|it| it.is_default() || it.is_conversion() && now.as_ref() == wrote);
-        if !is_own || now.is_some() != wrote.is_some() {
+        let is_own = seen.iter().all(|(it, _)| document.is_own(it) || document.state.actors.id(it).is_seed());
+        // Moves and removals of others leave no dots, and a conversion may be that of another replica's value.
+        if !is_own || !extends(document.value_at(hops).as_ref(), wrote) {
             return Ok(());
         }
         // This step stands for the whole value in a redo.
@@ -163,4 +164,18 @@ impl Transaction<'_> {
 fn is_within(places: &BTreeSet<Vec<Hop>>, hops: &[Hop]) -> bool {
     !places.is_empty()
         && (0..=hops.len()).filter_map(|len| hops.get(..len)).any(|above| places.contains(above))
+}
+
+/// Whether a value is the written one, with at most further members from defaults. Recursion is bounded by `MAX_DEPTH`.
+fn extends(now: Option<&Value>, wrote: Option<&Value>) -> bool {
+    match now.zip(wrote) {
+        Some((Value::Object(now), Value::Object(wrote))) => {
+            wrote.iter().all(|(key, member)| extends(now.get(key), Some(member)))
+        }
+        Some((Value::Array(now), Value::Array(wrote))) => {
+            now.len() == wrote.len()
+                && now.iter().zip(wrote).all(|(now, wrote)| extends(Some(now), Some(wrote)))
+        }
+        _ => now == wrote,
+    }
 }

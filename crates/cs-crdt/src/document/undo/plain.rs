@@ -22,9 +22,9 @@ impl Transaction<'_> {
     /// Reverses `steps`, the last one first. If this cannot fail, it may take their memory.
     pub(crate) fn turn_all(&mut self, steps: &mut Vec<Step>) -> Result<(), EditError> {
         let is_plain = self.journal.is_none() && self.document.watch.is_none();
-        let replaced = self.document.replaced_variants(steps);
+        let mut replaced = self.document.replaced_variants(steps);
         for step in steps.iter().rev() {
-            if self.document.is_outdated(step, &replaced) {
+            if self.document.is_outdated(step, &mut replaced) {
                 continue;
             }
             match is_plain.then(|| self.turn_plain(step)).flatten() {
