@@ -57,7 +57,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cs-engine",
         ],
     ),
-    ("cs-client", &["cs-identity", "cs-folder", "cs-proto", "cs-daemon"]),
+    ("cs-client", &["cs-identity", "cs-crdt", "cs-folder", "cs-proto", "cs-daemon"]),
     (
         "cs-cli",
         &[
