@@ -264,6 +264,10 @@ impl Vfs for DirVfs {
         self.root().ok()?.created_ns(path)
     }
 
+    fn times_of_dir(&self, dir: &RelPath) -> Option<(i64, i64)> {
+        self.root().ok()?.times(&self.real(dir))
+    }
+
     fn open_names(&self, dir: &RelPath) -> OpenNames {
         system::open_names(&self.path, &self.real(dir))
     }

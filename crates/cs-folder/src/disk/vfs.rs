@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::values::{FolderError, RelPath, Stat, Traits, VfsError};
+use crate::values::{FolderError, Kind, RelPath, Stat, Traits, VfsError};
 
 /// The behaviour of a rename if the new name exists.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -144,6 +144,12 @@ pub trait Vfs {
         None
     }
 
+    /// Returns when the entries of a directory last changed, and when they or its name or permissions did, in
+    /// nanoseconds since 1970. `None`, the default, if the file system does not report that.
+    fn times_of_dir(&self, _dir: &RelPath) -> Option<(i64, i64)> {
+        None
+    }
+
     /// Copies a regular file to a new name. Shares its blocks if the file system supports that. The
     /// copy is not durable.
     fn copy(&self, from: &RelPath, to: &RelPath) -> Result<(), VfsError> {
@@ -213,6 +219,20 @@ pub(crate) fn copy_bytes(from: &impl VfsFile, to: &impl VfsFile) -> Result<(), V
         let Some(bytes) = buffer.get(..read).filter(|bytes| !bytes.is_empty()) else { return Ok(()) };
         to.write_at(at, bytes)?;
         at += read as u64;
+    }
+}
+
+/// Calls `visit` with each path below a directory that is on the same disk and can be listed.
+pub(crate) fn visit_below(vfs: &impl Vfs, top: &RelPath, visit: &mut dyn FnMut(&RelPath, &Stat)) {
+    let mut dirs = vec![top.clone()];
+    while let Some(dir) = dirs.pop() {
+        for (name, stat) in vfs.list(Some(&dir)).unwrap_or_default() {
+            let Ok(path) = RelPath::under(Some(&dir), &name) else { continue };
+            visit(&path, &stat);
+            if stat.kind == Kind::Dir && !stat.foreign {
+                dirs.push(path);
+            }
+        }
     }
 }
 

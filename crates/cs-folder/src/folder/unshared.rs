@@ -140,6 +140,43 @@ impl<F: Vfs> Folder<F> {
         Ok(is_stopped)
     }
 
+    /// Returns whether a path was ignored under this or another name, and must therefore stay here.
+    pub(crate) fn stays_private(
+        &mut self,
+        scan: &Scan<F>,
+        path: &RelPath,
+        stat: &Stat,
+    ) -> Result<bool, FolderError> {
+        // An index that was restored lacks files that the folder has placed.
+        let is_familiar = self.ran_until.is_some()
+            || self.renames.has_left(stat.inode)
+            || scan.dirty.contains(path)
+            || self.scan_problems.contains_key(path);
+        Ok(self.rules.stays_private(&self.vfs, &mut self.index, (path, stat), is_familiar)?)
+    }
+
+    /// Stores what is ignored at the end of a scan.
+    pub(crate) fn review_ignored(&mut self, scope: &Scope) -> Result<(), FolderError> {
+        let Self { rules, vfs, index, unsynced, .. } = self;
+        match scope {
+            Scope::Paths(tops) => {
+                for top in tops {
+                    *unsynced |= rules.review(vfs, index, Some(top))?;
+                }
+            }
+            Scope::All => {
+                *unsynced |= rules.review(vfs, index, None)?;
+                rules.forget_unmet(index)?;
+            }
+        }
+        *unsynced |= rules.untraced.end_scan(index, *scope == Scope::All)?;
+        if rules.save(vfs, index)? {
+            *unsynced = true;
+            self.refusals.retain_ignored(|path| rules.ignores_at_any_depth(path, true));
+        }
+        Ok(())
+    }
+
     /// Adds the paths to a scan whose patterns the user has taken out. Returns whether there are any.
     pub(crate) fn release_by_edits(&mut self, scan: &mut Scan<F>) -> bool {
         if self.is_replaced || self.ran_until.is_some() {

@@ -28,6 +28,7 @@ mod patterns;
 mod private;
 mod syncthing;
 mod tracked;
+mod untraced;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -50,6 +51,7 @@ use git_dirs::{DOT_GIT, GitDirs, HEAD, above, name_of};
 use patterns::{has_alternatives, steps};
 use private::Private;
 use tracked::Tracked;
+use untraced::Untraced;
 
 /// The key in the index for [`Files::encode`] of the rules by which the folder was last scanned.
 const RULES: &str = "ignore rules";
@@ -88,6 +90,7 @@ pub(crate) struct IgnoreRules {
     git_dirs: GitDirs,
     tracked: Tracked,
     private: Private,
+    pub(crate) untraced: Untraced,
     /// Other rules that have applied since the last scan.
     lapsed: Vec<Files>,
     /// By the keys of [`Files::inner`].
@@ -127,6 +130,7 @@ impl IgnoreRules {
             former,
             braced,
             private: Private::load(vfs, index)?,
+            untraced: Untraced::load(index)?,
             ..Self::default()
         };
         rules.refresh_known(vfs, index, true);
@@ -143,6 +147,7 @@ impl IgnoreRules {
     pub(crate) fn begin_scan(&mut self, vfs: &impl Vfs, index: &mut Index, is_full: bool) -> bool {
         self.refresh_known(vfs, index, is_full);
         self.is_scan_due = false;
+        self.untraced.begin_scan(is_full || self.is_changed);
         is_full || self.is_changed
     }
 

@@ -2,7 +2,8 @@
 //!
 //! A scan asks about each new or changed path that no rule names. That path becomes *private* if a rule
 //! has named it since the last scan, if one of its identities was ignored at another path, or if the system
-//! has reported its rename from one. It is then ignored like any other.
+//! has reported its rename from one. `untraced` adds the renames that nothing has reported. A private path is
+//! ignored like any other.
 //! `edits` decides when taking out a pattern releases it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,7 @@ const COPY: &[u8] = b"private";
 const MISSES_MAX: u8 = 3;
 
 /// A file that leaves an ignored directory this soon after its creation was a draft, like those of a Maildir.
-const DRAFT_NS: i64 = 2_000_000_000;
+pub(super) const DRAFT_NS: i64 = 2_000_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Private {
@@ -120,7 +121,7 @@ impl IgnoreRules {
         stat: &Stat,
     ) -> Result<bool, IndexError> {
         self.private.renamed.remove(path);
-        let mut is_new = false;
+        let mut is_new = index.put_left_out(path, stat.kind == Kind::Dir)?;
         for (number, witness) in self.private.identities(vfs, path, stat) {
             self.private.unmet.remove(&number);
             let now = IgnoredInode { path: path.clone(), created_ns: vfs.created_ns(&witness) };
@@ -147,6 +148,8 @@ impl IgnoreRules {
             let is_known = |(number, _)| !matches!(index.ignored(number), Ok(None));
             self.ignores(&from, is_dir(vfs, &to)) && self.private.name_in_dir(vfs, &from).is_none_or(is_known)
         };
+        // It has not vanished. If the index fails, more files may stay private.
+        let _ = index.remove_left_out(&from);
         if to.parent().is_some_and(|dir| self.ignores_at_any_depth(&dir, true)) {
             // No scan comes here, and a later rename is judged by itself.
             self.private.renamed.remove(&to);
@@ -156,39 +159,51 @@ impl IgnoreRules {
     }
 
     /// Decides about a new or changed path that no rule names. Returns whether it is private from now on.
+    /// `is_familiar` says that the folder has seen it before, under this name or a synced one.
     pub(crate) fn stays_private(
         &mut self,
         vfs: &impl Vfs,
         index: &mut Index,
-        path: &RelPath,
-        stat: &Stat,
+        (path, stat): (&RelPath, &Stat),
+        is_familiar: bool,
     ) -> Result<bool, IndexError> {
         let was_named = self.is_changed && self.was_named(path, stat.kind == Kind::Dir);
         let mut known = Vec::new();
+        let mut old_names = Vec::from_iter(self.private.renamed.remove(path));
         for (number, witness) in self.private.identities(vfs, path, stat) {
-            known.extend(
-                index
-                    .ignored(number)?
-                    .map(|before| (number, has_moved(&before, path, vfs.created_ns(&witness)))),
-            );
+            let Some(before) = index.ignored(number)? else { continue };
+            known.push(number);
+            if has_moved(&before, path, vfs.created_ns(&witness)) {
+                old_names.push(before.path);
+            }
         }
-        let is_renamed = self.private.renamed.remove(path).is_some_and(|from| !is_draft_of(&from, path));
-        if !was_named && !is_renamed && known.is_empty() {
+        let may_be_untraced = self.untraced.is_looking()
+            && !is_familiar
+            && old_names.is_empty()
+            && self.git_dirs.around(path.as_bytes()).is_none();
+        if !was_named && !may_be_untraced && old_names.is_empty() && known.is_empty() {
             return Ok(false);
         }
         let synced = index.entry(path)?.filter(Entry::is_present);
         let has_news = synced.as_ref().is_none_or(|entry| !entry.still_has(stat));
         // Programs save a synced file by way of an ignored one.
-        let has_moved = synced.is_none() && (is_renamed || known.iter().any(|(_, has_moved)| *has_moved));
+        let is_save = |old: &RelPath| synced.is_some() && (is_fresh(vfs, path) || is_named_for(old, path));
+        let is_other = has_news || synced.as_ref().is_some_and(|entry| entry.is_other_dir(stat));
+        let has_moved = is_other && old_names.iter().any(|old| !is_draft_of(old, path) && !is_save(old));
         let is_released =
             path.ancestors().chain([path.clone()]).any(|it| self.private.released.contains(&it));
-        let is_private = (was_named && has_news || has_moved) && !is_released;
+        let is_private = !is_released
+            && (was_named && has_news
+                || has_moved
+                || may_be_untraced
+                    && synced.is_none()
+                    && self.untraced.may_have_been_ignored(vfs, index, path, stat)?);
         if is_private {
             self.private.paths.insert(path.clone(), 0);
             self.private.is_changed = true;
             self.note_ignored(vfs, index, path, stat)?;
         } else {
-            known.iter().try_for_each(|(number, _)| index.remove_ignored(*number))?;
+            known.iter().try_for_each(|number| index.remove_ignored(*number))?;
         }
         Ok(is_private)
     }
@@ -221,8 +236,22 @@ impl IgnoreRules {
         }
     }
 
-    /// Forgets the private paths in a scanned part that are gone, or that a rule names again.
-    pub(crate) fn review_private(&mut self, vfs: &impl Vfs, top: Option<&RelPath>) {
+    /// Forgets the ignored paths in a scanned part that are gone, and the private ones that a rule names again.
+    /// Returns whether the index has changed.
+    pub(crate) fn review(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        top: Option<&RelPath>,
+    ) -> Result<bool, IndexError> {
+        self.review_private(vfs, top);
+        let mut stale = index.left_out(top)?;
+        stale.retain(|(path, is_dir)| is_gone(vfs, path) || !self.ignores(path, *is_dir));
+        stale.iter().try_for_each(|(path, _)| index.remove_left_out(path))?;
+        Ok(!stale.is_empty())
+    }
+
+    fn review_private(&mut self, vfs: &impl Vfs, top: Option<&RelPath>) {
         for path in self.private.below(top) {
             let before = self.private.paths.remove(&path).unwrap_or(0);
             let misses =
@@ -244,16 +273,25 @@ impl IgnoreRules {
     }
 }
 
-/// Whether an ignored inode is at `path` now, and was not just the draft of that file.
+/// Whether an ignored inode is at `path` now.
 fn has_moved(before: &IgnoredInode, path: &RelPath, created_ns: Option<i64>) -> bool {
     let has_same_name = before.path.name() == path.name();
     // File systems use the number of a removed inode again.
     let is_same = before.created_ns.map_or(has_same_name, |at| created_ns == Some(at));
-    is_same && before.path != *path && !is_draft_of(&before.path, path)
+    is_same && before.path != *path
 }
 
 fn is_draft_of(old: &RelPath, new: &RelPath) -> bool {
-    old.name() != new.name() && (has_saving_ending(old) || may_name(old.as_bytes(), false))
+    old.name() != new.name() && is_draft_name(old)
+}
+
+pub(super) fn is_draft_name(path: &RelPath) -> bool {
+    has_saving_ending(path) || may_name(path.as_bytes(), false)
+}
+
+/// Whether a name contains another one of its directory, as rsync's `.plan.md.x7Qa` does.
+fn is_named_for(old: &RelPath, new: &RelPath) -> bool {
+    old.parent() == new.parent() && old.name().windows(new.name().len()).any(|part| part == new.name())
 }
 
 /// Whether a file was created just before its last rename.

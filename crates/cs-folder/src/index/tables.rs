@@ -26,6 +26,8 @@ pub(crate) struct Tables<'a> {
     /// The rows of `inodes` that the commit removes. A rename gives its row back before that, and writes no page.
     pub(crate) left_inodes: BTreeSet<(u64, SourceId)>,
     pub(crate) ignored: Table<'a, u64, (Option<i64>, Bytes)>,
+    /// Whether each ignored path is a directory.
+    pub(crate) left_out: Table<'a, Bytes, bool>,
     pub(crate) blobs: Table<'a, Bytes, Bytes>,
     pub(crate) kept: Table<'a, SourceId, Bytes>,
     pub(crate) chunks: Table<'a, Bytes, Range>,
@@ -57,6 +59,7 @@ impl Transaction {
                 inodes: transaction.open_table(TableDefinition::new("inodes"))?,
                 left_inodes: BTreeSet::new(),
                 ignored: transaction.open_table(TableDefinition::new("ignored"))?,
+                left_out: transaction.open_table(TableDefinition::new("left out"))?,
                 blobs: transaction.open_table(TableDefinition::new("blobs"))?,
                 kept: transaction.open_table(TableDefinition::new("kept"))?,
                 chunks: transaction.open_table(TableDefinition::new("chunks"))?,

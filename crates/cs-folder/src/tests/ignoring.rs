@@ -310,6 +310,69 @@ fn a_reported_rename_releases_nothing_but_a_draft() {
     assert_sends(&mut peer, &["copy", "mail"], &["env", "diary", "album/photo"]);
 }
 
+/// Returns a peer that ignores `.env` and `diary/`, and whose last scan was a while ago.
+fn stopped_peer() -> Peer {
+    let vfs = MemVfs::with_traits(Traits::LINUX);
+    vfs.put(&path(IGNORE_FILE), b".env\ndiary/");
+    let mut peer = Peer::on(0, vfs);
+    assert_sends(&mut peer, &["work/plan", "note"], &[".env", "diary/2026/may", "diary/june", "diary/july"]);
+    peer.restart();
+    (0..3).for_each(|_| peer.tick());
+    peer
+}
+
+fn rename_all(peer: &Peer, renames: &[(&str, &str)]) {
+    for (from, to) in renames {
+        peer.vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
+    }
+}
+
+#[test]
+fn what_leaves_an_ignored_directory_unreported_stays_private() {
+    let mut peer = stopped_peer();
+    peer.vfs.put(&path("diary/august"), b"written meanwhile");
+    (0..3).for_each(|_| peer.tick());
+    rename_all(&peer, &[("diary/2026", "2026"), ("diary/june", "june"), ("diary/july", "july")]);
+    rename_all(&peer, &[("diary/august", "august"), ("work", "job"), ("note", "memo")]);
+    peer.vfs.put(&path("july"), b"edited after the rename");
+    peer.vfs.put(&path("draft"), b"saved by a rename");
+    rename_all(&peer, &[("draft", "saved")]);
+    peer.vfs.put(&path("new"), b"new");
+    assert_eq!(private(&mut peer), ["2026", "august", "july", "june"]);
+    assert_sends(&mut peer, &["job/plan", "memo", "saved", "new"], &["2026/may"]);
+}
+
+#[test]
+fn an_ignored_file_that_is_saved_and_renamed_unreported_stays_private() {
+    let mut peer = stopped_peer();
+    peer.vfs.remove_all(&path(".env"));
+    peer.vfs.put(&path(".env"), b"a new inode");
+    rename_all(&peer, &[(".env", "env")]);
+    peer.vfs.put(&path("new"), b"new");
+    assert_eq!(private(&mut peer), ["env"]);
+}
+
+#[test]
+fn a_file_from_outside_is_sent_if_nothing_ignored_has_changed_since_the_last_scan() {
+    let mut peer = stopped_peer();
+    peer.vfs.put(&path(".cosync/outside"), b"old");
+    peer.vfs.remove_all(&path(".env"));
+    peer.vfs.remove_all(&path("diary/june"));
+    peer.scan().expect("no fuse");
+    peer.restart();
+    (0..3).for_each(|_| peer.tick());
+    rename_all(&peer, &[(".cosync/outside", "inside")]);
+    assert_eq!(private(&mut peer), [""; 0]);
+}
+
+#[test]
+fn an_ignored_path_stays_private_in_the_place_of_a_synced_one() {
+    let mut peer = stopped_peer();
+    ["work", "note"].iter().for_each(|name| peer.vfs.remove_all(&path(name)));
+    rename_all(&peer, &[("diary", "work"), (".env", "note")]);
+    assert_eq!(private(&mut peer), ["note", "work"]);
+}
+
 #[test]
 fn the_private_directory_of_any_shared_folder_is_reserved_in_any_case_of_its_letters() {
     let names = [".cosync", ".COSYNC/tmp/x", "copy/.Cosync/kept", ".cosyncignore", "a/cosync"];

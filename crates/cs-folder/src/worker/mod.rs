@@ -480,6 +480,7 @@ impl<F: Vfs> Worker<F> {
     /// Closes the folder. Dropping the worker without this call loses no data.
     pub fn close(mut self) {
         let notes = [
+            self.folder.rules.untraced.note(),
             self.folder.keeping().list_note(),
             dormancy::note(&mut self.folder.keeping())
                 .filter(|_| !self.together.has_files() && self.folder.staged.is_empty()),

@@ -303,6 +303,11 @@ impl Tree {
     fn perform(&mut self, op: Op) {
         self.clock_ns += 1;
         let now = self.clock_ns;
+        match &op {
+            Op::Make { path, .. } | Op::Remove(path) | Op::Link(_, path) => self.touch_dir_of(path),
+            Op::Rename(from, to, _) => [from, to].into_iter().for_each(|path| self.touch_dir_of(path)),
+            _ => {}
+        }
         match op {
             Op::Clock(at) => self.clock_ns = at,
             Op::Make { path, kind, target } => {
@@ -358,6 +363,14 @@ impl Tree {
                     (inode.mode, inode.mtime_ns, inode.ctime_ns) = (mode, mtime_ns, now);
                 }
             }
+        }
+    }
+
+    fn touch_dir_of(&mut self, path: &RelPath) {
+        let number = path.parent().and_then(|dir| self.names.get(&dir));
+        if let Some(dir) = number.and_then(|number| self.inodes.get_mut(number)) {
+            dir.mtime_ns = self.clock_ns;
+            dir.ctime_ns = self.clock_ns;
         }
     }
 
@@ -546,6 +559,10 @@ impl Vfs for MemVfs {
             .ok()
             .filter(|_| state.reports_creation)
             .map(|(_, inode)| inode.created_ns)
+    }
+
+    fn times_of_dir(&self, dir: &RelPath) -> Option<(i64, i64)> {
+        self.lock().find(&self.whole(dir)).ok().map(|(_, inode)| (inode.mtime_ns, inode.ctime_ns))
     }
 
     fn has_other_names(&self, stat: &Stat) -> bool {

@@ -35,6 +35,9 @@ pub(crate) struct EventSource {
 }
 
 impl EventSource {
+    /// Whether each rename is reported with both of its names.
+    pub(crate) const PAIRS_RENAMES: bool = true;
+
     pub(crate) fn open(root: &Path) -> std::result::Result<Self, WatchError> {
         let open = || {
             let queue = Arc::new(inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?);

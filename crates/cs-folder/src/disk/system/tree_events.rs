@@ -22,6 +22,9 @@ pub(crate) struct EventSource {
 }
 
 impl EventSource {
+    /// macOS does not say which two names belong together, and Windows does only within one directory.
+    pub(crate) const PAIRS_RENAMES: bool = false;
+
     pub(crate) fn open(root: &Path) -> Result<Self, WatchError> {
         let ((sender, events), waker) = (channel(), Arc::<OnceLock<Arc<Waker>>>::default());
         let shared = Arc::clone(&waker);

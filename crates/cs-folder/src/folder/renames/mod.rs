@@ -17,6 +17,7 @@ mod moving;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::Vfs;
+use crate::folder::spelling::Listing;
 use crate::index::Index;
 use crate::index::record::Entry;
 use crate::values::names::has_saving_ending;
@@ -180,6 +181,18 @@ impl Renames {
         self.replaced.entry(dir.clone()).and_modify(|is_searched| *is_searched = true);
     }
 
+    /// Notes a replaced directory whose new name cannot be found.
+    pub(crate) fn note_lost(&mut self, dir: &RelPath) {
+        if self.is_looking {
+            self.replaced.insert(dir.clone(), true);
+        }
+    }
+
+    /// Whether a synced path has just lost this inode.
+    pub(crate) fn has_left(&self, inode: u64) -> bool {
+        self.left.contains_key(&inode)
+    }
+
     /// Returns the replaced directories that have no new name. Call [`Self::take`] first.
     pub(crate) fn take_replaced(&mut self) -> Vec<RelPath> {
         self.replaced.extract_if(.., |_, is_searched| *is_searched).map(|(dir, _)| dir).collect()
@@ -221,6 +234,32 @@ fn is_inner_folder(vfs: &impl Vfs, dir: &RelPath) -> bool {
         && RelPath::under(Some(dir), RESERVED.as_bytes()).is_ok_and(|it| vfs.stat(&it).is_ok())
 }
 
+/// Whether another directory seems to have taken a name, on a disk with neither inodes nor times of creation.
+/// Only its entries can show that there.
+pub(crate) fn has_other_entries(vfs: &impl Vfs, dir: &RelPath, listing: &Listing) -> bool {
+    let has_inodes = listing.found.values().any(|stat| stat.inode != 0);
+    if has_inodes || listing.found.is_empty() || vfs.created_ns(dir).is_some() {
+        return false;
+    }
+    let is_renamed = vfs.times_of_dir(dir).is_some_and(|(written_ns, changed_ns)| changed_ns > written_ns);
+    is_discontinued(listing, is_renamed)
+}
+
+/// Whether a directory has kept none of its files. Edits of all files look the same, unless it was renamed last.
+fn is_discontinued(Listing { found, known }: &Listing, is_renamed: bool) -> bool {
+    let known = || known.iter().filter_map(|(path, entry)| Some((path, entry.stat?)));
+    let files = found.values().filter(|is| is.kind == Kind::File);
+    let files = BTreeSet::from_iter(files.map(|is| (is.size, is.mtime_ns)));
+    if known().any(|(_, was)| was.kind == Kind::File && files.contains(&(was.size, was.mtime_ns))) {
+        return false;
+    }
+    let has_lost_name = known().any(|(path, _)| !found.contains_key(path));
+    if is_renamed {
+        return has_lost_name || known().any(|(_, was)| was.kind == Kind::File);
+    }
+    has_lost_name && !known().any(|(path, was)| was.kind == Kind::Dir && found.contains_key(path))
+}
+
 fn hash_of_names(from: &RelPath, to: &RelPath) -> [u8; 16] {
     blake3::hash(&[from.as_bytes(), to.as_bytes()].join(&0)).as_bytes().as_chunks().0[0]
 }
@@ -243,4 +282,34 @@ fn is_saving_name(a: &RelPath, b: &RelPath) -> bool {
         name.starts_with(stem) && has_saving_ending(extra) && !has_saving_ending(file)
     };
     is_for(a, b) || is_for(b, a)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each entry is a name and a time. The time 0 makes a directory.
+    fn listing(known: &[(&str, i64)], found: &[(&str, i64)]) -> Listing {
+        let entry = |&(name, mtime_ns): &(&str, i64)| {
+            let kind = if mtime_ns == 0 { Kind::Dir } else { Kind::File };
+            let stat = Stat { kind, size: 0, mtime_ns, ctime_ns: 0, inode: 0, foreign: false, mode: 0 };
+            (RelPath::new(name).expect("a path"), stat)
+        };
+        let indexed = |(path, stat)| (path, Entry { stat: Some(stat), ..Entry::tombstone(Vec::new()) });
+        Listing {
+            known: known.iter().map(entry).map(indexed).collect(),
+            found: found.iter().map(entry).collect(),
+        }
+    }
+
+    #[test]
+    fn without_inodes_and_ages_a_directory_is_known_by_its_entries() {
+        let verdicts = |known, found| [false, true].map(|it| is_discontinued(&listing(known, found), it));
+        assert_eq!(verdicts(&[("a", 1), ("b", 2)], &[("secret", 3)]), [true, true]);
+        assert_eq!(verdicts(&[("a", 1), ("b", 2)], &[("renamed", 1), ("new", 3)]), [false, false]);
+        assert_eq!(verdicts(&[("a", 1)], &[("a", 2)]), [false, true]);
+        assert_eq!(verdicts(&[("a", 1), ("sub", 0)], &[("sub", 0)]), [false, true]);
+        assert_eq!(verdicts(&[("sub", 0)], &[("sub", 0), ("new", 3)]), [false, false]);
+        assert_eq!(verdicts(&[], &[("new", 3)]), [false, false]);
+    }
 }

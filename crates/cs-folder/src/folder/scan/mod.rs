@@ -11,7 +11,7 @@ use crate::disk::{Vfs, stubs};
 use crate::folder::Folder;
 use crate::folder::missing::Missing;
 use crate::folder::renames::inodes::OldName;
-use crate::folder::renames::stat_to_store;
+use crate::folder::renames::{has_other_entries, stat_to_store};
 use crate::folder::spelling::{Listing, narrow, respell};
 use crate::index::FullList;
 use crate::index::record::{Entry, Place};
@@ -245,6 +245,7 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<Step, FolderError> {
         scan.unix_ms = unix_ms;
         self.old.room.unix_ms = unix_ms;
+        self.rules.untraced.set_time(unix_ms);
         let paths_end = scan.summary.paths.saturating_add(budget.paths as u64);
         let bytes_end = scan.summary.bytes.saturating_add(budget.bytes);
         let reported = |scan: &Scan<F>| scan.summary.changed + scan.summary.deleted;
@@ -272,19 +273,9 @@ impl<F: Vfs> Folder<F> {
                 && !self.report_missing(scan, sink)?
                 && !self.read_large(scan, bytes_end, sink)?
             {
-                match &scan.scope {
-                    Scope::Paths(tops) => {
-                        tops.iter().for_each(|top| self.rules.review_private(&self.vfs, Some(top)))
-                    }
-                    Scope::All => {
-                        self.rules.review_private(&self.vfs, None);
-                        self.rules.forget_unmet(&mut self.index)?;
-                        self.looked_through()?;
-                    }
-                }
-                if self.rules.save(&self.vfs, &mut self.index)? {
-                    self.unsynced = true;
-                    self.refusals.retain_ignored(|path| self.rules.ignores_at_any_depth(path, true));
+                self.review_ignored(&scan.scope)?;
+                if scan.scope == Scope::All {
+                    self.looked_through()?;
                 }
                 self.busy.tidy(unix_ms);
                 self.keep_problems(scan);
@@ -430,6 +421,11 @@ impl<F: Vfs> Folder<F> {
         toward: Option<Vec<RelPath>>,
     ) -> Result<(), FolderError> {
         let Some(mut listing) = self.list(scan, dir)? else { return Ok(()) };
+        if let Some(dir) = dir
+            && has_other_entries(&self.vfs, dir, &listing)
+        {
+            self.renames.note_lost(dir);
+        }
         let exists = |path: &RelPath| self.vfs.stat(path).is_ok();
         let mut below = toward.map(|paths| narrow(&mut listing, dir, paths, exists)).unwrap_or_default();
         let (Listing { found, mut known }, mut work) = (listing, Vec::new());
@@ -510,9 +506,7 @@ impl<F: Vfs> Folder<F> {
             scan.note(path, Why::OtherFileSystem);
             return Ok(());
         }
-        if self.holds_back(scan, &path, &stat)?
-            || self.rules.stays_private(&self.vfs, &mut self.index, &path, &stat)?
-        {
+        if self.holds_back(scan, &path, &stat)? || self.stays_private(scan, &path, &stat)? {
             return Ok(());
         }
         let traits = self.vfs.traits();

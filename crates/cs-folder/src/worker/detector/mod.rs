@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use crate::disk::system::{identity, is_remote};
+use crate::disk::system::{EventSource, identity, is_remote};
 use crate::disk::{Debounce, Dirty, Vfs, WatchError, Watcher};
 use crate::folder::Folder;
 use crate::worker::Worker;
@@ -115,6 +115,7 @@ impl Detector {
     /// that an ignored file stays private even if no scan has seen its inode.
     pub fn pass_renames(&self, worker: &mut Worker<impl Vfs>) {
         let Folder { rules, vfs, index, .. } = &mut worker.folder;
+        rules.untraced.is_watched = EventSource::PAIRS_RENAMES && !self.schedule.polls;
         for (from, to) in self.watcher.iter().flat_map(Watcher::take_renames) {
             rules.note_rename(vfs, index, from, to);
         }

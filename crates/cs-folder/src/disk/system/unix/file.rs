@@ -112,17 +112,24 @@ pub(super) fn stat_of(stat: &fs::Stat, disk: Disk) -> Stat {
         FileType::Symlink => Kind::Symlink,
         _ => Kind::Special,
     };
-    let nanoseconds = |seconds: i64, rest: i64| seconds.saturating_mul(1_000_000_000).saturating_add(rest);
-    let is_dir = kind == Kind::Dir;
+    let (mtime_ns, ctime_ns) = if kind == Kind::Dir { (0, 0) } else { times_of(stat) };
     Stat {
         kind,
         size: if kind == Kind::File { stat.st_size as u64 } else { 0 },
-        mtime_ns: if is_dir { 0 } else { nanoseconds(stat.st_mtime as i64, stat.st_mtime_nsec as i64) },
-        ctime_ns: if is_dir { 0 } else { nanoseconds(stat.st_ctime as i64, stat.st_ctime_nsec as i64) },
+        mtime_ns,
+        ctime_ns,
         inode: if disk.keeps_inodes { stat.st_ino as u64 } else { 0 },
         foreign: stat.st_dev as u64 != disk.device,
         mode: if matches!(kind, Kind::File | Kind::Dir) { u32::from(stat.st_mode) & 0o7777 } else { 0 },
     }
+}
+
+/// Returns `mtime` and `ctime` in nanoseconds.
+#[allow(clippy::unnecessary_cast, reason = "the types differ between systems")]
+pub(super) fn times_of(stat: &fs::Stat) -> (i64, i64) {
+    let nanoseconds = |seconds: i64, rest: i64| seconds.saturating_mul(1_000_000_000).saturating_add(rest);
+    let mtime_ns = nanoseconds(stat.st_mtime as i64, stat.st_mtime_nsec as i64);
+    (mtime_ns, nanoseconds(stat.st_ctime as i64, stat.st_ctime_nsec as i64))
 }
 
 /// Accepts that a disk refuses to change permissions or times, as FAT and SMB do if they are mounted

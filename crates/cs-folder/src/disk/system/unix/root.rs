@@ -17,7 +17,7 @@ use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use super::crossing::move_across;
 use super::defaults::take_defaults;
-use super::file::{Disk, File, stat_of};
+use super::file::{Disk, File, stat_of, times_of};
 use super::inherit::inherit;
 use super::open_files::FileId;
 use super::{fault, fault_of_name, is_placeholder, is_unsupported, own};
@@ -207,6 +207,11 @@ impl Root {
     pub(crate) fn created_ns(&self, path: &RelPath) -> Option<i64> {
         let (dir, name) = self.parent(path).ok()?;
         own::created_ns(dir.as_fd(), name)
+    }
+
+    pub(crate) fn times(&self, path: &RelPath) -> Option<(i64, i64)> {
+        let (dir, name) = self.parent(path).ok()?;
+        fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW).ok().as_ref().map(times_of)
     }
 
     pub(super) fn file_id(&self, path: &RelPath) -> Option<FileId> {

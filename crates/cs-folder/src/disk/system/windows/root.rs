@@ -207,6 +207,12 @@ impl Root {
         Some(unix_ns(FILE_BASIC_INFO::of(&handle).ok()?.CreationTime)).filter(|at| *at > 0)
     }
 
+    pub(crate) fn times(&self, path: &RelPath) -> Option<(i64, i64)> {
+        let handle = self.place(path).ok()?.open(LOOK).ok()?;
+        let basic = FILE_BASIC_INFO::of(&handle).ok()?;
+        Some((unix_ns(basic.LastWriteTime), unix_ns(basic.ChangeTime)))
+    }
+
     /// Returns whether a program has a file open. Then nobody can open it without sharing it.
     pub(crate) fn is_locked(&self, path: &RelPath) -> bool {
         let alone = Opening { share: 0, ..Opening::with(fs::FILE_READ_DATA) };

@@ -1,0 +1,232 @@
+//! Finds the new paths that may have been ignored, if the system has reported no renames.
+//!
+//! Nothing reports them while cosync is stopped, and only Linux reports all. No scan enters an ignored
+//! directory, and a save can change the inode of an ignored file. So only times are left as evidence. A new path
+//! stays private if it has come from somewhere else, and something ignored has changed or vanished meanwhile.
+
+use std::collections::BTreeSet;
+
+use crate::disk::Vfs;
+use crate::disk::stubs::is_gone;
+use crate::disk::vfs::visit_below;
+use crate::ignore::private::{DRAFT_NS, is_draft_name};
+use crate::index::Index;
+use crate::values::{IndexError, Kind, RelPath, Stat};
+
+/// The key of [`Looks`] in the index.
+const KEY: &str = "times of the last scans";
+
+/// The times that one rename gives to a file and to its directory differ by less than this.
+const TICK_NS: i64 = 20_000_000;
+
+/// When the last scans began, in nanoseconds since 1970.
+#[derive(Clone, Copy, Debug)]
+struct Looks {
+    full_ns: i64,
+    any_ns: i64,
+}
+
+/// What may have left the ignored paths since the last scan.
+#[derive(Debug, Default)]
+struct Exits {
+    /// When this was found out.
+    as_of_ns: i64,
+    dirs: Vec<RelPath>,
+    /// The last time at which something may have left, once that is known.
+    last_ns: Option<i64>,
+    /// Whether an ignored file has vanished from its directory.
+    has_lost_file: bool,
+    /// The [`identity`] of each synced path, once that was needed.
+    synced: Option<BTreeSet<Identity>>,
+}
+
+/// Whether a path has come from somewhere else.
+#[derive(Clone, Copy, Debug)]
+enum Arrival {
+    /// It was there at the last scan, under another name.
+    Old { since_ns: i64 },
+    /// It is newer than that scan, and was renamed after its last write.
+    Renamed { since_ns: i64, is_draft: bool },
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Untraced {
+    /// `None` if nothing was ignored at the last scan.
+    looks: Option<Looks>,
+    /// Whether the system reports all renames at present. Only a full scan can then follow a gap.
+    pub(crate) is_watched: bool,
+    has_gap: bool,
+    began_ns: Option<i64>,
+    now_ns: i64,
+    exits: Option<Exits>,
+}
+
+impl Untraced {
+    pub(super) fn load(index: &mut Index) -> Result<Self, IndexError> {
+        let looks = match index.meta(KEY)?.unwrap_or_default().as_chunks().0 {
+            [full, any] => {
+                Some(Looks { full_ns: i64::from_le_bytes(*full), any_ns: i64::from_le_bytes(*any) })
+            }
+            _ => None,
+        };
+        Ok(Self { looks, ..Self::default() })
+    }
+
+    /// Returns the value that the index must get when it is closed.
+    pub(crate) fn note(&self) -> Option<(&'static str, Vec<u8>)> {
+        let Looks { full_ns, any_ns } = self.looks?;
+        Some((KEY, [full_ns.to_le_bytes(), any_ns.to_le_bytes()].concat()))
+    }
+
+    pub(super) fn begin_scan(&mut self, is_full: bool) {
+        self.has_gap = is_full || !self.is_watched;
+        self.began_ns = None;
+    }
+
+    pub(crate) fn set_time(&mut self, unix_ms: u64) {
+        self.now_ns = i64::try_from(unix_ms).unwrap_or(i64::MAX).saturating_mul(1_000_000);
+        self.began_ns.get_or_insert(self.now_ns);
+    }
+
+    /// Returns whether the index has changed in a way that must last.
+    pub(crate) fn end_scan(&mut self, index: &mut Index, is_full: bool) -> Result<bool, IndexError> {
+        let any_ns = self.began_ns.unwrap_or(self.now_ns);
+        let before = self.looks.take();
+        self.exits = None;
+        if index.has_left_out()? {
+            let full_ns = before.filter(|_| !is_full).map_or(any_ns, |looks| looks.full_ns);
+            self.looks = Some(Looks { full_ns, any_ns });
+        }
+        if let Some((key, value)) = self.note() {
+            index.put_meta(key, &value)?;
+        }
+        Ok(before.is_none() && self.looks.is_some())
+    }
+
+    /// Whether the scan under way may meet a rename that nothing has reported.
+    pub(super) fn is_looking(&self) -> bool {
+        self.has_gap && self.looks.is_some()
+    }
+
+    /// Returns whether a path that the index lacks may have been ignored under another name.
+    pub(super) fn may_have_been_ignored(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        path: &RelPath,
+        stat: &Stat,
+    ) -> Result<bool, IndexError> {
+        let Some(looks) = self.looks else { return Ok(false) };
+        let Some(arrival) = arrival(vfs, looks, path, stat) else { return Ok(false) };
+        if matches!(arrival, Arrival::Old { .. }) && index.path_of_inode(stat.inode)?.is_some() {
+            return Ok(false);
+        }
+        let exits = match self.exits.take() {
+            Some(exits) if stat.ctime_ns.min(self.now_ns) <= exits.as_of_ns => exits,
+            _ => Exits::find(vfs, index, self.now_ns)?,
+        };
+        let exits = self.exits.insert(exits);
+        Ok(match arrival {
+            Arrival::Old { since_ns } => {
+                exits.has_any_since(vfs, since_ns) && !exits.is_synced(vfs, index, path, stat)?
+            }
+            Arrival::Renamed { is_draft: true, .. } => exits.has_lost_file,
+            Arrival::Renamed { since_ns, .. } => exits.has_any_since(vfs, since_ns),
+        })
+    }
+}
+
+/// Returns `None` for a path that was made or last written where it is.
+fn arrival(vfs: &impl Vfs, looks: Looks, path: &RelPath, stat: &Stat) -> Option<Arrival> {
+    let (written_ns, changed_ns) = match stat.kind {
+        Kind::Dir => vfs.times_of_dir(path)?,
+        _ => (stat.mtime_ns, stat.ctime_ns),
+    };
+    let created_ns = vfs.created_ns(path).unwrap_or(written_ns);
+    let written_ns = written_ns.max(created_ns);
+    // On a disk without inodes, a rename may change no time.
+    let has_changed = changed_ns >= looks.any_ns || stat.inode == 0;
+    let is_renamed = changed_ns > written_ns && changed_ns >= looks.full_ns;
+    let since_ns = changed_ns.saturating_sub(TICK_NS);
+    if created_ns < looks.any_ns && has_changed {
+        Some(Arrival::Old { since_ns: looks.any_ns })
+    } else if created_ns < looks.full_ns && is_renamed {
+        // A scan of other paths began after the rename.
+        Some(Arrival::Old { since_ns })
+    } else if is_renamed && stat.kind == Kind::File {
+        Some(Arrival::Renamed { since_ns, is_draft: changed_ns.saturating_sub(created_ns) < DRAFT_NS })
+    } else {
+        None
+    }
+}
+
+impl Exits {
+    fn find(vfs: &impl Vfs, index: &mut Index, now_ns: i64) -> Result<Self, IndexError> {
+        let mut exits = Self { as_of_ns: now_ns, ..Self::default() };
+        for (path, is_dir) in index.left_out(None)? {
+            if is_gone(vfs, &path) && !is_draft_name(&path) {
+                exits.last_ns = Some(i64::MAX);
+                exits.has_lost_file |= !is_dir && path.parent().is_none_or(|dir| !is_gone(vfs, &dir));
+            } else if is_dir {
+                exits.dirs.push(path);
+            }
+        }
+        Ok(exits)
+    }
+
+    /// Whether something may have left at this time or later. The first call lists all ignored directories.
+    fn has_any_since(&mut self, vfs: &impl Vfs, since_ns: i64) -> bool {
+        let last_change = || {
+            let mut dirs = self.dirs.clone();
+            for top in &self.dirs {
+                visit_below(vfs, top, &mut |path, stat| {
+                    dirs.extend((stat.kind == Kind::Dir).then(|| path.clone()));
+                });
+            }
+            let times = dirs.iter().filter_map(|dir| vfs.times_of_dir(dir));
+            times.map(|(written_ns, changed_ns)| written_ns.max(changed_ns)).max().unwrap_or(i64::MIN)
+        };
+        *self.last_ns.get_or_insert_with(last_change) >= since_ns
+    }
+
+    /// Whether a new path is a synced one that was renamed.
+    fn is_synced(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        path: &RelPath,
+        stat: &Stat,
+    ) -> Result<bool, IndexError> {
+        if self.synced.is_none() {
+            let mut synced = BTreeSet::new();
+            index.walk(&[], |_, entry| {
+                synced.extend(entry.stat.as_ref().and_then(identity));
+                true
+            })?;
+            self.synced = Some(synced);
+        }
+        let has = |identity: &Identity| self.synced.as_ref().is_some_and(|synced| synced.contains(identity));
+        if let Some(identity) = identity(stat) {
+            return Ok(has(&identity));
+        }
+        let mut inside = Vec::new();
+        visit_below(vfs, path, &mut |_, stat| inside.extend(identity(stat)));
+        Ok(inside.is_empty() || inside.iter().any(has))
+    }
+}
+
+/// What a path keeps in a rename.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Identity {
+    Inode(u64),
+    SizeAndTime(u64, i64),
+}
+
+/// Returns `None` for a directory without an inode, which is known only by its files.
+fn identity(stat: &Stat) -> Option<Identity> {
+    match (stat.inode, stat.kind) {
+        (0, Kind::Dir) => None,
+        (0, _) => Some(Identity::SizeAndTime(stat.size, stat.mtime_ns)),
+        (inode, _) => Some(Identity::Inode(inode)),
+    }
+}
