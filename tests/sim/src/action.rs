@@ -99,6 +99,8 @@ pub enum Action {
     WriteLog { node: usize, space: usize, path: String },
     /// A user adds a name to the ignore file at `path`, or takes it out.
     Ignore { node: usize, space: usize, path: String, name: String, is_listed: bool },
+    /// A user renames an ignored file to a name that no pattern matches, perhaps after a save with a new inode.
+    MoveOut { node: usize, space: usize, is_saved_again: bool },
     /// A user shares the files that have stayed private.
     Release { node: usize, space: usize },
     /// A user deletes a file or directory by a command.

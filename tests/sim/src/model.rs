@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{IGNORE_FILE, Kind, MemVfs, RelPath};
 
-use crate::generator::{PRIVATE_NAMES, guest_dir_of};
+use crate::generator::{MOVED_OUT, PRIVATE_NAMES, guest_dir_of};
 
 /// Something that a user saved once: a word that was typed into a text, or the hash of another file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -113,8 +113,8 @@ impl Model {
 
     /// Notes that the user of a machine has taken a name out of an ignore file.
     pub(crate) fn release(&mut self, node: usize, released: &str) {
-        let saves =
-            self.saves.values_mut().filter(|save| save.author == node && name(&save.path) == released);
+        let is_named = |save: &Save| save.paths.iter().any(|path| path.split('/').any(|it| it == released));
+        let saves = self.saves.values_mut().filter(|save| save.author == node && is_named(save));
         saves.for_each(|save| save.is_private = false);
     }
 
@@ -171,7 +171,7 @@ pub(crate) fn marks(bytes: &[u8]) -> Vec<Mark> {
 
 /// Returns whether an ignore file may name a path on some device. Folders may then differ in it.
 pub(crate) fn may_be_ignored(path: &str) -> bool {
-    PRIVATE_NAMES.contains(&name(path))
+    path.split('/').any(|name| name == MOVED_OUT || PRIVATE_NAMES.contains(&name))
 }
 
 /// Returns the last part of a path. The log of a database has the name of that database.
@@ -190,10 +190,13 @@ fn listing(vfs: &MemVfs) -> Listing {
     listing
 }
 
-/// Returns whether a line of an ignore file above a path is its name. Scripts write no other patterns.
+/// Returns whether a line of an ignore file above a path is a name in it. Scripts write no other patterns.
 fn is_ignored(vfs: &MemVfs, path: &str) -> bool {
-    let inner = path.match_indices('/').map(|(at, _)| format!("{}/{IGNORE_FILE}", &path[..at]));
-    let files = inner.chain([IGNORE_FILE, ".cosync/ignore"].map(String::from));
-    let mut texts = files.filter_map(|file| vfs.get(&RelPath::new(file).ok()?));
-    texts.any(|text| String::from_utf8_lossy(&text).lines().any(|line| line == name(path)))
+    let inner =
+        path.match_indices('/').map(|(at, _)| (format!("{}/{IGNORE_FILE}", &path[..at]), &path[at..]));
+    let mut files = inner.chain([IGNORE_FILE, ".cosync/ignore"].map(|file| (file.to_owned(), path)));
+    files.any(|(file, rest)| {
+        let text = RelPath::new(file).ok().and_then(|file| vfs.get(&file)).unwrap_or_default();
+        String::from_utf8_lossy(&text).lines().any(|line| rest.split('/').any(|name| name == line))
+    })
 }

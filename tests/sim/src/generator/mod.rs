@@ -11,7 +11,7 @@ use crate::{Action, BUCKET, Chance, DISK, Means, Script, Step, System};
 pub use features::{Feature, PRESETS};
 use steps::STEPS;
 use tree::Tree;
-pub(crate) use tree::{GUEST_DIR, PRIVATE_NAMES, guest_dir_of};
+pub(crate) use tree::{GUEST_DIR, MOVED_OUT, PRIVATE_NAMES, guest_dir_of};
 
 /// The most spaces in a world, without that of the guests.
 const SPACES_MAX: usize = 3;

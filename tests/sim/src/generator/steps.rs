@@ -1,6 +1,7 @@
 //! All kinds of steps that a random script has.
 
 use super::tree::Kind::{Database, Dir, Document, File, Repository, Text};
+use super::tree::PRIVATE_FILES;
 use super::{Draw, Feature, Feature::*, GUEST_SPACE, PRIVATE_NAMES, Role};
 use crate::stage::{LINES, ODD_NAMES};
 use crate::{Action, Action::*, Change, Onto, StoreFault};
@@ -36,8 +37,9 @@ pub(super) const STEPS: &[Row] = &[
     (Ignores, 5, ignore),
     (Ignores, 1, |d| Release { node: d.node, space: d.space }),
     (Ignores, 6, |d| {
-        Write { node: d.node, space: d.space, path: d.tree.somewhere(d.chance.pick(&PRIVATE_NAMES)), len: 9 }
+        Write { node: d.node, space: d.space, path: d.tree.somewhere(d.chance.pick(&PRIVATE_FILES)), len: 9 }
     }),
+    (Ignores, 3, |d| MoveOut { node: d.node, space: d.space, is_saved_again: d.chance.one_in(2) }),
 
     (Decisions, 3, |d| {
         Resolve { node: d.node, space: d.space, keep: d.chance.pick(&["mine", "theirs", "newest", "both"]).into() }

@@ -14,7 +14,13 @@ pub(crate) fn guest_dir_of(path: &str) -> Option<&str> {
 }
 
 /// The names that ignore files list.
-pub(crate) const PRIVATE_NAMES: [&str; 2] = [".env", "secret"];
+pub(crate) const PRIVATE_NAMES: [&str; 3] = [".env", "secret", "diary"];
+
+/// The files that are written under these names.
+pub(super) const PRIVATE_FILES: [&str; 3] = [".env", "secret", "diary/day"];
+
+/// The name to which users move an ignored file.
+pub(crate) const MOVED_OUT: &str = "moved";
 
 /// The kind of a path. Its name shows it, and no rename changes it.
 #[derive(Clone, Copy, PartialEq, Eq)]

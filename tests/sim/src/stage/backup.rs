@@ -14,6 +14,7 @@ use cs_proto::build;
 use super::Stage;
 use super::members::Then;
 use crate::Violation;
+use crate::model::may_be_ignored;
 use crate::model::{Listing, Mark, Save};
 use crate::picture::Picture;
 
@@ -89,6 +90,20 @@ impl Stage {
             .filter_map(|path| path.rsplit('/').next())
             .for_each(|name| self.model.release(node, name));
         !released.is_empty()
+    }
+
+    /// Releases new files that a user has renamed while an ignored one vanished. No scan can tell them from that.
+    pub(super) fn release_untraced(&mut self) -> bool {
+        let mut has_released = false;
+        for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
+            for path in self.let_pass(node, space, None, WithheldAction::List).private {
+                if !may_be_ignored(&path) && self.model.names(&path).len() > 1 {
+                    self.let_pass(node, space, Some(path), WithheldAction::Release);
+                    has_released = true;
+                }
+            }
+        }
+        has_released
     }
 
     pub(super) fn allow_damage(&mut self, node: usize, space: usize, path: &str) -> bool {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::systems::{PROGRAM, is_program};
 use super::{Stage, dir};
-use crate::generator::guest_dir_of;
+use crate::generator::{MOVED_OUT, guest_dir_of};
 use crate::model::FolderId;
 use crate::programs::{save, text};
 use crate::scene::path;
@@ -140,6 +140,23 @@ impl Stage {
         }
         self.world.ledger.has_ignore_files |= is_changed;
         is_changed
+    }
+
+    pub(super) fn move_out(&mut self, folder: FolderId, is_saved_again: bool) -> bool {
+        let is_private = |mark| self.model.saves.get(mark).is_some_and(|save| save.is_private);
+        let mut listing = self.model.listings.get(&folder).into_iter().flatten();
+        let Some((_, from)) = listing.find(|(mark, _)| is_private(mark)).cloned() else { return false };
+        self.as_user(folder, &[&from, MOVED_OUT], |vfs, _| {
+            // What leaves an ignored directory right after a save counts as a draft.
+            if is_saved_again
+                && !from.contains("diary/")
+                && let Some(bytes) = vfs.get(&path(&from))
+            {
+                vfs.remove_all(&path(&from));
+                save(vfs, &from, &bytes);
+            }
+            vfs.rename(&path(&from), &path(MOVED_OUT), Rename::NoReplace).is_ok()
+        })
     }
 
     pub(super) fn put(&mut self, (node, space): FolderId, name: &str) -> bool {

@@ -197,6 +197,9 @@ impl Stage {
             Action::Ignore { node, space, path, name, is_listed } => {
                 self.ignore(at(node, space), path, name, *is_listed)
             }
+            Action::MoveOut { node, space, is_saved_again } => {
+                self.move_out(at(node, space), *is_saved_again)
+            }
             Action::Commit { node, space, path } => {
                 self.as_user(at(node, space), &[path], |vfs, number| commit(vfs, path, number))
             }
@@ -274,6 +277,7 @@ impl Stage {
                 && (self.agree_to_stores()?
                     || self.repeat_recoveries()?
                     || self.replace_damaged_files()
+                    || self.release_untraced()
                     || self.take_over_for_guests()?
                     || self.mend_folders()?
                     || self.world.follow_advice()
