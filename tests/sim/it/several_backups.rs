@@ -1,18 +1,19 @@
 //! Each of several backups is judged alone, and a copy of a store is not that store (NODE-126, NODE-144 to NODE-146).
 
 use cs_proto::api::{
-    Access, AttachStore, BackupReach, BackupsQuery, Call, CheckQuery, Problem, Response, SingleBackup,
+    Access, AttachStore, BackupReach, BackupsQuery, Call, CheckQuery, Problem, Request, Response,
+    SingleBackup,
 };
 use cs_proto::build;
-use cs_sim::scene::put;
+use cs_sim::scene::{file, invite, join, put};
 use cs_sim::{BUCKET, DISK, StoreFault, World};
 
 use crate::freeing::free;
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, keep_up_to};
-use crate::stores::{Backup, MINUTE, SIZE, agree, attach, days_later, notices, save};
+use crate::stores::{Backup, MINUTE, SIZE, agree, attach, days_later, notices, save, switch_to};
 use crate::succession::paper_key;
-use crate::verifying::check;
+use crate::verifying::{check, check_on};
 
 fn with_disk_and_bucket(seed: u64) -> Backup {
     let mut backup = Backup::new(seed, DISK, &[]);
@@ -236,5 +237,65 @@ fn a_rotated_disk_does_not_owe_a_version_that_came_and_went_while_it_was_away() 
     world.store(DISK).fault = StoreFault::None;
     world.run_for(MINUTE).unwrap();
     assert_eq!(check(world, None, CheckQuery::ALL).old_versions_lacking, 1);
-    assert!(status(world, 0, DISK).1.verified_unix_ms.is_some());
+    let (_, line) = status(world, 0, DISK);
+    assert_eq!((line.verified_unix_ms.is_some(), line.verified_without), (true, 1));
+}
+
+#[test]
+fn a_purge_takes_only_its_own_file_from_a_rotated_disk() {
+    const OTHER: &str = "/other";
+    let mut backup = Backup::new(7614, DISK, &[]);
+    let world = &mut backup.world;
+    attach(world, 0, OTHER, None).unwrap();
+    world.run_for(MINUTE).unwrap();
+    put(world, 0, "secret", &content(2, SIZE));
+    save(world, "freed");
+    assert_eq!(free(world, 0, "freed", 1).files, 1);
+    let stored =
+        |world: &mut World| world.store(DISK).objects.values().map(|it| it.bytes.len()).sum::<usize>();
+    let before = stored(world);
+    world.store(DISK).fault = StoreFault::Away;
+    check(world, None, 0);
+    world.ask(0, Request::Purge { space: None, path: "secret".into() }).unwrap().unwrap();
+    world.run_for(MINUTE).unwrap();
+    world.store(OTHER).fault = StoreFault::Away;
+    world.store(DISK).fault = StoreFault::None;
+    check(world, None, 0);
+    world.run_for(2 * MINUTE).unwrap();
+    assert!(stored(world) < before - SIZE / 2);
+    assert_eq!(backup.recovered("freed").unwrap(), b"freed");
+}
+
+#[test]
+fn a_device_that_never_saw_a_lost_version_in_the_backup_fails_its_check_too() {
+    let world = &mut Backup::new(7615, BUCKET, &[]).world;
+    save(world, "work");
+    assert!(check(world, None, CheckQuery::ALL).is_backed_up());
+    world.store(BUCKET).objects.retain(|_, object| object.bytes.len() < SIZE);
+    assert_eq!(check(world, None, CheckQuery::ALL).backups[0].lacking_versions, 1);
+    let later = add_machine(world);
+    let ticket = invite(world, 0, Access::Manage).invitation;
+    world.ask(later, join(ticket)).unwrap().unwrap();
+    world.run_for(MINUTE).unwrap();
+    agree(world, later).unwrap();
+    world.run_for(MINUTE).unwrap();
+    assert_eq!(check_on(world, later, None, CheckQuery::ALL).backups[0].lacking_versions, 1);
+    world.run_for(MINUTE).unwrap();
+    assert!(status(world, 0, BUCKET).1.has_lost_versions);
+}
+
+#[test]
+fn a_device_that_reads_only_the_bucket_learns_of_its_move() {
+    const NEW: &str = "s3://other/backup";
+    let world = &mut Backup::new(7616, BUCKET, &[Access::Write]).world;
+    agree(world, 1).unwrap();
+    world.kill(1);
+    *world.store(NEW) = world.store(BUCKET).clone();
+    attach_with(world, NEW, build!(AttachStore { is_move: true })).unwrap();
+    save(world, "later");
+    switch_to(world, 1);
+    assert!(notices(world, 1).contains(&format!("cosync attach {NEW}")));
+    attach(world, 1, NEW, None).unwrap();
+    world.run_for(MINUTE).unwrap();
+    assert_eq!(file(world, 1, "later").unwrap(), b"later");
 }

@@ -99,7 +99,7 @@ pub(crate) fn days_later(world: &mut World, days: u32) {
 }
 
 /// Runs only one of the devices 0 and 1.
-fn switch_to(world: &mut World, node: usize) {
+pub(crate) fn switch_to(world: &mut World, node: usize) {
     world.kill(1 - node);
     world.start_after(node, SECOND);
     world.run_for(MINUTE).unwrap();

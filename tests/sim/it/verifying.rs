@@ -25,10 +25,14 @@ const ALL: u32 = CheckQuery::ALL;
 
 /// Runs a check on device 0 to its end.
 pub(crate) fn check(world: &mut World, path: Option<&str>, sample_ppm: u32) -> Safety {
+    check_on(world, 0, path, sample_ppm)
+}
+
+pub(crate) fn check_on(world: &mut World, node: usize, path: Option<&str>, sample_ppm: u32) -> Safety {
     let copies = build!(CopiesQuery { path: path.map(str::to_owned) });
     let (mut call, end) = (Call::Check(build!(CheckQuery { copies, sample_ppm })), world.now() + 5 * MINUTE);
     loop {
-        let Some(Ok(Response::Check(progress))) = world.call_now(0, call) else { panic!("no progress") };
+        let Some(Ok(Response::Check(progress))) = world.call_now(node, call) else { panic!("no progress") };
         if let Some(safety) = progress.safety {
             return *safety;
         }

@@ -16,7 +16,7 @@ use crate::backup::inventory::{Inventory, Owed};
 use crate::backup::lookup::ReadChunk;
 use crate::backup::uploads::Uploads;
 use crate::backup::verifying::Verifying;
-use crate::backup::{Keepers, View};
+use crate::backup::{BackupId, Keepers, View, once_stored};
 use crate::base::context::Context;
 
 /// How long a check waits for a search. One that reads content waits as long as answers arrive.
@@ -99,6 +99,13 @@ struct Search {
 impl Keepers {
     pub(crate) fn begin_check(&mut self, cx: &mut Context, view: &View<'_>, number: u64, plan: CheckPlan) {
         self.stores.wants_survey = true;
+        // This device may never have seen the versions that another one has missed.
+        for backup in BackupId::all(&view.replica.members) {
+            let bit = self.uploads.confirmed.numbering.bit(backup);
+            for version in self.reports.of(backup).lost.unwrap_or_default() {
+                once_stored::add(cx, &view.id, version, bit);
+            }
+        }
         let mut search = Search::new(cx, &self.uploads);
         if plan.must_confirm {
             self.confirm_again(cx, view);

@@ -376,12 +376,18 @@ impl Work<'_> {
         let next = || left.pop_first().map(|(segment, found)| Repacking::new(cx.now, segment, found.claims));
         let Some(mut present) = repacking.take().or_else(next) else {
             self.remove(cx, emptied);
+            for some in emptied.chunks(MAX_NAMES) {
+                purged_segments::announce(cx, self.view.replica, self.view.links, some);
+            }
             return Next::End { is_blocked: *is_blocked };
         };
         match present.advance(cx, self.view, self.client, self.sender, doomed) {
             Some(Outcome::Emptied) if present.has_other_chunks(doomed) => {
                 // While the old segment exists, a manager may remove the new one as its duplicate.
                 self.remove(cx, &[present.segment]);
+                if self.can_refill_absent(cx) {
+                    purged_segments::announce(cx, self.view.replica, self.view.links, &[present.segment]);
+                }
             }
             Some(Outcome::Emptied) => emptied.push(present.segment),
             Some(Outcome::Unreadable) if self.are_all(asked) => emptied.push(present.segment),
@@ -400,11 +406,20 @@ impl Work<'_> {
         self.view.replica.members.all_keepers().iter().all(is_here)
     }
 
+    /// Whether each keeper that is away will get a repacked segment when it returns. A disk cannot give it one,
+    /// since disks take turns. That keeper then keeps the old segment until a round of its own.
+    fn can_refill_absent(&self, cx: &Context) -> bool {
+        let Self { view, order, .. } = *self;
+        let connected = self.client.roster.connected(view.links);
+        let is_disk = |keeper: &NodeId| view.links[keeper].is_store && !view.links[keeper].is_bucket;
+        let is_done = |it: &NodeId| connected.contains(it) || is_cleared(cx, &view.id, &order.id, it);
+        !connected.iter().all(is_disk) || view.replica.members.all_keepers().iter().all(is_done)
+    }
+
+    /// Has the connected keepers remove segments.
     fn remove(&mut self, cx: &mut Context, emptied: &[Segment]) {
         let view = self.view;
         for some in emptied.chunks(MAX_NAMES) {
-            purged_segments::announce(cx, view.replica, view.links, some);
-            // Older keepers do not take that list.
             for keeper in
                 self.client.roster.connected(view.links).into_iter().filter(|it| can_purge(view, it))
             {

@@ -59,6 +59,8 @@ const AGE_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 pub(super) struct Confirmed {
     records: BTreeMap<u64, Record>,
     pub(super) numbering: Numbering,
+    /// The versions whose records do not say which backup has them, as those of earlier releases.
+    unattributed: Vec<u64>,
     /// All paths with an open version, and perhaps some more. `None` if they are many, or not known.
     pub(super) open_paths: Option<BTreeSet<RelPath>>,
     /// How often records have changed since the start.
@@ -168,6 +170,17 @@ impl Confirmed {
         let rows = cx.store.local_prefix(&[RECORD, space.as_bytes()].concat());
         self.numbering = Numbering::load(cx, space);
         self.records = rows.into_iter().filter_map(record).collect();
+        let unattributed = self.records.iter().filter(|(_, record)| record.complete_in == 0);
+        self.unattributed = unattributed.map(|(version, _)| *version).collect();
+    }
+
+    /// Notes that the only backup of a space has had each version with a record.
+    pub(super) fn attribute(&mut self, cx: &mut Context, replica: &Replica) {
+        let versions = std::mem::take(&mut self.unattributed);
+        if let [only] = BackupId::all(&replica.members)[..] {
+            let bit = self.numbering.bit(only);
+            versions.into_iter().for_each(|version| once_stored::add(cx, &replica.id, version, bit));
+        }
     }
 
     /// Takes the answer of the keepers about a version.

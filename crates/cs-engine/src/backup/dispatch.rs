@@ -340,6 +340,7 @@ impl Keepers {
                 uploads.forget_confirmed(cx, view.replica, client);
                 once_stored::retain(cx, &view.id, &Default::default());
             }
+            uploads.confirmed.attribute(cx, view.replica);
         }
         if confirmed::note_offer(cx, &view.id, &from, offer.losses, number) {
             uploads.forget_confirmed(cx, view.replica, client);

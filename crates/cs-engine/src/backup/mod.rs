@@ -45,6 +45,8 @@
 //! | `purged_segments` | passes on which segments a purge has removed |
 //! | `handover` | has a keeper copy its shards before it is revoked |
 //! | `checks` | checks what keepers store now, for `cosync safe` |
+//! | `inventory` | asks each backup for all kept versions, for such a check |
+//! | `once_stored` | remembers which backups have ever had a version |
 //! | `verifying` | reads all that a recovery would, for such a check |
 //! | `lookup` | finds the chunks of versions, and their segments |
 //! | `guesses` | chooses the names under which a chunk is looked for first |
@@ -124,7 +126,6 @@ pub(crate) use cs_keeper::is_keeper;
 pub(crate) use disks::KeeperDisk;
 pub(crate) use downloads::KEEPERS;
 pub(crate) use history::Items;
-pub(crate) use inventory::Owed;
 pub(crate) use packing::outdated_problems;
 pub(crate) use sender::spreads_over_stores;
 pub(crate) use terms::KeeperTerms;

@@ -93,7 +93,10 @@ impl Reports {
         };
         let mine = self.of(backup);
         let is_past = |unix_ms: &u64| *unix_ms <= cx.unix_ms() + AHEAD_MS;
-        let verified = mine.verified.into_iter().chain(theirs.verified).filter(|(at, _)| is_past(at)).max();
+        let checked = |it: &BackupReport| it.verified.filter(|(at, _)| is_past(at));
+        let last_checked = if checked(&theirs) > checked(&mine) { &theirs } else { &mine };
+        let verified = checked(last_checked);
+        let BackupReport { lost, without, .. } = last_checked.clone();
         let complete_unix_ms =
             mine.complete_unix_ms.into_iter().chain(theirs.complete_unix_ms).filter(is_past).max();
         let doubted_unix_ms =
@@ -104,7 +107,7 @@ impl Reports {
             cx,
             &replica.id,
             backup,
-            build!(BackupReport { verified, doubted_unix_ms, complete_unix_ms, ..newer }),
+            build!(BackupReport { verified, lost, without, doubted_unix_ms, complete_unix_ms, ..newer }),
         );
     }
 

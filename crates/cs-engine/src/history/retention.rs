@@ -13,7 +13,7 @@ use cs_proto::api::{Retention, Safety};
 use cs_proto::wire::RETENTION_DAYS;
 use cs_store::Operation;
 
-use crate::backup::{BackupId, OldVersion, Owed};
+use crate::backup::OldVersion;
 use crate::base::context::Context;
 use crate::base::text::show;
 use crate::documents::State;
@@ -91,11 +91,13 @@ impl Past<'_> {
         heads.iter().all(|head| head.id != *version).then_some(path)
     }
 
-    /// Returns the path of each old version that a backup owes.
-    pub(crate) fn owed_paths(&self, cx: &Context, owed: &Owed) -> BTreeMap<BackupId, Vec<RelPath>> {
-        owed.iter()
-            .map(|(backup, all)| (*backup, all.iter().filter_map(|it| self.path_if_old(cx, it)).collect()))
-            .collect()
+    /// Returns the old ones among some versions, each with its path.
+    pub(crate) fn old_among<'v>(
+        &self,
+        cx: &Context,
+        versions: impl IntoIterator<Item = &'v OpId>,
+    ) -> BTreeMap<OpId, RelPath> {
+        versions.into_iter().filter_map(|id| Some((*id, self.path_if_old(cx, id)?))).collect()
     }
 
     /// Adds to a report the old versions among those that keepers lack, and the named moments that need them.

@@ -91,6 +91,8 @@ pub struct SingleBackup {
     pub lacking_versions: u64,
     /// The path of one of them.
     pub lacking_example: Option<String>,
+    /// How many old versions it lacked in its last good check, and is not known to have had.
+    pub verified_without: u64,
     /// When a check last read it and found no fault.
     pub verified_unix_ms: Option<u64>,
     /// How many millionths of it that check has read.

@@ -101,11 +101,20 @@ pub struct BackupReport {
     /// When it last moved, or a check found damage. Earlier checks no longer count.
     #[n(5)]
     pub doubted_unix_ms: Option<u64>,
+    /// The short IDs of some old versions that the last check found lost.
+    #[n(6)]
+    pub lost: Option<Vec<u64>>,
+    /// How many old versions it lacked in the last check, and is not known to have had.
+    #[n(7)]
+    pub without: Option<u64>,
 }
 
 impl BackupReport {
     /// The most keys in a report.
     pub const MAX_KEYS: usize = 16;
+
+    /// The most lost versions in a report. One is enough to fail a check.
+    pub const MAX_LOST: usize = 256;
 
     /// Returns whether the last check could not read old versions.
     #[must_use]
@@ -120,7 +129,10 @@ impl Storing {
             Self::Reserve { names, .. }
             | Self::Reserved { taken: names, .. }
             | Self::Discard { better: names, .. } => names.len() % 32 == 0 && names.len() <= 32 * MAX_NAMES,
-            Self::Report { report, .. } => report.keys.len() <= BackupReport::MAX_KEYS,
+            Self::Report { report, .. } => {
+                report.keys.len() <= BackupReport::MAX_KEYS
+                    && report.lost.as_ref().is_none_or(|lost| lost.len() <= BackupReport::MAX_LOST)
+            }
             Self::Review { .. } | Self::Reviewed { .. } => true,
         }
     }

@@ -75,7 +75,7 @@ fn verdicts(safety: &Safety) -> String {
     let backup = match safety.not_backed_up {
         None => "no".to_owned(),
         Some(0) if safety.why_not_backed_up.is_some() => "not in each backup".to_owned(),
-        Some(0) if owed > 0 => "not all old versions".to_owned(),
+        Some(0) if safety.backups.iter().any(|it| it.has_lost_versions) => "not all old versions".to_owned(),
         Some(files @ 1..) if files == safety.backup_unknown => "not known".to_owned(),
         Some(files) => unless(files),
     };
@@ -133,7 +133,11 @@ pub(crate) fn single_backup(backup: &SingleBackup, now_ms: u64) -> String {
         Some(then) if backup.verified_ppm == CheckQuery::ALL => format!("verified {then}"),
         Some(then) => format!("{}% verified {then}", f64::from(backup.verified_ppm) / 1e4),
     };
-    format!("{name}: {reach}{complete}{part}; {key}; {verified}")
+    let without = match backup.verified_without {
+        0 => String::new(),
+        versions => format!(", without {}", count(versions, "old version", "old versions")),
+    };
+    format!("{name}: {reach}{complete}{part}; {key}; {verified}{without}")
 }
 
 /// Says what a check has found on a device or keeper. `None` if there is nothing to say.

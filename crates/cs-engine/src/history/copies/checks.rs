@@ -48,8 +48,10 @@ pub(crate) struct Check {
     proving: Option<Proving>,
     /// How much of the content is read, from 0 to 1.
     share: f64,
-    /// For each backup that was asked, the paths of the old versions that it should have, and lacks.
-    pub(crate) owed: BTreeMap<BackupId, Vec<RelPath>>,
+    /// For each backup that was asked, the old versions that it should have, and lacks.
+    pub(crate) owed: BTreeMap<BackupId, BTreeMap<OpId, RelPath>>,
+    /// How many old versions no backup in reach has given.
+    pub(crate) unread_versions: u64,
     /// What keepers have shown so far.
     keepers: Vec<(NodeId, Findings)>,
     began_at: Duration,
@@ -100,6 +102,7 @@ impl View<'_> {
                 proving,
                 share,
                 owed: BTreeMap::new(),
+                unread_versions: 0,
                 keepers: Vec::new(),
                 began_at: cx.now,
                 asked_at: cx.now,

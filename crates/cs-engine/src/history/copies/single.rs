@@ -1,10 +1,10 @@
 //! Judges each backup alone: by what it confirms if it is in reach, and else by the last report (NODE-146).
 
 use cs_folder::RelPath;
-use cs_identity::NodeId;
+use cs_identity::{NodeId, OpId};
 use cs_proto::api::{BackupReach, Condition, ConditionKind, SingleBackup};
 use cs_proto::build;
-use cs_proto::wire::{BackupReport, Key32};
+use cs_proto::wire::{BackupReport, Key32, Listed};
 
 use crate::backup::{BackupId, spreads_over_stores};
 use crate::base::context::Context;
@@ -40,8 +40,9 @@ impl View<'_> {
                 keys: keys.map(|key| key.to_string()).collect(),
                 lacks_newest_key: newest_key.is_some_and(|key| !report.keys.contains(&key)),
                 has_lost_versions: report.has_lost_versions(),
-                lacking_versions: self.owed_by(backup).len() as u64,
-                lacking_example: self.owed_by(backup).iter().min().map(show),
+                lacking_versions: self.owed_by(backup).count() as u64,
+                lacking_example: self.owed_by(backup).map(|(_, path)| path).min().map(show),
+                verified_without: verified.and(report.without).unwrap_or(0),
                 verified_unix_ms: verified.map(|(unix_ms, _)| unix_ms),
                 verified_ppm: verified.map_or(0, |(_, ppm)| ppm),
             })
@@ -49,8 +50,8 @@ impl View<'_> {
         BackupId::all(members).into_iter().map(describe).collect()
     }
 
-    fn owed_by(&self, backup: BackupId) -> &[RelPath] {
-        self.check.and_then(|check| check.owed.get(&backup)).map_or(&[], Vec::as_slice)
+    fn owed_by(&self, backup: BackupId) -> impl Iterator<Item = (&OpId, &RelPath)> {
+        self.check.and_then(|check| check.owed.get(&backup)).into_iter().flatten()
     }
 
     /// Names the backups whose last check could not read old versions.
@@ -94,14 +95,19 @@ impl View<'_> {
         report.operations = (*lacking == 0).then(|| operations.into());
         if *lacking == 0 {
             report.complete_unix_ms = Some(lag.unix_ms);
-            let ppm = self
-                .check
-                .filter(|check| check.owed.contains_key(&backup))
-                .and_then(|check| check.found_intact(&keepers));
-            report.verified = ppm.map(|ppm| (cx.unix_ms(), ppm)).or(report.verified);
+            if let Some(check) = self.check.filter(|check| check.owed.contains_key(&backup))
+                && let Some(ppm) = check.found_intact(&keepers)
+            {
+                report.verified = Some((cx.unix_ms(), ppm));
+                report.lost = None;
+                report.without = Some(check.unread_versions);
+            }
         }
-        if !self.owed_by(backup).is_empty() {
+        let lost = self.owed_by(backup).map(|(version, _)| Listed::short(version));
+        let lost = Vec::from_iter(lost.take(BackupReport::MAX_LOST));
+        if !lost.is_empty() {
             report.verified = Some((cx.unix_ms(), 0));
+            report.lost = Some(lost);
         }
         report
     }

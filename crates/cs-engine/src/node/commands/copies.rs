@@ -107,7 +107,9 @@ pub(super) fn continue_check(
         let mut check = space.checks.end(cx, &id, &space.tree, number).expect("it was just polled");
         let (lacking, owed) =
             space.with_keepers(cx, |keepers, cx, view, _| keepers.end_check(cx, view, number));
-        check.owed = space.past().owed_paths(cx, &owed);
+        let past = space.past();
+        check.owed = owed.iter().map(|(backup, versions)| (*backup, past.old_among(cx, versions))).collect();
+        check.unread_versions = past.old_among(cx, lacking.keys()).len() as u64;
         report_backups(space, cx, Some(&check));
         let mut safety = report(cx, space, &check.query, Some(&check))?;
         space.past().note_lacking(cx, &lacking, &space.merging.rules().moments, &mut safety);

@@ -144,7 +144,11 @@ impl Attaching {
                 if let Response::Stores { stores } = &mut response {
                     stores.iter_mut().for_each(|store| store.warnings.clone_from(&self.warnings));
                 }
-                node.cx.respond(self.command, Ok(response));
+                if self.asked.is_move {
+                    node.stores.answers_to_moves.push((self.command, response));
+                } else {
+                    node.cx.respond(self.command, Ok(response));
+                }
             }
             Err(problem) => node.cx.respond(self.command, Err(problem)),
         }
@@ -181,7 +185,10 @@ impl Attaching {
         }
         let terms = self.placed(node, &area, StoreTerms { hold_s, ..before });
         self.warnings.extend(former.map(|Place { address, .. }| match self.asked.is_move {
-            true => format!("It replaces {address}. Keep that until `cosync safe --backup --verify` misses nothing."),
+            true => format!(
+                "It replaces {address}. Keep that until `cosync safe --backup --verify` misses nothing. If the copy \
+                 lacks something, attach the original with `--move` again, and then the copy with `--new`."
+            ),
             false => format!(
                 "It counts as the backup that was at {address}. If it is a copy of that, attach the original again, \
                  and then this one with `--new`."
@@ -203,7 +210,11 @@ impl Attaching {
         let own = found.iter().filter(|area| area.space == self.space).chain(used.map(|(area, _)| area));
         let is_here = |area: &Area| self.other_place(node, area).is_none();
         let best = own.max_by_key(|it| {
-            (members.is_member(&it.keeper()), is_here(it), self.original(node, it).is_none())
+            (
+                members.is_member(&it.keeper()),
+                is_here(it) != self.asked.is_move,
+                self.original(node, it).is_none(),
+            )
         });
         match (best.filter(|area| is_here(area) || !self.asked.is_new), self.known) {
             (Some(area), _) => {

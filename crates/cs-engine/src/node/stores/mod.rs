@@ -23,6 +23,7 @@ use std::time::Duration;
 use cs_identity::{NodeId, Rights};
 use cs_keeper::stand_in::Area;
 use cs_objects::{Failure, Place, Reply, Request};
+use cs_proto::api::Response;
 use cs_proto::wire::MAX_NAME;
 
 use crate::backup::stores::{self, StoreRecord, StoreState};
@@ -45,6 +46,9 @@ const PAUSE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs
 /// The most times that messages go back and forth after one input, and the pause before they go on.
 const TURNS: (usize, Duration) = (6, Duration::from_millis(1));
 
+/// The longest time in which the former place of a moved store gets the statement about that.
+const FAREWELL: Duration = Duration::from_secs(20);
+
 #[derive(Default)]
 pub(crate) struct Stores {
     slots: BTreeMap<Area, Slot>,
@@ -55,12 +59,16 @@ pub(crate) struct Stores {
     /// Whether the records have changed since.
     pub(crate) is_review_due: bool,
     continue_at: Option<Duration>,
+    /// They wait until no former place is in use, so that a later check reads the new one.
+    answers_to_moves: Vec<(CommandId, Response)>,
 }
 
 /// One store of one space.
 struct Slot {
     keeper: NodeId,
     record: StoreRecord,
+    /// The record after a move, and when it applies at the latest. Some devices read only the former place.
+    moved: Option<(StoreRecord, Duration)>,
     /// Whether a recovery reads it. It has no space meanwhile.
     is_sought: bool,
     session: Option<Session>,
@@ -132,6 +140,9 @@ pub(crate) fn tend(node: &mut Node) {
 
     let turns = (0..TURNS.0).take_while(|_| stores.turn(cx, spaces)).count();
     stores.continue_at = (turns == TURNS.0).then_some(cx.now + TURNS.1);
+    if !stores.is_review_due && stores.slots.values().all(|slot| slot.moved.is_none()) {
+        stores.answers_to_moves.drain(..).for_each(|(command, response)| cx.respond(command, Ok(response)));
+    }
     node.waits.revision += u64::from(turns > 0);
     seeking::advance(node);
 }
@@ -140,7 +151,8 @@ impl Stores {
     pub(crate) fn timeout(&self) -> Option<Duration> {
         let of_slot =
             |slot: &Slot| slot.session.as_ref().map_or(slot.retry_at, |it| it.stand_in.poll_timeout());
-        self.continue_at.or_else(|| self.slots.values().filter_map(of_slot).min())
+        let moves = self.slots.values().filter_map(|slot| Some(slot.moved.as_ref()?.1));
+        self.continue_at.or_else(|| self.slots.values().filter_map(of_slot).chain(moves).min())
     }
 
     /// Makes a missing area, as for a later space, if the disk at its path has the other spaces of that store.
@@ -194,10 +206,14 @@ impl Stores {
                 name += &format!(" #{}", slot.keeper.short());
             }
             cx.hear_name(&slot.keeper, &name[name.ceil_char_boundary(name.len().saturating_sub(MAX_NAME))..]);
-            if !slot.is_sought
-                && std::mem::replace(&mut slot.record, record).terms.place != slot.record.terms.place
-            {
-                slot.end(cx, spaces.get_mut(&area.space));
+            if slot.is_sought {
+                continue;
+            }
+            let until = slot.moved.take().map_or(cx.now + FAREWELL, |(_, until)| until);
+            if record.terms.moves > slot.record.terms.moves {
+                slot.moved = Some((record, until));
+            } else {
+                slot.follow(cx, record, spaces.get_mut(&area.space));
             }
         }
     }
@@ -222,6 +238,11 @@ impl Stores {
             }
             slot.begin_or_end(cx, area, space.as_deref_mut(), &mut self.requests);
             has_more |= slot.run(cx, area, space.as_deref_mut(), &messages, &mut self.requests);
+            let is_writing = slot.is_writing();
+            if let Some((record, _)) = slot.moved.take_if(|(_, until)| !is_writing || *until <= cx.now) {
+                slot.follow(cx, record, space.as_deref_mut());
+                has_more = true;
+            }
             space.into_iter().for_each(|space| slot.report(cx, space));
         }
         has_more || cx.outbox.has_inner()
@@ -250,6 +271,7 @@ impl Slot {
         Self {
             keeper: area.keeper(),
             record,
+            moved: None,
             is_sought: false,
             session: None,
             failure: None,
@@ -260,10 +282,22 @@ impl Slot {
 
     /// Whether the store is revoked. It first gets that statement, for the devices that read only from it.
     fn is_over(&self, cx: &Context, space: &Space) -> bool {
-        let is_writing = |it: &Session| it.is_linked && it.stand_in.is_behind() && it.state().is_written;
         !space.replica.members.is_member(&self.keeper)
             && space.replica.removal_delay.rights_of(cx, &self.keeper).is_empty()
-            && !self.session.as_ref().is_some_and(is_writing)
+            && !self.is_writing()
+    }
+
+    fn is_writing(&self) -> bool {
+        self.session
+            .as_ref()
+            .is_some_and(|it| it.is_linked && it.stand_in.is_behind() && it.state().is_written)
+    }
+
+    /// Takes a new record. A session at another place ends.
+    fn follow(&mut self, cx: &mut Context, record: StoreRecord, space: Option<&mut Space>) {
+        if std::mem::replace(&mut self.record, record).terms.place != self.record.terms.place {
+            self.end(cx, space);
+        }
     }
 
     fn begin_or_end(
