@@ -22,7 +22,7 @@ const TRUSTED: &[u8] = b"git-programs/";
 const NOTICES: [(Concern, &str, &str); 5] = [
     (
         Concern::Private,
-        "These were ignored here, and stay private although no pattern names them any more",
+        "These were ignored here, or may have been under another name, and stay private",
         "`cosync ignore --release` shares them, and `cosync ignore PATTERN` ignores them again.",
     ),
     (

@@ -147,8 +147,9 @@ impl<F: Vfs> Folder<F> {
         path: &RelPath,
         stat: &Stat,
     ) -> Result<bool, FolderError> {
-        // An index that was restored lacks files that the folder has placed.
-        let is_familiar = self.ran_until.is_some()
+        // After a restore of the folder or the index, their times and inodes do not match.
+        let is_familiar = self.is_replaced
+            || self.ran_until.is_some()
             || self.renames.has_left(stat.inode)
             || scan.dirty.contains(path)
             || self.scan_problems.contains_key(path);

@@ -28,7 +28,7 @@ const COPY: &[u8] = b"private";
 /// A private path is forgotten when this many full scans have missed it. A save removes it only briefly.
 const MISSES_MAX: u8 = 3;
 
-/// A file that leaves an ignored directory this soon after its creation was a draft, like those of a Maildir.
+/// A file that leaves a directory for temporary files this soon after its creation was a draft, as in a Maildir.
 pub(super) const DRAFT_NS: i64 = 2_000_000_000;
 
 #[derive(Debug, Default)]
@@ -141,8 +141,9 @@ impl IgnoreRules {
             let first = self.private.renamed.remove(&path);
             self.private.renamed.extend(path.moved(&from, &to).zip(first));
         }
-        let was_ignored = if from.parent().is_some_and(|dir| self.ignores_at_any_depth(&dir, true)) {
-            !is_fresh(vfs, &to)
+        let was_ignored = if let Some(dir) = from.parent().filter(|dir| self.ignores_at_any_depth(dir, true))
+        {
+            !(is_for_drafts(&dir) && is_fresh(vfs, &to))
         } else {
             // If the index cannot be read, the file stays private.
             let is_known = |(number, _)| !matches!(index.ignored(number), Ok(None));
@@ -187,7 +188,7 @@ impl IgnoreRules {
         let synced = index.entry(path)?.filter(Entry::is_present);
         let has_news = synced.as_ref().is_none_or(|entry| !entry.still_has(stat));
         // Programs save a synced file by way of an ignored one.
-        let is_save = |old: &RelPath| synced.is_some() && (is_fresh(vfs, path) || is_named_for(old, path));
+        let is_save = |old: &RelPath| synced.is_some() && is_named_for(old, path);
         let is_other = has_news || synced.as_ref().is_some_and(|entry| entry.is_other_dir(stat));
         let has_moved = is_other && old_names.iter().any(|old| !is_draft_of(old, path) && !is_save(old));
         let is_released =
@@ -196,8 +197,7 @@ impl IgnoreRules {
             && (was_named && has_news
                 || has_moved
                 || may_be_untraced
-                    && synced.is_none()
-                    && self.untraced.may_have_been_ignored(vfs, index, path, stat)?);
+                    && self.untraced.may_have_been_ignored(vfs, index, (path, stat), synced)?);
         if is_private {
             self.private.paths.insert(path.clone(), 0);
             self.private.is_changed = true;
@@ -287,6 +287,12 @@ fn is_draft_of(old: &RelPath, new: &RelPath) -> bool {
 
 pub(super) fn is_draft_name(path: &RelPath) -> bool {
     has_saving_ending(path) || may_name(path.as_bytes(), false)
+}
+
+/// Whether a directory has a name such as `tmp` or `.temp`.
+pub(super) fn is_for_drafts(dir: &RelPath) -> bool {
+    let mut words = dir.name().split(|byte| !byte.is_ascii_alphabetic());
+    words.any(|word| word.eq_ignore_ascii_case(b"tmp") || word.eq_ignore_ascii_case(b"temp"))
 }
 
 /// Whether a name contains another one of its directory, as rsync's `.plan.md.x7Qa` does.

@@ -3,14 +3,17 @@
 //! Nothing reports them while cosync is stopped, and only Linux reports all. No scan enters an ignored
 //! directory, and a save can change the inode of an ignored file. So only times are left as evidence. A new path
 //! stays private if it has come from somewhere else, and something ignored has changed or vanished meanwhile.
+//!
+//! A file that was written under its present name has no such past. Nothing tells it from a copy.
 
 use std::collections::BTreeSet;
 
 use crate::disk::Vfs;
 use crate::disk::stubs::is_gone;
 use crate::disk::vfs::visit_below;
-use crate::ignore::private::{DRAFT_NS, is_draft_name};
+use crate::ignore::private::{DRAFT_NS, is_draft_name, is_for_drafts};
 use crate::index::Index;
+use crate::index::record::Entry;
 use crate::values::{IndexError, Kind, RelPath, Stat};
 
 /// The key of [`Looks`] in the index.
@@ -32,8 +35,10 @@ struct Exits {
     /// When this was found out.
     as_of_ns: i64,
     dirs: Vec<RelPath>,
-    /// The last time at which something may have left, once that is known.
-    last_ns: Option<i64>,
+    /// When each directory at and below these has changed, once that was needed.
+    changes: Option<Vec<(i64, RelPath)>>,
+    /// Whether an ignored path has vanished.
+    has_lost: bool,
     /// Whether an ignored file has vanished from its directory.
     has_lost_file: bool,
     /// The [`identity`] of each synced path, once that was needed.
@@ -46,7 +51,9 @@ enum Arrival {
     /// It was there at the last scan, under another name.
     Old { since_ns: i64 },
     /// It is newer than that scan, and was renamed after its last write.
-    Renamed { since_ns: i64, is_draft: bool },
+    Renamed { at_ns: i64 },
+    /// The same, right after its creation. Most such files come from an ordinary save.
+    Fresh { at_ns: i64 },
 }
 
 #[derive(Debug, Default)]
@@ -55,7 +62,7 @@ pub(crate) struct Untraced {
     looks: Option<Looks>,
     /// Whether the system reports all renames at present. Only a full scan can then follow a gap.
     pub(crate) is_watched: bool,
-    has_gap: bool,
+    is_full: bool,
     began_ns: Option<i64>,
     now_ns: i64,
     exits: Option<Exits>,
@@ -79,7 +86,7 @@ impl Untraced {
     }
 
     pub(super) fn begin_scan(&mut self, is_full: bool) {
-        self.has_gap = is_full || !self.is_watched;
+        self.is_full = is_full;
         self.began_ns = None;
     }
 
@@ -105,18 +112,20 @@ impl Untraced {
 
     /// Whether the scan under way may meet a rename that nothing has reported.
     pub(super) fn is_looking(&self) -> bool {
-        self.has_gap && self.looks.is_some()
+        (self.is_full || !self.is_watched) && self.looks.is_some()
     }
 
-    /// Returns whether a path that the index lacks may have been ignored under another name.
+    /// Returns whether a path may have been ignored under another name. `synced` is what it has replaced.
     pub(super) fn may_have_been_ignored(
         &mut self,
         vfs: &impl Vfs,
         index: &mut Index,
-        path: &RelPath,
-        stat: &Stat,
+        (path, stat): (&RelPath, &Stat),
+        synced: Option<Entry>,
     ) -> Result<bool, IndexError> {
-        let Some(looks) = self.looks else { return Ok(false) };
+        let replaced = synced.and_then(|entry| entry.stat);
+        let is_same = |was: Stat| was.inode == stat.inode || stat.kind != Kind::Dir && was.may_be_copy(stat);
+        let Some(looks) = self.looks.filter(|_| !replaced.is_some_and(is_same)) else { return Ok(false) };
         let Some(arrival) = arrival(vfs, looks, path, stat) else { return Ok(false) };
         if matches!(arrival, Arrival::Old { .. }) && index.path_of_inode(stat.inode)?.is_some() {
             return Ok(false);
@@ -130,8 +139,10 @@ impl Untraced {
             Arrival::Old { since_ns } => {
                 exits.has_any_since(vfs, since_ns) && !exits.is_synced(vfs, index, path, stat)?
             }
-            Arrival::Renamed { is_draft: true, .. } => exits.has_lost_file,
-            Arrival::Renamed { since_ns, .. } => exits.has_any_since(vfs, since_ns),
+            Arrival::Renamed { at_ns } => exits.has_any_since(vfs, at_ns.saturating_sub(TICK_NS)),
+            Arrival::Fresh { .. } if exits.has_lost_file && replaced.is_none() => true,
+            // Listing all ignored directories would slow down each save.
+            Arrival::Fresh { at_ns } => self.is_full && exits.has_one_at(vfs, at_ns),
         })
     }
 }
@@ -147,16 +158,17 @@ fn arrival(vfs: &impl Vfs, looks: Looks, path: &RelPath, stat: &Stat) -> Option<
     // On a disk without inodes, a rename may change no time.
     let has_changed = changed_ns >= looks.any_ns || stat.inode == 0;
     let is_renamed = changed_ns > written_ns && changed_ns >= looks.full_ns;
-    let since_ns = changed_ns.saturating_sub(TICK_NS);
     if created_ns < looks.any_ns && has_changed {
         Some(Arrival::Old { since_ns: looks.any_ns })
     } else if created_ns < looks.full_ns && is_renamed {
         // A scan of other paths began after the rename.
-        Some(Arrival::Old { since_ns })
-    } else if is_renamed && stat.kind == Kind::File {
-        Some(Arrival::Renamed { since_ns, is_draft: changed_ns.saturating_sub(created_ns) < DRAFT_NS })
-    } else {
+        Some(Arrival::Old { since_ns: changed_ns.saturating_sub(TICK_NS) })
+    } else if !is_renamed || stat.kind != Kind::File {
         None
+    } else if changed_ns.saturating_sub(created_ns) < DRAFT_NS {
+        Some(Arrival::Fresh { at_ns: changed_ns })
+    } else {
+        Some(Arrival::Renamed { at_ns: changed_ns })
     }
 }
 
@@ -165,7 +177,7 @@ impl Exits {
         let mut exits = Self { as_of_ns: now_ns, ..Self::default() };
         for (path, is_dir) in index.left_out(None)? {
             if is_gone(vfs, &path) && !is_draft_name(&path) {
-                exits.last_ns = Some(i64::MAX);
+                exits.has_lost = true;
                 exits.has_lost_file |= !is_dir && path.parent().is_none_or(|dir| !is_gone(vfs, &dir));
             } else if is_dir {
                 exits.dirs.push(path);
@@ -174,19 +186,33 @@ impl Exits {
         Ok(exits)
     }
 
-    /// Whether something may have left at this time or later. The first call lists all ignored directories.
+    /// Whether something may have left at this time or later.
     fn has_any_since(&mut self, vfs: &impl Vfs, since_ns: i64) -> bool {
-        let last_change = || {
+        self.has_lost || self.changes(vfs).last().is_some_and(|(at_ns, _)| *at_ns >= since_ns)
+    }
+
+    /// Whether the last change of a directory was at this very time.
+    fn has_one_at(&mut self, vfs: &impl Vfs, at_ns: i64) -> bool {
+        let changes = self.changes(vfs);
+        let first = changes.partition_point(|(it, _)| *it < at_ns.saturating_sub(TICK_NS));
+        let mut near = changes.iter().skip(first).take_while(|(it, _)| it.saturating_sub(at_ns) < TICK_NS);
+        near.any(|(_, dir)| !is_for_drafts(dir))
+    }
+
+    /// Returns the oldest change first. The first call lists all ignored directories.
+    fn changes(&mut self, vfs: &impl Vfs) -> &[(i64, RelPath)] {
+        self.changes.get_or_insert_with(|| {
             let mut dirs = self.dirs.clone();
             for top in &self.dirs {
                 visit_below(vfs, top, &mut |path, stat| {
                     dirs.extend((stat.kind == Kind::Dir).then(|| path.clone()));
                 });
             }
-            let times = dirs.iter().filter_map(|dir| vfs.times_of_dir(dir));
-            times.map(|(written_ns, changed_ns)| written_ns.max(changed_ns)).max().unwrap_or(i64::MIN)
-        };
-        *self.last_ns.get_or_insert_with(last_change) >= since_ns
+            let with_time = |dir| vfs.times_of_dir(&dir).map(|(written_ns, _)| (written_ns, dir));
+            let mut changes = Vec::from_iter(dirs.into_iter().filter_map(with_time));
+            changes.sort();
+            changes
+        })
     }
 
     /// Whether a new path is a synced one that was renamed.

@@ -335,6 +335,7 @@ fn what_leaves_an_ignored_directory_unreported_stays_private() {
     rename_all(&peer, &[("diary/2026", "2026"), ("diary/june", "june"), ("diary/july", "july")]);
     rename_all(&peer, &[("diary/august", "august"), ("work", "job"), ("note", "memo")]);
     peer.vfs.put(&path("july"), b"edited after the rename");
+    peer.tick();
     peer.vfs.put(&path("draft"), b"saved by a rename");
     rename_all(&peer, &[("draft", "saved")]);
     peer.vfs.put(&path("new"), b"new");
@@ -353,6 +354,22 @@ fn an_ignored_file_that_is_saved_and_renamed_unreported_stays_private() {
 }
 
 #[test]
+fn a_file_that_leaves_an_ignored_directory_right_after_a_save_stays_private() {
+    for is_reported in [true, false] {
+        let mut peer = stopped_peer();
+        peer.vfs.remove_all(&path("diary/june"));
+        peer.vfs.put(&path("diary/june"), b"a new inode");
+        rename_all(&peer, &[("diary/june", "june")]);
+        if is_reported {
+            let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
+            rules.note_rename(vfs, index, path("diary/june"), path("june"));
+            peer.vfs.put(&path("june"), b"edited after the rename");
+        }
+        assert_eq!(private(&mut peer), ["june"], "{is_reported}");
+    }
+}
+
+#[test]
 fn a_file_from_outside_is_sent_if_nothing_ignored_has_changed_since_the_last_scan() {
     let mut peer = stopped_peer();
     peer.vfs.put(&path(".cosync/outside"), b"old");
@@ -367,10 +384,12 @@ fn a_file_from_outside_is_sent_if_nothing_ignored_has_changed_since_the_last_sca
 
 #[test]
 fn an_ignored_path_stays_private_in_the_place_of_a_synced_one() {
-    let mut peer = stopped_peer();
-    ["work", "note"].iter().for_each(|name| peer.vfs.remove_all(&path(name)));
-    rename_all(&peer, &[("diary", "work"), (".env", "note")]);
-    assert_eq!(private(&mut peer), ["note", "work"]);
+    for [dir, file] in [["diary", ".env"], ["diary/2026", "diary/june"]] {
+        let mut peer = stopped_peer();
+        ["work", "note"].iter().for_each(|name| peer.vfs.remove_all(&path(name)));
+        rename_all(&peer, &[(dir, "work"), (file, "note")]);
+        assert_eq!(private(&mut peer), ["note", "work"], "{dir}");
+    }
 }
 
 #[test]

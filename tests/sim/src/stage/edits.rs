@@ -147,7 +147,7 @@ impl Stage {
         let mut listing = self.model.listings.get(&folder).into_iter().flatten();
         let Some((_, from)) = listing.find(|(mark, _)| is_private(mark)).cloned() else { return false };
         self.as_user(folder, &[&from, MOVED_OUT], |vfs, _| {
-            // What leaves an ignored directory right after a save counts as a draft.
+            // No rename is reported here, and a new inode from an ignored directory shows only in a full scan.
             if is_saved_again
                 && !from.contains("diary/")
                 && let Some(bytes) = vfs.get(&path(&from))

@@ -245,19 +245,20 @@ pub(crate) fn has_other_entries(vfs: &impl Vfs, dir: &RelPath, listing: &Listing
     is_discontinued(listing, is_renamed)
 }
 
-/// Whether a directory has kept none of its files. Edits of all files look the same, unless it was renamed last.
+/// Whether a directory has lost a name and kept nothing. If it was renamed last, less is enough.
 fn is_discontinued(Listing { found, known }: &Listing, is_renamed: bool) -> bool {
     let known = || known.iter().filter_map(|(path, entry)| Some((path, entry.stat?)));
+    let known_files = || known().map(|(_, was)| was).filter(|was| was.kind == Kind::File);
     let files = found.values().filter(|is| is.kind == Kind::File);
     let files = BTreeSet::from_iter(files.map(|is| (is.size, is.mtime_ns)));
-    if known().any(|(_, was)| was.kind == Kind::File && files.contains(&(was.size, was.mtime_ns))) {
-        return false;
-    }
+    let has_kept_file = known_files().any(|was| files.contains(&(was.size, was.mtime_ns)));
+    let has_kept_dir = known().any(|(path, was)| was.kind == Kind::Dir && found.contains_key(path));
     let has_lost_name = known().any(|(path, _)| !found.contains_key(path));
     if is_renamed {
-        return has_lost_name || known().any(|(_, was)| was.kind == Kind::File);
+        has_lost_name || !has_kept_file && known_files().next().is_some()
+    } else {
+        has_lost_name && !has_kept_file && !has_kept_dir
     }
-    has_lost_name && !known().any(|(path, was)| was.kind == Kind::Dir && found.contains_key(path))
 }
 
 fn hash_of_names(from: &RelPath, to: &RelPath) -> [u8; 16] {
@@ -306,7 +307,7 @@ mod tests {
     fn without_inodes_and_ages_a_directory_is_known_by_its_entries() {
         let verdicts = |known, found| [false, true].map(|it| is_discontinued(&listing(known, found), it));
         assert_eq!(verdicts(&[("a", 1), ("b", 2)], &[("secret", 3)]), [true, true]);
-        assert_eq!(verdicts(&[("a", 1), ("b", 2)], &[("renamed", 1), ("new", 3)]), [false, false]);
+        assert_eq!(verdicts(&[("a", 1), ("b", 2)], &[("renamed", 1), ("new", 3)]), [false, true]);
         assert_eq!(verdicts(&[("a", 1)], &[("a", 2)]), [false, true]);
         assert_eq!(verdicts(&[("a", 1), ("sub", 0)], &[("sub", 0)]), [false, true]);
         assert_eq!(verdicts(&[("sub", 0)], &[("sub", 0), ("new", 3)]), [false, false]);
