@@ -46,6 +46,7 @@ queries! {
     Serve(api::ServeQuery) -> ServerLine(api::ServerLine),
     Succeed(api::Succeed) -> Successor(Box<api::Successor>),
     Known(api::KnownQuery) -> Known(api::Known),
+    Own(api::OwnQuery) -> Own(api::OwnDevices),
     Uses(api::UsesQuery) -> Uses(api::Uses),
 }
 

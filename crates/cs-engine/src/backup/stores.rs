@@ -223,7 +223,8 @@ pub(crate) fn learn(
     {
         let (known, id) =
             (records(cx, Some(&replica.id)).remove(&area).unwrap_or_default(), *statement.id().as_bytes());
-        if known.statement != Some(id)
+        // A device may become the user's own after it has got its box.
+        if (known.statement != Some(id) || !known.is_agreed && is_own(cx, &statement.author))
             && let Some(box_key) = box_key(key, &statement.author)
             && let Ok(plain) = epoch::open_operation(&box_key, area.to_string().as_bytes(), &sealed)
             && let Ok(terms) = serde_json::from_slice::<StoreTerms>(&plain)

@@ -537,6 +537,9 @@ impl Node {
         if statements != self.statements_seen {
             self.statements_seen = statements;
             vouching::keep_suggested_names(&mut self.cx, &self.spaces);
+            // A revoked device must not come back by an offer that it has got before (NODE-92).
+            let is_member = |id: &NodeId| self.spaces.values().any(|it| it.replica.members.is_member(id));
+            self.invitations.withdraw_offers(&mut self.cx, |_, to| !is_member(to));
             self.health_totals.place_soon(self.cx.now);
             let me = self.cx.me;
             let circle = |space: &Space| -> BTreeSet<NodeId> {

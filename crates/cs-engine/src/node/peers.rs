@@ -13,10 +13,10 @@ use cs_identity::{NodeId, OpId, Rights, SpaceId};
 use cs_proto::wire::{
     ABILITY_BACKUP_REPORTS, ABILITY_BUILD, ABILITY_BUNDLES, ABILITY_CENSUS, ABILITY_COMPRESSION,
     ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH, ABILITY_HOLD, ABILITY_INTEREST, ABILITY_INTRODUCING,
-    ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PACKED_CHUNKS, ABILITY_PRESENCE, ABILITY_PURGED_SEGMENTS,
-    ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_REVIEW, ABILITY_SEVERAL_OBJECTS, ABILITY_SHORTENING,
-    ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, ABILITY_SUCCESSION, ABILITY_SWARM, ABILITY_TIME, Frame, Hold,
-    Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession, VERSION,
+    ABILITY_KEEPING, ABILITY_LOGS, ABILITY_OWN_DEVICES, ABILITY_PACKED_CHUNKS, ABILITY_PRESENCE,
+    ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_REVIEW, ABILITY_SEVERAL_OBJECTS,
+    ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, ABILITY_SUCCESSION, ABILITY_SWARM,
+    ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession, VERSION,
 };
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -200,6 +200,7 @@ impl Node {
                 | ABILITY_PURGED_SEGMENTS
                 | ABILITY_HANDOVER
                 | ABILITY_INTRODUCING
+                | ABILITY_OWN_DEVICES
                 | ABILITY_SUCCESSION
                 | ABILITY_HOLD
                 | ABILITY_STORING_ONCE,
@@ -533,14 +534,19 @@ impl Node {
     fn welcome(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>, purpose: Option<Purpose>) {
         let invited = invitation.space();
         let Some(known @ &Peer { session, .. }) = self.peers.get(&peer) else { return };
-        let applicant = welcoming::Applicant { who: peer, peer: known, invitation: &invitation, purpose };
+        let best = self.invitations.or_offer(&self.cx, &invitation, peer);
+        let applicant = welcoming::Applicant { who: peer, peer: known, invitation: &best, purpose };
         let id = match applicant.admit(&mut self.cx, &mut self.spaces) {
             Ok(id) => id,
             Err(denial) => return self.cx.send(session, Lane::Control, &denial.message()),
         };
         // A keeper does not learn the name of the space.
         let name = invitation.access().map_or_else(String::new, |_| self.spaces[&invited].name.clone());
+        if invitation.is_for_own_device() {
+            introductions::own::before_welcome(self, &peer);
+        }
         self.invitations.use_up(&mut self.cx, invitation, peer);
+        self.invitations.withdraw_offers(&mut self.cx, |space, to| (space, *to) == (invited, peer));
         vouching::note_code(&mut self.cx, &id, &peer, vouching::Code::Given);
         self.introductions.before_welcome(&mut self.cx, self.peers.get(&peer), &id);
         credentials::welcome(&self.spaces[&id].replica.members.graph, &name, &proof)

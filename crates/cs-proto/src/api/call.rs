@@ -71,6 +71,8 @@ pub enum Call {
     Offer(OfferQuery),
     /// Lists open offers and servers. A [`Response::Offers`] answers it.
     Offers,
+    /// Calls a device the user's own, or lists those. A [`Response::Own`] answers it.
+    Own(super::OwnQuery),
     /// Makes this node keep spaces for the devices that have its line. A [`Response::ServerLine`]
     /// answers it.
     Serve(ServeQuery),
@@ -202,6 +204,8 @@ pub enum Response {
     Recipient(Recipient),
     /// Open offers and servers.
     Offers(Offers),
+    /// The user's other devices.
+    Own(super::OwnDevices),
     /// How devices attach to this server.
     ServerLine(ServerLine),
     /// The server that has accepted this device.

@@ -86,6 +86,36 @@ pub struct Offer {
     pub is_declined: bool,
 }
 
+/// The fields of [`Call::Own`](super::Call::Own). Without any, it only lists.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct OwnQuery {
+    /// A member that the user calls their own: its name, or the beginning of its ID.
+    pub device: Option<String>,
+    /// An open invitation with the right to manage. The user calls the device that redeems it their own.
+    pub invitation: Option<String>,
+    /// Limits [`OwnDevices::asking`] to those that have invited this device to this space.
+    pub space: Option<String>,
+}
+
+/// The user's other devices. A device becomes one when the user has said so on both.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OwnDevices {
+    /// Those that have a space in common with this device.
+    pub devices: Vec<Recipient>,
+    /// The managers that call this device their own, and wait for its user.
+    pub asking: Vec<Recipient>,
+    /// The devices that this one calls its own, and that are not registered yet.
+    pub waiting: Vec<Recipient>,
+}
+
+impl OwnDevices {
+    /// For how many seconds a folder is offered to an own device.
+    pub const OFFER_S: u64 = 30 * 24 * 60 * 60;
+}
+
 /// The fields of [`Call::Serve`](super::Call::Serve).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -71,8 +71,8 @@ pub use events::Event;
 pub use finding::{Finding, Level};
 pub use health::{Health, HealthHour, Indicator, SpaceHealth};
 pub use introductions::{
-    AttachQuery, Attached, InternetQuery, InternetUse, Offer, OfferQuery, Offers, Recipient, ServeQuery,
-    ServerLine,
+    AttachQuery, Attached, InternetQuery, InternetUse, Offer, OfferQuery, Offers, OwnDevices, OwnQuery,
+    Recipient, ServeQuery, ServerLine,
 };
 pub use joining::{Comparison, Ours, RecoverWith};
 pub use keepers::{CopiesQuery, FileSafety, KeepWith, Keeper, LastCopies, LastCopiesQuery, Safety};

@@ -3,12 +3,16 @@
 
 use std::net::SocketAddr;
 
+use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
 use super::{Key32, MAX_ADDRS};
 
 /// Ability of the sender of a `Hello`: it understands [`Frame::Introducing`](super::Frame).
 pub const ABILITY_INTRODUCING: u64 = 1_048_576;
+
+/// Ability of the sender of a `Hello`: it understands [`Introducing::Own`].
+pub const ABILITY_OWN_DEVICES: u64 = 1 << 33;
 
 /// Most places or offers in one message.
 pub const MAX_INTRODUCED: usize = 32;
@@ -52,6 +56,46 @@ pub enum Introducing {
     /// The members of the space in the next `Welcome` meet through the BitTorrent DHT.
     #[n(6)]
     Internet,
+    /// What the sender has for the receiver as a device of the same person. It replaces the last one, and
+    /// needs [`ABILITY_OWN_DEVICES`].
+    #[n(16)]
+    Own(#[n(0)] Box<Owning>),
+}
+
+/// What one device sends to another that is, or is to become, the same person's (NODE-160 to NODE-162).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct Owning {
+    /// Present while the sender's user calls the receiver their own, and it is not certified.
+    #[n(0)]
+    pub claim: Option<Claim>,
+    /// The sender's consent to belong to the receiver's person.
+    #[n(1)]
+    pub consent: Option<ByteArray<64>>,
+    /// The devices that the receiver is asked to certify, each with its consent.
+    #[n(2)]
+    pub added: Vec<(Key32, ByteArray<64>)>,
+    /// The devices whose certificates the receiver is asked to withdraw.
+    #[n(3)]
+    pub removed: Vec<Key32>,
+    /// The secret key with which the receiver can replace the sender as the person's current key.
+    #[n(4)]
+    pub key: Option<Key32>,
+    /// The servers that get each new folder.
+    #[n(5)]
+    pub servers: Vec<Place>,
+}
+
+/// The statement that another device belongs to the sender's user.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct Claim {
+    /// The person that the sender belongs to, if there is one yet.
+    #[n(0)]
+    pub person: Option<Key32>,
+    /// Whether the receiver has claimed the sender before.
+    #[n(1)]
+    pub is_answer: bool,
 }
 
 /// Where a hub or keeper is.
@@ -105,9 +149,12 @@ impl Introducing {
             let texts = [&offer.invitation, &offer.name].into_iter().chain(&offer.access);
             texts.map(String::len).all(|length| length <= MAX_TEXT)
         };
+        let are_few =
+            |all: &[Place]| all.len() <= MAX_INTRODUCED && all.iter().all(|it| it.addrs.len() <= MAX_ADDRS);
         match self {
-            Self::Places(all) => {
-                all.len() <= MAX_INTRODUCED && all.iter().all(|it| it.addrs.len() <= MAX_ADDRS)
+            Self::Places(all) => are_few(all),
+            Self::Own(own) => {
+                are_few(&own.servers) && own.added.len().max(own.removed.len()) <= MAX_INTRODUCED
             }
             Self::Offers(all) => all.len() <= MAX_INTRODUCED && all.iter().all(is_short),
             _ => true,

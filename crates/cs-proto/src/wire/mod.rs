@@ -33,7 +33,9 @@ pub use census::{ABILITY_CENSUS, Census, DeviceState, Inquiry, Places, Roll};
 pub use compression::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, padded, plain_frame, unpack};
 pub use frame::Frame;
 pub use freeing::{Freeing, Promise};
-pub use introducing::{ABILITY_INTRODUCING, Introducing, MAX_INTRODUCED, Offered, Place};
+pub use introducing::{
+    ABILITY_INTRODUCING, ABILITY_OWN_DEVICES, Claim, Introducing, MAX_INTRODUCED, Offered, Owning, Place,
+};
 pub use joining::{Purpose, Refusal};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};
 pub use presence::{ABILITY_PRESENCE, Presence};

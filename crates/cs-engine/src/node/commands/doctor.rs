@@ -54,6 +54,13 @@ impl Node {
             let findings_of_dht = self.discovery.findings().into_iter();
             findings.extend(findings_of_dht.filter(|one| subject.is_some() || one.level != Level::Fine));
         }
+        if subject.is_none() && !peers.is_empty() && peers.iter().all(|peer| self.peers.contains_key(peer)) {
+            // While all devices are connected, it is no fault that none was set up for other networks.
+            let is_local = self.discovery.bootstrap_nodes().is_empty();
+            let reach = self.network_finding();
+            let is_moot = |it: &Finding| it.level == Level::Waiting && (it.subject == "dht" || *it == reach);
+            findings.retain(|it| !(is_local && is_moot(it)));
+        }
         if subject == Some("healing") {
             findings.extend(healing::list());
         }

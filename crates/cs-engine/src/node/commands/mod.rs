@@ -133,6 +133,7 @@ impl Node {
             Call::Internet(_)
             | Call::Offer(_)
             | Call::Offers
+            | Call::Own(_)
             | Call::Serve(_)
             | Call::Attach(_)
             | Call::ForgetServer { .. } => {
@@ -368,7 +369,7 @@ impl Node {
             Request::DeviceAdd { node, label, consent } => {
                 devices::add_device(cx, spaces, &node, label, &consent)
             }
-            Request::DeviceRemove { node } => devices::remove_device(cx, spaces, &node),
+            Request::DeviceRemove { node } => introductions::own::remove(self, &node),
             Request::DeviceRecover { person, key } => devices::recover(cx, spaces, &person, &key),
             Request::Policies { space } => policy::policies(cx, spaces, space.as_deref()),
             Request::SetPolicy { space, name, value, path } => {

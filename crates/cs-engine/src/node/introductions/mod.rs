@@ -5,6 +5,7 @@
 //! - `places` passes on where hubs and keepers are.
 //! - `servers` attaches this device to a server, and `server_side` is the server's side.
 //! - `offers` sends invitations to devices that are known already.
+//! - `own` makes two devices those of one person.
 //!
 //! Each of them compares what should be with what it has done. That *review* runs shortly after
 //! sessions, members, invitations or joins have changed.
@@ -12,6 +13,7 @@
 mod internet;
 mod meeting;
 mod offers;
+pub(crate) mod own;
 mod places;
 mod server_side;
 mod servers;
@@ -58,6 +60,7 @@ pub(crate) struct Introductions {
     pub(crate) servers: Servers,
     pub(crate) server_side: ServerSide,
     pub(crate) offers: Offers,
+    own: own::Own,
     places: Places,
     review_at: Option<Duration>,
 }
@@ -70,6 +73,7 @@ impl Introductions {
             servers,
             server_side,
             offers: Offers::default(),
+            own: own::Own::default(),
             places: Places::default(),
             review_at: None,
         }
@@ -123,6 +127,9 @@ pub(crate) fn handle_timeout(node: &mut Node) {
     }
     // Invitations and joins also end by time. So meetings are reviewed before each of their steps.
     let is_changed = node.introductions.review_at.take().is_some();
+    if is_changed {
+        own::review(node);
+    }
     let sought =
         if is_changed || node.introductions.internet.is_seeking() { sought(node) } else { Vec::new() };
     let Node { cx, spaces, peers, discovery, invitations, introductions, .. } = node;
@@ -186,6 +193,9 @@ pub(crate) fn on_message(node: &mut Node, from: NodeId, what: Introducing) {
             introductions.places.take(cx, discovery, places, is_manager)
         }
         Introducing::Offers(offers) => on_offers(node, from, is_reader, offers),
+        Introducing::Own(state) if is_reader || node.joins.iter().any(|join| join.concerns(&from)) => {
+            introductions.own.hear(from, peer.session, *state)
+        }
         Introducing::Declined(id) => node.invitations.note_declined(cx, &id, from),
         Introducing::Attach(proof) => {
             let answer = introductions.server_side.on_attach(cx, from, &peer.exporter, &proof);
@@ -239,6 +249,9 @@ fn on_offers(node: &mut Node, from: NodeId, is_reader: bool, offers: Vec<Offered
 pub(crate) fn call(node: &mut Node, id: CommandId, call: Call) -> Option<Result<Response, Problem>> {
     if call == Call::Offers {
         return Some(Ok(Response::Offers(list_offers(node))));
+    }
+    if let Call::Own(query) = &call {
+        return Some(own::answer(node, query).map(Response::Own));
     }
     let Node { cx, spaces, discovery, introductions, .. } = node;
     introductions.changed(cx.now);

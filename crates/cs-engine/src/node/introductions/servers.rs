@@ -9,7 +9,7 @@ use cs_identity::NodeId;
 use cs_proto::api::{AttachQuery, Attached, Problem, ProblemCode, Recipient, Response};
 use cs_proto::build;
 use cs_proto::ticket::TicketWith;
-use cs_proto::wire::Introducing;
+use cs_proto::wire::{Introducing, Key32, MAX_INTRODUCED, Place};
 
 use super::send;
 use crate::base::context::Context;
@@ -67,6 +67,30 @@ impl Servers {
 
     pub(super) fn is_for_all(&self, cx: &Context, id: &NodeId) -> bool {
         self.all.contains_key(id) && cx.store.count(&[FOR_ALL, id.as_bytes()].concat()) > 0
+    }
+
+    /// Returns the servers that get each new folder, for the user's other devices.
+    pub(super) fn for_all(&self, cx: &Context) -> Vec<Place> {
+        let all = self.all.iter().filter(|(id, _)| self.is_for_all(cx, id)).take(MAX_INTRODUCED);
+        all.map(|(id, addrs)| Place::new(Key32(*id.as_bytes()), addrs.clone(), true)).collect()
+    }
+
+    /// Uses a server of another own device, unless the user has attached or forgotten it here. Returns
+    /// whether it is new.
+    pub(super) fn adopt(&mut self, cx: &mut Context, discovery: &mut Discovery, server: Place) -> bool {
+        let Ok(id) = NodeId::from_bytes(&server.node.0) else { return false };
+        let is_new = id != cx.me && self.all.len() < MAX_INTRODUCED && cx.store.local(&key_of(&id)).is_none();
+        if is_new {
+            discovery.bootstrap_from(cx, vec![Contact { id, addrs: server.addrs.clone() }]);
+            self.keep(cx, id, server.addrs, true);
+        }
+        is_new
+    }
+
+    fn keep(&mut self, cx: &mut Context, id: NodeId, addrs: Vec<SocketAddr>, is_for_all: bool) {
+        cx.store.put_local(&key_of(&id), &minicbor::to_vec(&addrs).expect("writing to a vector cannot fail"));
+        cx.store.put_local(&[FOR_ALL, id.as_bytes()].concat(), &u64::from(is_for_all).to_le_bytes());
+        self.all.insert(id, addrs);
     }
 
     /// Returns the only server with this name, or with this beginning of its ID.
@@ -163,10 +187,8 @@ impl Servers {
         };
         let addrs = asked.line.ticket.addrs;
         cx.hear_name(&id, &name);
-        cx.store.put_local(&key_of(&id), &minicbor::to_vec(&addrs).expect("writing to a vector cannot fail"));
         discovery.moved(cx, Moved::Bootstrap(Contact { id, addrs: addrs.clone() }));
-        cx.store.put_local(&[FOR_ALL, id.as_bytes()].concat(), &u64::from(asked.is_for_all).to_le_bytes());
-        self.all.insert(id, addrs);
+        self.keep(cx, id, addrs, asked.is_for_all);
         let server = build!(Recipient {
             node: id.to_string(),
             name: cx.called(&id),

@@ -75,6 +75,9 @@ pub(crate) struct Invitation {
     /// The devices that it has admitted before the last one.
     #[n(12)]
     earlier: Option<Vec<ByteArray<32>>>,
+    /// Whether the user calls the device that redeems it their own (NODE-160).
+    #[n(13)]
+    is_own: Option<bool>,
 }
 
 impl Invitation {
@@ -106,6 +109,10 @@ impl Invitation {
 
     pub(crate) fn is_declined(&self) -> bool {
         self.is_declined == Some(true)
+    }
+
+    pub(crate) fn is_for_own_device(&self) -> bool {
+        self.is_own == Some(true) && self.uses().1 == 1
     }
 
     /// Whether a peer may redeem the invitation. The peer that redeemed it may ask again, since the
@@ -186,6 +193,7 @@ impl Invitations {
             is_declined: None,
             most: None,
             earlier: None,
+            is_own: None,
         };
         self.keep(cx, invitation);
         (secret, code)
@@ -352,6 +360,38 @@ impl Invitations {
         }
         self.keep(cx, Invitation { recipient, is_declined: None, burned: true, ..new });
         true
+    }
+
+    /// Notes that an invitation is for a device of the user. Returns `false` unless it is open, and lets
+    /// one device manage.
+    pub(crate) fn mark_as_own(&mut self, cx: &mut Context, text: &str) -> bool {
+        let fits = |one: &Invitation| one.access() == Some(Access::Manage) && one.uses().1 == 1;
+        let Some(invitation) = self.find(cx, text).filter(fits) else { return false };
+        self.keep(cx, Invitation { is_own: Some(true), ..invitation });
+        true
+    }
+
+    /// Returns the invitation whose rights a peer gets. A plain one gives way to an open offer to that peer, so
+    /// an own device loses nothing if its user types the code.
+    pub(crate) fn or_offer(&self, cx: &Context, invitation: &Invitation, peer: NodeId) -> Invitation {
+        let is_plain = invitation.access() == Some(Access::Write) && invitation.until_unix_ms.is_none();
+        let is_better = |one: &&Invitation| {
+            is_plain
+                && (one.space, one.recipient()) == (invitation.space, Some(peer))
+                && one.access() == Some(Access::Manage)
+                && !invitation.is_used_by(&peer)
+        };
+        self.open(cx.unix_ms()).into_iter().find(is_better).unwrap_or(invitation).clone()
+    }
+
+    /// Withdraws the open offers to some devices. Those to servers stay, since a server need not be a member.
+    pub(crate) fn withdraw_offers(&mut self, cx: &mut Context, is_meant: impl Fn(SpaceId, &NodeId) -> bool) {
+        let open = self.all.values().filter(|one| one.is_open(cx.unix_ms()) && one.access().is_some());
+        for offer in Vec::from_iter(
+            open.filter(|one| one.recipient().is_some_and(|to| is_meant(one.space(), &to))).cloned(),
+        ) {
+            self.keep(cx, Invitation { expires_unix_ms: 0, ..offer });
+        }
     }
 
     /// Returns all devices that an invitation was ever offered to.

@@ -31,6 +31,11 @@ pub(crate) fn note_code(cx: &mut Context, space: &SpaceId, peer: &NodeId, code: 
     cx.store.put_local(&code_key(space, peer), &[code as u8]);
 }
 
+/// Whether this device has joined a space with a code or an invitation of that peer.
+pub(crate) fn has_invited_me(cx: &Context, space: &SpaceId, peer: &NodeId) -> bool {
+    cx.store.local(&code_key(space, peer)).is_some_and(|side| side == [Code::Used as u8])
+}
+
 fn code_key(space: &SpaceId, peer: &NodeId) -> Vec<u8> {
     [CODE, space.as_bytes(), peer.as_bytes()].concat()
 }
