@@ -44,7 +44,7 @@ fn an_own_device_may_manage_and_the_dialog_says_that_it_has_joined() {
 }
 
 #[test]
-fn the_start_with_the_machine_is_switched_while_cosync_keeps_running() {
+fn the_start_with_the_machine_is_switched_and_leaves_cosync_running() {
     let lab = Lab::new();
     let pair = Pair::in_sync(&lab, &[]);
     let Some(mut page) = Page::start(&lab) else { return };
@@ -55,10 +55,11 @@ fn the_start_with_the_machine_is_switched_while_cosync_keeps_running() {
     page.visit(String::from_utf8(link).unwrap().trim());
     let unit = home.join("systemd/user/cosync.service");
     page.press("//button[.='Start with this machine']");
-    page.says("From now on");
+    page.says("cosync runs now");
     assert!(unit.exists());
     go(&mut page, "//nav//a[.='Settings']", "Settings");
     page.press("//button[.='Do not start with this machine']");
     page.shows("sync ends at a restart");
-    assert!(!unit.exists() && pair.nodes[0].space().is_some());
+    assert!(!unit.exists());
+    assert_eq!(run(&lab, &pair.setups[0], &["down"])["reply"], "done");
 }

@@ -79,7 +79,7 @@ fn settings_rules_and_limits_change_and_the_device_frees_fetches_and_leaves() {
 }
 
 #[test]
-fn a_server_and_a_keeper_are_added_and_the_backup_is_verified_with_a_paper_key() {
+fn a_server_and_a_keeper_are_added_and_the_backup_is_verified_with_a_recovery_key() {
     let Some(lab) = full_lab() else { return };
     let [device, server, keeper] = ["a", "server", "keeper"].map(|name| lab.setup(name));
     let nodes = [device.up().unwrap(), keeper.up().unwrap()];
@@ -96,7 +96,7 @@ fn a_server_and_a_keeper_are_added_and_the_backup_is_verified_with_a_paper_key()
     page.key("Enter");
     page.says("is a server of this device now");
 
-    page.press("//button[.='Make a paper key']");
+    page.press("//button[.='Make a recovery key']");
     let key = secret(&mut page);
     assert!(key.starts_with("cosync-recovery:"), "{key}");
     audit(&mut page);
@@ -131,8 +131,8 @@ fn a_server_and_a_keeper_are_added_and_the_backup_is_verified_with_a_paper_key()
     let spare = lab.setup("spare");
     let _spare = spare.up().unwrap();
     page.visit(&link(&lab, &spare));
-    go(&mut page, "//a[.='Recover with a paper key']", "Recover with a paper key");
-    page.fill("Paper key", &key);
+    go(&mut page, "//a[.='Recover from a backup']", "Recover with a recovery key");
+    page.fill("Recovery key", &key);
     page.fill("Put the files into this folder", "~/back");
     page.press("//button[.='Recover']");
     arrives(&lab.path("home/back/plan.txt"), "text");

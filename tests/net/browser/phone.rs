@@ -116,12 +116,10 @@ fn a_name_that_is_not_utf_8_opens_unless_another_looks_the_same() {
     page.shows("Several names look like");
 }
 
-#[test]
-fn the_qr_code_gives_files_and_nothing_else() {
-    let lab = Lab::new();
-    let pair = Pair::in_sync(&lab, &[("note.txt", "its text")]);
-    let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
-    go(&mut page, "//nav//a[.='Settings']", "Settings");
+/// Signs in by the link of the QR code, in the place of the browser's sign-in, and opens the first folder.
+fn as_phone(lab: &Lab, pair: &Pair) -> Option<Page> {
+    let mut page = open(lab, &pair.setups[0])?;
+    go(&mut page, "//nav//a[.='Devices']", "Devices");
     page.press("//button[.='Sign in a phone or another browser']");
     page.click("//dialog//summary");
     let link = super::secret(&mut page);
@@ -130,6 +128,72 @@ fn the_qr_code_gives_files_and_nothing_else() {
     page.screen(WIDTH, "light");
     page.visit(&link);
     page.press("//a[strong='folder-a']");
+    Some(page)
+}
+
+/// Presses a button, and sends a name in its dialog.
+fn name(page: &mut Page, button: &str, name: &str) {
+    page.click(&format!("//main//button[.='{button}']"));
+    page.fill("Name", name);
+    page.key("Enter");
+}
+
+/// NODE-163.
+#[test]
+fn a_phone_sees_pictures_and_makes_renames_and_deletes_without_losing_a_file() {
+    const PICTURE: &str = "<svg xmlns='http://www.w3.org/2000/svg' width='8' height='4'><path d='M0 0h8v4H0z' fill='red'/></svg>";
+    let lab = Lab::new();
+    let pair = Pair::in_sync(
+        &lab,
+        &[("a.svg", PICTURE), ("taken", "other"), (".cosyncignore", "*.log\n/trip/diary\n")],
+    );
+    let Some(mut page) = as_phone(&lab, &pair) else { return };
+    let colour =
+        "document.querySelector('.thumbnail canvas')?.getContext('2d').getImageData(9, 9, 1, 1).data.join()";
+    assert_eq!(page.wait(colour), "255,0,0,255");
+    assert_eq!(page.value("document.querySelector('tbody').getBoundingClientRect().top < 400"), true);
+    choose(&mut page, &[lab.folder("roll", &[("a.log", "")]).join("a.log")]);
+    page.says("An ignore rule matches");
+
+    name(&mut page, "New folder", "trip");
+    page.says("Created trip.");
+    page.click("//a[.='a.svg']");
+    for (wrong, refusal) in
+        [("taken", "is taken"), (".git", "a dot"), ("trip/a", "not allowed"), ("a.log", "ignore rule")]
+    {
+        name(&mut page, "Rename", wrong);
+        page.says(refusal);
+    }
+    name(&mut page, "Rename", "<b>.svg");
+    page.says("a.svg is called <b>.svg now.");
+    arrives(&pair.folders[1].join("<b>.svg"), PICTURE);
+
+    page.click("//a[.='<b>.svg']");
+    page.click("//main//button[.='Delete']");
+    page.click("//dialog//button[.='Delete']");
+    page.says("is deleted.");
+    assert!(
+        until(LIMIT, || pair.folders.iter().all(|it| !it.join("<b>.svg").exists()).then_some(())).is_some()
+    );
+    page.click("//nav/a[.='Deleted']");
+    page.click("//tr[contains(., '<b>.svg')]//button[.='Restore']");
+    arrives(&pair.folders[1].join("<b>.svg"), PICTURE);
+
+    fs::write(pair.folders[0].join("trip/diary"), "private").unwrap();
+    page.click("//main//nav/a[.='Files']");
+    page.click("//a[.='trip']");
+    name(&mut page, "Rename", "tour");
+    page.says("It has ignored files");
+    fs::remove_file(pair.folders[0].join("trip/diary")).unwrap();
+    name(&mut page, "Rename", "tour");
+    assert!(until(LIMIT, || pair.folders[1].join("tour").is_dir().then_some(())).is_some());
+}
+
+#[test]
+fn the_qr_code_gives_files_and_nothing_else() {
+    let lab = Lab::new();
+    let pair = Pair::in_sync(&lab, &[("note.txt", "its text")]);
+    let Some(mut page) = as_phone(&lab, &pair) else { return };
     choose(&mut page, &[lab.folder("roll", &[("photo", "new")]).join("photo")]);
     arrives(&pair.folders[1].join("photo"), "new");
     let shown = "[...document.querySelectorAll('nav a')].filter((it) => it.checkVisibility()).map((it) => it.text).join()";

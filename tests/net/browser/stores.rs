@@ -20,7 +20,7 @@ fn a_disk_is_added_and_gives_the_files_back() {
     page.key("Enter");
     page.shows("is on the same disk");
     escape(&mut page);
-    page.press("//button[.='Make a paper key']");
+    page.press("//button[.='Make a recovery key']");
     let key = secret(&mut page);
     escape(&mut page);
     page.shows("Also on the keepers.");
@@ -37,8 +37,8 @@ fn a_disk_is_added_and_gives_the_files_back() {
     node.stop().unwrap();
     let _spare = spare.up().unwrap();
     page.visit(&link(&lab, &spare));
-    go(&mut page, "//a[.='Recover with a paper key']", "Recover with a paper key");
-    page.fill("Paper key", &key);
+    go(&mut page, "//a[.='Recover from a backup']", "Recover with a recovery key");
+    page.fill("Recovery key", &key);
     page.fill("Put the files into this folder", "~/back");
     page.press("//summary[.='From a disk or a bucket']");
     page.fill("Its folder, or s3://bucket/prefix", disk.to_str().unwrap());

@@ -4,10 +4,13 @@ use cs_proto::api::{Indicator, Problem, ProblemCode, Reply, Request, Write};
 use cs_proto::build;
 
 use crate::client::Client;
-use crate::commands::args::{Command, ConflictsCommand, DeletionsCommand, DeviceCommand, PolicyCommand};
+use crate::client::launch::page;
+use crate::commands::args::{
+    Command, ConflictsCommand, DeletionsCommand, DeviceCommand, InSpace, PolicyCommand,
+};
 use crate::commands::{
     copies, demo, documents, each, ignoring, internet, invited, keeping, listing, lost, moving, overwrites,
-    past, purging, recovery, request, resolving, restore, selection, server, service, settings, start,
+    own, past, purging, recovery, request, resolving, restore, selection, server, service, settings, start,
     status, succession, versions, watch, who, withheld,
 };
 use crate::text::input::json;
@@ -49,10 +52,22 @@ pub(crate) async fn dispatch(command: Command, client: &Client) -> Result<(), Pr
         Command::Deletions { space, command: None | Some(DeletionsCommand::List) } => {
             listing::held(client, space.space).await
         }
+        Command::Deletions { space: InSpace { space: None }, command } => {
+            let space = InSpace { space: listing::only_with_held(client).await };
+            ask(client, Command::Deletions { space, command }).await
+        }
+        Command::Doctor { subject: None } => {
+            ask(client, Command::Doctor { subject: None }).await?;
+            page::openness(&client.home).iter().for_each(|line| client.out.note(line));
+            Ok(())
+        }
         Command::Free { space, copies, paths } => selection::free(client, space.space, copies, paths).await,
         Command::Fetch { space, paths } => selection::fetch(client, space.space, paths).await,
         Command::Safe(asked) => copies::safe(client, asked).await,
         Command::Revoke(asked) => lost::revoke(client, asked).await,
+        Command::Device { command: Some(DeviceCommand::Add { node, consent: None, .. }) } => {
+            own::add(client, &node).await
+        }
         Command::Device { command: Some(DeviceCommand::Remove { node, end }) } => {
             lost::remove(client, node, end).await
         }

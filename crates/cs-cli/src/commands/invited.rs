@@ -1,9 +1,7 @@
 //! `cosync invite` and `cosync invitations`: prints an invitation as text and as a QR code, and lists them.
 
 use cs_client::Node;
-use cs_proto::api::{
-    Access, InviteWith, Invited, Problem, ProblemCode, Recipient, Reply, Request, UsesQuery,
-};
+use cs_proto::api::{Access, InviteWith, Invited, Problem, ProblemCode, Reply, Request, UsesQuery};
 use cs_proto::build;
 use cs_proto::ticket::TicketWith;
 use jiff::Timestamp;
@@ -12,8 +10,8 @@ use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
 
 use crate::client::{Client, spaces};
-use crate::commands::args::{Invitation, Invite};
-use crate::commands::{internet, offers};
+use crate::commands::args::Invite;
+use crate::commands::{internet, offers, own};
 use crate::text::input::question;
 use crate::text::{live, show, words};
 
@@ -29,18 +27,23 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
     if invite.access.internet {
         internet::check(&line).await?;
     }
+    let known = own::list(&line).await;
     let is_to_keep = invite.keeper || recipient.as_ref().is_some_and(|to| to.is_keeper);
-    let may_be_own = !is_to_keep
+    let is_known_own = recipient.iter().any(|to| own::has(&known, &to.node));
+    let may_ask = !is_to_keep
+        && !is_known_own
+        && invite.access.chosen().is_none()
         && path.is_none()
         && until.is_none()
         && invite.uses.is_none()
         && question::is_welcome(client.out)
         && spaces::find_space(client, space.as_deref()).await?.access == "manage";
-    let access = if may_be_own {
-        access(client, &invite.access, recipient.as_slice()).await
-    } else {
-        invite.access.access()
-    };
+    let is_own = invite.access.own || may_ask && own::ask(client, &Vec::from_iter(&recipient)).await;
+    let manages = is_own || is_known_own && path.is_none() && until.is_none();
+    let access = invite.access.chosen().unwrap_or(if manages { Access::Manage } else { Access::Write });
+    if let Some(to) = recipient.as_ref().filter(|_| is_own) {
+        own::claim(&line, &to.node).await?;
+    }
     let request = match (&path, until) {
         (None, None) if is_to_keep => Request::InviteKeeper { space, expires_s },
         _ if is_to_keep => {
@@ -64,6 +67,9 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
     if let (Some(most), Reply::Invited(invited)) = (invite.uses, &reply) {
         line.query(build!(UsesQuery { invitation: Some(invited.code.clone()), most })).await?;
     }
+    if let (true, None, Reply::Invited(invited)) = (is_own, &recipient, &reply) {
+        own::mark(&line, invited).await?;
+    }
     let mut head = String::new();
     if let (Some(path), Reply::Invited(invited)) = (path.filter(|path| !path.is_empty()), &reply) {
         let (path, name) = (words::safe(&path), words::safe(&invited.name));
@@ -84,20 +90,6 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
         _ if is_to_keep => print_for_keeper(client, &reply).await,
         _ => print(client, &line, &reply, &head, (invite.uses.unwrap_or(1), invite.qr)).await,
     }
-}
-
-/// Returns the rights of an invitation. If no option sets them, asks whether the device is the user's own.
-pub(crate) async fn access(client: &Client, options: &Invitation, to: &[Recipient]) -> Access {
-    let names: Vec<String> = to.iter().filter(|it| !it.is_keeper).map(|it| words::safe(&it.name)).collect();
-    let who = match &names[..] {
-        _ if options.write || options.access() != Access::Write => return options.access(),
-        [] if to.is_empty() => "Is the other device".to_owned(),
-        [] => return Access::Write,
-        [name] => format!("Is {name}"),
-        names => format!("Is each of {}", names.join(", ")),
-    };
-    let question = format!("{who} your own? It may then invite and revoke too.");
-    if question::offer(client.out, &question, false).await { Access::Manage } else { Access::Write }
 }
 
 /// Prints an invitation for `uses` devices below `head`. The short code is left out if no device can find it.

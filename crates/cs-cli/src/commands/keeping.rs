@@ -6,7 +6,6 @@ use cs_client::Node;
 use cs_proto::api::{Call, KeepWith, Problem, Reply, Request};
 use cs_proto::build;
 
-use crate::client::launch::serving;
 use crate::client::{Client, waiting};
 use crate::commands::args::Keep;
 use crate::commands::service;
@@ -24,28 +23,30 @@ pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
         hold_s => Call::KeepWith(build!(KeepWith { ticket, room, dir, place, hold_s, limit_s })),
     };
     let held = held(keep.terms.hold);
-    serving::with_node(
-        client,
-        &keep.search.node,
-        keep.search.wait.no_wait,
-        async |line: &Node, live: &mut Live| {
-            let is_first = service::is_first(line).await;
-            let reply = waiting::join(live, line, request).await?;
-            let Reply::Joined { space, name } = &reply else { return client.out.reply(&reply) };
-            let object = serde_json::json!({ "space": space, "name": name });
-            let text = format!(
-                "This machine now stores the space as `{}`, up to {}. It cannot read it.{held}\n",
-                printable(name),
-                size(keep.terms.room.0)
-            );
-            client.out.own("joined", object, &text)?;
-            if is_first {
-                service::offer(client).await;
-            }
-            Ok(())
-        },
-    )
-    .await
+    let offer = service::Offer::default();
+    offer
+        .with_node(
+            client,
+            &keep.search.node,
+            keep.search.wait.no_wait,
+            async |line: &Node, live: &mut Live| {
+                let is_first = line.status().await?.spaces.is_empty();
+                let reply = waiting::join(live, line, request).await?;
+                let Reply::Joined { space, name } = &reply else { return client.out.reply(&reply) };
+                let object = serde_json::json!({ "space": space, "name": name });
+                let text = format!(
+                    "This machine now stores the space as `{}`, up to {}. It cannot read it.{held}\n",
+                    printable(name),
+                    size(keep.terms.room.0)
+                );
+                client.out.own("joined", object, &text)?;
+                if is_first {
+                    offer.make(client, line).await;
+                }
+                Ok(())
+            },
+        )
+        .await
 }
 
 /// Returns a space and a sentence about the hold. Without a hold, it returns an empty string.

@@ -124,3 +124,9 @@ impl Printer {
         self.out.text(&items.collect::<String>())
     }
 }
+
+/// Returns the only space that holds deletions back, if there is exactly one.
+pub(super) async fn only_with_held(client: &Client) -> Option<String> {
+    let mut holding = client.status().await.ok()?.spaces.into_iter().filter(|space| space.held_deletions > 0);
+    holding.next().filter(|_| holding.next().is_none()).map(|space| space.id)
+}

@@ -1,6 +1,8 @@
 //! `cosync revoke`, `succeed --all-spaces`, `device remove` and `device recover`: end the access of a
 //! device, and of those that it has admitted.
 
+use std::collections::BTreeSet;
+
 use cs_client::other_version;
 use cs_proto::api::{
     AccessQuery, AccessReport, Admitted, AdmittedKind, Device, Problem, ProblemCode, Reply, Request,
@@ -9,6 +11,7 @@ use cs_proto::api::{
 use cs_proto::build;
 
 use crate::client::Client;
+use crate::client::locate::{Effect, Subject, locate};
 use crate::commands::args::{self, EndAccess, Revoke};
 use crate::commands::copies::{Haste, check_copies};
 use crate::commands::{offers, succession};
@@ -18,15 +21,38 @@ use crate::text::words::{safe, short};
 /// Runs `cosync revoke`.
 pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem> {
     let Revoke { space, node, yes, now, admitted, all_spaces } = asked;
-    let (space, haste) = (space.space, Haste { yes, now });
-    let query = build!(AccessQuery { space: space.clone(), all_spaces, node });
-    let report = client.query(query).await?;
+    let haste = Haste { yes, now };
+    let mut space = space.space;
+    let everywhere = client.query(build!(AccessQuery { all_spaces: true, node: node.clone() })).await;
+    let own = own_devices(client).await.unwrap_or_default();
+    let is_own = |id: &str| own.iter().any(|it| it.node == id && !it.me);
+    let is_lost_own = everywhere.as_ref().is_ok_and(|it| is_own(&it.node)) && (all_spaces || space.is_none());
+    let subject =
+        Subject { space: &mut space, paths: Vec::new(), effect: Effect::Lists, may_have_version: false };
+    let all_spaces = all_spaces || is_lost_own || !locate(client, subject).await?.is_empty();
+    let report = client.query(build!(AccessQuery { space: space.clone(), all_spaces, node })).await?;
     let mut ending = Ending::new(client, haste);
     if report.spaces.is_empty() && !all_spaces && !admitted {
         // The node explains why it is no member.
         ending.end(space, &report.node).await;
     }
     ending.run(&report, admitted).await?;
+    if is_lost_own {
+        for node in
+            std::mem::take(&mut ending.ended).into_iter().filter(|it| is_own(it) && *it != report.node)
+        {
+            ending.disown(node).await;
+        }
+        ending.disown(report.node.clone()).await;
+    }
+    let others = everywhere.iter().flat_map(|it| &it.spaces).filter(|it| !report.spaces.contains(it));
+    let others = Vec::from_iter(others.map(|it| format!("`{}`", it.space))).join(", ");
+    if !others.is_empty() && ending.failure.is_none() {
+        let (name, id) = (&report.name, short(&report.node));
+        ending
+            .said
+            .push(format!("{name} still has {others}. `cosync revoke {id} --all-spaces` ends that too."));
+    }
     if ending.said.is_empty() && ending.failure.is_none() {
         ending.said.push(format!("{} has access to no space of this device.", report.name));
     }
@@ -145,12 +171,14 @@ struct Ending<'a> {
     said: Vec<String>,
     /// The successions that `said` does not report yet.
     taken: Vec<Successor>,
+    /// The members whose access has ended somewhere.
+    ended: BTreeSet<String>,
     failure: Option<Problem>,
 }
 
 impl<'a> Ending<'a> {
     fn new(client: &'a Client, haste: Haste) -> Self {
-        Self { client, haste, said: Vec::new(), taken: Vec::new(), failure: None }
+        Self { client, haste, said: Vec::new(), taken: Vec::new(), ended: BTreeSet::new(), failure: None }
     }
 
     /// Ends the access of a device in the spaces of a report. Fails only if the user declines.
@@ -214,7 +242,16 @@ impl<'a> Ending<'a> {
                 return false;
             }
         }
+        self.ended.insert(node.to_owned());
         true
+    }
+
+    /// Takes a device off the list of the user's own.
+    async fn disown(&mut self, node: String) {
+        match self.client.ask(Request::DeviceRemove { node }).await {
+            Ok(Reply::Done { message }) => self.said.push(message),
+            other => self.failure = self.failure.take().or(other.err()),
+        }
     }
 
     /// Does the same for the root of a space, which only a succession shuts out.

@@ -23,6 +23,7 @@ mod lost;
 mod moving;
 pub(crate) mod offers;
 mod overwrites;
+pub(crate) mod own;
 mod own_files;
 pub(crate) mod past;
 mod pausing;

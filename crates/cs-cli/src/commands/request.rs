@@ -134,9 +134,14 @@ fn device(command: DeviceCommand) -> Request {
     match command {
         DeviceCommand::List => Request::Devices,
         DeviceCommand::Consent { person } => Request::DeviceConsent { person },
-        DeviceCommand::Add { node, consent, label } => Request::DeviceAdd { node, label, consent },
+        DeviceCommand::Add { node, consent: Some(consent), label } => {
+            Request::DeviceAdd { node, label, consent }
+        }
         DeviceCommand::TakeOver => Request::TakeOver,
-        DeviceCommand::RecoveryKey | DeviceCommand::Remove { .. } | DeviceCommand::Recover { .. } => {
+        DeviceCommand::Add { .. }
+        | DeviceCommand::RecoveryKey
+        | DeviceCommand::Remove { .. }
+        | DeviceCommand::Recover { .. } => {
             unreachable!("these do more than ask, and are taken before")
         }
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cs_proto::api::{Ours, Problem, ProblemCode, Reply, Request, SpaceState};
+use cs_proto::api::{Access, Ours, Problem, ProblemCode, Reply, Request, SpaceState};
 use serde_json::json;
 
 use crate::client::launch::foreground::{Running, Way};
@@ -11,11 +11,11 @@ use crate::client::launch::{background, problems, serving};
 use crate::client::{Client, moved, waiting};
 use crate::commands::args::{Accept, Join, Share, Up};
 use crate::commands::{
-    comparison, ignoring, internet, invited, later_folders, offers, own_files, proposal, service,
+    comparison, ignoring, internet, invited, later_folders, offers, own, own_files, proposal, service,
 };
 use crate::system::place;
 use crate::text::config::Config;
-use crate::text::input::ticket;
+use crate::text::input::{question, ticket};
 use crate::text::live::{self, Live};
 use crate::text::output;
 use crate::text::words::{self, safe};
@@ -34,136 +34,174 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
         ));
     }
     ignoring::take_over(client, &folder)?;
-    let (expires_s, history) = (share.access.expires.as_secs(), share.access.history);
-    serving::with_node(
-        client,
-        &share.node,
-        share.wait.no_wait,
-        async |line: &cs_client::Node, _live: &mut Live| {
-            if moved::id_at(Path::new(&folder)).is_some()
-                && let Ok(Reply::Status(status)) = line.ask(Request::Status).await
-                && let Some(space) = moved::space_at(&status, Path::new(&folder))
-            {
-                // The folder was moved by hand. Only a manager also gets an invitation.
-                let request = Request::Move { space: Some(space.id.clone()), folder: folder.clone() };
-                let moved = line.ask(request).await?;
-                if space.access != "manage" {
-                    return client.out.reply(&moved);
+    let offer = service::Offer::default();
+    offer
+        .with_node(
+            client,
+            &share.node,
+            share.wait.no_wait,
+            async |line: &cs_client::Node, _live: &mut Live| {
+                if moved::id_at(Path::new(&folder)).is_some()
+                    && let Ok(Reply::Status(status)) = line.ask(Request::Status).await
+                    && let Some(space) = moved::space_at(&status, Path::new(&folder))
+                {
+                    // The folder was moved by hand. Only a manager also gets an invitation.
+                    let request = Request::Move { space: Some(space.id.clone()), folder: folder.clone() };
+                    let moved = line.ask(request).await?;
+                    if space.access != "manage" {
+                        return client.out.reply(&moved);
+                    }
                 }
-            }
-            // Nothing is shared if an option cannot be followed.
-            let mut recipients = Vec::new();
-            for device in &share.with {
-                recipients.push(offers::find(line, device).await?);
-            }
-            if share.access.internet {
-                internet::check(line).await?;
-            }
-            let (access, is_first) =
-                (invited::access(client, &share.access, &recipients).await, service::is_first(line).await);
-            let before = line.status().await?.spaces;
-            let request =
-                Request::Share { folder: folder.clone(), name: share.name, access, expires_s, history };
-            let mut reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
-            let Reply::Invited(invited) = &mut reply else { return client.out.reply(&reply) };
-            if share.access.internet {
-                internet::choose(line, invited).await?;
-            }
-            if is_first {
-                service::offer(client).await;
-            }
-            let until = if line.is_embedded() { format!("{UNTIL}\n") } else { String::new() };
-            let backups = match before.iter().all(|space| space.id != invited.space) {
-                true => later_folders::back_up(client, line, invited, &recipients).await,
-                false => String::new(),
-            };
-            let mut head = format!(
-                "Sharing {} as `{}`.\n{backups}{until}\n",
-                words::safe(&folder),
-                words::safe(&invited.name)
-            );
-            if recipients.is_empty() {
-                return invited::print(client, line, &reply, &head, (1, share.qr)).await;
-            }
-            line.ask(Request::Withdraw { code: invited.invitation.clone() }).await?;
-            for to in &recipients {
-                let space = Some(invited.space.clone());
-                let invite = match to.is_keeper {
-                    true => Request::InviteKeeper { space, expires_s },
-                    false => Request::Invite { space, access, expires_s, history: None },
-                };
-                head += &offers::offer(client, line, (&invited.space, &invited.name), to, invite).await?;
-            }
-            offers::print(client, invited, &recipients, &head)
-        },
-    )
-    .await
+                share_folder(client, line, &share, &folder, &offer).await
+            },
+        )
+        .await
+}
+
+async fn share_folder(
+    client: &Client,
+    line: &cs_client::Node,
+    share: &Share,
+    folder: &str,
+    offer: &service::Offer,
+) -> Result<(), Problem> {
+    // Nothing is shared if an option cannot be followed.
+    let mut recipients = Vec::new();
+    for device in &share.with {
+        recipients.push(offers::find(line, device).await?);
+    }
+    if share.access.internet {
+        internet::check(line).await?;
+    }
+    let known = own::list(line).await;
+    let strangers =
+        Vec::from_iter(recipients.iter().filter(|to| !to.is_keeper && !own::has(&known, &to.node)));
+    // A user who has several devices already needs no code for them.
+    let is_open = if recipients.is_empty() { known.devices.is_empty() } else { !strangers.is_empty() };
+    let is_own =
+        share.access.own || is_open && share.access.chosen().is_none() && own::ask(client, &strangers).await;
+    for device in strangers.iter().filter(|_| is_own) {
+        own::claim(line, &device.node).await?;
+    }
+    let before = line.status().await?.spaces;
+    if before.is_empty() {
+        offer.make(client, line).await;
+    }
+    let access = share.access.chosen().unwrap_or(if is_own { Access::Manage } else { Access::Write });
+    let (expires_s, history) = (share.access.expires.as_secs(), share.access.history);
+    let request =
+        Request::Share { folder: folder.to_owned(), name: share.name.clone(), access, expires_s, history };
+    let mut reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
+    let Reply::Invited(invited) = &mut reply else { return client.out.reply(&reply) };
+    if share.access.internet {
+        internet::choose(line, invited).await?;
+    }
+    let is_new = before.iter().all(|space| space.id != invited.space);
+    let mut head = format!("Sharing {} as `{}`.\n", safe(folder), safe(&invited.name));
+    if is_new {
+        head += &later_folders::back_up(client, line, invited, &recipients).await;
+    }
+    let mine = known.devices.iter().filter(|it| is_new || recipients.iter().any(|to| to.node == it.node));
+    head += &own::offer(client, line, invited, &share.access, mine).await;
+    if is_new && !is_own && recipients.is_empty() && !known.devices.is_empty() {
+        head += "Only somebody else needs the code below.\n";
+    }
+    if offer.ends_with_terminal(line) {
+        head += &format!("{UNTIL}\n");
+    }
+    head.push('\n');
+    if recipients.is_empty() {
+        if is_own {
+            own::mark(line, invited).await?;
+        }
+        return invited::print(client, line, &reply, &head, (1, share.qr)).await;
+    }
+    line.ask(Request::Withdraw { code: invited.invitation.clone() }).await?;
+    for to in recipients.iter().filter(|to| !own::has(&known, &to.node)) {
+        let space = Some(invited.space.clone());
+        let invite = match to.is_keeper {
+            true => Request::InviteKeeper { space, expires_s },
+            false => Request::Invite { space, access, expires_s, history: None },
+        };
+        head += &offers::offer(client, line, (&invited.space, &invited.name), to, invite).await?;
+    }
+    offers::print(client, invited, &recipients, &head)
 }
 
 pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
     let (ticket, dir) = ticket::and_folder(&join.invitation, join.dir.clone(), &join.more)?;
-    let named = dir.as_deref().map(|dir| place::to_join(&client.home, dir)).transpose()?;
+    // A home directory cannot be the folder, since it has the state. A person gets a subfolder of it.
+    let home = dir.as_deref().filter(|dir| question::is_possible() && place::has_state(&client.home, dir));
+    let named =
+        dir.as_deref().filter(|_| home.is_none()).map(|dir| place::to_join(&client.home, dir)).transpose()?;
+    let offer = service::Offer::default();
     let (is_by_internet, wait) = (ticket::is_by_internet(&ticket), !join.search.wait.no_wait);
     let ours = comparison::ours(join.ours, join.yes);
-    serving::with_node(client, &join.search.node, !wait, async |line: &cs_client::Node, live: &mut Live| {
-        let before = line.status().await?.spaces;
-        // In a folder that is shared already, the node lets only the same space continue.
-        let is_shared = |dir: &Path| before.iter().flat_map(|it| &it.folder).any(|it| dir.starts_with(it));
-        let (folder, above) = match named.as_deref().map(Path::new) {
-            Some(dir) if !join.yes && !is_shared(dir) && own_files::stay_apart(dir).await? => {
-                (None, Some(dir))
+    offer
+        .with_node(client, &join.search.node, !wait, async |line: &cs_client::Node, live: &mut Live| {
+            let before = line.status().await?.spaces;
+            // In a folder that is shared already, the node lets only the same space continue.
+            let is_shared =
+                |dir: &Path| before.iter().flat_map(|it| &it.folder).any(|it| dir.starts_with(it));
+            let (folder, above) = match named.as_deref().map(Path::new) {
+                Some(dir) if !join.yes && !is_shared(dir) && own_files::stay_apart(dir).await? => {
+                    (None, Some(dir))
+                }
+                _ => (named.clone(), home),
+            };
+            let has_files = folder.as_ref().is_some_and(|dir| comparison::holds_files(Path::new(dir)));
+            folder.iter().try_for_each(|folder| ignoring::take_over(client, folder))?;
+            let compares = has_files && (wait || ours == Ours::Ask);
+            // If the folder is compared, the choice is sent after the comparison is shown.
+            let first = match ours {
+                _ if compares => Ours::Ask,
+                Ours::Ask => Ours::Keep,
+                ours => ours,
+            };
+            if is_by_internet && internet::check(line).await.is_ok() {
+                client.out.note(internet::MEANING);
             }
-            _ => (named.clone(), None),
-        };
-        let has_files = folder.as_ref().is_some_and(|dir| comparison::holds_files(Path::new(dir)));
-        folder.iter().try_for_each(|folder| ignoring::take_over(client, folder))?;
-        let compares = has_files && (wait || ours == Ours::Ask);
-        // If the folder is compared, the choice is sent after the comparison is shown.
-        let first = match ours {
-            _ if compares => Ours::Ask,
-            Ours::Ask => Ours::Keep,
-            ours => ours,
-        };
-        if is_by_internet && internet::check(line).await.is_ok() {
-            client.out.note(internet::MEANING);
-        }
-        let reply = waiting::join(live, line, request(&join, ticket, folder.clone(), first)).await?;
-        client.out.reply(&reply)?;
-        let Reply::Joined { space, name } = &reply else { return Ok(()) };
-        if !is_by_internet && internet::is_on(line, space).await {
-            client.out.note(internet::MEANING);
-        }
-        if compares {
-            comparison::settle(client, live, line, space, ours).await?;
-        } else if has_files {
-            let outcome = comparison::outcome(ours);
-            client.out.note(&format!("The files in the folder are shared. Some may differ. {outcome}"));
-        }
-        if folder.is_none()
-            && let Some(here) = before.iter().find(|one| one.id == *space).and_then(|one| one.folder.as_ref())
-        {
-            client.out.note(&format!("Its folder on this device stays {}.", words::safe(here)));
-            return Ok(());
-        }
-        let folder = match (folder, above) {
-            (None, Some(above)) => {
-                Some(proposal::begin(client, line, space, &proposal::free(above, name)).await?)
+            let reply = waiting::join(live, line, request(&join, ticket, folder.clone(), first)).await?;
+            client.out.reply(&reply)?;
+            let Reply::Joined { space, name } = &reply else { return Ok(()) };
+            if !is_by_internet && internet::is_on(line, space).await {
+                client.out.note(internet::MEANING);
             }
-            (None, None) => proposal::folder(client, line, space, name).await?,
-            (chosen, _) => chosen,
-        };
-        if before.is_empty() && !join.yes {
-            service::offer(client).await;
-        }
-        follow(client, live, line, space, folder.as_deref().filter(|_| wait)).await?;
-        if folder.is_none() {
-            client.out.note(
+            own::confirm(client, line, space, (join.own || join.yes).then_some(join.own)).await;
+            if compares {
+                comparison::settle(client, live, line, space, ours).await?;
+            } else if has_files {
+                let outcome = comparison::outcome(ours);
+                client.out.note(&format!("The files in the folder are shared. Some may differ. {outcome}"));
+            }
+            if folder.is_none()
+                && let Some(here) =
+                    before.iter().find(|one| one.id == *space).and_then(|one| one.folder.as_ref())
+            {
+                client.out.note(&format!("Its folder on this device stays {}.", words::safe(here)));
+                return Ok(());
+            }
+            let folder = match (folder, above) {
+                (None, Some(above)) => {
+                    Some(proposal::begin(client, line, space, &proposal::free(above, name)).await?)
+                }
+                (None, None) => proposal::folder(client, line, space, name).await?,
+                (chosen, _) => chosen,
+            };
+            if before.is_empty() && !join.yes {
+                offer.make(client, line).await;
+            }
+            if !line.is_embedded() || offer.ends_with_terminal(line) {
+                follow(client, live, line, space, folder.as_deref().filter(|_| wait)).await?;
+            }
+            if folder.is_none() {
+                client.out.note(
                 "Only its documents are synced, since it has no folder here. `cosync move DIR` gives it one.",
             );
-        }
-        Ok(())
-    })
-    .await
+            }
+            Ok(())
+        })
+        .await
 }
 
 fn request(join: &Join, ticket: String, folder: Option<String>, ours: Ours) -> Request {

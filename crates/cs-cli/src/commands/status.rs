@@ -5,8 +5,9 @@ use std::io::IsTerminal;
 use cs_proto::api::{BackupsQuery, ConditionKind, Problem, Reply, Request, Safety, Severity, Space};
 use serde_json::Value;
 
+use crate::client::launch::page;
 use crate::client::{Client, moved, spaces};
-use crate::commands::{offers, overwrites, service};
+use crate::commands::{offers, overwrites, own, service};
 use crate::text::show;
 use crate::text::show::limits::WAITS;
 use crate::text::show::status::Details;
@@ -33,8 +34,12 @@ pub(crate) async fn run(client: &Client, named: Option<String>) -> Result<(), Pr
     overwrites::add_to_status(client, &status.spaces, (&mut urgent, &mut object)).await;
     if named.is_none() {
         offers::add_to_status(client, (&mut notes, &mut object)).await;
+        notes += &own::unconfirmed(&client.line()).await;
     }
-    let starts = service::is_on(&client.home);
+    let openness = page::openness(&client.home);
+    object["web_is_open"] = openness.is_some().into();
+    notes.extend(openness.map(|line| line + "\n"));
+    let starts = service::is_on(&client.home).await;
     object["starts_with_machine"] = starts.into();
     if client.out.is_json() {
         return client.out.own("status", object, "");

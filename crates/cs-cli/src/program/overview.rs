@@ -16,7 +16,6 @@ Look:
   status     Show whether all is in sync, and what needs you
   log        Show which device changed what
   who        List the devices
-  safe       Check that every file has another copy
   doctor     Explain problems, and what to do about them
 
 Decide and undo:
@@ -24,6 +23,12 @@ Decide and undo:
   restore    Bring back a deleted file or an earlier version
   ignore     Leave files out
   revoke     Shut out a device
+
+Back up:
+  attach     Keep a backup on a disk, in a bucket or on your server
+  device     `cosync device recovery-key` prints the key that opens it
+  safe       Check that every file has another copy, and is backed up
+  recover    Bring everything back from a backup, with that key
 
 Run:
   up         Start cosync; `cosync down` stops it

@@ -11,7 +11,8 @@ const HEAD: &str = "\
 <!-- Do not edit. This rewrites the page: cargo run -q -- man >crates/cs-node/manual/commands.md -->
 
 `cosync help COMMAND` prints the same texts. [Words and values](words.md) explains the terms, and how
-to write names, paths and times.
+to write names, paths and times. Without `--space`, a command uses the space of the current directory, or
+the only one. Elsewhere, a listing covers all spaces.
 
 | To | Use |
 |---|---|

@@ -125,6 +125,11 @@ fn existing(real: &Path, shown: &Path) -> Result<(), Problem> {
     })
 }
 
+/// Whether the state directory is somewhere below a directory.
+pub(crate) fn has_state(home: &Home, dir: &Path) -> bool {
+    canonical(dir).is_ok_and(|dir| real(home.path()).parent().is_some_and(|above| above.starts_with(dir)))
+}
+
 /// Checks that the folder and the state directory do not contain each other: the state must not be
 /// synced.
 fn apart(home: &Home, dir: &Path) -> Result<(), Problem> {

@@ -18,7 +18,7 @@ use crate::web::jobs::{self, Work};
 use crate::web::pages::{autostart, invitations, merging, settings, stores};
 use crate::web::results::{self, Outcome};
 use crate::web::scope::Scope;
-use crate::web::{Shared, archive, content, phones, picker};
+use crate::web::{Shared, archive, content, editing, phones, picker};
 
 /// The commands that a form may name. Others would need a terminal, or never end.
 const COMMANDS: &str = "accept attach device follow free ignore internet invite join keep leave limit move \
@@ -49,13 +49,17 @@ pub(super) async fn carry_out(
             Work::Commands(settings::changes(&form).map(|it| jobs::parse(&it)).collect::<Result<_, _>>()?)
         }
         "restart" => Work::Restart,
-        autostart::REQUEST => return autostart::switch(node, &form).await.map(Outcome::Done),
+        autostart::REQUEST if *form.value("on") == true => Work::InstallService,
+        autostart::REQUEST => return autostart::turn_off(node).await.map(Outcome::Done),
         invitations::REQUEST => return invitations::news(node, form.text("code")).await.map(Outcome::Done),
         "job" => return follow(node, form.text("job").to_owned(), &form, limit).await,
         "pick" => return picker::dialog(&form).await.map(Outcome::Done),
         "download" => return content::download(node, &form).await.map(Outcome::Done),
         "preview" => return content::preview(node, &form).await.map(Outcome::Done),
         "zip" => return archive::download(node, &form).await.map(Outcome::Done),
+        "new-directory" => return editing::new_directory(node, scope, &form).await.map(Outcome::Done),
+        "rename-path" => return editing::rename(node, scope, &form).await.map(Outcome::Done),
+        "delete-path" => return editing::delete(node, scope, &form).await.map(Outcome::Done),
         "sign-in-link" => return phones::dialog(node, &form).map(Outcome::Done).map_err(unstored),
         "notify-test" => {
             let ways = notify::test(&node.home).await?.join(" and ");

@@ -21,8 +21,9 @@ use crate::system;
 use crate::system::place;
 use crate::text::config::page::Address;
 use crate::text::output;
+use crate::text::words::{safe, short, table};
 use crate::web::scope::Scope;
-use crate::web::sign_ins::SignIns;
+use crate::web::sign_ins::{SignIn, SignIns};
 use crate::web::{Shared, lock, phones, server};
 
 /// A server without a fixed address ends after this time without a visitor.
@@ -52,9 +53,11 @@ pub(crate) async fn run(client: &Client, web: Web) -> Result<(), Problem> {
             .await
             .inspect_err(|problem| _ = client.out.text(&format!("{}\n", output::problem_object(problem))));
     }
-    if web.sign_out {
-        SignIns::of(&client.home).end_all().map_err(unusable)?;
-        return client.out.reply(&Reply::Done { message: "All browsers are signed out.".to_owned() });
+    if let Some(id) = &web.sign_out {
+        return sign_out(client, id.as_deref());
+    }
+    if web.sign_ins {
+        return list_sign_ins(client);
     }
     client.home.create().and_then(|()| create_private(&file(&client.home, ""))).map_err(unusable)?;
     let before = chosen(&client.home);
@@ -80,9 +83,35 @@ pub(crate) async fn run(client: &Client, web: Web) -> Result<(), Problem> {
         client.out.note(&format!("A phone signs in with this code, and gets only files:\n{code}"));
     }
     if !client.out.is_json() && !web.no_browser {
-        open(client, &url).await;
+        open(client, &if web.decide { url + "/decide" } else { url }).await;
     }
     Ok(())
+}
+
+fn list_sign_ins(client: &Client) -> Result<(), Problem> {
+    let all = SignIns::of(&client.home).list();
+    let mut rows = vec![["ID", "BROWSER", "USED"].map(str::to_owned).to_vec()];
+    rows.extend(all.iter().map(|one| vec![short(&one.id).to_owned(), safe(&one.browser), one.last_use()]));
+    let text = if all.is_empty() { "No browser is signed in.\n".to_owned() } else { table(&rows) };
+    let object =
+        |one: &SignIn| json!({ "id": one.id, "browser": one.browser, "unused_s": one.unused_for.as_secs() });
+    client.out.own("sign-ins", json!({ "sign_ins": Vec::from_iter(all.iter().map(object)) }), &text)
+}
+
+fn sign_out(client: &Client, id: Option<&str>) -> Result<(), Problem> {
+    let sign_ins = SignIns::of(&client.home);
+    let meant =
+        Vec::from_iter(sign_ins.list().into_iter().filter(|one| id.is_some_and(|id| one.id.starts_with(id))));
+    let (ended, message) = match (id, &meant[..]) {
+        (None, _) => (sign_ins.end_all(), "All browsers are signed out.".to_owned()),
+        (_, [one]) => (sign_ins.end(&one.id), format!("Signed out: {}.", one.browser)),
+        _ => {
+            let what = "No single browser has this ID.";
+            return Err(Problem::new(ProblemCode::NotFound, what, "`cosync web --sign-ins` lists them."));
+        }
+    };
+    ended.map_err(|error| problems::home_problem(client, &error))?;
+    client.out.reply(&Reply::Done { message })
 }
 
 /// Returns the address that the options ask for. Fails if it cannot be used, before anything changes.

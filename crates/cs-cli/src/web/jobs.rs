@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use cs_daemon::Home;
-use cs_proto::api::{Problem, ProblemCode};
+use cs_proto::api::{Problem, ProblemCode, Reply};
 use tokio::sync::{Notify, watch};
 
 use crate::client::Client;
 use crate::client::launch::restart;
 use crate::commands::args::{self, Args, Command};
-use crate::commands::dispatch;
+use crate::commands::{dispatch, service};
 use crate::text::dialogue::{self, Transcript};
 use crate::text::output::Output;
 use crate::web::form::Form;
@@ -33,6 +33,8 @@ pub(super) enum Work {
     /// Runs commands in order, until one fails.
     Commands(Vec<Command>),
     Restart,
+    /// Lets the system start cosync, which also restarts it.
+    InstallService,
 }
 
 #[derive(Default)]
@@ -171,6 +173,12 @@ async fn carry_out(client: &Client, work: Work, is_restarting: &AtomicBool) -> R
             is_restarting.store(true, Ordering::SeqCst);
             restart::run(client).await?;
             is_restarting.store(false, Ordering::SeqCst);
+        }
+        Work::InstallService => {
+            is_restarting.store(true, Ordering::SeqCst);
+            let installed = service::turn_on(client).await;
+            is_restarting.store(!client.is_running().await, Ordering::SeqCst);
+            client.out.reply(&Reply::Done { message: installed? })?;
         }
     }
     Ok(())

@@ -15,6 +15,7 @@
 //! | `jobs`, `results` | runs such a line as a terminal would, and shows its output |
 //! | `content`, `picker` | downloads and previews; the choice of a directory |
 //! | `archive`, `uploads` | a directory as a zip; files from the browser |
+//! | `editing` | new directories, renames and deletions |
 //! | `phones` | the link and the address by which another device signs in |
 
 pub(crate) mod actions;
@@ -22,6 +23,7 @@ pub(crate) mod address;
 mod archive;
 pub(crate) mod command;
 mod content;
+mod editing;
 mod form;
 mod jobs;
 mod pages;

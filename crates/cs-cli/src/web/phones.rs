@@ -17,6 +17,14 @@ use crate::web::sign_ins::SignIns;
 use crate::web::widgets::button;
 use crate::web::{Shared, lock};
 
+pub(super) fn sign_in_button() -> Markup {
+    html! {
+        form data-request=(Form::new("sign-in-link")) {
+            input type="hidden" name="page"; button { "Sign in a phone or another browser" }
+        }
+    }
+}
+
 /// Returns the dialog with a new link. With the field `open`, the page also opens to the network, or closes.
 pub(super) fn dialog(node: &Shared, form: &Form) -> io::Result<Markup> {
     let moved = form.value("open").as_bool().map(|is_open| {
@@ -29,7 +37,10 @@ pub(super) fn dialog(node: &Shared, form: &Form) -> io::Result<Markup> {
     let code = |url: &str| secret(&format!("{url}#{token}"), &format!("{url}#{token}"));
     let markup = html! {
         h2 { "Sign in a phone or another browser" }
-        p { "It can then read, add and restore files. For settings and devices, use the link of " code { "cosync web" } "." }
+        p {
+            "It can then read, add, rename, delete and restore files. "
+            "For settings and devices, use the link of " code { "cosync web" } "."
+        }
         @if let Some((first, others)) = urls.split_first() {
             p { "Point the camera of the phone at this code, or open the link. It works once, within an hour." }
             (code(first))

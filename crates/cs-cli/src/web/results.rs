@@ -115,7 +115,7 @@ fn invitation(invited: &Invited, is_for_keeper: bool, is_found_by_code: bool) ->
 
 fn paper_key(spaces: u64, key: &str) -> Markup {
     html! {
-        h2 { "Your paper key for cosync" }
+        h2 { "Your recovery key for cosync" }
         p { "Write it down or print it, and keep it away from your devices. It is shown once." }
         p { @for group in show::paper_key::groups(key) { code { (group) } " " } }
         p { "These groups are enough with a keeper's disk or address. The long form has the addresses too:" }
@@ -125,7 +125,7 @@ fn paper_key(spaces: u64, key: &str) -> Markup {
             ", and each folder that this device shares later."
         }
         p {
-            "When all devices are gone, install cosync and choose " strong { "Recover with a paper key" }
+            "When all devices are gone, install cosync and choose " strong { "Recover from a backup" }
             ". In a terminal, that is " code { "cosync recover KEY DIR" }
             ". The files come back from your keepers."
         }

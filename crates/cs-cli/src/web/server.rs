@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use cs_proto::api::ProblemCode;
 
 use crate::web::results::Outcome;
@@ -40,11 +40,12 @@ const HEADERS: [(HeaderName, &str); 5] = [
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The path, the type and the text of each fixed file.
-const ASSETS: [(&str, &str, &str); 8] = [
+const ASSETS: [(&str, &str, &str); 9] = [
     ("/", "text/html; charset=utf-8", include_str!("assets/index.html")),
     ("/app.js", SCRIPT, include_str!("assets/app.js")),
     ("/forms.js", SCRIPT, include_str!("assets/forms.js")),
     ("/server.js", SCRIPT, include_str!("assets/server.js")),
+    ("/thumbnails.js", SCRIPT, include_str!("assets/thumbnails.js")),
     ("/update.js", SCRIPT, include_str!("assets/update.js")),
     ("/uploads.js", SCRIPT, include_str!("assets/uploads.js")),
     ("/style.css", "text/css; charset=utf-8", include_str!("assets/style.css")),
@@ -52,17 +53,22 @@ const ASSETS: [(&str, &str, &str); 8] = [
 ];
 
 type Node = State<Arc<Shared>>;
+type SignedIn = Extension<Visitor>;
 
 pub(super) fn router(shared: Arc<Shared>) -> Router {
     let assets = ASSETS.into_iter().fold(Router::new(), |router, (path, kind, text)| {
         router.route(path, get(move || async move { ([(header::CONTENT_TYPE, kind)], text) }))
     });
-    assets
-        .route("/session", post(session))
+    // A new route goes here. It then needs a sign-in, and is closed to phones until `scope` lists it.
+    Router::new()
         .route("/view", post(view))
         .route("/do", post(carry_out))
         .route("/upload", post(upload))
+        .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), admit))
+        // Each of these has a secret of its own.
+        .route("/session", post(session))
         .route("/file/{link}", get(file))
+        .merge(assets)
         .fallback(async || (StatusCode::NOT_FOUND, "There is nothing at this address."))
         .layer(DefaultBodyLimit::max(MAX_BODY))
         .layer(middleware::from_fn_with_state(Arc::clone(&shared), guard))
@@ -83,6 +89,18 @@ async fn guard(State(shared): Node, request: Request, next: Next) -> Response {
     response
 }
 
+/// Lets a request pass if its sign-in allows the route, and adds the [`Visitor`] to it.
+async fn admit(State(shared): Node, mut request: Request, next: Next) -> Response {
+    let Some(visitor) = signed_in(&shared, request.headers()) else {
+        return (StatusCode::FORBIDDEN, "This browser is not signed in.").into_response();
+    };
+    if let Err(problem) = visitor.scope.check_route(request.uri().path()) {
+        return (StatusCode::FORBIDDEN, problem.message).into_response();
+    }
+    request.extensions_mut().insert(visitor);
+    next.run(request).await
+}
+
 /// Exchanges the token of a link for a key. A browser keeps one that allows as much.
 async fn session(State(shared): Node, headers: HeaderMap, token: String) -> Response {
     let Some(scope) = shared.sign_ins.take_token(&token) else {
@@ -100,14 +118,17 @@ async fn session(State(shared): Node, headers: HeaderMap, token: String) -> Resp
 }
 
 /// Returns a page by its path.
-async fn view(State(shared): Node, headers: HeaderMap, path: String) -> Response {
-    let Some(sign_in) = signed_in(&shared, &headers) else { return signed_out() };
+async fn view(State(shared): Node, Extension(sign_in): SignedIn, path: String) -> Response {
     Html(pages::page(&shared, &path, &sign_in).await.into_string()).into_response()
 }
 
 /// Does what a form asks for. With `Prefer: respond-async` (RFC 7240), long work is answered early.
-async fn carry_out(State(shared): Node, headers: HeaderMap, body: String) -> Response {
-    let Some(sign_in) = signed_in(&shared, &headers) else { return signed_out() };
+async fn carry_out(
+    State(shared): Node,
+    Extension(sign_in): SignedIn,
+    headers: HeaderMap,
+    body: String,
+) -> Response {
     let is_async = text(&headers, "prefer").contains("respond-async");
     let (status, markup) = match actions::carry_out(&shared, sign_in.scope, &body, is_async).await {
         Ok(Outcome::Done(markup)) => (StatusCode::OK, markup),
@@ -128,8 +149,12 @@ async fn carry_out(State(shared): Node, headers: HeaderMap, body: String) -> Res
 }
 
 /// Takes a piece of a file. The script sends it again after a status above 501.
-async fn upload(State(shared): Node, headers: HeaderMap, body: Body) -> Response {
-    let Some(sign_in) = signed_in(&shared, &headers) else { return signed_out() };
+async fn upload(
+    State(shared): Node,
+    Extension(sign_in): SignedIn,
+    headers: HeaderMap,
+    body: Body,
+) -> Response {
     let Ok(bytes) = to_bytes(body, uploads::PIECE_BYTES).await else {
         return (StatusCode::PAYLOAD_TOO_LARGE, "A piece has at most 1 MiB.").into_response();
     };
@@ -152,10 +177,6 @@ async fn file(State(shared): Node, Path(link): Path<String>) -> Response {
 
 fn signed_in(shared: &Shared, headers: &HeaderMap) -> Option<Visitor> {
     shared.sign_ins.check(text(headers, KEY)).inspect(|_| shared.note_visit())
-}
-
-fn signed_out() -> Response {
-    (StatusCode::FORBIDDEN, "This browser is not signed in.").into_response()
 }
 
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {

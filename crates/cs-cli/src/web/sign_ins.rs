@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use cs_daemon::Home;
 use cs_folder::system::{create_private, write_private};
 
+use crate::text::words::span;
 use crate::web::scope::Scope;
 use crate::web::secret;
 
@@ -43,8 +44,14 @@ pub(super) struct SignIn {
     pub(super) unused_for: Duration,
 }
 
+impl SignIn {
+    pub(super) fn last_use(&self) -> String {
+        if self.unused_for < HOUR { "in the last hour".to_owned() } else { span(self.unused_for) + " ago" }
+    }
+}
+
 /// The sign-in that a request comes from.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Visitor {
     pub(super) id: String,
     pub(super) scope: Scope,
@@ -63,7 +70,10 @@ impl SignIns {
     /// Writes a file that leads a browser to a link, and that is removed with its token. Other users
     /// can read the arguments of a program, so the link itself must not be one.
     pub(super) fn write_opener(&self, dir: &Path, url: &str) -> io::Result<PathBuf> {
-        let id = id_of(Scope::Everything, url.rsplit('#').next().unwrap_or_default());
+        let id = id_of(
+            Scope::Everything,
+            url.rsplit('#').next().and_then(|it| it.split('/').next()).unwrap_or_default(),
+        );
         let opener = dir.join(format!("cosync-sign-in-{id:.8}.html"));
         fs::write(self.tokens.join(&id), opener.to_string_lossy().as_bytes())?;
         let text = format!("<!doctype html><meta http-equiv=\"refresh\" content=\"0; url={url}\">\n");

@@ -100,7 +100,7 @@ fn arms(source: &str) -> impl Iterator<Item = &str> {
     lines.filter_map(|line| line.trim().strip_prefix('"')?.split('"').next())
 }
 
-/// NODE-111.
+/// NODE-111, NODE-163.
 #[tokio::test]
 async fn a_phone_gets_only_files() {
     let (dir, host, token) = server(Scope::Files).await;
@@ -111,21 +111,51 @@ async fn a_phone_gets_only_files() {
         !send(&host, "POST", route, &headers, body).await.body.contains("This browser")
     };
 
+    let routes =
+        include_str!("server.rs").split(".route(\"").skip(1).filter_map(|rest| rest.split('"').next());
+    let mut reached = Vec::new();
+    for route in routes {
+        let path = route.replace("{link}", "0");
+        for method in ["GET", "POST", "PUT", "DELETE"] {
+            let stranger = send(&host, method, &path, &headers[..1], "").await.status;
+            assert!(stranger.is_client_error(), "{method} {route}: {stranger}");
+            let status = send(&host, method, &path, &headers, "").await.status;
+            let is_closed = [StatusCode::FORBIDDEN, StatusCode::METHOD_NOT_ALLOWED].contains(&status);
+            reached.extend((!is_closed).then(|| format!("{method} {route}")));
+        }
+    }
+    assert_eq!(reached, ["POST /view", "POST /do", "POST /upload"]);
+
+    let named = [
+        pages::autostart::REQUEST,
+        pages::invitations::REQUEST,
+        pages::merging::REQUEST,
+        pages::merging::PREVIEW,
+    ];
     let mut open = Vec::new();
     for page in arms(include_str!("pages/mod.rs")) {
         open.extend(is_open("/view", &format!("/{page}")).await.then_some(page));
     }
-    for request in arms(include_str!("actions.rs")).chain(["invite", "status", pages::autostart::REQUEST]) {
+    for request in arms(include_str!("actions.rs")).chain(["invite", "status", "delete"]).chain(named) {
         open.extend(is_open("/do", &form::Form::new(request).to_string()).await.then_some(request));
     }
     open.dedup();
-    assert_eq!(open, ["", "files", "deleted", "versions", "changes", "job", "download", "preview", "zip"]);
+    let requests = ["job", "download", "preview", "zip", "new-directory", "rename-path", "delete-path"];
+    assert_eq!(open, [&["", "files", "deleted", "versions", "changes"][..], &requests].concat());
+    for request in ["rename-path", "delete-path"] {
+        let hidden = form::Form::new(request).with("path", "app/.git/config").with("name", "a");
+        assert!(!is_open("/do", &hidden.to_string()).await, "{request}");
+    }
 
     let restore = form::Form::in_space("id", "restore").with("1", "a");
     assert!(is_open("/do", &restore.to_string()).await);
-    for (field, value) in
-        [("--to", "b"), ("flag", "--to=b"), ("words", "restore --to b"), ("words", "invite")]
-    {
+    for (field, value) in [
+        ("--to", "b"),
+        ("flag", "--to=b"),
+        ("words", "restore --to b"),
+        ("words", "invite"),
+        ("1", ".cosyncignore"),
+    ] {
         assert!(!is_open("/do", &restore.clone().with(field, value).to_string()).await, "{value}");
     }
     assert!(!is_open("/upload", "x").await);

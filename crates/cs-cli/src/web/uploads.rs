@@ -6,10 +6,10 @@ use cs_proto::api::{BrowseQuery, Call, Problem, ProblemCode, Response, Space, Up
 use cs_proto::build;
 use maud::{Markup, html};
 
-use crate::web::Shared;
 use crate::web::route::Route;
 use crate::web::sign_ins::Visitor;
 use crate::web::widgets::icon;
+use crate::web::{Shared, editing};
 
 /// The header that describes a piece: `/files/SPACE/PATH?size=…&modified=…&offset=…`.
 pub(super) const PIECE: &str = "x-cosync-piece";
@@ -19,11 +19,9 @@ pub(super) const PIECE_BYTES: usize = 1 << 20;
 
 /// Returns the buttons that upload into a directory, if this device can write there.
 pub(super) fn buttons(space: &Space, dir: &str) -> Markup {
-    let may_write = matches!(&*space.access, "write" | "manage") && space.folder.is_some();
     let place = Route::new("files", &space.id, dir);
     html! {
-        // A request cannot spell a name that is not UTF-8.
-        @if may_write && !dir.contains(char::REPLACEMENT_CHARACTER) {
+        @if editing::is_possible(space, dir) {
             label.button.primary { (icon("up")) "Upload" input.unseen type="file" multiple data-upload=(place); }
             // With these types, a phone opens its camera roll.
             label.button.phone {
@@ -40,12 +38,15 @@ pub(super) async fn take(
     bytes: Vec<u8>,
 ) -> Result<Uploaded, Problem> {
     let route = Route::read(piece);
-    sign_in.scope.check_upload(&route.path)?;
+    sign_in.scope.check_path(&route.path)?;
     let [Ok(size), Ok(modified_unix_ms), Ok(offset)] =
         ["size", "modified", "offset"].map(|it| route.value(it).parse())
     else {
         return Err(Problem::new(ProblemCode::Usage, "The page sent an invalid piece.", "Reload the page."));
     };
+    if let (0, Ok(path)) = (offset, RelPath::new(&*route.path)) {
+        editing::check_synced(&node.space(&route.id).await?, &path, false)?;
+    }
     // The same file of the same browser has the same number, also after the page was loaded again.
     let mut number = [0; 8];
     let identity = format!("{}{}", sign_in.id, route.with("offset", ""));

@@ -72,7 +72,8 @@ fn the_help_has_the_commands_of_every_day_and_names_the_way_to_the_rest() {
     let help = run(&["--help"]).out;
     let listed: Vec<&str> =
         help.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
-    assert!(listed.len() == 15 && help.contains("cosync help --all"), "{help}");
+    assert!(listed.len() == 18 && help.contains("cosync help --all"), "{help}");
+    assert!(["attach", "recover"].iter().all(|command| listed.contains(command)), "{help}");
     for command in listed {
         assert!(run(&[command, "--help"]).out.contains(&format!("Usage: cosync {command}")), "{command}");
     }

@@ -1,6 +1,6 @@
 //! Commands that end the access of a lost device (NODE-80).
 
-use crate::harness::{Lab, Node, until};
+use crate::harness::{Done, Lab, Node, until};
 
 fn id(node: &Node) -> String {
     node.json(&["status"])["node"].as_str().unwrap().to_owned()
@@ -66,4 +66,23 @@ fn device_remove_ends_the_access_in_all_spaces_or_says_what_remains() {
     let done = owner.run(&["device", "remove", &lost, "--revoke"]);
     assert!(done.out.contains("`theirs`, which this device does not manage") && done.code != 0, "{done:?}");
     assert_eq!(access(), [false, false, true]);
+}
+
+#[test]
+fn revoke_covers_all_folders_unless_one_is_meant_and_then_names_the_others() {
+    let lab = Lab::new();
+    let (owner, other) = (lab.node("owner"), lab.node("other"));
+    let spaces = ["one", "two", "three"];
+    for name in spaces {
+        other.join(
+            &owner.share(&lab.folder(name, &[]), &[])["invitation"],
+            &lab.path(&format!("copy-{name}")),
+        );
+    }
+    let other = id(&other);
+    let said = Done::run(owner.command(&["revoke", &other]).current_dir(lab.path("one"))).out;
+    assert!(said.contains("still has `three`, `two`"), "{said}");
+    assert_eq!(spaces.map(|space| has_member(&owner, space, &other)), [false, true, true]);
+    owner.json(&["revoke", &other]);
+    assert_eq!(spaces.map(|space| has_member(&owner, space, &other)), [false; 3]);
 }

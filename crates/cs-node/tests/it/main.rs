@@ -24,6 +24,7 @@ mod names;
 #[cfg(target_os = "linux")]
 mod notifications;
 mod offers;
+mod own;
 mod parts;
 mod past;
 mod questions;
@@ -35,3 +36,4 @@ mod session;
 mod settings;
 mod succession;
 mod typed;
+mod web;

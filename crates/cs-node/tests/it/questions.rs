@@ -104,3 +104,17 @@ fn share_asks_whose_the_device_is_and_the_first_one_offers_the_start_with_the_ma
         }
     }
 }
+
+#[test]
+fn a_join_asks_whether_the_inviter_is_ones_own_and_later_folders_ask_nothing() {
+    let Some(lab) = lab() else { return };
+    let [a, b] = ["a", "b"].map(|name| lab.node(name));
+    let invited = a.share(&lab.folder("notes", &[("x", "1")]), &["--own"]);
+    // Like a home directory, `.` has the state. And the join runs in the foreground until the service takes over.
+    let done = typed(&lab, &b, &format!("join {} . {}", invited["invitation"], LOCAL.join(" ")), "y\ny\n");
+    assert!(done.code == 0 && done.out.contains("cosync runs now"), "{done:?}");
+    assert!(b.json(&["device", "list"])["devices"].get(1).is_some(), "{done:?}");
+    until_file(&lab.path("notes-2/x"), "1");
+    let done = typed(&lab, &a, &format!("share {:?}", lab.folder("photos", &[])), "");
+    assert!(done.out.contains("gets the offer") && !done.out.contains('?'), "{done:?}");
+}

@@ -90,3 +90,20 @@ fn each_state_directory_has_a_unit_that_systemd_accepts_whatever_its_path() {
     assert_eq!(service(&lab, &odd, "remove").code, 0);
     assert_eq!(units(&lab), [lab.path(UNITS).join("cosync.service")]);
 }
+
+#[test]
+fn status_counts_only_a_service_that_systemd_has_enabled_and_whose_program_is_there() {
+    let lab = Lab::new();
+    let node = lab.node("state");
+    assert_eq!(service(&lab, &node, "install").code, 0);
+    node.up(&[]);
+    let starts = |systemctl| {
+        let status = run(&lab, node.command(&["status", "--json"]), [systemctl, OBEYS]);
+        crate::harness::object(&status.out)["starts_with_machine"] == true
+    };
+    assert_eq!([starts(OBEYS), starts(REFUSES)], [true, false]);
+    let unit = lab.path(UNITS).join("cosync.service");
+    fs::write(&unit, fs::read_to_string(&unit).unwrap().replace("ExecStart=\"/", "ExecStart=\"/moved/"))
+        .unwrap();
+    assert!(!starts(OBEYS));
+}

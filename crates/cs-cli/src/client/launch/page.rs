@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::time::Duration;
 
 use cs_daemon::Home;
 use cs_proto::api::{Problem, ProblemCode};
@@ -18,20 +19,39 @@ use crate::text::config::page::Address;
 /// The file with the user's choices.
 pub(crate) const CHOSEN: &str = "address.json";
 
-/// Starts the server together with a node, if the page has a fixed address.
+/// The pause after the first start of the server that fails, and the longest one.
+const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+
+/// Starts the server together with a node, if the page has a fixed address. That address may come later, as with
+/// Wi-Fi or a VPN, so a start that fails is repeated.
 pub(crate) fn resume(client: &Client) {
-    if chosen(&client.home).listen.is_some()
-        && let Ok(mut server) = spawn(client)
-    {
-        tokio::spawn(async move {
-            match read_link(&mut server).await {
-                Ok(_) => drop(server.wait().await),
-                Err(problem) => {
-                    tracing::warn!(target: trace::TARGET, "{}", problem.message)
-                }
+    let start = |client: &Client| chosen(&client.home).listen.and_then(|_| spawn(client).ok());
+    let Some(mut server) = start(client) else { return };
+    let client = Client::new(client.home.clone(), client.out);
+    tokio::spawn(async move {
+        let mut pause = PAUSE.0;
+        while let Err(problem) = read_link(&mut server).await {
+            if pause == PAUSE.0 {
+                tracing::warn!(target: trace::TARGET, "{} cosync tries again.", problem.message);
             }
-        });
-    }
+            let _ = server.wait().await;
+            tokio::time::sleep(pause).await;
+            pause = PAUSE.1.min(pause * 2);
+            let Some(next) = start(&client) else { return };
+            server = next;
+        }
+        let _ = server.wait().await;
+    });
+}
+
+/// Returns a sentence if other machines can reach the page.
+pub(crate) fn openness(home: &Home) -> Option<String> {
+    let address = chosen(home);
+    let way = match address.listen.filter(|_| address.is_open()) {
+        Some(listen) => format!("on {listen}, without encryption"),
+        None => format!("as {}", address.hosts.first()?),
+    };
+    Some(format!("The web interface is open to the network {way}. `cosync web --local` closes it."))
 }
 
 /// Returns a file of the page in the state directory.

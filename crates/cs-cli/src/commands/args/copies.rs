@@ -16,7 +16,7 @@ pub(crate) struct Safe {
     /// Only this file or directory
     #[arg(add = complete::paths())]
     pub(crate) path: Option<String>,
-    /// Ask only the keepers, and fail unless they and the paper key can bring every file back
+    /// Ask only the keepers, and fail unless they and the recovery key can bring every file back
     #[arg(long)]
     pub(crate) backup: bool,
     /// List for each file which devices and how many keepers have it
@@ -50,7 +50,8 @@ pub(crate) struct Revoke {
     /// Also revoke the devices and guests that it has admitted
     #[arg(long)]
     pub(crate) admitted: bool,
-    /// Revoke it in all spaces of this device
+    /// Revoke it in all spaces of this device. That is the default for your own devices, and outside of all
+    /// folders
     #[arg(long)]
     pub(crate) all_spaces: bool,
 }

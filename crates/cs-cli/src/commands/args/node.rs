@@ -55,9 +55,15 @@ pub(crate) struct Web {
     /// Only print the link
     #[arg(long)]
     pub(crate) no_browser: bool,
-    /// Sign all browsers out
-    #[arg(long, conflicts_with_all = ["listen", "local"])]
-    pub(crate) sign_out: bool,
+    /// List the browsers that are signed in
+    #[arg(long, conflicts_with_all = ["listen", "local", "sign_out"])]
+    pub(crate) sign_ins: bool,
+    /// Sign out the browser with this ID, or else all
+    #[arg(long, value_name = "ID", conflicts_with_all = ["listen", "local"])]
+    pub(crate) sign_out: Option<Option<String>>,
+    /// Used by notifications: opens the page Decide
+    #[arg(long, hide = true)]
+    pub(crate) decide: bool,
     /// Used by `web` itself: prints a link, and serves the page
     #[arg(long, hide = true)]
     pub(crate) serve: bool,

@@ -17,9 +17,12 @@ pub(crate) struct Invitation {
     /// The invited device may read and write. Without a terminal to ask in, that is the default
     #[arg(long, conflicts_with_all = ["read_only", "manage"])]
     pub(crate) write: bool,
-    /// The invited device may also invite and revoke others, as your own devices should
+    /// The invited device may also invite and revoke others
     #[arg(long)]
     pub(crate) manage: bool,
+    /// The invited device is your own. It may manage, and gets your other folders, backups and servers
+    #[arg(long, conflicts_with_all = ["read_only", "write"])]
+    pub(crate) own: bool,
     /// How long the invitation works: 30min, 12h, 7d
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = lifetime)]
     pub(crate) expires: Duration,
@@ -41,20 +44,20 @@ pub(crate) struct Invite {
     pub(crate) access: Invitation,
     /// Share only this directory. The guest gets it as a folder of its own, and sees nothing of the
     /// rest
-    #[arg(long, value_name = "PATH", conflicts_with_all = ["history", "keeper"], add = complete::paths())]
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["history", "keeper", "own"], add = complete::paths())]
     pub(crate) path: Option<String>,
     /// End the access after a time (30d) or after a date (2027-01-31)
-    #[arg(long, value_name = "TIME", conflicts_with_all = ["manage", "keeper"], value_parser = end)]
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["manage", "keeper", "own"], value_parser = end)]
     pub(crate) until: Option<u64>,
     /// Invite a keeper: a machine that stores the space and cannot read it. Run `cosync keep CODE`
     /// there
-    #[arg(long, conflicts_with_all = ["read_only", "write", "manage", "history"])]
+    #[arg(long, conflicts_with_all = ["read_only", "write", "manage", "own", "history"])]
     pub(crate) keeper: bool,
     /// Offer the space to a device or server that this one knows already, without a code
     #[arg(long, value_name = "DEVICE", add = complete::devices())]
     pub(crate) with: Option<String>,
     /// Let this many devices join with the invitation
-    #[arg(long, value_name = "N", conflicts_with_all = ["keeper", "with"])]
+    #[arg(long, value_name = "N", conflicts_with_all = ["keeper", "with", "own"])]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(UsesQuery::MOST)))]
     pub(crate) uses: Option<u32>,
     /// Print the QR code even if standard output is not a terminal
@@ -63,12 +66,14 @@ pub(crate) struct Invite {
 }
 
 impl Invitation {
-    pub(crate) fn access(&self) -> Access {
-        match (self.read_only, self.manage) {
-            (true, _) => Access::Read,
-            (_, true) => Access::Manage,
-            _ => Access::Write,
-        }
+    /// Returns the rights that an option sets.
+    pub(crate) fn chosen(&self) -> Option<Access> {
+        let options = [
+            (self.read_only, Access::Read),
+            (self.write, Access::Write),
+            (self.manage || self.own, Access::Manage),
+        ];
+        options.into_iter().find_map(|(is_given, access)| is_given.then_some(access))
     }
 }
 
@@ -87,20 +92,23 @@ pub(crate) struct EndAccess {
 pub(crate) enum DeviceCommand {
     /// List your devices
     List,
-    /// Run this on a new device of yours. It prints the text that `device add` needs on your first
-    /// device
+    /// Print the text that `device add` needs for a device that it cannot reach, or that runs an older cosync
     Consent {
         /// Full ID of your first device, as `cosync id` prints it there
         person: String,
     },
-    /// Add a device to your own devices; the first time, this prints a key for `device recover`
+    /// Make a device that this one syncs with your own; run it on both
+    ///
+    /// With a consent, it runs only on your first device. The first time, it then prints a key for
+    /// `device recover`.
     Add {
-        /// ID of the device, in full
+        /// Name of the device, or the beginning of its ID. With a consent, its full ID
+        #[arg(add = complete::devices())]
         node: String,
         /// The text that `device consent` printed on that device
-        consent: String,
-        /// A name for the new device
-        #[arg(long, default_value = "device")]
+        consent: Option<String>,
+        /// A name for the new device, with a consent
+        #[arg(long, default_value = "device", requires = "consent")]
         label: String,
     },
     /// Remove one of your own devices, and offer to end its access to all spaces

@@ -12,7 +12,6 @@ use crate::commands::args::complete;
 #[derive(Debug, ClapArgs)]
 pub(crate) struct InSpace {
     /// Name of the space, or the beginning of its ID
-    /// [default: the space of the current directory, or the only one]
     #[arg(short, long, global = true, value_name = "NAME", add = complete::names_of_spaces())]
     pub(crate) space: Option<String>,
 }
@@ -93,6 +92,7 @@ impl Command {
             | Self::Invitations { .. }
             | Self::Trust { .. }
             | Self::Follow(_)
+            | Self::Revoke(_)
             | Self::Pause { .. }
             | Self::Resume { .. } => Effect::Global,
             Self::Ls { .. }

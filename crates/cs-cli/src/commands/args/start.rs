@@ -81,6 +81,9 @@ pub(crate) struct Join {
     /// Ask nothing, and share the files that are in the folder
     #[arg(short, long)]
     pub(crate) yes: bool,
+    /// Confirm that the inviting device is your own, if it has said the same of this one
+    #[arg(long)]
+    pub(crate) own: bool,
     #[command(flatten)]
     pub(crate) search: Search,
 }
@@ -97,6 +100,7 @@ impl Join {
             listed: false,
             ours,
             yes,
+            own: false,
             search,
         }
     }

@@ -2,6 +2,7 @@
 
 import { fieldsOf, followEarlierJobs, showAnswer, submit } from "./forms.js";
 import { post, send, signIn } from "./server.js";
+import { showThumbnails } from "./thumbnails.js";
 import { updateChildren } from "./update.js";
 import "./uploads.js";
 
@@ -39,6 +40,7 @@ function render(path, nodes) {
   }
   shown = path;
   main.querySelectorAll("[data-load]").forEach((part) => part.turn || inSight.observe(part));
+  showThumbnails(main);
   const where = device ? ` on ${device}` : "";
   document.getElementById("device").textContent = where;
   document.querySelector("header [href='#/decide']").dataset.count = waiting;
@@ -98,11 +100,12 @@ addEventListener("submit", async (event) => {
   if (answer) showAnswer(answer);
 });
 
-// A link to sign in has its token in the place of a page.
+// A link to sign in has its token before the page.
 async function open() {
   const link = location.hash;
-  if (/^#[0-9a-f]{64}$/.test(link)) {
-    history.replaceState(null, "", "#/");
+  const signing = link.match(/^#[0-9a-f]{64}(?:\/(\w*))?$/);
+  if (signing) {
+    history.replaceState(null, "", `#/${signing[1] ?? ""}`);
     const refusal = await signIn(link);
     await show();
     if (refusal && shown === "signed out") showAnswer(refusal);

@@ -4,7 +4,7 @@
 // under the mouse. A part that loads itself stays as long as its request does.
 function update(old, now) {
   const differs = (name) => old.dataset?.[name] !== now.dataset?.[name];
-  if (old.nodeName !== now.nodeName || differs("request") || differs("load")) {
+  if (old.nodeName !== now.nodeName || ["request", "load", "thumbnail"].some(differs)) {
     old.replaceWith(now);
     return;
   }
@@ -12,7 +12,7 @@ function update(old, now) {
     if (old.data !== now.data) old.data = now.data;
     return;
   }
-  if (old.dataset.load) return;
+  if (old.dataset.load || old.dataset.thumbnail) return;
   for (const { name } of [...old.attributes]) {
     // A `<details>` element that the user opened stays open.
     if (!now.hasAttribute(name) && name !== "open") old.removeAttribute(name);

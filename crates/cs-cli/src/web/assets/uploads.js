@@ -11,6 +11,9 @@ const NAMED = 3;
 // A piece without an answer is sent again this often, for about ten minutes.
 const [TRIES, PAUSE_MS] = [200, 3000];
 
+// Under plain HTTP, a page cannot keep the screen on.
+const KEEP = navigator.wakeLock ? "Keep this page open." : "Keep this page open, and the screen on.";
+
 let running = 0;
 
 const counted = (files) => (files === 1 ? "1 file" : `${files} files`);
@@ -95,7 +98,7 @@ class Batch {
   }
 
   showProgress() {
-    const text = `Uploading: ${this.done} of ${counted(this.files.length)} done. Keep this page open.`;
+    const text = `Uploading: ${this.done} of ${counted(this.files.length)} done. ${KEEP}`;
     if (this.words.data !== text) this.words.data = text;
     this.bar.value = this.sent;
   }

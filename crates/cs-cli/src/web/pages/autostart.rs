@@ -12,17 +12,19 @@ use crate::web::widgets::{button, prose};
 
 pub(in crate::web) const REQUEST: &str = "autostart";
 
-pub(in crate::web) async fn switch(node: &Shared, form: &Form) -> Result<Markup, Problem> {
+pub(in crate::web) async fn turn_off(node: &Shared) -> Result<Markup, Problem> {
     let client = Client::new(node.home.clone(), Output::new(true));
-    Ok(prose(&service::switch(&client, *form.value("on") == true).await?))
+    Ok(prose(service::turn_off(&client).await?))
 }
 
-pub(super) fn notice(node: &Shared) -> Markup {
-    html! { @if !service::is_on(&node.home) { div.card.notice data-key=(REQUEST) { (state(false)) } } }
+pub(super) async fn notice(node: &Shared) -> Markup {
+    let is_on = service::is_on(&node.home).await;
+    html! { @if !is_on { div.card.notice data-key=(REQUEST) { (state(false)) } } }
 }
 
-pub(super) fn setting(node: &Shared) -> Markup {
-    html! { section.card { h2 { "After a restart" } (state(service::is_on(&node.home))) } }
+pub(super) async fn setting(node: &Shared) -> Markup {
+    let is_on = service::is_on(&node.home).await;
+    html! { section.card { h2 { "After a restart" } (state(is_on)) } }
 }
 
 fn state(is_on: bool) -> Markup {

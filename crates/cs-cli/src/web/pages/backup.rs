@@ -1,4 +1,4 @@
-//! The page of the backup: the copies of each space, keepers, servers and the paper key.
+//! The page of the backup: the copies of each space, keepers, servers and the recovery key.
 
 use cs_proto::api::{Backup, BackupsQuery, Keeper, Problem, Recipient, Safety, Space};
 use maud::{Markup, html};
@@ -27,14 +27,14 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
         }
         (stores::card(node, &status.spaces).await)
         section.card {
-            h2 { "Paper key" }
+            h2 { "Recovery key" }
             p {
                 "When all your devices are gone, this key gets everything back from the keepers. Without it, "
                 "nobody can read them."
             }
             div.buttons.start {
-                (button("Make a paper key", &Form::command("device recovery-key")))
-                a href="#/recover" { "Recover with a paper key" }
+                (button("Make a recovery key", &Form::command("device recovery-key")))
+                a href="#/recover" { "Recover from a backup" }
             }
         }
         section.card {

@@ -1,16 +1,17 @@
 //! The pages of devices: the members of each space, and one device with the way to shut it out.
 
-use cs_proto::api::{Member, Problem, ProblemCode, RECOVERY_KEY, Reply, Request, Space, Status};
+use cs_proto::api::{Member, OwnDevices, Problem, ProblemCode, RECOVERY_KEY, Reply, Request, Space, Status};
 use maud::{Markup, html};
 use serde_json::json;
 
+use crate::commands::own;
 use crate::text::show;
 use crate::text::words::{self, now_ms, safe};
-use crate::web::Shared;
 use crate::web::form::Form;
 use crate::web::pages::{invitations, start};
 use crate::web::route::Route;
 use crate::web::widgets::{button, careful, icon, prose};
+use crate::web::{Shared, phones};
 
 pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     let status = node.status().await?;
@@ -20,7 +21,11 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     };
     Ok(html! {
         h1 { "Devices" }
-        p.faint { "Each folder has its own devices. A new one joins by an invitation." }
+        div.tools {
+            p.faint { "Each folder has its own devices. A new one joins by an invitation." }
+            (phones::sign_in_button())
+        }
+        (own_devices(&own::list(&node.line()).await))
         @for space in &status.spaces {
             section.card data-key=(space.id) {
                 h2 { (safe(&space.name)) }
@@ -32,7 +37,25 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-/// Returns the page of one device, keeper or paper key.
+/// Names the user's other devices, and asks about those that wait for a confirmation here.
+fn own_devices(own: &OwnDevices) -> Markup {
+    html! {
+        @if *own != OwnDevices::default() { section.card data-key="own" {
+            h2 { "Your own devices" }
+            p.faint { "They are offered your new folders, and use your backups and servers." }
+            ul.items {
+                @for device in &own.devices { li { span { (safe(&device.name)) } } }
+                @for device in &own.waiting { li { span { (safe(&device.name)) } span.faint { "Not confirmed yet" } } }
+                @for device in &own.asking { li {
+                    span { (safe(&device.name)) " calls this device its own." }
+                    (button("Both are mine", &Form::command("device add").with("1", &*device.node)))
+                } }
+            }
+        } }
+    }
+}
+
+/// Returns the page of one device, keeper or recovery key.
 pub(super) async fn one(node: &Shared, id: &str) -> Result<Markup, Problem> {
     let mut shared = Vec::new();
     for space in node.status().await?.spaces {

@@ -12,10 +12,13 @@ use crate::web::form::Form;
 use crate::web::pages::safety;
 use crate::web::route::Route;
 use crate::web::widgets::{self, Tone, actions_heading, ago, button, counted, icon, last_name, state};
-use crate::web::{Shared, uploads};
+use crate::web::{Shared, content, editing, uploads};
 
 /// The most rows of a page.
 const ROWS: usize = 100;
+
+/// The browser loads the whole picture for a row, so a larger one keeps its icon.
+const THUMBNAIL_BYTES: u64 = 16 << 20;
 
 /// A search shows what it has found after this time, with a link to go on.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -53,7 +56,9 @@ pub(super) async fn directory(node: &Shared, route: &Route) -> Result<Markup, Pr
         div.tools {
             (search(route))
             (uploads::buttons(&space, &route.path))
+            (editing::new_directory_button(&space, &route.path))
             (button("Download as zip", &Form::new("zip").with("space", &*space.id).with("path", &*route.path)))
+            (editing::buttons(&space, &route.path))
             @if !route.path.is_empty() { (keeping(&space, &route.path, &page)) }
         }
         (table(route, &page, "Changed", html! { th { "State" } }, presence))
@@ -213,13 +218,25 @@ pub(super) fn table(
     }
 }
 
+/// Returns the request for the picture of a row. Content that is elsewhere is not fetched for a list.
+fn thumbnail(route: &Route, entry: &Entry) -> Option<Form> {
+    let is_here = route.page == "files" && entry.kind == "file" && !entry.elsewhere && !entry.pending;
+    let is_shown = is_here && entry.size <= THUMBNAIL_BYTES && content::picture_type(&entry.path).is_some();
+    let request = Form::new("preview").with("space", &*route.id).with("path", &*entry.path);
+    // With the time, the script loads the picture again after an edit.
+    is_shown.then(|| request.with("changed", entry.changed_unix_ms))
+}
+
 fn row(route: &Route, entry: &Entry, cell: Markup) -> Markup {
     let is_dir = entry.kind == "directory";
     let below = entry.path.strip_prefix(&route.path).unwrap_or(&entry.path).trim_start_matches('/');
     html! {
         tr {
             td.name {
-                (icon(if is_dir { "folder" } else { "file" }))
+                @match thumbnail(route, entry) {
+                    Some(request) => span.thumbnail data-thumbnail=(request) { (icon("file")) },
+                    None => (icon(if is_dir { "folder" } else { "file" })),
+                }
                 div {
                     a href=(route.to(if is_dir { &route.page } else { "versions" }, &entry.path)) {
                         (last_name(below))

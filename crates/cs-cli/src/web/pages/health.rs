@@ -61,6 +61,14 @@ pub(super) fn tabs(shown: &str) -> Markup {
     widgets::tabs("Health", &[link("Sync", "health"), link("Network", "network")])
 }
 
+fn title(subject: &str) -> String {
+    match subject {
+        "net" => "Network".to_owned(),
+        "dht" => "Finding devices".to_owned(),
+        name => safe(name),
+    }
+}
+
 /// Shows the problems that `cosync doctor` finds, with its advice.
 async fn findings(node: &Shared) -> Result<Markup, Problem> {
     let Reply::Findings { findings } = node.ask(Request::Doctor { subject: None }).await? else {
@@ -69,7 +77,7 @@ async fn findings(node: &Shared) -> Result<Markup, Problem> {
     Ok(html! {
         @for one in findings.iter().filter(|it| it.level != Level::Fine).take(LINES) {
             div.card {
-                (state(if one.level == Level::Problem { Tone::Bad } else { Tone::Warn }, &safe(&one.subject)))
+                (state(if one.level == Level::Problem { Tone::Bad } else { Tone::Warn }, &title(&one.subject)))
                 p { (prose(&one.finding)) }
                 @if let Some(advice) = &one.advice { p.faint { (prose(advice)) } }
             }

@@ -92,7 +92,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
                 }
             }
         }
-        div { (notices) (super::autostart::notice(node)) }
+        div { (notices) (super::autostart::notice(node).await) }
         div.heading {
             h2 { "Folders" }
             a.button href="#/join" { "Join a folder" }

@@ -5,10 +5,10 @@ use maud::{Markup, html};
 use serde_json::{Map, Value};
 
 use crate::text::config::{Config, KEYS};
-use crate::text::words::{self, size, span};
-use crate::web::Shared;
+use crate::text::words::{self, size};
 use crate::web::form::Form;
 use crate::web::widgets::{Tone, button, careful, choice, state};
+use crate::web::{Shared, phones};
 
 /// The label of each setting, and an example. The first [`USUAL`] ones are always shown.
 const LABELS: [(&str, &str, &str); 18] = [
@@ -45,7 +45,7 @@ pub(super) async fn page(node: &Shared, sign_in: &str) -> Result<Markup, Problem
     let config = Config::read(&node.home.config())?;
     Ok(html! {
         h1 { "Settings" }
-        (super::autostart::setting(node))
+        (super::autostart::setting(node).await)
         div {
             @if let Ok(Reply::Limits { limits, waits, .. }) = node.ask(Request::Limits).await {
                 (self::limits(&limits, waits))
@@ -171,15 +171,12 @@ fn browsers(node: &Shared, own: &str) -> Markup {
                 span { (one.browser) }
                 span.faint {
                     @if one.id == own { "This one" }
-                    @else if one.unused_for.as_secs() < 3600 { "Used in the last hour" }
-                    @else { "Used " (span(one.unused_for)) " ago" }
+                    @else { "Used " (one.last_use()) }
                 }
                 (button("Sign out", &Form::new("sign-out").with("id", &*one.id)))
             } } }
             div.buttons.start {
-                form data-request=(Form::new("sign-in-link")) {
-                    input type="hidden" name="page"; button { "Sign in a phone or another browser" }
-                }
+                (phones::sign_in_button())
                 (careful("Sign out all", "Sign out all browsers, this one too?", &Form::new("sign-out")))
             }
         }

@@ -25,7 +25,7 @@ pub(super) fn welcome() -> Markup {
             }
             p {
                 a href="#/keep" { "Store a backup" }
-                " for another device, or " a href="#/recover" { "Recover with a paper key" } "."
+                " for another device, or " a href="#/recover" { "Recover from a backup" } "."
             }
         }
     }
@@ -65,7 +65,7 @@ pub(super) fn recipients(status: &Status, space: &str) -> Markup {
 /// Asks whose the invited device is, which decides its rights.
 pub(super) fn owner() -> Markup {
     let answers = [
-        ("--manage", "My own. It may also invite and remove devices"),
+        ("--own", "My own. It gets my folders and backups, and may invite and remove devices"),
         ("", "Another person's. It may read and write"),
         ("--read-only", "Another person's. It may only read"),
     ];
@@ -146,12 +146,12 @@ pub(super) fn keep() -> Markup {
 
 pub(super) fn recover() -> Markup {
     html! {
-        h1 { "Recover with a paper key" }
+        h1 { "Recover from a backup" }
         p.faint {
             "This gets your folders back when all devices are gone: from running keepers, a disk or a bucket."
         }
         form.card.fields data-request=(Form::command("recover --no-wait")) data-then="#/" {
-            (ticket("Paper key"))
+            (ticket("Recovery key"))
             (folder_field("Put the files into this folder", "2", ""))
             (super::stores::source_fields())
             div { button.primary { "Recover" } }

@@ -6,11 +6,11 @@ use maud::{Markup, html};
 
 use crate::text::input::moment::moment;
 use crate::text::words::{self, safe, size};
-use crate::web::Shared;
 use crate::web::form::Form;
 use crate::web::pages::{decisions, files, safety};
 use crate::web::route::Route;
 use crate::web::widgets::{self, button};
+use crate::web::{Shared, editing};
 
 /// The versions that are listed at first, and with each further step.
 const VERSIONS: usize = 50;
@@ -54,6 +54,7 @@ pub(super) async fn page(node: &Shared, route: &Route) -> Result<Markup, Problem
                 (files::keeping_buttons(&space, &route.path, entry.elsewhere, !entry.elsewhere))
             }
             (button("Download", &shown("download")))
+            @if present.is_some() && then.is_none() { (editing::buttons(&space, &route.path)) }
         }
         h2 {
             @match then { Some(unix_ms) => { "As it was on " (widgets::moment(unix_ms)) }, None => "Preview" }

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use cs_daemon::Home;
 use cs_proto::api::{Problem, ProblemCode, Request, Space, SpaceState};
-use quick_xml::escape::escape;
+use quick_xml::escape::{escape, unescape};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{STARTED_OTHERWISE, Scope, execute, for_user_only, homeless, missing, name_for, unwritten};
 use crate::client::Client;
 use crate::client::launch::{background, problems};
-use crate::system::place;
+use crate::system::{is_program, place};
 use crate::text::live;
 
 /// Longest wait until launchd has unloaded an agent, or until a new node opens its socket.
@@ -21,14 +21,21 @@ const LIMIT: Duration = Duration::from_secs(30);
 
 const POLL: Duration = Duration::from_millis(100);
 
-pub(crate) fn is_on(home: &Home) -> bool {
-    Agent::of(home, Scope::User).is_ok_and(|agent| agent.path.exists())
-}
-
-pub(crate) async fn enable(client: &Client) -> Result<&'static str, Problem> {
-    let agent = Agent::of(&client.home, Scope::User)?;
-    agent.write(client, &std::env::current_exe().map_err(|error| unwritten(&agent.path, &error))?).await?;
-    Ok("at each login. If macOS asks then, allow it to read your folders.")
+/// Whether the agent exists, its program is still there, and launchd has not disabled it.
+pub(crate) async fn is_on(home: &Home) -> bool {
+    let Ok(agent) = Agent::of(home, Scope::User) else { return false };
+    let text = fs::read_to_string(&agent.path).unwrap_or_default();
+    let program = text.split_once("<array>").and_then(|(_, arguments)| arguments.split(['>', '<']).nth(2));
+    if !program.and_then(|it| unescape(it).ok()).is_some_and(|it| is_program(Path::new(&*it))) {
+        return false;
+    }
+    let mut ask = tokio::process::Command::new(&agent.launchctl);
+    let listed = timeout(LIMIT, ask.args(["print-disabled", &agent.domain]).output()).await;
+    let listed = listed.ok().and_then(Result::ok).map(|done| done.stdout).unwrap_or_default();
+    // Older systems print `true`.
+    let is_listed =
+        |state: &&str| String::from_utf8_lossy(&listed).contains(&format!("\"{}\" => {state}", agent.label));
+    !["disabled", "true"].iter().any(is_listed)
 }
 
 pub(crate) async fn disable(client: &Client) -> Result<(), Problem> {

@@ -1,7 +1,7 @@
 //! Lets the system start cosync: by systemd, by launchd on macOS, or by the registry of Windows.
 //!
-//! Each has `install` and `remove`, which return a message for the user. `enable` and `disable` do
-//! the same for later starts only, and `enable` returns when those are.
+//! Each has `install` and `remove`, which return a message for the user. `disable` ends only
+//! the later starts. `is_on` asks the system.
 
 #[cfg(any(target_os = "macos", all(unix, test)))]
 #[cfg_attr(not(target_os = "macos"), allow(dead_code, reason = "other systems only run its tests"))]
@@ -18,11 +18,11 @@ use std::path::Path;
 use cs_proto::api::{Problem, ProblemCode};
 
 #[cfg(target_os = "macos")]
-pub(crate) use launchd::{disable, enable, install, is_on, remove};
+pub(crate) use launchd::{disable, install, is_on, remove};
 #[cfg(windows)]
-pub(crate) use registry::{disable, enable, install, is_on, remove};
+pub(crate) use registry::{disable, install, is_on, remove};
 #[cfg(all(unix, not(target_os = "macos")))]
-pub(crate) use systemd::{disable, enable, install, is_on, remove};
+pub(crate) use systemd::{disable, install, is_on, remove};
 
 /// The hint of [`missing`], if no other service exists either.
 const STARTED_OTHERWISE: &str = "If cosync was started in another way, `cosync down` stops it.";
@@ -63,7 +63,7 @@ fn unwritten(file: &Path, error: &std::io::Error) -> Problem {
 /// Runs a program. If it fails, returns what it printed.
 #[cfg(unix)]
 async fn execute(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> Result<(), String> {
-    match tokio::process::Command::new(program).args(arguments).output().await {
+    match tokio::process::Command::new(program).args(arguments).kill_on_drop(true).output().await {
         Ok(done) if done.status.success() => Ok(()),
         Ok(done) => Err(String::from_utf8_lossy(&done.stderr).trim().to_owned()),
         Err(error) => Err(error.to_string()),

@@ -27,7 +27,7 @@ const MAX_COMMAND: usize = 260;
 
 pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Problem> {
     for_user_only(scope)?;
-    enable(client).await?;
+    register(client)?;
     // A node that runs may belong to a console window, and would end with it.
     if client.is_running().await {
         background::stop(client).await?;
@@ -45,12 +45,18 @@ pub(crate) async fn remove(client: &Client, scope: Scope) -> Result<String, Prob
     Ok("cosync is stopped, and Windows does not start it any more.".to_owned())
 }
 
-pub(crate) fn is_on(home: &Home) -> bool {
-    let run = RegKey::predef(HKEY_CURRENT_USER).open_subkey(RUN);
-    run.is_ok_and(|run| run.get_raw_value(name_for(&place::real(home.path()))).is_ok())
+/// Whether the value exists, its program is still there, and the user has not turned it off.
+pub(crate) async fn is_on(home: &Home) -> bool {
+    let name = name_for(&place::real(home.path()));
+    let user = RegKey::predef(HKEY_CURRENT_USER);
+    let command: String = user.open_subkey(RUN).and_then(|run| run.get_value(&name)).unwrap_or_default();
+    let note = user.open_subkey(APPROVED).and_then(|approved| approved.get_raw_value(&name));
+    // An odd first byte means off.
+    let is_off = note.is_ok_and(|note| note.bytes.first().is_some_and(|byte| byte & 1 == 1));
+    !is_off && command.split('"').nth(1).is_some_and(|program| Path::new(program).is_file())
 }
 
-pub(crate) async fn enable(client: &Client) -> Result<&'static str, Problem> {
+fn register(client: &Client) -> Result<(), Problem> {
     client.home.create().map_err(|error| problems::home_problem(client, &error))?;
     let home = place::real(client.home.path());
     let (name, command) = (name_for(&home), command(&std::env::current_exe().map_err(refused)?, &home)?);
@@ -58,7 +64,7 @@ pub(crate) async fn enable(client: &Client) -> Result<&'static str, Problem> {
     run.set_value(&name, &command).map_err(refused)?;
     // Usually there is no such note.
     let _ = delete(APPROVED, &name);
-    Ok("at each login.")
+    Ok(())
 }
 
 pub(crate) async fn disable(client: &Client) -> Result<(), Problem> {

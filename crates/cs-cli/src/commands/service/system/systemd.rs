@@ -4,14 +4,17 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use cs_daemon::Home;
 use cs_proto::api::{Problem, ProblemCode};
 use etcetera::BaseStrategy;
+use tokio::time::timeout;
 
 use super::{STARTED_OTHERWISE, Scope, execute, homeless, missing, name_for, unit, unwritten};
 use crate::client::Client;
 use crate::client::launch::{background, problems};
+use crate::system::is_program;
 use crate::text::live;
 
 /// The unit of a state directory, which may not exist yet.
@@ -21,10 +24,23 @@ struct Unit {
     is_system: bool,
 }
 
-pub(crate) fn is_on(home: &Home) -> bool {
-    [false, true]
-        .into_iter()
-        .any(|is_system| Unit::of(home.path(), is_system).is_ok_and(|it| it.path.exists()))
+/// The longest wait for systemd to say whether a unit is enabled.
+const ASK_LIMIT: Duration = Duration::from_secs(5);
+
+/// Whether systemd has the unit enabled, and its program is still there.
+pub(crate) async fn is_on(home: &Home) -> bool {
+    for unit in [false, true].into_iter().flat_map(|is_system| Unit::of(home.path(), is_system)) {
+        let program = fs::read_to_string(&unit.path).ok().and_then(|text| unit::program(&text));
+        // systemd looks for a bare name by itself.
+        if program.is_some_and(|program| program.is_relative() || is_program(&program))
+            && timeout(ASK_LIMIT, unit.systemctl(&["is-enabled", &unit.name]))
+                .await
+                .is_ok_and(|it| it.is_ok())
+        {
+            return true;
+        }
+    }
+    false
 }
 
 pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Problem> {
@@ -38,11 +54,6 @@ pub(crate) async fn install(client: &Client, scope: Scope) -> Result<String, Pro
     let verb = if is_new { "start" } else { "restart" };
     live::patiently(client.out, "waiting for cosync to start", unit.systemctl(&[verb, &unit.name])).await?;
     Ok(format!("cosync runs now, and {} starts it {}", unit.path.display(), linger(scope).await))
-}
-
-pub(crate) async fn enable(client: &Client) -> Result<&'static str, Problem> {
-    register(client, Scope::User).await?;
-    Ok(linger(Scope::User).await)
 }
 
 /// Writes and enables the unit. Returns it, and whether it is new.
