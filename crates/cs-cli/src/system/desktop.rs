@@ -7,6 +7,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::Path;
 use std::process::Stdio;
+use std::time::Duration;
 
 use tokio::process::Command;
 
@@ -16,6 +17,11 @@ pub(crate) const OFF_VARIABLE: &str = "COSYNC_NO_DESKTOP";
 /// The name and the interface of the Desktop Notifications Specification, and its object.
 const SERVICE: &str = "org.freedesktop.Notifications";
 const OBJECT: &str = "/org/freedesktop/Notifications";
+
+const ICON: &str = "dialog-warning";
+
+/// A `notify-send` that is missing, or too old for actions, has failed within this time.
+const REFUSAL_LIMIT: Duration = Duration::from_secs(5);
 
 /// Windows shows toasts only for programs of the Start menu, so this uses the ID of PowerShell.
 const TOAST: &str = "$ErrorActionPreference = 'Stop'; \
@@ -55,6 +61,43 @@ impl Desktop {
         call(bus, "GetCapabilities", &[], &[]).await.is_ok()
     }
 
+    /// Shows a notification that can be clicked, if the desktop and its `notify-send` can do that. The result
+    /// tells whether it was clicked, once it is gone.
+    pub(crate) async fn show_with_action(
+        &self,
+        title: &str,
+        text: &str,
+    ) -> Option<impl Future<Output = bool> + use<>> {
+        let Self::Bus(bus) = self else { return None };
+        let abilities =
+            call(bus, "GetCapabilities", &[], &[]).await.ok().filter(|it| it.contains("actions"))?;
+        // The desktop sends the click to the connection that has asked, so a program must stay connected.
+        let mut command = Command::new("notify-send");
+        command.args(["--app-name=cosync", "--icon", ICON, "--action=default=Open", "--", title]);
+        command
+            .arg(as_body(text, Some(&abilities)).replace('\\', r"\\"))
+            .env("DBUS_SESSION_BUS_ADDRESS", bus);
+        let mut ended = Box::pin(async move { output(&mut command).await });
+        let early = match tokio::time::timeout(REFUSAL_LIMIT, &mut ended).await {
+            Ok(ended) => Some(ended.ok()?),
+            Err(_) => None,
+        };
+        Some(async move {
+            let action = if let Some(action) = early { action } else { ended.await.unwrap_or_default() };
+            action.trim() == "default"
+        })
+    }
+
+    /// Returns the variables that lead to the screen. A service that began before the login lacks them.
+    pub(crate) async fn screen() -> Vec<(String, String)> {
+        const NAMES: [&str; 4] = ["DISPLAY", "WAYLAND_DISPLAY", "XAUTHORITY", "XDG_CURRENT_DESKTOP"];
+        let all =
+            output(Command::new("systemctl").args(["--user", "show-environment"])).await.unwrap_or_default();
+        let lacking = all.lines().filter_map(|line| line.split_once('='));
+        let lacking = lacking.filter(|(name, _)| NAMES.contains(name) && var_os(name).is_none());
+        lacking.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+
     /// Shows a notification. The title must not begin with `-`.
     pub(crate) async fn show(&self, title: &str, text: &str) -> io::Result<()> {
         let shown = match self {
@@ -78,12 +121,16 @@ impl Desktop {
     }
 }
 
-async fn notify(bus: &OsString, title: &str, text: &str) -> io::Result<String> {
-    const ICON: &str = "dialog-warning";
-    let text = match call(bus, "GetCapabilities", &[], &[]).await {
-        Ok(abilities) if !abilities.contains("body-markup") => text.to_owned(),
+/// Escapes a text, unless the desktop is known to show no markup.
+fn as_body(text: &str, abilities: Option<&str>) -> String {
+    match abilities {
+        Some(abilities) if !abilities.contains("body-markup") => text.to_owned(),
         _ => text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
-    };
+    }
+}
+
+async fn notify(bus: &OsString, title: &str, text: &str) -> io::Result<String> {
+    let text = as_body(text, call(bus, "GetCapabilities", &[], &[]).await.ok().as_deref());
     let quoted = |text: &str| format!("'{}'", text.replace('\\', r"\\").replace('\'', r"\'"));
     let plain = ["susssasa{sv}i", "cosync", "0", ICON, title, &text, "0", "0", "-1"];
     let typed = [

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -120,6 +121,7 @@ fn both_devices_tell_of_held_deletions_and_one_of_its_stopped_folder() {
     let told = until_text(&lab.path("told-a"), "notes: 30 deletions wait");
     assert!(told.contains("notes: 30 deletions wait for you. Open cosync, and choose Decide."), "{told}");
     until_text(&lab.path("told-b"), "holds back the deletion of many files");
+    a.share(&lab.folder("other", &[]), &[]);
     a.json(&["deletions", "restore"]);
     until("the hold has ended", || b.space()["devices"][0]["holds_deletions"].is_null().then_some(()));
 
@@ -127,4 +129,26 @@ fn both_devices_tell_of_held_deletions_and_one_of_its_stopped_folder() {
     fs::rename(&notes, lab.path("unplugged")).unwrap();
     a.up(&[]);
     until_text(&lab.path("told-a"), r#""event":"stopped""#);
+}
+
+#[test]
+fn a_click_on_a_notification_opens_decide_although_the_node_began_without_a_screen() {
+    let lab = Lab::new();
+    let (node, notes) = (lab.node("state"), lab.folder("notes", &[]));
+    node.share(&notes, &[]);
+    node.json(&["down"]);
+    fs::rename(&notes, lab.path("unplugged")).unwrap();
+    for (tool, line) in [
+        ("busctl", "echo actions"),
+        ("notify-send", "echo default"),
+        ("systemctl", "echo DISPLAY=:9"),
+        ("xdg-open", r#"/bin/cp "$1" "$HOME/opened""#),
+    ] {
+        let tools = lab.folder("tools", &[(tool, &format!("#!/bin/sh\n{line}\n"))]);
+        fs::set_permissions(tools.join(tool), fs::Permissions::from_mode(0o700)).unwrap();
+    }
+    let mut up = node.command(&["up", "--detach"]);
+    up.env("PATH", lab.path("tools")).env("HOME", lab.path("")).env("DBUS_SESSION_BUS_ADDRESS", "none");
+    assert_eq!(Done::run(up.env_remove("COSYNC_NO_DESKTOP").env_remove("DISPLAY")).code, 0);
+    until_text(&lab.path("opened"), "/decide\"");
 }

@@ -14,11 +14,13 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
-use crate::client::launch::trace;
+use crate::client::Client;
+use crate::client::launch::{background, trace};
 use crate::system;
 use crate::system::desktop::Desktop;
 use crate::text::config::Config;
 use crate::text::config::notify::Notify;
+use crate::text::output::Output;
 use crate::text::words::{now_ms, safe};
 
 /// How long one attempt may take.
@@ -26,6 +28,12 @@ const LIMIT: Duration = Duration::from_secs(30);
 
 /// The pauses between attempts, in seconds.
 const PAUSES: [u64; 4] = [10, 60, 600, 3600];
+
+/// A service may run long before the login. So a desktop is tried this often more, every ten minutes for a week.
+const LOGIN_PAUSES: usize = 7 * 24 * 6;
+
+/// For this long, a click on a notification opens the page.
+const CLICK_LIMIT: Duration = Duration::from_hours(24);
 
 /// The most characters of a text. ntfy makes a file of more than 4,096 bytes.
 const TEXT_CHARS: usize = 1000;
@@ -45,7 +53,7 @@ pub(crate) fn sender(home: Home) -> impl FnMut(Event) + Send {
             let config = Config::read(&home.config());
             let config = config.inspect_err(|it| tracing::warn!(target: trace::TARGET, "{}", it.message));
             for way in Way::all(config.unwrap_or_default().notify) {
-                tokio::spawn(way.deliver(notice.clone()));
+                tokio::spawn(way.deliver(home.clone(), notice.clone()));
             }
         });
     }
@@ -57,7 +65,7 @@ pub(crate) async fn test(home: &Home) -> Result<Vec<&'static str>, Problem> {
     let (notice, mut failures) = (Notice::new(&Node::connect(home), event).await, Vec::new());
     let ways = Way::all(Config::read(&home.config())?.notify);
     for way in &ways {
-        failures.extend(way.send(&notice).await.err());
+        failures.extend(way.send(home, &notice).await.err());
     }
     failures.extend(ways.is_empty().then(|| "There is no desktop, command or address to notify.".to_owned()));
     match failures.is_empty() {
@@ -112,6 +120,15 @@ impl Notice {
         Self { title: format!("cosync on {}", device_name(node).await), text, event }
     }
 
+    /// Whether the node has no condition of its kind any more.
+    async fn is_over(&self, home: &Home) -> bool {
+        let Some(kind) = self.event.condition else { return false };
+        Node::connect(home)
+            .conditions()
+            .await
+            .is_ok_and(|now| now.conditions.iter().all(|it| it.kind != kind))
+    }
+
     fn variables(&self) -> [(&'static str, String); 2] {
         [
             ("COSYNC_TITLE", system::fit_variable(&self.title)),
@@ -160,26 +177,30 @@ impl Way {
     }
 
     /// Sends a notice, and tries again if that fails.
-    async fn deliver(self, notice: Notice) {
-        let Err(why) = self.send(&notice).await else { return };
+    async fn deliver(self, home: Home, notice: Notice) {
+        let Err(why) = self.send(&home, &notice).await else { return };
         tracing::warn!(target: trace::TARGET, "{why}");
-        for pause in PAUSES {
+        let until_login = if matches!(self, Self::Desktop(_)) { LOGIN_PAUSES } else { 0 };
+        for pause in PAUSES.into_iter().chain(std::iter::repeat_n(PAUSES[2], until_login)) {
             sleep(Duration::from_secs(pause)).await;
+            if notice.is_over(&home).await {
+                return;
+            }
             let is_ready = match &self {
                 // It may have done a part of its work.
                 Self::Command(_) => return,
                 Self::Desktop(desktop) => timeout(LIMIT, desktop.is_ready()).await == Ok(true),
                 Self::Url(_) => true,
             };
-            if is_ready && self.send(&notice).await.is_ok() {
+            if is_ready && self.send(&home, &notice).await.is_ok() {
                 return;
             }
         }
     }
 
-    async fn send(&self, notice: &Notice) -> Result<(), String> {
+    async fn send(&self, home: &Home, notice: &Notice) -> Result<(), String> {
         let sent = match self {
-            Self::Desktop(desktop) => in_time(desktop.show(&notice.title, &notice.text)).await,
+            Self::Desktop(desktop) => in_time(show(desktop, home, notice)).await,
             Self::Url(url) => in_time(post::send(url, &notice.title, &notice.text)).await,
             Self::Command(line) => {
                 let variables = notice.variables().map(|(name, value)| (name, value.into()));
@@ -190,6 +211,22 @@ impl Way {
             format!("A notification did not reach {}: {}.", self.name(), safe(&error.to_string()))
         })
     }
+}
+
+/// Shows a notice on the desktop. Where that allows it, a click opens the page Decide.
+async fn show(desktop: &Desktop, home: &Home, notice: &Notice) -> io::Result<()> {
+    let Some(is_clicked) = desktop.show_with_action(&notice.title, &notice.text).await else {
+        return desktop.show(&notice.title, &notice.text).await;
+    };
+    let mut open = background::command(&Client::new(home.clone(), Output::new(false)), &["web", "--decide"])?;
+    tokio::spawn(async move {
+        if timeout(CLICK_LIMIT, is_clicked).await == Ok(true) {
+            // Its output has a link that signs in, and must not reach the log.
+            let _ =
+                open.envs(Desktop::screen().await).stdout(Stdio::null()).stderr(Stdio::null()).status().await;
+        }
+    });
+    Ok(())
 }
 
 async fn in_time(work: impl Future<Output = io::Result<()>>) -> io::Result<()> {
