@@ -116,7 +116,11 @@ fn a_lost_device() {
         follow(&guide("lost-device"), &[desktop, nas], |_| {});
         desktop.run("echo new >notes/later");
         desktop.until("cosync safe --json", "\"files_kept\":3");
-        assert!(!desktop.run("cosync who --json").contains(laptop.run("cosync id").trim()));
+        // Its ID stays that of the person.
+        let member = format!("\"node\":\"{}\"", laptop.run("cosync id").trim());
+        assert!(!desktop.run("cosync who --json").contains(&member));
+        assert!(!desktop.run("cosync device --json").contains(&member));
+        assert!(laptop.run("cosync id --json").contains(&member));
     });
 }
 

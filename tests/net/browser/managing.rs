@@ -131,7 +131,7 @@ fn a_server_and_a_keeper_are_added_and_the_backup_is_verified_with_a_recovery_ke
     let spare = lab.setup("spare");
     let _spare = spare.up().unwrap();
     page.visit(&link(&lab, &spare));
-    go(&mut page, "//a[.='Recover from a backup']", "Recover with a recovery key");
+    go(&mut page, "//a[.='Recover from a backup']", "Recover from a backup");
     page.fill("Recovery key", &key);
     page.fill("Put the files into this folder", "~/back");
     page.press("//button[.='Recover']");

@@ -37,7 +37,7 @@ fn a_disk_is_added_and_gives_the_files_back() {
     node.stop().unwrap();
     let _spare = spare.up().unwrap();
     page.visit(&link(&lab, &spare));
-    go(&mut page, "//a[.='Recover from a backup']", "Recover with a recovery key");
+    go(&mut page, "//a[.='Recover from a backup']", "Recover from a backup");
     page.fill("Recovery key", &key);
     page.fill("Put the files into this folder", "~/back");
     page.press("//summary[.='From a disk or a bucket']");
