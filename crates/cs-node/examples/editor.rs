@@ -1,11 +1,17 @@
 //! A shared text editor for a Unix terminal: `editor DIR`, and on each further device `editor DIR INVITATION`.
 //! It works offline. Ctrl-Z undoes your last key, Ctrl-Y redoes it, and Ctrl-C ends.
 
-use std::io::{Read, Write, stdin, stdout};
+use std::io::{BufRead, Write, stdin, stdout};
 use std::process::Command;
 
 use cs_node::{Access, Cursor, Error, Node, Patch, Space, Text};
 use tokio::sync::mpsc;
+
+/// The arrow keys arrive as the control keys of Emacs.
+const UP: char = '\x10';
+const DOWN: char = '\x0e';
+const RIGHT: char = '\x06';
+const LEFT: char = '\x02';
 
 #[derive(Default)]
 struct View {
@@ -22,10 +28,10 @@ impl View {
         let splice = |index, count, text| Some(Patch::Splice { place: String::new(), index, count, text });
         let (before, after) = self.text.split_at(self.cursor);
         match key {
-            '←' => self.cursor = self.cursor.saturating_sub(1),
-            '→' => self.cursor += after.len().min(1),
-            '↑' => self.cursor = before.iter().rposition(|it| *it == '\n').unwrap_or(0),
-            '↓' => self.cursor += after.iter().position(|it| *it == '\n').map_or(after.len(), |at| at + 1),
+            LEFT => self.cursor = self.cursor.saturating_sub(1),
+            RIGHT => self.cursor += after.len().min(1),
+            UP => self.cursor = before.iter().rposition(|it| *it == '\n').unwrap_or(0),
+            DOWN => self.cursor += after.iter().position(|it| *it == '\n').map_or(after.len(), |at| at + 1),
             '\x7f' => return splice(self.cursor.checked_sub(1)?, 1, String::new()),
             _ if key == '\n' || !key.is_control() => return splice(self.cursor, 0, key.into()),
             _ => {}
@@ -97,13 +103,18 @@ pub(crate) async fn edit(
     }
 }
 
-fn read_keys(keys: &mpsc::Sender<char>) -> Option<()> {
+pub(crate) fn read_keys(input: impl BufRead, keys: &mpsc::Sender<char>) -> Option<()> {
     let mut bytes = Vec::new();
-    for byte in stdin().lock().bytes() {
-        bytes.push(byte.ok()?);
+    for byte in input.bytes() {
+        let byte = byte.ok()?;
+        // Esc alone does nothing.
+        if bytes == [0x1b] && byte != b'[' {
+            bytes.clear();
+        }
+        bytes.push(byte);
         match bytes[..] {
             [0x1b, b'[', arrow @ b'A'..=b'D'] => {
-                keys.blocking_send(['↑', '↓', '→', '←'][usize::from(arrow - b'A')]).ok()?
+                keys.blocking_send([UP, DOWN, RIGHT, LEFT][usize::from(arrow - b'A')]).ok()?
             }
             [0x1b] | [0x1b, b'['] | [0x1b, b'[', .., b'0'..=b';'] => continue,
             _ if str::from_utf8(&bytes).is_err_and(|it| it.error_len().is_none()) => continue,
@@ -126,7 +137,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let invitation = space.invite(Access::Write).await.unwrap_or_default();
     let (typed, keys) = mpsc::channel(64);
     Command::new("stty").args(["-icanon", "-echo", "-isig"]).status()?;
-    std::thread::spawn(move || read_keys(&typed));
+    std::thread::spawn(move || read_keys(stdin().lock(), &typed));
     let ended =
         edit(space, keys, |screen| _ = writeln!(stdout(), "\x1b[H\x1b[J{invitation}\n\n{screen}")).await;
     Command::new("stty").arg("sane").status()?;

@@ -43,16 +43,23 @@ async fn two_editors_type_across_a_partition_and_each_undoes_its_own_keys() {
         a.types("milk", "milk▏").await;
         b.types("", "▏milk┆").await;
         theirs.ask(|space| Request::Pause { space }).await?;
-        a.types("s\x7f é!", "milk é!▏").await;
+        a.types("→\x7f é!", "milk é!▏").await;
         b.types("oat ", "oat ▏milk").await;
         theirs.ask(|space| Request::Resume { space }).await?;
         a.types("", "oat milk é!▏").await;
-        b.types("→", "oat m▏ilk é!").await;
+        b.types("\x06", "oat m▏ilk é!").await;
         a.types("\x1a\x1a\x1a\x19", "oat m┆ilk ▏").await;
         b.types("\x1a", "oat▏milk ").await;
         Ok(())
     })
     .await;
+}
+
+#[test]
+fn the_editor_tells_arrow_keys_from_arrows_and_esc_takes_no_key() {
+    let (keys, mut read) = mpsc::channel(64);
+    editor::read_keys("\x1ba→\x1b\x1b[C".as_bytes(), &keys);
+    assert_eq!(String::from_iter(std::iter::from_fn(|| read.try_recv().ok())), "a→\x06");
 }
 
 #[test]
