@@ -111,7 +111,8 @@ enum State {
 }
 
 fn lists() -> Value {
-    let item = |id| json!({ "id": id, "name": "old", "state": { "Done": { "by": 0, "newer": id } }, "tags": [3, 1, 2], "newer": id });
+    let state = |id| json!({ "Done": { "by": 0, "newer": id } });
+    let item = |id| json!({ "id": id, "name": "old", "state": state(id), "tags": [3, 1, 2], "newer": id });
     json!({ "a": [item(0), item(1), item(2)], "b": [item(3), item(4), item(5)] })
 }
 
@@ -166,4 +167,40 @@ fn a_list_that_is_left_out_when_empty_loses_only_its_items() {
     let mut item = Snapshot::<Item>::new(build!(ValueAt { value: json!({ "tags": [1] }) })).unwrap();
     item.tags.clear();
     assert_eq!(item.patches().unwrap(), [Patch::Delete { place: "/tags".into(), index: 0, count: 1 }]);
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Row {
+    size: usize,
+    /// Lets the test tell the rows apart, although the JSON does not.
+    #[serde(skip)]
+    origin: Option<usize>,
+}
+
+#[test]
+fn an_unknown_member_stays_with_its_item_or_the_edit_is_refused() {
+    let mut chance = Chance::new(1, "edits");
+    for _ in 0..500 {
+        let sizes = [[1, 2, 3], [1, 1, 2]][chance.index(2)];
+        let mut value = Value::from_iter((0..3).map(|at| json!({ "size": sizes[at], "newer": at })));
+        let mut rows = Snapshot::<Vec<Row>>::new(build!(ValueAt { value: value.clone() })).unwrap();
+        rows.iter_mut().enumerate().for_each(|(at, row)| row.origin = Some(at));
+        let choice = chance.index(6);
+        let is_changed = choice < 3;
+        if is_changed {
+            rows[chance.index(3)].size = 10;
+        }
+        match choice % 3 {
+            0 => rows.insert(chance.index(4), Row { size: 20, origin: None }),
+            1 => _ = rows.remove(chance.index(3)),
+            _ => {}
+        }
+        let Ok(patches) = rows.patches() else {
+            assert!(choice < 2 || sizes[1] == 1 && choice == 4, "a clear edit is refused");
+            continue;
+        };
+        assert!(patches.iter().all(|patch| patch.apply(&mut value)));
+        let found = Vec::from_iter(value.as_array().unwrap().iter().map(|it| it["newer"].clone()));
+        assert_eq!(found, Vec::from_iter(rows.iter().map(|row| json!(row.origin))), "{value}");
+    }
 }

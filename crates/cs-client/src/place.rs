@@ -172,16 +172,11 @@ impl<T: Serialize + DeserializeOwned> Snapshot<T> {
     /// Returns what you have changed since it was read, as patches for its version.
     ///
     /// # Errors
-    /// If the value has no JSON, or its JSON is not a `T`.
+    /// If the value has no JSON, or its JSON is not a `T`. If it is not clear which items of a list keep the
+    /// members that `T` does not know.
     pub fn patches(&self) -> Result<Vec<Patch>, serde_json::Error> {
         let reread = |json: &Value| serde_json::to_value(T::deserialize(json).ok()?).ok();
-        Ok(edit::patches(
-            &self.stored.place,
-            &self.stored.value,
-            &self.known,
-            &Tree::of(&self.value)?,
-            reread,
-        ))
+        edit::patches(&self.stored.place, &self.stored.value, &self.known, &Tree::of(&self.value)?, reread)
     }
 }
 

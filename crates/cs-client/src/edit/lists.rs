@@ -8,6 +8,7 @@ use cs_proto::api::{Kinds, Patch};
 use serde_json::Value;
 
 use crate::edit::Diff;
+use crate::edit::doubts::is_risky;
 use crate::edit::tree::{Form, Items, Tree};
 
 impl<'a> Diff<'a> {
@@ -26,6 +27,9 @@ impl<'a> Diff<'a> {
             return self.unordered(place, stored, known, edited);
         }
         let origins = origins(known, edited);
+        if is_risky(stored, known, edited, &origins) {
+            self.is_ambiguous = true;
+        }
         let same = |origin: &Origin| {
             if let Origin::Same(old) | Origin::Perhaps(old) = origin { Some(*old) } else { None }
         };

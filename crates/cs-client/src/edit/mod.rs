@@ -5,13 +5,15 @@
 //! a member that it does not know stays. The stored value says where each patch goes.
 
 mod builder;
+mod doubts;
 mod lists;
 mod tree;
 
 use std::collections::BTreeMap;
 
 use cs_proto::api::Patch;
-use serde_json::Value;
+use serde::ser::Error as _;
+use serde_json::{Error, Value};
 
 use crate::schema::replaced;
 use crate::text::guessed;
@@ -24,15 +26,22 @@ pub(crate) type Reread = fn(&Value) -> Option<Value>;
 
 type Members = BTreeMap<String, Tree>;
 
-/// Returns the patches for the value at `place`.
+/// Returns the patches for the value at `place`. Fails rather than guess which item has an unknown member.
 pub(crate) fn patches(
     place: &str,
     stored: &Value,
     known: &Tree,
     edited: &Tree,
     reread: Reread,
-) -> Vec<Patch> {
-    Diff::new(stored, reread, Removed::new()).run(place, known, edited)
+) -> Result<Vec<Patch>, Error> {
+    let diff = Diff::new(stored, reread, Removed::new()).run(place, known, edited);
+    if diff.is_ambiguous {
+        return Err(Error::custom(
+            "the items of a list have members that the type does not know, and the edit does not show which item \
+             is which. Give the items a field `id`, or change, insert and remove them in separate edits",
+        ));
+    }
+    Ok(diff.patches)
 }
 
 /// The removed values with members that the type does not know, by their [`name_of`].
@@ -43,23 +52,25 @@ struct Diff<'a> {
     reread: Reread,
     patches: Vec<Patch>,
     removed: Removed<'a>,
+    /// Whether the patches rest on a guess about the items of a list, and that puts unknown members at risk.
+    is_ambiguous: bool,
     /// What was found out about the fields of a struct. Each answer takes a reading of the whole value.
     probes: BTreeMap<String, bool>,
 }
 
 impl<'a> Diff<'a> {
     fn new(root: &'a Value, reread: Reread, removed: Removed<'a>) -> Self {
-        Self { root, reread, patches: Vec::new(), removed, probes: BTreeMap::new() }
+        Self { root, reread, patches: Vec::new(), removed, is_ambiguous: false, probes: BTreeMap::new() }
     }
 
-    fn run(mut self, place: &str, known: &Tree, edited: &Tree) -> Vec<Patch> {
+    fn run(mut self, place: &str, known: &Tree, edited: &Tree) -> Self {
         self.value(place, self.root, known, edited);
         if !self.removed.is_empty() {
             // A value may have moved to a place that was compared before its old one.
             self.patches.clear();
             self.value(place, self.root, known, edited);
         }
-        self.patches
+        self
     }
 
     fn value(&mut self, place: &str, stored: &'a Value, known: &Tree, edited: &Tree) {
@@ -148,8 +159,9 @@ impl<'a> Diff<'a> {
     /// Edits a member that is not stored. Other devices may edit the same default.
     fn edit_default(&mut self, place: &str, default: &Tree, edited: &Tree) {
         let value = default.json();
-        let patches =
-            Diff::new(&value, |it| Some(it.clone()), self.removed.clone()).run(place, default, edited);
+        let patches = Diff::new(&value, |it| Some(it.clone()), self.removed.clone())
+            .run(place, default, edited)
+            .patches;
         if patches.first().is_some_and(|it| !matches!(it, Patch::Set { place: whole, .. } if whole == place))
         {
             self.patches.push(Patch::Default { place: place.to_owned(), value, kinds: default.kinds() });
