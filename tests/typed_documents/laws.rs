@@ -99,11 +99,11 @@ fn change(page: &mut Page, chance: &mut Chance, mark: &str) {
     }
 }
 
-fn mark(step: u32) -> String {
+pub(crate) fn mark(step: u32) -> String {
     char::from_u32(0x4e00 + step).unwrap().into()
 }
 
-fn marks(value: &impl Serialize) -> BTreeSet<char> {
+pub(crate) fn marks(value: &impl Serialize) -> BTreeSet<char> {
     json!(value).to_string().chars().filter(|it| !it.is_ascii()).collect()
 }
 
@@ -324,7 +324,7 @@ fn a_program_types_ahead_of_the_changes_that_it_has_not_shown() {
     assert_eq!(devices.stored(2).value, "xxx-abc");
 }
 
-fn patch(json: Value) -> Vec<Patch> {
+pub(crate) fn patch(json: Value) -> Vec<Patch> {
     vec![serde_json::from_value(json).unwrap()]
 }
 

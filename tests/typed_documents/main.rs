@@ -2,6 +2,7 @@
 
 mod devices;
 mod laws;
+mod overlaps;
 mod types;
 
 use std::collections::BTreeMap;

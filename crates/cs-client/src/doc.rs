@@ -31,7 +31,9 @@ use crate::{Changes, Error, Place, Presence, Snapshot, Space, other_version, sch
 /// cards that change columns, use one list and a field `column`.
 ///
 /// An edit writes only what you have changed. Members that `T` does not know stay, so an older version of an
-/// application loses nothing of a newer one. Give each new field `#[serde(default)]`.
+/// application loses nothing of a newer one. Give each new field `#[serde(default)]`. If items without an `id` have
+/// such members, an edit that leaves open which item is which fails, and changes nothing. An example is an edit that
+/// changes one item and removes its neighbour.
 ///
 /// [`Doc::edit`] reads the whole value. To type into a large document, use [`Doc::at`] or [`Doc::apply`].
 pub struct Doc<T> {
@@ -94,10 +96,10 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
     }
 
     /// Reverses the last edit, save or `apply` on this node. The edits of other devices stay. Returns `false` if
-    /// there is none.
+    /// there is none. A default that the edit has stored stays. Of a conflict, the values of other devices stay.
     ///
-    /// A node remembers 1,000 edits for each of the last 64 documents. It forgets them when it ends, and may when
-    /// members or keys change, or when very old edits arrive.
+    /// A node remembers 1,000 edits for each of the last 64 documents. It forgets them at a rename and when it
+    /// ends, and may when members or keys change, or when very old edits arrive.
     ///
     /// # Errors
     /// As for [`Self::put`]. `NotFound`.

@@ -133,7 +133,7 @@ impl Space {
     }
 
     /// Gives a document another path, on all devices. If another device edits it at the same time, its value
-    /// stays under the old path, and is a conflict of the renamed document.
+    /// is a conflict of the renamed document. Earlier edits can no longer be undone.
     ///
     /// # Errors
     /// `NotFound`, `Forbidden`. `Usage` if something is at the new path, and `NeedsDecision` if it has a conflict.

@@ -289,6 +289,15 @@ impl Change {
         self.unix_ms
     }
 
+    /// Whether the change edits inside this element of a list.
+    #[must_use]
+    pub fn edits_in(&self, element: crate::Id) -> bool {
+        self.places.iter().any(|place| {
+            matches!(place.hop, Hop::Element(dot)
+                if dot.counter == element.counter && self.actors.get(dot.actor as usize) == Some(&element.actor))
+        })
+    }
+
     /// Whether the change only clears the whole document, as far as its author had seen it.
     #[must_use]
     pub fn removes_all(&self) -> bool {

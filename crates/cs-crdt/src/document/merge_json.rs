@@ -115,6 +115,10 @@ impl Transaction<'_> {
                 gone.push(child);
             }
         }
+        // A variant that loses a member may be another one now (CRDT-34).
+        if !gone.is_empty() && self.slot(hops).is_some_and(|slot| !slot.stamps().is_empty()) {
+            self.write_status(hops, Some(self.new_stamp(hops)))?;
+        }
         gone.iter().try_for_each(|child| self.remove_at(child))
     }
 

@@ -23,7 +23,7 @@ use crate::{
 };
 
 impl Document {
-    /// Returns the places at which a [variant](crate::Shape::Variant) or a list was replaced while another
+    /// Returns the places at which a [variant](crate::Shape::Variant), record or list was replaced while another
     /// replica edited in it, or at which two variants, conversions or copies have met. Give each to
     /// [`Transaction::separate`]. Takes time in proportion to the document.
     pub fn mixed(&self) -> Vec<Path> {
@@ -85,7 +85,7 @@ impl Transaction<'_> {
         let hops = self.document.resolve(path)?;
         let slot = self.slot(&hops).ok_or(EditError::NotFound)?;
         let kinds = [Kind::Map, Kind::List, Kind::Text, Kind::Counter];
-        let mixture = kinds.map(|kind| (kind, slot.held_in(kind)));
+        let mixture = kinds.map(|kind| (kind, slot.seen_of(kind)));
         let edits = mixture.iter().flat_map(|(_, seen)| seen.iter());
         let mut edits =
             Vec::from_iter(edits.map(|(actor, counter)| (self.document.state.actors.id(actor), counter)));
@@ -122,7 +122,11 @@ impl Transaction<'_> {
     /// # Errors
     /// [`EditError::Exhausted`].
     pub fn mark_as_copy(&mut self) -> Result<(), EditError> {
-        let mut places = Vec::from([Vec::new()]);
+        self.mark_copy_at(Vec::new())
+    }
+
+    pub(super) fn mark_copy_at(&mut self, hops: Vec<Hop>) -> Result<(), EditError> {
+        let mut places = Vec::from([hops]);
         while let Some(hops) = places.pop() {
             let Some(slot) = self.slot(&hops) else { continue };
             let members =
@@ -204,20 +208,29 @@ impl Slot {
     fn is_mixed(&self, actors: &Actors) -> bool {
         self.stamps().len() > usize::from(!self.was_removed(Kind::Map))
             || self.list().is_some_and(|list| !list.is_live() && list.remains().next().is_some())
+            || self.map().is_some_and(|map| !map.is_live() && map.has_remains())
             || (self.conversions(actors) > 1 || self.copies(actors) > 1) && self.long_strings() == 0
     }
 
-    /// The dots of one kind of value here, also those in removed elements.
-    fn held_in(&self, kind: Kind) -> Seen {
-        let mut seen = self.seen_of(kind);
-        let list = self.list().filter(|_| kind == Kind::List);
-        list.into_iter().flat_map(|list| list.remains()).for_each(|(_, element)| element.note(&mut seen));
-        seen
+    fn has_fragment(&self) -> bool {
+        self.kinds().into_iter().flatten().any(|kind| self.is_fragment(kind))
+    }
+
+    /// Whether a variant was replaced and edited, where one of the two edits had no stamp. A map that was replaced by
+    /// a whole value counts as one. So does the root, which is not among the [`fragments`](Document::fragments).
+    fn is_mixed_without_stamp(&self, is_root: bool) -> bool {
+        let is_whole =
+            self.long_strings() > 0 || self.register().iter().any(|it| it.1.scalar.whole_json().is_some());
+        let is_replaced = is_whole || is_root && self.kinds().into_iter().flatten().count() > 1;
+        let is_left = |member: &Self| member.has_fragment() || !member.is_live() && member.has_remains();
+        let variant = self.map().filter(|map| map.is_live() && !self.stamps().is_empty());
+        is_replaced && self.has_fragment()
+            || variant.is_some_and(|map| map.children().any(|(_, member)| is_left(member)))
     }
 
     /// Recursion is bounded by `MAX_DEPTH`.
     fn find_mixed(&self, path: &mut Path, actors: &Actors, found: &mut Vec<Path>) {
-        if self.is_mixed(actors) {
+        if self.is_mixed(actors) || self.is_mixed_without_stamp(path.0.is_empty()) {
             return found.push(path.clone());
         }
         let members = self.map().filter(|map| map.is_live()).into_iter().flat_map(|map| map.children());

@@ -6,12 +6,15 @@ use crate::{
     actor::Actor,
     change::{Action, Kind, Made},
     document::Document,
+    document::observe::index_of,
     document::transaction::{Transaction, below},
     fault::EditError,
+    id::Id,
     json::{Form, Json, Part},
     path::{Hop, Path},
     state::context::Seen,
     state::slot::Slot,
+    value::Value,
 };
 
 impl Document {
@@ -41,14 +44,53 @@ impl Slot {
 impl Transaction<'_> {
     /// Writes again what a removal took from one of the [`fragments`](Document::fragments).
     /// `whole` is its value in a version before the removal. The edits that are there stay, and the
-    /// place is not a remnant afterwards. Only one replica should do that, since each inserts the
-    /// elements of lists again.
+    /// place is not a remnant afterwards. If two replicas do that at the same time, its lists, texts and
+    /// counters are there twice, and [`mixed`](Document::mixed) finds them.
     ///
     /// # Errors
     /// As for [`set`](Self::set).
     pub fn complete(&mut self, path: impl Into<Path>, whole: &Json) -> Result<(), EditError> {
         let hops = self.open(&path.into())?;
-        self.complete_at(&hops, whole.part())
+        let before = self.next;
+        self.complete_at(&hops, whole.part())?;
+        if self.next == before { Ok(()) } else { self.mark_copy_at(hops) }
+    }
+
+    /// Writes `value` into a removed element, which `path` names by its ID, and shows it at `index` or at the end. If
+    /// two replicas do that at the same time, the element is there once, and the lists in it are
+    /// [`mixed`](Document::mixed).
+    ///
+    /// # Errors
+    /// As for [`set`](Self::set). [`EditError::NotFound`] if the place is not an element.
+    pub fn reinsert(&mut self, path: &Path, index: usize, value: &Value) -> Result<(), EditError> {
+        let hops = self.open(path)?;
+        let (Some((Hop::Element(element), above)), Some((_, list))) =
+            (hops.split_last(), path.0.split_last())
+        else {
+            return Err(EditError::NotFound);
+        };
+        self.replace(&hops, value)?;
+        self.mark_copy_at(hops.clone())?;
+        let from = self.slot(above).and_then(|slot| index_of(slot, *element)).ok_or(EditError::NotFound)?;
+        let list = Path(list.to_vec());
+        let last = self.document.len(&list).saturating_sub(1);
+        self.move_item(list, from, index.min(last))
+    }
+
+    /// Removes what the actors of these edits have written, up to and with the edits. If nothing else is in the
+    /// document, the change [removes all](crate::wire::Change::removes_all).
+    ///
+    /// # Errors
+    /// [`EditError::Exhausted`].
+    pub fn remove_up_to(&mut self, edits: &[Id]) -> Result<(), EditError> {
+        let state = &self.document.state;
+        let seen: Seen = edits.iter().filter_map(|edit| edit.dot(&state.actors)).collect();
+        if state.root.seen().iter().all(|(actor, counter)| counter <= seen.limit(actor)) {
+            return self.emit(&[], seen, Action::Clear);
+        }
+        let kinds = [Kind::Map, Kind::List, Kind::Text, Kind::Counter, Kind::Register];
+        let held = Vec::from_iter(kinds.into_iter().filter(|kind| !state.root.seen_of(*kind).is_empty()));
+        held.into_iter().try_for_each(|kind| self.emit(&[], seen.clone(), Action::Drop(kind)))
     }
 
     /// Recursion is bounded by the depth of the value.

@@ -1,6 +1,6 @@
 //! Seeds: changes that each replica makes with the same bytes, so that they count once (CRDT-33).
 //!
-//! A seed writes a default, or converts a plain value into one that merges. If two replicas did that
+//! A seed writes a default or a copy, or converts a plain value into one that merges. If two replicas did that
 //! with ordinary edits, a text would be there twice.
 
 use alloc::{
@@ -30,6 +30,7 @@ use crate::{
 /// The first bytes of the actor of a seed. They make all seeds one family, of which a change names only one (CRDT-16).
 const DEFAULT: [u8; 20] = *b"\0seed of a default\0\0";
 const CONVERSION: [u8; 20] = *b"\0seed, a conversion\0";
+const COPY: [u8; 20] = *b"\0seed of a copy\0\0\0\0\0";
 
 /// A plain string with this many bytes is not written again for a small edit.
 const LONG_PROSE: usize = 4 << 10;
@@ -49,7 +50,7 @@ impl Actor {
     /// Whether this is the actor of a [seed](Document::edit_seeded), and of no device.
     #[must_use]
     pub fn is_seed(self) -> bool {
-        self.is_default() || self.is_conversion()
+        self.is_default() || self.is_conversion() || self.0.starts_with(&COPY)
     }
 
     pub(crate) fn is_default(self) -> bool {
@@ -137,6 +138,23 @@ impl Document {
         Ok(changes)
     }
 
+    /// Writes a [copy](Transaction::mark_as_copy) of another document as a [seed](Self::edit_seeded), in the kinds
+    /// that `schema` names. Returns its changes. Replicas that copy the same value can all go on editing it.
+    ///
+    /// # Errors
+    /// As for [`edit_seeded`](Self::edit_seeded).
+    pub fn seed_copy(
+        &mut self,
+        json: &Json,
+        schema: &Schema,
+        bytes_max: usize,
+    ) -> Result<Vec<Vec<u8>>, EditError> {
+        self.sow_with(COPY, bytes_max, |tx| {
+            tx.follow(schema).replace_by(&[], json.part())?;
+            tx.mark_as_copy()
+        })
+    }
+
     /// Recursion is bounded by the depth of the document.
     fn find_prose(&self, hops: Vec<Hop>, want: Part<'_>, seeds: &mut Vec<Seed>) {
         let Some(slot) = self.state.root.at(&hops) else { return };
@@ -171,10 +189,22 @@ impl Document {
         if seed.family == DEFAULT && self.state.root.at(&seed.hops).is_some_and(Slot::is_live) {
             return Ok(Vec::new());
         }
-        let mut change = self.draft_seed(seed, bytes_max)?;
+        self.sow_with(seed.family, bytes_max, |tx| {
+            tx.wakes = false;
+            tx.write_shaped(&seed.hops, &seed.value, &seed.shapes, &mut Path::root())
+        })
+    }
+
+    fn sow_with(
+        &mut self,
+        family: [u8; 20],
+        bytes_max: usize,
+        write: impl FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
+    ) -> Result<Vec<Vec<u8>>, EditError> {
+        let mut change = self.draft_seed(family, bytes_max, write)?;
         let digest = Digest::default().bytes(&change.to_bytes()).0;
         // The same value may have been here before.
-        let mut actors = (0..).map(|round| seed.actor(digest, round));
+        let mut actors = (0..).map(|round| seed_actor(family, digest, round));
         let is_used =
             |actor: &Actor| self.state.actors.find(actor).is_some_and(|it| self.state.context.last(it) > 0);
         change.set_author(actors.find(|actor| !is_used(actor)).ok_or(EditError::Exhausted)?);
@@ -188,15 +218,18 @@ impl Document {
     }
 
     /// Makes the change of a seed without anything that differs between replicas: author, time and version.
-    fn draft_seed(&mut self, seed: &Seed, bytes_max: usize) -> Result<Change, EditError> {
+    fn draft_seed(
+        &mut self,
+        family: [u8; 20],
+        bytes_max: usize,
+        write: impl FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
+    ) -> Result<Change, EditError> {
         self.close_typing();
-        let writer = mem::replace(&mut self.writer, Writer::new(seed.actor(0, 0)));
+        let writer = mem::replace(&mut self.writer, Writer::new(seed_actor(family, 0, 0)));
         let told = mem::replace(&mut self.told, self.state.context.clone());
         let mut tx = Transaction::new(self, 0);
         tx.limit_strings(bytes_max);
-        tx.wakes = false;
-        let written = tx.write_shaped(&seed.hops, &seed.value, &seed.shapes, &mut Path::root());
-        let change = written.map(|()| tx.bundle(tx.draft.clone(), tx.first));
+        let change = write(&mut tx).map(|()| tx.bundle(tx.draft.clone(), tx.first));
         tx.roll_back();
         (self.writer, self.told) = (writer, told);
         change
@@ -309,11 +342,11 @@ impl Seed {
         };
         Some(Self { family: CONVERSION, hops, value, shapes })
     }
+}
 
-    fn actor(&self, digest: u64, round: u32) -> Actor {
-        let mut bytes = self.family.into_iter().chain(digest.to_be_bytes()).chain(round.to_be_bytes());
-        Actor(core::array::from_fn(|_| bytes.next().unwrap_or(0)))
-    }
+fn seed_actor(family: [u8; 20], digest: u64, round: u32) -> Actor {
+    let mut bytes = family.into_iter().chain(digest.to_be_bytes()).chain(round.to_be_bytes());
+    Actor(core::array::from_fn(|_| bytes.next().unwrap_or(0)))
 }
 
 impl Slot {

@@ -2,6 +2,7 @@
 
 use alloc::{
     collections::BTreeMap,
+    format,
     string::{String, ToString},
     vec::Vec,
 };
@@ -54,9 +55,27 @@ impl Transaction<'_> {
             Some(0) => return Ok(()),
             Some(by) => self.emit(&hops, Seen::default(), Action::Increment(by))?,
             None if is_whole && shapes.is_empty() => self.replace_as(&hops, value, Some(Kind::Whole))?,
-            None => self.write_shaped(&hops, value, shapes, &mut Path::root())?,
+            None => {
+                self.write_shaped(&hops, value, &self.closed_over_maps(path, shapes), &mut Path::root())?
+            }
         }
         self.make_record_again(&hops)
+    }
+
+    /// Makes a whole value of each variant that replaces a plain map. Concurrent edits in that map have no stamp, so
+    /// nothing else would keep them out of the variant (CRDT-34).
+    fn closed_over_maps(&self, path: &Path, shapes: &Shapes) -> Shapes {
+        let is_plain_map = |pointer: &str| {
+            let place = format!("{path}{pointer}");
+            let found = self.document.locate(&place).ok().filter(|(_, rest)| rest.is_empty());
+            let slot = found.and_then(|(place, _)| self.document.slot(&place));
+            slot.is_some_and(|slot| slot.kind() == Some(Kind::Map) && slot.stamps().is_empty())
+        };
+        let closed = |(pointer, shape): (&String, &Shape)| match shape {
+            Shape::Variant if is_plain_map(pointer) => (pointer.clone(), Shape::Whole),
+            _ => (pointer.clone(), *shape),
+        };
+        shapes.iter().map(closed).collect()
     }
 
     /// Inserts values before the element `index` of a list. The pointers of `shapes` begin with an index in `values`.

@@ -148,7 +148,8 @@ impl<'a> Transaction<'a> {
         if self.node_at(&hops).is_some() {
             return self.prune_at(&hops);
         }
-        self.document.state.root.live_at(&hops).ok_or(EditError::NotFound)?;
+        let remains = || self.slot(&hops).filter(|slot| slot.has_remains());
+        self.document.state.root.live_at(&hops).or_else(remains).ok_or(EditError::NotFound)?;
         self.remove_at(&hops)
     }
 

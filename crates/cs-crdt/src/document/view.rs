@@ -23,6 +23,7 @@ use crate::{
     json::append,
     path::{Path, Step},
     schema::{Rule, Schema},
+    state::map::Map,
     state::slot::Slot,
     value::{Scalar, Value},
 };
@@ -183,8 +184,9 @@ impl<'a> View<'a> {
                     let value = self.below(Step::Key(key.into()), child, members.len() >= max);
                     value.into_iter().for_each(|value| drop(members.insert(key.into(), value)));
                 }
-                for (key, child) in slot.map()?.children().filter(|(_, child)| child.has_remnant()) {
-                    self.removed(Step::Key(key.into()), child, Kind::Map);
+                let is_left = |child: &Slot| child.has_remnant() || !child.is_live() && child.has_remains();
+                for (key, child) in slot.map()?.children().filter(|(_, child)| is_left(child)) {
+                    self.removed(Step::Key(key.into()), child, child.kind_of_remains());
                 }
                 Some(Value::Object(members))
             }
@@ -195,7 +197,7 @@ impl<'a> View<'a> {
                 }
                 for (dot, child) in slot.list()?.remains() {
                     let step = Step::Node(Id::new(dot, self.actors));
-                    self.removed(step, child, child.kind().unwrap_or(Kind::Map));
+                    self.removed(step, child, child.kind().unwrap_or_else(|| child.kind_of_remains()));
                 }
                 Some(Value::Array(values))
             }
@@ -240,7 +242,7 @@ impl<'a> View<'a> {
     /// Lists edits that others made in an element or record that was removed at the same time.
     fn removed(&mut self, step: Step, child: &Slot, kind: Kind) {
         self.path.0.push(step);
-        self.refuse(child, kind, child.part_to_json(kind, self.actors), Mismatch::Removed);
+        self.refuse(child, kind, child.remains_to_json(kind, self.actors), Mismatch::Removed);
         self.path.0.pop();
     }
 
@@ -303,5 +305,29 @@ impl<'a> View<'a> {
             entries.push(Value::Object(members.collect()));
         }
         Some(Value::Array(entries))
+    }
+}
+
+impl Slot {
+    fn kind_of_remains(&self) -> Kind {
+        if self.map().is_some_and(Map::has_remains) { Kind::Map } else { Kind::List }
+    }
+
+    /// The edits in a removed place, also those in its removed parts. Recursion is bounded by `MAX_DEPTH`.
+    fn remains_to_json(&self, kind: Kind, actors: &Actors) -> Value {
+        let left =
+            |slot: &Self| slot.remains_to_json(slot.kind().unwrap_or_else(|| slot.kind_of_remains()), actors);
+        match (self.part_to_json(kind, actors), self.map(), self.list()) {
+            (Value::Object(mut members), Some(map), _) if kind == Kind::Map => {
+                let hidden = map.children().filter(|(_, child)| child.has_remains());
+                members.extend(hidden.map(|(key, child)| (key.into(), left(child))));
+                Value::Object(members)
+            }
+            (Value::Array(mut values), _, Some(list)) if kind == Kind::List => {
+                values.extend(list.remains().map(|(_, child)| left(child)));
+                Value::Array(values)
+            }
+            (value, ..) => value,
+        }
     }
 }

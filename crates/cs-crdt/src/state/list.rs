@@ -81,7 +81,7 @@ impl List {
 
     /// Elements that were removed while others edited in them.
     pub(crate) fn remains(&self) -> impl Iterator<Item = (Dot, &Slot)> {
-        self.aside().filter(|(_, slot)| (slot.is_live() || slot.has_remnant()) && !slot.is_element())
+        self.aside().filter(|(_, slot)| !slot.is_element() && (slot.is_live() || slot.has_remains()))
     }
 
     /// Removed records that still have their members (CRDT-28).
@@ -225,13 +225,14 @@ impl List {
 
     /// Forgets removed elements, and the former positions of moved ones (CRDT-20).
     pub(crate) fn compact(&mut self, actors: &Actors) {
-        // These elements stay, so their moves need their carriers.
-        let remains: BTreeSet<Dot> = self.remains().map(|(dot, _)| dot).collect();
+        let stays = |slot: &Slot| slot.is_live() || slot.has_remnant();
+        // The moves of these elements need their carriers.
+        let remains: BTreeSet<Dot> = self.remains().filter(|(_, it)| stays(it)).map(|(dot, _)| dot).collect();
         self.retain(|_, slot| {
             slot.compact(actors);
             match slot.position() {
                 Position::Carrier { shown, element } => shown || remains.contains(&element),
-                Position::Home | Position::Away => slot.is_live() || slot.has_remnant(),
+                Position::Home | Position::Away => stays(slot),
             }
         });
     }

@@ -187,6 +187,13 @@ impl Slot {
         self.map().is_some_and(Map::is_remnant)
     }
 
+    /// Whether concurrent edits are left in a removed element or record, here or at any depth. Recursion is
+    /// bounded by `MAX_DEPTH`.
+    pub(crate) fn has_remains(&self) -> bool {
+        self.map().is_some_and(Map::has_remains)
+            || self.list().is_some_and(|list| list.remains().next().is_some())
+    }
+
     /// Whether nothing is stored here, not even positions of removed items.
     pub(crate) fn is_blank(&self) -> bool {
         matches!(self, Self::Plain(Entries::Empty))

@@ -15,6 +15,7 @@ mod kinds;
 mod laws;
 mod long_strings;
 mod merging;
+mod mixing;
 mod ordering;
 mod presence;
 mod properties;

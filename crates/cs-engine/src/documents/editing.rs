@@ -74,6 +74,8 @@ pub(super) struct Author {
     heads: BTreeSet<OpId>,
     /// The bytes of its JSON when they were last counted, and of the changes since.
     pub(super) size: usize,
+    /// Whether its last edit has deleted the document.
+    pub(super) has_deleted: bool,
 }
 
 impl Editings {
@@ -162,7 +164,14 @@ impl Editing {
         document.keep_intact_undo();
         let size = whole(&document).as_str().len();
         let heads = self.steps[self.last()].version.heads.clone();
-        self.author = Some(Author { document, taken: self.last(), ahead: BTreeSet::new(), heads, size });
+        self.author = Some(Author {
+            document,
+            taken: self.last(),
+            ahead: BTreeSet::new(),
+            heads,
+            size,
+            has_deleted: false,
+        });
     }
 
     /// Gives the author all steps up to this one.

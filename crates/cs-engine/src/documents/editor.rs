@@ -111,7 +111,15 @@ impl Editor<'_> {
     pub(crate) fn stored(&mut self, result: Result<bool, Fault>) -> Option<OpId> {
         let editing = self.documents.editings.all.get_mut(self.path)?;
         editing.author.take_if(|_| result.is_err());
-        result.ok()?.then(|| editing.note_stored())?
+        let own = result.ok()?.then(|| editing.note_stored())?;
+        editing.author.iter_mut().for_each(|author| author.has_deleted = author.document.is_empty());
+        own
+    }
+
+    /// Whether the last edit, undo or redo here has deleted the document. It can then be reversed.
+    pub(crate) fn has_deleted(&self) -> bool {
+        let author = self.documents.editings.all.get(self.path).and_then(|editing| editing.author.as_ref());
+        author.is_some_and(|author| author.has_deleted) && self.documents.entry(self.path).is_none()
     }
 
     /// Returns the name of the present version, and keeps the changes from now on.

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use cs_crdt::{Document, EditError, Json, Path, Schema, Transaction};
+use cs_crdt::{Document, EditError, Json, Kind, Path, Schema, Transaction};
 use cs_folder::RelPath;
 use cs_identity::OpId;
 use cs_store::MAX_SEALED;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::documents::version::Version;
 use crate::documents::{Documents, whole};
 use crate::replica::Replica;
 use crate::replica::drafts::Edit;
@@ -26,6 +27,9 @@ const GOES_ON: u64 = 0xffff;
 /// An older node can reach that counter by chance. So the mark is recognised only on changes of at
 /// least this many bytes.
 const LEAST_PART: usize = 1 << 10;
+
+/// The most drafts that are searched for the value of a file. Each takes a rebuild of the document.
+const MAX_UNSEEN_DRAFTS: usize = 64;
 
 /// An edit that is not stored yet, with the changes that it depends on.
 #[must_use]
@@ -108,6 +112,18 @@ impl Documents {
         })
     }
 
+    /// Writes the first value of a document as a seed (CRDT-33). See [`Self::edit`] for the open document.
+    pub(crate) fn copy(
+        &mut self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        (schema, value): (&Schema, &Json),
+    ) -> Result<Unsigned, Fault> {
+        let changes = self.document(cx, replica, path)?.seed_copy(value, schema, MAX_CHANGE)?;
+        Ok(Unsigned::of(changes, self.heads(path)))
+    }
+
     /// Makes the edit that turned the value `base` into `value`. The author of the edit had seen
     /// only the changes up to `since`.
     ///
@@ -135,10 +151,43 @@ impl Documents {
             return Ok(Unsigned::Draft { edit: Box::new(edit), deps: since.iter().copied().collect() });
         }
         let (mut document, deps) = self.document_since(cx, replica, path, since)?;
-        let merged = merged(schema, base, &whole(&document), value)?;
+        let merged = merged_with(&document, schema, base, value)?;
         let changes =
             write(&mut document, cx.edit_ms(), |tx| tx.follow(schema).merge_from(Path::root(), &merged))?;
         Ok(if changes.is_empty() { Unsigned::Nothing } else { Unsigned::Changes { changes, deps } })
+    }
+
+    /// Does the same as [`Self::edit_since`], but concurrently to the edits that this device has made since, too.
+    /// `None` if there are none, or if no version has the value `base`.
+    pub(crate) fn edit_beside_own(
+        &self,
+        cx: &mut Context,
+        replica: &Replica,
+        path: &RelPath,
+        since: &BTreeSet<OpId>,
+        (base, value): (&Json, &Json),
+    ) -> Result<Option<Unsigned>, Fault> {
+        let drafts = replica.drafts.of(path);
+        let has_values = drafts.iter().any(|(_, draft)| !matches!(draft.edit, Edit::Changes { .. }));
+        if has_values || !since.iter().all(|id| cx.store.has(id)) {
+            return Ok(None);
+        }
+        if drafts.is_empty()
+            && [base, value].contains(&&whole(&self.document_since(cx, replica, path, since)?.0))
+        {
+            return Ok(None);
+        }
+        // `since` does not name the drafts that `base` has.
+        for draft in drafts.iter().rev().take(MAX_UNSEEN_DRAFTS).map(|(id, _)| Some(**id)).chain([None]) {
+            let version =
+                Version { heads: since.iter().copied().chain(draft).collect(), ..Version::default() };
+            let mut document = self.replica_at(cx, replica, path, &version)?;
+            if whole(&document) == *base {
+                let changes = write(&mut document, cx.edit_ms(), |tx| tx.merge_from(Path::root(), value))?;
+                return Ok(Some(Unsigned::of(changes, version.heads)));
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -177,7 +226,7 @@ pub(crate) fn write_draft(
     match draft {
         Edit::Document { base, value: Some(value), typed, .. } => {
             let schema = typed.as_ref().map(Typed::schema).unwrap_or_default();
-            let value = merged(&schema, base, &whole(document), value)?;
+            let value = merged_with(document, &schema, base, value)?;
             write(document, unix_ms, |tx| tx.follow(&schema).merge_from(Path::root(), &value))
         }
         Edit::Document { value: None, .. } if !document.is_empty() => {
@@ -185,6 +234,17 @@ pub(crate) fn write_draft(
         }
         _ => Ok(Vec::new()),
     }
+}
+
+/// Merges the value of a document with `mine`. Without a schema, its texts and counters merge as such.
+fn merged_with(document: &Document, schema: &Schema, base: &Json, mine: &Json) -> Result<Json, EditError> {
+    let theirs = whole(document);
+    if !schema.rules.is_empty() || [base, mine].contains(&&theirs) {
+        return merged(schema, base, &theirs, mine);
+    }
+    let mut kinds = document.kinds();
+    kinds.rules.retain(|rule| matches!(rule.kind, Some(Kind::Text | Kind::Counter)));
+    merged(&kinds, base, &theirs, mine)
 }
 
 /// Merges two values that were both made from `base`, as two replicas would. Where both changed the

@@ -25,9 +25,12 @@
 //! | `lines` | merges edits of different lines of one string |
 //! | `presence` | knows which devices have a document open, and their cursors |
 //! | `removed_records` | finds edits in list items that another device removed |
+//! | `renames` | finds edits at the old path of a renamed document |
+//! | `ancestry` | has what each edit had seen |
 //! | `sides` | shows documents as versions, and chooses a side of a conflict |
 //! | `projection` | shows each document as a file in the folder, and reads edits of that file |
 
+mod ancestry;
 mod editing;
 pub(crate) mod editor;
 mod edits;
@@ -41,6 +44,7 @@ pub(crate) mod patches;
 pub(crate) mod presence;
 pub(crate) mod projection;
 mod removed_records;
+pub(crate) mod renames;
 pub(crate) mod rivals;
 pub(crate) mod sides;
 mod snapshots;

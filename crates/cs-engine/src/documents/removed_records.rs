@@ -3,12 +3,16 @@
 //!
 //! The document does not show such an edit (CRDT-17). It is a conflict, in which the side of the
 //! editor still has the record. The document keeps only the edited values, so the whole record
-//! comes from the editor's last version that had it.
+//! comes from the editor's last version that had it. Edits that this version lacks are added: those of other
+//! editors, and those of an old version that a program saved later.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cs_crdt::{Actor, Document, Mismatch, Path, Step, Value};
+use cs_crdt::wire::Change;
+use cs_crdt::{Actor, Document, EditError, Mismatch, Path, Step, Transaction, Value};
 use cs_identity::{NodeId, OpId};
+
+use crate::documents::ancestry::{Ancestry, StoredEdit};
 
 /// The most versions of one device from which records are read. Each takes a binary search through
 /// the history. Older records are then only in the history.
@@ -30,7 +34,7 @@ pub(crate) struct HiddenEdit {
 #[derive(Debug)]
 pub(crate) struct Record {
     pub(super) path: Path,
-    pub(super) list: Path,
+    list: Path,
     /// The JSON pointer to its list.
     pointer: String,
     pub(super) index: usize,
@@ -84,7 +88,7 @@ impl Removals<'_> {
             let Some(document) = (self.document_at)([*version].into()) else { break };
             sought.retain(|edit| edit.record(&document, *version).map(|it| records.push(it)).is_none());
         }
-        records.sort_by_key(|record| (std::cmp::Reverse(record.list.0.len()), record.index));
+        sort(&mut records);
         records
     }
 
@@ -115,7 +119,51 @@ impl Removals<'_> {
     }
 }
 
+/// Gives `records` all the edits that these devices have made in them, and adds the missing records.
+/// `replica_at` rebuilds the document from some edits and what they had seen.
+pub(super) fn add_edits<'a>(
+    records: &mut Vec<Record>,
+    hidden: impl IntoIterator<Item = &'a HiddenEdit>,
+    all: &Ancestry,
+    is_editor: impl Fn(NodeId) -> bool,
+    replica_at: impl Fn(BTreeSet<OpId>) -> Option<Document>,
+) {
+    let mut pasts = BTreeMap::new();
+    let mut last = (BTreeSet::new(), None);
+    for edit in hidden {
+        let made = all.0.iter().filter(|it| is_editor(it.device) && edit.is_made_by(it));
+        let mut heads = BTreeSet::from_iter(made.map(|it| it.id));
+        let at = records.iter().position(|record| record.path == edit.path);
+        let known = at.map(|at| records[at].version);
+        if known.is_some_and(|it| heads.is_subset(pasts.entry(it).or_insert_with(|| all.past([it])))) {
+            continue;
+        }
+        let Some(version) = known.or_else(|| heads.first().copied()) else { continue };
+        heads.insert(version);
+        if last.0 != heads {
+            last = (heads.clone(), replica_at(heads));
+        }
+        if let Some(record) = last.1.as_ref().and_then(|document| edit.record(document, version)) {
+            at.into_iter().for_each(|at| drop(records.swap_remove(at)));
+            records.push(record);
+        }
+    }
+    sort(records);
+}
+
+/// Sorts records into an order in which they can be inserted: inner lists first.
+fn sort(records: &mut [Record]) {
+    records.sort_by_key(|record| (std::cmp::Reverse(record.list.0.len()), record.index));
+}
+
 impl HiddenEdit {
+    fn is_made_by(&self, stored: &StoredEdit) -> bool {
+        let Some(Step::Node(element)) = self.path.0.last() else { return false };
+        let is_inside =
+            |change: &Change| self.authors.contains(&change.author()) && change.edits_in(*element);
+        stored.changes.iter().any(is_inside)
+    }
+
     /// Returns the JSON pointer to its list, and then the ID of the record.
     pub(super) fn place(&self) -> String {
         format!("{}{}", self.pointer, Path(self.path.0.last().cloned().into_iter().collect()))
@@ -139,6 +187,11 @@ impl HiddenEdit {
 }
 
 impl Record {
+    /// Brings the record back. If another device does so too, it is there once.
+    pub(super) fn restore(&self, tx: &mut Transaction<'_>) -> Result<(), EditError> {
+        tx.reinsert(&self.path, self.index, &self.value)
+    }
+
     /// Inserts `value` at the place of this record. Returns its index.
     pub(super) fn insert(&self, document: &mut serde_json::Value, value: serde_json::Value) -> Option<usize> {
         let list = document.pointer_mut(&self.pointer)?.as_array_mut()?;

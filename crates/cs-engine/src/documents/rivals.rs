@@ -5,7 +5,8 @@ use cs_folder::RelPath;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::documents::removed_records::{HiddenEdit, Record};
+use crate::documents::removed_records::{HiddenEdit, Record, add_edits};
+use crate::documents::version::Version;
 use crate::documents::{Documents, hidden_edits};
 use crate::replica::Replica;
 
@@ -30,13 +31,24 @@ impl Dispute {
         path: &RelPath,
     ) -> Result<Vec<Self>, Fault> {
         let mut all = Vec::from_iter(Self::all_in(documents.document(cx, replica, path)?));
-        if all.iter().any(|it| matches!(it, Self::Removal(..))) {
-            let mut records =
-                Vec::from_iter(documents.sides(cx, replica, path).into_iter().flat_map(|side| side.records));
-            for dispute in &mut all {
-                if let Self::Removal(edit, record) = dispute {
-                    *record = records.extract_if(.., |it| it.path == edit.path).next();
-                }
+        let edits =
+            all.iter().filter_map(|it| if let Self::Removal(edit, _) = it { Some(edit) } else { None });
+        let edits = Vec::from_iter(edits);
+        if edits.is_empty() {
+            return Ok(all);
+        }
+        let mut records = Vec::<Record>::new();
+        for record in documents.sides(cx, replica, path).into_iter().flat_map(|side| side.records) {
+            if records.iter().all(|known| known.path != record.path) {
+                records.push(record);
+            }
+        }
+        let at =
+            |heads| documents.replica_at(cx, replica, path, &Version { heads, ..Version::default() }).ok();
+        add_edits(&mut records, edits, &documents.ancestry(cx, replica, path)?, |_| true, at);
+        for dispute in &mut all {
+            if let Self::Removal(edit, record) = dispute {
+                *record = records.extract_if(.., |it| it.path == edit.path).next();
             }
         }
         Ok(all)
@@ -69,13 +81,7 @@ impl Dispute {
             }
             Self::Values(Conflict { path, candidates }) => tx.resolve(path, &candidates[index]),
             Self::Removal(edit, _) if index == 0 => tx.remove(&edit.path),
-            Self::Removal(edit, record) => {
-                let record = record.as_ref().ok_or(EditError::NotFound)?;
-                tx.remove(&edit.path)?;
-                let len =
-                    if let Some(Value::Array(items)) = tx.value(&record.list) { items.len() } else { 0 };
-                tx.insert(&record.list, record.index.min(len), record.value.clone())
-            }
+            Self::Removal(_, record) => record.as_ref().ok_or(EditError::NotFound)?.restore(tx),
         }
     }
 }

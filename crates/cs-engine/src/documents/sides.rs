@@ -5,6 +5,7 @@
 //! have it: with its own value in each such place, and with the records that it edited while
 //! others removed them.
 
+use cs_crdt::wire::Change;
 use cs_crdt::{Actor, Candidate, Conflict, Document, EditError, Explanation, Json, Kind, Path, Transaction};
 use cs_folder::RelPath;
 use cs_identity::{NodeId, OpId, Signed};
@@ -17,12 +18,12 @@ use crate::base::context::Context;
 use crate::base::text::show;
 use crate::documents::history::past;
 use crate::documents::projection::text;
-use crate::documents::removed_records::{Record, Removals, hidden_edits};
+use crate::documents::removed_records::{Record, Removals, add_edits, hidden_edits};
 use crate::documents::survival::Survivor;
 use crate::documents::{Documents, version, whole, write};
 use crate::files::merging::rules::Rule;
 use crate::files::tree::Tree;
-use crate::replica::Replica;
+use crate::replica::{Body, Replica};
 
 /// A document as one device would have it: with that device's value in each place that is in
 /// conflict.
@@ -44,10 +45,11 @@ pub(crate) struct Side {
 impl Side {
     /// Ends all conflicts of the document in favour of this side.
     pub(crate) fn decide(&self, tx: &mut Transaction<'_>) -> Result<(), EditError> {
-        self.hidden.iter().try_for_each(|edit| tx.remove(edit))?;
+        let is_dropped = |edit: &&Path| self.records.iter().all(|record| record.path != **edit);
+        self.hidden.iter().filter(is_dropped).try_for_each(|edit| tx.remove(edit))?;
         self.chosen.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))?;
         self.survivors.iter().try_for_each(|survivor| survivor.complete(tx))?;
-        self.records.iter().try_for_each(|record| tx.insert(&record.list, record.index, record.value.clone()))
+        self.records.iter().try_for_each(|record| record.restore(tx))
     }
 
     pub(crate) fn text(&self) -> Vec<u8> {
@@ -79,13 +81,15 @@ impl Documents {
         let explained = |conflict: Conflict| (document.explain(&conflict), conflict.path);
         let conflicts: Vec<_> = document.conflicts().into_iter().map(explained).collect();
         let mut authors: Vec<Actor> = Vec::new();
-        for author in conflicts.iter().flat_map(|(values, _)| values).flat_map(|value| &value.authors) {
-            if !authors.contains(author) {
-                authors.push(*author);
+        for value in conflicts.iter().flat_map(|(values, _)| values) {
+            // A device that has edited in a seed stands for it.
+            let has_device = value.authors.iter().any(|author| !author.is_seed());
+            for author in value.authors.iter().filter(|author| !(has_device && author.is_seed())) {
+                if !authors.contains(author) {
+                    authors.push(*author);
+                }
             }
         }
-        // A seed comes with an edit of a device, which stands for it.
-        authors.retain(|author| !author.is_seed());
         let changes = self.document_changes(cx, replica, path).unwrap_or_default();
         let edits = hidden_edits(&document);
         let device = |change: &Signed<Operation>| (change.id(), replica.members.device_of(&change.author));
@@ -108,9 +112,17 @@ impl Documents {
         if write(&mut completed, 0, |tx| survivors.iter().try_for_each(|it| it.complete(tx))).is_err() {
             completed = document.clone();
         }
+        let ancestry = edits.first().and_then(|_| self.ancestry(cx, replica, path).ok());
+        let replica_at = |heads| {
+            self.replica_at(cx, replica, path, &version::Version { heads, ..Default::default() }).ok()
+        };
         let mut sides: Vec<Side> = Vec::new();
         for author in authors {
-            let records = removals.records_of(author);
+            let mut records = removals.records_of(author);
+            if let Some(all) = &ancestry {
+                let is_editor = |device: NodeId| author.is_of(Actor(*device.as_bytes()));
+                add_edits(&mut records, &edits, all, is_editor, replica_at);
+            }
             let mut side = side(cx, replica, &changes, &completed, (&conflicts, records), author);
             side.survivors.clone_from(&survivors);
             side.hidden = edits.iter().map(|edit| edit.path.clone()).collect();
@@ -250,8 +262,14 @@ fn side(
     });
     let value = text::compact(&value).unwrap_or_default();
     let Actor(actor) = author;
-    let is_theirs = |device: NodeId| author.is_of(Actor(*device.as_bytes()));
-    let newest = changes.iter().rev().find(|change| is_theirs(replica.members.device_of(&change.author)));
+    let is_theirs = |change: &&Signed<Operation>| {
+        if !author.is_seed() {
+            return author.is_of(Actor(*replica.members.device_of(&change.author).as_bytes()));
+        }
+        let Some(Body::Json { change, .. }) = replica.open_body(change) else { return false };
+        Change::from_bytes(&change).is_ok_and(|change| change.author() == author)
+    };
+    let newest = changes.iter().rev().find(is_theirs);
     let author = newest.map(|change| replica.members.device_of(&change.author));
     let version = Version {
         id: newest.map(|change| change.id().to_string()).unwrap_or_default(),

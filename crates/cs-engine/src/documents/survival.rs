@@ -107,16 +107,28 @@ impl Documents {
                 let remnants = then.fragments().into_iter().map(|(place, _)| place).collect();
                 versions.insert(edits.clone(), (then, remnants));
             }
-            // An editor that has seen the removal has written the place again. Older nodes leave it
-            // a remnant when they do that.
             let (then, remnants) = &versions[&edits];
-            if let Some(value) = then.json(&place).filter(|_| !remnants.contains(&place)) {
-                survivors.push(Survivor {
-                    place,
-                    value,
-                    kinds: then.kinds(),
-                    editor: device(&newest.author),
-                });
+            let editor = device(&newest.author);
+            let survivor = |version: &Document| {
+                Some(Survivor {
+                    place: place.clone(),
+                    value: version.json(&place)?,
+                    kinds: version.kinds(),
+                    editor,
+                })
+            };
+            if !remnants.contains(&place) {
+                survivors.extend(survivor(then));
+                continue;
+            }
+            // An editor has seen the removal. It may have saved an edit of an older version afterwards. Or it is an
+            // older node that has written the place again, which leaves it a remnant in that version too.
+            let mut dots = then.authors(&place);
+            dots.retain(|actor, _| editors.contains(actor));
+            let heads = self.ancestry(cx, replica, path)?.edits_with(&dots);
+            let edited = self.replica_at(cx, replica, path, &Version { heads, ..Version::default() })?;
+            if edited.fragments().iter().all(|(remnant, _)| *remnant != place) {
+                survivors.extend(survivor(&edited));
             }
         }
         Ok(survivors)

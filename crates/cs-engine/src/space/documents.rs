@@ -115,10 +115,6 @@ impl Space {
 
         let mut survivors = self.documents.survivors(cx, &self.replica, path, places)?;
         survivors.retain(|survivor| survivor.editor == cx.me);
-        if let Some(whole) = survivors.iter().find(|it| it.place == Path::root()) {
-            // If that fails, the edit is still under the old name.
-            let _ = programs::dispute_renamed(self, cx, path, &whole.value);
-        }
         self.edit(cx, path, "", |tx, _| survivors.iter().try_for_each(|survivor| survivor.complete(tx)))?;
         // The records of lists in these places are new elements now, and have the edits of the old.
         let mut saved = hidden_edits(self.documents.document(cx, &self.replica, path)?);
@@ -371,6 +367,15 @@ fn put_copy(
     content: (Option<&Typed>, &Json),
 ) -> Result<bool, Fault> {
     let is_new = space.documents.entry(path).is_none();
+    if is_new && space.documents.is_in_use(path) {
+        // Programs go on editing the copy, and their edits merge only if both copies are the same change.
+        let (typed, value) = content;
+        let typed = typed.cloned().or_else(|| space.documents.former_kinds(cx, &space.replica, path));
+        let schema = typed.as_ref().map(Typed::schema).unwrap_or_default();
+        let unsigned = space.documents.copy(cx, &space.replica, path, (&schema, value));
+        let stored = unsigned.and_then(|unsigned| space.store_edit(cx, path, unsigned));
+        return stored.inspect_err(|_| space.documents.close(path));
+    }
     write(space, cx, path, content, |tx| if is_new { tx.mark_as_copy() } else { Ok(()) })
 }
 

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use cs_crdt::{Json, Path, Value};
-use cs_folder::{RESERVED, RelPath};
+use cs_folder::RelPath;
 use cs_identity::{OpId, Rights};
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::text::show;
 use crate::documents::editor::Editor;
+use crate::documents::renames::{self, Strays};
 use crate::documents::version::Version;
 use crate::documents::{Unsigned, next_clock, write_draft};
 use crate::replica::Body;
@@ -17,9 +17,6 @@ use crate::replica::body::KIND_JSON;
 use crate::replica::drafts::Edit;
 use crate::replica::keys::document_id;
 use crate::space::Space;
-
-/// The most renames that an edit follows.
-const RENAMES: usize = 16;
 
 /// Returns a document for a program.
 pub(crate) fn editor<'a>(
@@ -117,48 +114,27 @@ pub(super) fn separate_mixed(space: &mut Space, cx: &mut Context, path: &RelPath
 /// Renames a document, and notes that for devices that edit it at the same time.
 pub(crate) fn rename(space: &mut Space, cx: &mut Context, from: &RelPath, to: &RelPath) -> Result<(), Fault> {
     editor(space, cx, from)?.watch(cx)?;
+    editor(space, cx, to)?.watch(cx)?;
     let value = space.documents.value(cx, &space.replica, from)?.unwrap_or_default();
-    space.edit(cx, &renames(), "", |tx, _| tx.set([&*show(from), &*show(to)], hash(&value)))?;
+    space.edit(cx, &renames::document(), "", |tx, _| {
+        tx.set([&*show(from), &*show(to)], renames::hash(&value))
+    })?;
     space.rename_document(cx, from, to)
 }
 
-/// If a deletion of `from` was a rename, makes `value` a conflict of the renamed document.
-pub(super) fn dispute_renamed(
-    space: &mut Space,
-    cx: &mut Context,
-    from: &RelPath,
-    value: &Json,
-) -> Result<(), Fault> {
-    let Space { documents, replica, .. } = space;
-    let renames = documents.document(cx, replica, &renames())?.to_json();
-    let names_after = |path: &RelPath| match renames.member(&show(path)) {
-        Some(Value::Object(all)) => {
-            all.iter().filter_map(|(to, hash)| Some((RelPath::new(to.as_str()).ok()?, hash))).collect()
-        }
-        _ => Vec::new(),
+/// Moves this device's edits from the old path of a renamed document to a conflict at the new one. Returns whether
+/// the old path still has such edits of other devices.
+pub(super) fn follow_rename(space: &mut Space, cx: &mut Context, from: &RelPath) -> Result<bool, Fault> {
+    let (to, value, edits) = match space.documents.strays(cx, &space.replica, from)? {
+        Strays::None => return Ok(false),
+        Strays::OfOthers => return Ok(true),
+        Strays::Own { to, value, edits } => (to, value, edits),
     };
-    let was_deleted_with = |stated: &Value| {
-        let deletions = documents.entry(from).into_iter().flat_map(|entry| &entry.deletions);
-        deletions.filter_map(|id| cx.store.operation(id)).any(|deletion| {
-            let before = Version { heads: deletion.deps.iter().copied().collect(), ..Version::default() };
-            documents.value_at(cx, replica, from, &before).is_ok_and(|value| hash(&value) == *stated)
-        })
-    };
-    let first = names_after(from).into_iter().find(|(_, stated)| was_deleted_with(stated));
-    let mut names = std::iter::successors(first, |(path, _)| names_after(path).pop()).take(RENAMES);
-    let Some((to, _)) = names.find(|(path, _)| path != from && documents.entry(path).is_some()) else {
-        return Ok(());
-    };
-    space.edit(cx, &to, "", |tx, _| tx.dispute(&Path::root(), &value.to_value()?))?;
-    space.documents.note_conflict(cx, &space.replica, &to);
-    Ok(())
-}
-
-/// The document that maps each former path to its new ones, and those to the hash of the value at the rename.
-fn renames() -> RelPath {
-    RelPath::new(format!("{RESERVED}/renames")).expect("both names are valid")
-}
-
-fn hash(value: &Json) -> Value {
-    blake3::hash(value.as_str().as_bytes()).to_hex()[..16].into()
+    if space.documents.value(cx, &space.replica, &to)?.as_ref() != Some(&value) {
+        editor(space, cx, &to)?.watch(cx)?;
+        space.edit(cx, &to, "", |tx, root| tx.dispute(&root, &value.to_value()?))?;
+        space.documents.note_conflict(cx, &space.replica, &to);
+    }
+    editor(space, cx, from)?.watch(cx)?;
+    space.edit(cx, from, "", |tx, _| tx.remove_up_to(&edits)).map(|_| false)
 }

@@ -46,7 +46,9 @@ impl Space {
         for (path, may_be_disputed) in self.documents.take_changed() {
             if may_be_disputed {
                 // If these fail, the edits are still in the log.
-                let _ = super::programs::separate_mixed(self, cx, &path);
+                if super::programs::follow_rename(self, cx, &path) != Ok(true) {
+                    let _ = super::programs::separate_mixed(self, cx, &path);
+                }
                 let _ = self.outlive_removals(cx, &path);
                 self.documents.note_conflict(cx, &self.replica, &path);
                 // If that fails, the conflict stays for a person.
@@ -166,7 +168,10 @@ impl Space {
                 self.put_as(cx, path, kinds.as_ref(), &value).map(drop)
             }
             Update::PutSince { since, base, value } => {
-                self.put_since(cx, path, &since, (None, &base, &value)).map(drop)
+                match self.documents.edit_beside_own(cx, &self.replica, path, &since, (&base, &value))? {
+                    Some(unsigned) => self.store_edit(cx, path, unsigned).map(drop),
+                    None => self.put_since(cx, path, &since, (None, &base, &value)).map(drop),
+                }
             }
             Update::DeleteIf(seen) => {
                 let now = self.documents.value(cx, &self.replica, path)?;

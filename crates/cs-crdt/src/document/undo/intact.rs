@@ -11,8 +11,16 @@ use alloc::{
 
 use super::step::{Did, Step};
 use crate::{
-    actor::Dot, change::Action, document::Document, document::record::is_status,
-    document::transaction::Transaction, fault::EditError, path::Hop, state::slot::Slot, value::Value,
+    actor::Dot,
+    change::{Action, Kind},
+    document::Document,
+    document::record::is_status,
+    document::transaction::Transaction,
+    fault::EditError,
+    path::Hop,
+    state::context::Seen,
+    state::slot::Slot,
+    value::{Scalar, Value},
 };
 
 /// The places of variants, with their stamps.
@@ -132,17 +140,39 @@ impl Transaction<'_> {
         self.slot(hops).and_then(Slot::rare).is_some_and(|rare| !self.is_own(rare.moves.item_of(element)))
     }
 
-    /// Reverses the write of a value, unless others have changed that.
+    /// Returns the concurrent scalars of others beside an own value that is as it was written, the latest last.
+    fn rivals_of(&self, hops: &[Hop], wrote: Option<&Value>) -> Vec<Scalar> {
+        let Some(slot) = self.slot(hops) else { return Vec::new() };
+        let actors = &self.document.state.actors;
+        let written =
+            slot.written(actors).into_iter().rev().filter(|(dot, _)| !actors.id(dot.actor).is_seed());
+        let (own, others): (Vec<_>, Vec<_>) = written.partition(|(dot, _)| self.is_own(*dot));
+        let mut containers = slot.kinds().into_iter().flatten().filter(|kind| *kind != Kind::Register);
+        let is_intact = match (own.as_slice(), containers.next(), containers.next()) {
+            ([(_, own)], None, _) => Some(&own.scalar.clone().shown()) == wrote,
+            ([], Some(kind), None) => self.is_untouched(hops, &slot.seen_of(kind), wrote),
+            _ => false,
+        };
+        others.into_iter().filter(|_| is_intact).map(|(_, it)| it.scalar.clone()).collect()
+    }
+
+    fn is_untouched(&self, hops: &[Hop], seen: &Seen, wrote: Option<&Value>) -> bool {
+        let document = &*self.document;
+        // Moves and removals of others leave no dots, and a conversion may be that of another replica's value.
+        seen.iter().all(|(it, _)| document.is_own(it) || document.state.actors.id(it).is_seed())
+            && extends(document.value_at(hops).as_ref(), wrote)
+    }
+
+    /// Reverses the write of a value, unless others have changed that. In a conflict, their values stay.
     pub(super) fn unwrite(
         &mut self,
         hops: &[Hop],
         was: &Slot,
         wrote: Option<&Value>,
     ) -> Result<(), EditError> {
-        let (document, seen) = (&*self.document, self.slot(hops).map(Slot::seen).unwrap_or_default());
-        let is_own = seen.iter().all(|(it, _)| document.is_own(it) || document.state.actors.id(it).is_seed());
-        // Moves and removals of others leave no dots, and a conversion may be that of another replica's value.
-        if !is_own || !extends(document.value_at(hops).as_ref(), wrote) {
+        let seen = self.slot(hops).map(Slot::seen).unwrap_or_default();
+        let rivals = self.rivals_of(hops, wrote);
+        if rivals.is_empty() && !self.is_untouched(hops, &seen, wrote) {
             return Ok(());
         }
         // This step stands for the whole value in a redo.
@@ -157,7 +187,11 @@ impl Transaction<'_> {
         if !seen.is_empty() {
             self.emit(hops, seen, Action::Clear)?;
         }
-        self.revive(hops, was)
+        if rivals.is_empty() {
+            return self.revive(hops, was);
+        }
+        // They are written again, since their authors may take them back at the same time.
+        rivals.into_iter().try_for_each(|rival| self.emit(hops, Seen::default(), Action::Put(rival)))
     }
 }
 

@@ -90,6 +90,11 @@ impl Map {
         self.tally.is_kept && self.tally.live > 0 && self.presence.is_empty()
     }
 
+    /// See [`Slot::has_remains`]. A record with the status `null` was removed by one who had seen them.
+    pub(crate) fn has_remains(&self) -> bool {
+        self.is_remnant() || !self.tally.is_removed && self.children().any(|(_, child)| child.has_remains())
+    }
+
     /// Whether this is a removed record that a compaction drops.
     pub(crate) fn is_obsolete(&self) -> bool {
         (self.tally.is_removed || self.tally.is_kept) && !self.is_live() && !self.is_remnant()

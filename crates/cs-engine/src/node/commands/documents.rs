@@ -132,18 +132,20 @@ pub(super) fn document_path(spaces: &Spaces, id: SpaceId, dir: &str, name: &str)
         let what = format!("`{}` is a file or directory, and not a document.", show(&path));
         return usage(what, "Leave it out. `cosync put` without `--each` changes a JSON file.");
     }
-    let space = &spaces[&id];
-    if let (None, Some((hidden, _))) =
-        (space.documents.entry(&path), space.document_places().left_without_file(&path))
-    {
-        let what =
-            format!("With a document at `{}`, the folder could not show `{}`.", show(&path), show(&hidden));
-        return usage(
-            what,
-            "Choose another name. A name cannot be both a file and a directory, or `.cosync`.",
-        );
+    check_room(&spaces[&id], &path).map(|()| path)
+}
+
+/// Fails if there is no document at a path, and the folder could not show one there beside all others.
+pub(super) fn check_room(space: &Space, path: &RelPath) -> Result<(), Problem> {
+    if space.documents.entry(path).is_some() {
+        return Ok(());
     }
-    Ok(path)
+    let Some((hidden, _)) = space.document_places().left_without_file(path) else { return Ok(()) };
+    Err(Problem::new(
+        ProblemCode::Usage,
+        format!("With a document at `{}`, the folder could not show `{}`.", show(path), show(&hidden)),
+        "Choose another name. A name cannot be both a file and a directory, or `.cosync`.",
+    ))
 }
 
 /// Whether a path is a file and not a document.

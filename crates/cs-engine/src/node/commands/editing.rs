@@ -17,7 +17,7 @@ use crate::documents::limits::check_keys;
 use crate::documents::projection::text;
 use crate::documents::rivals::Dispute;
 use crate::documents::{Unsigned, patches};
-use crate::node::commands::documents::{document_path, finish_writing, is_file, readable};
+use crate::node::commands::documents::{check_room, document_path, finish_writing, is_file, readable};
 use crate::space::Space;
 use crate::space::programs::{self, editor};
 use crate::space::spaces::Spaces;
@@ -54,13 +54,17 @@ pub(super) fn value(cx: &mut Context, spaces: &mut Spaces, asked: PlaceQuery) ->
 pub(super) fn edit(cx: &mut Context, spaces: &mut Spaces, asked: Edit) -> Answer {
     let (id, path) = spaces.locate(asked.space.as_deref(), asked.path)?;
     let space = with_document(spaces, id, &path)?;
-    let creates = matches!(asked.patches.first(), Some(Patch::Set { place, .. } | Patch::Default { place, .. }) if place.is_empty());
+    let creates = match asked.patches.first() {
+        Some(Patch::Set { place, .. } | Patch::Default { place, .. }) => place.is_empty(),
+        _ => false,
+    };
     if !creates && space.documents.entry(&path).is_none() {
         return Err(not_found(
             format!("There is no document at `{}`.", show(&path)),
             "Begin with a patch that sets its whole value.",
         ));
     }
+    check_room(space, &path)?;
     for value in asked.patches.iter().flat_map(patches::values) {
         check_keys("", &text::compact(value)?)?;
     }
@@ -75,7 +79,9 @@ pub(super) fn edit(cx: &mut Context, spaces: &mut Spaces, asked: Edit) -> Answer
 pub(super) fn turn(cx: &mut Context, spaces: &mut Spaces, asked: PatchesQuery, turn: Turn) -> Answer {
     let (id, path) = spaces.locate(asked.space.as_deref(), asked.path)?;
     let space = with_document(spaces, id, &path)?;
-    readable(cx, space, &path)?;
+    if !editor(space, cx, &path)?.has_deleted() {
+        readable(cx, space, &path)?;
+    }
     let mut editor = editor(space, cx, &path)?;
     let after = asked.after.map_or_else(|| editor.version(cx).map(str::to_owned), Ok)?;
     let unsigned = editor.turn(cx, turn)?;
