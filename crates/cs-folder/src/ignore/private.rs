@@ -247,6 +247,9 @@ impl IgnoreRules {
         self.review_private(vfs, top);
         let mut stale = index.left_out(top)?;
         stale.retain(|(path, is_dir)| is_gone(vfs, path) || !self.ignores(path, *is_dir));
+        if stale.iter().any(|(path, _)| is_gone(vfs, path)) {
+            self.untraced.note_loss();
+        }
         stale.iter().try_for_each(|(path, _)| index.remove_left_out(path))?;
         Ok(!stale.is_empty())
     }

@@ -65,6 +65,8 @@ pub(crate) struct Untraced {
     is_full: bool,
     began_ns: Option<i64>,
     now_ns: i64,
+    /// When a scan last began that found an ignored path gone. The new name may be left for a later scan.
+    lost_before_ns: i64,
     exits: Option<Exits>,
 }
 
@@ -93,6 +95,10 @@ impl Untraced {
     pub(crate) fn set_time(&mut self, unix_ms: u64) {
         self.now_ns = i64::try_from(unix_ms).unwrap_or(i64::MAX).saturating_mul(1_000_000);
         self.began_ns.get_or_insert(self.now_ns);
+    }
+
+    pub(super) fn note_loss(&mut self) {
+        self.lost_before_ns = self.began_ns.unwrap_or(self.now_ns);
     }
 
     /// Returns whether the index has changed in a way that must last.
@@ -135,11 +141,10 @@ impl Untraced {
             _ => Exits::find(vfs, index, self.now_ns)?,
         };
         let exits = self.exits.insert(exits);
+        let mut has_exit = |since_ns| since_ns < self.lost_before_ns || exits.has_any_since(vfs, since_ns);
         Ok(match arrival {
-            Arrival::Old { since_ns } => {
-                exits.has_any_since(vfs, since_ns) && !exits.is_synced(vfs, index, path, stat)?
-            }
-            Arrival::Renamed { at_ns } => exits.has_any_since(vfs, at_ns.saturating_sub(TICK_NS)),
+            Arrival::Old { since_ns } => has_exit(since_ns) && !exits.is_synced(vfs, index, path, stat)?,
+            Arrival::Renamed { at_ns } => has_exit(at_ns.saturating_sub(TICK_NS)),
             Arrival::Fresh { .. } if exits.has_lost_file && replaced.is_none() => true,
             // Listing all ignored directories would slow down each save.
             Arrival::Fresh { at_ns } => self.is_full && exits.has_one_at(vfs, at_ns),
