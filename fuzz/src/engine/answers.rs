@@ -3,17 +3,26 @@
 use cs_identity::Rights;
 use cs_proto::build;
 use cs_proto::wire::{
-    Census, Frame, Freeing, Introducing, Key32, Message, Offered, Promise, Roll, Succession,
+    Census, Claim, Frame, Freeing, Introducing, Key32, Message, Offered, Owning, Promise, Roll, Succession,
 };
 
 use super::device::{MEMBER, STRANGER};
 use super::echo::ASKED;
 use super::member::{COMMAND, FIRST_SIGNED, GROW, JOIN, SUCCESSION, WAIT, placeholder};
 use super::seeds::{Steps, arrival, frame, grant, later, of_stranger, space};
-use super::user::{ATTACH, FOLLOW, FREE, LIST_OFFERS, OFFER, SUCCEED, ticket_of};
+use super::user::{ATTACH, CLAIM, FOLLOW, FREE, LIST_OFFERS, OFFER, SUCCEED, ticket_of};
 
 pub(super) fn seeds() -> Vec<Steps> {
-    vec![freeing(), parent(), attaching(), offers(), welcome(), own_succession(), members_succession()]
+    vec![
+        freeing(),
+        parent(),
+        attaching(),
+        offers(),
+        claiming(),
+        welcome(),
+        own_succession(),
+        members_succession(),
+    ]
 }
 
 /// The user frees a file. Without the member's `Reading`, its proof would be too late.
@@ -67,6 +76,12 @@ fn offers() -> Steps {
         later(Frame::Introducing(Introducing::Offers(vec![offer]))),
         vec![COMMAND, LIST_OFFERS],
     ]
+}
+
+/// The member calls the node its own, and the user agrees.
+fn claiming() -> Steps {
+    let state = build!(Owning { claim: Some(Claim::default()) });
+    vec![later(Frame::Introducing(Introducing::Own(state.into()))), vec![COMMAND, CLAIM], vec![WAIT, 11]]
 }
 
 /// The user joins a space whose members meet through the BitTorrent DHT.

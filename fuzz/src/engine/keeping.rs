@@ -47,13 +47,17 @@ fn round_trip() -> Steps {
 /// The user verifies the copies, and the keeper reports a damaged history.
 fn review() -> Steps {
     let reviewed = of_stranger(storing(Storing::Reviewed { number: 0, was_damaged: true }));
-    with_keeper([
+    let mut steps = vec![chunk(AWAITED_CHUNK)];
+    steps.extend(with_keeper([
         vec![COMMAND, VERIFY],
         vec![WAIT, 14],
         vec![COMMAND, VERIFY],
+        of_keeper(Keeping::Found { number: 0, chunks: Vec::new() }),
+        vec![COMMAND, VERIFY],
         reviewed,
         vec![COMMAND, VERIFY],
-    ])
+    ]));
+    steps
 }
 
 /// The member has found the backup complete.

@@ -1,8 +1,8 @@
 //! The requests of the node's user.
 
 use cs_proto::api::{
-    Access, AttachQuery, Call, CheckQuery, Follow, HandOverQuery, OfferQuery, Reply, Request, Response,
-    Succeed,
+    Access, AttachQuery, Call, CheckQuery, Follow, HandOverQuery, OfferQuery, OwnQuery, Reply, Request,
+    Response, Succeed,
 };
 use cs_proto::build;
 use cs_proto::ticket::{Ticket, TicketWith};
@@ -28,6 +28,8 @@ pub(super) const LIST_OFFERS: u8 = 5;
 pub(super) const SUCCEED: u8 = 6;
 /// Follows the last successor that has asked.
 pub(super) const FOLLOW: u8 = 7;
+/// Calls the member an own device.
+pub(super) const CLAIM: u8 = 8;
 
 /// Gives a command that needs the frames of a peer. Returns `None` if it cannot be given.
 pub(super) fn command(device: &mut Device, number: u8) -> Option<()> {
@@ -54,6 +56,7 @@ pub(super) fn command(device: &mut Device, number: u8) -> Option<()> {
             }))
         }
         LIST_OFFERS => Call::Offers,
+        CLAIM => Call::Own(build!(OwnQuery { device: Some(node(MEMBER).to_string()) })),
         SUCCEED => Call::Succeed(build!(Succeed { confirmed: true })),
         FOLLOW => {
             device.call(Call::Follow(Follow::default()));
