@@ -249,7 +249,12 @@ impl World {
             .filter(|((who, _), _)| *who == node)
             .map(|((_, space), said)| (*space, said.clone()))
             .collect();
+        let is_revoked = self.ledger.revoked.iter().any(|(_, who)| *who == node);
         for (space, said) in confirmed {
+            // A revoked manager leaves the space of the guests.
+            if is_revoked && self.spaces(node).iter().all(|it| it.id != space.to_string()) {
+                continue;
+            }
             let known = self.logged(node, &space.to_string());
             if let Some((path, content)) = unknown(&said, &known) {
                 self.blame(Violation::Forgot { node, what: format!("content {content} of {path}") });
