@@ -91,7 +91,8 @@ fn is_hollow(dir: &Path) -> bool {
 fn rename(from: &Path, to: &Path) -> Result<(), Problem> {
     std::fs::rename(from, to).map_err(|error| {
         let hint = if error.kind() == io::ErrorKind::CrossesDevices {
-            "That is another disk. Copy the folder there with `cp -a`, remove the old one, and run this again."
+            "That is another disk. Run `cosync down`, copy the folder there with `cp -a`, and remove the old one. \
+             Then run `cosync up --detach`, and this again."
         } else {
             "Choose a directory that you can write to, and try again."
         };
