@@ -22,7 +22,7 @@ const TRUSTED: &[u8] = b"git-programs/";
 const NOTICES: [(Concern, &str, &str); 5] = [
     (
         Concern::Private,
-        "These were ignored here, or may have been under another name, and stay private",
+        "These may have been ignored here, and stay private although no pattern names them any more",
         "`cosync ignore --release` shares them, and `cosync ignore PATTERN` ignores them again.",
     ),
     (
