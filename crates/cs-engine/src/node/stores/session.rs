@@ -144,11 +144,15 @@ impl Session {
 
     /// Takes a message of the space. Those that compare histories are dropped, since the stand-in does that.
     pub(super) fn take_message(&mut self, cx: &mut Context, space: &Space, bytes: &[u8]) {
+        let me = cx.me;
         let device = &mut self.lend(cx, Some(space));
         match Frame::from_bytes(bytes) {
             // This device cannot know what the other era uses.
             Ok(Frame::Message(Message::Keeping { what: Keeping::Renew { .. }, .. }))
                 if self.has_successor => {}
+            Ok(Frame::Message(Message::Keeping { what: Keeping::Purge { segments }, .. })) => {
+                self.stand_in.purge(device, me, segments.as_chunks().0)
+            }
             Ok(Frame::Message(Message::Keeping { what, .. })) => self.stand_in.handle_input(device, what),
             Ok(Frame::Message(Message::Purging { space, notes })) => {
                 for note in notes {
