@@ -58,7 +58,7 @@ enum Arrival {
 
 #[derive(Debug, Default)]
 pub(crate) struct Untraced {
-    /// `None` if nothing was ignored at the last scan.
+    /// `None` until a scan has left out a path.
     looks: Option<Looks>,
     /// Whether the system reports all renames at present. Only a full scan can then follow a gap.
     pub(crate) is_watched: bool,
@@ -104,9 +104,9 @@ impl Untraced {
     /// Returns whether the index has changed in a way that must last.
     pub(crate) fn end_scan(&mut self, index: &mut Index, is_full: bool) -> Result<bool, IndexError> {
         let any_ns = self.began_ns.unwrap_or(self.now_ns);
-        let before = self.looks.take();
+        let before = self.looks;
         self.exits = None;
-        if index.has_left_out()? {
+        if before.is_some() || index.has_left_out()? {
             let full_ns = before.filter(|_| !is_full).map_or(any_ns, |looks| looks.full_ns);
             self.looks = Some(Looks { full_ns, any_ns });
         }
