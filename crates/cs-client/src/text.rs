@@ -19,9 +19,13 @@ pub(crate) type Splice = (Range<usize>, String);
 ///
 /// [`Text::splice`] says exactly what you changed. If you edit it as a `String`, or assign another one, the
 /// change is found by comparing lines, and then words.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
-pub struct Text {
+pub struct Text(Recorded);
+
+/// Only its string is compared and hashed.
+#[derive(Clone, Default)]
+struct Recorded {
     string: String,
     /// A number that no other text that was read has. 0 for a new text, which records nothing.
     origin: u64,
@@ -34,14 +38,15 @@ impl Text {
     /// Replaces a range of characters (Unicode scalar values). A range that goes past the end stops
     /// there.
     pub fn splice(&mut self, range: Range<usize>, text: &str) {
-        let len = self.string.chars().count();
+        let Recorded { string, origin, splices, lent } = &mut self.0;
+        let len = string.chars().count();
         let range = range.start.min(len)..range.end.max(range.start).min(len);
-        if self.origin != 0 {
-            self.splices.extend(self.lent.take().into_iter().flat_map(|lent| guessed(&lent, &self.string)));
-            self.splices.push((range.clone(), text.to_owned()));
+        if *origin != 0 {
+            splices.extend(lent.take().into_iter().flat_map(|lent| guessed(&lent, string)));
+            splices.push((range.clone(), text.to_owned()));
         }
-        let byte = |index| self.string.char_indices().nth(index).map_or(self.string.len(), |(at, _)| at);
-        self.string.replace_range(byte(range.start)..byte(range.end), text);
+        let byte = |index| string.char_indices().nth(index).map_or(string.len(), |(at, _)| at);
+        string.replace_range(byte(range.start)..byte(range.end), text);
     }
 }
 
@@ -53,11 +58,11 @@ impl Serialize for Text {
     /// All other serializers get only the string.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         if type_name::<S>() != type_name::<Builder>() {
-            return to.serialize_newtype_struct(TEXT, &self.string);
+            return to.serialize_newtype_struct(TEXT, &self.0.string);
         }
-        let mut splices = self.splices.clone();
-        splices.extend(self.lent.iter().flat_map(|lent| guessed(lent, &self.string)));
-        to.serialize_newtype_struct(TEXT, &(&self.string, self.origin, splices))
+        let mut splices = self.0.splices.clone();
+        splices.extend(self.0.lent.iter().flat_map(|lent| guessed(lent, &self.0.string)));
+        to.serialize_newtype_struct(TEXT, &(&self.0.string, self.0.origin, splices))
     }
 }
 
@@ -69,7 +74,8 @@ impl<'de> Deserialize<'de> for Text {
 
         static ORIGINS: AtomicU64 = AtomicU64::new(1);
         let Named(string) = Named::deserialize(from)?;
-        Ok(Self { string, origin: ORIGINS.fetch_add(1, atomic::Ordering::Relaxed), ..Self::default() })
+        let origin = ORIGINS.fetch_add(1, atomic::Ordering::Relaxed);
+        Ok(Self(Recorded { string, origin, ..Recorded::default() }))
     }
 }
 
@@ -80,7 +86,7 @@ fn string<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
 
 impl<S: Into<String>> From<S> for Text {
     fn from(text: S) -> Self {
-        Self { string: text.into(), ..Self::default() }
+        Self(Recorded { string: text.into(), ..Recorded::default() })
     }
 }
 
@@ -88,52 +94,52 @@ impl Deref for Text {
     type Target = String;
 
     fn deref(&self) -> &String {
-        &self.string
+        &self.0.string
     }
 }
 
 impl DerefMut for Text {
     fn deref_mut(&mut self) -> &mut String {
-        if self.origin != 0 {
-            self.lent.get_or_insert_with(|| self.string.clone());
+        if self.0.origin != 0 {
+            self.0.lent.get_or_insert_with(|| self.0.string.clone());
         }
-        &mut self.string
+        &mut self.0.string
     }
 }
 
 impl fmt::Display for Text {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.string.fmt(f)
+        self.0.string.fmt(f)
     }
 }
 
 impl fmt::Debug for Text {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Text").field(&self.string).finish()
+        f.debug_tuple("Text").field(&self.0.string).finish()
     }
 }
 
-impl PartialEq for Text {
+impl PartialEq for Recorded {
     fn eq(&self, other: &Self) -> bool {
         self.string == other.string
     }
 }
 
-impl Eq for Text {}
+impl Eq for Recorded {}
 
-impl PartialOrd for Text {
+impl PartialOrd for Recorded {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Text {
+impl Ord for Recorded {
     fn cmp(&self, other: &Self) -> Ordering {
         self.string.cmp(&other.string)
     }
 }
 
-impl Hash for Text {
+impl Hash for Recorded {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.string.hash(state);
     }
