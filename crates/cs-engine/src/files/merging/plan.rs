@@ -194,9 +194,13 @@ impl View<'_> {
         let (heads, past) = (self.tree.node(path)?.heads(), self.past(cx, &self.history(cx, path)));
         let sides = || heads.iter().filter(|head| head.content != Content::Deleted);
         let is_empty = |side: &Head| matches!(side.content, Content::File { size: 0, .. });
+        let is_renamed =
+            |side: &Head| self.replica.stored_version(cx, &side.id).is_some_and(|it| it.origin().is_some());
         let gives_way = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
             _ if side.content.same_data(&to.content) || self.is_copy_of_earlier(cx, &past, side, to) => true,
             _ if rule.merges() && is_empty(side) && self.are_both_new(cx, &past, side, to) => true,
+            // A file that returns to a name has its old data, although another file has taken that name.
+            _ if is_renamed(side) && !past.is_one_file(side.id, to.id) => false,
             Shared::Base(id) => {
                 self.replica.content_of(cx, &id).is_some_and(|base| base.same_data(&side.content))
             }
