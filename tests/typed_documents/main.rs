@@ -1,5 +1,6 @@
 //! Documents that an application writes with a schema (NODE-27, CRDT-30, CRDT-31).
 
+mod bases;
 mod devices;
 mod laws;
 mod overlaps;

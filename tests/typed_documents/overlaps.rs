@@ -254,6 +254,37 @@ fn an_edit_follows_a_rename_and_stays_out_of_the_next_document_at_its_path() {
 }
 
 #[test]
+fn an_edit_beside_a_rename_that_one_or_two_devices_choose_is_there_once_and_merges() {
+    let mut devices = Devices::new(1);
+    for choosers in [&[0][..], &[0, 1]] {
+        devices.begin(json!({}));
+        let first = json!({ "body": "milk", "likes": 5, "list": [1] });
+        devices.apply(0, None, patch(set("", &first, &json!({ "/body": "text", "/likes": "counter" }))));
+        devices.meet();
+        devices.world.partition(|node| node == 0);
+        let edited = json!({ "body": "milk!", "likes": 6, "list": [1, 2] });
+        devices.apply(1, None, patch(set("", &edited, &json!({}))));
+        let (old, new) = (devices.path.clone(), format!("{}-", devices.path));
+        rename(&mut devices, &old, &new);
+        devices.path.clone_from(&new);
+        devices.meet();
+
+        devices.world.partition(|node| node == 0);
+        for node in choosers {
+            devices.call(*node, Call::Choose(build!(Choose { path: new.clone(), value: edited.clone() })));
+        }
+        devices.meet();
+        assert_eq!((devices.stored(2).value, devices.conflicts(2)), (edited, vec![]));
+
+        devices.world.partition(|node| node == 0);
+        devices.apply(0, None, patch(splice("/body", 0, "oat ")));
+        devices.apply(1, None, patch(splice("/body", 5, "?")));
+        devices.meet();
+        assert_eq!(devices.stored(2).value["body"], "oat milk!?");
+    }
+}
+
+#[test]
 fn edits_after_the_same_rename_on_two_devices_merge() {
     let mut devices = Devices::new(1);
     for is_offline in [false, true] {

@@ -16,7 +16,6 @@ use crate::base::fault::{Fault, Limit};
 use crate::base::text::show;
 use crate::documents::editing::{Author, Editing, Origin, Step};
 use crate::documents::edits::MAX_CHANGE;
-use crate::documents::version::Version;
 use crate::documents::{Documents, Unsigned, patches, whole};
 use crate::replica::Replica;
 
@@ -180,7 +179,7 @@ impl Editor<'_> {
             // It may still have the patches of an earlier program.
             document.stop_observing();
             document.observe();
-            let version = Version { heads: documents.heads(path), ..documents.version_now(replica, path) };
+            let version = documents.version_shown(replica, path);
             documents.editings.all.insert(path.clone(), Editing::new(version));
         }
         Ok(documents.editings.all.get_mut(*path).expect("it was added"))

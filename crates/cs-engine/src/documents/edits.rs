@@ -9,7 +9,6 @@ use cs_store::MAX_SEALED;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::documents::version::Version;
 use crate::documents::{Documents, whole};
 use crate::replica::Replica;
 use crate::replica::drafts::Edit;
@@ -27,9 +26,6 @@ const GOES_ON: u64 = 0xffff;
 /// An older node can reach that counter by chance. So the mark is recognised only on changes of at
 /// least this many bytes.
 const LEAST_PART: usize = 1 << 10;
-
-/// The most drafts that are searched for the value of a file. Each takes a rebuild of the document.
-const MAX_UNSEEN_DRAFTS: usize = 64;
 
 /// An edit that is not stored yet, with the changes that it depends on.
 #[must_use]
@@ -49,16 +45,6 @@ impl Unsigned {
         } else {
             Self::Changes { changes, deps: deps.into_iter().collect() }
         }
-    }
-
-    /// Notes in a draft how an application has made the edit.
-    pub(crate) fn by(mut self, application: Option<&Typed>) -> Self {
-        if let Self::Draft { edit, .. } = &mut self
-            && let Edit::Document { typed, .. } = &mut **edit
-        {
-            *typed = application.cloned();
-        }
-        self
     }
 }
 
@@ -123,72 +109,6 @@ impl Documents {
         let changes = self.document(cx, replica, path)?.seed_copy(value, schema, MAX_CHANGE)?;
         Ok(Unsigned::of(changes, self.heads(path)))
     }
-
-    /// Makes the edit that turned the value `base` into `value`. The author of the edit had seen
-    /// only the changes up to `since`.
-    ///
-    /// Changes that others have made since then are concurrent to it. If both changed the same
-    /// place, the document keeps both values, and the place is in conflict.
-    pub(crate) fn edit_since(
-        &mut self,
-        cx: &mut Context,
-        replica: &Replica,
-        may_sign: bool,
-        path: &RelPath,
-        since: &BTreeSet<OpId>,
-        (schema, base, value): (&Schema, &Json, &Json),
-    ) -> Result<Unsigned, Fault> {
-        if base == value {
-            return Ok(Unsigned::Nothing);
-        }
-        if !may_sign {
-            let edit = Edit::Document {
-                path: path.clone(),
-                base: base.clone(),
-                value: Some(value.clone()),
-                typed: None,
-            };
-            return Ok(Unsigned::Draft { edit: Box::new(edit), deps: since.iter().copied().collect() });
-        }
-        let (mut document, deps) = self.document_since(cx, replica, path, since)?;
-        let merged = merged_with(&document, schema, base, value)?;
-        let changes =
-            write(&mut document, cx.edit_ms(), |tx| tx.follow(schema).merge_from(Path::root(), &merged))?;
-        Ok(if changes.is_empty() { Unsigned::Nothing } else { Unsigned::Changes { changes, deps } })
-    }
-
-    /// Does the same as [`Self::edit_since`], but concurrently to the edits that this device has made since, too.
-    /// `None` if there are none, or if no version has the value `base`.
-    pub(crate) fn edit_beside_own(
-        &self,
-        cx: &mut Context,
-        replica: &Replica,
-        path: &RelPath,
-        since: &BTreeSet<OpId>,
-        (base, value): (&Json, &Json),
-    ) -> Result<Option<Unsigned>, Fault> {
-        let drafts = replica.drafts.of(path);
-        let has_values = drafts.iter().any(|(_, draft)| !matches!(draft.edit, Edit::Changes { .. }));
-        if has_values || !since.iter().all(|id| cx.store.has(id)) {
-            return Ok(None);
-        }
-        if drafts.is_empty()
-            && [base, value].contains(&&whole(&self.document_since(cx, replica, path, since)?.0))
-        {
-            return Ok(None);
-        }
-        // `since` does not name the drafts that `base` has.
-        for draft in drafts.iter().rev().take(MAX_UNSEEN_DRAFTS).map(|(id, _)| Some(**id)).chain([None]) {
-            let version =
-                Version { heads: since.iter().copied().chain(draft).collect(), ..Version::default() };
-            let mut document = self.replica_at(cx, replica, path, &version)?;
-            if whole(&document) == *base {
-                let changes = write(&mut document, cx.edit_ms(), |tx| tx.merge_from(Path::root(), value))?;
-                return Ok(Some(Unsigned::of(changes, version.heads)));
-            }
-        }
-        Ok(None)
-    }
 }
 
 /// Returns the time for a change that follows one dated `before`. It shows whether the edit
@@ -226,14 +146,25 @@ pub(crate) fn write_draft(
     match draft {
         Edit::Document { base, value: Some(value), typed, .. } => {
             let schema = typed.as_ref().map(Typed::schema).unwrap_or_default();
-            let value = merged_with(document, &schema, base, value)?;
-            write(document, unix_ms, |tx| tx.follow(&schema).merge_from(Path::root(), &value))
+            write_difference(document, unix_ms, &schema, base, value)
         }
         Edit::Document { value: None, .. } if !document.is_empty() => {
             write(document, unix_ms, |tx| tx.remove(Path::root()))
         }
         _ => Ok(Vec::new()),
     }
+}
+
+/// Makes the edit that turned `base` into `value`. Returns its changes.
+pub(crate) fn write_difference(
+    document: &mut Document,
+    unix_ms: u64,
+    schema: &Schema,
+    base: &Json,
+    value: &Json,
+) -> Result<Vec<Vec<u8>>, EditError> {
+    let value = merged_with(document, schema, base, value)?;
+    write(document, unix_ms, |tx| tx.follow(schema).merge_from(Path::root(), &value))
 }
 
 /// Merges the value of a document with `mine`. Without a schema, its texts and counters merge as such.

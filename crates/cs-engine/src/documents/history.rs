@@ -16,7 +16,6 @@ use crate::documents::snapshots::History;
 use crate::documents::state::State;
 use crate::documents::version::Version;
 use crate::documents::{Documents, whole, write_draft};
-use crate::files::tree::resolve;
 use crate::replica::body::KIND_JSON;
 use crate::replica::drafts::{Draft, Edit};
 use crate::replica::keys::document_id;
@@ -142,7 +141,7 @@ impl Documents {
             }
         }
         let whole = if version.hidden.is_empty() { &seen } else { &BTreeSet::new() };
-        let History { start: mut document, mut changes, .. } = self.history_for(cx, replica, path, whole)?;
+        let History { start: mut document, mut changes } = self.history_for(cx, replica, path, whole)?;
         for change in changes.iter().rev() {
             if seen.contains(&change.id()) {
                 seen.extend(&change.deps);
@@ -157,7 +156,7 @@ impl Documents {
     }
 
     /// Returns the version with this name, which may have drafts, and drafts that are signed by now.
-    pub(super) fn version_with_drafts(
+    pub(crate) fn version_with_drafts(
         &self,
         cx: &Context,
         replica: &Replica,
@@ -235,12 +234,9 @@ impl Documents {
         Version { heads: heads.unwrap_or_default(), hidden: hidden.unwrap_or_default() }
     }
 
-    /// Whether `name` names the present version of a document, and no draft has changed the
-    /// document since.
-    pub(crate) fn is_at_version(&self, replica: &Replica, path: &RelPath, name: &str) -> bool {
-        self.entry(path).is_some()
-            && replica.drafts.last_of(path).is_none()
-            && self.version_now(replica, path).to_string() == name
+    /// Returns the present version with the drafts that are changes.
+    pub(crate) fn version_shown(&self, replica: &Replica, path: &RelPath) -> Version {
+        Version { heads: self.heads(path), ..self.version_now(replica, path) }
     }
 
     /// Returns the version of a document with this name. See [`Version::read`].
@@ -277,7 +273,7 @@ impl Documents {
     ) -> Result<Document, Fault> {
         // A snapshot has no hidden changes, so it fits only a version without them.
         let whole = if version.hidden.is_empty() { &version.heads } else { &BTreeSet::new() };
-        let History { start: mut document, changes, .. } = self.history_for(cx, replica, path, whole)?;
+        let History { start: mut document, changes } = self.history_for(cx, replica, path, whole)?;
         let mut hidden = &version.hidden | &self.hidden_changes(replica, path)?;
         // A change may depend on one that its author did not see. So all changes are applied, and
         // those outside this version are hidden.
@@ -288,34 +284,6 @@ impl Documents {
             replay(replica, &hidden, &mut document, &change);
         }
         Ok(document)
-    }
-
-    /// Returns the document as an edit saw it, and the newest changes in that state. It contains
-    /// `since`, this device's own changes, and everything before them. Own changes are included
-    /// because a device's next change always follows its last one.
-    pub(super) fn document_since(
-        &self,
-        cx: &Context,
-        replica: &Replica,
-        path: &RelPath,
-        since: &BTreeSet<OpId>,
-    ) -> Result<(Document, Vec<OpId>), Fault> {
-        let History { start: mut document, mut heads, changes } =
-            self.history_for(cx, replica, path, since)?;
-        let own =
-            changes.iter().filter(|change| replica.members.is_own(&change.author)).map(|change| change.id());
-        let seen = since.iter().copied().chain(own).collect();
-        let hidden = without_twins(replica, &changes, self.hidden_changes(replica, path)?);
-        let past = past(&changes, seen);
-        for change in changes.iter().filter(|change| past.contains(&change.id())) {
-            replay(replica, &hidden, &mut document, change);
-            if !self.transparent.contains_key(&change.id()) {
-                let superseded = resolve(&self.transparent, &change.deps);
-                heads.retain(|head| !superseded.contains(head));
-                heads.push(change.id());
-            }
-        }
-        Ok((document, heads))
     }
 
     /// Whether a document had this value at some time after the changes `since`.

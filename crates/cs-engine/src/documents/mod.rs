@@ -18,6 +18,7 @@
 //! | `state` | has what a path held at some time |
 //! | `version` | names a version of a document |
 //! | `edits` | turns an edit into changes to sign |
+//! | `bases` | finds the version from which an edited value was made |
 //! | `editor`, `editing`, `patches` | take the edits of programs, and give them patches and undo |
 //! | `rivals` | lists the values of each conflict, and chooses one |
 //! | `limits` | checks the keys of a value |
@@ -31,6 +32,7 @@
 //! | `projection` | shows each document as a file in the folder, and reads edits of that file |
 
 mod ancestry;
+mod bases;
 mod editing;
 pub(crate) mod editor;
 mod edits;
@@ -52,7 +54,7 @@ mod state;
 mod survival;
 pub(crate) mod version;
 
-pub(crate) use edits::{Unsigned, merged, next_clock, write, write_draft};
+pub(crate) use edits::{Unsigned, merged, next_clock, write, write_difference, write_draft};
 pub(crate) use history::{before_last_edit, document_before};
 pub(crate) use removed_records::hidden_edits;
 pub(crate) use state::State;

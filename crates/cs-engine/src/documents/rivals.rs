@@ -1,6 +1,6 @@
 //! Lists the conflicts of a document place by place, for programs, and ends one of them.
 
-use cs_crdt::{Conflict, Document, EditError, Path, Transaction, Value};
+use cs_crdt::{Conflict, Document, EditError, Transaction, Value};
 use cs_folder::RelPath;
 
 use crate::base::context::Context;
@@ -74,11 +74,6 @@ impl Dispute {
     /// Keeps the value with this index.
     pub(crate) fn choose(&self, tx: &mut Transaction<'_>, index: usize) -> Result<(), EditError> {
         match self {
-            // The document must not become one whole value.
-            Self::Values(Conflict { path, candidates }) if *path == Path::root() => {
-                tx.resolve(path, &candidates[0])?;
-                tx.merge(path, &candidates[index].value)
-            }
             Self::Values(Conflict { path, candidates }) => tx.resolve(path, &candidates[index]),
             Self::Removal(edit, _) if index == 0 => tx.remove(&edit.path),
             Self::Removal(_, record) => record.as_ref().ok_or(EditError::NotFound)?.restore(tx),

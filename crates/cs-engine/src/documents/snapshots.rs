@@ -25,8 +25,6 @@ const SNAPSHOT: &[u8] = b"snapshot/";
 /// A document at an earlier version, and the changes since then.
 pub(crate) struct History {
     pub(crate) start: Document,
-    /// The newest changes that `start` has.
-    pub(crate) heads: Vec<OpId>,
     /// All changes that `start` lacks, each after those that it names.
     pub(crate) changes: Vec<Signed<Operation>>,
 }
@@ -119,15 +117,11 @@ impl Documents {
                 // Only an attempt shows whether a change needs something that the snapshot forgot.
                 catch_up(replica, snapshot.open(cx)?, &changes)?;
             }
-            Some(History { start: snapshot.open(cx)?, heads: snapshot.heads, changes })
+            Some(History { start: snapshot.open(cx)?, changes })
         };
         match from_snapshot() {
             Some(history) => Ok(history),
-            None => Ok(History {
-                start: blank(cx),
-                heads: Vec::new(),
-                changes: self.document_changes(cx, replica, path)?,
-            }),
+            None => Ok(History { start: blank(cx), changes: self.document_changes(cx, replica, path)? }),
         }
     }
 

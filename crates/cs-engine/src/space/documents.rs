@@ -12,7 +12,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::text::show;
 use crate::documents::projection::text;
-use crate::documents::{Unsigned, hidden_edits, sides};
+use crate::documents::{Unsigned, hidden_edits, sides, write_difference};
 use crate::files::merging::beside::{Naming, beside};
 use crate::files::merging::renamed::departed;
 use crate::files::merging::rules::Rule;
@@ -41,8 +41,8 @@ impl Space {
         write(self, cx, path, (typed, value), |_| Ok(()))
     }
 
-    /// Applies an edit of an earlier version, given as the old value and the new one. Returns
-    /// `false` if that changes nothing.
+    /// Applies an edit of an earlier version, given as the old value and the new one. It is concurrent with
+    /// all changes that the old value lacks. Returns `false` if it changes nothing.
     pub(crate) fn put_since(
         &mut self,
         cx: &mut Context,
@@ -50,10 +50,21 @@ impl Space {
         since: &BTreeSet<OpId>,
         (typed, base, value): (Option<&Typed>, &Json, &Json),
     ) -> Result<bool, Fault> {
-        let (may_sign, schema) = (self.may_sign(cx), typed.map(Typed::schema).unwrap_or_default());
-        let values = (&schema, base, value);
-        let unsigned = self.documents.edit_since(cx, &self.replica, may_sign, path, since, values)?;
-        self.store_edit(cx, path, unsigned.by(typed))
+        if base == value {
+            return Ok(false);
+        }
+        if !self.may_sign(cx) && self.documents.follows_own_edits(cx, &self.replica, path, since, base)? {
+            let value = Some(value.clone());
+            let edit =
+                Edit::Document { path: path.clone(), base: base.clone(), value, typed: typed.cloned() };
+            let deps = since.iter().copied().collect();
+            return self.store_edit(cx, path, Unsigned::Draft { edit: Box::new(edit), deps });
+        }
+        programs::fix_drafts(self, cx, path)?;
+        let (mut document, heads) = self.documents.base_of(cx, &self.replica, path, since, base)?;
+        let schema = typed.map(Typed::schema).unwrap_or_default();
+        let changes = write_difference(&mut document, cx.edit_ms(), &schema, base, value)?;
+        self.store_edit(cx, path, Unsigned::of(changes, heads))
     }
 
     /// Deletes a document. A concurrent edit on another device keeps the document. Returns `false`
@@ -160,7 +171,7 @@ impl Space {
             let readable = naming.readable(cx, path, origin, |it| super::merge::is_unused(self, it));
             self.put(cx, &readable.map_or_else(|| beside(path, &other.id), Ok)?, &other.value)?;
         }
-        self.edit(cx, path, "", |tx, _| side.decide(tx))?;
+        programs::decide(self, cx, path, |tx| side.decide(tx))?;
         Ok(device(cx, &side.version.author))
     }
 
@@ -178,7 +189,7 @@ impl Space {
             Problem::new(ProblemCode::Usage, message, "Decide it again.")
         };
         let value = text::read(text).map_err(|why| refused(&why))?;
-        if seen.is_some_and(|seen| seen != [self.documents.version_now(&self.replica, path).to_string()]) {
+        if seen.is_some_and(|seen| seen != [self.documents.version_shown(&self.replica, path).to_string()]) {
             return Err(refused("it has changed in the meantime"));
         }
         self.projection.check_size(cx, &self.replica, &mut self.documents, path, "", &value)?;

@@ -1,7 +1,6 @@
 //! Stores the edits of programs, and keeps them through renames and replaced variants (NODE-147).
 
-use std::collections::BTreeSet;
-
+use cs_crdt::{Document, EditError, Json, Kind, Path, Transaction};
 use cs_folder::RelPath;
 use cs_identity::{OpId, Rights};
 
@@ -11,11 +10,12 @@ use crate::base::text::show;
 use crate::documents::editor::Editor;
 use crate::documents::renames::{self, Strays};
 use crate::documents::version::Version;
-use crate::documents::{Unsigned, next_clock, write_draft};
+use crate::documents::{Unsigned, next_clock, whole, write_difference, write_draft};
 use crate::replica::Body;
 use crate::replica::body::KIND_JSON;
 use crate::replica::drafts::Edit;
 use crate::replica::keys::document_id;
+use crate::replica::typed::Typed;
 use crate::space::Space;
 
 /// Returns a document for a program.
@@ -67,19 +67,38 @@ pub(crate) fn fix_drafts(space: &mut Space, cx: &mut Context, path: &RelPath) ->
     Ok(())
 }
 
-/// Stores the edit from one value to another as changes. It had seen `deps`, and all edits of this device.
+/// Stores a draft that is a value as changes. It had seen `deps`.
 pub(super) fn draft_as_changes(
     space: &mut Space,
     cx: &mut Context,
     edit: &Edit,
     deps: &[OpId],
 ) -> Result<bool, Fault> {
-    let (path, replica) = (edit.path(), &space.replica);
-    let drafts = space.documents.heads(path).into_iter().filter(|head| replica.drafts.get(head).is_some());
-    let signed = deps.iter().copied().chain(own_end(space, cx, path)?).filter(|id| cx.store.has(id));
-    let version = Version { heads: signed.chain(drafts).collect(), hidden: BTreeSet::new() };
-    let mut document = space.documents.replica_at(cx, replica, path, &version)?;
+    let Edit::Document { path, base, .. } = edit else { return Ok(false) };
+    let since = deps.iter().copied().collect();
+    let (mut document, heads) = space.documents.base_of(cx, &space.replica, path, &since, base)?;
     let changes = write_draft(&mut document, cx.edit_ms(), edit)?;
+    space.store_edit(cx, path, Unsigned::of(changes, heads))
+}
+
+/// Applies the edit that turned a version into `value`, concurrently with all later changes. A program that has
+/// added its defaults to the version gives that as `seen`. Returns `false` if the edit changes nothing.
+pub(crate) fn put_at(
+    space: &mut Space,
+    cx: &mut Context,
+    path: &RelPath,
+    version: Version,
+    (typed, seen, value): (Option<&Typed>, Option<Json>, &Json),
+) -> Result<bool, Fault> {
+    let is_newest = version == space.documents.version_shown(&space.replica, path);
+    if is_newest && (seen.is_none() || seen == space.documents.value(cx, &space.replica, path)?) {
+        // The old version need not be rebuilt.
+        return space.put_as(cx, path, typed, value);
+    }
+    let mut document = space.documents.replica_at(cx, &space.replica, path, &version)?;
+    let seen = seen.unwrap_or_else(|| whole(&document));
+    let schema = typed.map(Typed::schema).unwrap_or_default();
+    let changes = write_difference(&mut document, cx.edit_ms(), &schema, &seen, value)?;
     space.store_edit(cx, path, Unsigned::of(changes, version.heads))
 }
 
@@ -109,6 +128,28 @@ pub(super) fn separate_mixed(space: &mut Space, cx: &mut Context, path: &RelPath
     let sides: Vec<_> = heads.into_iter().map(side).collect::<Result<_, _>>()?;
     editor(space, cx, path)?.watch(cx)?;
     space.edit(cx, path, "", |tx, _| places.iter().try_for_each(|place| tx.separate(place, &sides))).map(drop)
+}
+
+/// Ends conflicts of a document. If a whole value wins at the root, as after a rename, it gets the kinds of the loser.
+pub(crate) fn decide(
+    space: &mut Space,
+    cx: &mut Context,
+    path: &RelPath,
+    decision: impl FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
+) -> Result<bool, Fault> {
+    let has_parts = |document: &Document| matches!(document.kind(Path::root()), Some(Kind::Map | Kind::List));
+    let before = space.documents.document(cx, &space.replica, path)?;
+    let kinds = has_parts(before).then(|| before.kinds());
+    let changed = space.edit(cx, path, "", |tx, _| decision(tx))?;
+    let after = space.documents.document(cx, &space.replica, path)?;
+    let Some(kinds) = kinds.filter(|_| !has_parts(after)) else { return Ok(changed) };
+    let value = whole(after);
+    space.edit(cx, path, "", |tx, root| {
+        tx.remove(&root)?;
+        tx.follow(&kinds).merge_from(root, &value)?;
+        // Another device may decide the same at the same time.
+        tx.mark_as_copy()
+    })
 }
 
 /// Renames a document, and notes that for devices that edit it at the same time.

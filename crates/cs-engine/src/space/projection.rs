@@ -168,10 +168,7 @@ impl Space {
                 self.put_as(cx, path, kinds.as_ref(), &value).map(drop)
             }
             Update::PutSince { since, base, value } => {
-                match self.documents.edit_beside_own(cx, &self.replica, path, &since, (&base, &value))? {
-                    Some(unsigned) => self.store_edit(cx, path, unsigned).map(drop),
-                    None => self.put_since(cx, path, &since, (None, &base, &value)).map(drop),
-                }
+                self.put_since(cx, path, &since, (None, &base, &value)).map(drop)
             }
             Update::DeleteIf(seen) => {
                 let now = self.documents.value(cx, &self.replica, path)?;

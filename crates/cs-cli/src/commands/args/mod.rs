@@ -163,8 +163,7 @@ pub(crate) enum Command {
         /// The value, or `-` to read it from standard input
         #[arg(value_name = "JSON", allow_hyphen_values = true)]
         value: String,
-        /// The version that you edited: the field `at` of `get --json`. Later changes by others
-        /// stay
+        /// The version that you edited: the field `at` of `get --json`. Later changes stay
         #[arg(long, value_name = "VERSION")]
         base: Option<String>,
         /// Write many documents: PATH is a directory, and JSON is an object with a value for each name

@@ -1,7 +1,6 @@
 //! The calls of applications that write typed documents, and show their users in them.
 
-use cs_crdt::{Json, Schema};
-use cs_folder::RelPath;
+use cs_crdt::Schema;
 use cs_proto::api::{Problem, ProblemCode, Reply, Response, Show, ShowStep, Write};
 use serde_json::Value;
 
@@ -12,9 +11,9 @@ use crate::base::ports::CommandId;
 use crate::documents::presence::Presences;
 use crate::documents::projection::text;
 use crate::files::merging::questions::{Ask, Change};
-use crate::node::commands::documents::{ask_json, finish_writing, is_file, version_named};
+use crate::node::commands::documents::{ask_json, finish_writing, is_file, version_to_edit};
 use crate::replica::typed::Typed;
-use crate::space::Space;
+use crate::space::programs;
 use crate::space::spaces::Spaces;
 
 /// Answers [`Write`]. `None` means that the answer follows, once a file is read.
@@ -45,33 +44,11 @@ pub(super) fn write(
         None => space.put_as(cx, &path, Some(&typed), &value),
         Some(base) => {
             let seen = asked.base_value.as_ref().map(text::compact).transpose()?;
-            write_since(cx, space, &path, (&base, seen), (&typed, &value))?
+            let version = version_to_edit(cx, space, &path, &base)?;
+            programs::put_at(space, cx, &path, version, (Some(&typed), seen, &value))
         }
     };
     finish_writing(cx, space, &path, is_new, changed).map(|reply| Some(reply.into()))
-}
-
-/// Applies the edit of a version. Fails if there is no such version, and otherwise returns the result
-/// of the edit.
-fn write_since(
-    cx: &mut Context,
-    space: &mut Space,
-    path: &RelPath,
-    (base, seen): (&str, Option<Json>),
-    (typed, value): (&Typed, &Json),
-) -> Result<Result<bool, Fault>, Problem> {
-    let version = space.documents.version_now(&space.replica, path);
-    let is_newest = version.to_string() == base;
-    let is_shown = match &seen {
-        Some(_) => is_newest && space.documents.value(cx, &space.replica, path)? == seen,
-        None => space.documents.is_at_version(&space.replica, path, base),
-    };
-    if is_shown {
-        return Ok(space.put_as(cx, path, Some(typed), value));
-    }
-    let version = if is_newest { version } else { version_named(cx, space, path, base)? };
-    let seen = seen.map_or_else(|| space.documents.value_at(cx, &space.replica, path, &version), Ok)?;
-    Ok(space.put_since(cx, path, &version.heads, (Some(typed), &seen, value)))
 }
 
 fn schema_of(json: Option<&Value>) -> Result<Schema, Problem> {

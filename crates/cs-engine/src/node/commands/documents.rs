@@ -20,8 +20,8 @@ use crate::documents::version::Version;
 use crate::documents::whole;
 use crate::files::merging::questions::{Ask, Change};
 use crate::files::merging::{Question, View};
-use crate::space::Space;
 use crate::space::spaces::Spaces;
+use crate::space::{Space, programs};
 
 /// A reply, which has the value of a document as text.
 type Replied = Result<WithText<Reply>, Problem>;
@@ -174,7 +174,7 @@ pub(super) fn ask_json(
 }
 
 fn read(
-    cx: &Context,
+    cx: &mut Context,
     spaces: &mut Spaces,
     id: SpaceId,
     rel: &RelPath,
@@ -182,6 +182,10 @@ fn read(
     with_version: bool,
 ) -> Replied {
     let space = spaces.get_mut(&id).expect("it was located");
+    if with_version {
+        // Only changes have names. A device that may no longer write still reads its drafts.
+        let _ = programs::fix_drafts(space, cx, rel);
+    }
     let (version, document) = readable(cx, space, rel)?;
     let (at, value, text) = (version.to_string(), Value::Null, whole(&document).into());
     let conflicts = document.conflicts().iter().map(|conflict| conflict.path.to_string()).collect();
@@ -192,7 +196,7 @@ fn read(
     Ok(WithText::new(reply, Some(text)))
 }
 
-/// Returns a document as readers see it, with its signed version.
+/// Returns a document as readers see it, with its version.
 pub(super) fn readable<'a>(
     cx: &Context,
     space: &'a mut Space,
@@ -212,7 +216,7 @@ pub(super) fn readable<'a>(
             "Try again when its device is connected. `cosync restore` undoes the edit.",
         ));
     }
-    let mut version = space.documents.version_now(&space.replica, rel);
+    let mut version = space.documents.version_shown(&space.replica, rel);
     let document = if space.documents.is_half_deleted(rel) && space.replica.drafts.last_of(rel).is_none() {
         // The deletion has left only the edited values. Their author will write the rest again.
         version.heads = space.documents.entry(rel).into_iter().flat_map(Entry::edits).collect();
@@ -241,12 +245,9 @@ fn change_document(
     let changed = match &base {
         None if place.is_empty() => space.put(cx, rel, &value),
         None => space.edit(cx, rel, &place, |tx, place| tx.merge_from(place, &value)),
-        // Nothing has changed since that version, so the old version need not be rebuilt.
-        Some(base) if space.documents.is_at_version(&space.replica, rel, base) => space.put(cx, rel, &value),
         Some(base) => {
-            let base = version_named(cx, space, rel, base)?;
-            let then = space.documents.value_at(cx, &space.replica, rel, &base);
-            then.and_then(|then| space.put_since(cx, rel, &base.heads, (None, &then, &value)))
+            let version = version_to_edit(cx, space, rel, base)?;
+            programs::put_at(space, cx, rel, version, (None, None, &value))
         }
     };
     drop(value);
@@ -273,13 +274,16 @@ pub(super) fn finish_writing(
     }
 }
 
-pub(super) fn version_named(
-    cx: &Context,
-    space: &Space,
+/// Returns the version with this name. Afterwards, all drafts of the document are changes.
+pub(super) fn version_to_edit(
+    cx: &mut Context,
+    space: &mut Space,
     path: &RelPath,
     name: &str,
 ) -> Result<Version, Problem> {
-    space.documents.document_version(cx, &space.replica, path, name).ok_or_else(|| {
+    programs::fix_drafts(space, cx, path)?;
+    let shown = Some(space.documents.version_shown(&space.replica, path)).filter(|it| it.to_string() == name);
+    shown.or_else(|| space.documents.version_with_drafts(cx, &space.replica, path, name)).ok_or_else(|| {
         not_found(
             format!("`{}` has no version `{name}`.", show(path)),
             "Give what `cosync get --json` calls `at`, or the beginning of an ID that `cosync log PATH` lists.",

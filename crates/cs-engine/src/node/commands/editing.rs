@@ -32,10 +32,8 @@ pub(super) fn value(cx: &mut Context, spaces: &mut Spaces, asked: PlaceQuery) ->
     let space = spaces.get_mut(&id).expect("it was located");
     // A device that may no longer write still reads its drafts.
     let _ = programs::fix_drafts(space, cx, &path);
-    let drafted = space.replica.drafts.last_of(&path).map(|_| space.documents.heads(&path));
     let is_disputed = space.documents.in_conflict.contains(&path);
-    let (mut version, document) = readable(cx, space, &path)?;
-    version.heads = drafted.unwrap_or(version.heads);
+    let (version, document) = readable(cx, space, &path)?;
     let found = document.locate(&asked.place).ok().and_then(|(place, rest)| {
         let value = document.value(&place).or(asked.place.is_empty().then_some(cs_crdt::Value::NULL))?;
         Some((from_document(&value).pointer_mut(rest)?.take(), format!("{place}{rest}")))
@@ -125,7 +123,7 @@ pub(super) fn choose(cx: &mut Context, spaces: &mut Spaces, asked: Choose) -> An
             "List its conflicts again.",
         )
     })?;
-    let changed = space.edit(cx, &path, "", |tx, _| dispute.choose(tx, index));
+    let changed = programs::decide(space, cx, &path, |tx| dispute.choose(tx, index));
     finish_writing(cx, space, &path, false, changed).map(Response::from)
 }
 

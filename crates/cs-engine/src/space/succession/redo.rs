@@ -12,7 +12,6 @@ use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
 use crate::base::context::Context;
-use crate::documents::version::Version;
 use crate::documents::{Documents, whole};
 use crate::replica::drafts::{Draft, Edit};
 use crate::replica::eras::dropped::Dropped;
@@ -97,9 +96,7 @@ fn as_values(cx: &Context, replica: &Replica, documents: &Documents, first: &Dra
     let path = first.path();
     let signed = documents.version_now(replica, path);
     let base = documents.value_at(cx, replica, path, &signed).ok()?;
-    let edited = documents
-        .replica_at(cx, replica, path, &Version { heads: documents.heads(path), ..signed.clone() })
-        .ok()?;
+    let edited = documents.replica_at(cx, replica, path, &documents.version_shown(replica, path)).ok()?;
     let edit = Edit::Document {
         path: path.clone(),
         base,
