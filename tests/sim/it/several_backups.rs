@@ -134,6 +134,23 @@ fn five_samples_of_a_fifth_find_damage_at_any_place() {
 }
 
 #[test]
+fn the_next_check_reports_history_that_was_lost_or_damaged_although_it_is_mended() {
+    let world = &mut with_disk_and_bucket(7617).world;
+    let damaged = |world: &mut World| {
+        let checked = check(world, None, CheckQuery::ALL).checked.into_iter();
+        Vec::from_iter(checked.filter(|it| it.damaged).filter_map(|it| it.name))
+    };
+    for (address, is_lost) in [(DISK, true), (DISK, false), (BUCKET, true), (BUCKET, false)] {
+        assert_eq!(damaged(world), [""; 0]);
+        let objects = &mut world.store(address).objects;
+        objects.retain(|name, _| !(is_lost && name.contains("/log/")));
+        objects.iter_mut().filter(|(name, _)| name.contains("/log/")).for_each(|(_, it)| it.bytes[0] ^= 1);
+        world.run_for(5 * MINUTE).unwrap();
+        assert_eq!(damaged(world), [address]);
+    }
+}
+
+#[test]
 fn a_copy_is_refused_until_it_is_called_a_further_backup() {
     let world = &mut Backup::new(7607, BUCKET, &[]).world;
     *world.store(DISK) = world.store(BUCKET).clone();

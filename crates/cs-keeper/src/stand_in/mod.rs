@@ -101,6 +101,8 @@ pub struct StandIn {
     in_use: BTreeSet<Segment>,
     /// The reviews that are answered when the log is whole again.
     reviewed: Vec<(u64, bool)>,
+    /// Whether a look has found lost or damaged pages since the last review. They may be mended by now.
+    was_damaged: bool,
     /// The free room and the losses in the last offer.
     offered: Option<(u64, u64)>,
     /// The pages that the last look could not read.
@@ -129,6 +131,7 @@ impl StandIn {
             checked: BTreeSet::new(),
             in_use: BTreeSet::new(),
             reviewed: Vec::new(),
+            was_damaged: false,
             offered: None,
             unreadable: 0,
             arrivals: Arrivals::default(),
@@ -446,7 +449,9 @@ impl StandIn {
         let mut notes = look.notes;
         notes.retain(|note| log.keep_note(device, site, note).is_some());
         look.read.iter().for_each(|(id, contents)| log.keep_page(device, site, shelf, *id, contents));
-        log.review(device, site, shelf, &Vec::from_iter(look.read.keys().copied()), look.plan.is_survey);
+        let read = Vec::from_iter(look.read.keys().copied());
+        let has_lost = log.review(device, site, shelf, &read, look.plan.is_survey);
+        self.was_damaged |= has_lost || look.has_damaged_pages;
         self.unreadable = log.count_unreadable(site);
         let listed = condemned(log, site);
         if listed.difference(&shelf.condemned).any(|segment| device.relies_on(segment)) {
@@ -463,7 +468,8 @@ impl StandIn {
             notes = log.notes.values().cloned().collect();
         }
         site.outbox.extend([Output::Summary, Output::Notes(notes)]);
-        self.reviewed.extend(look.plan.reviews.iter().map(|number| (*number, look.has_damaged_pages)));
+        self.reviewed.extend(look.plan.reviews.iter().map(|number| (*number, self.was_damaged)));
+        self.was_damaged &= look.plan.reviews.is_empty();
         self.changed_at = if look.has_new_segments { now } else { self.changed_at };
         self.look_at = now
             + match now.saturating_sub(self.changed_at) {

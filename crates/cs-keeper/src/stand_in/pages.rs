@@ -182,7 +182,7 @@ impl Log {
     }
 
     /// Finds what the pages lack after a look, which has `read` some of them. Unless it was a survey, the
-    /// whole history is compared only if entries may have been lost.
+    /// whole history is compared only if entries may have been lost. Returns whether some were.
     pub(super) fn review(
         &mut self,
         device: &mut dyn Device,
@@ -190,16 +190,15 @@ impl Log {
         shelf: &Shelf,
         read: &[PageId],
         is_survey: bool,
-    ) {
+    ) -> bool {
         let mut ceased = Vec::new();
         for (id, known) in &mut self.pages {
             let counts = !known.is_retired && is_stored(site, id);
             ceased.extend((std::mem::replace(&mut known.counts, counts) && !counts).then_some(*id));
         }
         let new = entries_of(device, site, read.iter().filter(|id| !is_survey && self.counts(id)));
-        if is_survey
-            || entries_of(device, site, ceased.iter()).iter().any(|it| new.binary_search(it).is_err())
-        {
+        let former = entries_of(device, site, ceased.iter());
+        if is_survey || former.iter().any(|it| new.binary_search(it).is_err()) {
             let stored = entries_of(device, site, self.pages.keys().filter(|id| self.counts(id)));
             let lacks = |entry: &(Kind, Id)| stored.binary_search(entry).is_err();
             let notes = self.notes.keys().map(|id| (Kind::Note, *id));
@@ -217,6 +216,7 @@ impl Log {
         if is_survey && site.settings.interest.is_empty() {
             self.find_gaps(device, site);
         }
+        self.unwritten.iter().any(|it| former.binary_search(it).is_ok())
     }
 
     /// Returns the entries that lack a second copy, and get none by a merge since their page must stay.
