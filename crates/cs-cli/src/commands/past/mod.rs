@@ -220,7 +220,8 @@ impl Skipped {
             Problem::new(
                 ProblemCode::Unreachable,
                 what,
-                "No source in reach has intact content. Connect another device or backup, and try again.",
+                "No source in reach has intact content. Unless it was purged, connect another device or backup, \
+                 and try again.",
             )
         } else {
             Problem::new(ProblemCode::Failed, what, "The list gives the reason for each.")
