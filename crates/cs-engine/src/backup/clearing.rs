@@ -411,7 +411,7 @@ impl Work<'_> {
     fn can_refill_absent(&self, cx: &Context) -> bool {
         let Self { view, order, .. } = *self;
         let connected = self.client.roster.connected(view.links);
-        let is_disk = |keeper: &NodeId| view.links[keeper].is_store && !view.links[keeper].is_bucket;
+        let is_disk = |keeper: &NodeId| view.links[keeper].is_disk();
         let is_done = |it: &NodeId| connected.contains(it) || is_cleared(cx, &view.id, &order.id, it);
         !connected.iter().all(is_disk) || view.replica.members.all_keepers().iter().all(is_done)
     }

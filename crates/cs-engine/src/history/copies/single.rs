@@ -142,7 +142,7 @@ impl View<'_> {
 
     /// Whether an unplugged disk lacks what was written at a time, and could get it only from this folder.
     pub(super) fn is_awaited_by_disk(&self, cx: &Context, unix_ms: u64) -> bool {
-        let is_disk = |keeper: &NodeId| self.links[keeper].is_store && !self.links[keeper].is_bucket;
+        let is_disk = |keeper: &NodeId| self.links[keeper].is_disk();
         let lacks = |disk| {
             self.keepers.reports.of(BackupId::Store(disk)).complete_unix_ms < Some(unix_ms.min(cx.unix_ms()))
         };

@@ -196,6 +196,10 @@ impl Link {
         }
     }
 
+    pub(crate) fn is_disk(&self) -> bool {
+        self.is_store && !self.is_bucket
+    }
+
     /// Whether the peer named an ability in its hello.
     pub(crate) fn can(&self, ability: u64) -> bool {
         self.abilities & ability != 0
