@@ -142,11 +142,15 @@ fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
     let dir = part.guest_share.place().and_then(|place| place.dir());
     let mut count = LeftOut::default();
     for (path, node) in part.tree.unsettled() {
-        let Some((path, newest)) = RelPath::under(dir, path.as_bytes()).ok().zip(node.winner()) else {
+        let Some((outside, newest)) = RelPath::under(dir, path.as_bytes()).ok().zip(node.winner()) else {
             break;
         };
-        let is_done = match outer.tree.node(&path) {
-            Some(there) if there.needs_change() => outer.files.leaves_out(&path),
+        let is_done = match outer.tree.node(&outside) {
+            Some(there) if there.needs_change() => outer.files.leaves_out(&outside),
+            // A deleted directory stays while it has files, and only one of the spaces may have restored it.
+            Some(there) if there.is_dir() && node.is_gone() => {
+                part.tree.walk(&path).any(|(_, it)| !it.is_gone())
+            }
             Some(there) => there.winner().is_some_and(|it| is_alike(&it.content, &newest.content)),
             None => node.is_gone(),
         };
