@@ -90,6 +90,20 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
     has_followed
 }
 
+/// Has the creator of a part fetch all of its directory, since a rename can bring freed content there.
+pub(super) fn keep_whole(cx: &mut Context, part: &Space, others: &mut Spaces) {
+    let place = part.guest_share.place().filter(|place| !place.is_adopted && part.ends_at.is_none());
+    let Some((place, dir)) = place.and_then(|place| Some((place, place.dir()?))) else { return };
+    let Some(outer) = others.get_mut(&place.outer).filter(|outer| outer.files.dir.is_some()) else { return };
+    if outer.tree.has(dir) && !outer.tree.selection().keeps_all(dir) {
+        let mut parts = outer.tree.selection().clone();
+        parts.set(dir, true);
+        outer.moved.want(dir);
+        outer.select(cx, parts);
+        outer.keep_settings(cx);
+    }
+}
+
 /// Gives a part the directory that its path has now, since a manager has chosen that.
 pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
     let Some(place) = spaces[&id].guest_share.place() else { return };

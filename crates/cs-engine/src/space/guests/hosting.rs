@@ -38,6 +38,7 @@ impl Hosting {
         for id in parts(spaces) {
             with_others(spaces, id, |part, others| {
                 if directory::follow(cx, part, others) {
+                    directory::keep_whole(cx, part, others);
                     mind_folder(cx, part, others);
                 }
                 filter::pass_on(cx, part, others);
