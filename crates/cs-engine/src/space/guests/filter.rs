@@ -32,6 +32,7 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         return;
     }
     directory::restore_for_guests(cx, spaces, id, event);
+    pass_on_deletion(cx, spaces, id, event);
     let part = &spaces[&id];
     let must_wait = |LocalChange { path, content, .. }: &mut LocalChange| {
         // A repository or database is shared whole.
@@ -63,6 +64,22 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         files.withhold(cx, &path);
         filter.withheld.insert(path);
     }
+}
+
+/// Deletes a file that the outer space has deleted while the folder of the part ignored it. That folder reports
+/// only that it no longer holds the file, and would fetch it again.
+fn pass_on_deletion(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &Event) -> Option<()> {
+    let Event::Applied { path, versions } = event else { return None };
+    let part = spaces.get(&id).filter(|part| versions.is_empty() && !part.guest_share.stands_by())?;
+    let place = part.guest_share.place()?;
+    let outer = spaces.get(&place.outer)?;
+    let there = RelPath::under(place.dir(), path.as_bytes()).ok()?;
+    let node = part.tree.node(path).filter(|it| !it.is_gone() && !it.is_dir() && !it.in_conflict())?;
+    let content = &node.winner()?.content;
+    let is_deleted = outer.tree.node(&there)?.is_gone()
+        && lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_alike(&it.content, content));
+    let replaced = is_deleted.then(|| node.winning())?;
+    spaces.get_mut(&id)?.write(cx, FileVersion::new(path.clone(), Content::Deleted), replaced).ok().map(drop)
 }
 
 /// Returns the versions that a change replaces, if the outer space has it as an undisputed edit.
