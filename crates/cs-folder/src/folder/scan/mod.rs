@@ -572,7 +572,8 @@ impl<F: Vfs> Folder<F> {
             entry.content = self.with_damage(path, &content, &intact);
         }
         if entry.content == content && !is_chosen {
-            entry = Entry { stat: Some(stat), racy, ..entry };
+            let is_confirmed = entry.stat == Some(stat) && is_from_future(&stat, scan.unix_ms);
+            entry = Entry { stat: Some(stat), racy: racy && !is_confirmed, ..entry };
         } else if self.waits_for_answer(path) {
             return Ok(());
         } else if entry.content.same_data(&content) {
@@ -688,6 +689,13 @@ fn keep_meta(content: &mut Content, entry: &Entry, stat: &Stat) {
             *mtime_ns = *known_mtime_ns;
         }
     }
+}
+
+/// Whether a clock that was wrong has given a file its exact times. A second read must then be enough, or the
+/// file would be read again, and its damage taken for an edit, until that time has come.
+fn is_from_future(stat: &Stat, unix_ms: u64) -> bool {
+    const AHEAD_MS: u64 = 10_000;
+    stat.mtime_ns % 1_000_000_000 != 0 && is_racy(stat, unix_ms.saturating_add(AHEAD_MS))
 }
 
 /// Returns whether another edit could leave the times as they are. The clock of a file system
