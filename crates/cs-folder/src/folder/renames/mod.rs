@@ -241,8 +241,12 @@ pub(crate) fn has_other_entries(vfs: &impl Vfs, dir: &RelPath, listing: &Listing
     if has_inodes || listing.found.is_empty() || vfs.created_ns(dir).is_some() {
         return false;
     }
-    let is_renamed = vfs.times_of_dir(dir).is_some_and(|(written_ns, changed_ns)| changed_ns > written_ns);
-    is_discontinued(listing, is_renamed)
+    is_discontinued(listing, was_renamed_last(vfs, dir))
+}
+
+/// Whether a directory was renamed, or got other permissions, after the last change of its entries.
+pub(crate) fn was_renamed_last(vfs: &impl Vfs, dir: &RelPath) -> bool {
+    vfs.times_of_dir(dir).is_some_and(|(written_ns, changed_ns)| changed_ns > written_ns)
 }
 
 /// Whether a directory has lost a name and kept nothing. If it was renamed last, less is enough.
