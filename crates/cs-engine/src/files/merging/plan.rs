@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{ChunkKey, Content, RelPath};
+use cs_folder::{ChunkKey, ChunkList, Content, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
@@ -109,7 +109,7 @@ fn keeps_most_lines(base: &[u8], side: &[u8]) -> bool {
 }
 
 fn is_mergeable(content: &Content) -> bool {
-    matches!(content, Content::File { size, .. } if *size <= MAX_BYTES)
+    matches!(content, Content::File { size, chunks: ChunkList::Inline(_), .. } if *size <= MAX_BYTES)
 }
 
 impl View<'_> {

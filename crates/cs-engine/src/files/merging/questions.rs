@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use cs_crdt::three_way;
-use cs_folder::{ChunkId, ChunkRef, Content, RelPath};
+use cs_folder::{ChunkId, ChunkList, ChunkRef, Content, RelPath};
 use cs_identity::OpId;
 use cs_merge::json;
 use cs_proto::api::{
@@ -303,7 +303,9 @@ fn readable(path: &RelPath, head: &Head) -> Result<(OpId, Content), Problem> {
     let usage = |message, hint| Err(Problem::new(ProblemCode::Usage, message, hint));
     let path = show(path);
     match &head.content {
-        Content::File { size, .. } if *size <= MAX_BYTES => Ok((head.id, head.content.clone())),
+        Content::File { size, chunks: ChunkList::Inline(_), .. } if *size <= MAX_BYTES => {
+            Ok((head.id, head.content.clone()))
+        }
         Content::File { .. } => usage(
             format!("`{path}` is larger than 4 MiB."),
             "Open it in the folder; `cosync restore` brings an old version back.",
