@@ -35,7 +35,7 @@ pub(crate) enum Fault {
     #[error("the document has no such place")]
     NoPlace,
     #[error(
-        "the state directory was restored or copied, and may lack changes that this device made to members"
+        "the state directory was restored, copied or salvaged, and may lack changes that this device made to members"
     )]
     Restored,
 }

@@ -200,6 +200,9 @@ impl Node {
             stopped: false,
         };
         settings::load_spaces(&mut node.cx, &mut node.spaces);
+        if lost_statements && !node.discovery.remembered(&node.cx).is_empty() {
+            restored::note_salvage(&mut node.cx, &mut node.spaces);
+        }
         node.limits.renew(&mut node.cx, &mut node.spaces);
         node.announce_codes();
         node.after();

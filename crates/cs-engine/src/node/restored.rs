@@ -22,6 +22,12 @@ pub(crate) fn check_stamp(cx: &mut Context, spaces: &mut Spaces, found: &[u8]) {
     }
 }
 
+/// Treats a salvaged store as a restored one. Even a space that seems to have no other member may have lost
+/// the statement that admitted one.
+pub(crate) fn note_salvage(cx: &mut Context, spaces: &mut Spaces) {
+    spaces.values_mut().for_each(|space| space.set_restored(cx, true));
+}
+
 /// Renews the stamp and stores it at once, or the next start would take the directory for a
 /// copy. So the stamp stays as it is while the store cannot be written.
 pub(crate) fn keep_stamp(cx: &mut Context, renew: impl FnOnce() -> Vec<u8>) {
