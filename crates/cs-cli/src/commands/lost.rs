@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::client::locate::{Effect, Subject, locate};
 use crate::commands::args::{self, EndAccess, Revoke};
 use crate::commands::copies::{Haste, check_copies};
-use crate::commands::{offers, succession};
+use crate::commands::{offers, own, succession};
 use crate::text::input;
 use crate::text::words::{safe, short};
 
@@ -38,12 +38,9 @@ pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem
     }
     ending.run(&report, admitted).await?;
     if is_lost_own {
-        for node in
-            std::mem::take(&mut ending.ended).into_iter().filter(|it| is_own(it) && *it != report.node)
-        {
-            ending.disown(node).await;
-        }
-        ending.disown(report.node.clone()).await;
+        let admitted =
+            std::mem::take(&mut ending.ended).into_iter().filter(|it| is_own(it) && *it != report.node);
+        ending.disown(Vec::from_iter(admitted.chain([report.node.clone()]))).await;
     }
     let others = everywhere.iter().flat_map(|it| &it.spaces).filter(|it| !report.spaces.contains(it));
     let others = Vec::from_iter(others.map(|it| format!("`{}`", it.space))).join(", ");
@@ -96,6 +93,11 @@ pub(crate) async fn succeed(client: &Client, asked: args::Succeed) -> Result<(),
     }
     for (device, it) in managed {
         ending.end(Some(it.space.clone()), &device.node).await;
+    }
+    let own = own_devices(client).await.unwrap_or_default();
+    let shut_out = lost.iter().map(|it| it.node.clone()).filter(|node| own.iter().any(|it| it.node == *node));
+    if ending.failure.is_none() {
+        ending.disown(shut_out.collect()).await;
     }
     ending.said.extend(succession::next_steps(&ending.taken));
     ending.said.extend(foreign.iter().map(|(device, it)| {
@@ -153,12 +155,15 @@ async fn offer(client: &Client, reply: Reply, report: &AccessReport, end: EndAcc
     let has = format!("{} still has access to {}.", report.name, names.join(", "));
     if names.is_empty() || end.revoke || input::confirm(&format!("{} End it?", safe(&has))) == Some(true) {
         let declined = ending.run(report, end.admitted).await.err();
+        if declined.is_none() && (end.revoke || !names.is_empty()) {
+            ending.said.extend(own::report_loss(&client.line(), &report.node).await);
+        }
         ending.failure = ending.failure.or(declined);
     } else {
         ending.said.push(format!("{has} `cosync revoke {} --all-spaces` ends it.", short(&report.node)));
         ending.said.extend(remaining(report, &report.admitted.iter().collect::<Vec<_>>(), true));
     }
-    ending.said.push("Nothing was changed in spaces that this device does not have.".to_owned());
+    ending.said.push("This device has changed nothing in spaces that it does not have.".to_owned());
     ending.print(unprinted)?;
     ending.failure.map_or(Ok(()), Err)
 }
@@ -224,7 +229,7 @@ impl<'a> Ending<'a> {
             let others = servers.iter().filter(|it| it.node != report.node && !report.spaces.is_empty());
             self.said.extend(others.map(|server| {
                 format!(
-                    "If it has the line of your server {}, it can still store its own spaces there. \
+                    "If it has the token of your server {}, it can still store its own spaces there. \
                      `cosync serve --new-line` on the server ends that.",
                     server.name
                 )
@@ -246,12 +251,17 @@ impl<'a> Ending<'a> {
         true
     }
 
-    /// Takes a device off the list of the user's own.
-    async fn disown(&mut self, node: String) {
-        match self.client.ask(Request::DeviceRemove { node }).await {
-            Ok(Reply::Done { message }) => self.said.push(message),
-            other => self.failure = self.failure.take().or(other.err()),
+    /// Takes devices off the list of the user's own, and lets the remaining ones revoke them too.
+    async fn disown(&mut self, nodes: Vec<String>) {
+        let mut remaining = None;
+        for node in nodes {
+            match self.client.ask(Request::DeviceRemove { node: node.clone() }).await {
+                Ok(Reply::Done { message }) => self.said.push(message),
+                other => self.failure = self.failure.take().or(other.err()),
+            }
+            remaining = own::report_loss(&self.client.line(), &node).await;
         }
+        self.said.extend(remaining);
     }
 
     /// Does the same for the root of a space, which only a succession shuts out.

@@ -42,6 +42,25 @@ pub(super) async fn mark(line: &Node, invited: &Invited) -> Result<(), Problem> 
     line.query(build!(OwnQuery { invitation: Some(invited.invitation.clone()) })).await.map(drop)
 }
 
+/// Lets an own device that types a code get the rights of its offer instead.
+pub(super) async fn mark_as_plain(line: &Node, invited: &Invited) -> Result<(), Problem> {
+    line.query(build!(OwnQuery { plain_invitation: Some(invited.invitation.clone()) })).await.map(drop)
+}
+
+/// Lets the user's other devices revoke an own device too. Returns a line that names them.
+pub(super) async fn report_loss(line: &Node, device: &str) -> Option<String> {
+    // An older node cannot do that.
+    let left = line.query(build!(OwnQuery { lost: Some(device.to_owned()) })).await.ok()?.devices;
+    let names = Vec::from_iter(left.iter().map(|it| format!("{} ({})", it.name, short(&it.node))));
+    (!names.is_empty()).then(|| {
+        format!(
+            "Your other devices revoke it in their other folders when they hear of this: {}. They get your later \
+             folders, so revoke each one that you do not know.",
+            names.join(", ")
+        )
+    })
+}
+
 /// Notes that a known device is the user's own.
 pub(super) async fn claim(line: &Node, device: &str) -> Result<OwnDevices, Problem> {
     line.query(build!(OwnQuery { device: Some(device.to_owned()) })).await

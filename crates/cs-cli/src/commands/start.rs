@@ -76,10 +76,10 @@ async fn share_folder(
     let known = own::list(line).await;
     let strangers =
         Vec::from_iter(recipients.iter().filter(|to| !to.is_keeper && !own::has(&known, &to.node)));
-    // A user who has several devices already needs no code for them.
-    let is_open = if recipients.is_empty() { known.devices.is_empty() } else { !strangers.is_empty() };
+    // Own devices get an offer. So once the user has some, a code is for somebody else, and nothing is asked.
+    let may_ask = if recipients.is_empty() { known.devices.is_empty() } else { !strangers.is_empty() };
     let is_own =
-        share.access.own || is_open && share.access.chosen().is_none() && own::ask(client, &strangers).await;
+        share.access.own || may_ask && share.access.chosen().is_none() && own::ask(client, &strangers).await;
     for device in strangers.iter().filter(|_| is_own) {
         own::claim(line, &device.node).await?;
     }
@@ -113,6 +113,8 @@ async fn share_folder(
     if recipients.is_empty() {
         if is_own {
             own::mark(line, invited).await?;
+        } else if share.access.chosen().is_none() && !known.devices.is_empty() {
+            own::mark_as_plain(line, invited).await?;
         }
         return invited::print(client, line, &reply, &head, (1, share.qr)).await;
     }

@@ -63,9 +63,12 @@ fn no_backup(Node { cx, spaces, .. }: &Node, space: &Space) -> Option<Condition>
 /// Returns the conditions that belong to no single space.
 pub(crate) fn of_device(node: &Node) -> Vec<Condition> {
     let mut all = succession::left_open(&node.cx, &node.spaces);
+    let mut lost = introductions::shutting_out::conditions(&node.cx, &node.spaces);
+    lost.retain(|it| all.iter().all(|other| other.subject != it.subject));
+    all.extend(lost);
     if node.is_disk_full {
         let full = Condition::new(Kind::StateDiskFull, Kind::StateDiskFull.summary())
-            .with_remedy("Make room on its disk. Changes wait until they can be written.");
+            .with_remedy("Free space on its disk. Changes wait until they can be written.");
         all.push(build!(Condition { name: "disk".to_owned(), ..full }));
     }
     for (device, warning) in node.claims.warnings() {

@@ -518,6 +518,7 @@ impl Node {
         }
         self.stop_if_broken();
         self.run_deferred();
+        introductions::shutting_out::revoke_due(self);
         if !self.cx.is_reader && self.hosting.tend(&mut self.cx, &mut self.spaces) {
             self.spaces_changed();
         }
@@ -537,9 +538,7 @@ impl Node {
         if statements != self.statements_seen {
             self.statements_seen = statements;
             vouching::keep_suggested_names(&mut self.cx, &self.spaces);
-            // A revoked device must not come back by an offer that it has got before (NODE-92).
-            let is_member = |id: &NodeId| self.spaces.values().any(|it| it.replica.members.is_member(id));
-            self.invitations.withdraw_offers(&mut self.cx, |_, to| !is_member(to));
+            introductions::shutting_out::end_offers(self);
             self.health_totals.place_soon(self.cx.now);
             let me = self.cx.me;
             let circle = |space: &Space| -> BTreeSet<NodeId> {
@@ -693,7 +692,9 @@ impl From<Fault> for Problem {
             Fault::TooLarge => (ProblemCode::Usage, "Split it, or shorten its path."),
             Fault::Limit(limit) => (ProblemCode::Usage, limit.advice()),
             Fault::NoPlace => (ProblemCode::NotFound, "`cosync get` shows the document; lists count from 0."),
-            Fault::Disk => (ProblemCode::Disk, "Make room on the disk of the state directory and try again."),
+            Fault::Disk => {
+                (ProblemCode::Disk, "Free space on the disk of the state directory and try again.")
+            }
             _ => (ProblemCode::Failed, "`cosync doctor` says more."),
         };
         let message = match fault {

@@ -542,9 +542,7 @@ impl Node {
         };
         // A keeper does not learn the name of the space.
         let name = invitation.access().map_or_else(String::new, |_| self.spaces[&invited].name.clone());
-        if invitation.is_for_own_device() {
-            introductions::own::before_welcome(self, &peer);
-        }
+        introductions::own::before_welcome(self, &peer, &invitation);
         self.invitations.use_up(&mut self.cx, invitation, peer);
         self.invitations.withdraw_offers(&mut self.cx, |space, to| (space, *to) == (invited, peer));
         vouching::note_code(&mut self.cx, &id, &peer, vouching::Code::Given);

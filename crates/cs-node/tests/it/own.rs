@@ -75,6 +75,19 @@ fn three_folders_and_a_disk_take_one_code_and_one_revoke_ends_all() {
 }
 
 #[test]
+fn a_code_with_chosen_rights_gives_those_also_to_an_own_device() {
+    let lab = Lab::new();
+    let [laptop, desktop] = ["laptop", "desktop"].map(|name| lab.node(name));
+    laptop.share(&lab.folder("notes", &[]), &[]);
+    laptop.share(&lab.folder("music", &[]), &[]);
+    pair(&lab, &laptop, &desktop, "notes-2");
+    until_offer(&desktop, "music");
+    desktop.join(&laptop.json(&["invite", "-s", "music", "--write"])["invitation"], &lab.path("music-2"));
+    assert_eq!(desktop.json(&["status", "-s", "music"])["spaces"][0]["access"], "write");
+    assert!(laptop.json(&["status"])["offered"].as_array().is_none_or(Vec::is_empty));
+}
+
+#[test]
 fn an_answer_on_one_device_alone_changes_nothing() {
     let lab = Lab::new();
     let [laptop, desktop] = ["laptop", "desktop"].map(|name| lab.node(name));
@@ -118,9 +131,15 @@ fn any_own_device_adds_another_uses_the_server_and_shuts_out_the_first() {
     desktop.share(&lab.folder("work", &[("x", "work")]), &[]);
     until("both folders on the server", || server.json(&["status"])["spaces"].get(1).map(drop));
     accept(&lab, &nas, "work");
+    nas.share(&lab.folder("films", &[("x", "films")]), &[]);
+    accept(&lab, &laptop, "films");
 
     laptop.json(&["down"]);
-    desktop.json(&["revoke", &id(&laptop), "--yes"]);
+    let said = desktop.json(&["revoke", &id(&laptop), "--yes"]);
+    assert!(said["message"].as_str().unwrap().contains(&id(&nas)[..10]), "{said}");
+    until("the end of a folder that the desktop lacks", || {
+        (!has_member(&nas, "films", &laptop)).then_some(())
+    });
     assert!(!has_member(&desktop, "notes", &laptop));
     until_own(&nas, &[&desktop, &nas]);
     assert_eq!(nas.json(&["device", "list"])["is_frozen"], false);

@@ -83,7 +83,10 @@ impl Call {
             Create(asked) => Demands { paths: &asked.only, ..write },
             Show(asked) => Demands { cursors: &asked.cursors, ..write },
             Uses(query) => Demands { writes: query.invitation.is_some(), ..read },
-            Own(query) => Demands { writes: query.device.is_some() || query.invitation.is_some(), ..read },
+            Own(query) => {
+                let changes = [&query.device, &query.invitation, &query.plain_invitation, &query.lost];
+                Demands { writes: changes.iter().any(|it| it.is_some()), ..read }
+            }
             Withheld(query) => Demands { writes: query.action != WithheldAction::List, ..read },
             Overwrites(query) => Demands { writes: query.accept, ..read },
             Follow(asked) => Demands { writes: asked.code.is_some(), ..read },

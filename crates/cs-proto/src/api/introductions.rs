@@ -95,6 +95,11 @@ pub struct OwnQuery {
     pub device: Option<String>,
     /// An open invitation with the right to manage. The user calls the device that redeems it their own.
     pub invitation: Option<String>,
+    /// An open invitation whose rights the user has not chosen. A device that has an offer of its space gets the
+    /// rights of that offer.
+    pub plain_invitation: Option<String>,
+    /// The ID of an own device that the user has revoked. The user's other devices then revoke it too.
+    pub lost: Option<String>,
     /// Limits [`OwnDevices::asking`] to those that have invited this device to this space.
     pub space: Option<String>,
 }

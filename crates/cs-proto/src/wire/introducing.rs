@@ -84,6 +84,14 @@ pub struct Owning {
     /// The servers that get each new folder.
     #[n(5)]
     pub servers: Vec<Place>,
+    /// For each own device that was ever revoked, how often the user has revoked it or admitted it again.
+    #[n(6)]
+    pub losses: Vec<(Key32, u64)>,
+}
+
+impl Owning {
+    /// Most entries in [`Self::losses`].
+    pub const MAX_LOSSES: usize = 1024;
 }
 
 /// The statement that another device belongs to the sender's user.
@@ -154,7 +162,9 @@ impl Introducing {
         match self {
             Self::Places(all) => are_few(all),
             Self::Own(own) => {
-                are_few(&own.servers) && own.added.len().max(own.removed.len()) <= MAX_INTRODUCED
+                are_few(&own.servers)
+                    && own.added.len().max(own.removed.len()) <= MAX_INTRODUCED
+                    && own.losses.len() <= Owning::MAX_LOSSES
             }
             Self::Offers(all) => all.len() <= MAX_INTRODUCED && all.iter().all(is_short),
             _ => true,

@@ -25,7 +25,7 @@ mod past;
 mod places;
 mod policy;
 mod purging;
-mod revoking;
+pub(crate) mod revoking;
 pub(crate) mod sharing;
 mod succession;
 mod waiting;
@@ -173,7 +173,7 @@ impl Node {
             _ => {
                 return Err(Problem::new(
                     ProblemCode::Usage,
-                    "This node does not know the request.",
+                    "This cosync does not know the request.",
                     "Update cosync.",
                 ));
             }
@@ -573,7 +573,7 @@ pub(crate) fn parse_means(ticket: &str) -> Result<Means, Problem> {
     match ticket.parse::<TicketWith>() {
         Ok(ticket) if ticket.is_server => Err(Problem::new(
             ProblemCode::BadInvitation,
-            "This is the line of a server, and not an invitation to a space.",
+            "This is the token of a server, and not an invitation to a space.",
             "Use it with `cosync attach`.",
         )),
         Ok(ticket) => Ok(Means::Invitation(ticket)),

@@ -102,7 +102,7 @@ fn check_not_me(cx: &Context, who: NodeId) -> Result<(), Problem> {
 }
 
 /// Revokes a member together with the recovery keys that it made.
-fn end_access(cx: &mut Context, space: &mut Space, who: NodeId) -> Result<String, Problem> {
+pub(crate) fn end_access(cx: &mut Context, space: &mut Space, who: NodeId) -> Result<String, Problem> {
     if space.replica.members.graph.root() == Some(who) {
         return Err(Problem::new(
             ProblemCode::Forbidden,

@@ -5,7 +5,7 @@
 //! - `places` passes on where hubs and keepers are.
 //! - `servers` attaches this device to a server, and `server_side` is the server's side.
 //! - `offers` sends invitations to devices that are known already.
-//! - `own` makes two devices those of one person.
+//! - `own` makes two devices those of one person, and `shutting_out` ends what a lost one still has.
 //!
 //! Each of them compares what should be with what it has done. That *review* runs shortly after
 //! sessions, members, invitations or joins have changed.
@@ -17,6 +17,7 @@ pub(crate) mod own;
 mod places;
 mod server_side;
 mod servers;
+pub(crate) mod shutting_out;
 #[cfg(test)]
 mod tests;
 
@@ -61,6 +62,7 @@ pub(crate) struct Introductions {
     pub(crate) server_side: ServerSide,
     pub(crate) offers: Offers,
     own: own::Own,
+    due: shutting_out::Due,
     places: Places,
     review_at: Option<Duration>,
 }
@@ -74,6 +76,7 @@ impl Introductions {
             server_side,
             offers: Offers::default(),
             own: own::Own::default(),
+            due: shutting_out::Due::load(cx),
             places: Places::default(),
             review_at: None,
         }
@@ -281,12 +284,20 @@ fn offer(node: &mut Node, query: &OfferQuery) -> Result<Recipient, Problem> {
         ));
     }
     if let Some(text) = &query.invitation {
-        if !node.invitations.offer(&mut node.cx, text, id) {
-            return Err(not_found("This is not an open invitation.".into(), "`cosync invite` makes one."));
-        }
-        node.announce_codes();
+        reserve(node, text, id)?;
     }
     Ok(recipient(node, &id))
+}
+
+/// Turns an open invitation into an offer to one device.
+fn reserve(node: &mut Node, text: &str, to: NodeId) -> Result<(), Problem> {
+    let Node { cx, spaces, invitations, .. } = node;
+    let unknown = || not_found("This is not an open invitation.".into(), "`cosync invite` makes one.");
+    let invitation = invitations.find(cx, text).ok_or_else(unknown)?;
+    let offering = shutting_out::offering(cx, spaces, &invitation.space(), to);
+    invitations.offer(cx, invitation, offering);
+    node.announce_codes();
+    Ok(())
 }
 
 fn recipient(Node { cx, spaces, peers, introductions, .. }: &Node, id: &NodeId) -> Recipient {

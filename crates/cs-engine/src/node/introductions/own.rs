@@ -12,13 +12,14 @@ use cs_proto::api::{Access, OwnDevices, OwnQuery, Problem, ProblemCode, Reply};
 use cs_proto::build;
 use cs_proto::wire::{ABILITY_OWN_DEVICES, Claim, Introducing, Key32, MAX_INTRODUCED, Owning};
 
-use super::{recipient, send};
+use super::{recipient, reserve, send};
 use crate::base::answer::not_found;
 use crate::base::context::Context;
 use crate::base::ports::SessionId;
 use crate::node::Node;
 use crate::node::commands::Terms;
-use crate::node::people::{devices, trust, vouching};
+use crate::node::joining::invitations::{Invitation, Invitations};
+use crate::node::people::{devices, losses, trust, vouching};
 use crate::space::Space;
 use crate::space::spaces::Spaces;
 
@@ -44,6 +45,8 @@ pub(crate) struct Own {
 impl Own {
     /// Notes that the user calls a device their own.
     pub(crate) fn claim(&self, cx: &mut Context, device: &NodeId) {
+        devices::forget_removal(cx, device);
+        losses::set(cx, device, false);
         let is_answer = self.claim_by(device).is_some();
         let record = minicbor::to_vec((cx.unix_ms() + CLAIM_MS, is_answer));
         cx.store.put_local(&key(CLAIM, device), &record.expect("writing to a vector cannot fail"));
@@ -67,10 +70,17 @@ pub(super) fn answer(node: &mut Node, query: &OwnQuery) -> Result<OwnDevices, Pr
         let what = "This is not an open invitation for one device that may manage.";
         return Err(not_found(what.to_owned(), "`cosync invite --own` makes one."));
     }
+    if let Some(text) = &query.plain_invitation
+        && !node.invitations.mark_as_plain(&mut node.cx, text)
+    {
+        return Err(not_found("This is not an open invitation.".to_owned(), "`cosync invite` makes one."));
+    }
+    if let Some(typed) = &query.lost {
+        note_loss(node, typed)?;
+    }
     if let Some(typed) = &query.device {
         let device = trust::find_device(&node.cx, &node.spaces, None, typed, &node.cx.petnames())?;
         check_claim(node, &device)?;
-        devices::forget_removal(&mut node.cx, &device);
         node.introductions.own.claim(&mut node.cx, &device);
         node.introductions.changed(node.cx.now);
         review(node);
@@ -88,6 +98,7 @@ pub(super) fn answer(node: &mut Node, query: &OwnQuery) -> Result<OwnDevices, Pr
         is_entitled
             && introductions.own.claim_by(id).is_some()
             && !own.contains(id)
+            && !losses::is_lost(cx, id)
             && !waiting.contains_key(id)
     };
     let shown = |id: &NodeId| recipient(node, id);
@@ -96,6 +107,27 @@ pub(super) fn answer(node: &mut Node, query: &OwnQuery) -> Result<OwnDevices, Pr
         asking: introductions.own.heard.keys().filter(is_asking).map(shown).collect(),
         waiting: waiting.keys().map(shown).collect(),
     }))
+}
+
+/// Notes that the user has revoked an own device, and tells the other ones.
+fn note_loss(node: &mut Node, typed: &str) -> Result<(), Problem> {
+    let Node { cx, spaces, invitations, .. } = node;
+    let device = trust::find_device(cx, spaces, None, typed, &cx.petnames())?;
+    if device == cx.me {
+        let what = "This is the device itself.";
+        return Err(Problem::new(ProblemCode::Usage, what, "`cosync leave` leaves a space."));
+    }
+    losses::set(cx, &device, true);
+    end_open_steps(cx, invitations, &device);
+    review(node);
+    Ok(())
+}
+
+/// Ends the claim on a device, its consent, and the offers to it.
+fn end_open_steps(cx: &mut Context, invitations: &mut Invitations, device: &NodeId) {
+    cx.store.remove_local(&key(CLAIM, device));
+    cx.store.remove_local(&key(CONSENT, device));
+    invitations.withdraw_offers(cx, |_, to| to == device);
 }
 
 fn check_claim(Node { cx, spaces, peers, introductions, .. }: &Node, device: &NodeId) -> Result<(), Problem> {
@@ -132,9 +164,7 @@ pub(crate) fn remove(node: &mut Node, typed: &str) -> Result<Reply, Problem> {
     let named = trust::find_device(cx, spaces, None, typed, &cx.petnames()).ok();
     let claimed = named.filter(|device| claims(cx).contains_key(device));
     let device = devices::find_own(cx, spaces, typed, named).or_else(|problem| claimed.ok_or(problem))?;
-    cx.store.remove_local(&key(CLAIM, &device));
-    cx.store.remove_local(&key(CONSENT, &device));
-    invitations.withdraw_offers(cx, |_, to| *to == device);
+    end_open_steps(cx, invitations, &device);
     devices::remove_device(cx, spaces, device)
 }
 
@@ -151,6 +181,7 @@ pub(super) fn review(node: &mut Node) {
             cx.store.remove_local(&key(CLAIM, &device));
         }
     }
+    take_losses(node);
     take_heard(node);
     certify_consents(&mut node.cx, &mut node.spaces);
     devices::tend(&mut node.cx, &mut node.spaces);
@@ -160,6 +191,31 @@ pub(super) fn review(node: &mut Node) {
         offer_earlier_folders(node, device);
     }
     send_states(node, &own);
+}
+
+/// Shuts out the devices that the user has revoked on another one (NODE-164).
+fn take_losses(node: &mut Node) {
+    let Node { cx, spaces, invitations, introductions, .. } = node;
+    let own = in_use(cx, spaces);
+    for (from, (_, state)) in &mut introductions.own.heard {
+        if !own.contains(from) || losses::is_lost(cx, from) || !has_right(cx, spaces, from, Rights::MANAGE) {
+            continue;
+        }
+        for (device, count) in std::mem::take(&mut state.losses) {
+            // A stolen device must neither raise its own count, nor fill the list with invented devices.
+            let is_known = |id: &NodeId| {
+                own.contains(id) || spaces.values().any(|it| it.replica.members.ever_had(id, Rights::NONE))
+            };
+            let Some(device) = id_of(&device).filter(|id| id != from && *id != cx.me && is_known(id)) else {
+                continue;
+            };
+            if losses::raise(cx, &device, count) && losses::is_lost(cx, &device) {
+                end_open_steps(cx, invitations, &device);
+                introductions.due.add(cx, spaces, device, from);
+                devices::remove_for_other(cx, spaces, device);
+            }
+        }
+    }
 }
 
 /// Takes the consents of claimed devices, and what own devices have sent.
@@ -228,8 +284,7 @@ fn offer_earlier_folders(node: &mut Node, device: NodeId) {
     for space in Vec::from_iter(node.spaces.listed().filter(is_lacking).map(|space| space.id)) {
         // This fails where this device may not invite.
         if let Ok(Reply::Invited(invited)) = node.invite(space, terms) {
-            node.invitations.offer(&mut node.cx, &invited.invitation, device);
-            node.announce_codes();
+            let _ = reserve(node, &invited.invitation, device);
         }
     }
 }
@@ -253,6 +308,8 @@ fn send_states(node: &mut Node, own: &BTreeSet<NodeId>) {
         } else if let Some(person) = person.as_ref().filter(|_| own.contains(id)) {
             state = for_own_device(cx, person, id);
             state.servers = introductions.servers.for_all(cx);
+            let counts = losses::counts(cx).into_iter().take(Owning::MAX_LOSSES);
+            state.losses = counts.map(|(device, count)| (key_of(&device), count)).collect();
         }
         if introductions.own.sent.get(id).map_or(&Owning::default(), |(_, sent)| sent) != &state {
             send(cx, peer, Introducing::Own(state.clone().into()));
@@ -285,10 +342,17 @@ fn for_own_device(cx: &Context, person: &PersonState, to: &NodeId) -> Owning {
 }
 
 /// Claims a device that has redeemed an invitation for an own one. It learns that before its welcome.
-pub(crate) fn before_welcome(node: &mut Node, device: &NodeId) {
-    devices::forget_removal(&mut node.cx, device);
-    node.introductions.own.claim(&mut node.cx, device);
-    review(node);
+pub(crate) fn before_welcome(node: &mut Node, device: &NodeId, invitation: &Invitation) {
+    // A device keeps its used invitation, which must not undo what the user has decided since.
+    if !invitation.is_used_by(device) {
+        losses::set(&mut node.cx, device, false);
+        if invitation.is_for_own_device() {
+            node.introductions.own.claim(&mut node.cx, device);
+        }
+    }
+    if invitation.is_for_own_device() {
+        review(node);
+    }
 }
 
 /// Returns the user's other devices that still have a space in common with this one. So a revoked device

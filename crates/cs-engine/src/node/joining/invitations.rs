@@ -78,6 +78,22 @@ pub(crate) struct Invitation {
     /// Whether the user calls the device that redeems it their own (NODE-160).
     #[n(13)]
     is_own: Option<bool>,
+    /// Whether the user has not chosen its rights.
+    #[n(14)]
+    is_plain: Option<bool>,
+    /// See [`Offering::ended_grants`].
+    #[n(15)]
+    ended_grants: Option<u64>,
+}
+
+/// The device that gets an offer, as it is at that time.
+#[derive(Clone, Copy)]
+pub(crate) struct Offering {
+    pub(crate) to: NodeId,
+    /// Whether it is the user's own.
+    pub(crate) is_own: bool,
+    /// How many of its grants in the space were revoked.
+    pub(crate) ended_grants: u64,
 }
 
 impl Invitation {
@@ -112,7 +128,7 @@ impl Invitation {
     }
 
     pub(crate) fn is_for_own_device(&self) -> bool {
-        self.is_own == Some(true) && self.uses().1 == 1
+        self.is_own == Some(true) && self.uses().1 == 1 && self.recipient.is_none()
     }
 
     /// Whether a peer may redeem the invitation. The peer that redeemed it may ask again, since the
@@ -194,6 +210,8 @@ impl Invitations {
             most: None,
             earlier: None,
             is_own: None,
+            is_plain: None,
+            ended_grants: None,
         };
         self.keep(cx, invitation);
         (secret, code)
@@ -302,7 +320,7 @@ impl Invitations {
     }
 
     /// Returns the open invitation with this code or full text.
-    fn find(&self, cx: &Context, text: &str) -> Option<Invitation> {
+    pub(crate) fn find(&self, cx: &Context, text: &str) -> Option<Invitation> {
         let written = |text: &str| text.parse::<Code>().ok().map(|code| code.to_string());
         let (code, id) = (written(text), text.parse::<ticket::Ticket>().ok().map(|ticket| ticket.id()));
         let is_meant =
@@ -350,15 +368,32 @@ impl Invitations {
     }
 
     /// Reserves an open invitation for one device, and makes its code void. It replaces earlier
-    /// offers of its space to that device. Returns `false` if the text is not such an invitation.
-    pub(crate) fn offer(&mut self, cx: &mut Context, text: &str, to: NodeId) -> bool {
-        let (id, recipient) = (text.parse::<ticket::Ticket>().ok().map(|it| it.id()), Some(*to.as_bytes()));
+    /// offers of its space to that device.
+    pub(crate) fn offer(&mut self, cx: &mut Context, new: Invitation, offering: Offering) {
+        let recipient = Some(*offering.to.as_bytes());
         let open: Vec<Invitation> = self.open(cx.unix_ms()).into_iter().cloned().collect();
-        let Some(new) = open.iter().find(|one| Some(one.id()) == id).cloned() else { return false };
         for earlier in open.into_iter().filter(|one| (one.space, one.recipient) == (new.space, recipient)) {
             self.keep(cx, Invitation { expires_unix_ms: 0, ..earlier });
         }
-        self.keep(cx, Invitation { recipient, is_declined: None, burned: true, ..new });
+        let is_own = Some(offering.is_own);
+        let ended_grants = Some(offering.ended_grants);
+        self.keep(cx, Invitation { recipient, is_declined: None, burned: true, is_own, ended_grants, ..new });
+    }
+
+    /// Returns the open offers to devices, each with its space.
+    pub(crate) fn offers(&self, unix_ms: u64) -> Vec<(SpaceId, Offering)> {
+        let offering = |one: &Invitation| {
+            let is_own = one.is_own == Some(true);
+            let ended_grants = one.ended_grants.unwrap_or(u64::MAX);
+            Some((one.space(), Offering { to: one.recipient()?, is_own, ended_grants }))
+        };
+        self.open(unix_ms).into_iter().filter(|one| one.access().is_some()).filter_map(offering).collect()
+    }
+
+    /// Notes that the user has not chosen the rights of an invitation. Returns `false` unless it is open.
+    pub(crate) fn mark_as_plain(&mut self, cx: &mut Context, text: &str) -> bool {
+        let Some(invitation) = self.find(cx, text) else { return false };
+        self.keep(cx, Invitation { is_plain: Some(true), ..invitation });
         true
     }
 
@@ -374,9 +409,8 @@ impl Invitations {
     /// Returns the invitation whose rights a peer gets. A plain one gives way to an open offer to that peer, so
     /// an own device loses nothing if its user types the code.
     pub(crate) fn or_offer(&self, cx: &Context, invitation: &Invitation, peer: NodeId) -> Invitation {
-        let is_plain = invitation.access() == Some(Access::Write) && invitation.until_unix_ms.is_none();
         let is_better = |one: &&Invitation| {
-            is_plain
+            invitation.is_plain == Some(true)
                 && (one.space, one.recipient()) == (invitation.space, Some(peer))
                 && one.access() == Some(Access::Manage)
                 && !invitation.is_used_by(&peer)

@@ -69,7 +69,7 @@ impl Applicant<'_> {
         Ok(id)
     }
 
-    /// Fails if it expects something else than `space`, or has lost its rights there since it used
+    /// Fails if it expects something else than `space`, or has lost rights there since it used
     /// the invitation.
     fn check_use(&self, cx: &Context, space: Option<&Space>) -> Result<(), Denial> {
         let Self { who, peer, invitation, purpose } = self;
@@ -78,7 +78,12 @@ impl Applicant<'_> {
             Purpose::Space(tag) => space.is_some_and(|it| *tag == tag_of(&it.id, &peer.exporter)),
         });
         let is_gone = |it: &Space| {
-            it.replica.members.rights_of(cx, who).is_empty() || it.replica.members.is_departing(who)
+            let members = &it.replica.members;
+            // A bridge has no managers among its guests.
+            let is_capped = it.guest_share.is_bridge() && invitation.access() == Some(Access::Manage);
+            let given = if is_capped { Some(Access::Write) } else { invitation.access() };
+            let has_less = |given: Access| !members.has_until(who, given.rights(), invitation.until_unix_ms);
+            members.rights_of(cx, who).is_empty() || members.is_departing(who) || given.is_some_and(has_less)
         };
         if !fits {
             Err(Denial::OtherPurpose)

@@ -21,7 +21,7 @@ use data_encoding::HEXLOWER;
 use crate::base::answer::{Answer, done};
 use crate::base::context::Context;
 use crate::base::key::Key;
-use crate::node::people::trust;
+use crate::node::people::{losses, trust};
 use crate::node::restored;
 use crate::space::Space;
 use crate::space::spaces::Spaces;
@@ -55,7 +55,7 @@ pub(crate) fn own_devices(cx: &Context, spaces: &Spaces) -> (NodeId, BTreeSet<No
     let devices =
         state.flat_map(|state| state.certificates().map(|(one, _)| one.device).chain([state.primary]));
     let removed = being_removed(cx);
-    (person, devices.filter(|device| !removed.contains(device)).collect())
+    (person, devices.filter(|device| !removed.contains(device) && !losses::is_lost(cx, device)).collect())
 }
 
 /// Returns the state of the person that this device belongs to. `None` if it belongs to none.
@@ -110,7 +110,8 @@ fn listed(cx: &Context, state: Option<&PersonState>) -> Vec<Device> {
     };
     let Some(state) = state else { return vec![device(cx.me, "", true)] };
     let certified = state.certificates().map(|(one, _)| device(one.device, &one.label, false));
-    let removed = Vec::from_iter(being_removed(cx).iter().map(NodeId::to_string));
+    let lost = losses::counts(cx).into_keys().filter(|device| losses::is_lost(cx, device));
+    let removed = Vec::from_iter(being_removed(cx).into_iter().chain(lost).map(|device| device.to_string()));
     let all = std::iter::once(device(state.primary, "", true)).chain(certified);
     all.filter(|one| !removed.contains(&one.node)).collect()
 }
@@ -137,6 +138,7 @@ pub(crate) fn add_device(
     let Some(bytes) = bytes else { return Err(wrong("This consent is not valid.", CONSENT_HINT)) };
     let consent = Consent::from_signature(Signature::from_bytes(bytes));
     let (log, seed) = certify(cx, spaces, device, label, consent)?;
+    losses::set(cx, &device, false);
     keep_and_tell(cx, spaces, &log)?;
     let recovery = seed.map(|seed| HEXLOWER.encode(&seed));
     Ok(Reply::Recovery { message: format!("{} is a device of yours.", cx.called(&device)), recovery })
@@ -149,7 +151,7 @@ pub(crate) fn adopt(
     device: NodeId,
     consent: Consent,
 ) -> Result<(), Problem> {
-    if own_state(cx, spaces).is_some_and(|state| is_in(&state, &device)) {
+    if losses::is_lost(cx, &device) || own_state(cx, spaces).is_some_and(|state| is_in(&state, &device)) {
         return Ok(());
     }
     restored::check_none_restored(spaces)?;
