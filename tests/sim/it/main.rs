@@ -56,6 +56,7 @@ mod merging;
 mod neighbours;
 mod old_data;
 mod overwrites;
+mod own;
 mod parts;
 mod pausing;
 mod plants;

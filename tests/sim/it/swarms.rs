@@ -108,6 +108,14 @@ fn members_keep_their_edits_through_successions_among_random_faults() {
     worlds("successions", 5, 60, seeds(6, 100));
 }
 
+/// NODE-160 to NODE-162, NODE-164.
+#[test]
+#[cfg(feature = "long-tests")]
+fn own_devices_share_later_folders_and_shut_one_out_among_random_faults() {
+    let outcomes = worlds("own", 4, 50, seeds(6, 100));
+    assert!(outcomes.iter().any(|it| it.done.contains("RevokeOwn")));
+}
+
 /// NODE-104, NODE-105.
 #[test]
 #[cfg(feature = "long-tests")]

@@ -137,6 +137,16 @@ pub enum Action {
     Rewind { node: usize, space: usize, ago_ms: u64 },
     /// A manager revokes the rights of a device.
     Revoke { node: usize, space: usize, who: usize },
+    /// The user of a device calls another one their own.
+    CallOwn { node: usize, other: usize },
+    /// A user shares a further folder, which the user's own devices are offered.
+    ShareWithOwn { node: usize, space: usize },
+    /// A user takes an offered space.
+    AcceptOffer { node: usize, space: usize },
+    /// A user takes a device off the list of own ones, and leaves its access.
+    Disown { node: usize, who: usize },
+    /// The faults end, and a user revokes an own device once, perhaps without a network. It then tries all its offers.
+    RevokeOwn { node: usize, who: usize, is_apart: bool },
     /// A device takes over a space, and may shut out another.
     Succeed { node: usize, space: usize, without: Option<usize> },
     /// A user follows the last device that has taken over a space.

@@ -140,6 +140,10 @@ pub enum Breach {
     GuestGotMore,
     #[error("a revoked device has a new file")]
     RevokedGotMore,
+    #[error("a revoked own device still has a space")]
+    RevokedStays,
+    #[error("a folder is offered to a device that only one side has confirmed")]
+    StrangerGotOffer,
     #[error("all devices say \"up to date\", and differ")]
     NotUpToDate,
     #[error("one store alone lacks what is called backed up")]

@@ -38,6 +38,8 @@ pub enum Feature {
     Purges,
     /// Devices are invited and revoked.
     Members,
+    /// Users call devices their own, share further folders with them, and revoke one everywhere.
+    OwnDevices,
     /// A device lacks the history.
     LateDevices,
     /// A guest has one directory.
@@ -84,14 +86,16 @@ pub enum Feature {
     Rests,
 }
 
-/// The features, by the share of worlds that have them: one in this many.
+/// The features, by the share of worlds that have them: one in this many. A new feature goes last, so
+/// that a seed draws the others as before.
 #[rustfmt::skip]
-const ODDS: [(u64, &[Feature]); 3] = [
+const ODDS: [(u64, &[Feature]); 4] = [
     (2, &[Programs, Renames, Texts, Network, Crashes, RareScans, SmallLimits, Rests, Drills]),
     (4, &[LargeFiles, Replacements, Documents, Groups, Ignores, Decisions, Members, Guests, Stores, DamagedBackups,
           GuestRenames, Bursts]),
     (8, &[Rewinds, Moments, Parts, Purges, LateDevices, Successions, Spaces, Keepers, Losses, Restores,
           DamagedDevices, LostEvents, Systems, NoRoom, CopiedStores]),
+    (2, &[OwnDevices]),
 ];
 
 /// Features that work on the same things. Most worlds have nearly all of one area, and few others.
@@ -105,7 +109,7 @@ const AREAS: [&[Feature]; 6] = [
 ];
 
 /// A feature is off if one of the others is on, since the checks could not judge such a world.
-const UNLESS: [(Feature, &[Feature]); 4] = [
+const UNLESS: [(Feature, &[Feature]); 5] = [
     // The checks read the members from the last root, so it must survive.
     (Losses, &[Successions]),
     // `eviction.rs` knows only edits and decisions as reasons to remove a content.
@@ -114,6 +118,11 @@ const UNLESS: [(Feature, &[Feature]); 4] = [
     (Systems, &[Groups, Programs, Replacements]),
     // Guests, keepers and stores belong to the first space.
     (Spaces, &[Guests, Keepers, Stores, Losses]),
+    // It makes further spaces too, and its check needs devices that keep their rights and statements.
+    (
+        OwnDevices,
+        &[Spaces, Guests, Keepers, Stores, Losses, Successions, Restores, DamagedDevices, NoRoom, Parts],
+    ),
 ];
 
 const SWARM: &[Feature] = &[Renames, Texts, Documents, Decisions, Members, Network, Crashes];
@@ -121,11 +130,12 @@ const BACKUPS: &[Feature] = &[Keepers, Guests, LateDevices, Parts, Purges, Rewin
 const RESTORES: &[Feature] = &[Restores, NoRoom, Decisions, Network, Crashes];
 
 /// Named sets of features. Each name is an option of `cargo xtask sim`.
-pub const PRESETS: [(&str, &[&[Feature]]); 9] = [
+pub const PRESETS: [(&str, &[&[Feature]]); 10] = [
     ("swarm", &[SWARM, &[Spaces]]),
     ("rewinds", &[SWARM, &[Rewinds]]),
     ("systems", &[SWARM, &[Systems]]),
     ("successions", &[SWARM, &[Successions, Keepers]]),
+    ("own", &[SWARM, &[OwnDevices]]),
     ("restores", &[RESTORES]),
     ("renames", &[RESTORES, &[Renames]]),
     ("backups", &[SWARM, BACKUPS]),

@@ -106,7 +106,7 @@ impl Draw {
         ];
         let mut roles =
             Vec::from_iter(cast.into_iter().filter_map(|(role, is_cast)| is_cast.then_some(role)));
-        let further = chance.pick(&[0, 0, 0, 0, 1, 1, 1, 3]);
+        let further = chance.pick(&[0, 0, 0, 0, 1, 1, 1, 3]) + usize::from(has(Feature::OwnDevices));
         roles.resize(nodes.unwrap_or(roles.len() + further), Role::Device);
         let spaces = if has(Feature::Spaces) { roles.len().div_ceil(4).min(SPACES_MAX) } else { 1 };
         let stores = chance.pick(&[&[DISK][..], &[BUCKET], &[DISK, BUCKET], &[DISK, BUCKET]]);
@@ -166,6 +166,14 @@ impl Draw {
             actions.push(Action::MakePaperKey { node: founder });
         }
         actions.push(Action::NoteMoment { node: founder, space: 0 });
+        if self.has(Feature::OwnDevices) {
+            for pair in devices.windows(2) {
+                actions.push(Action::CallOwn { node: pair[0], other: pair[1] });
+                if !self.chance.one_in(4) {
+                    actions.push(Action::CallOwn { node: pair[1], other: pair[0] });
+                }
+            }
+        }
         if self.has(Feature::Restores) {
             actions.extend(devices.iter().map(|&node| Action::BackUp { node }));
         }
@@ -214,6 +222,11 @@ impl Draw {
 
     fn machine(&mut self) -> usize {
         self.chance.index(self.roles.len())
+    }
+
+    /// Returns a space that a user shares only after the opening.
+    fn later_space(&mut self) -> usize {
+        1 + self.chance.index(SPACES_MAX - 1)
     }
 
     fn store(&mut self) -> String {

@@ -66,6 +66,12 @@ pub(super) const STEPS: &[Row] = &[
     }),
     (Members, 1, |d| Revoke { node: d.node, space: d.space, who: d.machine() }),
     (Members, 1, |d| AcceptRevoked { node: d.node, space: d.space }),
+    (OwnDevices, 3, |d| CallOwn { node: d.node, other: d.one(&[Role::Device]) }),
+    (OwnDevices, 3, |d| ShareWithOwn { node: d.node, space: d.later_space() }),
+    (OwnDevices, 6, |d| AcceptOffer { node: d.one(&[Role::Device]), space: d.later_space() }),
+    (OwnDevices, 6, |d| Write { node: d.node, space: d.later_space(), path: d.tree.path(&[File]), len: 100 }),
+    (OwnDevices, 1, |d| Disown { node: d.node, who: d.one(&[Role::Device]) }),
+    (OwnDevices, 4, |d| RevokeOwn { node: d.node, who: d.one(&[Role::Device]), is_apart: d.chance.one_in(2) }),
     (Guests, 4, |d| {
         Write { node: d.one(&[Role::Guest]), space: GUEST_SPACE, path: format!("f{}", d.chance.index(3)), len: 100 }
     }),

@@ -6,6 +6,7 @@ mod edits;
 mod faults;
 mod losses;
 mod members;
+mod own;
 mod promises;
 mod stores;
 mod succession;
@@ -47,6 +48,7 @@ pub(crate) struct Stage {
     paper_keys: Vec<String>,
     /// For each space, the last machine that has taken it over, and its code.
     successors: BTreeMap<usize, succession::Succession>,
+    claims: own::Claims,
     moments: Vec<Moment>,
     /// The paths that a user has asked to purge.
     purged: Vec<String>,
@@ -81,6 +83,7 @@ impl Stage {
             backups: BTreeMap::new(),
             paper_keys: Vec::new(),
             successors: BTreeMap::new(),
+            claims: own::Claims::default(),
             moments: Vec::new(),
             purged: Vec::new(),
             has_odd_names: false,
@@ -107,6 +110,7 @@ impl Stage {
     pub(crate) fn take(&mut self, action: &Action) -> Result<(), Violation> {
         self.collect();
         self.observe()?;
+        self.observe_offers()?;
         self.world.tell(|| format!("-- {action:?}"));
         if self.act(action)? {
             self.done.insert(action.name());
@@ -165,6 +169,13 @@ impl Stage {
             Action::Idle => self.idle()?,
             Action::Rewind { node, space, ago_ms } => self.rewind(node % nodes, space, ago_ms)?,
             Action::Revoke { node, space, who } => self.revoke(node % nodes, space, who % nodes),
+            Action::CallOwn { node, other } => self.call_own(node % nodes, other % nodes),
+            Action::ShareWithOwn { node, space } => self.share_with_own(node % nodes, space)?,
+            Action::AcceptOffer { node, space } => self.accept_offer(node % nodes, space),
+            Action::Disown { node, who } => self.disown(node % nodes, who % nodes),
+            Action::RevokeOwn { node, who, is_apart } => {
+                self.revoke_own(node % nodes, who % nodes, is_apart)?
+            }
             Action::Succeed { node, space, without } => {
                 self.succeed(node % nodes, space, without.map(|it| it % nodes))
             }
@@ -288,6 +299,7 @@ impl Stage {
             }
         }
         self.observe()?;
+        self.observe_offers()?;
         let took = converged?;
         self.model.saves.values_mut().for_each(|save| save.is_scanned = true);
         self.check_at_rest().map(|()| took)
