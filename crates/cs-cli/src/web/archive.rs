@@ -11,6 +11,7 @@ use cs_proto::build;
 use data_encoding::BASE64;
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
+use jiff::tz::TimeZone;
 use maud::Markup;
 use rawzip::time::UtcDateTime;
 use rawzip::{CompressionMethod, ZipArchiveWriter};
@@ -21,6 +22,7 @@ use crate::commands::past::moments::NEWEST;
 use crate::text::words::{now_ms, safe};
 use crate::web::Shared;
 use crate::web::content::{self, Content};
+use crate::web::dos_times::{Buffer, LocalTimes};
 use crate::web::form::Form;
 use crate::web::widgets::last_name;
 
@@ -38,14 +40,16 @@ pub(super) async fn download(node: &Arc<Shared>, form: &Form) -> Result<Markup, 
     let first = node.line().query(query.clone()).await?;
     let (sender, bytes) = mpsc::channel(1);
     let browser = Browser { node: Arc::clone(node), sender: sender.clone() };
-    let archive = Archive {
-        zip: ZipArchiveWriter::new(BufWriter::with_capacity(64 << 10, browser)),
-        space: node.line().space_named(query.space.clone()),
-        names: BTreeSet::new(),
-        left_out: String::new(),
-    };
     let line = node.line();
     tokio::task::spawn_blocking(move || {
+        let buffer = Buffer::default();
+        let archive = Archive {
+            zip: ZipArchiveWriter::new(buffer.clone()),
+            out: LocalTimes::new(buffer, BufWriter::with_capacity(64 << 10, browser), TimeZone::system()),
+            space: line.space_named(query.space.clone()),
+            names: BTreeSet::new(),
+            left_out: String::new(),
+        };
         if let Err(why) = archive.write(&line, query, first) {
             let _ = sender.blocking_send(Err(Problem::new(ProblemCode::Failed, why.to_string(), "")));
         }
@@ -54,7 +58,8 @@ pub(super) async fn download(node: &Arc<Shared>, form: &Form) -> Result<Markup, 
 }
 
 struct Archive {
-    zip: ZipArchiveWriter<BufWriter<Browser>>,
+    zip: ZipArchiveWriter<Buffer>,
+    out: LocalTimes<BufWriter<Browser>>,
     space: Space,
     names: BTreeSet<String>,
     left_out: String,
@@ -87,7 +92,8 @@ impl Archive {
             let text = std::mem::take(&mut self.left_out);
             self.add_file(LEFT_OUT, &entry, text.as_bytes(), None)?;
         }
-        Ok(self.zip.finish()?.flush()?)
+        self.zip.finish()?;
+        Ok(self.out.finish()?)
     }
 
     /// Returns the reason if an entry is left out.
@@ -98,7 +104,8 @@ impl Archive {
             (_, Some(why)) => return Ok(Some(why.to_string())),
             (Some("link"), _) => return Ok(Some("it is a link".to_owned())),
             (Some("directory"), _) => {
-                _ = self.zip.new_dir(&*format!("{name}/")).last_modified(time(entry)).create()?
+                self.zip.new_dir(&*format!("{name}/")).last_modified(time(entry)).create()?;
+                self.out.send_header(time(entry).to_unix())?;
             }
             _ if entry.layout.chunks.is_empty() => {
                 self.add_file(
@@ -134,17 +141,19 @@ impl Archive {
         let file = self.zip.new_file(&*name).last_modified(time(entry)).unix_permissions(mode);
         // Nothing is compressed. But readers of streams find the end of a file only in this format.
         let (mut file, config) = file.compression_method(CompressionMethod::DEFLATE).start()?;
+        self.out.send_header(time(entry).to_unix())?;
         let mut writer = config.wrap(DeflateEncoder::new(&mut file, Compression::none()));
         writer.write_all(first)?;
         while let Some(content) = &mut rest
             && let Some(chunk) = wait(content.next_chunk())?
         {
             writer.write_all(&chunk)?;
+            self.out.send()?;
         }
         let (encoder, descriptor) = writer.finish()?;
         encoder.finish()?;
         file.finish(descriptor)?;
-        Ok(())
+        Ok(self.out.send()?)
     }
 }
 

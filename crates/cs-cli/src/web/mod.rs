@@ -23,6 +23,7 @@ pub(crate) mod address;
 mod archive;
 pub(crate) mod command;
 mod content;
+mod dos_times;
 mod editing;
 mod form;
 mod jobs;
