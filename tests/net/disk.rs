@@ -35,7 +35,7 @@ fn a_full_disk_is_reported_and_files_arrive_when_there_is_room() {
             .space()?
             .problems
             .into_iter()
-            .find(|problem| problem.why.contains("disk") && problem.why.contains("room"))
+            .find(|problem| problem.why.contains("disk") && problem.why.contains("space"))
     });
     assert!(told.is_some(), "{:?}", joiner.space());
     fs::remove_file(filler).unwrap();

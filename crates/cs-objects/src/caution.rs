@@ -35,7 +35,7 @@ impl fmt::Display for Caution {
                 return write!(f, "The bucket locks each object for {days} {unit}. Nothing can be removed earlier.");
             }
             Self::KeepsVersions => {
-                "Deleted objects stay there as old versions, which take room and can be recovered. Unless the \
+                "Deleted objects stay there as old versions, which take space and can be recovered. Unless the \
                  bucket locks them, give the key s3:ListBucketVersions and s3:DeleteObjectVersion."
             }
             Self::KeepsObjects => {

@@ -92,7 +92,7 @@ impl Failure {
     pub fn advice(self) -> &'static str {
         match self {
             Self::Absent => "Plug in the disk, and mount it.",
-            Self::Full => "Make room there, or raise the quota.",
+            Self::Full => "Free space there, or raise the quota.",
             Self::Disk(_) => "Check the disk, and that this user may write to it.",
             Self::Address => {
                 "A bucket is written as s3://bucket/prefix, and an endpoint as https://host:port."

@@ -26,8 +26,8 @@ pub enum Refused {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// The disk is full. The batch stays staged, so free some room and commit again.
-    #[error("the disk is full: free some room and commit again")]
+    /// The disk is full. The batch stays staged, so free some space and commit again.
+    #[error("the disk is full: free some space and commit again")]
     DiskFull,
     /// The disk failed while writing, and it is unknown what was written. The store accepts no more
     /// batches. Open it again, which keeps every successful commit, and perhaps the last batch.

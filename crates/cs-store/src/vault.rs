@@ -77,7 +77,7 @@ pub enum VaultError {
     #[error("another node is using this directory: stop it, or choose another directory")]
     Locked,
     /// There is not enough room in this vault.
-    #[error("{needed} bytes are needed and {free} are free: give the vault more room, or remove something")]
+    #[error("{needed} bytes are needed and {free} are free: give the vault more space, or remove something")]
     Full {
         /// The number of bytes that the object needs.
         needed: u64,
@@ -88,7 +88,7 @@ pub enum VaultError {
     #[error("an object has at most {MAX_OBJECT} bytes: cut it into several")]
     TooLong,
     /// The disk is full, although the vault has room. A vault leaves 5 % of it free, at most 1 GB.
-    #[error("the disk is full: free some room on it, and try again")]
+    #[error("the disk is full: free some space on it, and try again")]
     DiskFull,
     /// The object was damaged, or the disk cannot read it. Store it again, or remove it.
     #[error("the object {} is damaged: restore it from others", hex(.0))]

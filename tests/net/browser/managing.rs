@@ -92,7 +92,7 @@ fn a_server_and_a_keeper_are_added_and_the_backup_is_verified_with_a_recovery_ke
     page.press("//button[.='Verify now']");
     page.shows("The backup is not complete");
     escape(&mut page);
-    page.fill("The line of the server", served["line"].as_str().unwrap());
+    page.fill("The token of the server", served["line"].as_str().unwrap());
     page.key("Enter");
     page.says("is a server of this device now");
 
@@ -121,7 +121,7 @@ fn a_server_and_a_keeper_are_added_and_the_backup_is_verified_with_a_recovery_ke
     page.visit(&link(&lab, &keeper));
     go(&mut page, "//a[.='Store a backup']", "Store a backup");
     page.fill("Code or invitation", &invitation);
-    page.fill("Room that it may use", "1 GB");
+    page.fill("Disk space that it may use", "1 GB");
     page.fill("Store it in this folder", "~/vault");
     page.key("Enter");
     page.says("now stores the space");

@@ -71,7 +71,7 @@ fn a_file_without_room_is_named_and_does_not_hold_back_the_next() {
     put(&mut world, 0, "film", &content(1, 900_000));
     put(&mut world, 0, "note", b"a small file still fits");
     assert!(until_kept(&mut world, "note").no_room.is_some_and(|said| said.contains("`film`")));
-    assert!(finding(&mut world, 0, "No connected keeper has room for `film`").is_some());
+    assert!(finding(&mut world, 0, "No connected keeper has disk space for `film`").is_some());
     keep(&mut world, keeper);
     assert_eq!(until_kept(&mut world, "film").no_room, None);
 }

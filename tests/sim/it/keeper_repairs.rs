@@ -52,7 +52,7 @@ fn a_keeper_gets_its_own_shards_back_while_another_one_is_away() {
     empty_disk(&world, 6);
     world.run_for(5 * MINUTE).unwrap();
     assert_eq!(shards(&world, 6), before);
-    let said = format!("Since the start, {} pieces were damaged or missing", before.len());
+    let said = format!("Since the start, {} shards were damaged or missing", before.len());
     assert!(finding(&mut world, 6, &said).is_some());
 }
 

@@ -195,7 +195,7 @@ fn reports_full(world: &mut World, device: usize) -> [bool; 3] {
     [
         safety.keepers.iter().any(|keeper| keeper.full) && safety.no_room.is_some(),
         finding(world, device, "The keeper ")
-            .or(finding(world, device, "No connected keeper has room"))
+            .or(finding(world, device, "No connected keeper has disk space"))
             .is_some(),
         health.indicators.iter().any(|it| it.name == "keepers-full" && !it.is_met),
     ]
@@ -295,5 +295,5 @@ fn revoke_names_the_pieces_for_which_no_other_keeper_has_room() {
     let small = add_machine(&mut world);
     keep_up_to(&mut world, small, 100_000);
     world.run_for(MINUTE).unwrap();
-    assert!(retire(&mut world, 2).contains("No other keeper could take 1 piece"));
+    assert!(retire(&mut world, 2).contains("No other keeper could take 1 shard"));
 }

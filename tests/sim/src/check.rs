@@ -110,7 +110,7 @@ impl Ledger {
             ("cosync ignore --release", self.has_ignore_files),
             ("files that are only here", self.has_ignore_files),
             ("and are replaced now", self.damages > 0),
-            ("will soon be removed to make room", self.stamps.is_some() && self.is_scripted),
+            ("will soon be removed to free disk space", self.stamps.is_some() && self.is_scripted),
             ("fails checks", self.damages > 1),
             // A store that gets nothing new counts as full for another hour.
             ("fails: it is full", self.is_scripted),

@@ -73,7 +73,7 @@ pub(crate) async fn send(
         None => Ok(format!("{device} keeps `{name}` now. It cannot read it.\n")),
         Some(true) => {
             line.ask(Request::Withdraw { code: invited.invitation.clone() }).await?;
-            let hint = "Paste the line that `cosync serve` prints there on this device. Or use `cosync invite --keeper` \
+            let hint = "Paste the token that `cosync serve` prints there on this device. Or use `cosync invite --keeper` \
                         here and `cosync keep` there.";
             Err(Problem::new(
                 ProblemCode::Forbidden,

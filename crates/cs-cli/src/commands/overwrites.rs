@@ -30,7 +30,7 @@ pub(crate) async fn run(
         "This device keeps no versions from before a mass overwrite.\n".to_owned()
     } else if accept {
         let accepted = count(overwrites.len() as u64, "overwrite is", "overwrites are");
-        format!("{accepted} accepted. The earlier versions are removed when their room is needed.\n")
+        format!("{accepted} accepted. The earlier versions are removed when their disk space is needed.\n")
     } else {
         let end = "The earlier versions stay for 30 days. `cosync overwrites accept` allows removing them earlier.\n";
         overwrites.iter().map(describe).chain([end.to_owned()]).collect()

@@ -122,7 +122,7 @@ pub(crate) async fn tree(
     };
     listing::each_page(client, space, path, add).await?;
     let object = serde_json::json!({ "directories": sums });
-    let mut rows = vec![[">HERE", "", ">ELSEWHERE", "", "DIRECTORY"].map(str::to_owned).to_vec()];
+    let mut rows = vec![[">HERE", "", ">REMOTE", "", "DIRECTORY"].map(str::to_owned).to_vec()];
     rows.extend(sums.iter().map(|(path, sum)| {
         let files = |files| if files == 0 { String::new() } else { count(files, "file", "files") };
         let bytes = |files, bytes| if files == 0 { "-".to_owned() } else { size(bytes) };

@@ -106,7 +106,9 @@ fn instructions(served: &ServerLine, query: &ServeQuery, line: &cs_client::Node)
             format!("This machine has no public IPv4 address, so only devices with IPv6 reach it. {remedy}")
         }
         (false, false) => {
-            format!("This machine has no public address, so the line works only in its own network. {remedy}")
+            format!(
+                "This machine has no public address, so the token works only in its own network. {remedy}"
+            )
         }
     };
     let until = if line.is_embedded() { "It runs until Ctrl-C. After that, " } else { "" };
@@ -114,7 +116,7 @@ fn instructions(served: &ServerLine, query: &ServeQuery, line: &cs_client::Node)
         "This machine is a hub, a bootstrap node and a keeper, with {} for all spaces together.{}\n\
          {until}`cosync service install --system` starts it with the machine.\n\n\
          Open these ports in its firewall or router:\n\n{ports}\n{warning}\
-         Run this on your device. Anybody who has this line can store spaces here.\n\n  cosync attach {}\n",
+         Run this on your device. Anybody who has this token can store spaces here.\n\n  cosync attach {}\n",
         size(query.room),
         keeping::held(query.hold_s),
         served.line
@@ -140,8 +142,10 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
         async |line: &cs_client::Node, _: &mut Live| {
             let attached = live::patiently(client.out, "connecting to the server", line.query(query)).await?;
             let name = safe(&attached.server.name);
-            let mut text =
-                format!("{name} is a server of this device now, with {} of room.\n", size(attached.room));
+            let mut text = format!(
+                "{name} is a server of this device now, with {} of disk space.\n",
+                size(attached.room)
+            );
             if attach.hub_only {
                 text += &format!("`cosync share DIR --with {name}` has it keep a folder.\n");
             } else {

@@ -46,7 +46,7 @@ cosync keeps folders and documents in sync between devices, with no server.
   See what there is      status  ls  log  cat  diff  who  watch  web
   Get something back     restore  overwrites  revert  recover
   Decide what to keep    conflicts  deletions  ignore  want  skip  policy
-  Make room, and delete  free  fetch  mount  rm  purge
+  Free space, or delete  free  fetch  mount  rm  purge
   Invite, name, remove   invite  invitations  name  trust  revoke  device
   Add or change a space  accept  rename  move  pause  resume  leave
   Keep it safe           safe  keep  succeed  follow

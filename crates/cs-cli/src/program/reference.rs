@@ -12,7 +12,7 @@ const HEAD: &str = "\
 
 `cosync help COMMAND` prints the same texts. [Words and values](words.md) explains the terms, and how
 to write names, paths and times. Without `--space`, a command uses the space of the current directory, or
-the only one. Elsewhere, a listing covers all spaces.
+the only one. Outside the folders, a listing covers all spaces. `pause` and `resume` cover all everywhere.
 
 | To | Use |
 |---|---|

@@ -142,7 +142,11 @@ fn request(node: &Shared, mut form: Form) -> Result<Request, Problem> {
 }
 
 fn invalid(why: impl fmt::Display) -> Problem {
-    Problem::new(ProblemCode::Usage, format!("The page sent an invalid request: {why}."), "Reload the page.")
+    Problem::new(
+        ProblemCode::Usage,
+        format!("The browser sent an invalid request: {why}."),
+        "Reload the page.",
+    )
 }
 
 fn unstored(error: std::io::Error) -> Problem {

@@ -43,8 +43,8 @@ const BROWSER_LIMIT: Duration = Duration::from_secs(2);
 const LOCK: &str = "lock";
 const SERVING: &str = "serving.json";
 
-const PLAIN_HTTP: &str = "The page uses plain HTTP. Anybody who can watch the network sees your files, and can take \
-                          over your sign-in.";
+const PLAIN_HTTP: &str = "The web interface uses plain HTTP. Anybody who can watch the network sees your \
+                          files, and can take over your sign-in.";
 
 pub(crate) async fn run(client: &Client, web: Web) -> Result<(), Problem> {
     let unusable = |error| problems::home_problem(client, &error);
@@ -140,7 +140,7 @@ async fn choose(web: &Web, before: &Address) -> Result<Address, Problem> {
 async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Problem> {
     let bound = TcpListener::bind(address).await.and_then(|it| it.local_addr().map(|own| (it, own)));
     bound.map_err(|error| {
-        let what = format!("The page cannot listen on {address}: {}.", place::plain(&error));
+        let what = format!("The web interface cannot listen on {address}: {}.", place::plain(&error));
         Problem::new(ProblemCode::Failed, what, "Choose another by `--listen`, or a free one by `--local`.")
     })
 }
@@ -148,7 +148,7 @@ async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Problem>
 fn explain(client: &Client, address: &Address) {
     if let Some(listen) = address.listen {
         client.out.note(&format!(
-            "The page is on {listen} whenever cosync runs. `cosync web --local` undoes that."
+            "The web interface is on {listen} whenever cosync runs. `cosync web --local` undoes that."
         ));
         if listen.ip().is_unspecified() {
             client.out.note("Other machines reach it by any IP address of this one.");

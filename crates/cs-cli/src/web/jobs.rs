@@ -87,7 +87,11 @@ impl Jobs {
     pub(super) fn find(&self, id: &str) -> Result<Job, Problem> {
         let mut open = lock(&self.open);
         let job = open.get_mut(id).ok_or_else(|| {
-            Problem::new(ProblemCode::NotFound, "This task is over.", "The page shows what came of it.")
+            Problem::new(
+                ProblemCode::NotFound,
+                "This task is over.",
+                "The web interface shows what came of it.",
+            )
         })?;
         job.asked_at = Instant::now();
         Ok(job.clone())

@@ -51,17 +51,17 @@ pub(super) fn dialog(node: &Shared, form: &Form) -> io::Result<Markup> {
             @if address.is_open() { p { "This machine is in no local network." } }
             @else {
                 p {
-                    "Only this machine can reach the page. For a phone, it must be open to your network. It is "
-                    "not encrypted there: anybody who can watch that network sees your files, and can take over "
+                    "Only this machine can reach the web interface. For a phone, it must be open to your network. "
+                    "It is not encrypted there: anybody who can watch that network sees your files, and can take over "
                     "your sign-in. It stays open in every network that this machine joins, until you close it here."
                 }
-                (button("Open the page to the network", &form.clone().with("open", true)))
+                (button("Open the web interface to the network", &form.clone().with("open", true)))
             }
             details { summary { "A link for another browser on this machine" } (code(page)) }
         }
         @if address.is_open() && is_local(page) {
             p.faint { "The phone must be in the same network, and a firewall must allow port " (node.bound.port()) "." }
-            (button("Close the page to the network", &form.clone().with("open", false)))
+            (button("Close the web interface to the network", &form.clone().with("open", false)))
         }
     };
     if moved.is_some() {

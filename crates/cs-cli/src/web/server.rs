@@ -77,8 +77,7 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
 
 /// Refuses requests of other sites, and adds [`HEADERS`].
 async fn guard(State(shared): Node, request: Request, next: Next) -> Response {
-    const FOREIGN: &str =
-        "The page does not answer under this name. `cosync web --listen PORT --host NAME` allows one.";
+    const FOREIGN: &str = "The web interface does not answer under this name. `cosync web --listen PORT --host NAME` allows one.";
     let mut response = match address::allows(&shared.address, request.headers()) {
         true => next.run(request).await,
         false => (StatusCode::FORBIDDEN, FOREIGN).into_response(),
@@ -171,7 +170,9 @@ async fn upload(
 
 /// Sends the content that a signed-in page has just asked for.
 async fn file(State(shared): Node, Path(link): Path<String>) -> Response {
-    let gone = || (StatusCode::FORBIDDEN, "This link works only once. Go back to the page.").into_response();
+    let gone = || {
+        (StatusCode::FORBIDDEN, "This link works only once. Go back to the web interface.").into_response()
+    };
     shared.downloads.take(&link).unwrap_or_else(gone)
 }
 

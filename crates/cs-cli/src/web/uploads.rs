@@ -42,7 +42,11 @@ pub(super) async fn take(
     let [Ok(size), Ok(modified_unix_ms), Ok(offset)] =
         ["size", "modified", "offset"].map(|it| route.value(it).parse())
     else {
-        return Err(Problem::new(ProblemCode::Usage, "The page sent an invalid piece.", "Reload the page."));
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            "The browser sent an invalid piece.",
+            "Reload the page.",
+        ));
     };
     if let (0, Ok(path)) = (offset, RelPath::new(&*route.path)) {
         editing::check_synced(&node.space(&route.id).await?, &path, false)?;

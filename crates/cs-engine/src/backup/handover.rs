@@ -107,7 +107,7 @@ impl Keepers {
         let handover = self.handover.as_ref().filter(|it| it.keeper == *keeper && it.stranded > 0)?;
         Some(format!(
             "No other keeper could take {} of {}, so keepers lose the old versions in {}.",
-            counted(handover.stranded, "piece", "pieces"),
+            counted(handover.stranded, "shard", "shards"),
             cx.called(keeper),
             if handover.stranded == 1 { "it" } else { "them" }
         ))

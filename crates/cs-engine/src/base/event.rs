@@ -221,7 +221,7 @@ impl fmt::Display for Event {
             Self::SpaceUnreadable { space } => {
                 write!(f, "the space {space} is left out: a newer cosync wrote its settings; update this one")
             }
-            Self::StoreFull => f.write_str("cannot write to the state directory: make room on its disk"),
+            Self::StoreFull => f.write_str("cannot write to the state directory: free space on its disk"),
             Self::DeletionsHeld { count, .. } => write!(f, "{count} deletions by others are held back"),
             Self::MassOverwrite { author, files, undo, .. } => {
                 write!(f, "{} has overwritten {files} files; `{undo}` undoes that", author.short())

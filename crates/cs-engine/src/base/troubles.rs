@@ -144,7 +144,7 @@ pub(crate) static LIST: [Healing; 14] = [
         found: "Keepers lacked a part of what they should store",
         detector: "a keeper reads all that it stores once in 30 days, and asks the other keepers \
                    for a sample each hour",
-        remedy: "each missing piece is computed from the other pieces",
+        remedy: "each missing shard is computed from the other shards",
         check: "a keeper has stored it",
         limit: "every hour, or less often for a large backup, at 8 MB/s at most",
     },

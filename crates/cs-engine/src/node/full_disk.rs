@@ -72,6 +72,6 @@ fn not_saved() -> Problem {
     Problem::new(
         ProblemCode::Disk,
         "cosync cannot write to the state directory, so this change is not saved yet.",
-        "Make room on its disk. The change is then saved by itself.",
+        "Free space on its disk. The change is then saved by itself.",
     )
 }

@@ -22,12 +22,12 @@ impl FolderError {
             }
             Self::Disk(VfsError::Denied) => "Let cosync read and write the folder. Syncing then continues.",
             Self::Disk(VfsError::NotLocal) => "Let the cloud's program keep the folder on this device.",
-            Self::Disk(_) => "Make room, or check the disk. Syncing then continues.",
+            Self::Disk(_) => "Free disk space, or check the disk. Syncing then continues.",
             Self::Index(IndexError::Corrupt) => {
                 "It is rebuilt from your files, and syncing continues. No file is lost."
             }
             Self::Index(IndexError::Full) => {
-                "Make room on the disk of the state directory. Syncing then continues."
+                "Free space on the disk of the state directory. Syncing then continues."
             }
             _ => "Restart cosync. If the problem stays, check the disk.",
         };
@@ -100,13 +100,15 @@ impl Why {
                  remove the link to delete them everywhere, or put the directory back"
             }
             Self::LastCopy => {
-                "it was deleted, and its last copy here will soon be removed to make room; `cosync restore` brings it back"
+                "it was deleted, and its last copy here will soon be removed to free disk space; `cosync restore` brings it back"
             }
             Self::OldVersion => {
-                "its version before the last change will soon be removed to make room; free some space to keep it, \
+                "its version before the last change will soon be removed to free disk space; free some to keep it, \
                  or save it elsewhere with `cosync cat`"
             }
-            Self::Disk(VfsError::Full) => "the disk is full; make room, and the file is fetched by itself",
+            Self::Disk(VfsError::Full) => {
+                "the disk is full; free some space, and the file is fetched by itself"
+            }
             Self::Disk(VfsError::Denied) => "permission denied; let cosync read and write it",
             Self::Disk(VfsError::Protected) => {
                 "macOS protects it; unlock it in Finder, or allow cosync in System Settings > Privacy & Security"

@@ -63,7 +63,7 @@ kinds! {
     FilesDamaged: Fault, LISTED, "The disk has damaged files or old versions.";
     ContentAway: Notice, LISTED, "The content of some files is on no connected device.";
     ContentLost: Fault, LISTED, "Some files are on no device that is left.";
-    OldVersionsAtRisk: Action, LISTED, "There is too little room for old versions.";
+    OldVersionsAtRisk: Action, LISTED, "There is too little disk space for old versions.";
 
     // Decisions
     Conflicts: Action, APART, "Files were changed on two devices at once.";

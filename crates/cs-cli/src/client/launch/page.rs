@@ -64,7 +64,7 @@ pub(crate) fn chosen(home: &Home) -> Address {
 }
 
 pub(crate) fn failed(error: io::Error) -> Problem {
-    let what = format!("The page cannot be served: {}.", place::plain(&error));
+    let what = format!("The web interface cannot be served: {}.", place::plain(&error));
     Problem::new(ProblemCode::Failed, what, "Try again, or use `cosync status`.")
 }
 

@@ -64,7 +64,7 @@ pub(crate) fn home_problem(client: &Client, error: &std::io::Error) -> Problem {
             place::plain(error)
         ),
         if full {
-            "Make room on its disk; nothing was lost."
+            "Free space on its disk; nothing was lost."
         } else {
             "Make it a directory that you can write to, or choose another by `--home DIR`."
         },

@@ -97,7 +97,7 @@ pub(crate) fn notice(event: &Event) -> Option<String> {
             "The space {space} cannot be opened: a later version of cosync wrote its settings. Update cosync."
         ),
         Event::KeeperStopped { why, .. } => safe(why).to_string(),
-        Event::StoreFull => "The disk of the state directory is full. Make room on it: changes wait until they can be written."
+        Event::StoreFull => "The disk of the state directory is full. Free space on it: changes wait until they can be written."
             .to_owned(),
         _ => return None,
     })

@@ -44,7 +44,7 @@ pub(crate) struct Revoke {
     /// Do not ask, even if it may have the only copy of some files
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Do not wait until a keeper has handed over its pieces to the other keepers
+    /// Do not wait until a keeper has handed over its shards to the other keepers
     #[arg(long)]
     pub(crate) now: bool,
     /// Also revoke the devices and guests that it has admitted

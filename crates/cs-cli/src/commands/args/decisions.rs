@@ -99,7 +99,7 @@ impl DeletionsCommand {
 pub(crate) enum OverwritesCommand {
     /// List the overwrites whose earlier versions this device keeps for 30 days
     List,
-    /// Allow cosync to remove these versions when it needs their room
+    /// Allow cosync to remove these versions when it needs their disk space
     Accept,
     /// Bring back the files that an overwrite has replaced. All other files and later edits stay
     Undo {
@@ -117,7 +117,7 @@ pub(crate) enum OverwritesCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// List the policies, and the moments that have a name
+    /// List the policies, and the snapshots
     List,
     /// Set a policy, such as `redundancy 4+2 photos`
     ///
@@ -142,15 +142,15 @@ pub(crate) enum PolicyCommand {
         /// The file or directory that the policy applies to. For `merge`, a pattern such as `*.md`
         path: Option<String>,
     },
-    /// Keep the files of a moment until it is released, whatever the retention
+    /// Make a snapshot: keep the files of one time until it is released, whatever the retention
     Keep {
         /// The name for `--at`, such as `before-upgrade`
         name: String,
-        /// The local time of the moment
+        /// The local time of the snapshot
         #[arg(long, value_name = "TIME", value_parser = at, default_value = "now")]
         at: At,
     },
-    /// Release a moment that has a name
+    /// Release a snapshot
     Release {
         /// Its name
         name: String,

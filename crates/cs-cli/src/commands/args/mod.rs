@@ -99,7 +99,7 @@ pub(crate) enum Command {
     },
     /// Make this machine your server: it connects your devices, and keeps an encrypted backup
     ///
-    /// Names the ports to open, and prints a line to paste on your devices.
+    /// Names the ports to open, and prints a token to paste on your devices.
     Serve(Serve),
     /// Keep an encrypted backup on a disk, in an S3 bucket, or on your server
     ///
@@ -132,10 +132,10 @@ pub(crate) enum Command {
     Ls {
         #[command(flatten)]
         space: InSpace,
-        /// Show for each directory how much is here and how much is elsewhere
+        /// Show for each directory how much is here and how much is remote
         #[arg(long)]
         tree: bool,
-        /// List what there was at this local time or named moment, such as "yesterday 18:00" or 2h
+        /// List what there was at this local time or snapshot, such as "yesterday 18:00" or 2h
         #[arg(long, value_name = "TIME", value_parser = at, conflicts_with = "tree")]
         at: Option<At>,
         /// List what was deleted, when and by which device
@@ -224,7 +224,7 @@ pub(crate) enum Command {
     Cat {
         #[command(flatten)]
         space: InSpace,
-        /// Print it as it was at this local time or named moment, such as "yesterday 18:00" or 2h
+        /// Print it as it was at this local time or snapshot, such as "yesterday 18:00" or 2h
         #[arg(long, value_name = "TIME", value_parser = at)]
         at: Option<At>,
         /// Path of the file. For an earlier version, add `@` and the beginning of its ID from `log`
@@ -455,6 +455,7 @@ pub(crate) enum Command {
     /// A thief can ask too. Follow only with the code that your own device has printed.
     Follow(Follow),
     /// Stop syncing one space, or all, until `resume` or for some time
+    #[command(mut_arg("space", space::or_all))]
     Pause {
         #[command(flatten)]
         space: InSpace,
@@ -463,6 +464,7 @@ pub(crate) enum Command {
         time: Vec<String>,
     },
     /// Sync again after `pause`
+    #[command(mut_arg("space", space::or_all))]
     Resume {
         #[command(flatten)]
         space: InSpace,

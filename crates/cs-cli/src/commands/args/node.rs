@@ -39,14 +39,14 @@ pub(crate) enum ConfigCommand {
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Web {
-    /// Serve the page on this port or address whenever cosync runs, such as 8484. Browsers then stay
+    /// Serve the web interface on this port or address whenever cosync runs, such as 8484. Browsers then stay
     /// signed in [default: a free port of this machine, until nobody looks for half an hour]
     #[arg(long, value_name = "[IP:]PORT", value_parser = page::listen)]
     pub(crate) listen: Option<SocketAddr>,
     /// Also answer under this name, as behind a reverse proxy: nas.example.org; may be repeated
     #[arg(long, value_name = "NAME|URL", requires = "listen", value_parser = page::host)]
     pub(crate) host: Vec<String>,
-    /// Allow an address that other machines can reach, although nothing encrypts the page
+    /// Allow an address that other machines can reach, although nothing encrypts the connection
     #[arg(long, requires = "listen")]
     pub(crate) plain_http: bool,
     /// Forget `--listen` and `--host`

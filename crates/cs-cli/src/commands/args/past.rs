@@ -15,7 +15,7 @@ pub(crate) struct Restore {
     #[command(flatten)]
     pub(crate) space: InSpace,
     /// Put PATH or the whole space back as it was at this local time: "yesterday 18:00", 2h,
-    /// 2026-12-24 or "2026-12-24 18:00". The name of a moment works too
+    /// 2026-12-24 or "2026-12-24 18:00". The name of a snapshot works too
     #[arg(long, value_name = "TIME", value_parser = at)]
     pub(crate) at: Option<At>,
     /// Accept the changes that a revoked device had made, and that the revoking device did not have

@@ -33,7 +33,7 @@ pub(crate) struct Terms {
 pub(crate) struct Serve {
     #[command(flatten)]
     pub(crate) terms: Terms,
-    /// Make the old line invalid. Devices need the new one before they can send further spaces
+    /// Make the old token invalid. Devices need the new one before they can send further spaces
     #[arg(long)]
     pub(crate) new_line: bool,
     #[command(flatten)]
@@ -44,7 +44,7 @@ pub(crate) struct Serve {
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Attach {
-    /// A directory, `s3://BUCKET/PREFIX`, or the text that `cosync serve` printed (cosync:…)
+    /// A directory, `s3://BUCKET/PREFIX`, or the token that `cosync serve` printed (cosync:…)
     #[arg(value_name = "WHERE", required_unless_present = "forget")]
     pub(crate) line: Vec<String>,
     /// Send no space to the server; it only helps devices to connect

@@ -1,6 +1,6 @@
 //! The arguments that name a space, and the space and paths that each command is about.
 
-use clap::Args as ClapArgs;
+use clap::{Arg, Args as ClapArgs};
 
 use super::{
     Command, ConflictsCommand, DeletionsCommand, Follow, Invite, Mount, PolicyCommand, Restore, Revoke, Safe,
@@ -14,6 +14,11 @@ pub(crate) struct InSpace {
     /// Name of the space, or the beginning of its ID
     #[arg(short, long, global = true, value_name = "NAME", add = complete::names_of_spaces())]
     pub(crate) space: Option<String>,
+}
+
+/// Describes `--space` for a command that does not look at the current directory.
+pub(super) fn or_all(space: Arg) -> Arg {
+    space.help("Name of the space, or the beginning of its ID [default: all, also inside a folder]")
 }
 
 /// The space of a command that changes the space as a whole. It may also be the first argument.

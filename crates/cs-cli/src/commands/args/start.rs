@@ -134,7 +134,7 @@ pub(crate) struct Recover {
     #[arg(long, value_name = "PATH", value_parser = inner_path())]
     pub(crate) only: Vec<String>,
     /// Only read the backup: write a copy of `now`, of a local time such as "yesterday 18:00", or of a
-    /// named moment. This device does not become a member
+    /// snapshot. This device does not become a member
     #[arg(long, value_name = "TIME", value_parser = at_by_any_clock)]
     pub(crate) at: Option<At>,
     #[command(flatten)]

@@ -48,7 +48,7 @@ pub(crate) async fn safe(client: &Client, asked: Safe) -> Result<(), Problem> {
         && let Ok(Space { keeps: Some(keeps), .. }) = spaces::find_space(client, space.as_deref()).await
     {
         client.out.text(&format!(
-            "This machine is a keeper. It stores {} of this space, and has room for {}.\n\
+            "This machine is a keeper. It stores {} of this space, and may use {}.\n\
              It cannot read the files. To check them, run `cosync safe --backup` on a device.\n",
             size(keeps.used),
             size(keeps.room)
@@ -81,7 +81,7 @@ async fn check(client: &Client, query: CheckQuery) -> Result<Safety, Problem> {
             other => {
                 let Some(Reply::Safe(safety)) = other.into_reply() else {
                     let hint = "Restart cosync, and try again.";
-                    return Err(Problem::new(ProblemCode::Failed, "The node sent no report.", hint));
+                    return Err(Problem::new(ProblemCode::Failed, "cosync sent no report.", hint));
                 };
                 return Ok(safety);
             }
@@ -151,8 +151,8 @@ fn backup_verdict(safety: &Safety) -> Result<(), Problem> {
                 return old_versions_verdict(safety);
             };
             let hint = "Connect all backups at once, so that they fill each other. Or run this on a device that \
-                        has that version. If none has it, `cosync policy release` gives the moment up.";
-            (format!("The keepers lack `{path}` as it was at the moment `{name}`."), hint.to_owned())
+                        has that version. If none has it, `cosync policy release` gives the snapshot up.";
+            (format!("The keepers lack `{path}` as it is in the snapshot `{name}`."), hint.to_owned())
         }
         Some(files) => (format!("{} not backed up.", count(files, "file is", "files are")), why),
         None if safety.keepers.is_empty() => (

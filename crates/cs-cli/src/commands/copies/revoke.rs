@@ -49,7 +49,7 @@ pub(crate) async fn check_copies(
         return Err(Problem::new(
             ProblemCode::Usage,
             "Nothing was revoked.",
-            "`cosync fetch PATH` gets the files first. `cosync invite --keeper` adds a keeper for the pieces.",
+            "`cosync fetch PATH` gets the files first. `cosync invite --keeper` adds a keeper for the shards.",
         ));
     }
     Ok(())
@@ -68,19 +68,19 @@ async fn hand_over(client: &Client, query: HandOverQuery) -> Result<(), Problem>
         } else if changed_at.elapsed() > PATIENCE {
             return Err(Problem::new(
                 ProblemCode::Failed,
-                "The keeper has stopped handing over its pieces, so it was not revoked.",
+                "The keeper has stopped handing over its shards, so it was not revoked.",
                 "Run this again to continue. `cosync revoke --now` does not wait for the keeper.",
             ));
         }
         waiting
-            .pause(&format!("the keeper hands over its pieces: {}; `--now` does not wait", size(last.bytes)))
+            .pause(&format!("the keeper hands over its shards: {}; `--now` does not wait", size(last.bytes)))
             .await;
     }
     drop(waiting);
     if last.unable {
         client
             .out
-            .note("note: this keeper runs an older version of cosync, which cannot hand over its pieces.");
+            .note("note: this keeper runs an older version of cosync, which cannot hand over its shards.");
     } else if last.bytes > 0 {
         client.out.note(&format!("The keeper has handed over {} to the other keepers.", size(last.bytes)));
     }

@@ -43,12 +43,8 @@ pub(super) async fn resolve(
     }
     let Some(unix_ms) = at.unix_ms else {
         backup?;
-        let what = format!("No moment is called `{}`: {EXPECTED}.", at.typed);
-        return Err(Problem::new(
-            ProblemCode::Usage,
-            what,
-            "`cosync policy` lists the moments that have a name.",
-        ));
+        let what = format!("No snapshot is called `{}`: {EXPECTED}.", at.typed);
+        return Err(Problem::new(ProblemCode::Usage, what, "`cosync policy` lists the snapshots."));
     };
     // An older node does not know the question, and thins nothing out.
     let Some(retention) = backup.ok().and_then(|it| it.retention.parse::<Retention>().ok()) else {

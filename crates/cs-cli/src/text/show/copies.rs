@@ -154,7 +154,7 @@ pub(crate) fn checked(member: &Checked) -> Option<String> {
             format!("This device cannot read {files} as synced, such as {examples}.\n")
         }
         Checked { damaged: true, is_keeper: true, .. } => {
-            format!("{who} had lost or damaged pieces. Those that have another copy are being repaired.\n")
+            format!("{who} had lost or damaged shards. Those that have another copy are being repaired.\n")
         }
         Checked { damaged: true, .. } => format!("{who} could not prove {files}, such as {examples}.\n"),
         Checked { incomplete: true, .. } => format!("{who} stopped answering during the check.\n"),

@@ -207,7 +207,7 @@ pub(crate) fn entry_rows(entries: &[Entry], now_ms: u64) -> Vec<Vec<String>> {
             path.push_str("  (on its way)");
         }
         if entry.elsewhere {
-            path.push_str("  (elsewhere)");
+            path.push_str("  (remote)");
         }
         vec![
             entry.kind.clone(),
@@ -455,7 +455,9 @@ fn policies(policies: &[PathPolicy]) -> String {
     let mut rows = vec![["POLICY", "VALUE", "PATH"].map(str::to_owned).to_vec()];
     rows.extend(policies.iter().map(|policy| {
         let path = if policy.path.is_empty() { "everything".to_owned() } else { safe(&policy.path) };
-        vec![policy.name.clone(), safe(&policy.value), path]
+        // Programs know a snapshot by its first name.
+        let name = if policy.name == "moment" { "snapshot" } else { &policy.name };
+        vec![name.to_owned(), safe(&policy.value), path]
     }));
     table(&rows)
 }

@@ -25,14 +25,14 @@ fn purge(purge: &Purge) -> String {
     );
     let row = |member: &PurgeMember| {
         let hold = exact_span(Duration::from_secs(member.hold_s.unwrap_or(0)));
-        let holding = format!("keeps the pieces for {hold} (`keep --hold`), and then removes them");
+        let holding = format!("keeps the shards for {hold} (`keep --hold`), and then removes them");
         let what = match (member.state.as_str(), member.connected) {
             ("confirmed", _) => "has removed it",
             ("holding", _) => &holding,
             ("unable", _) => "cannot: its version of cosync is too old",
-            ("partly", _) => "may still have pieces of old versions, until it frees them as unused",
+            ("partly", _) => "may still have shards of old versions, until it frees them as unused",
             ("blocked", _) => {
-                "keeps it until other files in its pieces are stored again: that needs room, and the other keepers"
+                "keeps it until other files in its shards are stored again: that needs disk space, and the other keepers"
             }
             (_, true) => "is removing it",
             _ => "is away, and removes it when it is back",

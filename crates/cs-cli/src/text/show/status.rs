@@ -93,8 +93,7 @@ fn spaces(spaces: &[Space], conditions: &[Condition]) -> String {
         let gap = if row.chars().count() + 2 + folder.chars().count() > WIDTH { "\n" } else { "" };
         let mut facts = vec![devices(space)];
         facts.extend(
-            (space.files_elsewhere > 0)
-                .then(|| format!("{} elsewhere", count(space.files_elsewhere, "file", "files"))),
+            (space.files_elsewhere > 0).then(|| count(space.files_elsewhere, "remote file", "remote files")),
         );
         facts.extend((space.documents > 0).then(|| count(space.documents, "document", "documents")));
         text += &format!("{row}{gap}  {folder}\n{}", wrapped(&format!("  {}", facts.join("; "))));

@@ -41,12 +41,12 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
             h2 { "Your own server" }
             p {
                 "A server keeps all your folders, and helps your devices to connect. " code { "cosync serve" }
-                " prints its line."
+                " prints its token."
             }
             ul.items { @for server in &servers { (self::server(server)) } }
             form.line data-request=(Form::command("attach --no-wait")) {
                 label {
-                    "The line of the server" input name="1" autocomplete="off" spellcheck="false" required;
+                    "The token of the server" input name="1" autocomplete="off" spellcheck="false" required;
                 }
                 button { "Add server" }
             }

@@ -174,7 +174,7 @@ pub(super) fn presence(entry: &Entry) -> Markup {
     html! {
         @if entry.conflict { a href="#/decide" { (state(Tone::Bad, "conflict")) } }
         @else if entry.pending { (state(Tone::Busy, "on its way")) }
-        @else if entry.elsewhere { (state(Tone::Quiet, "elsewhere")) }
+        @else if entry.elsewhere { (state(Tone::Quiet, "remote")) }
         @else { (state(Tone::Good, "here")) }
     }
 }

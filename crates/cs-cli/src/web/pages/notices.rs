@@ -81,7 +81,7 @@ fn successor(it: &Successor) -> Markup {
 
 fn overwrite(mass: &MassOverwrite) -> Markup {
     let before = Route::new("timeline", &mass.space, "").with("at", &exact(mass.before_unix_ms).to_string());
-    let sure = "Give up the earlier versions? They are removed when their room is needed.";
+    let sure = "Give up the earlier versions? They are removed when their disk space is needed.";
     html! {
         section.card.notice {
             h2 { (safe(&mass.by)) " has overwritten " (counted(mass.files, "file", "files")) }

@@ -251,7 +251,7 @@ fn progress(space: &Space, rate: u64) -> Markup {
         share(space.bytes_wanted, space.bytes).min(share(space.files_wanted.saturating_sub(1), space.files));
     html! {
         @if let Some(keeps) = space.keeps {
-            (bar(keeps.used, keeps.room, "Room that is used"))
+            (bar(keeps.used, keeps.room, "Disk space that is used"))
             small { (size(keeps.used)) " of " (size(keeps.room)) }
         } @else if space.files_wanted > 0 {
             (bar(here.min(999), 1000, "Content that is here"))

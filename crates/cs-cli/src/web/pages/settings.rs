@@ -15,7 +15,7 @@ const LABELS: [(&str, &str, &str); 18] = [
     ("node.lan", "Find devices on the local network", ""),
     ("node.port-mapping", "Ask the router for a port", ""),
     ("node.compression", "Compress content between devices", ""),
-    ("node.old-versions", "Room for old versions in each folder", "auto, or 20 GB"),
+    ("node.old-versions", "Disk space for old versions in each folder", "auto, or 20 GB"),
     ("node.role", "Help other devices to connect", ""),
     ("node.notify-desktop", "Notify me on this desktop when something needs me", ""),
     ("node.notify-url", "Also post notifications to this address", "https://ntfy.example.org/topic"),

@@ -133,7 +133,7 @@ pub(super) fn keep() -> Markup {
         }
         form.card.fields data-request=(Form::command("keep --no-wait")) data-then="#/" {
             (ticket("Code or invitation"))
-            label { "Room that it may use" input name="--room" placeholder="200 GB" required; }
+            label { "Disk space that it may use" input name="--room" placeholder="200 GB" required; }
             (folder_field("Store it in this folder", "--dir", ""))
             label {
                 "If a stolen device orders a removal"

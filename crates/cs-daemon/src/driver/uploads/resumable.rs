@@ -42,8 +42,8 @@ pub(crate) fn write(
     if vfs.free_bytes().is_some_and(|free| free.saturating_sub(SPARED) < file.size.saturating_sub(stored)) {
         return refuse(
             ProblemCode::Disk,
-            "The disk of the folder has no room for this file.",
-            "Make room there.",
+            "The disk of the folder has no space for this file.",
+            "Free space there.",
         );
     }
     let failed = |error| give_up(vfs, &partial, error);

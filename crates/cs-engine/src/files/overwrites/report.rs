@@ -50,9 +50,9 @@ impl Overwrites {
 
     /// Returns the decision that a person must make if new content does not fit on the disk.
     pub(crate) fn no_room_notice(&self, paths: &Paths) -> Option<Condition> {
-        let text = "The disk has no room for both the new content and the versions before a mass overwrite, so \
+        let text = "The disk has no space for both the new content and the versions before a mass overwrite, so \
                     the new content waits.";
-        let remedy = "Make room, or decide: `cosync overwrites` shows how to undo the overwrite, and \
+        let remedy = "Free disk space, or decide: `cosync overwrites` shows how to undo the overwrite, and \
                       `cosync overwrites accept` allows removing the old versions.";
         self.spared().next()?;
         paths

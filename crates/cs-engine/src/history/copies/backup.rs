@@ -128,7 +128,8 @@ impl View<'_> {
         let is_full = !self.room().full.is_empty();
         Some(match (behind, away) {
             (Some((backup, _)), _) => {
-                let advice = if is_full { "Make room there" } else { "Keep it connected, and try again" };
+                let advice =
+                    if is_full { "Free disk space there" } else { "Keep it connected, and try again" };
                 format!("{} lacks files that another backup has. {advice}.", self.name_of(cx, *backup))
             }
             (_, Some(store)) if members.is_store(store) => self.why_away(cx, store),
@@ -188,7 +189,7 @@ impl View<'_> {
             |keeper: &&NodeId| self.keepers.offer_of(keeper).is_some_and(|it| it.free < it.room / 10);
         let tight = keepers.iter().find(is_tight).filter(|_| notices.is_empty()).map(|keeper| {
             format!(
-                "The keeper {} has used nine tenths of its room. Give it more, or keep fewer old versions: \
+                "The keeper {} has used nine tenths of its disk space. Give it more, or keep fewer old versions: \
                  `cosync help policy set`.",
                 cx.called(keeper)
             )

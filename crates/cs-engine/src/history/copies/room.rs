@@ -71,10 +71,12 @@ impl Room {
                 format!("The keepers {} are", Vec::from_iter(all.iter().map(named)).join(", "))
             }
         };
-        let file =
-            self.homeless.as_ref().map(|path| format!("No connected keeper has room for `{}`. ", show(path)));
+        let file = self
+            .homeless
+            .as_ref()
+            .map(|path| format!("No connected keeper has disk space for `{}`. ", show(path)));
         if self.are_stores {
-            let advice = "Make room there, or add a larger one: `cosync attach`.";
+            let advice = "Free some there, or add a larger one: `cosync attach`.";
             return Some(format!("{}{keepers} full. {advice}", file.unwrap_or_default()));
         }
         Some(format!(

@@ -215,7 +215,7 @@ impl View<'_> {
                     .to_owned(),
             ),
             _ if !is_limited && replaced >= MANY => Some(format!(
-                "The history has {replaced} earlier changes, which take room on every member. \
+                "The history has {replaced} earlier changes, which take disk space on every member. \
                  `cosync policy set retention 90d` removes those of files after 90 days."
             )),
             _ => None,

@@ -61,11 +61,11 @@ pub(super) fn name(cx: &mut Context, spaces: &mut Spaces, asked: &NameMoment) ->
     let refuse = |what: String, hint| Err(Problem::new(ProblemCode::Usage, what, hint));
     match (unix_ms, moments.contains_key(name)) {
         (None, false) => {
-            return Err(not_found(format!("No moment is called `{name}`."), "`cosync policy` lists them."));
+            return Err(not_found(format!("No snapshot is called `{name}`."), "`cosync policy` lists them."));
         }
         (Some(_), true) => {
             return refuse(
-                format!("A moment is called `{name}` already."),
+                format!("A snapshot is called `{name}` already."),
                 "Choose another name, or release that one.",
             );
         }
@@ -76,7 +76,7 @@ pub(super) fn name(cx: &mut Context, spaces: &mut Spaces, asked: &NameMoment) ->
         }
         (Some(_), _) if moments.len() >= MOST_MOMENTS => {
             return refuse(
-                format!("A space has at most {MOST_MOMENTS} named moments."),
+                format!("A space has at most {MOST_MOMENTS} snapshots."),
                 "Release some: `cosync policy release NAME`.",
             );
         }
@@ -95,7 +95,7 @@ pub(super) fn name(cx: &mut Context, spaces: &mut Spaces, asked: &NameMoment) ->
     space.keepers.renew_now(cx, &space.id);
     done(match unix_ms {
         Some(_) => {
-            format!("The files of that moment stay until you release it. `--at` takes its name, `{name}`.")
+            format!("The files of that snapshot stay until you release it. `--at` takes its name, `{name}`.")
         }
         None => format!("`{name}` is released. Keepers remove what only it has needed after 30 days."),
     })

@@ -80,7 +80,7 @@ pub(super) fn check(
 pub(super) fn check_no_stores(spaces: &Spaces, ticket: &CheckTicket) -> Result<(), Problem> {
     if spaces[&spaces.find(Some(&ticket.space))?].replica.members.has_stores() {
         let what = "The backup cannot be checked while the state directory is full.";
-        return Err(Problem::new(ProblemCode::Disk, what, "Make room on its disk, and try again."));
+        return Err(Problem::new(ProblemCode::Disk, what, "Free space on its disk, and try again."));
     }
     Ok(())
 }

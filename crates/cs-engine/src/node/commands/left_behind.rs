@@ -80,13 +80,13 @@ fn accept(cx: &mut Context, space: &mut Space, all: &[Left]) -> Result<(), Probl
     let chains = Vec::from_iter(all.iter().flat_map(|left| &left.chain));
     if endorsements(&space.replica) + chains.len() > MAX_ENDORSEMENTS {
         let what = format!(
-            "The space has no room to accept {} changes of documents and repositories.",
+            "The space has no capacity left to accept {} changes of documents and repositories.",
             chains.len()
         );
         return Err(Problem::new(
             ProblemCode::Failed,
             what,
-            "Name fewer paths. `cosync succeed` makes new room.",
+            "Name fewer paths. `cosync succeed` renews the capacity.",
         ));
     }
     space.state_all(cx, &cx.key.clone(), chains.into_iter().map(|id| Action::Endorse { operation: *id }))?;

@@ -23,7 +23,7 @@ use crate::space::spaces::Spaces;
 /// The most shards of one segment.
 const MAX_SHARDS: u16 = 64;
 
-const SHORTENED: &str = "Keepers keep the content of old versions that long, and so do devices that have room. \
+const SHORTENED: &str = "Keepers keep the content of old versions that long, and so do devices with enough disk space. \
                          Then these versions leave the history, and in an older copy of the folder they count as \
                          new files. Devices that run the first release of cosync cannot join any more.";
 

@@ -224,7 +224,7 @@ fn explain(obstacle: Obstacle) -> (&'static str, &'static str) {
         ),
         Obstacle::Routers => (
             "It has answered, but the two routers allow no direct path, so a relay is needed.",
-            "Run `cosync serve --room 10GB` on a machine with a public address, and paste its line on a device \
+            "Run `cosync serve --room 10GB` on a machine with a public address, and paste its token on a device \
              that manages the space. Or name a TURN server in the setting `relays`, or turn on UPnP in one router.",
         ),
     }

@@ -27,7 +27,7 @@ const FOR_ALL: &[u8] = b"server-for-all/";
 /// The time between two dials of a server that has not answered.
 const DIAL_INTERVAL: Duration = Duration::from_secs(5);
 
-const PRINT_AGAIN: &str = "`cosync serve --room SIZE` on the server prints its line. Paste all of it.";
+const PRINT_AGAIN: &str = "`cosync serve --room SIZE` on the server prints its token. Paste all of it.";
 
 /// The servers that have accepted this device, and those that are being asked.
 #[derive(Default)]
@@ -114,7 +114,7 @@ impl Servers {
         let line: TicketWith = query
             .line
             .parse()
-            .map_err(|why| wrong(format!("This is not the line of a server: {why}."), PRINT_AGAIN))?;
+            .map_err(|why| wrong(format!("This is not the token of a server: {why}."), PRINT_AGAIN))?;
         if !line.is_server {
             return Err(wrong(
                 "This is an invitation to a space.".into(),
@@ -122,7 +122,10 @@ impl Servers {
             ));
         }
         if line.inviter == cx.me {
-            return Err(wrong("This is the server itself.".into(), "Paste the line on one of your devices."));
+            return Err(wrong(
+                "This is the server itself.".into(),
+                "Paste the token on one of your devices.",
+            ));
         }
         // As a hub, the server also relays the first dial from a network that blocks UDP.
         let was_hub = discovery.hubs.known().iter().any(|hub| hub.id == line.inviter);
@@ -182,7 +185,7 @@ impl Servers {
         let asked = self.asked.remove(at);
         let Some((name, room)) = answer else {
             let problem =
-                Problem::new(ProblemCode::BadInvitation, "The server has a newer line.", PRINT_AGAIN);
+                Problem::new(ProblemCode::BadInvitation, "The server has a newer token.", PRINT_AGAIN);
             return asked.fail(cx, discovery, problem);
         };
         let addrs = asked.line.ticket.addrs;

@@ -423,7 +423,7 @@ impl Joining {
                 match self.entry.keeps {
                     Some(_) => {
                         "Let that device connect to this one: `cosync serve --room SIZE` makes this machine a hub and keeper, \
-                                and prints a line for it. In the same network, check that cosync runs there, and the firewall."
+                                and prints a token for it. In the same network, check that cosync runs there, and the firewall."
                     }
                     None => {
                         "From another network, ask for an invitation by `cosync invite --internet`. In the same network, \

@@ -23,7 +23,8 @@ const MAX_BYTES: usize = 60 << 20;
 /// With a shorter chain of managers left, a device cannot make a recovery key that works fully.
 const LEAST_DEPTH: u8 = 3;
 
-const SUCCEED: &str = "`cosync succeed` continues the space with new room, and keeps its files and members.";
+const SUCCEED: &str =
+    "`cosync succeed` continues the space with new capacity, and keeps its files and members.";
 
 /// The advice for a manager that is too far from the creator of the space.
 pub(crate) const RENEW: &str = "Run `cosync invite --manage` on the device that created the space, and `cosync join \
@@ -72,9 +73,9 @@ impl Limit {
         match percent {
             ..75 => None,
             75..100 => Some(format!(
-                "This space has used three quarters of its room for {what}. When that is full, {stops}."
+                "This space has used three quarters of its capacity for {what}. When that is full, {stops}."
             )),
-            _ => Some(format!("This space has no more room for {what}, so {stops}.")),
+            _ => Some(format!("This space has no more capacity for {what}, so {stops}.")),
         }
     }
 }

@@ -89,7 +89,7 @@ impl Report<'_> {
         if self.keepers.stop_notice().is_none()
             && let Some(text) = self.keepers.failure_notice()
         {
-            let remedy = "Check that its disk works and has room. A directory in the state directory is made \
+            let remedy = "Check that its disk works and has free space. A directory in the state directory is made \
                           again by `cosync down` and `cosync up`.";
             all.push(Condition::new(Kind::KeeperFailing, text).with_remedy(remedy));
         }
@@ -150,7 +150,7 @@ impl Report<'_> {
 
     /// Warns before the room for old versions shortens a retention that a person has set, if no keeper has them.
     fn tight_old_versions(&self) -> Option<Condition> {
-        let text = "Old versions take nearly all their room on this device, so some will go before the retention ends.";
+        let text = "Old versions take nearly all their disk space on this device, so some will go before the retention ends.";
         let remedy = "Raise the setting `old-versions`, or add a keeper: `cosync invite --keeper`.";
         let members = &self.replica.members;
         let is_set = || members.stated_policies().values().any(|policy| policy.retention_days.is_some());

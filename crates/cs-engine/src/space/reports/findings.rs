@@ -48,7 +48,7 @@ impl Report<'_> {
             let finding = "This device stores the space for others, and cannot read it.";
             findings.say(Level::Fine, finding.into(), None);
             if let spoiled @ 1.. = self.keepers.store().counters().spoiled {
-                let pieces = counted(spoiled, "piece was", "pieces were");
+                let pieces = counted(spoiled, "shard was", "shards were");
                 let finding = format!("Since the start, {pieces} damaged or missing on its disk.");
                 let advice = "Other keepers and devices replace them. Check that disk: it may be failing.";
                 findings.say(Level::Waiting, finding, Some(advice));
@@ -56,7 +56,7 @@ impl Report<'_> {
             let rebuilt = self.keepers.store().counters().rebuilt;
             if rebuilt > 0 {
                 let finding =
-                    format!("It has rebuilt {} that keepers had lost.", counted(rebuilt, "piece", "pieces"));
+                    format!("It has rebuilt {} that keepers had lost.", counted(rebuilt, "shard", "shards"));
                 findings.say(Level::Fine, finding, None);
             }
         } else if !mine.contains(Rights::WRITE) {

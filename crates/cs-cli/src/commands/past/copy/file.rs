@@ -193,6 +193,7 @@ pub(super) fn is_same(there: &Metadata, entry: &PastEntry) -> bool {
 
 pub(super) fn unwritable(place: &Path, error: &io::Error) -> Problem {
     let what = format!("{} cannot be written: {error}. The copy is incomplete.", place.display());
-    let hint = "Make room, and run the command again to continue. Or name a directory that you can write to.";
+    let hint =
+        "Free disk space, and run the command again to continue. Or name a directory that you can write to.";
     Problem::new(ProblemCode::Disk, what, hint)
 }
