@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use cs_folder::{Kind, Vfs};
+use cs_folder::{Kind, RESERVED, Vfs};
 use serde_json::Value;
 
+use crate::scene;
 use crate::world::World;
 
 #[derive(Default)]
@@ -28,7 +29,9 @@ impl World {
         };
         let mut picture =
             Picture { operations: space.operations, conflicts: space.conflicts, ..Picture::default() };
+        let mut listed = BTreeSet::new();
         for entry in self.entries(node, id) {
+            listed.insert(entry.path.clone());
             if entry.kind == "document" {
                 picture.documents.insert(entry.path.clone(), self.document(node, id, &entry.path));
             }
@@ -44,6 +47,10 @@ impl World {
                 picture.executable.iter_mut().filter(|_| exec).for_each(|all| _ = all.insert(path.clone()));
                 if self.ledger.may_differ(&path) {
                     picture.elsewhere.extend(Path::new(&path).ancestors().map(|it| it.display().to_string()));
+                }
+                // After its deletion, the directory of guests stays on each host, for its own files.
+                if !listed.contains(&path) && vfs.stat(&scene::path(&format!("{path}/{RESERVED}"))).is_ok() {
+                    picture.elsewhere.insert(path.clone());
                 }
                 // Each device keeps its own layout of a document.
                 let is_document = picture.documents.contains_key(&path);
