@@ -39,7 +39,8 @@ impl OwnRenames {
                 self.by_new_name.insert(rename.to.clone(), (rename.content.clone(), *last));
             }
             let is_written = !view.replica.drafts.resolve(&node.on_disk).contains(last);
-            let own = node.heads().iter().filter(|head| is_written && head.author == cx.me);
+            let own =
+                node.heads().iter().filter(|it| is_written && it.author == cx.me && !old.contains(&it.id));
             match own.max_by_key(|head| head.clock) {
                 Some(next) => {
                     let version = FileVersion::new(rename.from.clone(), next.content.clone());
