@@ -135,8 +135,8 @@ impl<F: Vfs> Folder<F> {
     /// Returns whether a directory stayed on the disk after it was deleted, because it contains the
     /// `.cosync` of an inner folder. A scan must not report it as new, unless a user has renamed it.
     pub(crate) fn is_left_over(&mut self, dir: &RelPath) -> Result<bool, FolderError> {
-        let is_known = self.index.entry(dir)?.is_some_and(|entry| entry.is_present());
-        Ok(!is_known && self.is_hollow(dir) && !was_renamed_last(&self.vfs, dir))
+        let was_deleted = self.index.entry(dir)?.is_some_and(|entry| !entry.is_present());
+        Ok(was_deleted && self.is_hollow(dir) && !was_renamed_last(&self.vfs, dir))
     }
 
     /// Returns whether a link that leads out of the folder is in the place of a directory above the
