@@ -70,7 +70,9 @@ impl Projection {
             _ => false,
         };
         if !is_done {
-            // This device had stopped waiting, but the folder may have placed the file after all.
+            // This device had stopped waiting, but the folder may have placed the file after all. Its document
+            // may have changed since.
+            self.due.extend(shows_document(versions).then(|| path.clone()));
             return self.find_shown(cx, view, path, versions);
         }
         match self.jobs.remove(path) {
