@@ -90,3 +90,14 @@ fn a_file_that_is_saved_beside_a_set_of_an_offline_device_is_a_conflict() {
     let conflicts = Vec::from_iter(devices.conflicts(1).into_iter().map(|it| (it.place, it.values)));
     assert_eq!(conflicts, [("/a".to_owned(), vec![json!("saved"), json!("set")])]);
 }
+
+#[test]
+fn a_put_on_a_version_that_its_own_device_has_deleted_brings_back_the_whole_value() {
+    let mut devices = with_board(1);
+    let (mut value, base) = get(&mut devices, 0);
+    devices.world.ask(0, Request::Delete { space: None, paths: vec!["doc".into()] }).unwrap().unwrap();
+    value["body"] = "typed".into();
+    ask(&mut devices, 0, Request::Merge { space: None, path: "doc".into(), base, value: value.clone() });
+    devices.meet();
+    assert_eq!(devices.stored(1).value, value);
+}

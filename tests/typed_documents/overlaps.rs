@@ -1,9 +1,10 @@
 //! An edit is not lost when its place is removed, replaced or renamed at the same time (NODE-147).
 
 use cs_client::Text;
+use cs_folder::{Rename, Vfs};
 use cs_proto::api::{Call, Choose, Edit, RenameDocument, Request, Rivals};
 use cs_proto::build;
-use cs_sim::scene::{conflicts, put};
+use cs_sim::scene::{conflicts, path, put};
 use cs_sim::{Chance, seeds};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -249,6 +250,7 @@ fn an_edit_follows_a_rename_and_stays_out_of_the_next_document_at_its_path() {
             assert_eq!((devices.stored(2).value, devices.conflicts(2)), (next.clone(), vec![]));
             devices.path = new;
             assert_eq!(devices.conflicts(2)[0].values, [first.clone(), edited]);
+            assert!(conflicts(&mut devices.world, 2).iter().any(|it| it.path == devices.path));
         }
     }
 }
@@ -281,6 +283,68 @@ fn an_edit_beside_a_rename_that_one_or_two_devices_choose_is_there_once_and_merg
         devices.apply(1, None, patch(splice("/body", 5, "?")));
         devices.meet();
         assert_eq!(devices.stored(2).value["body"], "oat milk!?");
+    }
+}
+
+#[test]
+fn edits_follow_documents_that_swap_their_names_and_outlast_a_rename_of_the_file() {
+    let mut devices = Devices::new(1);
+    for name in ["d", "e"] {
+        devices.path = name.into();
+        devices.apply(0, None, patch(set("", &json!([name]), &json!({}))));
+    }
+    devices.meet();
+    devices.world.partition(|node| node == 0);
+    for (from, to) in [("d", "t"), ("e", "d"), ("t", "e")] {
+        rename(&mut devices, from, to);
+    }
+    for name in ["d", "e"] {
+        devices.path = name.into();
+        devices.apply(1, None, patch(set("", &json!([name, "edited"]), &json!({}))));
+    }
+    devices.meet();
+    devices
+        .world
+        .edit(2, "/d", &["d", "f"], |vfs| vfs.rename(&path("d"), &path("f"), Rename::NoReplace).unwrap());
+    devices.world.run_for(10 * SECOND).unwrap();
+    devices.meet();
+    for (now, former) in [("d", "e"), ("e", "d")] {
+        devices.path = now.into();
+        assert_eq!(devices.conflicts(0)[0].values, [json!([former]), json!([former, "edited"])]);
+    }
+}
+
+#[test]
+fn a_file_that_is_saved_just_before_a_rename_follows_it() {
+    let mut devices = Devices::new(1);
+    devices.begin(json!([1]));
+    let old = std::mem::replace(&mut devices.path, "new".into());
+    put(&mut devices.world, 0, &old, b"[1, 2]");
+    rename(&mut devices, &old, "new");
+    devices.world.run_for(5 * SECOND).unwrap();
+    devices.meet();
+    assert_eq!(devices.conflicts(1)[0].values, [json!([1]), json!([1, 2])]);
+}
+
+#[test]
+fn each_device_can_keep_its_own_side_of_values_that_were_separated() {
+    let mut devices = Devices::new(1);
+    let sides = [json!({ "a": 1 }), json!([1, 2])];
+    for node in [0, 1] {
+        devices.begin(json!([1]));
+        devices.world.partition(|node| node == 0);
+        for (node, value) in sides.iter().cloned().enumerate() {
+            devices
+                .world
+                .ask(node, Request::Put { space: None, path: devices.path.clone(), value })
+                .unwrap()
+                .unwrap();
+        }
+        devices.meet();
+        let mine = Request::Resolve { space: None, path: devices.path.clone(), keep: "mine".into() };
+        devices.world.ask(node, mine).unwrap().unwrap();
+        devices.meet();
+        assert_eq!((&devices.stored(2).value, devices.conflicts(2)), (&sides[node], vec![]));
     }
 }
 

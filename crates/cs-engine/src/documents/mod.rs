@@ -27,11 +27,13 @@
 //! | `presence` | knows which devices have a document open, and their cursors |
 //! | `removed_records` | finds edits in list items that another device removed |
 //! | `renames` | finds edits at the old path of a renamed document |
+//! | `attribution` | finds the device behind each value of a conflict |
 //! | `ancestry` | has what each edit had seen |
 //! | `sides` | shows documents as versions, and chooses a side of a conflict |
 //! | `projection` | shows each document as a file in the folder, and reads edits of that file |
 
 mod ancestry;
+mod attribution;
 mod bases;
 mod editing;
 pub(crate) mod editor;

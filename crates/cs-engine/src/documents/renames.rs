@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cs_crdt::wire::Change;
-use cs_crdt::{Id, Json, Value};
+use cs_crdt::{Id, Json, Path, Value};
 use cs_folder::{RESERVED, RelPath};
 use cs_identity::OpId;
 
@@ -12,7 +12,7 @@ use crate::base::fault::Fault;
 use crate::base::text::show;
 use crate::documents::ancestry::{Ancestry, StoredEdit};
 use crate::documents::version::Version;
-use crate::documents::{Documents, whole};
+use crate::documents::{Documents, Unsigned, whole, write};
 use crate::replica::Replica;
 
 /// The most renames that an edit follows.
@@ -83,6 +83,23 @@ impl Documents {
             return Ok(Strays::Own { to, value, edits: last_dots(&strays, &later) });
         }
         Ok(found)
+    }
+
+    /// Writes a whole value concurrently with all edits of the document at a path, so that it is in conflict.
+    pub(crate) fn dispute(
+        &self,
+        cx: &mut Context,
+        replica: &Replica,
+        path: &RelPath,
+        value: &Json,
+    ) -> Result<Unsigned, Fault> {
+        // The value must not look like an edit of an earlier document there.
+        let deletion = self.ancestry(cx, replica, path)?.0.into_iter().rfind(StoredEdit::deletes);
+        let version =
+            Version { heads: deletion.map(|edit| edit.id).into_iter().collect(), ..Version::default() };
+        let mut document = self.replica_at(cx, replica, path, &version)?;
+        let changes = write(&mut document, cx.edit_ms(), |tx| tx.dispute(&Path::root(), &value.to_value()?))?;
+        Ok(Unsigned::of(changes, version.heads))
     }
 
     /// Returns where the document is now that left `from` with this value, unless it is back.

@@ -79,7 +79,8 @@ impl Documents {
     pub(crate) fn sides(&self, cx: &Context, replica: &Replica, path: &RelPath) -> Vec<Side> {
         let Ok((document, _)) = self.read_document(cx, replica, path) else { return Vec::new() };
         let explained = |conflict: Conflict| (document.explain(&conflict), conflict.path);
-        let conflicts: Vec<_> = document.conflicts().into_iter().map(explained).collect();
+        let mut conflicts: Vec<_> = document.conflicts().into_iter().map(explained).collect();
+        self.attribute(cx, replica, path, &mut conflicts);
         let mut authors: Vec<Actor> = Vec::new();
         for value in conflicts.iter().flat_map(|(values, _)| values) {
             // A device that has edited in a seed stands for it.
@@ -127,6 +128,11 @@ impl Documents {
             side.survivors.clone_from(&survivors);
             side.hidden = edits.iter().map(|edit| edit.path.clone()).collect();
             side.version.what = side.value.to_string();
+            if side.version.id.is_empty() || sides.iter().any(|known| known.id == side.id) {
+                // One device has written several sides.
+                side.id = OpId::from_bytes(blake3::hash(side.value.as_str().as_bytes()).into());
+                side.version.id = side.id.to_string();
+            }
             if sides.iter().all(|known| known.value != side.value) {
                 sides.push(side);
             }

@@ -103,7 +103,11 @@ impl Documents {
             };
             if !versions.contains_key(&edits) {
                 let version = Version { heads: edits.clone(), hidden: BTreeSet::new() };
-                let then = self.document_at(cx, replica, path, &version)?;
+                let then = match place == Path::root() {
+                    // The editor's own device may have deleted the document.
+                    true => self.replica_at(cx, replica, path, &version)?,
+                    false => self.document_at(cx, replica, path, &version)?,
+                };
                 let remnants = then.fragments().into_iter().map(|(place, _)| place).collect();
                 versions.insert(edits.clone(), (then, remnants));
             }

@@ -173,7 +173,8 @@ pub(super) fn follow_rename(space: &mut Space, cx: &mut Context, from: &RelPath)
     };
     if space.documents.value(cx, &space.replica, &to)?.as_ref() != Some(&value) {
         editor(space, cx, &to)?.watch(cx)?;
-        space.edit(cx, &to, "", |tx, root| tx.dispute(&root, &value.to_value()?))?;
+        let side = space.documents.dispute(cx, &space.replica, &to, &value)?;
+        space.store_edit(cx, &to, side)?;
         space.documents.note_conflict(cx, &space.replica, &to);
     }
     editor(space, cx, from)?.watch(cx)?;

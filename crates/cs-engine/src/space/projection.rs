@@ -172,7 +172,9 @@ impl Space {
             }
             Update::DeleteIf(seen) => {
                 let now = self.documents.value(cx, &self.replica, path)?;
-                if now.as_ref() == Some(&*seen) { self.delete_document(cx, path).map(drop) } else { Ok(()) }
+                // The file has shown only one side of a conflict.
+                let is_seen = now.as_ref() == Some(&*seen) && !self.documents.in_conflict.contains(path);
+                if is_seen { self.delete_document(cx, path).map(drop) } else { Ok(()) }
             }
             Update::KeepBeside(name, content) => self.keep_beside(cx, path, &name, content).map(drop),
         }

@@ -226,8 +226,10 @@ impl Projection {
     ) -> Result<Update, Fault> {
         self.check_size(cx, view.replica, view.documents, path, "", &value)?;
         let now = view.documents.value(cx, view.replica, path)?;
+        // A program may have renamed the document. Only an edit that is concurrent with that follows it.
+        let may_be_renamed = view.documents.is_in_use(path);
         Ok(match shown_value(cx, view, path, shown) {
-            Some(base) if now.as_ref().is_some_and(|now| *now != base) => {
+            Some(base) if now.as_ref().map_or(may_be_renamed, |now| *now != base) => {
                 Update::PutSince { since: shown.seen().iter().copied().collect(), base, value }
             }
             // An edit restores a document that was deleted at the same time.

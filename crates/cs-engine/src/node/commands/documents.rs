@@ -220,7 +220,7 @@ pub(super) fn readable<'a>(
     let document = if space.documents.is_half_deleted(rel) && space.replica.drafts.last_of(rel).is_none() {
         // The deletion has left only the edited values. Their author will write the rest again.
         version.heads = space.documents.entry(rel).into_iter().flat_map(Entry::edits).collect();
-        Cow::Owned(space.documents.document_at(cx, &space.replica, rel, &version)?)
+        Cow::Owned(space.documents.replica_at(cx, &space.replica, rel, &version)?)
     } else {
         Cow::Borrowed(&*space.documents.document(cx, &space.replica, rel)?)
     };
