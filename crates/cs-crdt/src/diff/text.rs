@@ -2,12 +2,13 @@
 //!
 //! The fewest edits of characters are often not those that a person made. They would build a new
 //! line from the start of the next one, and a concurrent edit would then be in the wrong line. So
-//! equal lines are matched first, then lines that alone share a word, and then words.
+//! equal lines are matched first, then lines that alone share a word, then words, and last the
+//! letters of a corrected word.
 
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::ops::Range;
 
-use super::{Hunk, Search, diff_by_text, search::longest_ascending};
+use super::{Hunk, Search, diff, diff_by_text, search::longest_ascending};
 use crate::identity::unique;
 
 /// The most characters of a word. Longer runs, such as base64, are compared by characters.
@@ -67,10 +68,7 @@ impl<'a> Script<'a> {
             diff_by_text(&mut self.search, &old.all, &new.all, |word| if *word == "\n" { " " } else { word });
         // A replaced phrase is one splice, so that concurrent phrases do not mix at their spaces.
         hunks.dedup_by(|next, hunk| {
-            let is_replaced = |hunk: &Hunk| {
-                let [_, removed, added, _] = trim(old.last(&hunk.old), new.last(&hunk.new), 0);
-                !removed.is_empty() && !added.is_empty()
-            };
+            let is_replaced = |hunk: &Hunk| corrections(old.last(&hunk.old), new.last(&hunk.new)).is_none();
             let is_phrase = old.all.get(hunk.old.end..next.old.start) == Some(&[" "])
                 && is_replaced(hunk)
                 && is_replaced(next);
@@ -87,19 +85,28 @@ impl<'a> Script<'a> {
         self.keep(tail);
     }
 
-    /// Replaces whole words, unless one insertion or one deletion is enough.
+    /// Corrects words, or replaces them as a whole.
     fn edit(&mut self, old: &'a str, new: &'a str) {
-        let [head, removed, added, tail] = match trim(old, new, 0) {
-            parts @ ([_, "", _, _] | [_, _, "", _]) => parts,
-            _ => ["", old, new, ""],
-        };
-        self.keep(head);
-        let start = self.at;
-        self.at += removed.chars().count();
-        if removed != added {
-            self.splices.push((start..self.at, added));
+        let length = old.chars().count();
+        let whole = || Vec::from([Hunk { old: 0..length, new: 0..new.chars().count() }]);
+        let byte = |at| new.char_indices().nth(at).map_or(new.len(), |(byte, _)| byte);
+        for Hunk { old: removed, new: added } in corrections(old, new).unwrap_or_else(whole) {
+            let text = new.get(byte(added.start)..byte(added.end)).unwrap_or_default();
+            let range = self.at + removed.start..self.at + removed.end;
+            // A new letter goes before the old one. At the start of a word it goes after it, so that
+            // a word that others insert stays in front. If only the case changes, typos in the word
+            // are more likely.
+            if removed == (0..1)
+                && length > 1
+                && !text.is_empty()
+                && !old.to_lowercase().starts_with(&text.to_lowercase())
+            {
+                self.splices.extend([(range.clone(), ""), (range.end..range.end, text)]);
+            } else {
+                self.splices.push((range, text));
+            }
         }
-        self.keep(tail);
+        self.at += length;
     }
 
     /// Edits texts that are equal, except that spaces and line ends replace each other.
@@ -144,6 +151,30 @@ impl<'a> Pieces<'a> {
         (self.taken, self.rest) = (end, rest);
         taken
     }
+}
+
+/// Returns the edits of characters that correct `old` to `new`. `None` if `new` is another word: two
+/// such words would mix, if both were built from the letters of the old one.
+fn corrections(old: &str, new: &str) -> Option<Vec<Hunk>> {
+    let [head, removed, added, _] = trim(old, new, 0).map(|text| text.chars().count());
+    if removed == 0 || added == 0 {
+        let hunk = Hunk { old: head..head + removed, new: head..head + added };
+        return Some(Vec::from_iter((removed + added > 0).then_some(hunk)));
+    }
+    let is_short = [old, new].iter().all(|text| text.chars().nth(2 * WORD_MAX).is_none());
+    (is_short && is_same_word(old, new))
+        .then(|| diff(&Vec::from_iter(old.chars()), &Vec::from_iter(new.chars())))
+}
+
+/// Whether more than half of the letters stay, and at most one is replaced at the start. Ignores case.
+fn is_same_word(old: &str, new: &str) -> bool {
+    let [old, new] = [old, new].map(|text| Vec::from_iter(text.chars().flat_map(char::to_lowercase)));
+    let hunks = diff(&old, &new);
+    let kept = old.len() - hunks.iter().map(|hunk| hunk.old.len()).sum::<usize>();
+    let has_other_start = hunks.first().is_some_and(|Hunk { old, new }| {
+        old.start == 0 && !old.is_empty() && !new.is_empty() && old.len() + new.len() > 2
+    });
+    2 * kept > old.len().max(new.len()) && !has_other_start
 }
 
 /// Pairs lines that have a word which no other line has, in order. A line with such words of several

@@ -50,6 +50,23 @@ fn an_edit_stays_in_its_line_and_word() {
 }
 
 #[test]
+fn corrections_of_one_word_merge() {
+    for [base, one, other, expected] in [
+        ["buy mlk", "buy milk", "buy Mlk", "buy Milk"],
+        ["buy mlk", "buy milk", "get Mlk", "get Milk"],
+        ["helo wrld", "hello world", "Helo Wrld", "Hello World"],
+        ["a speling b", "a spelling b", "a Speling b", "a Spelling b"],
+        ["teh cat", "the cat", "Teh cat", "The cat"],
+        ["recieve", "receive", "recieved", "received"],
+        ["walking", "walked", "Walking", "Walked"],
+        ["acomodate", "accommodate", "Acomodated", "Accommodated"],
+        ["grüse", "grüße", "Grüse", "Grüße"],
+    ] {
+        assert_eq!([merged(base, &[one, other]), merged(base, &[other, one])], [expected; 2]);
+    }
+}
+
+#[test]
 fn replacements_of_the_same_words_do_not_mix() {
     for [base, one, other] in [["Monday", "Tuesday", "Sunday"], ["at noon", "next week", "right now"]] {
         let text = merged(base, &[one, other]);
@@ -88,6 +105,26 @@ proptest! {
         let whole = write(&mut document(&text), typed.value("t").unwrap().as_str().unwrap());
         // Next to an equal character, the edit can have another place, with a longer name.
         prop_assert!(whole.unwrap().len() <= splice.unwrap().len() + 4);
+    }
+
+    #[test]
+    fn corrections_of_different_letters_merge(length in 4usize..12, changed: Index, added: Index) {
+        let word = &"abcdefghijkl"[..length];
+        let changed = changed.index(length);
+        let added = added.index(length + 1);
+        // Two insertions at one place have no order.
+        prop_assume!(added != changed.max(1));
+        let text = |changes: bool, adds: bool| {
+            let mut word = word.to_owned();
+            if changes {
+                word.replace_range(changed..=changed, "x");
+            }
+            if adds {
+                word.insert(added, 'y');
+            }
+            format!("one {word} two")
+        };
+        prop_assert_eq!(merged(&text(false, false), &[text(true, false), text(false, true)]), text(true, true));
     }
 
     /// One device ticks lines, one adds words and lines, and one adds words elsewhere and removes
