@@ -2,7 +2,8 @@
 //!
 //! JSON does not record whether an item was edited, or removed and replaced. So two items are the
 //! same only on evidence: they are equal, or they alone have the same [`Key`]. A position is not
-//! evidence. Files and documents share these rules.
+//! evidence, except for scalars in a list that keeps its length. Files and documents share these
+//! rules.
 
 mod key;
 
@@ -13,7 +14,7 @@ use alloc::{
 };
 use core::cmp::Reverse;
 
-use crate::diff::Hunk;
+use crate::{diff::Hunk, guess::staying};
 pub(crate) use key::Key;
 
 /// The most old records with which a new one is compared. Bounds the time for wide records.
@@ -111,6 +112,12 @@ pub(crate) fn origins<'a, I: Item<'a>>(
     pairs.doubt_renumbered(key);
     pairs.by_part_of_key(key);
     pairs.by_position(key);
+    if pairs.is_changed_in_place() {
+        let origin = |(at, (old, new)): (usize, (&I, &I))| {
+            if old.value() == new.value() { Origin::Same(at) } else { Origin::Perhaps(at) }
+        };
+        return old.iter().zip(new).enumerate().map(origin).collect();
+    }
     pairs.origins
 }
 
@@ -210,6 +217,41 @@ impl<'a, I: Item<'a>> Pairs<'_, I> {
         }
         pairs.sort_unstable();
         pairs.into_iter().for_each(|(_, at, from)| self.set(at, Origin::Perhaps(from)));
+    }
+
+    /// Whether to read the new list as the old one with some other scalars, and not as the pairs say.
+    /// Scalars are often equal by chance. If two replicas took that for moves, these could cancel out.
+    fn is_changed_in_place(&self) -> bool {
+        let sources = || self.origins.iter().map(|origin| origin.index());
+        if self.old.len() != self.new.len() || sources().zip(0..).all(|(from, at)| from == Some(at)) {
+            return false;
+        }
+        let changed = || self.old.iter().zip(self.new).filter(|(old, new)| old.value() != new.value());
+        let shapes = || changed().flat_map(|(old, new)| [old.shape(), new.shape()]);
+        if shapes().any(|shape| shape == Shape::Record) {
+            return false;
+        }
+        if shapes().all(|shape| shape == Shape::Flag) {
+            return true;
+        }
+        let [before, after] =
+            [self.old, self.new].map(|items| unique(items.iter().map(|it| Some(it.value())).zip(0..)));
+        let is_unique =
+            |item: &I| [&before, &after].iter().all(|all| matches!(all.get(&item.value()), Some(Some(_))));
+        // A string that both lists have once is a name.
+        if changed().any(|(_, new)| new.shape() == Shape::String && is_unique(new)) {
+            return false;
+        }
+        let sources = Vec::from_iter(sources());
+        let edits = self.new.iter().zip(&sources).zip(staying(&sources)).map(|((new, from), stays)| {
+            match from.and_then(|from| self.old.get(from)) {
+                Some(old) if stays => usize::from(old.value() != new.value()),
+                Some(_) if is_unique(new) => 1,
+                // An insertion and a removal.
+                _ => 2,
+            }
+        });
+        changed().count() <= edits.sum()
     }
 
     /// Pairs the remaining items that follow the same neighbour, except records with an ID.

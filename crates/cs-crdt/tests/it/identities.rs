@@ -162,6 +162,37 @@ fn a_line_that_both_changed_is_not_there_twice() {
     assert_eq!(as_files([r#"["a", "b"]"#, r#"["b1"]"#, r#"["a"]"#]), None);
 }
 
+#[test]
+fn scalars_that_are_changed_in_place_are_not_taken_for_moves() {
+    for [base, left, right, both] in [
+        ["[0, 1, 0, 1]", "[1, 1, 0, 0]", "[0, 0, 1, 1]", "[1, 0, 1, 0]"],
+        [r#"["", "x", "", "x"]"#, r#"["x", "x", "", ""]"#, r#"["", "", "x", "x"]"#, r#"["x", "", "x", ""]"#],
+        ["[1, 2, 3, 4]", "[3, 2, 1, 4]", "[1, 4, 3, 2]", "[3, 4, 1, 2]"],
+        // A name that occurs once is the same item, wherever it is.
+        [r#"["a", "b", "c"]"#, r#"["c", "b", "a"]"#, r#"["b", "c"]"#, r#"["c", "b"]"#],
+        ["[1, 2, 3, 4]", "[2, 3, 4, 5]", "[1, 2, 4]", "[2, 4, 5]"],
+    ] {
+        assert_eq!(as_documents([base, left, right]), Some(json(both)), "{base} {left} {right}");
+    }
+}
+
+proptest! {
+    #![proptest_config(crate::cases(128))]
+
+    #[test]
+    fn flags_that_different_devices_switch_all_change(flags in vec((any::<bool>(), 0usize..3), 1..9)) {
+        let list = |devices: &[usize]| {
+            format!("{:?}", Vec::from_iter(flags.iter().map(|(flag, by)| flag ^ devices.contains(by))))
+        };
+        let versions = [list(&[]), list(&[1]), list(&[2])];
+        let versions = versions.each_ref().map(String::as_str);
+        let both = Some(json(&list(&[1, 2])));
+        prop_assert_eq!(&as_documents(versions), &both);
+        let file = as_files(versions);
+        prop_assert!(file.is_none() || file == both, "{:?}", file);
+    }
+}
+
 proptest! {
     #![proptest_config(crate::cases(2_000))]
 
