@@ -3,6 +3,7 @@
 mod bases;
 mod devices;
 mod laws;
+mod other_kinds;
 mod overlaps;
 mod types;
 

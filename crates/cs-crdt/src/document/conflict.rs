@@ -192,13 +192,13 @@ impl Document {
     /// ```
     pub fn remnants(&self) -> Vec<Path> {
         let is_remnant = |slot: &Slot, kind| matches!(kind, Kind::Map | Kind::List) && slot.was_removed(kind);
-        self.find_places(|slot, kind| is_remnant(slot, kind).then_some(()))
-            .into_iter()
-            .map(|(path, ())| path)
-            .collect()
+        let mut found = self.find_places(|slot, kind| is_remnant(slot, kind).then_some(()));
+        found.dedup();
+        found.into_iter().map(|(path, ())| path).collect()
     }
 
-    /// Returns the shown places below the root for which `look` finds something. Outer ones come first.
+    /// Returns the places below the root for which `look` finds something, in any of their kinds. Outer
+    /// ones come first.
     pub(crate) fn find_places<T>(&self, look: impl Fn(&Slot, Kind) -> Option<T>) -> Vec<(Path, T)> {
         let mut found = Vec::new();
         self.state.root.visit(&mut Path::root(), &self.state.actors, &mut |path, slot, kind| {
@@ -370,8 +370,7 @@ impl Slot {
 impl Slot {
     /// Recursion is bounded by `MAX_DEPTH`.
     fn visit(&self, path: &mut Path, actors: &Actors, visit: &mut dyn FnMut(&Path, &Self, Kind)) {
-        let Some(kind) = self.kind() else { return };
-        visit(path, self, kind);
+        self.kinds().into_iter().flatten().for_each(|kind| visit(path, self, kind));
         let members = self.map().into_iter().flat_map(Map::live_children);
         let members = members.map(|(key, slot)| (Step::Key(key.into()), slot));
         let elements = self.list().into_iter().flat_map(List::live_elements);

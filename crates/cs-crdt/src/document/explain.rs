@@ -1,17 +1,14 @@
-//! Explains and resolves conflicts. An explanation has the authors and the time of a value, and the
+//! Explains conflicts. An explanation has the authors and the time of a value, and the
 //! version that its author had seen.
 
 use alloc::vec::Vec;
 
 use crate::{
     actor::Actor,
-    change::{Action, Kind},
+    change::Kind,
     document::conflict::{Candidate, Conflict},
-    document::transaction::Transaction,
     document::{Document, Version},
-    fault::EditError,
     id::Id,
-    path::Path,
     state::context::Seen,
     state::slot::Slot,
     value::Value,
@@ -91,41 +88,5 @@ impl Slot {
             }
         }
         seen
-    }
-}
-
-impl Transaction<'_> {
-    /// Resolves the conflict at `path` in favour of one of its
-    /// [`candidates`](Conflict::candidates). The chosen one keeps its kind and its authors. The
-    /// others are removed, as far as this replica has seen them.
-    ///
-    /// # Errors
-    /// [`EditError::NotFound`] if `winner` is not one of them.
-    pub fn resolve(&mut self, path: impl Into<Path>, winner: &Candidate) -> Result<(), EditError> {
-        let hops = self.document.resolve(&path.into())?;
-        let slot = self.slot(&hops).ok_or(EditError::NotFound)?;
-        let kinds: Vec<Kind> = slot.kinds().into_iter().flatten().collect();
-        if !slot.candidates(&self.document.state.actors).contains(winner) {
-            return Err(EditError::NotFound);
-        }
-        if winner.kind == Kind::Text && winner.id.is_some() {
-            // One of several long strings. If each replica only removed the others, two concurrent
-            // choices could remove all of them.
-            return self.replace(&hops, &winner.value);
-        }
-        let losers = kinds.iter().filter(|kind| **kind != winner.kind);
-        let losers: Vec<(Kind, Seen)> = losers.map(|kind| (*kind, slot.seen_of(*kind))).collect();
-        let register = slot.register().len();
-        for (kind, seen) in losers {
-            self.emit(&hops, seen, Action::Drop(kind))?;
-        }
-        // A new write of the same value replaces the concurrent ones.
-        let Some(slot) = self.slot(&hops).filter(|_| winner.kind == Kind::Register && register > 1) else {
-            return Ok(());
-        };
-        let dot = winner.id.and_then(|id| id.dot(&self.document.state.actors));
-        let (_, written) =
-            slot.register().iter().find(|(own, _)| Some(*own) == dot).ok_or(EditError::NotFound)?;
-        self.emit(&hops, slot.seen_of(Kind::Register), Action::Put(written.scalar.clone()))
     }
 }

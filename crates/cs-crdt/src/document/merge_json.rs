@@ -214,7 +214,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    fn merge_counter(&mut self, hops: &[Hop], want: i64) -> Result<(), EditError> {
+    pub(super) fn merge_counter(&mut self, hops: &[Hop], want: i64) -> Result<(), EditError> {
         let total = self.slot(hops).and_then(Slot::parts).map_or(0, |parts| parts.counter.total());
         match i64::try_from(i128::from(want).saturating_sub(total)) {
             Ok(0) => Ok(()),

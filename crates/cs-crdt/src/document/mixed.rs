@@ -24,8 +24,8 @@ use crate::{
 
 impl Document {
     /// Returns the places at which a [variant](crate::Shape::Variant), record or list was replaced while another
-    /// replica edited in it, or at which two variants, conversions or copies have met. Give each to
-    /// [`Transaction::separate`]. Takes time in proportion to the document.
+    /// replica edited in it, at which two variants, conversions or copies have met, or at which a default has met
+    /// another kind of value. Give each to [`Transaction::separate`]. Takes time in proportion to the document.
     pub fn mixed(&self) -> Vec<Path> {
         let mut found = Vec::new();
         self.state.root.find_mixed(&mut Path::root(), &self.state.actors, &mut found);
@@ -77,13 +77,25 @@ impl Document {
 
 impl Transaction<'_> {
     /// Turns one of the [`mixed`](Document::mixed) places into a conflict of whole values. `sides` are the concurrent
-    /// versions, the oldest first. Does nothing unless they show all that is mixed there.
+    /// versions, the oldest first. Does nothing unless they show all that is mixed there. A default that has met
+    /// another kind of value is only removed.
     ///
     /// # Errors
     /// [`EditError::NotFound`].
     pub fn separate(&mut self, path: &Path, sides: &[Document]) -> Result<(), EditError> {
         let hops = self.document.resolve(path)?;
+        let defaults =
+            self.slot(&hops).ok_or(EditError::NotFound)?.needless_defaults(&self.document.state.actors);
+        for (kind, seen) in &defaults {
+            self.emit(&hops, seen.clone(), Action::Drop(*kind))?;
+        }
         let slot = self.slot(&hops).ok_or(EditError::NotFound)?;
+        if !defaults.is_empty()
+            && !slot.is_mixed(&self.document.state.actors)
+            && !slot.is_mixed_without_stamp(hops.is_empty())
+        {
+            return Ok(());
+        }
         let kinds = [Kind::Map, Kind::List, Kind::Text, Kind::Counter];
         let mixture = kinds.map(|kind| (kind, slot.seen_of(kind)));
         let edits = mixture.iter().flat_map(|(_, seen)| seen.iter());
@@ -122,17 +134,19 @@ impl Transaction<'_> {
     /// # Errors
     /// [`EditError::Exhausted`].
     pub fn mark_as_copy(&mut self) -> Result<(), EditError> {
-        self.mark_copy_at(Vec::new())
+        self.mark_copy_at(Vec::new(), None)
     }
 
-    pub(super) fn mark_copy_at(&mut self, hops: Vec<Hop>) -> Result<(), EditError> {
-        let mut places = Vec::from([hops]);
-        while let Some(hops) = places.pop() {
+    /// Marks the value of this kind, or the one that is shown.
+    pub(super) fn mark_copy_at(&mut self, hops: Vec<Hop>, kind: Option<Kind>) -> Result<(), EditError> {
+        let mut places = Vec::from([(hops, kind)]);
+        while let Some((hops, kind)) = places.pop() {
             let Some(slot) = self.slot(&hops) else { continue };
-            let members =
-                slot.map().into_iter().flat_map(|map| map.live_children()).filter(|(_, it)| it.is_wide());
-            places.extend(members.map(|(key, _)| [&hops[..], &[Hop::Key(key.into())]].concat()));
-            let mark = match slot.kind() {
+            let kind = kind.or_else(|| slot.kind());
+            let map = slot.map().filter(|_| kind == Some(Kind::Map));
+            let members = map.into_iter().flat_map(|map| map.live_children()).filter(|(_, it)| it.is_wide());
+            places.extend(members.map(|(key, _)| ([&hops[..], &[Hop::Key(key.into())]].concat(), None)));
+            let mark = match kind {
                 Some(Kind::List) if slot.list().is_some_and(|it| it.element_at(0).is_some()) => {
                     Action::Make(Made::List)
                 }
@@ -205,6 +219,20 @@ impl Slot {
         Vec::from_iter(self.marks_of_makers()).chunk_by(|a, b| a.actor == b.actor).filter(is_copy).count()
     }
 
+    /// Returns the containers that only defaults have written, if another value is here. Of several defaults, the
+    /// one that is shown stays. A scalar of a default is never shown or listed next to another value.
+    fn needless_defaults(&self, actors: &Actors) -> Vec<(Kind, Seen)> {
+        let kinds = self.kinds().into_iter().flatten();
+        let count = kinds.clone().count();
+        if count < 2 {
+            return Vec::new();
+        }
+        let mut defaults = Vec::from_iter(kinds.map(|kind| (kind, self.seen_of(kind))));
+        defaults.retain(|(_, seen)| seen.iter().all(|(actor, _)| actors.id(actor).is_default()));
+        let shown = usize::from(defaults.len() == count);
+        defaults.into_iter().skip(shown).filter(|(kind, _)| *kind != Kind::Register).collect()
+    }
+
     fn is_mixed(&self, actors: &Actors) -> bool {
         self.stamps().len() > usize::from(!self.was_removed(Kind::Map))
             || self.list().is_some_and(|list| !list.is_live() && list.remains().next().is_some())
@@ -233,9 +261,16 @@ impl Slot {
         if self.is_mixed(actors) || self.is_mixed_without_stamp(path.0.is_empty()) {
             return found.push(path.clone());
         }
-        let members = self.map().filter(|map| map.is_live()).into_iter().flat_map(|map| map.children());
+        let defaults = self.needless_defaults(actors);
+        if !defaults.is_empty() {
+            found.push(path.clone());
+        }
+        let stays = |kind| defaults.iter().all(|it| it.0 != kind);
+        let map = self.map().filter(|map| map.is_live() && stays(Kind::Map));
+        let members = map.into_iter().flat_map(|map| map.children());
         let members = members.filter(|(_, it)| it.is_wide()).map(|(key, it)| (Step::Key(key.into()), it));
-        let elements = self.list().into_iter().flat_map(|list| list.live_elements());
+        let elements =
+            self.list().filter(|_| stays(Kind::List)).into_iter().flat_map(|list| list.live_elements());
         for (step, slot) in members.chain(elements.map(|(dot, it)| (Step::Node(Id::new(dot, actors)), it))) {
             path.0.push(step);
             slot.find_mixed(path, actors, found);

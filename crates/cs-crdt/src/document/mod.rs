@@ -5,6 +5,7 @@ pub(crate) mod compact;
 pub(crate) mod compare;
 pub(crate) mod conflict;
 pub(crate) mod cursor;
+mod decision;
 pub(crate) mod explain;
 pub(crate) mod history;
 mod kinds;

@@ -9,18 +9,21 @@ use crate::{
     document::observe::index_of,
     document::transaction::{Transaction, below},
     fault::EditError,
+    guess::splices,
     id::Id,
     json::{Form, Json, Part},
     path::{Hop, Path},
     state::context::Seen,
     state::slot::Slot,
-    value::Value,
+    state::text::Text,
+    value::{Scalar, Value},
 };
 
 impl Document {
     /// Returns the [`remnants`](Self::remnants), and also the texts and counters that were removed and
-    /// have only concurrent edits left. Each comes with the authors of these edits. Use it only if all
-    /// counters were made by [`Transaction::follow`]; others always count as removed.
+    /// have only concurrent edits left, also if the value that replaced them is shown. Each comes with the
+    /// authors of these edits. Use it only if all counters were made by [`Transaction::follow`]; others
+    /// always count as removed.
     pub fn fragments(&self) -> Vec<(Path, Vec<Actor>)> {
         let authors =
             |slot: &Slot, kind| slot.seen_of(kind).iter().map(|(it, _)| self.state.actors.id(it)).collect();
@@ -51,9 +54,10 @@ impl Transaction<'_> {
     /// As for [`set`](Self::set).
     pub fn complete(&mut self, path: impl Into<Path>, whole: &Json) -> Result<(), EditError> {
         let hops = self.open(&path.into())?;
+        let kind = self.kind_to_complete(&hops, whole.part());
         let before = self.next;
         self.complete_at(&hops, whole.part())?;
-        if self.next == before { Ok(()) } else { self.mark_copy_at(hops) }
+        if self.next == before { Ok(()) } else { self.mark_copy_at(hops, kind) }
     }
 
     /// Writes `value` into a removed element, which `path` names by its ID, and shows it at `index` or at the end. If
@@ -70,7 +74,7 @@ impl Transaction<'_> {
             return Err(EditError::NotFound);
         };
         self.replace(&hops, value)?;
-        self.mark_copy_at(hops.clone())?;
+        self.mark_copy_at(hops.clone(), None)?;
         let from = self.slot(above).and_then(|slot| index_of(slot, *element)).ok_or(EditError::NotFound)?;
         let list = Path(list.to_vec());
         let last = self.document.len(&list).saturating_sub(1);
@@ -93,25 +97,42 @@ impl Transaction<'_> {
         held.into_iter().try_for_each(|kind| self.emit(&[], seen.clone(), Action::Drop(kind)))
     }
 
+    /// Returns the kind of the fragment at `hops` that is left of `whole`.
+    fn kind_to_complete(&self, hops: &[Hop], whole: Part<'_>) -> Option<Kind> {
+        let kind = match whole.form() {
+            Form::Object => Kind::Map,
+            Form::Array => Kind::List,
+            Form::String => Kind::Text,
+            Form::Word => whole.0.parse::<i64>().ok().map(|_| Kind::Counter)?,
+        };
+        let slot = self.slot(hops).filter(|slot| slot.kinds().contains(&Some(kind)))?;
+        slot.is_fragment(kind).then_some(kind)
+    }
+
     /// Recursion is bounded by the depth of the value.
     fn complete_at(&mut self, hops: &[Hop], whole: Part<'_>) -> Result<(), EditError> {
-        let (kind, made) = match (self.kind(hops), whole.form()) {
-            (None, _) => return self.merge_at(&mut hops.to_vec(), whole),
-            (Some(Kind::Counter), _) => (Kind::Counter, None),
-            (Some(Kind::Map), Form::Object) => (Kind::Map, Some(Made::Map)),
-            (Some(Kind::List), Form::Array) => (Kind::List, Some(Made::List)),
-            (Some(Kind::Text), Form::String) => (Kind::Text, Some(Made::Text)),
-            _ => return Ok(()),
-        };
-        if !self.slot(hops).is_some_and(|slot| slot.was_removed(kind) || slot.is_fragment(kind)) {
-            return Ok(());
+        if self.kind(hops).is_none() {
+            return self.merge_at(&mut hops.to_vec(), whole);
         }
-        self.emit(hops, Seen::default(), made.map_or(Action::Increment(0), Action::Make))?;
-        match kind {
-            Kind::Map => {
+        let Some(kind) = self.kind_to_complete(hops, whole) else { return Ok(()) };
+        let mark = match kind {
+            Kind::Map => Action::Make(Made::Map),
+            Kind::List => Action::Make(Made::List),
+            Kind::Text => Action::Make(Made::Text),
+            _ => Action::Increment(0),
+        };
+        self.emit(hops, Seen::default(), mark)?;
+        // A merge would replace what is shown, and that may be the other side of a conflict.
+        match (kind, whole.scalar()) {
+            (Kind::Map, _) => {
                 whole.members().try_for_each(|(key, value)| self.complete_at(&below(hops, &key)?, value))
             }
-            _ => self.merge_at(&mut hops.to_vec(), whole),
+            (_, Some(Scalar::Int(total))) => self.merge_counter(hops, total),
+            (_, Some(Scalar::String(text))) => {
+                let have = self.slot(hops).and_then(Slot::text).map(Text::to_text).unwrap_or_default();
+                splices(&have, &text).into_iter().try_for_each(|(at, new)| self.splice_at(hops, at, new))
+            }
+            _ => self.merge_list(&mut hops.to_vec(), whole),
         }
     }
 }

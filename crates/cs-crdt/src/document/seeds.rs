@@ -5,6 +5,7 @@
 
 use alloc::{
     collections::BTreeSet,
+    format,
     string::{String, ToString},
     vec::Vec,
 };
@@ -295,12 +296,23 @@ impl Transaction<'_> {
         }
     }
 
-    /// Writes a value unless the place has one. A concurrent write wins over it, without a conflict. Use it in
-    /// [`Document::edit_seeded`].
+    /// Writes a value unless the place has one. A concurrent write wins over it, without a conflict. If that has
+    /// another kind, the place may be [`mixed`](Document::mixed) first. Use it in [`Document::edit_seeded`].
     ///
     /// # Errors
     /// As for [`set`](Self::set).
     pub fn set_default(&mut self, path: &Path, value: &Value, shapes: &Shapes) -> Result<(), EditError> {
+        // A missing map on the way is a part of the default. As an ordinary edit, it would compete.
+        if let Some((Step::Key(key), above)) = path.0.split_last().filter(|_| path.0.len() <= MAX_DEPTH) {
+            let above = Path(above.to_vec());
+            let hops = self.document.resolve(&above)?;
+            if self.kind(&hops).is_none() && self.record_rule(&hops).is_none() {
+                let step = Path::from(key.as_str());
+                let shapes = shapes.iter().map(|(pointer, shape)| (format!("{step}{pointer}"), *shape));
+                let map = Value::Object([(key.clone(), value.clone())].into());
+                return self.set_default(&above, &map, &shapes.collect());
+            }
+        }
         let hops = self.open(path)?;
         if self.kind(&hops).is_some() {
             return Ok(());

@@ -5,6 +5,7 @@
 mod actors;
 mod compaction;
 mod concurrent_edits;
+mod decisions;
 mod differential;
 mod golden;
 mod histories;

@@ -1,0 +1,164 @@
+//! Decisions of conflicts between values of different kinds (CRDT-35).
+
+use cs_crdt::{Document, Kind, Path, Shape, Shapes, Value};
+
+use crate::concurrent_edits::{json, pair};
+
+/// A value of each kind that JSON can be written in.
+pub(crate) fn values() -> [(Value, Shapes); 6] {
+    let shaped = |text, pointer: &str, shape| (json(text), Shapes::from([(pointer.to_owned(), shape)]));
+    [
+        shaped(r#"{"a": [1], "b": "text"}"#, "/b", Shape::Text),
+        shaped(r#"[1, {"a": 2}, "text"]"#, "/2", Shape::Text),
+        shaped(r#""some text""#, "", Shape::Text),
+        shaped("7", "", Shape::Counter),
+        shaped("[3]", "", Shape::Whole),
+        (Value::NULL, Shapes::new()),
+    ]
+}
+
+/// Two replicas that have written these values at the same time, and have met.
+fn in_conflict(place: &Path, values: [&(Value, Shapes); 2]) -> [Document; 2] {
+    let mut both: [Document; 2] = pair(r#"{"k": 0, "l": [0]}"#).into();
+    for (document, (value, shapes)) in both.iter_mut().zip(values) {
+        document.edit(1, |tx| tx.set_shaped(place, value, shapes)).unwrap();
+    }
+    let [a, b] = &mut both;
+    a.merge(b).unwrap();
+    b.merge(a).unwrap();
+    both
+}
+
+/// Decides the first conflict for a value, and returns the change.
+fn decide(document: &mut Document, value: &Value) -> Vec<u8> {
+    let conflict = document.conflicts().remove(0);
+    let winner = conflict.candidates.iter().find(|it| it.value == *value).unwrap();
+    let change = document.edit(2, |tx| tx.resolve(&conflict.path, winner)).unwrap();
+    assert_eq!(document.value(&conflict.path).as_ref(), Some(value));
+    assert_eq!(document.kind(&conflict.path), Some(winner.kind));
+    change.unwrap()
+}
+
+#[test]
+fn concurrent_decisions_leave_a_chosen_value_once() {
+    let values = values();
+    let pairs = values.iter().enumerate().flat_map(|(at, one)| values[..at].iter().map(move |it| [one, it]));
+    for sides in pairs {
+        for place in [Path::from("k"), Path::from("l").index(0)] {
+            for choices in [[0, 0], [0, 1], [1, 0], [1, 1]] {
+                let chosen = choices.map(|side| &sides[side].0);
+                let [mut a, mut b] = in_conflict(&place, sides);
+                let changes = [decide(&mut a, chosen[0]), decide(&mut b, chosen[1])];
+                a.apply(&changes[1]).unwrap();
+                b.apply(&changes[0]).unwrap();
+                assert_eq!(a, b);
+                let left = a.value(&place);
+                assert!(left.as_ref().is_some_and(|it| chosen.contains(&it)), "{chosen:?} left {left:?}");
+                assert!(chosen[0] != chosen[1] || a.conflicts().is_empty(), "{chosen:?}");
+                assert_eq!((a.mixed(), a.fragments()), (vec![], vec![]), "{chosen:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_decision_keeps_what_is_typed_at_the_same_time() {
+    let [map, _, text, _, _, null] = values();
+    // Next to a map, the text is written again, and the new words may be one character off.
+    for (rival, expected) in [(map, " more"), (null, "some more text")] {
+        let mut typist = Document::new([1; 32]);
+        typist.edit(1, |tx| tx.set_shaped(&"k".into(), &text.0, &text.1)).unwrap();
+        let mut decider = Document::new([2; 32]);
+        decider.edit(1, |tx| tx.set("k", rival.0)).unwrap();
+        decider.merge(&typist).unwrap();
+        typist.edit(2, |tx| tx.splice("k", 4..4, " more")).unwrap();
+        decide(&mut decider, &text.0);
+        decider.merge(&typist).unwrap();
+        let text = decider.text("k").unwrap();
+        assert!(text.contains(expected) && text.len() == "some more text".len(), "{text}");
+    }
+}
+
+#[test]
+fn a_decision_leaves_the_conflicts_inside_its_value() {
+    let (mut a, mut b) = pair("{}");
+    a.edit(1, |tx| tx.set("k", json("[0]"))).unwrap();
+    let mut c = a.fork([3; 32]);
+    let item = Path::from("k").index(0);
+    a.edit(1, |tx| tx.set(&item, 1)).unwrap();
+    c.edit(2, |tx| tx.set(&item, 2)).unwrap();
+    b.edit(1, |tx| tx.set("k", json("{}"))).unwrap();
+    a.merge(&b).unwrap();
+    a.merge(&c).unwrap();
+    let inner = a.conflicts().remove(1);
+    decide(&mut a, &json("[2]"));
+    a.edit(3, |tx| tx.resolve(&inner.path, &inner.candidates[1])).unwrap();
+    assert_eq!((a.value("k"), a.conflicts()), (Some(json("[1]")), vec![]));
+}
+
+#[test]
+fn a_counter_that_two_decisions_have_written_again_is_mixed() {
+    let list = (json("[7]"), [("/0".to_owned(), Shape::Counter)].into());
+    let [mut a, mut b] = in_conflict(&"k".into(), [&list, &values()[0]]);
+    decide(&mut a, &list.0);
+    decide(&mut b, &list.0);
+    let sides = [a.clone(), b.clone()];
+    a.merge(&b).unwrap();
+    let place = a.mixed().remove(0);
+    a.edit(3, |tx| tx.separate(&place, &sides)).unwrap();
+    assert_eq!((a.value("k"), a.conflicts()), (Some(list.0), vec![]));
+}
+
+#[test]
+fn an_undo_of_a_decision_shows_the_value_from_before() {
+    let values = values();
+    for hidden in &values[1..] {
+        let [mut a, _] = in_conflict(&"k".into(), [&values[0], hidden]);
+        a.keep_undo();
+        decide(&mut a, &hidden.0);
+        a.undo(3).unwrap();
+        let listed = Vec::from_iter(a.conflicts().remove(0).candidates.into_iter().map(|it| it.value));
+        assert_eq!(listed, [values[0].0.clone(), hidden.0.clone()]);
+    }
+}
+
+#[test]
+fn a_fragment_behind_another_kind_is_completed() {
+    let [map, list, text, counter, ..] = values();
+    let place = Path::from("k");
+    for (before, after, rival) in [
+        (&list, r#"[1, {"a": 2}, "text", 4]"#, &map),
+        (&text, r#""some text!""#, &map),
+        (&text, r#""some text!""#, &list),
+        (&counter, "8", &text),
+    ] {
+        let mut editor = Document::new([1; 32]);
+        editor.edit(0, |tx| tx.set_shaped(&place, &before.0, &before.1)).unwrap();
+        let mut other = editor.fork([2; 32]);
+        other.edit(1, |tx| tx.set_shaped(&place, &rival.0, &rival.1)).unwrap();
+        editor.edit(1, |tx| tx.merge(&place, &json(after))).unwrap();
+        let whole = editor.json(&place).unwrap();
+        editor.merge(&other).unwrap();
+        other.merge(&editor).unwrap();
+        assert_eq!(Vec::from_iter(editor.fragments().into_iter().map(|it| it.0)), [Path::from("k")]);
+
+        for document in [&mut editor, &mut other] {
+            document.edit(2, |tx| tx.complete(&place, &whole)).unwrap();
+        }
+        let listed = Vec::from_iter(editor.conflicts().remove(0).candidates.into_iter().map(|it| it.value));
+        assert_eq!((listed, editor.fragments()), (vec![rival.0.clone(), json(after)], vec![]));
+        editor.merge(&other).unwrap();
+        assert_eq!(editor.mixed(), [Path::from("k")]);
+    }
+}
+
+#[test]
+fn a_fragment_that_was_chosen_can_still_be_completed() {
+    let (mut a, mut b) = pair(r#"{"k": [1]}"#);
+    a.merge_json(1, &json(r#"{"k": {}}"#)).unwrap();
+    b.merge_json(1, &json(r#"{"k": [1, 2]}"#)).unwrap();
+    a.merge(&b).unwrap();
+    decide(&mut a, &json("[2]"));
+    a.edit(3, |tx| tx.complete("k", &b.json("k").unwrap())).unwrap();
+    assert_eq!((a.value("k"), a.kind("k")), (Some(json("[1, 2]")), Some(Kind::List)));
+}
