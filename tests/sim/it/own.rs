@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Access, Call, ConditionKind, Invited, OfferQuery, OwnQuery, Reply, Request, Response};
+use cs_proto::api::{
+    Access, Call, ConditionKind, Invited, OfferQuery, OwnQuery, Reply, Request, Response, Subject,
+};
 use cs_proto::build;
 use cs_sim::scene::{invite, join, world_of};
 use cs_sim::{Breach, Violation, World, run, run_with_plant};
@@ -41,12 +43,17 @@ fn count_own(world: &mut World, node: usize) -> usize {
     own.devices.len()
 }
 
-/// Shares a second folder, and offers it to one device.
-fn offer_folder(world: &mut World, node: usize, to: usize) -> Invited {
+fn share_second_folder(world: &mut World, node: usize) -> Invited {
     world.edit(node, "/e", &[], |_| {});
     let (folder, access) = ("/e".to_owned(), Access::Manage);
     let request = Request::Share { folder, name: None, access, expires_s: 3_600, history: None };
     let Ok(Reply::Invited(invited)) = world.ask(node, request).unwrap() else { panic!("no invitation") };
+    invited
+}
+
+/// Shares a second folder, and offers it to one device.
+fn offer_folder(world: &mut World, node: usize, to: usize) -> Invited {
+    let invited = share_second_folder(world, node);
     offer(world, node, to, &invited);
     invited
 }
@@ -122,6 +129,35 @@ fn a_folder_of_the_lost_device_is_reported_where_it_stays_open() {
     let open = report.conditions.iter().find(|it| it.kind == ConditionKind::LeftOpen).unwrap();
     assert!(open.text.contains("still has access to `e`"), "{open:?}");
     assert_eq!(count_own(&mut world, 1), 1);
+}
+
+#[test]
+fn an_own_device_without_a_common_space_is_named_until_it_has_heard_of_a_loss() {
+    let (mut world, space) = world_of(1, &[Access::Manage]);
+    let far = world.add_machine();
+    claim(&mut world, 0, 1);
+    claim(&mut world, 1, 0);
+    world.run_for(A_WHILE).unwrap();
+    let invited = share_second_folder(&mut world, 1);
+    assert!(accept(&mut world, far, &invited));
+    claim(&mut world, 1, far);
+    claim(&mut world, far, 1);
+    world.run_for(A_WHILE).unwrap();
+    assert_eq!(count_own(&mut world, far), 1);
+    let subject = Subject::Device(world.id(far).to_string());
+    let is_named = |world: &mut World| {
+        let Ok(Response::Conditions(report)) = world.call(0, Call::Conditions).unwrap() else {
+            panic!("no answer")
+        };
+        report.conditions.iter().any(|it| it.kind == ConditionKind::LeftOpen && it.subject == subject)
+    };
+
+    revoke(&mut world, 0, &space, 1);
+    world.call_now(0, Call::Own(build!(OwnQuery { lost: Some(world.id(1).to_string()) }))).unwrap().unwrap();
+    assert!(is_named(&mut world));
+    world.run_for(LIMIT).unwrap();
+    assert_eq!(count_own(&mut world, far), 0);
+    assert!(!is_named(&mut world));
 }
 
 #[test]

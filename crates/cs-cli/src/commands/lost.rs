@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use cs_client::other_version;
 use cs_proto::api::{
-    AccessQuery, AccessReport, Admitted, AdmittedKind, Device, Problem, ProblemCode, Reply, Request,
-    SpaceAccess, Succeed, Successor,
+    AccessQuery, AccessReport, Admitted, AdmittedKind, Problem, ProblemCode, Reply, Request, SpaceAccess,
+    Succeed, Successor,
 };
 use cs_proto::build;
 
@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::client::locate::{Effect, Subject, locate};
 use crate::commands::args::{self, EndAccess, Revoke};
 use crate::commands::copies::{Haste, check_copies};
-use crate::commands::{offers, own, succession};
+use crate::commands::{offers, own, stores, succession};
 use crate::text::input;
 use crate::text::words::{safe, short};
 
@@ -24,13 +24,14 @@ pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem
     let haste = Haste { yes, now };
     let mut space = space.space;
     let everywhere = client.query(build!(AccessQuery { all_spaces: true, node: node.clone() })).await;
-    let own = own_devices(client).await.unwrap_or_default();
+    let own = own::all(&client.line()).await.unwrap_or_default();
     let is_own = |id: &str| own.iter().any(|it| it.node == id && !it.me);
     let is_lost_own = everywhere.as_ref().is_ok_and(|it| is_own(&it.node)) && (all_spaces || space.is_none());
     let subject =
         Subject { space: &mut space, paths: Vec::new(), effect: Effect::Lists, may_have_version: false };
     let all_spaces = all_spaces || is_lost_own || !locate(client, subject).await?.is_empty();
     let report = client.query(build!(AccessQuery { space: space.clone(), all_spaces, node })).await?;
+    let is_store = stores::ids(&client.line()).await.contains(&report.node);
     let mut ending = Ending::new(client, haste);
     if report.spaces.is_empty() && !all_spaces && !admitted {
         // The node explains why it is no member.
@@ -40,7 +41,15 @@ pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem
     if is_lost_own {
         let admitted =
             std::mem::take(&mut ending.ended).into_iter().filter(|it| is_own(it) && *it != report.node);
-        ending.disown(Vec::from_iter(admitted.chain([report.node.clone()]))).await;
+        ending.disown(&Vec::from_iter(admitted.chain([report.node.clone()]))).await;
+    } else if ending.failure.is_none() {
+        ending.said.extend(own::still_own(&client.line(), |it| it == report.node).await);
+    }
+    if is_store && own.len() > 1 && ending.failure.is_none() {
+        ending.said.push(format!(
+            "It still backs up the folders that only your other devices have. `cosync revoke {}` there ends that.",
+            short(&report.node)
+        ));
     }
     let others = everywhere.iter().flat_map(|it| &it.spaces).filter(|it| !report.spaces.contains(it));
     let others = Vec::from_iter(others.map(|it| format!("`{}`", it.space))).join(", ");
@@ -94,12 +103,12 @@ pub(crate) async fn succeed(client: &Client, asked: args::Succeed) -> Result<(),
     for (device, it) in managed {
         ending.end(Some(it.space.clone()), &device.node).await;
     }
-    let own = own_devices(client).await.unwrap_or_default();
+    let own = own::all(&client.line()).await.unwrap_or_default();
     let shut_out = lost.iter().map(|it| it.node.clone()).filter(|node| own.iter().any(|it| it.node == *node));
     if ending.failure.is_none() {
-        ending.disown(shut_out.collect()).await;
+        ending.disown(&Vec::from_iter(shut_out)).await;
     }
-    ending.said.extend(succession::next_steps(&ending.taken));
+    ending.said.extend(succession::next_steps(client, &ending.taken).await);
     ending.said.extend(foreign.iter().map(|(device, it)| {
         format!(
             "{} still has access to `{}`. Ask a manager of it to revoke the device.",
@@ -116,9 +125,9 @@ fn without(device: &AccessReport, access: &SpaceAccess) -> Succeed {
 
 /// Runs `cosync device remove`.
 pub(crate) async fn remove(client: &Client, node: String, end: EndAccess) -> Result<(), Problem> {
-    let before = own_devices(client).await?;
+    let before = own::all(&client.line()).await?;
     let reply = client.ask(Request::DeviceRemove { node }).await?;
-    let after = own_devices(client).await?;
+    let after = own::all(&client.line()).await?;
     let Some(removed) = before.into_iter().find(|one| after.iter().all(|left| left.node != one.node)) else {
         return client.out.reply(&reply);
     };
@@ -156,7 +165,7 @@ async fn offer(client: &Client, reply: Reply, report: &AccessReport, end: EndAcc
     if names.is_empty() || end.revoke || input::confirm(&format!("{} End it?", safe(&has))) == Some(true) {
         let declined = ending.run(report, end.admitted).await.err();
         if declined.is_none() && (end.revoke || !names.is_empty()) {
-            ending.said.extend(own::report_loss(&client.line(), &report.node).await);
+            ending.said.extend(own::report_losses(&client.line(), std::slice::from_ref(&report.node)).await);
         }
         ending.failure = ending.failure.or(declined);
     } else {
@@ -191,6 +200,7 @@ impl<'a> Ending<'a> {
         for one in report.spaces.iter().filter(|it| it.is_managed_here) {
             check_copies(self.client, &one.space, &report.node, self.haste).await?;
         }
+        let offers = offers::list(&self.client.line()).await.unwrap_or_default();
         let may_take_over = self.may_take_over(report).await;
         // A script cannot decline, and still ends the access in the other spaces.
         self.failure.take_if(|_| !may_take_over && input::question::is_possible()).map_or(Ok(()), Err)?;
@@ -215,7 +225,7 @@ impl<'a> Ending<'a> {
                 self.said.push(format!("{} still has access to `{}`{why}.", report.name, one.space));
             }
         }
-        self.said.extend(succession::next_steps(&std::mem::take(&mut self.taken)));
+        self.said.extend(succession::next_steps(self.client, &std::mem::take(&mut self.taken)).await);
         if let Some(problem) = &mut self.failure
             && report.spaces.iter().any(|it| it.is_root && !it.is_managed_here)
         {
@@ -225,8 +235,14 @@ impl<'a> Ending<'a> {
         }
         if self.failure.is_none() || !self.said.is_empty() {
             self.said.extend(remaining(report, &stay, false));
-            let servers = offers::list(&self.client.line()).await.map(|it| it.servers).unwrap_or_default();
-            let others = servers.iter().filter(|it| it.node != report.node && !report.spaces.is_empty());
+            self.said.extend(offers.received.iter().filter(|it| it.node == report.node).map(|offer| {
+                format!(
+                    "{} has offered `{}`, which this device lacks. Keep your old recovery key for its backup.",
+                    report.name, offer.name
+                )
+            }));
+            let others =
+                offers.servers.iter().filter(|it| it.node != report.node && !report.spaces.is_empty());
             self.said.extend(others.map(|server| {
                 format!(
                     "If it has the token of your server {}, it can still store its own spaces there. \
@@ -252,16 +268,14 @@ impl<'a> Ending<'a> {
     }
 
     /// Takes devices off the list of the user's own, and lets the remaining ones revoke them too.
-    async fn disown(&mut self, nodes: Vec<String>) {
-        let mut remaining = None;
+    async fn disown(&mut self, nodes: &[String]) {
         for node in nodes {
             match self.client.ask(Request::DeviceRemove { node: node.clone() }).await {
                 Ok(Reply::Done { message }) => self.said.push(message),
                 other => self.failure = self.failure.take().or(other.err()),
             }
-            remaining = own::report_loss(&self.client.line(), &node).await;
         }
-        self.said.extend(remaining);
+        self.said.extend(own::report_losses(&self.client.line(), nodes).await);
     }
 
     /// Does the same for the root of a space, which only a succession shuts out.
@@ -351,11 +365,4 @@ fn described(one: &Admitted) -> String {
     };
     let name = one.name.as_ref().map(|name| format!(" {name}")).unwrap_or_default();
     format!("{kind}{name} ({}) in `{}`", short(&one.node), one.space)
-}
-
-async fn own_devices(client: &Client) -> Result<Vec<Device>, Problem> {
-    match client.ask(Request::Devices).await? {
-        Reply::Devices { devices, .. } => Ok(devices),
-        _ => Err(other_version()),
-    }
 }

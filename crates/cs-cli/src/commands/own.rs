@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use cs_client::Node;
-use cs_proto::api::{Access, Invited, OwnDevices, OwnQuery, Problem, Recipient, Reply, Request};
+use cs_client::other_version;
+use cs_proto::api::{
+    Access, ConditionKind, Device, Invited, OwnDevices, OwnQuery, Problem, Recipient, Reply, Request, Subject,
+};
 use cs_proto::build;
 
 use crate::client::Client;
@@ -16,11 +19,35 @@ use crate::text::{dialogue, live};
 /// How long a command waits until both devices have registered an answer.
 const REGISTER_LIMIT: Duration = Duration::from_secs(10);
 
+/// How long `revoke` waits until the user's other devices have confirmed it.
+const CONFIRM_LIMIT: Duration = Duration::from_secs(3);
+
 const MEANING: &str = "Your devices get your folders and backups, and may invite and revoke.";
 
 /// Lists the user's other devices. An older node knows none.
 pub(crate) async fn list(line: &Node) -> OwnDevices {
     line.query(OwnQuery::default()).await.unwrap_or_default()
+}
+
+/// Lists all devices of the user: also this one, and those without a common space.
+pub(crate) async fn all(line: &Node) -> Result<Vec<Device>, Problem> {
+    match line.ask(Request::Devices).await? {
+        Reply::Devices { devices, .. } => Ok(devices),
+        _ => Err(other_version()),
+    }
+}
+
+/// Returns a line for each of these devices that stays the user's own after it has lost one space.
+pub(super) async fn still_own(line: &Node, is_meant: impl Fn(&str) -> bool) -> Vec<String> {
+    let all = all(line).await.unwrap_or_default();
+    let sentence = |it: &Device| {
+        let id = short(&it.node);
+        format!(
+            "{} is still your own device, and gets your folders. If it is lost, run `cosync revoke {id}`.",
+            it.label
+        )
+    };
+    all.iter().filter(|it| !it.me && is_meant(&it.node)).map(sentence).collect()
 }
 
 pub(super) fn has(own: &OwnDevices, node: &str) -> bool {
@@ -47,18 +74,35 @@ pub(super) async fn mark_as_plain(line: &Node, invited: &Invited) -> Result<(), 
     line.query(build!(OwnQuery { plain_invitation: Some(invited.invitation.clone()) })).await.map(drop)
 }
 
-/// Lets the user's other devices revoke an own device too. Returns a line that names them.
-pub(super) async fn report_loss(line: &Node, device: &str) -> Option<String> {
-    // An older node cannot do that.
-    let left = line.query(build!(OwnQuery { lost: Some(device.to_owned()) })).await.ok()?.devices;
-    let names = Vec::from_iter(left.iter().map(|it| format!("{} ({})", it.name, short(&it.node))));
-    (!names.is_empty()).then(|| {
-        format!(
-            "Your other devices revoke it in their other folders when they hear of this: {}. They get your later \
-             folders, so revoke each one that you do not know.",
-            names.join(", ")
-        )
-    })
+/// Lets the user's other devices revoke own devices too. Returns lines that name them, and those that have not
+/// confirmed it.
+pub(super) async fn report_losses(line: &Node, lost: &[String]) -> Vec<String> {
+    for device in lost {
+        // An older node cannot do that.
+        if line.query(build!(OwnQuery { lost: Some(device.clone()) })).await.is_err() {
+            return Vec::new();
+        }
+    }
+    let mut left = all(line).await.unwrap_or_default();
+    left.retain(|it| !it.me);
+    if lost.is_empty() || left.is_empty() {
+        return Vec::new();
+    }
+    let names =
+        Vec::from_iter(left.iter().map(|it| format!("{} ({})", it.label, short(&it.node)))).join(", ");
+    let mut lines = vec![format!(
+        "Your other devices revoke it in their other folders when they hear of this: {names}. They get your later \
+         folders, so revoke each one that you do not know."
+    )];
+    let subjects = Vec::from_iter(left.into_iter().map(|it| Subject::Device(it.node)));
+    let untold = live::wait(CONFIRM_LIMIT, async || {
+        let mut open = line.conditions().await?.conditions;
+        open.retain(|it| it.kind == ConditionKind::LeftOpen && subjects.contains(&it.subject));
+        let awaited = open.len();
+        Ok((open, (awaited > 0).then_some(awaited)))
+    });
+    lines.extend(untold.await.unwrap_or_default().iter().map(|it| format!("{}: {it}", it.name)));
+    lines
 }
 
 /// Notes that a known device is the user's own.

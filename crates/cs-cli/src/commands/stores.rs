@@ -6,6 +6,7 @@ use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 use cs_client::{Node, other_version};
 use cs_identity::SpaceId;
 use cs_keeper::stand_in::Area;
+use cs_objects::Pace;
 use cs_proto::api::{
     AttachStore, Call, Credentials, Entry, Place, Problem, ProblemCode, Response, Space, Store,
 };
@@ -210,6 +211,22 @@ pub(super) async fn stores(line: &Node, call: Call) -> Result<Vec<Store>, Proble
         Response::Stores { stores } => Ok(stores),
         _ => Err(other_version()),
     }
+}
+
+/// Returns the IDs of the disks and buckets of this device. An older node has none.
+pub(super) async fn ids(line: &Node) -> BTreeSet<String> {
+    stores(line, Call::Stores).await.unwrap_or_default().into_iter().map(|store| store.node).collect()
+}
+
+/// Returns the IDs of the spaces that have a backup at a place. `None` if it cannot be read.
+pub(super) async fn spaces_at(place: &Place) -> Option<BTreeSet<String>> {
+    let client = cs_objects::Client::new(place).ok()?;
+    let cs_objects::Reply::Folders(names) =
+        client.run(cs_objects::Request::Folders, &Pace::default()).await.ok()?
+    else {
+        return None;
+    };
+    Some(names.iter().filter_map(|name| Area::parse(name)).map(|area| area.space.to_string()).collect())
 }
 
 /// Divides the values of `--from` into the directories of keepers, and stores.

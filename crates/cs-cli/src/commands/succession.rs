@@ -9,7 +9,7 @@ use cs_proto::api::{
 use cs_proto::build;
 
 use crate::client::Client;
-use crate::commands::args;
+use crate::commands::{args, own, stores};
 use crate::text::words::{count, now_ms, safe, short, when};
 use crate::text::{input, live};
 
@@ -23,7 +23,8 @@ pub(crate) async fn succeed(client: &Client, asked: args::Succeed) -> Result<(),
         confirm(client, std::slice::from_ref(&query), Vec::new()).await?;
     }
     let done = take_over(client, query).await?;
-    let mut lines = next_steps(std::slice::from_ref(&done));
+    let mut lines = next_steps(client, std::slice::from_ref(&done)).await;
+    lines.extend(own::still_own(&client.line(), |node| done.loses.iter().any(|it| it.node == node)).await);
     let all = client.conditions().await?.conditions;
     let left_open = all.iter().filter(|it| it.kind == ConditionKind::LeftOpen);
     lines.extend(left_open.map(|it| format!("{}: {it}", it.name)));
@@ -37,12 +38,13 @@ pub(super) async fn confirm(
     queries: &[Succeed],
     mut lines: Vec<String>,
 ) -> Result<(), Problem> {
+    let stores = stores::ids(&client.line()).await;
     let mut are_others = false;
     for query in queries {
         let plan = client.query(query.clone()).await?;
         lines.push(format!("This device can take over `{}`, with new keys.", plan.space));
         lines.extend(changes(&plan));
-        are_others |= has_others(&plan);
+        are_others |= !followers(&plan, &stores).is_empty();
     }
     lines.push("Files, history and settings stay, and nothing is sent again.".to_owned());
     if are_others {
@@ -76,7 +78,7 @@ fn common_code(it: &Successor) -> String {
 }
 
 /// Returns what has happened, and what the user must do now.
-pub(super) fn next_steps(all: &[Successor]) -> Vec<String> {
+pub(super) async fn next_steps(client: &Client, all: &[Successor]) -> Vec<String> {
     let (mut lines, code) = match all {
         [] => return Vec::new(),
         [one] => {
@@ -93,9 +95,9 @@ pub(super) fn next_steps(all: &[Successor]) -> Vec<String> {
     if !done.loses.is_empty() {
         lines.push(format!("These keep what they have, and get no more changes: {}.", listed(&done.loses)));
     }
-    if has_others(done) {
-        let others = done.stays.iter().chain(&done.gains).filter(|it| !it.is_recovery_key);
-        lines.push(format!("Run this soon on each of these: {}.", listed(&Vec::from_iter(others.cloned()))));
+    let others = followers(done, &stores::ids(&client.line()).await);
+    if !others.is_empty() {
+        lines.push(format!("Run this soon on each of these: {}.", listed(&others)));
         lines.push(format!("  cosync follow {code}"));
         lines.push("A device that this one has not reached yet still syncs with the former root.".to_owned());
         if all.len() > 1 {
@@ -116,7 +118,9 @@ pub(super) fn next_steps(all: &[Successor]) -> Vec<String> {
             true => "The old recovery key no longer opens the space.",
             false => "Older recovery keys do not know of this.",
         };
-        lines.push(format!("{old} Make a new one now: `cosync device recovery-key`."));
+        lines.push(format!(
+            "{old} Make a new one now: `cosync device recovery-key`. Keep the old one for other folders."
+        ));
     }
     lines
 }
@@ -247,8 +251,10 @@ fn changes(it: &Successor) -> Vec<String> {
     lines
 }
 
-fn has_others(it: &Successor) -> bool {
-    it.stays.iter().chain(&it.gains).any(|member| !member.is_recovery_key)
+/// Returns the members that must confirm a succession. Keys, disks and buckets run no program.
+fn followers(it: &Successor, stores: &BTreeSet<String>) -> Vec<SuccessorMember> {
+    let all = it.stays.iter().chain(&it.gains);
+    all.filter(|member| !member.is_recovery_key && !stores.contains(&member.node)).cloned().collect()
 }
 
 fn listed(members: &[SuccessorMember]) -> String {

@@ -17,7 +17,7 @@ use crate::web::form::Form;
 use crate::web::jobs::{self, Work};
 use crate::web::pages::{autostart, invitations, merging, settings, stores};
 use crate::web::results::{self, Outcome};
-use crate::web::scope::Scope;
+use crate::web::sign_ins::Visitor;
 use crate::web::{Shared, archive, content, editing, phones, picker};
 
 /// The commands that a form may name. Others would need a terminal, or never end.
@@ -30,12 +30,12 @@ const PATIENCE: Duration = Duration::from_millis(700);
 /// Does what a form asks for. Unless `is_async`, this waits until a job ends or asks a question.
 pub(super) async fn carry_out(
     node: &Arc<Shared>,
-    scope: Scope,
+    by: &Visitor,
     body: &str,
     is_async: bool,
 ) -> Result<Outcome, Problem> {
     let form: Form = serde_json::from_str(body).map_err(invalid)?;
-    scope.check_form(&form)?;
+    by.scope.check_form(node, &form).await?;
     let limit = if is_async { PATIENCE } else { Duration::MAX };
     let work = match form.text("request") {
         "command" => {
@@ -54,12 +54,12 @@ pub(super) async fn carry_out(
         invitations::REQUEST => return invitations::news(node, form.text("code")).await.map(Outcome::Done),
         "job" => return follow(node, form.text("job").to_owned(), &form, limit).await,
         "pick" => return picker::dialog(&form).await.map(Outcome::Done),
-        "download" => return content::download(node, &form).await.map(Outcome::Done),
-        "preview" => return content::preview(node, &form).await.map(Outcome::Done),
-        "zip" => return archive::download(node, &form).await.map(Outcome::Done),
-        "new-directory" => return editing::new_directory(node, scope, &form).await.map(Outcome::Done),
-        "rename-path" => return editing::rename(node, scope, &form).await.map(Outcome::Done),
-        "delete-path" => return editing::delete(node, scope, &form).await.map(Outcome::Done),
+        "download" => return content::download(node, by, &form).await.map(Outcome::Done),
+        "preview" => return content::preview(node, by, &form).await.map(Outcome::Done),
+        "zip" => return archive::download(node, by, &form).await.map(Outcome::Done),
+        "new-directory" => return editing::new_directory(node, &form).await.map(Outcome::Done),
+        "rename-path" => return editing::rename(node, &form).await.map(Outcome::Done),
+        "delete-path" => return editing::delete(node, &form).await.map(Outcome::Done),
         "sign-in-link" => return phones::dialog(node, &form).map(Outcome::Done).map_err(unstored),
         "notify-test" => {
             let ways = notify::test(&node.home).await?.join(" and ");
@@ -72,7 +72,6 @@ pub(super) async fn carry_out(
                 id => node.sign_ins.end(id),
             }
             .map_err(unstored)?;
-            node.downloads.clear();
             return Ok(Outcome::Done(html! { "Signed out." }));
         }
         merging::REQUEST => return ask(node, merging::request(node, &form)?).await,

@@ -24,6 +24,8 @@ use crate::web::Shared;
 use crate::web::content::{self, Content};
 use crate::web::dos_times::{Buffer, LocalTimes};
 use crate::web::form::Form;
+use crate::web::scope::Scope;
+use crate::web::sign_ins::Visitor;
 use crate::web::widgets::last_name;
 
 /// The file that names what a zip lacks.
@@ -32,7 +34,7 @@ const LEFT_OUT: &str = "MISSING FROM THIS ZIP.txt";
 type Failure = Box<dyn std::error::Error>;
 
 /// Returns a link that the script follows at once.
-pub(super) async fn download(node: &Arc<Shared>, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn download(node: &Arc<Shared>, by: &Visitor, form: &Form) -> Result<Markup, Problem> {
     let space = node.space(form.text("space")).await?;
     let path = Some(form.text("path").to_owned()).filter(|path| !path.is_empty());
     let name = last_name(path.as_ref().unwrap_or(&space.name)) + ".zip";
@@ -41,12 +43,14 @@ pub(super) async fn download(node: &Arc<Shared>, form: &Form) -> Result<Markup, 
     let (sender, bytes) = mpsc::channel(1);
     let browser = Browser { node: Arc::clone(node), sender: sender.clone() };
     let line = node.line();
+    let scope = by.scope;
     tokio::task::spawn_blocking(move || {
         let buffer = Buffer::default();
         let archive = Archive {
             zip: ZipArchiveWriter::new(buffer.clone()),
             out: LocalTimes::new(buffer, BufWriter::with_capacity(64 << 10, browser), TimeZone::system()),
             space: line.space_named(query.space.clone()),
+            scope,
             names: BTreeSet::new(),
             left_out: String::new(),
         };
@@ -54,13 +58,14 @@ pub(super) async fn download(node: &Arc<Shared>, form: &Form) -> Result<Markup, 
             let _ = sender.blocking_send(Err(Problem::new(ProblemCode::Failed, why.to_string(), "")));
         }
     });
-    Ok(content::save(node, &name, Content::flowing(bytes)))
+    Ok(content::save(node, by, &name, Content::flowing(bytes)))
 }
 
 struct Archive {
     zip: ZipArchiveWriter<Buffer>,
     out: LocalTimes<BufWriter<Browser>>,
     space: Space,
+    scope: Scope,
     names: BTreeSet<String>,
     left_out: String,
 }
@@ -73,8 +78,9 @@ impl Archive {
         mut page: PastPage,
     ) -> Result<(), Failure> {
         let top = query.path.as_ref().map(|path| format!("{path}/")).unwrap_or_default();
+        let scope = self.scope;
         loop {
-            for entry in &page.entries {
+            for entry in page.entries.iter().filter(|it| scope.has(&it.path)) {
                 if let Some(name) = entry.path.strip_prefix(&top)
                     && let Some(why) = self.add(name, entry)?
                 {

@@ -24,6 +24,7 @@ use crate::commands::past;
 use crate::text::words::size;
 use crate::web::form::Form;
 use crate::web::route::encoded;
+use crate::web::sign_ins::{SignIns, Visitor};
 use crate::web::widgets::{last_name, plain};
 use crate::web::{Shared, lock, secret};
 
@@ -56,6 +57,8 @@ pub(super) struct Downloads(Mutex<BTreeMap<String, Link>>);
 
 struct Link {
     made_at: Instant,
+    /// The sign-in that has asked for it. The link ends with that.
+    sign_in: String,
     kind: &'static str,
     name: String,
     content: Content,
@@ -63,17 +66,21 @@ struct Link {
 
 impl Downloads {
     /// Returns the address of a new link, relative to the page.
-    fn add(&self, kind: &'static str, name: &str, content: Content) -> String {
+    fn add(&self, by: &Visitor, kind: &'static str, name: &str, content: Content) -> String {
         let (mut links, id) = (lock(&self.0), secret());
         if let Some(oldest) = links.values().map(|it| it.made_at).min().filter(|_| links.len() >= LINKS) {
             links.retain(|_, it| it.made_at > oldest);
         }
-        links.insert(id.clone(), Link { made_at: Instant::now(), kind, name: name.to_owned(), content });
+        links.insert(
+            id.clone(),
+            Link { made_at: Instant::now(), sign_in: by.id.clone(), kind, name: name.to_owned(), content },
+        );
         format!("file/{id}")
     }
 
-    pub(super) fn take(&self, id: &str) -> Option<Response> {
-        let Link { kind, name, content, .. } = lock(&self.0).remove(id)?;
+    pub(super) fn take(&self, id: &str, sign_ins: &SignIns) -> Option<Response> {
+        let Link { kind, name, content, .. } =
+            lock(&self.0).remove(id).filter(|it| sign_ins.has(&it.sign_in))?;
         // With the length or with chunks, a browser notices a download that breaks off.
         let length = content.size.map(|size| [(header::CONTENT_LENGTH, size)]);
         let headers = [
@@ -87,21 +94,17 @@ impl Downloads {
     pub(super) fn sweep(&self) {
         lock(&self.0).retain(|_, link| link.made_at.elapsed() < LINK_LIMIT);
     }
-
-    pub(super) fn clear(&self) {
-        lock(&self.0).clear();
-    }
 }
 
 /// Returns a link that the script follows at once.
-pub(super) async fn download(node: &Arc<Shared>, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn download(node: &Arc<Shared>, by: &Visitor, form: &Form) -> Result<Markup, Problem> {
     let (content, name) = (Content::open(node, form).await?, last_name(form.text("path")));
-    Ok(save(node, &name, content))
+    Ok(save(node, by, &name, content))
 }
 
-pub(super) fn save(node: &Shared, name: &str, content: Content) -> Markup {
+pub(super) fn save(node: &Shared, by: &Visitor, name: &str, content: Content) -> Markup {
     let size = content.size.map(|bytes| format!(", {}", size(bytes))).unwrap_or_default();
-    let link = node.downloads.add("application/octet-stream", name, content);
+    let link = node.downloads.add(by, "application/octet-stream", name, content);
     html! { "Downloading " (name) (size) "." a hidden data-save href=(link) download=(name) {} }
 }
 
@@ -112,12 +115,12 @@ pub(super) fn picture_type(name: &str) -> Option<&'static str> {
 }
 
 /// Shows a picture, or the beginning of a text.
-pub(super) async fn preview(node: &Arc<Shared>, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn preview(node: &Arc<Shared>, by: &Visitor, form: &Form) -> Result<Markup, Problem> {
     let (mut content, name) = (Content::open(node, form).await?, last_name(form.text("path")));
     let length = content.size.unwrap_or_default();
     if let Some(kind) = picture_type(&name).filter(|_| (1..=PICTURE_BYTES).contains(&length)) {
         return Ok(
-            html! { img src=(node.downloads.add(kind, &name, content)) alt=(format!("Preview of {name}")); },
+            html! { img src=(node.downloads.add(by, kind, &name, content)) alt=(format!("Preview of {name}")); },
         );
     }
     let mut bytes = content.first.take().unwrap_or_default().to_vec();

@@ -15,7 +15,6 @@ use crate::system::walk;
 use crate::web::Shared;
 use crate::web::form::Form;
 use crate::web::route::Route;
-use crate::web::scope::Scope;
 use crate::web::widgets::{button, careful, last_name};
 
 /// How long an answer waits until the node has seen a change, so that the next list has it.
@@ -57,12 +56,12 @@ fn parent(path: &str) -> &str {
 }
 
 /// Makes a directory. A form without a name gets the dialog that asks for one.
-pub(super) async fn new_directory(node: &Shared, scope: Scope, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn new_directory(node: &Shared, form: &Form) -> Result<Markup, Problem> {
     if form.value("name").is_null() {
         return Ok(dialog("New folder", "Create", "", form, None));
     }
     let folder = Folder::open(node, form).await?;
-    let path = folder.free_name(scope, form.text("path"), form.text("name"), true).await?;
+    let path = folder.free_name(form.text("path"), form.text("name"), true).await?;
     // This device may keep nothing of the directories above.
     let parents: Vec<RelPath> = std::iter::successors(path.parent(), RelPath::parent).collect();
     parents.iter().rev().for_each(|dir| _ = folder.vfs.make_dir(dir));
@@ -72,13 +71,13 @@ pub(super) async fn new_directory(node: &Shared, scope: Scope, form: &Form) -> R
 }
 
 /// Gives a path another name in its directory. A form without a name gets the dialog that asks for one.
-pub(super) async fn rename(node: &Shared, scope: Scope, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn rename(node: &Shared, form: &Form) -> Result<Markup, Problem> {
     let path = form.text("path");
     let old = path.rsplit('/').next().unwrap_or(path);
     if form.value("name").is_null() {
         return Ok(dialog("Rename", "Rename", old, form, Some(above(form.text("space"), path))));
     }
-    let from = inner_path(scope, path)?;
+    let from = inner_path(path)?;
     let folder = Folder::open(node, form).await?;
     let page = folder.look_up(path).await?;
     let Some(entry) = &page.top else {
@@ -89,7 +88,7 @@ pub(super) async fn rename(node: &Shared, scope: Scope, form: &Form) -> Result<M
         ));
     };
     let is_dir = entry.kind == "directory";
-    let to = folder.free_name(scope, parent(path), form.text("name"), is_dir).await?;
+    let to = folder.free_name(parent(path), form.text("name"), is_dir).await?;
     let is_partly_here = is_dir && !page.is_kept_whole && folder.space.files_elsewhere > 0;
     if entry.elsewhere {
         let space = Some(folder.space.id.clone());
@@ -111,8 +110,8 @@ pub(super) async fn rename(node: &Shared, scope: Scope, form: &Form) -> Result<M
     Ok(html! { (last_name(old)) " is called " (last_name(form.text("name"))) " now." })
 }
 
-pub(super) async fn delete(node: &Shared, scope: Scope, form: &Form) -> Result<Markup, Problem> {
-    let path = text(&inner_path(scope, form.text("path"))?);
+pub(super) async fn delete(node: &Shared, form: &Form) -> Result<Markup, Problem> {
+    let path = text(&inner_path(form.text("path"))?);
     node.ask(Request::Delete { space: Some(form.text("space").to_owned()), paths: vec![path.clone()] })
         .await?;
     let deleted = Route::new("deleted", form.text("space"), "");
@@ -166,8 +165,8 @@ impl<'a> Folder<'a> {
     }
 
     /// Returns the path of a new name in a directory, if no device has something there.
-    async fn free_name(&self, scope: Scope, dir: &str, name: &str, is_dir: bool) -> Result<RelPath, Problem> {
-        let path = inner_path(scope, format!("{dir}/{name}").trim_start_matches('/'))?;
+    async fn free_name(&self, dir: &str, name: &str, is_dir: bool) -> Result<RelPath, Problem> {
+        let path = inner_path(format!("{dir}/{name}").trim_start_matches('/'))?;
         if path.name() != name.as_bytes() || !self.vfs.traits().allows(&path) {
             return Err(invalid_name());
         }
@@ -196,8 +195,7 @@ impl<'a> Folder<'a> {
     }
 }
 
-fn inner_path(scope: Scope, path: &str) -> Result<RelPath, Problem> {
-    scope.check_path(path)?;
+fn inner_path(path: &str) -> Result<RelPath, Problem> {
     RelPath::new(path).ok().filter(|path| !is_reserved(path)).ok_or_else(invalid_name)
 }
 

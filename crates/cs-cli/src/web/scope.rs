@@ -1,7 +1,12 @@
 //! What a sign-in may do (NODE-111). For a phone, all is closed that is not listed here.
 
-use cs_proto::api::{Problem, ProblemCode};
+use std::path::Path;
 
+use cs_proto::api::{PastQuery, PastSelection, Problem, ProblemCode};
+use cs_proto::build;
+
+use crate::commands::past::moments::NEWEST;
+use crate::web::Shared;
 use crate::web::form::Form;
 
 const ROUTES: [&str; 3] = ["/view", "/do", "/upload"];
@@ -16,6 +21,8 @@ const REQUESTS: [&str; 7] =
 const RESTORE_FIELDS: [&str; 7] = ["request", "words", "--space", "1", "2", "says", "then"];
 
 const ONLY_FILES: &str = "This browser is signed in only for files.";
+const NO_DOT: &str = "This browser may not use a name that begins with a dot.";
+const NO_DOT_INSIDE: &str = "This browser may not change a folder that has a name which begins with a dot.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Scope {
@@ -36,20 +43,50 @@ impl Scope {
         self.check(PAGES.contains(&page), ONLY_FILES)
     }
 
-    pub(super) fn check_form(self, form: &Form) -> Result<(), Problem> {
+    pub(super) async fn check_form(self, node: &Shared, form: &Form) -> Result<(), Problem> {
+        if self == Self::Everything {
+            return Ok(());
+        }
+        // The command also takes places on the disk, which the checks below would not find in the space.
+        let is_place = |path: &str| Path::new(path).has_root() || path.split(['/', '\\']).next() == Some("~");
         let is_restore = form.text("request") == "command"
             && form.text("words") == "restore"
-            && form.0.keys().all(|field| RESTORE_FIELDS.contains(&field.as_str()));
-        if is_restore {
-            self.check_path(form.text("1"))?;
+            && form.0.keys().all(|field| RESTORE_FIELDS.contains(&field.as_str()))
+            && !["1", "2"].iter().any(|field| is_place(form.text(field)));
+        self.check(is_restore || REQUESTS.contains(&form.text("request")), ONLY_FILES)?;
+        ["path", "name", "1", "2"].iter().try_for_each(|field| self.check_path(form.text(field)))?;
+        for query in changed_by(form) {
+            self.check_all(node, query).await?;
         }
-        self.check(is_restore || REQUESTS.contains(&form.text("request")), ONLY_FILES)
+        Ok(())
     }
 
-    /// Hidden files are settings: one in `.git` can run a program, and a `.cosyncignore` can share private files.
+    /// Whether a path exists for this sign-in. Hidden files are settings and secrets: one in `.git` can have a token
+    /// or run a program, and a `.cosyncignore` can share private files.
+    pub(super) fn has(self, path: &str) -> bool {
+        self == Self::Everything || !path.split(['/', '\\']).any(|name| name.starts_with('.'))
+    }
+
     pub(super) fn check_path(self, path: &str) -> Result<(), Problem> {
-        let is_hidden = path.split('/').any(|name| name.starts_with('.'));
-        self.check(!is_hidden, "This browser may not change a name that begins with a dot.")
+        self.check(self.has(path), NO_DOT)
+    }
+
+    /// Checks each path that a query lists.
+    async fn check_all(self, node: &Shared, mut query: PastQuery) -> Result<(), Problem> {
+        loop {
+            let page = match node.line().query(query.clone()).await {
+                // The request itself reports a wrong path or version.
+                Err(problem) if matches!(problem.code, ProblemCode::NotFound | ProblemCode::Usage) => {
+                    return Ok(());
+                }
+                page => page?,
+            };
+            self.check(page.entries.iter().all(|entry| self.has(&entry.path)), NO_DOT_INSIDE)?;
+            query.after = page.next;
+            if query.after.is_none() {
+                return Ok(());
+            }
+        }
     }
 
     fn check(self, is_about_files: bool, refusal: &str) -> Result<(), Problem> {
@@ -62,4 +99,24 @@ impl Scope {
             "For more, open the link that `cosync web` prints.",
         ))
     }
+}
+
+/// Returns the queries that list all that a form would change.
+fn changed_by(form: &Form) -> Vec<PastQuery> {
+    let given = |field: &str| Some(form.text(field).to_owned()).filter(|text| !text.is_empty());
+    let restored = |path, version| {
+        build!(PastQuery { space: given("--space"), path, select: PastSelection::Restored, version })
+    };
+    let mut queries = match form.text("request") {
+        "rename-path" | "delete-path" => {
+            vec![build!(PastQuery { space: given("space"), path: given("path"), at_unix_ms: NEWEST })]
+        }
+        // The second argument is a version of the first, or a further path.
+        "command" => {
+            vec![restored(given("1"), None), restored(given("1"), given("2")), restored(given("2"), None)]
+        }
+        _ => Vec::new(),
+    };
+    queries.retain(|query| query.path.is_some());
+    queries
 }

@@ -129,7 +129,7 @@ async fn carry_out(
     body: String,
 ) -> Response {
     let is_async = text(&headers, "prefer").contains("respond-async");
-    let (status, markup) = match actions::carry_out(&shared, sign_in.scope, &body, is_async).await {
+    let (status, markup) = match actions::carry_out(&shared, &sign_in, &body, is_async).await {
         Ok(Outcome::Done(markup)) => (StatusCode::OK, markup),
         Ok(Outcome::Failed(markup)) => (StatusCode::CONFLICT, markup),
         Ok(Outcome::Open { job, markup }) => {
@@ -173,7 +173,7 @@ async fn file(State(shared): Node, Path(link): Path<String>) -> Response {
     let gone = || {
         (StatusCode::FORBIDDEN, "This link works only once. Go back to the web interface.").into_response()
     };
-    shared.downloads.take(&link).unwrap_or_else(gone)
+    shared.downloads.take(&link, &shared.sign_ins).unwrap_or_else(gone)
 }
 
 fn signed_in(shared: &Shared, headers: &HeaderMap) -> Option<Visitor> {

@@ -108,6 +108,11 @@ impl SignIns {
         })
     }
 
+    /// Whether a sign-in still exists. Another process may end it.
+    pub(super) fn has(&self, id: &str) -> bool {
+        self.keys.join(id).exists()
+    }
+
     pub(super) fn list(&self) -> Vec<SignIn> {
         let read = |file: PathBuf| {
             let (id, browser) = (file.file_name()?.to_str()?.to_owned(), fs::read_to_string(&file).ok()?);

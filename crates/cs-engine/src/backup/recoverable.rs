@@ -22,9 +22,9 @@ pub(crate) fn recovery_warning(cx: &Context, replica: &Replica, is_keeper: bool)
 /// Returns why no recovery key leads to one of these keepers.
 pub(crate) fn why_unusable(cx: &Context, replica: &Replica, keepers: &[NodeId]) -> Option<String> {
     let names_one = |named: &[u8]| named.chunks(32).any(|id| keepers.iter().any(|it| it.as_bytes() == id));
-    let alone = "Only this device can read what the keepers store";
+    let alone = "Only the devices of this space can read what the keepers store";
     let (what, why) = match cx.store.local(&[NAMED, replica.id.as_bytes()].concat()) {
-        _ if replica.members.valid_recovery_keys().is_empty() => (alone, "there is no recovery key"),
+        _ if replica.members.valid_recovery_keys().is_empty() => (alone, "there is no recovery key for it"),
         Some(named) if named.is_empty() => (alone, "the recovery key is older than this space"),
         Some(named) if !names_one(&named) && !keepers.iter().any(|it| replica.members.is_store(it)) => {
             ("A recovery may not find the keepers", "the recovery key names none of them")

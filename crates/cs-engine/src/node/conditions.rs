@@ -66,6 +66,7 @@ pub(crate) fn of_device(node: &Node) -> Vec<Condition> {
     let mut lost = introductions::shutting_out::conditions(&node.cx, &node.spaces);
     lost.retain(|it| all.iter().all(|other| other.subject != it.subject));
     all.extend(lost);
+    all.extend(introductions::untold::conditions(&node.cx));
     if node.is_disk_full {
         let full = Condition::new(Kind::StateDiskFull, Kind::StateDiskFull.summary())
             .with_remedy("Free space on its disk. Changes wait until they can be written.");

@@ -560,6 +560,7 @@ impl Node {
                 wanted.extend(self.discovery.remembered(&self.cx));
             }
             wanted.extend(self.introductions.servers.ids());
+            wanted.extend(introductions::untold::devices(&self.cx));
             self.discovery.want(&mut self.cx, wanted, circles);
             self.introductions.changed(self.cx.now);
             recovery_keys::publish_for_recovery(&self.cx, &self.spaces, &mut self.discovery);

@@ -1,6 +1,7 @@
 //! One answer on each of two devices makes them the user's own (NODE-160 to NODE-162).
 
 use crate::harness::{LOCAL, Lab, Node, until, until_file};
+use crate::web::Browser;
 
 fn id(node: &Node) -> String {
     node.json(&["id"])["node"].as_str().unwrap().to_owned()
@@ -143,4 +144,84 @@ fn any_own_device_adds_another_uses_the_server_and_shuts_out_the_first() {
     assert!(!has_member(&desktop, "notes", &laptop));
     until_own(&nas, &[&desktop, &nas]);
     assert_eq!(nas.json(&["device", "list"])["is_frozen"], false);
+}
+
+/// NODE-164.
+#[test]
+fn the_web_interface_shuts_out_an_own_device_and_names_one_that_has_not_heard_of_it() {
+    let lab = Lab::new();
+    let [laptop, desktop, lost] = ["laptop", "desktop", "lost"].map(|name| lab.node(name));
+    laptop.share(&lab.folder("notes", &[]), &[]);
+    pair(&lab, &laptop, &desktop, "notes-2");
+    pair(&lab, &laptop, &lost, "notes-3");
+    until_own(&desktop, &[&laptop, &desktop, &lost]);
+    desktop.json(&["down"]);
+
+    let browser = Browser::of(&laptop);
+    let page = browser.view("/devices").replace("&quot;", "\"");
+    let forms = page.split("data-request=\"").filter_map(|rest| rest.split_inclusive('}').next());
+    let button = forms.filter(|form| form.contains("revoke")).find(|form| form.contains(&id(&lost)));
+    let said = browser.act(&serde_json::from_str(button.unwrap()).unwrap());
+    until_own(&laptop, &[&laptop, &desktop]);
+    let untold = format!("{:.10} has not confirmed", id(&desktop));
+    assert!(said.contains(&untold) && laptop.run(&["status"]).out.contains(&untold), "{said}");
+
+    desktop.up(&[]);
+    until("the confirmation", || (!laptop.run(&["status"]).out.contains(&untold)).then_some(()));
+    until_own(&desktop, &[&laptop, &desktop]);
+    assert!(
+        laptop.run(&["revoke", &id(&desktop), "-s", "notes", "--yes"]).out.contains("still your own device")
+    );
+}
+
+#[test]
+fn a_new_key_and_its_recovery_say_that_the_disk_has_a_folder_of_the_lost_device() {
+    let lab = Lab::new();
+    let [laptop, desktop, new] = ["laptop", "desktop", "new"].map(|name| lab.node(name));
+    laptop.share(&lab.folder("notes", &[("x", "notes")]), &[]);
+    laptop.share(&lab.folder("taxes", &[("x", "taxes")]), &[]);
+    let disk = lab.folder("usb", &[]).join("backup");
+    laptop.json(&["attach", disk.to_str().unwrap()]);
+    assert!(!laptop.run(&["device", "recovery-key"]).err.contains("further folder"));
+    pair(&lab, &laptop, &desktop, "notes-2");
+    until_offer(&desktop, "taxes");
+    until("the backup", || (desktop.run(&["safe", "--backup"]).code == 0).then_some(()));
+    laptop.json(&["down"]);
+
+    let said = desktop.run(&["revoke", &id(&laptop), "--yes"]).out;
+    assert!(said.contains("`taxes`, which this device lacks"), "{said}");
+    assert!(!said.contains("cosync follow") && !said.contains("upgrade"), "{said}");
+    let made = desktop.run(&["device", "recovery-key"]);
+    assert!(made.err.contains("1 further folder that this key does not open"), "{}", made.err);
+    until("the new backup", || (desktop.run(&["safe", "--backup"]).code == 0).then_some(()));
+    let key = made.out.split_whitespace().find(|word| word.starts_with("cosync-recovery:")).unwrap();
+    let back = lab.path("back");
+    let recover = ["recover", key, back.to_str().unwrap(), "--at", "now", "--from", disk.to_str().unwrap()];
+    let said = new.run(&[&recover[..], &LOCAL].concat()).err;
+    assert!(said.contains("1 further folder that this key does not open"), "{said}");
+}
+
+#[test]
+fn a_disk_that_one_device_has_revoked_gets_no_later_folder_of_another() {
+    let lab = Lab::new();
+    let [laptop, desktop] = ["laptop", "desktop"].map(|name| lab.node(name));
+    laptop.share(&lab.folder("notes", &[]), &[]);
+    let disk = lab.folder("usb", &[]).join("backup");
+    let store = laptop.json(&["attach", disk.to_str().unwrap()])["stores"][0]["node"].take();
+    pair(&lab, &laptop, &desktop, "notes-2");
+    until_own(&desktop, &[&laptop, &desktop]);
+    let has_disk = || {
+        let members = desktop.json(&["who", "-s", "notes"])["members"].take();
+        members.as_array().unwrap().iter().any(|it| it["node"] == store && it["connected"] == true)
+    };
+    until("the disk", || has_disk().then_some(()));
+    let share = |name| desktop.run(&["share", lab.folder(name, &[]).to_str().unwrap()]).out;
+    assert!(share("work").contains("gets a backup"));
+
+    let said = laptop.run(&["revoke", store.as_str().unwrap(), "--yes", "--now"]).out;
+    assert!(said.contains("only your other devices have"), "{said}");
+    until("the revocation", || {
+        (!desktop.json(&["who", "-s", "notes"]).to_string().contains("\"relay\"")).then_some(())
+    });
+    assert!(share("later").contains("`later` has no backup"));
 }

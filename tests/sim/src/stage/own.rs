@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_proto::api::{
-    Access, AccessQuery, Call, OfferQuery, Offers, OwnDevices, OwnQuery, Reply, Request, Response,
+    Access, AccessQuery, Call, ConditionKind, OfferQuery, Offers, OwnDevices, OwnQuery, Reply, Request,
+    Response, Subject,
 };
 use cs_proto::build;
 
@@ -123,6 +124,7 @@ impl Stage {
         if !own.contains(&who) || self.is_root_anywhere(who) {
             return Ok(false);
         }
+        let listed = self.listed_by(node);
         if is_apart {
             self.world.partition(|other| other == node);
         }
@@ -138,6 +140,7 @@ impl Stage {
         }
         self.end_faults()?;
         self.world.run_for(HEARD_AFTER)?;
+        self.check_told_or_named(node, who, &listed)?;
         self.redeem_all(who)?;
         self.end_faults()?;
         // A device hears of it only from one that manages a common space.
@@ -145,6 +148,35 @@ impl Stage {
         informed.retain(|other| *other != who && self.manage_together(node, *other));
         informed.push(node);
         self.check_shut_out(who, &informed).map(|()| true)
+    }
+
+    /// Checks that the revoker names each own device which still takes the lost one for its own.
+    fn check_told_or_named(&mut self, node: usize, who: usize, listed: &[usize]) -> Result<(), Violation> {
+        let Some(Ok(Response::Conditions(report))) = self.world.call_now(node, Call::Conditions) else {
+            return Ok(());
+        };
+        let still_listed = self.listed_by(node);
+        for &other in listed.iter().filter(|other| still_listed.contains(other)) {
+            let subject = Subject::Device(self.world.id(other).to_string());
+            let is_named = report
+                .conditions
+                .iter()
+                .any(|it| it.kind == ConditionKind::LeftOpen && it.subject == subject);
+            if !is_named && self.own_devices(other).contains(&who) {
+                return Err(Breach::RevokedStays.at(who, &format!("own on n{other}, and n{node} is silent")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the other devices on a machine's list, also those without a common space.
+    fn listed_by(&mut self, node: usize) -> Vec<usize> {
+        match self.world.ask_now(node, Request::Devices) {
+            Some(Ok(Reply::Devices { devices, is_frozen: false, .. })) => {
+                devices.iter().filter(|it| !it.me).filter_map(|it| self.machine_of(&it.node)).collect()
+            }
+            _ => Vec::new(),
+        }
     }
 
     fn redeem_all(&mut self, node: usize) -> Result<(), Violation> {

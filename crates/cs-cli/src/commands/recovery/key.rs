@@ -1,17 +1,18 @@
 //! Makes a recovery key, and reads one from the command line.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::time::Duration;
 
-use cs_proto::api::{BackupReach, BackupsQuery, Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{BackupReach, BackupsQuery, Call, Problem, ProblemCode, Reply, Request};
 use cs_proto::ticket::{PaperKey, RecoveryKey, TypedKey};
 
 use crate::client::Client;
+use crate::commands::stores::{spaces_at, stores};
 use crate::text::input::{self, question};
 use crate::text::live;
 use crate::text::output::Output;
-use crate::text::words::safe;
+use crate::text::words::{count, safe};
 
 /// How long a new key may take to reach the next backup.
 const TO_REACH_BACKUPS: Duration = Duration::from_secs(10);
@@ -28,6 +29,7 @@ pub(crate) async fn make(client: &Client) -> Result<(), Problem> {
             safe(&backup)
         ));
     }
+    note_other_folders(client, &key).await;
     if !question::is_welcome(client.out) {
         return Ok(());
     }
@@ -44,6 +46,27 @@ pub(crate) async fn make(client: &Client) -> Result<(), Problem> {
         }
     }
     Ok(())
+}
+
+/// Says which folders a key opens. Only a disk that is here shows whether a backup has others.
+async fn note_other_folders(client: &Client, key: &RecoveryKey) {
+    let names = Vec::from_iter(key.spaces.iter().map(|(_, name)| format!("`{}`", safe(name)))).join(", ");
+    client.out.note(&format!(
+        "This key opens {names}, and the folders that this device shares later. If a backup has other folders, \
+         keep your old key for them."
+    ));
+    let opened = BTreeSet::from_iter(key.spaces.iter().map(|(space, _)| space.to_string()));
+    let mut disks = stores(&client.line(), Call::Stores).await.unwrap_or_default();
+    disks.retain(|it| it.is_agreed && it.place.bucket().is_none());
+    for (address, place) in BTreeMap::from_iter(disks.iter().map(|it| (&it.place.address, &it.place))) {
+        if let others @ 1.. = spaces_at(place).await.unwrap_or_default().difference(&opened).count() {
+            client.out.note(&format!(
+                "warning: {} has {} that this key does not open. Keep your old key.",
+                safe(address),
+                count(others as u64, "further folder", "further folders")
+            ));
+        }
+    }
 }
 
 /// Lets the backups in reach take a new key, and returns the names of those that lack it.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use cs_client::{Node, other_version};
+use cs_identity::SpaceId;
 use cs_proto::api::{
     BackupsQuery, Call, ConditionKind, Problem, ProblemCode, RecoverWith, Recoverable, Reply, Request, Space,
     SpaceState,
@@ -18,7 +19,7 @@ use crate::client::launch::{reader, serving};
 use crate::client::{Client, waiting};
 use crate::commands::args::Recover;
 use crate::commands::past::copy::{self, Copied, Order};
-use crate::commands::{own_files, proposal};
+use crate::commands::{own_files, proposal, stores};
 use crate::system::place::{self, folder_name};
 use crate::text::input::moment::At;
 use crate::text::live::{self, Live};
@@ -48,7 +49,7 @@ pub(crate) async fn recover(client: &Client, asked: Recover) -> Result<(), Probl
         _ => _ = place::to_join(&client.home, &asked.dir)?,
     }
     let search = &asked.search;
-    let (from, stores) = super::stores::sources(&asked.from, &asked.bucket)?;
+    let (from, stores) = stores::sources(&asked.from, &asked.bucket)?;
     let limit_s = search.limit_s().or((!asked.from.is_empty()).then_some(SEARCH_WITH_DISKS_S));
     let with = build!(RecoverWith { key: text, only: asked.only.clone(), from, stores, limit_s });
     if let Some(at) = &asked.at {
@@ -76,11 +77,30 @@ async fn copy_all(reader: &Client, asked: &Recover, with: &RecoverWith, at: &At)
         };
         problems.extend(copied.await.err());
     }
+    warn_of_other_folders(reader, with, &spaces).await;
     last_of(reader, problems, spaces.len())?;
     reader.out.note(
         "The copy is not synced, and the backup is as it was. To sync again, run `cosync recover` without `--at`.",
     );
     Ok(())
+}
+
+/// Warns if the places of `--from` have backups of spaces that are not those of the key.
+async fn warn_of_other_folders(client: &Client, with: &RecoverWith, spaces: &[Recoverable]) {
+    // A server has a directory for each space.
+    let id_of = |dir: &String| Path::new(dir).file_name()?.to_str()?.parse::<SpaceId>().ok();
+    let mut others = BTreeSet::from_iter(with.from.iter().filter_map(id_of).map(|id| id.to_string()));
+    for place in &with.stores {
+        others.extend(stores::spaces_at(place).await.unwrap_or_default());
+    }
+    others.retain(|id| spaces.iter().all(|it| it.space != *id));
+    if !others.is_empty() {
+        client.out.note(&format!(
+            "warning: the backup has {} that this key does not open. Keep the backup, and run this again with \
+             your other recovery keys.",
+            count(others.len() as u64, "further folder", "further folders")
+        ));
+    }
 }
 
 /// Prints each new problem of a space during some work, such as an outage that the reader waits for.
@@ -197,6 +217,7 @@ impl Recovery<'_> {
         for ((space, dir), copied) in spaces.iter().zip(&dirs).zip(copies) {
             problems.extend(async { self.restore(space, dir, copied?).await }.await.err());
         }
+        warn_of_other_folders(client, self.with, &spaces).await;
         last_of(client, problems, spaces.len())?;
         client.out.note(match search.wait.no_wait {
             true => "`cosync status` shows the progress. The key remains valid.",

@@ -110,7 +110,7 @@ pub(crate) fn single_backup(backup: &SingleBackup, now_ms: u64) -> String {
     };
     let lacks = |files| format!("lacks {}", count(files, "file", "files"));
     let complete = match (backup.lacking, backup.complete_unix_ms.map(|at| when(at, now_ms))) {
-        (Some(1..), None) if backup.keys.is_empty() => {
+        (Some(1..), _) if backup.keys.is_empty() => {
             return format!("{name}: {reach}no recovery key opens it yet");
         }
         (Some(0), _) if backup.reach != BackupReach::Connected => "had every file".to_owned(),

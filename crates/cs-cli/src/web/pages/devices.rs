@@ -19,6 +19,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
         Reply::ThisDevice { name, .. } => name.unwrap_or_default(),
         _ => String::new(),
     };
+    let own = own::all(&node.line()).await.unwrap_or_default();
     Ok(html! {
         h1 { "Devices" }
         div.tools {
@@ -29,7 +30,9 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
         @for space in &status.spaces {
             section.card data-key=(space.id) {
                 h2 { (safe(&space.name)) }
-                ul.items { @for member in members(node, space).await { (row(space, &member)) } }
+                ul.items { @for member in members(node, space).await {
+                    (row(space, &member, own.iter().any(|it| it.node == member.node)))
+                } }
                 @if space.access == "manage" { (invitations::open(node, space).await) (inviting(&status, space)) }
             }
         }
@@ -67,9 +70,7 @@ pub(super) async fn one(node: &Shared, id: &str) -> Result<Markup, Problem> {
         return Err(Problem::new(ProblemCode::NotFound, what, "`cosync who` lists those that have."));
     };
     let name = words::called(first.called.as_deref(), id);
-    // One of the person's own devices must also lose its certificate.
-    let is_certified = matches!(node.ask(Request::Devices).await, Ok(Reply::Devices { devices, .. })
-        if devices.iter().any(|it| it.node == id) && devices.iter().any(|it| it.me && it.speaks));
+    let is_own = own::all(&node.line()).await.unwrap_or_default().iter().any(|it| it.node == id);
     Ok(html! {
         h1 { (name) }
         div.card {
@@ -85,23 +86,20 @@ pub(super) async fn one(node: &Shared, id: &str) -> Result<Markup, Problem> {
                 })))
             }
         }
-        @if !first.me { (shutting_out(id, &name, &shared, is_certified)) }
+        @if !first.me { (shutting_out(id, &name, &shared, is_own)) }
     })
 }
 
 /// Shows the ways to end the access of a device. Without the right to manage, that is a takeover.
-fn shutting_out(id: &str, name: &str, shared: &[(Space, Member)], is_certified: bool) -> Markup {
-    let command = if is_certified { "device remove" } else { "revoke --all-spaces --now" };
-    let shut_out = Form::command(command).with("1", id).with("title", "Access has ended");
-    let sure = format!("Shut out {name}? It gets no more changes, and needs a new invitation to come back.");
+fn shutting_out(id: &str, name: &str, shared: &[(Space, Member)], is_own: bool) -> Markup {
     let unmanaged = || shared.iter().map(|(space, _)| space).filter(|space| space.access != "manage");
     html! {
         h2 { "Lost or stolen?" }
         div.card data-then="#/devices" {
             p { "Shutting it out gives the other devices new keys. It keeps the files that it has." }
-            @if is_certified || unmanaged().count() < shared.len() {
+            @if is_own || unmanaged().count() < shared.len() {
                 p { "If it has invited others, or has created a folder, you are asked about that next." }
-                (careful("Shut out", &sure, &shut_out))
+                (shut_out(id, name))
             }
             @if unmanaged().count() > 1 {
                 p { "This device can take over all folders that it has created, with one code for your other devices." }
@@ -119,6 +117,13 @@ fn shutting_out(id: &str, name: &str, shared: &[(Space, Member)], is_certified: 
     }
 }
 
+/// Returns the button that ends all access of a device, as `cosync revoke` does.
+fn shut_out(id: &str, name: &str) -> Markup {
+    let revoke = Form::command("revoke --all-spaces --now").with("1", id).with("title", "Access has ended");
+    let sure = format!("Shut out {name} of all folders? It needs a new invitation to come back.");
+    careful("Shut out", &sure, &revoke)
+}
+
 /// Returns the command that makes this device the root of a space. It explains that, and asks.
 pub(super) fn taking_over(space: &Space) -> Form {
     Form::in_space(&space.id, "succeed").with("title", "This device has taken over")
@@ -134,7 +139,7 @@ async fn members(node: &Shared, space: &Space) -> Vec<Member> {
     }
 }
 
-fn row(space: &Space, member: &Member) -> Markup {
+fn row(space: &Space, member: &Member, is_own: bool) -> Markup {
     let name = words::called(member.called.as_deref(), &member.node);
     let picture = if is_paper(member) {
         "key"
@@ -163,7 +168,8 @@ fn row(space: &Space, member: &Member) -> Markup {
                     a href=(Route::new("devices", &member.node, "")) { "Lost?" }
                 }
                 @if !member.me && member.access != "none" && space.access == "manage" {
-                    (removal(space, &member.node, &name))
+                    // Without one folder, an own device would still get all later ones.
+                    @if is_own { (shut_out(&member.node, &name)) } @else { (removal(space, &member.node, &name)) }
                 }
             }
         }

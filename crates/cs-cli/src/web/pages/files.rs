@@ -11,6 +11,7 @@ use crate::text::words::{self, safe, size};
 use crate::web::form::Form;
 use crate::web::pages::safety;
 use crate::web::route::Route;
+use crate::web::scope::Scope;
 use crate::web::widgets::{self, Tone, actions_heading, ago, button, counted, icon, last_name, state};
 use crate::web::{Shared, content, editing, uploads};
 
@@ -46,9 +47,10 @@ pub(super) async fn spaces(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-pub(super) async fn directory(node: &Shared, route: &Route) -> Result<Markup, Problem> {
+pub(super) async fn directory(node: &Shared, route: &Route, scope: Scope) -> Result<Markup, Problem> {
     let space = node.space(&route.id).await?;
-    let page = browse(node, route, BrowseView::Present).await?;
+    let mut page = browse(node, route, BrowseView::Present).await?;
+    page.entries.retain(|entry| scope.has(&entry.path));
     let safety =
         if space.files <= COUNTED_FILES { safety::of_path(node, &space, &route.path).await } else { None };
     Ok(html! {
@@ -68,9 +70,10 @@ pub(super) async fn directory(node: &Shared, route: &Route) -> Result<Markup, Pr
     })
 }
 
-pub(super) async fn deleted(node: &Shared, route: &Route) -> Result<Markup, Problem> {
+pub(super) async fn deleted(node: &Shared, route: &Route, scope: Scope) -> Result<Markup, Problem> {
     let space = node.space(&route.id).await?;
-    let page = browse(node, route, BrowseView::Deleted).await?;
+    let mut page = browse(node, route, BrowseView::Deleted).await?;
+    page.entries.retain(|entry| scope.has(&entry.path));
     let restore = |entry: &Entry| {
         let form = Form::in_space(&space.id, "restore").with("1", &*entry.path);
         button("Restore", &form.says(&format!("{} is back.", last_name(&entry.path))))

@@ -71,6 +71,7 @@ pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &Visitor) -
 
 async fn make(node: &Arc<Shared>, route: &Route, sign_in: &Visitor) -> Result<Markup, Problem> {
     sign_in.scope.check_page(&route.page)?;
+    sign_in.scope.check_path(&route.path)?;
     match route.page.as_str() {
         "" => overview::page(node).await,
         "share" => start::share(node).await,
@@ -78,8 +79,8 @@ async fn make(node: &Arc<Shared>, route: &Route, sign_in: &Visitor) -> Result<Ma
         "keep" => Ok(start::keep()),
         "recover" => Ok(start::recover()),
         "files" if route.id.is_empty() => files::spaces(node).await,
-        "files" => files::directory(node, route).await,
-        "deleted" => files::deleted(node, route).await,
+        "files" => files::directory(node, route, sign_in.scope).await,
+        "deleted" => files::deleted(node, route, sign_in.scope).await,
         "timeline" => timeline::page(node, route).await,
         "options" => options::page(node, route).await,
         "versions" => versions::page(node, route).await,

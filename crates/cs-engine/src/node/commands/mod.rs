@@ -119,7 +119,7 @@ impl Node {
                 Ok(()) => return,
                 Err(problem) => Err(problem),
             },
-            Call::Stores => Ok(attaching::list(&self.cx, None)),
+            Call::Stores => Ok(attaching::list(self, None)),
             Call::RecoverWith(asked) if !asked.stores.is_empty() => return seeking::begin(self, id, asked),
             Call::RecoverWith(asked) => match self.recover_space(id, asked, Vec::new()) {
                 Ok(()) => return,

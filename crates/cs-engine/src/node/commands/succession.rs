@@ -27,7 +27,8 @@ pub(super) fn succeed(node: &mut Node, asked: &Succeed) -> Result<Successor, Pro
     let mut planned =
         Proposal::own(cx, members, graph.clone()).ok_or(Fault::Forbidden)?.describe(cx, members, &space.name);
     for member in &mut planned.stays {
-        let seen = member.node.parse().ok().and_then(|node| space.seen.of(&node));
+        let machine = member.node.parse().ok().filter(|node| !members.is_store(node));
+        let seen = machine.and_then(|node| space.seen.of(&node));
         member.is_older = seen.is_some_and(|seen| !seen.can(ABILITY_SUCCESSION));
     }
     if !asked.confirmed {

@@ -6,6 +6,7 @@
 //! - `servers` attaches this device to a server, and `server_side` is the server's side.
 //! - `offers` sends invitations to devices that are known already.
 //! - `own` makes two devices those of one person, and `shutting_out` ends what a lost one still has.
+//! - `untold` remembers the own devices that must still hear of a lost one.
 //!
 //! Each of them compares what should be with what it has done. That *review* runs shortly after
 //! sessions, members, invitations or joins have changed.
@@ -20,6 +21,7 @@ mod servers;
 pub(crate) mod shutting_out;
 #[cfg(test)]
 mod tests;
+pub(crate) mod untold;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,7 +30,7 @@ use cs_identity::{NodeId, Rights, SpaceId};
 use cs_proto::api::{self, Call, OfferQuery, Problem, Recipient, Reply, Response};
 use cs_proto::build;
 use cs_proto::ticket::{Ticket, TicketWith};
-use cs_proto::wire::{ABILITY_INTRODUCING, Frame, Introducing, Offered};
+use cs_proto::wire::{ABILITY_INTRODUCING, Frame, Introducing, Offered, Owning};
 use cs_transport::wire::Lane;
 
 use crate::base::answer::not_found;
@@ -198,6 +200,10 @@ pub(crate) fn on_message(node: &mut Node, from: NodeId, what: Introducing) {
         Introducing::Offers(offers) => on_offers(node, from, is_reader, offers),
         Introducing::Own(state) if is_reader || node.joins.iter().any(|join| join.concerns(&from)) => {
             introductions.own.hear(from, peer.session, *state)
+        }
+        // It may be an own device without a common space. The review decides that.
+        Introducing::Own(state) => {
+            introductions.own.hear(from, peer.session, build!(Owning { losses: state.losses }))
         }
         Introducing::Declined(id) => node.invitations.note_declined(cx, &id, from),
         Introducing::Attach(proof) => {

@@ -12,7 +12,7 @@ use cs_proto::api::{Access, OwnDevices, OwnQuery, Problem, ProblemCode, Reply};
 use cs_proto::build;
 use cs_proto::wire::{ABILITY_OWN_DEVICES, Claim, Introducing, Key32, MAX_INTRODUCED, Owning};
 
-use super::{recipient, reserve, send};
+use super::{recipient, reserve, send, untold};
 use crate::base::answer::not_found;
 use crate::base::context::Context;
 use crate::base::ports::SessionId;
@@ -111,23 +111,27 @@ pub(super) fn answer(node: &mut Node, query: &OwnQuery) -> Result<OwnDevices, Pr
 
 /// Notes that the user has revoked an own device, and tells the other ones.
 fn note_loss(node: &mut Node, typed: &str) -> Result<(), Problem> {
-    let Node { cx, spaces, invitations, .. } = node;
+    let Node { cx, spaces, invitations, statements_seen, .. } = node;
     let device = trust::find_device(cx, spaces, None, typed, &cx.petnames())?;
     if device == cx.me {
         let what = "This is the device itself.";
         return Err(Problem::new(ProblemCode::Usage, what, "`cosync leave` leaves a space."));
     }
     losses::set(cx, &device, true);
+    on_list(cx, spaces).iter().for_each(|other| untold::add(cx, &device, other));
+    // They are among the wanted peers.
+    *statements_seen = usize::MAX;
     end_open_steps(cx, invitations, &device);
     review(node);
     Ok(())
 }
 
-/// Ends the claim on a device, its consent, and the offers to it.
+/// Ends the claim on a device, its consent, the offers to it, and the wait for its confirmations.
 fn end_open_steps(cx: &mut Context, invitations: &mut Invitations, device: &NodeId) {
     cx.store.remove_local(&key(CLAIM, device));
     cx.store.remove_local(&key(CONSENT, device));
     invitations.withdraw_offers(cx, |_, to| to == device);
+    untold::settle(cx, |_, _, other| other == device);
 }
 
 fn check_claim(Node { cx, spaces, peers, introductions, .. }: &Node, device: &NodeId) -> Result<(), Problem> {
@@ -181,6 +185,7 @@ pub(super) fn review(node: &mut Node) {
             cx.store.remove_local(&key(CLAIM, &device));
         }
     }
+    take_confirmations(node);
     take_losses(node);
     take_heard(node);
     certify_consents(&mut node.cx, &mut node.spaces);
@@ -193,19 +198,30 @@ pub(super) fn review(node: &mut Node) {
     send_states(node, &own);
 }
 
+/// Notes which own devices know of a loss: they send the same count.
+fn take_confirmations(Node { cx, introductions, statements_seen, .. }: &mut Node) {
+    let is_settled = |cx: &Context, lost: &NodeId, other: &NodeId| {
+        let mut theirs = introductions.own.heard.get(other).into_iter().flat_map(|(_, state)| &state.losses);
+        theirs.any(|it| *it == (key_of(lost), losses::count(cx, lost)))
+    };
+    if untold::settle(cx, is_settled) {
+        *statements_seen = usize::MAX;
+    }
+}
+
 /// Shuts out the devices that the user has revoked on another one (NODE-164).
 fn take_losses(node: &mut Node) {
     let Node { cx, spaces, invitations, introductions, .. } = node;
-    let own = in_use(cx, spaces);
-    for (from, (_, state)) in &mut introductions.own.heard {
-        if !own.contains(from) || losses::is_lost(cx, from) || !has_right(cx, spaces, from, Rights::MANAGE) {
+    let own = on_list(cx, spaces);
+    for (from, (_, state)) in &introductions.own.heard {
+        let is_manager = has_right(cx, spaces, from, Rights::MANAGE);
+        if !own.contains(from) || losses::is_lost(cx, from) || !is_manager && has_had_space(spaces, from) {
             continue;
         }
-        for (device, count) in std::mem::take(&mut state.losses) {
+        // Without a common space, a device can report a loss, but cannot take one back.
+        for &(device, count) in state.losses.iter().filter(|(_, count)| is_manager || count % 2 == 1) {
             // A stolen device must neither raise its own count, nor fill the list with invented devices.
-            let is_known = |id: &NodeId| {
-                own.contains(id) || spaces.values().any(|it| it.replica.members.ever_had(id, Rights::NONE))
-            };
+            let is_known = |id: &NodeId| own.contains(id) || has_had_space(spaces, id);
             let Some(device) = id_of(&device).filter(|id| id != from && *id != cx.me && is_known(id)) else {
                 continue;
             };
@@ -223,10 +239,12 @@ fn take_heard(node: &mut Node) {
     let Node { cx, spaces, peers, joins, discovery, introductions, statements_seen, .. } = node;
     let own = in_use(cx, spaces);
     let claimed = claims(cx);
+    let listed = on_list(cx, spaces);
     introductions.own.heard.retain(|from, (session, _)| {
+        let is_known = listed.contains(from) || has_right(cx, spaces, from, Rights::READ);
         // An empty state is not sent, so a new session ends the last one.
         peers.get(from).is_none_or(|peer| peer.session == *session)
-            && (has_right(cx, spaces, from, Rights::READ) || joins.iter().any(|join| join.concerns(from)))
+            && (is_known || joins.iter().any(|join| join.concerns(from)))
     });
     for (from, (_, state)) in &mut introductions.own.heard {
         if let Some(consent) = state.consent.take_if(|_| claimed.contains_key(from)) {
@@ -293,6 +311,7 @@ fn send_states(node: &mut Node, own: &BTreeSet<NodeId>) {
     let Node { cx, spaces, peers, introductions, .. } = node;
     let person = devices::own_state(cx, spaces);
     let claimed = claims(cx);
+    let listed = on_list(cx, spaces);
     introductions.own.sent.retain(|id, (session, _)| peers.get(id).is_some_and(|it| it.session == *session));
     for (id, peer) in peers.iter().filter(|(_, peer)| peer.abilities & ABILITY_OWN_DEVICES != 0) {
         let mut state = Owning::default();
@@ -308,6 +327,8 @@ fn send_states(node: &mut Node, own: &BTreeSet<NodeId>) {
         } else if let Some(person) = person.as_ref().filter(|_| own.contains(id)) {
             state = for_own_device(cx, person, id);
             state.servers = introductions.servers.for_all(cx);
+        }
+        if listed.contains(id) {
             let counts = losses::counts(cx).into_iter().take(Owning::MAX_LOSSES);
             state.losses = counts.map(|(device, count)| (key_of(&device), count)).collect();
         }
@@ -358,10 +379,17 @@ pub(crate) fn before_welcome(node: &mut Node, device: &NodeId, invitation: &Invi
 /// Returns the user's other devices that still have a space in common with this one. So a revoked device
 /// gets nothing, whatever the person's log says.
 fn in_use(cx: &Context, spaces: &Spaces) -> BTreeSet<NodeId> {
+    on_list(cx, spaces).into_iter().filter(|device| has_right(cx, spaces, device, Rights::READ)).collect()
+}
+
+/// Returns the user's other devices, also those without a common space.
+fn on_list(cx: &Context, spaces: &Spaces) -> BTreeSet<NodeId> {
     let (_, mut own) = devices::own_devices(cx, spaces);
-    let is_mine = own.remove(&cx.me);
-    own.retain(|device| is_mine && has_right(cx, spaces, device, Rights::READ));
-    own
+    if own.remove(&cx.me) { own } else { BTreeSet::new() }
+}
+
+fn has_had_space(spaces: &Spaces, device: &NodeId) -> bool {
+    spaces.values().any(|space| space.replica.members.ever_had(device, Rights::NONE))
 }
 
 fn has_right(cx: &Context, spaces: &Spaces, device: &NodeId, right: Rights) -> bool {

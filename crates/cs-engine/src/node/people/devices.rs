@@ -209,6 +209,13 @@ pub(crate) fn find_own(
     found.ok_or_else(|| wrong("That is not one of your devices.", LIST_HINT))
 }
 
+/// Returns the other own devices with this label, or with this beginning of an ID.
+pub(crate) fn own_called(cx: &Context, spaces: &Spaces, typed: &str) -> Vec<NodeId> {
+    let fits = |one: &Device| !typed.is_empty() && (one.node.starts_with(typed) || one.label == typed);
+    let all = listed(cx, own_state(cx, spaces).as_ref());
+    all.iter().filter(|one| !one.me && fits(one)).filter_map(|one| one.node.parse().ok()).collect()
+}
+
 /// Takes a device off the list. That counts here at once, and elsewhere as soon as the log has it.
 pub(crate) fn remove_device(cx: &mut Context, spaces: &mut Spaces, device: NodeId) -> Answer {
     let mut message = format!("{} is no longer your device.", cx.called(&device));

@@ -38,6 +38,6 @@ pub(crate) fn raise(cx: &mut Context, device: &NodeId, new: u64) -> bool {
     is_newer
 }
 
-fn count(cx: &Context, device: &NodeId) -> u64 {
+pub(crate) fn count(cx: &Context, device: &NodeId) -> u64 {
     cx.store.count(&[COUNT, device.as_bytes()].concat())
 }

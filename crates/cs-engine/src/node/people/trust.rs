@@ -185,12 +185,16 @@ pub(crate) fn find_device(
         return Ok(who);
     }
     let only = named.map(|_| spaces.find(named)).transpose()?;
-    let spaces = only.map_or_else(|| spaces.values().collect(), |id| guests::with_parts(spaces, id));
+    let meant = only.map_or_else(|| spaces.values().collect(), |id| guests::with_parts(spaces, id));
     let fits = |who: &NodeId| !node.is_empty() && who.to_string().starts_with(node);
-    let all = spaces.iter().flat_map(|space| space.replica.members.graph.members()).map(|(who, _)| who);
+    let all = meant.iter().flat_map(|space| space.replica.members.graph.members()).map(|(who, _)| who);
     let (called, others): (Vec<NodeId>, Vec<NodeId>) =
         all.partition(|who| cx.names_of(who).any(|name| name.eq_ignore_ascii_case(node)));
     let mut members = if called.is_empty() { others.into_iter().filter(fits).collect() } else { called };
+    if members.is_empty() && only.is_none() {
+        // An own device may have no space in common with this one.
+        members.extend(devices::own_called(cx, spaces, node));
+    }
     members.sort_unstable();
     members.dedup();
     match members[..] {

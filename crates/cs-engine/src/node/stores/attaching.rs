@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_identity::{Rights, SpaceId};
+use cs_identity::{NodeId, Rights, SpaceId};
 use cs_keeper::stand_in::Area;
 use cs_objects::{Failure, Place, Reply, Request};
 use cs_proto::api::{self, AttachStore, KeepWith, Problem, ProblemCode, Response};
@@ -13,7 +13,6 @@ use cs_proto::build;
 
 use crate::backup::stores::{self, MAX_TERMS, StoreRecord, StoreTerms};
 use crate::base::answer::not_found;
-use crate::base::context::Context;
 use crate::base::ports::CommandId;
 use crate::node::Node;
 use crate::node::stores::{Asker, areas_in};
@@ -109,9 +108,15 @@ fn begin_as(node: &mut Node, command: CommandId, space: SpaceId, store: &str) ->
 }
 
 /// Lists the stores of all spaces, or one of them.
-pub(crate) fn list(cx: &Context, only: Option<Area>) -> Response {
+pub(crate) fn list(Node { cx, spaces, .. }: &Node, only: Option<Area>) -> Response {
+    // The user may have revoked it on a device that lacks some of its spaces.
+    let is_revoked = |store: NodeId| {
+        let mut members = spaces.values().map(|space| &space.replica.members);
+        members.any(|it| it.is_store(&store) && !it.is_member(&store))
+    };
     let shown = |(area, StoreRecord { terms, is_agreed, .. }): (Area, _)| {
         let StoreTerms { mut place, hold_s, is_for_all, .. } = terms;
+        let is_for_all = is_for_all && !is_revoked(area.keeper());
         let (space, node) = (area.space.to_string(), area.keeper().to_string());
         let has_credentials = place.credentials.take().is_some();
         build!(api::Store { space, node, place, has_credentials, is_agreed, hold_s, is_for_all })
@@ -140,7 +145,7 @@ impl Attaching {
         match self.step(node, result) {
             Ok(Some(request)) => self.ask(node, request),
             Ok(None) => {
-                let mut response = list(&node.cx, self.chosen.map(|(area, _)| area));
+                let mut response = list(node, self.chosen.map(|(area, _)| area));
                 if let Response::Stores { stores } = &mut response {
                     stores.iter_mut().for_each(|store| store.warnings.clone_from(&self.warnings));
                 }
