@@ -154,6 +154,19 @@ fn a_hub_gets_no_space_and_a_hold_applies_to_earlier_and_later_spaces() {
     }
 }
 
+#[test]
+fn a_revoked_server_gets_no_later_space() {
+    let lab = Lab::new();
+    let (laptop, server) = (lab.node("laptop"), lab.node("server"));
+    laptop.share(&lab.folder("earlier", &[("x", "1")]), &[]);
+    let attached = laptop.json(&["attach", &serve(&server, &["--room", "1GB"])]);
+    until_kept(&laptop, "earlier");
+    let is_for_all = || laptop.json(&["status"])["servers"][0]["is_for_all"] == true;
+    assert!(is_for_all());
+    laptop.json(&["revoke", attached["server"]["node"].as_str().unwrap(), "--yes", "--now"]);
+    assert!(!is_for_all());
+}
+
 fn until_kept(node: &Node, space: &str) {
     let is_kept = || node.run(&["safe", "-s", space, "--json"]).out.contains("\"files_kept\":1");
     until("the file on the server", || is_kept().then_some(()));

@@ -309,12 +309,14 @@ fn reserve(node: &mut Node, text: &str, to: NodeId) -> Result<(), Problem> {
 fn recipient(Node { cx, spaces, peers, introductions, .. }: &Node, id: &NodeId) -> Recipient {
     let is_keeper =
         !spaces.values().any(|space| space.replica.members.rights_of(cx, id).contains(Rights::READ));
+    let mut members = spaces.values().map(|space| &space.replica.members);
+    let is_revoked = members.any(|it| it.ever_had(id, Rights::RELAY) && !it.is_member(id));
     build!(Recipient {
         node: id.to_string(),
         name: cx.called(id),
         is_keeper,
         connected: peers.contains_key(id),
-        is_for_all: introductions.servers.is_for_all(cx, id)
+        is_for_all: introductions.servers.is_for_all(cx, id) && !is_revoked
     })
 }
 
