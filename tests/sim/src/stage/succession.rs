@@ -88,6 +88,8 @@ impl Stage {
                     return Err(Violation::Diverged(format!("n{node} cannot follow n{root}")));
                 }
                 if self.successors[&space].may_be_lost && self.world.now() > end - LIMIT / 2 {
+                    // After a salvage, it waits for a member, and all have stopped at the succession that it has lost.
+                    self.world.ask_now(root, Request::TakeOver);
                     self.take_over(root, (space, &id), without);
                 }
                 self.world.run_for(Duration::from_secs(2))?;
