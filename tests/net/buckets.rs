@@ -73,7 +73,7 @@ fn destroy_backup() {
 }
 
 fn recovery_key(shell: &Shell) -> String {
-    shell.run("cosync device recovery-key | grep -o 'cosync-recovery:.*'").trim().to_owned()
+    shell.run("cosync device recovery-key 2>&1 | grep -o 'cosync-recovery:.*'").trim().to_owned()
 }
 
 /// Two devices take turns, and a third one recovers. `between` runs before that.
