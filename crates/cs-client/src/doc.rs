@@ -96,8 +96,7 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
     }
 
     /// Reverses the last edit, save or `apply` on this node. The edits of other devices stay. Returns `false` if
-    /// there is none. A default that the edit has stored stays. If the edit is in conflict with that of another
-    /// device, only this node's value is removed.
+    /// there is none. It does not remove defaults. In a conflict, it removes only the value of this node.
     ///
     /// A node remembers 1,000 edits for each of the last 64 documents. It forgets them at a rename and when it
     /// ends, and may when members or keys change, or when very old edits arrive.
