@@ -116,7 +116,8 @@ fn instructions(served: &ServerLine, query: &ServeQuery, line: &cs_client::Node)
         "This machine is a hub, a bootstrap node and a keeper, with {} for all spaces together.{}\n\
          {until}`cosync service install --system` starts it with the machine.\n\n\
          Open these ports in its firewall or router:\n\n{ports}\n{warning}\
-         Run the command below on your device. Keep its token secret: it lets any device store spaces here.\n\n  cosync attach {}\n",
+         Run the command below on your device. Keep its token secret: it lets any device store spaces here.\n\n  \
+         cosync attach {}\n",
         size(query.room),
         keeping::held(query.hold_s),
         served.line
