@@ -27,7 +27,7 @@ fn a_default_of_any_kind_gives_way_to_a_plain_value() {
 #[test]
 fn a_list_behind_a_map_is_whole_and_outlives_any_two_decisions() {
     let mut devices = Devices::new(2);
-    for choices in [["mine", "mine"], ["theirs", "mine"]] {
+    for (choices, left) in [(["mine", "mine"], 1), (["theirs", "mine"], 0)] {
         devices.begin(json!({ "l": [1] }));
         devices.world.partition(|node| node == 0);
         edit(&mut devices, 0, json!({ "op": "set", "place": "/l", "value": { "a": 7 } }));
@@ -41,6 +41,18 @@ fn a_list_behind_a_map_is_whole_and_outlives_any_two_decisions() {
             devices.world.ask_now(node, decision).expect("an answer").expect("it is decided");
         }
         devices.meet();
-        assert_eq!(devices.stored(2).value, json!({ "l": [1, 2] }), "{choices:?}");
+        let conflicts = devices.conflicts(2);
+        assert_eq!(conflicts.len(), left, "{choices:?}");
+        if let [again] = conflicts.as_slice() {
+            assert_eq!(again.values.len(), 2);
+            assert!(again.values.contains(&json!({ "a": 7 })) && again.values.contains(&json!([1, 2])));
+            let decision =
+                Request::Resolve { space: None, path: devices.path.clone(), keep: "newest".into() };
+            devices.world.ask_now(2, decision).expect("an answer").expect("it is decided");
+            devices.meet();
+            assert!(devices.conflicts(0).is_empty() && again.values.contains(&devices.stored(0).value["l"]));
+        } else {
+            assert_eq!(devices.stored(2).value, json!({ "l": [1, 2] }));
+        }
     }
 }

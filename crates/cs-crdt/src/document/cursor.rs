@@ -10,7 +10,7 @@ use crate::{
     document::observe::index_of,
     fault::EditError,
     id::Id,
-    path::{Hop, Path, Step},
+    path::{Path, Step},
     state::sequence::Items as _,
     state::slot::Slot,
     value::{Scalar, Value},
@@ -97,12 +97,8 @@ impl Document {
         if index > length {
             return Err(EditError::OutOfRange);
         }
-        let steps = hops.into_iter().map(|hop| match hop {
-            Hop::Key(key) => Step::Key(key.as_str().into()),
-            Hop::Element(dot) => Step::Node(Id::new(dot, &self.state.actors)),
-        });
         let at = dot.filter(|_| index < length).map(|dot| Id::new(dot, &self.state.actors));
-        Ok(Cursor { place: Path(steps.collect()), at })
+        Ok(Cursor { place: self.path_of(&hops), at })
     }
 
     /// Returns where a cursor is now: before its character or element. If that was removed, the

@@ -1,31 +1,54 @@
 //! Resolves a conflict in favour of one candidate (CRDT-35).
 //!
-//! If each decision only removed the other candidates, two opposite ones would remove all. So a
-//! decision also writes its value again. That interferes with concurrent edits in the value, so the
-//! first of the kinds in the place is left as it is. Of two opposite decisions, at most one is for
-//! that kind.
+//! A chosen container is not touched, so it merges with concurrent edits as before. The price is that
+//! opposite decisions between two containers drop both. Their place is then a conflict again.
 
 use alloc::vec::Vec;
-use core::mem;
 
 use crate::{
-    change::{Action, Kind},
+    change::{Action, Change, Kind},
+    document::Document,
     document::conflict::Candidate,
     document::transaction::Transaction,
     fault::EditError,
     path::{Hop, Path},
-    state::apply::drop_kind,
+    state::apply::hops_of,
     state::context::Seen,
-    state::list::List,
-    state::map::Map,
-    state::slot::Slot,
 };
+
+impl Document {
+    /// Returns the places that an applied change has left without a value, although it removed only some kinds there.
+    /// Two opposite [decisions](Transaction::resolve) do that. Give each to [`Transaction::separate`].
+    pub fn emptied_by(&self, change: &[u8]) -> Vec<Path> {
+        let Some(change) = self.applied_change(change) else { return Vec::new() };
+        let root = &self.state.root;
+        let is_emptied = |hops: &Vec<Hop>| {
+            let has_parent = hops.split_last().is_none_or(|(_, parent)| root.live_at(parent).is_some());
+            has_parent && root.live_at(hops).is_none()
+        };
+        let drops = change.edits.iter().filter(|edit| matches!(edit.action, Action::Drop(_)));
+        let places =
+            drops.map(|edit| Vec::from_iter(hops_of(&change.places, edit.place).into_iter().cloned()));
+        let mut paths = Vec::from_iter(places.filter(is_emptied).map(|hops| self.path_of(&hops)));
+        paths.dedup();
+        paths.retain(|path| self.resolve(path).is_ok());
+        paths
+    }
+}
+
+impl Change {
+    /// Whether the change removes only some kinds from a place, as a [decision](Transaction::resolve) does.
+    #[must_use]
+    pub fn drops_kinds(&self) -> bool {
+        self.edits.iter().any(|edit| matches!(edit.action, Action::Drop(_)))
+    }
+}
 
 impl Transaction<'_> {
     /// Resolves the conflict at `path` in favour of one of its
     /// [`candidates`](crate::Conflict::candidates). The chosen one keeps its kind. The others are
-    /// removed, as far as this replica has seen them. If another replica chooses another one at the
-    /// same time, at least one of the two stays.
+    /// removed, as far as this replica has seen them. If another replica chooses another container at the
+    /// same time, both are removed: [`Document::emptied_by`] finds that.
     ///
     /// # Errors
     /// [`EditError::NotFound`] if `winner` is not one of them.
@@ -33,68 +56,33 @@ impl Transaction<'_> {
         let hops = self.document.resolve(&path.into())?;
         let slot = self.slot(&hops).ok_or(EditError::NotFound)?;
         let actors = &self.document.state.actors;
-        // The decision of an outer conflict may have written the candidate again, with another ID.
-        let is_winner = |it: &Candidate| it.kind == winner.kind && it.value == winner.value;
-        let id = slot.candidates(actors).into_iter().find(is_winner).ok_or(EditError::NotFound)?.id;
-        let dot = id.and_then(|id| id.dot(actors));
+        if !slot.candidates(actors).contains(winner) {
+            return Err(EditError::NotFound);
+        }
+        let dot = winner.id.and_then(|id| id.dot(actors));
+        // A scalar or a long string is written again, so that it outlives an opposite decision.
         let scalar = slot.register().iter().find(|it| Some(it.0) == dot).map(|it| it.1.scalar.clone());
-        let kinds = Vec::from_iter(slot.kinds().into_iter().flatten());
-        // A counter comes first, since two copies of it would add up.
-        let first = kinds.iter().min_by_key(|kind| **kind != Kind::Counter);
-        // A fragment is written again when it is completed.
-        let stays = id.is_none() && (first == Some(&winner.kind) || slot.is_fragment(winner.kind));
-        let is_long_string = winner.kind == Kind::Text && slot.long_strings() > 0;
-        let losers = kinds.into_iter().filter(|kind| *kind != winner.kind);
+        if let Some(scalar) = scalar {
+            return self.emit(&hops, slot.seen(), Action::Put(scalar));
+        }
+        if dot.is_some() {
+            let kind = winner.value.as_str().is_none().then_some(Kind::Whole);
+            return self.replace_as(&hops, &winner.value, kind);
+        }
+        let losers = slot.kinds().into_iter().flatten().filter(|kind| *kind != winner.kind);
         let losers = Vec::from_iter(losers.map(|kind| (kind, slot.seen_of(kind))));
-        match scalar {
-            Some(scalar) => self.emit(&hops, slot.seen(), Action::Put(scalar)),
-            None if stays => {
-                losers.into_iter().try_for_each(|(kind, seen)| self.emit(&hops, seen, Action::Drop(kind)))
-            }
-            None if is_long_string => {
-                let kind = winner.value.as_str().is_none().then_some(Kind::Whole);
-                self.replace_as(&hops, &winner.value, kind)
-            }
-            None => self.renew(&hops, losers),
-        }
+        losers.into_iter().try_for_each(|(kind, seen)| self.emit(&hops, seen, Action::Drop(kind)))
     }
 
-    /// Clears a place, and brings back all but the `losers` as an undo does. Elements and characters
-    /// keep their places, so they are there once if two replicas do that.
-    fn renew(&mut self, hops: &[Hop], losers: Vec<(Kind, Seen)>) -> Result<(), EditError> {
-        let mut was = self.slot(hops).cloned().ok_or(EditError::NotFound)?;
-        self.emit(hops, was.seen(), Action::Clear)?;
-        was.register_mut().retain(|_| false);
-        for (kind, seen) in losers {
-            was.edit_parts(|parts| drop_kind(parts, kind, &seen));
+    /// Writes the whole values that opposite decisions have chosen for an empty place, as a conflict. If the `sides`
+    /// have only one kind there, somebody has removed it.
+    pub(super) fn reopen(&mut self, path: &Path, hops: &[Hop], sides: &[Document]) -> Result<(), EditError> {
+        let mut kinds = sides.iter().filter_map(|side| side.kind(path));
+        let first = kinds.next();
+        if kinds.all(|kind| Some(kind) == first) {
+            return Ok(());
         }
-        // Each record gets the status that it had.
-        let wakes = mem::replace(&mut self.wakes, false);
-        let renewed = self.revive_parts(hops, &was).and_then(|()| self.keep_rivals(hops, &was));
-        self.wakes = wakes;
-        renewed
-    }
-
-    /// Writes the conflicts of scalars in a renewed value again, and marks its counters as copies
-    /// (CRDT-34). Recursion is bounded by `MAX_DEPTH`.
-    fn keep_rivals(&mut self, hops: &[Hop], was: &Slot) -> Result<(), EditError> {
-        let actors = &self.document.state.actors;
-        let mut rivals = was.written(actors);
-        rivals.retain(|(dot, _)| !actors.id(dot.actor).is_default());
-        if rivals.len() > 1 {
-            // The last write is shown.
-            for (_, written) in rivals.into_iter().rev() {
-                self.emit(hops, Seen::default(), Action::Put(written.scalar.clone()))?;
-            }
-        }
-        if was.parts().is_some_and(|parts| !parts.counter.is_empty()) {
-            self.emit(hops, Seen::default(), Action::Increment(0))?;
-            self.emit(hops, Seen::default(), Action::Increment(0))?;
-        }
-        let members = was.map().into_iter().flat_map(Map::live_children);
-        let members = members.map(|(key, child)| (Hop::Key(key.into()), child));
-        let elements = was.list().into_iter().flat_map(List::live_elements);
-        let mut children = members.chain(elements.map(|(dot, child)| (Hop::Element(dot), child)));
-        children.try_for_each(|(hop, child)| self.keep_rivals(&[hops, &[hop]].concat(), child))
+        let mut values = sides.iter().filter_map(|side| side.value(path));
+        values.try_for_each(|value| self.write_over(hops, Seen::default(), &value, Some(Kind::Whole)))
     }
 }

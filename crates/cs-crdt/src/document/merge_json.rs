@@ -10,9 +10,8 @@ use crate::{
     document::transaction::{Transaction, below},
     fault::EditError,
     guess::splices,
-    id::Id,
     json::{Form, Json, Part},
-    path::{Hop, Path, Step},
+    path::Hop,
     state::context::Seen,
     state::fold::{Fold, twin, whole_of},
     state::slot::Slot,
@@ -88,20 +87,12 @@ impl Transaction<'_> {
 
     /// The value that a place shows.
     pub(crate) fn shown(&self, slot: &Slot, hops: &[Hop]) -> Option<Value> {
-        self.document.shown(slot, self.path_of(hops))
+        self.document.shown(slot, self.document.path_of(hops))
     }
 
     /// Appends the text of [`Self::shown`]. Returns whether the place shows a value.
     pub(crate) fn append_shown(&self, slot: &Slot, hops: &[Hop], out: &mut String) -> bool {
-        self.document.append_shown(slot, || self.path_of(hops), out)
-    }
-
-    fn path_of(&self, hops: &[Hop]) -> Path {
-        let step = |hop: &Hop| match hop {
-            Hop::Key(key) => Step::Key((&**key).into()),
-            Hop::Element(dot) => Step::Node(Id::new(*dot, &self.document.state.actors)),
-        };
-        Path(hops.iter().map(step).collect())
+        self.document.append_shown(slot, || self.document.path_of(hops), out)
     }
 
     fn drop_members(&mut self, hops: &[Hop], unwanted: impl Fn(&str) -> bool) -> Result<(), EditError> {

@@ -36,10 +36,7 @@ impl Document {
     /// [`quarantine`](Self::quarantine) and [`mixed`](Self::mixed) places as they were. It may have ended a conflict
     /// if there `were_conflicts`. Takes time in proportion to the change.
     pub fn is_undisputed(&self, change: &[u8], were_conflicts: bool) -> bool {
-        let Ok(mut change) = Change::from_bytes(change) else { return false };
-        let table: Option<Vec<u32>> = change.actors.iter().map(|it| self.state.actors.find(it)).collect();
-        let Some(table) = table else { return false };
-        change.translate(&table);
+        let Some(change) = self.applied_change(change) else { return false };
         change.edits.iter().all(|edit| {
             let mut hops = Vec::from_iter(hops_of(&change.places, edit.place).into_iter().cloned());
             let is_status = is_status(&hops);
@@ -55,6 +52,14 @@ impl Document {
                 _ => false,
             })
         })
+    }
+
+    /// Reads an applied change, with this document's numbers of actors.
+    pub(super) fn applied_change(&self, change: &[u8]) -> Option<Change> {
+        let mut change = Change::from_bytes(change).ok()?;
+        let table: Option<Vec<u32>> = change.actors.iter().map(|it| self.state.actors.find(it)).collect();
+        change.translate(&table?);
+        Some(change)
     }
 
     /// Returns a place if it, and each place above it, shows one intact value.
@@ -76,16 +81,18 @@ impl Document {
 }
 
 impl Transaction<'_> {
-    /// Turns one of the [`mixed`](Document::mixed) places into a conflict of whole values. `sides` are the concurrent
-    /// versions, the oldest first. Does nothing unless they show all that is mixed there. A default that has met
-    /// another kind of value is only removed.
+    /// Turns a [`mixed`](Document::mixed) or [emptied](Document::emptied_by) place into a conflict of whole values.
+    /// `sides` are the concurrent versions, the oldest first. Does nothing unless they show all that is mixed there.
+    /// A default that has met another kind of value is only removed.
     ///
     /// # Errors
     /// [`EditError::NotFound`].
     pub fn separate(&mut self, path: &Path, sides: &[Document]) -> Result<(), EditError> {
         let hops = self.document.resolve(path)?;
-        let defaults =
-            self.slot(&hops).ok_or(EditError::NotFound)?.needless_defaults(&self.document.state.actors);
+        let Some(slot) = self.slot(&hops).filter(|slot| slot.holds_any()) else {
+            return self.reopen(path, &hops, sides);
+        };
+        let defaults = slot.needless_defaults(&self.document.state.actors);
         for (kind, seen) in &defaults {
             self.emit(&hops, seen.clone(), Action::Drop(*kind))?;
         }

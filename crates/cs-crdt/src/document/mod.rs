@@ -48,6 +48,7 @@ use crate::{
     document::witness::witnesses,
     document::writer::Writer,
     fault::{ChangeFault, EditError, LoadError},
+    id::Id,
     path::{Hop, Path, Step},
     schema::Schema,
     state::context::Context,
@@ -566,6 +567,15 @@ impl Document {
             hops.push(hop);
         }
         Ok(hops)
+    }
+
+    /// Returns the path of a place. It names elements by their IDs.
+    fn path_of(&self, hops: &[Hop]) -> Path {
+        let step = |hop: &Hop| match hop {
+            Hop::Key(key) => Step::Key(key.as_str().into()),
+            Hop::Element(dot) => Step::Node(Id::new(*dot, &self.state.actors)),
+        };
+        Path(hops.iter().map(step).collect())
     }
 
     /// The path that a JSON pointer (RFC 6901) names here: `/items/0/done`. A number is an index if

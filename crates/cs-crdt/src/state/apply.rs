@@ -258,7 +258,7 @@ fn apply_later(
 
 /// Removes the values of one kind that `seen` covers, and leaves the other kinds in the place.
 /// Registers are not in `parts`.
-pub(crate) fn drop_kind(parts: &mut Parts, kind: Kind, seen: &Seen) {
+fn drop_kind(parts: &mut Parts, kind: Kind, seen: &Seen) {
     match (kind, Fold::of(kind)) {
         (_, Some(fold)) => {
             parts.rare.iter_mut().for_each(|rare| rare.folds.writes_mut(fold).clear(seen));

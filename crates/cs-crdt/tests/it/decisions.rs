@@ -40,7 +40,7 @@ fn decide(document: &mut Document, value: &Value) -> Vec<u8> {
 }
 
 #[test]
-fn concurrent_decisions_leave_a_chosen_value_once() {
+fn concurrent_decisions_leave_a_chosen_value_once_or_a_conflict_of_both() {
     let values = values();
     let pairs = values.iter().enumerate().flat_map(|(at, one)| values[..at].iter().map(move |it| [one, it]));
     for sides in pairs {
@@ -49,9 +49,16 @@ fn concurrent_decisions_leave_a_chosen_value_once() {
                 let chosen = choices.map(|side| &sides[side].0);
                 let [mut a, mut b] = in_conflict(&place, sides);
                 let changes = [decide(&mut a, chosen[0]), decide(&mut b, chosen[1])];
+                let versions = [a.clone(), b.clone()];
                 a.apply(&changes[1]).unwrap();
                 b.apply(&changes[0]).unwrap();
                 assert_eq!(a, b);
+                for emptied in a.emptied_by(&changes[1]) {
+                    a.edit(3, |tx| tx.separate(&emptied, &versions)).unwrap();
+                    let listed =
+                        Vec::from_iter(a.conflicts().remove(0).candidates.into_iter().map(|it| it.value));
+                    assert_eq!([&listed[1], &listed[0]], chosen);
+                }
                 let left = a.value(&place);
                 assert!(left.as_ref().is_some_and(|it| chosen.contains(&it)), "{chosen:?} left {left:?}");
                 assert!(chosen[0] != chosen[1] || a.conflicts().is_empty(), "{chosen:?}");
@@ -64,8 +71,7 @@ fn concurrent_decisions_leave_a_chosen_value_once() {
 #[test]
 fn a_decision_keeps_what_is_typed_at_the_same_time() {
     let [map, _, text, _, _, null] = values();
-    // Next to a map, the text is written again, and the new words may be one character off.
-    for (rival, expected) in [(map, " more"), (null, "some more text")] {
+    for rival in [map, null] {
         let mut typist = Document::new([1; 32]);
         typist.edit(1, |tx| tx.set_shaped(&"k".into(), &text.0, &text.1)).unwrap();
         let mut decider = Document::new([2; 32]);
@@ -74,8 +80,25 @@ fn a_decision_keeps_what_is_typed_at_the_same_time() {
         typist.edit(2, |tx| tx.splice("k", 4..4, " more")).unwrap();
         decide(&mut decider, &text.0);
         decider.merge(&typist).unwrap();
-        let text = decider.text("k").unwrap();
-        assert!(text.contains(expected) && text.len() == "some more text".len(), "{text}");
+        assert_eq!(decider.text("k").unwrap(), "some more text");
+    }
+}
+
+#[test]
+fn a_decision_keeps_what_is_removed_at_the_same_time_removed() {
+    for (removed, left) in [(Path::from("k").index(0), Some(json("[2]"))), (Path::from("k"), None)] {
+        let (mut remover, mut decider) = pair("{}");
+        remover.edit(1, |tx| tx.set("k", json("[1, 2]"))).unwrap();
+        decider.edit(1, |tx| tx.set("k", json(r#"{"a": 1}"#))).unwrap();
+        decider.merge(&remover).unwrap();
+        remover.edit(2, |tx| tx.remove(&removed)).unwrap();
+        let decision = decide(&mut decider, &json("[1, 2]"));
+        let versions = [remover.clone(), decider.clone()];
+        decider.merge(&remover).unwrap();
+        for emptied in decider.emptied_by(&decision) {
+            decider.edit(3, |tx| tx.separate(&emptied, &versions)).unwrap();
+        }
+        assert_eq!(decider.value("k"), left);
     }
 }
 
@@ -97,16 +120,13 @@ fn a_decision_leaves_the_conflicts_inside_its_value() {
 }
 
 #[test]
-fn a_counter_that_two_decisions_have_written_again_is_mixed() {
+fn two_equal_decisions_do_not_double_a_counter() {
     let list = (json("[7]"), [("/0".to_owned(), Shape::Counter)].into());
     let [mut a, mut b] = in_conflict(&"k".into(), [&list, &values()[0]]);
     decide(&mut a, &list.0);
     decide(&mut b, &list.0);
-    let sides = [a.clone(), b.clone()];
     a.merge(&b).unwrap();
-    let place = a.mixed().remove(0);
-    a.edit(3, |tx| tx.separate(&place, &sides)).unwrap();
-    assert_eq!((a.value("k"), a.conflicts()), (Some(list.0), vec![]));
+    assert_eq!((a.value("k"), a.conflicts(), a.mixed()), (Some(list.0), vec![], vec![]));
 }
 
 #[test]

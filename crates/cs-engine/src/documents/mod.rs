@@ -63,6 +63,7 @@ pub(crate) use state::State;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cs_crdt::wire::Change;
 use cs_crdt::{Document, Id, Json, Path};
 use cs_folder::RelPath;
 use cs_identity::control::DocumentId;
@@ -107,6 +108,8 @@ pub(crate) struct Documents {
     pub(crate) in_conflict: BTreeSet<RelPath>,
     /// For each of them, the strings whose lines do not merge, by the IDs of their writes.
     unmergeable: BTreeMap<RelPath, BTreeSet<Vec<Id>>>,
+    /// For each forked document, the decisions that have met a concurrent change (CRDT-35).
+    decisions: BTreeMap<RelPath, Vec<Vec<u8>>>,
     /// Documents with an edit that has arrived only in part, each with the last changes that have
     /// arrived.
     pub(crate) unfinished: BTreeMap<RelPath, BTreeSet<OpId>>,
@@ -131,6 +134,9 @@ impl Documents {
                 (entry.clock, entry.author) = (operation.clock, Some(operation.author));
             }
         });
+        if self.list.get(path).is_some_and(|entry| entry.heads.len() == 1) {
+            self.decisions.remove(path);
+        }
         let mut parts = self.unfinished.remove(path).unwrap_or_default();
         parts.retain(|part| !superseded.contains(part));
         parts.extend(edits::goes_on(operation.clock, change).then(|| operation.id()));
@@ -171,6 +177,13 @@ impl Documents {
     fn apply(&mut self, path: &RelPath, origin: Origin, changes: &[&[u8]]) {
         let were_conflicts = self.in_conflict.contains(path);
         let is_forked = self.list.get(path).is_some_and(|entry| entry.was_forked);
+        if is_forked && self.heads(path).len() > 1 {
+            for decision in
+                changes.iter().filter(|it| Change::from_bytes(it).is_ok_and(|it| it.drops_kinds()))
+            {
+                self.decisions.entry(path.clone()).or_default().push(decision.to_vec());
+            }
+        }
         let (mut shown, mut is_undisputed) = (None, false);
         if let Some((_, open)) = self.open.iter_mut().rfind(|(open, _)| open == path) {
             if changes.iter().all(|change| open.apply(change)) {
@@ -345,6 +358,19 @@ impl Documents {
             }
         };
         Ok(&mut self.open[at].1.document)
+    }
+
+    /// Returns the places at which concurrent edits have mixed values, or opposite decisions have left none.
+    pub(crate) fn mixed(
+        &mut self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Result<Vec<Path>, Fault> {
+        let decisions = self.decisions.get(path).cloned().unwrap_or_default();
+        let document = self.document(cx, replica, path)?;
+        let emptied = decisions.iter().flat_map(|decision| document.emptied_by(decision));
+        Ok(emptied.chain(document.mixed()).collect())
     }
 
     /// Returns the present value of a document. `None` if it has none.

@@ -115,7 +115,7 @@ pub(super) fn separate_mixed(space: &mut Space, cx: &mut Context, path: &RelPath
     {
         return Ok(());
     }
-    let places = documents.document(cx, replica, path)?.mixed();
+    let places = documents.mixed(cx, replica, path)?;
     if places.is_empty() {
         return Ok(());
     }
