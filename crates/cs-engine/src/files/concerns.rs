@@ -73,6 +73,10 @@ impl Files {
         path.ancestors().chain([path.clone()]).any(|at| self.concerns.get(&at) == Some(&Concern::Private))
     }
 
+    pub(crate) fn is_damaged(&self, path: &RelPath) -> bool {
+        matches!(self.concerns.get(path), Some(Concern::Damaged | Concern::Altered))
+    }
+
     pub(crate) fn concern_notices(&self) -> impl Iterator<Item = Condition> {
         NOTICES.iter().filter_map(|(concern, what, advice)| {
             let paths = self.concerned(&[*concern]);

@@ -38,12 +38,12 @@ impl View<'_> {
     }
 
     /// Returns the version for an edit that was made on `base`, and the versions that it
-    /// supersedes.
+    /// supersedes. `has_left` says that the user has renamed the file of `base`.
     pub(crate) fn version_of(
         &self,
         cx: &Context,
         change: &LocalChange,
-        base: &[OpId],
+        (base, has_left): (&[OpId], bool),
         chosen: Option<Access>,
     ) -> (FileVersion, Vec<OpId>) {
         let base = self.replica.eras.dropped.behind(self.replica.drafts.resolve(base));
@@ -58,8 +58,9 @@ impl View<'_> {
         }
         if let Some(node) = self.tree.node(&change.path).filter(|node| node.on_disk.is_empty())
             && change.content != Content::Deleted
+            && !has_left
         {
-            // The content was freed here, so the writer has not seen it. The edit conflicts with it.
+            // The content was freed or damaged here, so the writer has not seen it. The edit conflicts with it.
             deps.retain(|id| !node.heads().iter().any(|head| head.id == *id && head.content.size() > 0));
         }
         // An edit that equals the newest version replaces that version. New content at a deleted

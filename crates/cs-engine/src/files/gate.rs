@@ -117,6 +117,10 @@ impl Instruction {
         Self(Command::Mend { path })
     }
 
+    pub(crate) fn suspect(path: RelPath) -> Self {
+        Self(Command::Suspect { path })
+    }
+
     /// Reads a chunk for this device.
     pub(crate) fn read(me: NodeId, id: ChunkId) -> Self {
         Self(Command::read(me, id))

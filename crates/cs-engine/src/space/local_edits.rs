@@ -82,8 +82,9 @@ impl Space {
 
     pub(crate) fn write_edit(&mut self, cx: &mut Context, change: &LocalChange) -> Result<OpId, Fault> {
         let base = self.merging.named_by_folder(&change.path, &change.base);
+        let has_left = self.merging.renamed.has_left(change);
         let (version, deps) =
-            self.file_view().version_of(cx, change, &base, self.files.paths.access(&change.path));
+            self.file_view().version_of(cx, change, (&base, has_left), self.files.paths.access(&change.path));
         let version = self.merging.renamed.mark(&self.tree, self.files.groups.marked(version), &change.base);
         if change.base.is_empty() && change.content != Content::Deleted && !self.files.is_scanning() {
             for (dir, deps) in self.merging.following.dirs.used_again(cx, &self.tree, &change.path) {

@@ -70,6 +70,13 @@ impl Damage {
         }
     }
 
+    /// Notes where a content is, if it is damaged.
+    pub(crate) fn note_path(&mut self, path: &RelPath, content: &Content) {
+        if self.of(content).is_some() {
+            self.paths.insert(path.clone());
+        }
+    }
+
     /// Returns the versions under which a file is kept. Damaged bytes get an ID of their own.
     pub(super) fn versions_of(&self, entry: &Entry) -> Vec<Version> {
         match self.of(&entry.content) {

@@ -116,6 +116,11 @@ pub enum Command {
         /// The path of the concern.
         path: RelPath,
     },
+    /// Read a file again, since another folder with the same file has found it damaged.
+    Suspect {
+        /// The file.
+        path: RelPath,
+    },
     /// Write chunks that arrived.
     WriteChunks {
         /// Each chunk with its sender, its name and its bytes.

@@ -429,6 +429,10 @@ impl<F: Vfs> Worker<F> {
             }
             Command::Report { path } => self.report(path, tell)?,
             Command::Mend { path } => self.mend(path)?,
+            Command::Suspect { path } => {
+                self.folder.suspect(path)?;
+                self.scan_suspects();
+            }
             Command::Move { pairs } => self.move_paths(pairs, unix_ms, tell)?,
             Command::MoveInner { from, to } => {
                 self.folder.move_inner(&from, &to)?;

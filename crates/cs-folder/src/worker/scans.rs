@@ -44,6 +44,8 @@ impl<F: Vfs> Worker<F> {
                 tell(Event::Replaced { dirs });
             }
             self.flush(unix_ms, tell)?;
+            // The core must know of damage before it takes a new name of that file.
+            self.tell_concerns(tell)?;
             self.tell_changes(changes, renames, tell);
         }
         self.tell_lost(tell);

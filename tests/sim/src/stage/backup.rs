@@ -39,6 +39,7 @@ impl Stage {
     pub(super) fn make_paper_key(&mut self, node: usize) -> bool {
         let answer = self.world.ask_now(node, Request::RecoveryKey);
         let Some(Ok(Reply::RecoveryKey { key, .. })) = answer else { return false };
+        self.key_makers.insert(key.clone(), node);
         self.paper_keys.insert(0, key);
         true
     }

@@ -6,7 +6,7 @@ use cs_proto::api::Request;
 use cs_store::Disk;
 
 use super::{Stage, dir};
-use crate::generator::PRIVATE_NAMES;
+use crate::generator::{GUEST_SPACE, PRIVATE_NAMES, guest_dir_of};
 use crate::model::{FolderId, marks};
 use crate::scene::path;
 use crate::{Action, Violation};
@@ -114,6 +114,9 @@ impl Stage {
             self.world.partition(|machine| machine == node);
         }
         let damaged = vfs.get(&path(name));
+        // On a host, the space of guests has the same file.
+        let of_guests = guest_dir_of(name).filter(|_| at % 4 == 3).zip(self.spaces.get(&GUEST_SPACE));
+        let (id, name) = of_guests.map_or((id, name), |(top, part)| (part.clone(), &name[top.len() + 1..]));
         for version in self.world.log(node, &id, Some(name)) {
             self.world.cat(node, &id, name, &version.id)?;
         }

@@ -14,6 +14,7 @@ use cs_store::Disk;
 
 use super::members::Role;
 use super::{Stage, dir};
+use crate::generator::guest_dir_of;
 use crate::world::World;
 use crate::{BUCKET, Breach, StoreFault, Violation};
 
@@ -292,7 +293,9 @@ impl Stage {
 
     /// Restores the space on a new machine, if keepers accept a key.
     fn recover(&mut self, node: usize, space: usize, id: &str) -> Result<(), Violation> {
-        for key in self.paper_keys.clone() {
+        // `revoke` says that it ends the keys which the device has made. A store may not know that yet.
+        let is_ended = |key: &String| self.model.revocations.values().any(|who| who.contains(&self.key_makers[key]));
+        for key in Vec::from_iter(self.paper_keys.iter().filter(|key| !is_ended(key)).cloned()) {
             let (id, folder, stores) = (id.to_owned(), dir(space), self.world.places());
             let is_back = if stores.is_empty() {
                 self.world.ask(node, Request::Recover { key, space: id, folder, limit_s: None })?.is_ok()
@@ -346,6 +349,20 @@ fn has(
     if is_there {
         return Ok(true);
     }
+    // What a guest has replaced is an old version in the space of guests.
+    let inner = guest_dir_of(path).and_then(|top| path.get(top.len() + 1..));
+    let parts = world.spaces(node).into_iter().filter(|it| it.id != id);
+    let places = parts.filter_map(|part| Some((part.id, inner?))).chain([(id.to_owned(), path)]);
+    let places = Vec::from_iter(places);
+    for (id, path) in &places {
+        if has_version(world, node, id, path, wanted)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn has_version(world: &mut World, node: usize, id: &str, path: &str, wanted: &Possession) -> Result<bool, Violation> {
     for version in world.log(node, id, Some(path)) {
         if matches!(wanted, Possession::Freed(content) if *content != version.content) {
             continue;

@@ -46,6 +46,8 @@ pub(crate) struct Stage {
     backups: BTreeMap<usize, Vec<Backup>>,
     /// The recovery keys, the newest first. Keepers may not have heard of that one yet.
     paper_keys: Vec<String>,
+    /// The device that has made each of them.
+    key_makers: BTreeMap<String, usize>,
     /// For each space, the last machine that has taken it over, and its code.
     successors: BTreeMap<usize, succession::Succession>,
     claims: own::Claims,
@@ -82,6 +84,7 @@ impl Stage {
             pending: Vec::new(),
             backups: BTreeMap::new(),
             paper_keys: Vec::new(),
+            key_makers: BTreeMap::new(),
             successors: BTreeMap::new(),
             claims: own::Claims::default(),
             moments: Vec::new(),

@@ -232,7 +232,7 @@ impl Members<'_> {
                 Role::State | Role::Note => true,
                 Role::Working if is_settled => !node.in_conflict(),
                 Role::Working => heads.iter().any(is_decision),
-                Role::Object => is_settled && node.is_gone(),
+                Role::Object => node.is_gone() && (is_settled || heads.iter().any(is_decision)),
                 Role::Setting => false,
             };
             if !may_differ {

@@ -167,9 +167,13 @@ impl Following {
     fn steps(&self, cx: &Context, view: &View<'_>, path: &RelPath) -> Vec<Step> {
         let Some(node) = view.tree.node(path).filter(|node| !node.is_gone()) else { return Vec::new() };
         let history = view.history(cx, path);
+        let destination = |head: &Head| view.destination(cx, &self.dirs, (path, &history), head);
         let step = |head: &Head| {
             let has_content = head.author == cx.me || node.on_disk.contains(&head.id);
-            Some(match view.destination(cx, &self.dirs, (path, &history), head)? {
+            // Two hosts of guests may pass on one file, and only one of them knows of the rename.
+            let is_twin = |it: &Head| it.id != head.id && it.content.size() > 0 && it.content == head.content;
+            let has_twin_here = || node.heads().iter().any(|it| is_twin(it) && destination(it).is_none());
+            Some(match destination(head).filter(|_| !has_twin_here())? {
                 _ if !has_content => Step::Await(path.clone()),
                 Destination::Unknown(to) => Step::Await(to),
                 Destination::Free { to, origin, deps } => {

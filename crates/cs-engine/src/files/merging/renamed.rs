@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cs_folder::{Content, Departure, FileVersion, Origin, RelPath, Renamed};
+use cs_folder::{Content, Departure, FileVersion, LocalChange, Origin, RelPath, Renamed};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
@@ -51,6 +51,11 @@ impl OwnRenames {
             }
         }
         again
+    }
+
+    /// Whether the file that a change replaces has another name now.
+    pub(crate) fn has_left(&self, change: &LocalChange) -> bool {
+        self.by_old_name.get(&change.path).is_some_and(|it| it.versions == change.base)
     }
 
     /// Adds the marks of renames to the version for a local change of the versions `base`.

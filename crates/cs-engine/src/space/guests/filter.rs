@@ -11,6 +11,7 @@ use cs_identity::{OpId, SpaceId};
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
 use crate::files::paths::LeftOut;
+use crate::files::tree::Head;
 use crate::files::versions::lineage;
 use crate::space::Space;
 use crate::space::guests::directory;
@@ -28,12 +29,14 @@ pub(crate) struct Filter {
 
 /// Takes the changes that must wait out of an event of a folder.
 pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &mut Event) {
+    pass_on_damage(cx, spaces, id, event);
     if spaces.get(&id).is_none_or(|it| it.guest_share.place().is_none()) {
         return;
     }
     directory::restore_for_guests(cx, spaces, id, event);
     pass_on_deletion(cx, spaces, id, event);
     let part = &spaces[&id];
+    let is_damaged = |path: &RelPath| is_damaged_outside(spaces, part, path);
     let must_wait = |LocalChange { path, content, .. }: &mut LocalChange| {
         // A repository or database is shared whole.
         let is_of_group = part.files.groups.is_inner(path)
@@ -41,7 +44,7 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         let is_known =
             is_of_group || part.guest_share.filter.renamed.contains(path) || is_shared(spaces, part, path);
         *content != Content::Deleted
-            && (!is_known || may_be_of_predecessor(cx, spaces, part, (path, content)))
+            && (!is_known || is_damaged(path) || may_be_of_predecessor(cx, spaces, part, (path, content)))
     };
     let waiting = match event {
         Event::Changed { changes, .. } => {
@@ -52,10 +55,16 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         }
         _ => Vec::new(),
     };
+    let renamed = match event {
+        Event::Renamed { renames } => {
+            renames.iter().filter(|it| !is_damaged(&it.from)).map(|it| it.to.clone()).collect()
+        }
+        _ => BTreeSet::new(),
+    };
     let Some(Space { guest_share, files, .. }) = spaces.get_mut(&id) else { return };
     let filter = &mut guest_share.filter;
     match event {
-        Event::Renamed { renames } => filter.renamed = renames.iter().map(|it| it.to.clone()).collect(),
+        Event::Renamed { .. } => filter.renamed = renamed,
         Event::Changed { .. } => filter.renamed.clear(),
         Event::Concerns { .. } => filter.compared = None,
         _ => {}
@@ -66,6 +75,29 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     }
 }
 
+/// Has the other folders with the same files read those that one has found damaged. They would otherwise take
+/// these bytes for an edit at the next `chmod` or rename, and their members may have the only good copy.
+fn pass_on_damage(cx: &mut Context, spaces: &Spaces, id: SpaceId, event: &Event) {
+    let (Event::Concerns { paths }, Some(finder)) = (event, spaces.get(&id)) else { return };
+    let damaged = paths.iter().filter(|(_, concern)| matches!(concern, Concern::Damaged | Concern::Altered));
+    for (path, _) in damaged.filter(|(path, _)| !finder.files.is_damaged(path)) {
+        for other in spaces.values().filter(|other| other.files.is_open()) {
+            let same = match (finder.guest_share.place(), other.guest_share.place()) {
+                (Some(place), _) if place.outer == other.id => place.outside(path),
+                (_, Some(place)) if place.outer == id => place.inside(path),
+                _ => None,
+            };
+            same.into_iter().for_each(|path| other.files.send(cx, Instruction::suspect(path)));
+        }
+    }
+}
+
+/// Whether the outer folder knows that a file of a part is damaged.
+fn is_damaged_outside(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
+    let Some(place) = part.guest_share.place() else { return false };
+    spaces.get(&place.outer).zip(place.outside(path)).is_some_and(|(outer, there)| outer.files.is_damaged(&there))
+}
+
 /// Deletes a file that the outer space has deleted while the folder of the part ignored it. That folder reports
 /// only that it no longer holds the file, and would fetch it again.
 fn pass_on_deletion(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &Event) -> Option<()> {
@@ -73,7 +105,7 @@ fn pass_on_deletion(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &
     let part = spaces.get(&id).filter(|part| versions.is_empty() && !part.guest_share.stands_by())?;
     let place = part.guest_share.place()?;
     let outer = spaces.get(&place.outer)?;
-    let there = RelPath::under(place.dir(), path.as_bytes()).ok()?;
+    let there = place.outside(path)?;
     let node = part.tree.node(path).filter(|it| !it.is_gone() && !it.is_dir() && !it.in_conflict())?;
     let content = &node.winner()?.content;
     let is_deleted = outer.tree.node(&there)?.is_gone()
@@ -95,8 +127,8 @@ fn base_by_outer(spaces: &Spaces, part: &Space, change: &LocalChange) -> Option<
 }
 
 /// Has the folder of a part report the paths that the outer space has got since.
-pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &Spaces) {
-    let Some(outer) = part.guest_share.place().and_then(|place| others.get(&place.outer)) else {
+pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
+    let Some(outer) = part.guest_share.place().and_then(|place| others.get_mut(&place.outer)) else {
         part.files.paths.left_to_outer = None;
         return;
     };
@@ -114,6 +146,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &Spaces) {
         return;
     }
     take_back_overruled(cx, part, outer);
+    supersede_outdated(cx, part, outer);
     part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| done_by_outer(part, outer));
     for path in part.files.concerned(&[Concern::Private]) {
         if !part.tree.has(path) && is_shared(others, part, path) {
@@ -121,7 +154,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &Spaces) {
         }
     }
     for path in std::mem::take(&mut part.guest_share.filter.withheld) {
-        if is_shared(others, part, &path) {
+        if is_shared(others, part, &path) && !is_damaged_outside(others, part, &path) {
             part.files.send(cx, Instruction::scan(Some(path)));
         } else {
             part.guest_share.filter.withheld.insert(path);
@@ -150,6 +183,30 @@ fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Space) {
         part.files.take_back(&version.path);
         if part.write(cx, version, deps).is_ok() {
             part.settle(cx);
+        }
+    }
+}
+
+/// Ends the conflicts in the outer space between successive edits of guests, which two hosts have passed on.
+fn supersede_outdated(cx: &mut Context, part: &Space, outer: &mut Space) {
+    let Some(place) = part.guest_share.place().filter(|_| !part.guest_share.stands_by()) else { return };
+    let is_host = |head: &Head| head.author == cx.me || part.guest_share.hosts.contains(&head.author);
+    let choice = |there: &RelPath| {
+        let path = place.inside(there)?;
+        let heads = outer.tree.node(there)?.heads();
+        let [last] = part.tree.node(&path)?.heads() else { return None };
+        let newest = heads.iter().find(|head| is_alike(&head.content, &last.content))?;
+        // A host's version in between may only have shown the other side of a conflict.
+        let of_guests = lineage(cx, &part.replica, &part.tree, &path).take_while(|it| !is_host(it));
+        let of_guests = Vec::from_iter(of_guests);
+        let is_passed_on = |head: &Head| of_guests.iter().any(|it| is_alike(&it.content, &head.content));
+        let version = FileVersion::new(there.clone(), newest.content.clone()).into_choice().as_merge();
+        heads.iter().all(is_passed_on).then(|| (version, Vec::from_iter(heads.iter().map(|head| head.id))))
+    };
+    let conflicts = outer.tree.conflicts().iter().filter(|path| !outer.files.groups.is_inner(path));
+    for (version, deps) in Vec::from_iter(conflicts.filter_map(choice)) {
+        if outer.repeat(cx, version, deps).is_ok() {
+            outer.settle(cx);
         }
     }
 }

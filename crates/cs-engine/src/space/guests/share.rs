@@ -36,6 +36,17 @@ impl Place {
         Some(&self.path).filter(|path| Lodging::at(path).is_none())
     }
 
+    /// Returns the path in the outer space for one of the part.
+    pub(super) fn outside(&self, path: &RelPath) -> Option<RelPath> {
+        RelPath::under(self.dir(), path.as_bytes()).ok()
+    }
+
+    /// Returns the path in the part for one of the outer space, if it has that.
+    pub(super) fn inside(&self, path: &RelPath) -> Option<RelPath> {
+        let Some(dir) = self.dir() else { return Some(path.clone()) };
+        RelPath::new(path.as_bytes().strip_prefix(dir.as_bytes())?.strip_prefix(b"/")?).ok()
+    }
+
     pub(super) fn load(cx: &Context, part: &SpaceId) -> Option<Self> {
         let bytes = cx.store.local(&[PLACE, part.as_bytes()].concat())?;
         let (outer, [is_adopted, path @ ..]) = bytes.split_first_chunk()? else { return None };

@@ -634,6 +634,7 @@ impl<F: Vfs> Folder<F> {
         } else {
             scan.summary.deleted += 1;
         }
+        self.damage.note_path(path, &entry.content);
         sink(LocalChange {
             path: path.clone(),
             base: entry.versions,
