@@ -722,6 +722,21 @@ fn new_files_follow_a_directory_whose_name_is_used_again() {
 }
 
 #[test]
+fn a_file_that_is_renamed_over_another_replaces_it_in_the_renamed_directory() {
+    let mut world = world_with(41, 1, "bills/bill", ADA);
+    put(&mut world, 0, "bills/new", BEN.as_bytes());
+    meet(&mut world);
+    world.partition(|node| node == 0);
+    let [from, to] = ["bills/new", "bills/bill"];
+    world.edit(0, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::Replace).unwrap());
+    rename(&mut world, 1, "bills", "paid");
+    scan(&mut world);
+    world.converge(LIMIT).unwrap();
+    assert_eq!(meet(&mut world).get("paid/bill").map(String::as_str), Some(BEN));
+    assert_eq!(conflicts(&mut world, 0), []);
+}
+
+#[test]
 fn the_same_swap_on_two_devices_happens_once() {
     let mut world = apart_with_two_directories();
     put(&mut world, 0, "live/page", b"first");

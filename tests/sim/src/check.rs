@@ -407,7 +407,8 @@ impl World {
                     .problems
                     .iter()
                     .filter(|it| !self.ledger.explains(&it.why) && !self.ledger.may_differ(&it.path));
-                let problem = problems.find(|it| !(may_have_notice && it.path.is_empty()));
+                let problem = problems
+                    .find(|it| !(may_have_notice && it.path.is_empty() && !it.why.contains("`cosync move")));
                 let problem = problem.map(|it| format!("{}: {}", it.path, it.why));
                 // Until a guest has joined a part, its other hosts do not list it.
                 let has_hidden_hosts = is_part && members.len() == 1 && space.state == SpaceState::UpToDate;

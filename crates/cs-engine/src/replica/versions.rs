@@ -57,7 +57,8 @@ impl Replica {
         if let Some(Draft { edit: Edit::File(file), .. }) = self.drafts.get(version) {
             return Some(file.content.clone());
         }
-        self.stored_version(cx, version).map(|file| file.content)
+        // A folder that was closed while a draft was signed still names the draft.
+        self.stored_version(cx, self.drafts.resolve(&[*version]).first()?).map(|file| file.content)
     }
 
     /// Reads a signed version of a file from the store.

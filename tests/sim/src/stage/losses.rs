@@ -294,7 +294,8 @@ impl Stage {
     /// Restores the space on a new machine, if keepers accept a key.
     fn recover(&mut self, node: usize, space: usize, id: &str) -> Result<(), Violation> {
         // `revoke` says that it ends the keys which the device has made. A store may not know that yet.
-        let is_ended = |key: &String| self.model.revocations.values().any(|who| who.contains(&self.key_makers[key]));
+        let is_ended =
+            |key: &String| self.model.revocations.values().any(|who| who.contains(&self.key_makers[key]));
         for key in Vec::from_iter(self.paper_keys.iter().filter(|key| !is_ended(key)).cloned()) {
             let (id, folder, stores) = (id.to_owned(), dir(space), self.world.places());
             let is_back = if stores.is_empty() {
@@ -362,7 +363,13 @@ fn has(
     Ok(false)
 }
 
-fn has_version(world: &mut World, node: usize, id: &str, path: &str, wanted: &Possession) -> Result<bool, Violation> {
+fn has_version(
+    world: &mut World,
+    node: usize,
+    id: &str,
+    path: &str,
+    wanted: &Possession,
+) -> Result<bool, Violation> {
     for version in world.log(node, id, Some(path)) {
         if matches!(wanted, Possession::Freed(content) if *content != version.content) {
             continue;

@@ -238,7 +238,8 @@ impl Members<'_> {
             if !may_differ {
                 return;
             }
-            let content = self.view.content_on_disk(cx, &path).unwrap_or(Content::Deleted);
+            let absent = node.on_disk.is_empty().then_some(Content::Deleted);
+            let Some(content) = self.view.content_on_disk(cx, &path).or(absent) else { return };
             if !self.content_of(cx, &side, &path, node).same_data(&content) {
                 // It does not follow a decision that the folder never had, which would then count as a base.
                 let is_seen = |head: &&Head| is_of(&side, head) && (is_settled || !is_decision(head));

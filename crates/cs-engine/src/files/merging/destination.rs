@@ -115,6 +115,11 @@ impl View<'_> {
                 .map(|[_, new]| new.id),
         );
         let parents = std::iter::once(head.id).chain(deps.iter().copied()).collect();
+        // Another file may have been renamed over the one that was here.
+        let replaced = history.overwritten_by(head.id);
+        let is_replaced =
+            |(copy, of): &&(&Record, OpId)| replaced.get(of).is_some_and(|it| it.has_data_of(copy));
+        deps.extend(copies.iter().rfind(is_replaced).filter(|_| deps.is_empty()).map(|(copy, _)| copy.id));
         if deps.is_empty() && rename.is_none() {
             deps.extend(node.filter(|node| node.is_gone()).map(PathNode::winning).unwrap_or_default());
         }

@@ -100,6 +100,11 @@ impl History {
         self.reached(versions, |record| record.deps.clone())
     }
 
+    /// Returns a version and all that it supersedes since the path was last free, also those of other files.
+    pub(super) fn overwritten_by(&self, version: OpId) -> BTreeMap<OpId, &Record> {
+        self.reached([version], |record| if record.is_deletion() { Vec::new() } else { record.deps.clone() })
+    }
+
     /// Returns these versions, and all to which `deps` leads from them.
     fn reached(
         &self,

@@ -95,7 +95,10 @@ fn pass_on_damage(cx: &mut Context, spaces: &Spaces, id: SpaceId, event: &Event)
 /// Whether the outer folder knows that a file of a part is damaged.
 fn is_damaged_outside(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
     let Some(place) = part.guest_share.place() else { return false };
-    spaces.get(&place.outer).zip(place.outside(path)).is_some_and(|(outer, there)| outer.files.is_damaged(&there))
+    spaces
+        .get(&place.outer)
+        .zip(place.outside(path))
+        .is_some_and(|(outer, there)| outer.files.is_damaged(&there))
 }
 
 /// Deletes a file that the outer space has deleted while the folder of the part ignored it. That folder reports
@@ -145,6 +148,8 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
     if part.guest_share.filter.compared.replace(changes) == Some(changes) {
         return;
     }
+    let hosted = part.guest_share.place().filter(|_| !part.guest_share.hosts.is_empty());
+    outer.guest_share.hosted.extend(hosted.map(|place| (part.id, place.clone())));
     take_back_overruled(cx, part, outer);
     supersede_outdated(cx, part, outer);
     part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| done_by_outer(part, outer));

@@ -58,7 +58,7 @@ impl Place {
     }
 }
 
-/// The state of a space as a part. It is empty for other spaces.
+/// The state of a space as a part, and as the space around parts.
 #[derive(Debug, Default)]
 pub(crate) struct GuestShare {
     place: Option<Place>,
@@ -76,6 +76,8 @@ pub(crate) struct GuestShare {
     pub(super) stranger: Option<NodeId>,
     /// Whether the outer space waits for a decision about a successor. Any host may be the thief.
     pub(super) is_in_doubt: bool,
+    /// The parts of this space that have other hosts. Their versions can bring a file here before its own does.
+    pub(super) hosted: BTreeMap<SpaceId, Place>,
     stands_by: bool,
     /// Changes in the folder for which no version has arrived.
     unmatched: BTreeMap<RelPath, Content>,
@@ -159,14 +161,16 @@ impl GuestShare {
         files: &mut Files,
         changes: &mut Vec<LocalChange>,
     ) {
-        if self.hosts.is_empty() && !self.stands_by {
+        let has_hosts = !self.hosts.is_empty() || self.stands_by;
+        if !has_hosts && self.hosted.is_empty() {
             return;
         }
         let mut confirmed = Vec::new();
         changes.retain(|change| {
             let path = &change.path;
             self.unmatched.remove(path);
-            if View::new(tree, replica).known_as(cx, files, change).is_some() {
+            let is_hosted = has_hosts || self.hosted.values().any(|place| place.inside(path).is_some());
+            if !is_hosted || View::new(tree, replica).known_as(cx, files, change).is_some() {
                 return true;
             }
             // A conflict has brought the other side, which does not follow the one that was here.
