@@ -728,7 +728,10 @@ fn a_file_that_is_renamed_over_another_replaces_it_in_the_renamed_directory() {
     meet(&mut world);
     world.partition(|node| node == 0);
     let [from, to] = ["bills/new", "bills/bill"];
-    world.edit(0, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::Replace).unwrap());
+    world.edit(0, "/d", &[from, to], |vfs| {
+        vfs.remove_all(&path(to));
+        vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
+    });
     rename(&mut world, 1, "bills", "paid");
     scan(&mut world);
     world.converge(LIMIT).unwrap();
