@@ -110,6 +110,6 @@ impl Files {
                 node.winning(),
             )))
         };
-        files.into_iter().filter_map(back).chain(self.groups.take_back(cx, view, &parts)).collect()
+        files.into_iter().filter_map(back).chain(self.take_back_groups(cx, view, &parts)).collect()
     }
 }

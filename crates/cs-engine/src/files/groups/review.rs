@@ -249,7 +249,7 @@ impl Review<'_, '_> {
         if is_major || self.progress.is_contested && ledger.tips().len() > 1 {
             let mut held = state.clone();
             held.versions.join(&self.members.versions_here(cx, &state));
-            let corrections = self.members.corrections(cx, &held);
+            let corrections = self.members.corrections(cx, self.planner.files, &held);
             is_major |= !corrections.is_empty();
             self.effects.actions.extend(corrections.into_iter().map(Action::Write));
             if is_major {

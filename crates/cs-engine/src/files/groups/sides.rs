@@ -8,7 +8,6 @@ use cs_identity::{NodeId, OpId};
 use cs_merge::git::Sides;
 
 use crate::base::context::Context;
-use crate::files::View;
 use crate::files::groups::kinds::{Part, Role, Step};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Seal, State, Vector, Weight, device};
@@ -16,6 +15,7 @@ use crate::files::groups::{Members, is_here};
 use crate::files::merging::beside::beside;
 use crate::files::tree::{Head, PathNode, winner};
 use crate::files::versions::file_versions;
+use crate::files::{Files, View};
 use crate::replica::Body;
 use crate::replica::drafts::past_of;
 
@@ -218,7 +218,7 @@ impl Members<'_> {
     /// Returns the versions that make the side of this device hold what its folder holds. The two
     /// differ if an edit got no version, because it equals one of another side. They also differ if
     /// the user changed the state before the folder had applied a decision.
-    pub(super) fn corrections(&self, cx: &Context, state: &State) -> Vec<Write> {
+    pub(super) fn corrections(&self, cx: &Context, files: &Files, state: &State) -> Vec<Write> {
         let seal = Seal { kind: self.kind, state: state.clone(), counts: Vector::default() };
         let side = Sealed { id: OpId::from_bytes([0; 32]), author: cx.me, clock: 0, seal };
         let mut writes = Vec::new();
@@ -235,7 +235,7 @@ impl Members<'_> {
                 Role::Object => node.is_gone() && (is_settled || heads.iter().any(is_decision)),
                 Role::Setting => false,
             };
-            if !may_differ {
+            if !may_differ || files.is_damaged(&path) {
                 return;
             }
             let absent = node.on_disk.is_empty().then_some(Content::Deleted);
