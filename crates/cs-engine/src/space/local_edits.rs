@@ -43,7 +43,7 @@ impl Space {
         self.guest_share.follow(cx, (&self.replica, &mut self.tree), &mut self.files, &mut changes);
         let (view, is_first_scan) = (View::new(&self.tree, &self.replica), self.files.is_scanning());
         changes.retain(|change| {
-            let why = self.files.groups.stray(cx, view, change, is_first_scan);
+            let why = self.files.stray(cx, view, change, is_first_scan);
             why.map(|why| self.files.leave_edit(cx, change.path.clone(), why)).is_none()
         });
         self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);

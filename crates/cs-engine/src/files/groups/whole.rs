@@ -9,7 +9,6 @@ use cs_proto::api::{Problem, ProblemCode};
 
 use crate::base::context::Context;
 use crate::base::text::show;
-use crate::files::View;
 use crate::files::groups::kinds::Role;
 use crate::files::groups::ledger::{self, Sealed};
 use crate::files::groups::marks::{Seal, Vector, Weight, device};
@@ -17,6 +16,7 @@ use crate::files::groups::review::Action;
 use crate::files::groups::sides::{Write, joined};
 use crate::files::groups::{Groups, Members};
 use crate::files::tree::{Head, PathNode, Tree};
+use crate::files::{Files, View};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
@@ -141,6 +141,17 @@ impl Groups {
         last.filter(|_| heads.iter().all(|head| ledger.is_marked(&head.author, head.clock)))
     }
 
+    /// Plans a look at the groups of which this device keeps not all.
+    pub(crate) fn note_selection(&mut self, tree: &Tree) {
+        let is_cut = |top: &RelPath| !tree.selection().keeps_all(top);
+        let cut = self.roots.iter().filter(|(root, kind)| {
+            self.active.contains(root) || kind.inner(root).iter().flatten().any(is_cut)
+        });
+        Vec::from_iter(cut.map(|(root, _)| root.clone())).into_iter().for_each(|root| self.wake(root));
+    }
+}
+
+impl Files {
     /// Returns why an edit must stay in the folder, if a program has made a new group in the place of one that
     /// this device does not have. Its seal would follow a state that the folder never held.
     pub(crate) fn stray(
@@ -151,9 +162,10 @@ impl Groups {
         is_first_scan: bool,
     ) -> Option<String> {
         let (root, kind, (role, _)) =
-            self.roots.find(&change.path).filter(|_| change.content > Content::Dir)?;
+            self.groups.roots.find(&change.path).filter(|_| change.content > Content::Dir)?;
         let absent = |path: &RelPath| {
-            let node = view.tree.node(path).filter(|node| node.on_disk.is_empty())?;
+            let node =
+                view.tree.node(path).filter(|node| node.on_disk.is_empty() && !self.is_damaged(path))?;
             node.winner().filter(|head| head.content.size() > 0)
         };
         let missing =
@@ -162,20 +174,11 @@ impl Groups {
         // The folder may have placed it before a crash, or the user has copied the database back.
         let is_known = view.tree.node(&change.path).is_some_and(|node| node.shows(&change.content))
             && (change.path == root || is_first_scan && view.tree.selection().keeps(&root));
-        let here = self.progress.or_default(&root).load(cx, &view.replica.id, &root);
+        let here = self.groups.progress.or_default(&root).load(cx, &view.replica.id, &root);
         (!is_known && missing.clock <= here.versions.of(device(&missing.author))).then(|| {
             let (noun, root) = (kind.noun(), show(&root));
             format!("it is not synced, since other devices have another {noun} at `{root}`; rename or remove this one")
         })
-    }
-
-    /// Plans a look at the groups of which this device keeps not all.
-    pub(crate) fn note_selection(&mut self, tree: &Tree) {
-        let is_cut = |top: &RelPath| !tree.selection().keeps_all(top);
-        let cut = self.roots.iter().filter(|(root, kind)| {
-            self.active.contains(root) || kind.inner(root).iter().flatten().any(is_cut)
-        });
-        Vec::from_iter(cut.map(|(root, _)| root.clone())).into_iter().for_each(|root| self.wake(root));
     }
 }
 
