@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::{Concern, Content, RelPath};
-use cs_identity::NodeId;
+use cs_identity::{NodeId, OpId};
 use cs_proto::api::{Condition, ConditionKind};
 
 use crate::base::context::Context;
@@ -14,6 +14,7 @@ use crate::files::gate::Instruction;
 use crate::files::paths::PathState;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::{Files, View};
+use crate::replica::Replica;
 
 /// The key prefix of the devices whose programs need no question. The IDs of the space and the device follow.
 const TRUSTED: &[u8] = b"git-programs/";
@@ -77,6 +78,16 @@ impl Files {
         matches!(self.concerns.get(path), Some(Concern::Damaged | Concern::Altered))
     }
 
+    /// Lets the deletion of a damaged file reach the folder, which reports no version for such a file.
+    pub(crate) fn note_deleted_damage(&self, cx: &Context, tree: &mut Tree, replica: &Replica) {
+        for path in self.concerned(&[Concern::Damaged]) {
+            if tree.node(path).is_some_and(PathNode::has_nothing_left) {
+                let deleted = View::new(tree, replica).superseded(cx, path);
+                tree.set_on_disk(path, deleted);
+            }
+        }
+    }
+
     pub(crate) fn concern_notices(&self) -> impl Iterator<Item = Condition> {
         NOTICES.iter().filter_map(|(concern, what, advice)| {
             let paths = self.concerned(&[*concern]);
@@ -119,6 +130,13 @@ impl Files {
 }
 
 impl View<'_> {
+    /// Returns the versions that the newest one of a path has replaced.
+    pub(super) fn superseded(&self, cx: &Context, path: &RelPath) -> Vec<OpId> {
+        let newest = self.tree.node(path).and_then(PathNode::winner);
+        let operation = newest.and_then(|head| self.replica.stored_operation(cx, &head.id));
+        operation.map(|it| it.deps.clone()).unwrap_or_default()
+    }
+
     /// Allows the future programs of the devices that wrote a path.
     pub(crate) fn trust_authors(&self, cx: &mut Context, path: &RelPath) {
         for head in sides(self.tree, path) {

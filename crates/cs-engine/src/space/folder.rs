@@ -239,6 +239,7 @@ impl Space {
         if self.files.has_unrecorded() && self.signer.is_caught_up(cx, &self.replica) {
             self.files.report_unrecorded(cx, View::new(&self.tree, &self.replica));
         }
+        self.files.note_deleted_damage(cx, &mut self.tree, &self.replica);
         let has_copy = |path: &RelPath| self.copies().is_backed(cx, path, |_| true);
         if let Some(answers) = self.files.old_versions.ask_copies(cx.now, has_copy) {
             self.files.old_versions.note_copies(cx.now, answers);
