@@ -92,6 +92,13 @@ impl Files {
         self.take_back_unplaced(cx, view, lost.map(|(path, _)| path))
     }
 
+    /// Returns what a path with an unplaced version had before. The folder names no version for a damaged file.
+    pub(super) fn content_before(&self, cx: &Context, view: View<'_>, path: &RelPath) -> Option<Content> {
+        let replaced = if self.is_damaged(path) { view.superseded(cx, path) } else { Vec::new() };
+        let intact = || replaced.iter().filter_map(|id| view.replica.content_of(cx, id)).max();
+        view.content_on_disk(cx, path).or_else(intact)
+    }
+
     /// Returns the actions that take back the unplaced versions at paths whose content is nowhere.
     pub(crate) fn take_back_unplaced<'a>(
         &self,
@@ -104,7 +111,7 @@ impl Files {
         let back = |path: &RelPath| {
             let node = view.tree.node(path)?;
             // Another side of a conflict survives the deletion.
-            let before = view.content_on_disk(cx, path).filter(|_| !node.in_conflict());
+            let before = self.content_before(cx, view, path).filter(|_| !node.in_conflict());
             Some(Action::Write((
                 FileVersion::new(path.clone(), before.unwrap_or(Content::Deleted)),
                 node.winning(),

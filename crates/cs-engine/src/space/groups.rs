@@ -61,7 +61,7 @@ pub(super) fn take_back_lost(space: &mut Space, cx: &mut Context) {
     let have_all_answered = members.other_devices().chain(members.all_keepers()).all(has_answered);
     let actions = space.files.take_back_lost(cx, View::new(&space.tree, &space.replica), have_all_answered);
     // If this fails, the next refusal leads here again.
-    let _ = act(space, cx, actions);
+    let _ = take_back(space, cx, actions);
 }
 
 /// The same for a content that the folder lacks, if the space has nobody to ask for it.
@@ -73,9 +73,22 @@ pub(super) fn take_back_if_alone(space: &mut Space, cx: &mut Context, path: &Rel
     {
         let actions = space.files.take_back_unplaced(cx, space.file_view(), [path].into_iter());
         // If this fails, `status` names the file.
-        let _ = act(space, cx, actions);
+        let _ = take_back(space, cx, actions);
         space.settle(cx);
     }
+}
+
+/// Carries out actions that take versions back. The folder has had their contents, so these stay.
+fn take_back(space: &mut Space, cx: &mut Context, actions: Vec<Action>) -> Result<(), Fault> {
+    let mut paths = Vec::new();
+    for action in &actions {
+        if let Action::Write((version, _)) = action {
+            paths.push(version.path.clone());
+        }
+    }
+    act(space, cx, actions)?;
+    paths.iter().for_each(|path| space.files.unplaced.forget(cx, &space.id, path));
+    Ok(())
 }
 
 /// Carries out a person's decision about the conflict of a group, and returns a text for that

@@ -42,8 +42,9 @@ impl Members<'_> {
         let mut writes = if is_copy { Vec::new() } else { self.corrections(cx, files, &held) };
         for (path, node, (role, _)) in self.unsettled() {
             let is_own = node.winner().is_some_and(|head| head.author == cx.me);
-            if is_own && (is_copy || role == Role::Object && lost.contains(&&path)) {
-                let content = self.view.content_on_disk(cx, &path).unwrap_or(Content::Deleted);
+            let is_uncorrected = role == Role::Object || files.is_damaged(&path);
+            if is_own && (is_copy || is_uncorrected && lost.contains(&&path)) {
+                let content = files.content_before(cx, self.view, &path).unwrap_or(Content::Deleted);
                 writes.push((self.marked(FileVersion::new(path, content), Weight::Major), ids(node.heads())));
             }
         }
