@@ -12,6 +12,7 @@ mod checkpoints;
 mod clocks;
 mod copies;
 mod copying;
+mod damage;
 mod deletions;
 mod documents;
 mod drafts;

@@ -14,7 +14,6 @@ use crate::files::gate::Instruction;
 use crate::files::paths::PathState;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::{Files, View};
-use crate::replica::Replica;
 
 /// The key prefix of the devices whose programs need no question. The IDs of the space and the device follow.
 const TRUSTED: &[u8] = b"git-programs/";
@@ -78,16 +77,6 @@ impl Files {
         matches!(self.concerns.get(path), Some(Concern::Damaged | Concern::Altered))
     }
 
-    /// Lets the deletion of a damaged file reach the folder, which reports no version for such a file.
-    pub(crate) fn note_deleted_damage(&self, cx: &Context, tree: &mut Tree, replica: &Replica) {
-        for path in self.concerned(&[Concern::Damaged]) {
-            if tree.node(path).is_some_and(PathNode::has_nothing_left) {
-                let deleted = View::new(tree, replica).superseded(cx, path);
-                tree.set_on_disk(path, deleted);
-            }
-        }
-    }
-
     pub(crate) fn concern_notices(&self) -> impl Iterator<Item = Condition> {
         NOTICES.iter().filter_map(|(concern, what, advice)| {
             let paths = self.concerned(&[*concern]);
@@ -131,7 +120,7 @@ impl Files {
 
 impl View<'_> {
     /// Returns the versions that the newest one of a path has replaced.
-    pub(super) fn superseded(&self, cx: &Context, path: &RelPath) -> Vec<OpId> {
+    pub(crate) fn superseded(&self, cx: &Context, path: &RelPath) -> Vec<OpId> {
         let newest = self.tree.node(path).and_then(PathNode::winner);
         let operation = newest.and_then(|head| self.replica.stored_operation(cx, &head.id));
         operation.map(|it| it.deps.clone()).unwrap_or_default()

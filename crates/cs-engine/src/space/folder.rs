@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_folder::{Access, ChunkRef, Event, RelPath};
+use cs_folder::{Access, ChunkRef, Concern, Event, RelPath};
 use cs_identity::{BlindPath, NodeId, OpId};
 use cs_proto::api::Ours;
 use cs_proto::wire::Message;
@@ -16,6 +16,7 @@ use crate::files::fetch::Asks;
 use crate::files::gate::Instruction;
 use crate::files::groups::made;
 use crate::files::serving::{self, Action};
+use crate::files::tree::PathNode;
 use crate::files::{FolderState, View, orphans};
 use crate::history::copies::Channels;
 use crate::history::pruning;
@@ -234,12 +235,28 @@ impl Space {
         is_due
     }
 
+    /// Ends the damage of files that need no fetch, since they are deleted or not kept here. The folder names no
+    /// version for them, so the tree takes them for gone.
+    fn tend_damage(&mut self, cx: &mut Context) {
+        for path in &Vec::from_iter(self.files.concerned(&[Concern::Damaged]).into_iter().cloned()) {
+            if self.tree.node(path).is_some_and(PathNode::has_nothing_left) {
+                let deleted = self.file_view().superseded(cx, path);
+                self.tree.set_on_disk(path, deleted);
+            } else if self.tree.is_elsewhere(path) && !self.freeing.has_jobs() {
+                let mut parts = self.tree.selection().clone();
+                parts.set(path, true);
+                self.tree.select(parts);
+                self.keep_settings(cx);
+            }
+        }
+    }
+
     /// Asks the folder to apply the versions that it lacks, and asks peers for missing chunks.
     pub(crate) fn settle(&mut self, cx: &mut Context) {
         if self.files.has_unrecorded() && self.signer.is_caught_up(cx, &self.replica) {
             self.files.report_unrecorded(cx, View::new(&self.tree, &self.replica));
         }
-        self.files.note_deleted_damage(cx, &mut self.tree, &self.replica);
+        self.tend_damage(cx);
         let has_copy = |path: &RelPath| self.copies().is_backed(cx, path, |_| true);
         if let Some(answers) = self.files.old_versions.ask_copies(cx.now, has_copy) {
             self.files.old_versions.note_copies(cx.now, answers);

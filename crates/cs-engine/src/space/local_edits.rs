@@ -55,7 +55,10 @@ impl Space {
             self.files.take_back(&change.path);
             self.files.paths.clear_refused(&change.path);
             self.files.paths.clear_unwritten(&change.path);
-            let known = self.file_view().known_as(cx, &self.files, &change);
+            // The equal version may be one that followed an earlier rename, and is deleted next.
+            let is_back =
+                self.merging.renamed.has_arrived(&change) && self.merging.following.may_leave(&change.path);
+            let known = self.file_view().known_as(cx, &self.files, &change).filter(|_| !is_back);
             if known.is_none() && is_stranded {
                 merging::View { replica: &self.replica, tree: &self.tree }.part_from_renamed(cx, &mut change);
             }

@@ -135,6 +135,7 @@ impl Stage {
             for (mark, path) in listing {
                 if self.model.saves.get(&mark).is_some_and(|save| save.is_damage)
                     && !self.has_other_copy(folder, &path)
+                    && self.is_listed(folder, &path)
                 {
                     self.world.ledger.decided.insert(path.clone());
                     has_any |= self.write(folder, &path, 100);
@@ -142,6 +143,11 @@ impl Stage {
             }
         }
         has_any
+    }
+
+    fn is_listed(&mut self, (node, space): FolderId, path: &str) -> bool {
+        let entries = self.space_of(node, space).map(|id| self.world.entries(node, &id));
+        entries.is_none_or(|entries| entries.iter().any(|entry| entry.path == path))
     }
 
     fn has_other_copy(&self, (node, space): FolderId, path: &str) -> bool {

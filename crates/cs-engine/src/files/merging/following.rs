@@ -66,6 +66,11 @@ impl Following {
         self.queue.contains_key(path) || self.leaving.get(path) == Some(&true)
     }
 
+    /// Whether a version at a path may be on its way to another name.
+    pub(crate) fn may_leave(&self, path: &RelPath) -> bool {
+        self.queue.contains_key(path) || self.leaving.contains_key(path)
+    }
+
     pub(crate) fn take_claimed(&mut self) -> impl Iterator<Item = RelPath> + use<> {
         self.queue.take_changed().into_iter().chain(self.leaving.take_changed())
     }

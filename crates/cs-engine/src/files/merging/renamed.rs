@@ -58,6 +58,11 @@ impl OwnRenames {
         self.by_old_name.get(&change.path).is_some_and(|it| it.versions == change.base)
     }
 
+    /// Whether a change brings a file from another name.
+    pub(crate) fn has_arrived(&self, change: &LocalChange) -> bool {
+        self.by_new_name.get(&change.path).is_some_and(|(content, _)| *content == change.content)
+    }
+
     /// Adds the marks of renames to the version for a local change of the versions `base`.
     pub(crate) fn mark(&mut self, tree: &Tree, mut version: FileVersion, base: &[OpId]) -> FileVersion {
         if let Some(rename) = self.by_old_name.remove(&version.path).filter(|it| it.versions == base) {

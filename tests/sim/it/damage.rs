@@ -1,0 +1,47 @@
+//! A file that is damaged on one device stays whole on the others, whatever happens before it is fetched again.
+
+use std::time::Duration;
+
+use cs_sim::scene::path;
+use cs_sim::{Script, World, run_with_plant};
+
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// Runs some steps on the first of two devices, lets the second join, and runs more steps.
+fn passes(before: &str, after: &str, check: fn(&mut World)) {
+    let share = r#"[1500,{"Share":{"node":0,"space":0}}]"#;
+    let join = r#"[3000,{"Join":{"inviter":0,"node":1,"space":0,"means":"Invitation"}}]"#;
+    let script: Script =
+        ["[1,2]", share, before, join, r#"[3000,"Rest"]"#, after].join("\n").parse().unwrap();
+    assert_eq!(run_with_plant(&script, LIMIT, false, check).err(), None);
+}
+
+fn assert_second_keeps(world: &mut World, name: &str) {
+    world.heal();
+    world.run_for(LIMIT / 2).unwrap();
+    assert!(world.directory(1, "/s0").unwrap().get(&path(name)).is_some(), "{name} is gone");
+}
+
+#[test]
+fn a_seal_does_not_delete_a_damaged_member() {
+    let steps = r#"
+        [0,{"Transact":{"node":0,"space":0,"path":"b.db","closes":true}}]
+        [0,{"Write":{"node":0,"space":0,"path":"b.db-journal","len":300}}]
+        [0,{"DamageFile":{"node":0,"space":0,"path":"b.db-journal","at":101}}]
+        [3000,{"Transact":{"node":0,"space":0,"path":"b.db","closes":false}}]
+        [10000,"Heal"]"#;
+    passes("", steps, |world| assert_second_keeps(world, "b.db-journal"));
+}
+
+#[test]
+fn a_restore_of_a_version_that_is_nowhere_does_not_delete_a_damaged_file() {
+    let overwritten = r#"
+        [3000,{"Write":{"node":0,"space":0,"path":"f","len":300}}]
+        [5000,{"Write":{"node":0,"space":0,"path":"f","len":300}}]
+        [5000,{"Write":{"node":0,"space":0,"path":"x","len":300}}]"#;
+    let steps = r#"
+        [0,{"DamageFile":{"node":0,"space":0,"path":"f","at":101}}]
+        [3000,{"Restore":{"node":0,"space":0,"path":"f"}}]
+        [10000,"Heal"]"#;
+    passes(overwritten, steps, |world| assert_second_keeps(world, "f"));
+}
