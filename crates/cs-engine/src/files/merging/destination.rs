@@ -73,9 +73,10 @@ impl View<'_> {
         }
         // A user who has seen that the file was renamed, and brings it back, wants the old name.
         let is_brought_back = earlier.values().any(|record| record.departure.is_some());
+        let view = crate::files::View::new(self.tree, self.replica);
         let (to, renaming) = dirs
-            .resolve_replaced(cx, crate::files::View::new(self.tree, self.replica), path, head)
-            .or_else(|| dirs.resolve(self.tree, path, head.clock).filter(|_| !is_brought_back))?;
+            .resolve_replaced(cx, view, path, head)
+            .or_else(|| dirs.resolve(cx, view, path, head).filter(|_| !is_brought_back))?;
         let (there, renaming) =
             (self.history(cx, &to), self.record(&self.replica.stored_operation(cx, &renaming)?));
         // A file that was saved again before a scan saw the rename of its directory has no mark.

@@ -125,9 +125,24 @@ impl RenamedDirs {
 
     /// Returns the name of a version after all renames of its directories, and the first of these
     /// renames. `None` also if two devices moved two directories into each other.
-    pub(super) fn resolve(&self, tree: &Tree, path: &RelPath, clock: u64) -> Option<(RelPath, OpId)> {
-        let (_, first) = self.above(tree, path).filter(|(dir, it)| self.is_due(dir, it, clock))?;
-        let mut name = path.clone();
+    pub(super) fn resolve(
+        &self,
+        cx: &Context,
+        view: View<'_>,
+        path: &RelPath,
+        head: &Head,
+    ) -> Option<(RelPath, OpId)> {
+        let tree = view.tree;
+        let (top, first) = self.above(tree, path).filter(|(dir, it)| self.is_due(dir, it, head.clock))?;
+        // Other directories may have had each of its names. The version says in which one it was saved.
+        let seen = view.outdated_dirs(cx, path, head).into_iter().find(|it| it.path == top).map(|it| it.seen);
+        if seen.is_some_and(|seen| view.has_other_dir(cx, &top, seen)) {
+            return None;
+        }
+        let mut name = match seen.and_then(|seen| view.last_name(cx, &top, seen)) {
+            Some(last) => path.moved(&top, &last.path)?,
+            None => path.clone(),
+        };
         for _ in 0..MAX_NAMES {
             let Some((dir, renamed)) = self.above(tree, &name) else { return Some((name, first.deletion)) };
             name = name.moved(&dir, &renamed.to)?;
