@@ -174,7 +174,9 @@ impl IgnoreRules {
         for (number, witness) in self.private.identities(vfs, path, stat) {
             let Some(before) = index.ignored(number)? else { continue };
             known.push(number);
-            if has_moved(&before, path, vfs.created_ns(&witness)) {
+            if has_moved(&before, path, vfs.created_ns(&witness))
+                || is_exchanged(vfs, index, &before.path, path)?
+            {
                 old_names.push(before.path);
             }
         }
@@ -282,6 +284,17 @@ fn has_moved(before: &IgnoredInode, path: &RelPath, created_ns: Option<i64>) -> 
     // File systems use the number of a removed inode again.
     let is_same = before.created_ns.map_or(has_same_name, |at| created_ns == Some(at));
     is_same && before.path != *path
+}
+
+/// Whether `old` has the inode that was synced at `path`. That shows a swap, also without times of creation.
+fn is_exchanged(
+    vfs: &impl Vfs,
+    index: &mut Index,
+    old: &RelPath,
+    path: &RelPath,
+) -> Result<bool, IndexError> {
+    let synced = index.entry(path)?.and_then(|entry| entry.stat).filter(|was| was.inode != 0);
+    Ok(old != path && synced.is_some_and(|was| vfs.stat(old).is_ok_and(|is| is.inode == was.inode)))
 }
 
 fn is_draft_of(old: &RelPath, new: &RelPath) -> bool {
