@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Concern, Content, Event, FileVersion, LocalChange, RelPath};
+use cs_folder::{Concern, Content, Event, FileVersion, LocalChange, RelPath, Renamed};
 use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::Context;
@@ -57,7 +57,12 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     };
     let renamed = match event {
         Event::Renamed { renames } => {
-            renames.iter().filter(|it| !is_damaged(&it.from)).map(|it| it.to.clone()).collect()
+            // Other content than the part had may be private.
+            let is_unchanged = |it: &&Renamed| {
+                let mut held = it.versions.iter().filter_map(|id| part.replica.content_of(cx, id));
+                held.any(|content| content.same_data(&it.content)) && !is_damaged(&it.from)
+            };
+            renames.iter().filter(is_unchanged).map(|it| it.to.clone()).collect()
         }
         _ => BTreeSet::new(),
     };
