@@ -1,7 +1,7 @@
 //! Gives guests only what the outer space has.
 //!
-//! A part has a folder of its own, which cannot know what the outer folder keeps private. So a new path of
-//! the part waits until the outer space has it.
+//! A part has a folder of its own, which cannot know what the outer folder keeps private. So a new path or
+//! content of the part waits until the outer space has it.
 
 use std::collections::BTreeSet;
 
@@ -41,8 +41,9 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         // A repository or database is shared whole.
         let is_of_group = part.files.groups.is_inner(path)
             && part.files.groups.whole(path).is_some_and(|it| part.tree.has(&it.anchor));
-        let is_known =
-            is_of_group || part.guest_share.filter.renamed.contains(path) || is_shared(spaces, part, path);
+        let is_known = is_of_group
+            || part.guest_share.filter.renamed.contains(path)
+            || is_shared(spaces, part, path) && !is_unseen_outside(cx, spaces, part, (path, content));
         *content != Content::Deleted
             && (!is_known || is_damaged(path) || may_be_of_predecessor(cx, spaces, part, (path, content)))
     };
@@ -104,6 +105,21 @@ fn is_damaged_outside(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
         .get(&place.outer)
         .zip(place.outside(path))
         .is_some_and(|(outer, there)| outer.files.is_damaged(&there))
+}
+
+/// Whether a file has new bytes, while the outer folder still lists the old ones. It may find them private.
+fn is_unseen_outside(
+    cx: &Context,
+    spaces: &Spaces,
+    part: &Space,
+    (path, content): (&RelPath, &Content),
+) -> bool {
+    let Some(place) = part.guest_share.place() else { return false };
+    let Some((outer, there)) = spaces.get(&place.outer).zip(place.outside(path)) else { return false };
+    let Some(old @ Content::File { .. }) = part.file_view().content_on_disk(cx, path) else { return false };
+    !old.same_bytes(content)
+        && !is_alike(&old, content)
+        && outer.file_view().content_on_disk(cx, &there).is_some_and(|it| is_alike(&it, &old))
 }
 
 /// Deletes a file that the outer space has deleted while the folder of the part ignored it. That folder reports
