@@ -25,6 +25,7 @@ use crate::history::restore::{Past, Restoration};
 use crate::node::commands::absent::layout_of;
 use crate::node::commands::left_behind;
 use crate::node::people::devices::own_devices;
+use crate::space::guests::directory;
 use crate::space::spaces::Spaces;
 use crate::space::{Space, groups};
 
@@ -189,8 +190,13 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
         paths.iter().try_for_each(|path| check_may_rewind(cx, space, Some(path)))?;
         left_behind::decide(cx, space, &paths, accepts)?;
     }
+    let mut replaced =
+        directory::replaced_by_rewind(cx, space, end_of(asked.at_unix_ms), end_of(asked.undo_unix_ms));
     let done = steps.try_for_each(|(path, seen)| {
         check_may_rewind(cx, space, Some(path))?;
+        if let Some(at) = replaced.iter().position(|dir| dir.holds(path)) {
+            directory::note_replaced(cx, space, &[replaced.swap_remove(at)]);
+        }
         if space.files.groups.is_inner(path) && is_back(cx, &space.past(), path, end_of(asked.at_unix_ms)) {
             return Ok(());
         }

@@ -7,7 +7,9 @@ use cs_folder::{Content, Event, FileVersion, RelPath};
 use cs_identity::SpaceId;
 
 use crate::base::context::Context;
+use crate::documents::State;
 use crate::files::renames::NewName;
+use crate::files::tree::Head;
 use crate::space::Space;
 use crate::space::guests::hosting::close_folder;
 use crate::space::guests::records;
@@ -127,6 +129,20 @@ pub(crate) fn note_replaced(cx: &mut Context, outer: &mut Space, dirs: &[RelPath
             .write(cx, FileVersion::new(path, Content::Deleted), held)
             .and_then(|deletion| outer.write(cx, new, vec![deletion]));
     }
+}
+
+/// Returns the directories with guests whose names belonged to other directories at the hybrid time `until`.
+/// Leaves out those that have changed since the rewind to that time `began`.
+pub(crate) fn replaced_by_rewind(cx: &Context, outer: &Space, until: u64, began: u64) -> Vec<RelPath> {
+    let view = outer.file_view();
+    let is_dir = |head: &Head| head.content == Content::Dir && head.clock <= began;
+    let was_another = |path: &RelPath| {
+        outer.tree.node(path).and_then(|node| node.winner()).is_some_and(is_dir)
+            && matches!(outer.past().state_at(cx, path, until), Ok(State::File(head)) if is_dir(&head))
+            && (view.last_name(cx, path, until).is_some_and(|it| it.path != *path)
+                || view.has_other_dir(cx, path, until))
+    };
+    records::parts_in(&outer.replica).into_values().map(|it| it.path).filter(was_another).collect()
 }
 
 /// Restores the deleted directory of a part when a file of its guests arrives there.
