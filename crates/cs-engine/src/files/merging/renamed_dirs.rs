@@ -81,8 +81,12 @@ impl RenamedDirs {
         }
     }
 
+    pub(crate) fn old_names(&self) -> impl Iterator<Item = RelPath> {
+        self.dirs.iter().map(|(dir, _)| dir)
+    }
+
     pub(crate) fn describe(&self) -> String {
-        format!("{:?}", Vec::from_iter(self.dirs.iter().map(|(dir, _)| dir)))
+        format!("{:?}", Vec::from_iter(self.old_names()))
     }
 
     pub(crate) fn has_new(&self) -> bool {

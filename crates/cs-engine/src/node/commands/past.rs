@@ -211,7 +211,7 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
             return Ok(());
         }
         match wanted(cx, &space.past(), path, seen, end_of(asked.at_unix_ms)) {
-            Ok(Some(state)) => put_back(cx, space, path, state)?,
+            Ok(Some(state)) => put_back(cx, space, path, state, asked)?,
             Ok(None) => {}
             Err(obstacle) => skipped.push((show(path), obstacle)),
         }
@@ -334,7 +334,13 @@ fn wanted(
     }
 }
 
-fn put_back(cx: &mut Context, space: &mut Space, path: &RelPath, then: State) -> Result<(), Fault> {
+fn put_back(
+    cx: &mut Context,
+    space: &mut Space,
+    path: &RelPath,
+    then: State,
+    asked: &Rewind,
+) -> Result<(), Fault> {
     let deps = space.tree.node(path).map(PathNode::winning).unwrap_or_default();
     space.files.paths.clear_failure(path);
     if !matches!(then, State::Document(..)) && !space.tree.has(path) {
@@ -347,7 +353,14 @@ fn put_back(cx: &mut Context, space: &mut Space, path: &RelPath, then: State) ->
         return space.repeat(cx, version, deps).map(drop);
     }
     if space.tree.has(path) {
-        space.write(cx, FileVersion::new(path.clone(), Content::Deleted), deps)?;
+        let deletion = directory::deletion_by_rewind(
+            cx,
+            space,
+            path,
+            end_of(asked.at_unix_ms),
+            end_of(asked.undo_unix_ms),
+        );
+        space.write(cx, deletion, deps)?;
     }
     if let State::Document(value, _) = then {
         space.put(cx, path, &value)?;

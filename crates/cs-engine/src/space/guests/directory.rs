@@ -8,6 +8,7 @@ use cs_identity::SpaceId;
 
 use crate::base::context::Context;
 use crate::documents::State;
+use crate::files::merging::renamed::departed;
 use crate::files::renames::NewName;
 use crate::files::tree::Head;
 use crate::space::Space;
@@ -143,6 +144,36 @@ pub(crate) fn replaced_by_rewind(cx: &Context, outer: &Space, until: u64, began:
                 || view.has_other_dir(cx, path, until))
     };
     records::parts_in(&outer.replica).into_values().map(|it| it.path).filter(was_another).collect()
+}
+
+/// Returns the deletion that a rewind writes for a path. If that is a directory with guests, and the rewind has
+/// restored its former name, they follow it there. The times are those of [`replaced_by_rewind`].
+pub(crate) fn deletion_by_rewind(
+    cx: &Context,
+    outer: &Space,
+    path: &RelPath,
+    until: u64,
+    began: u64,
+) -> FileVersion {
+    let deletion = FileVersion::new(path.clone(), Content::Deleted);
+    let has_guests = outer.tree.node(path).is_some_and(|node| node.is_dir())
+        && records::parts_in(&outer.replica).values().any(|it| it.path == *path);
+    if !has_guests {
+        return deletion;
+    }
+    let view = outer.file_view();
+    let is_restored =
+        |head: &Head| head.content == Content::Dir && head.author == cx.me && head.clock > began;
+    let is_former_name = |old: &RelPath| {
+        outer.tree.node(old).and_then(|node| node.winner()).is_some_and(is_restored)
+            && view.last_name(cx, old, until).is_some_and(|it| it.path == *path)
+            && !view.has_other_dir(cx, old, until)
+    };
+    let former = outer.merging.following.dirs.old_names().find(is_former_name);
+    match former {
+        Some(old) => departed(&outer.tree, deletion, &old, &Content::Dir),
+        None => deletion,
+    }
 }
 
 /// Restores the deleted directory of a part when a file of its guests arrives there.
