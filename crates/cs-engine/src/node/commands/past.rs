@@ -25,6 +25,7 @@ use crate::history::restore::{Past, Restoration};
 use crate::node::commands::absent::layout_of;
 use crate::node::commands::left_behind;
 use crate::node::people::devices::own_devices;
+use crate::space::guests::directory;
 use crate::space::spaces::Spaces;
 use crate::space::{Space, groups};
 
@@ -189,8 +190,13 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
         paths.iter().try_for_each(|path| check_may_rewind(cx, space, Some(path)))?;
         left_behind::decide(cx, space, &paths, accepts)?;
     }
+    let mut replaced =
+        directory::replaced_by_rewind(cx, space, end_of(asked.at_unix_ms), end_of(asked.undo_unix_ms));
     let done = steps.try_for_each(|(path, seen)| {
         check_may_rewind(cx, space, Some(path))?;
+        if let Some(at) = replaced.iter().position(|dir| dir.holds(path)) {
+            directory::note_replaced(cx, space, &[replaced.swap_remove(at)]);
+        }
         if space.files.groups.is_inner(path) && is_back(cx, &space.past(), path, end_of(asked.at_unix_ms)) {
             return Ok(());
         }
@@ -205,7 +211,7 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
             return Ok(());
         }
         match wanted(cx, &space.past(), path, seen, end_of(asked.at_unix_ms)) {
-            Ok(Some(state)) => put_back(cx, space, path, state)?,
+            Ok(Some(state)) => put_back(cx, space, path, state, asked)?,
             Ok(None) => {}
             Err(obstacle) => skipped.push((show(path), obstacle)),
         }
@@ -328,7 +334,13 @@ fn wanted(
     }
 }
 
-fn put_back(cx: &mut Context, space: &mut Space, path: &RelPath, then: State) -> Result<(), Fault> {
+fn put_back(
+    cx: &mut Context,
+    space: &mut Space,
+    path: &RelPath,
+    then: State,
+    asked: &Rewind,
+) -> Result<(), Fault> {
     let deps = space.tree.node(path).map(PathNode::winning).unwrap_or_default();
     space.files.paths.clear_failure(path);
     if !matches!(then, State::Document(..)) && !space.tree.has(path) {
@@ -341,7 +353,14 @@ fn put_back(cx: &mut Context, space: &mut Space, path: &RelPath, then: State) ->
         return space.repeat(cx, version, deps).map(drop);
     }
     if space.tree.has(path) {
-        space.write(cx, FileVersion::new(path.clone(), Content::Deleted), deps)?;
+        let deletion = directory::deletion_by_rewind(
+            cx,
+            space,
+            path,
+            end_of(asked.at_unix_ms),
+            end_of(asked.undo_unix_ms),
+        );
+        space.write(cx, deletion, deps)?;
     }
     if let State::Document(value, _) = then {
         space.put(cx, path, &value)?;
