@@ -14,17 +14,18 @@ use crate::{
     path::{Hop, Path},
     state::apply::hops_of,
     state::context::Seen,
+    state::slot::Slot,
 };
 
 impl Document {
-    /// Returns the places that an applied change has left without a value, although it removed only some kinds there.
+    /// Returns the places that an applied change has left without a whole value, although it removed only some kinds there.
     /// Two opposite [decisions](Transaction::resolve) do that. Give each to [`Transaction::separate`].
     pub fn emptied_by(&self, change: &[u8]) -> Vec<Path> {
         let Some(change) = self.applied_change(change) else { return Vec::new() };
         let root = &self.state.root;
         let is_emptied = |hops: &Vec<Hop>| {
             let has_parent = hops.split_last().is_none_or(|(_, parent)| root.live_at(parent).is_some());
-            has_parent && root.live_at(hops).is_none()
+            has_parent && root.at(hops).is_none_or(Slot::is_emptied)
         };
         let drops = change.edits.iter().filter(|edit| matches!(edit.action, Action::Drop(_)));
         let places =
@@ -82,7 +83,45 @@ impl Transaction<'_> {
         if kinds.all(|kind| Some(kind) == first) {
             return Ok(());
         }
-        let mut values = sides.iter().filter_map(|side| side.value(path));
-        values.try_for_each(|value| self.write_over(hops, Seen::default(), &value, Some(Kind::Whole)))
+        let edited = self.slot(hops).map_or(Some(Vec::new()), |slot| self.values_behind(path, slot, sides));
+        let Some(mut values) = edited else { return Ok(()) };
+        let mut kinds = Vec::from_iter(values.iter().map(|(age, _)| sides[*age].kind(path)));
+        for (age, side) in sides.iter().enumerate().rev() {
+            if !kinds.contains(&side.kind(path)) {
+                kinds.push(side.kind(path));
+                values.extend(side.value(path).map(|value| (age, value)));
+            }
+        }
+        self.write_rivals(hops, values)
+    }
+
+    /// Writes at a place, and keeps the scalars that its conflict hides. So an edit inside a whole value decides nothing.
+    pub(super) fn keeping_rivals(
+        &mut self,
+        hops: &[Hop],
+        write: impl FnOnce(&mut Self) -> Result<(), EditError>,
+    ) -> Result<(), EditError> {
+        let actors = &self.document.state.actors;
+        let written = self.slot(hops).map(|slot| slot.written(actors)).unwrap_or_default();
+        let shown = written.first().map(|(_, it)| &it.scalar);
+        let hidden = written
+            .iter()
+            .filter(|(dot, it)| Some(&it.scalar) != shown && !actors.id(dot.actor).is_default());
+        let rivals = Vec::from_iter(hidden.rev().map(|(_, it)| it.scalar.clone()));
+        write(self)?;
+        // The last write is shown.
+        let wrote = self.slot(hops).and_then(|slot| slot.winner(&self.document.state.actors));
+        let again = wrote.filter(|_| !rivals.is_empty()).map(|(_, it)| it.scalar.clone());
+        rivals
+            .into_iter()
+            .chain(again)
+            .try_for_each(|scalar| self.emit(hops, Seen::default(), Action::Put(scalar)))
+    }
+}
+
+impl Slot {
+    /// Whether at most fragments are here.
+    pub(super) fn is_emptied(&self) -> bool {
+        self.kinds().into_iter().flatten().all(|kind| self.is_fragment(kind))
     }
 }

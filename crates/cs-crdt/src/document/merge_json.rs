@@ -37,6 +37,9 @@ impl Transaction<'_> {
             }
             (Some(Kind::List), Form::Array) => self.merge_list(hops, want)?,
             (Some(Kind::Register), _) if self.shows(hops, want) => {}
+            (Some(Kind::Register), form @ (Form::Object | Form::Array)) if self.is_separated(hops, form) => {
+                self.keeping_rivals(hops, |tx| tx.write_again(hops, want))?;
+            }
             (None, _) if hops.is_empty() && want.0 == "null" => {}
             (None | Some(Kind::Register | Kind::Map | Kind::List), _) => self.write_again(hops, want)?,
             (Some(kind), _) => self.merge_special(hops, kind, want)?,
@@ -83,6 +86,16 @@ impl Transaction<'_> {
         let is_shown = self.slot(hops).is_some_and(|slot| self.append_shown(slot, hops, &mut shown));
         // A document that shows nothing reads as `null`.
         if is_shown { Part(&shown) == want } else { hops.is_empty() && want.0 == "null" }
+    }
+
+    /// Whether a place shows a whole value of this form, which one writer has put there with its rivals (CRDT-34).
+    fn is_separated(&self, hops: &[Hop], form: Form) -> bool {
+        let written =
+            self.slot(hops).map(|slot| slot.written(&self.document.state.actors)).unwrap_or_default();
+        written.split_first().is_some_and(|((_, shown), rivals)| {
+            shown.scalar.whole_json().is_some_and(|json| Part(json).form() == form)
+                && rivals.iter().any(|(dot, _)| dot.actor == written[0].0.actor)
+        })
     }
 
     /// The value that a place shows.

@@ -3,10 +3,13 @@
 //! A map is identified by its place, so two variants of an enum would become one map. Each variant therefore
 //! has a *stamp*: a number in its status, which each edit inside it writes again.
 
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 
 use crate::{
-    actor::{Actors, Dot},
+    actor::{Actor, Actors, Dot},
     change::{Action, Change, Kind, Made},
     document::Document,
     document::record::is_status,
@@ -19,8 +22,11 @@ use crate::{
     state::context::Seen,
     state::map::STATUS,
     state::slot::Slot,
-    value::Scalar,
+    value::{Scalar, Value},
 };
+
+/// The kinds that can be mixed.
+const CONTAINERS: [Kind; 4] = [Kind::Map, Kind::List, Kind::Text, Kind::Counter];
 
 impl Document {
     /// Returns the places at which a [variant](crate::Shape::Variant), record or list was replaced while another
@@ -52,6 +58,11 @@ impl Document {
                 _ => false,
             })
         })
+    }
+
+    /// Returns the last dot of each actor in one kind of a place.
+    fn authors_of(&self, slot: &Slot, kind: Kind) -> BTreeMap<Actor, u64> {
+        slot.seen_of(kind).iter().map(|(actor, counter)| (self.state.actors.id(actor), counter)).collect()
     }
 
     /// Reads an applied change, with this document's numbers of actors.
@@ -89,10 +100,11 @@ impl Transaction<'_> {
     /// [`EditError::NotFound`].
     pub fn separate(&mut self, path: &Path, sides: &[Document]) -> Result<(), EditError> {
         let hops = self.document.resolve(path)?;
-        let Some(slot) = self.slot(&hops).filter(|slot| slot.holds_any()) else {
+        let actors = &self.document.state.actors;
+        if self.slot(&hops).is_none_or(|slot| slot.is_emptied() && !slot.is_mixed(actors)) {
             return self.reopen(path, &hops, sides);
-        };
-        let defaults = slot.needless_defaults(&self.document.state.actors);
+        }
+        let defaults = self.slot(&hops).ok_or(EditError::NotFound)?.needless_defaults(actors);
         for (kind, seen) in &defaults {
             self.emit(&hops, seen.clone(), Action::Drop(*kind))?;
         }
@@ -103,34 +115,62 @@ impl Transaction<'_> {
         {
             return Ok(());
         }
-        let kinds = [Kind::Map, Kind::List, Kind::Text, Kind::Counter];
-        let mixture = kinds.map(|kind| (kind, slot.seen_of(kind)));
-        let edits = mixture.iter().flat_map(|(_, seen)| seen.iter());
-        let mut edits =
-            Vec::from_iter(edits.map(|(actor, counter)| (self.document.state.actors.id(actor), counter)));
+        let Some(values) = self.values_behind(path, slot, sides) else { return Ok(()) };
+        self.write_rivals(&hops, values)
+    }
+
+    /// Returns the values of the versions that have all edits in the containers of a place between them, the oldest
+    /// first. A version may have several of them, and show only one.
+    pub(super) fn values_behind(
+        &self,
+        path: &Path,
+        slot: &Slot,
+        sides: &[Document],
+    ) -> Option<Vec<(usize, Value)>> {
         let mut values = Vec::new();
-        for side in sides.iter().rev().filter(|side| side.kind(path) != Some(Kind::Register)) {
-            let (has, before) = (side.authors(path), edits.len());
-            edits.retain(|(actor, counter)| has.get(actor) < Some(counter));
-            values.extend(side.value(path).filter(|_| edits.len() < before));
+        for kind in CONTAINERS {
+            let mut edits = self.document.authors_of(slot, kind);
+            let there = |(age, side)| Some((age, side, Document::slot(side, path)?));
+            let mut sides = Vec::from_iter(sides.iter().enumerate().rev().filter_map(there));
+            sides.sort_by_key(|(.., there)| (there.is_fragment(kind), there.kind() != Some(kind)));
+            for (age, side, there) in sides {
+                let (has, before) = (side.authors_of(there, kind), edits.len());
+                edits.retain(|actor, counter| has.get(actor) < Some(&*counter));
+                let value = || match there.kinds().contains(&Some(kind)) && there.kind() != Some(kind) {
+                    true => Some(there.part_to_json(kind, &side.state.actors)),
+                    false => side.value(path).filter(|_| there.kind() == Some(kind)),
+                };
+                values.extend((edits.len() < before).then(value).flatten().map(|value| (age, value)));
+            }
+            if !edits.is_empty() {
+                return None;
+            }
         }
-        if !edits.is_empty() {
-            return Ok(());
-        }
+        Some(values)
+    }
+
+    /// Replaces the containers of a place by whole values. Each comes with its age, and the newest is shown.
+    pub(super) fn write_rivals(
+        &mut self,
+        hops: &[Hop],
+        mut values: Vec<(usize, Value)>,
+    ) -> Result<(), EditError> {
+        let mixture =
+            CONTAINERS.map(|kind| (kind, self.slot(hops).map(|it| it.seen_of(kind)).unwrap_or_default()));
         for (kind, seen) in mixture.into_iter().filter(|(_, seen)| !seen.is_empty()) {
-            self.emit(&hops, seen, Action::Drop(kind))?;
+            self.emit(hops, seen, Action::Drop(kind))?;
         }
+        values.sort_by_key(|(age, _)| *age);
         values
             .iter()
-            .rev()
-            .try_for_each(|value| self.write_over(&hops, Seen::default(), value, Some(Kind::Whole)))
+            .try_for_each(|(_, value)| self.write_over(hops, Seen::default(), value, Some(Kind::Whole)))
     }
 
     /// Writes a whole value beside what is at `path`, so that the two are a conflict.
     ///
     /// # Errors
     /// As for [`set`](Self::set).
-    pub fn dispute(&mut self, path: &Path, value: &crate::Value) -> Result<(), EditError> {
+    pub fn dispute(&mut self, path: &Path, value: &Value) -> Result<(), EditError> {
         let hops = self.open(path)?;
         self.write_over(&hops, Seen::default(), value, Some(Kind::Whole))
     }

@@ -192,7 +192,9 @@ impl Document {
         }
         self.sow_with(seed.family, bytes_max, |tx| {
             tx.wakes = false;
-            tx.write_shaped(&seed.hops, &seed.value, &seed.shapes, &mut Path::root())
+            tx.keeping_rivals(&seed.hops, |tx| {
+                tx.write_shaped(&seed.hops, &seed.value, &seed.shapes, &mut Path::root())
+            })
         })
     }
 

@@ -182,3 +182,100 @@ fn a_fragment_that_was_chosen_can_still_be_completed() {
     a.edit(3, |tx| tx.complete("k", &b.json("k").unwrap())).unwrap();
     assert_eq!((a.value("k"), a.kind("k")), (Some(json("[1, 2]")), Some(Kind::List)));
 }
+
+/// Gives a replica all changes of the others, and separates what the `decisions` or edits have broken.
+fn repaired(sides: &[Document], decisions: &[Vec<u8>]) -> Document {
+    let mut merged = sides[0].clone();
+    sides.iter().for_each(|side| _ = merged.merge(side).unwrap());
+    let mut places =
+        Vec::from_iter(decisions.iter().flat_map(|it| merged.emptied_by(it)).chain(merged.mixed()));
+    places.dedup();
+    merged.edit(9, |tx| places.iter().try_for_each(|place| tx.separate(place, sides))).unwrap();
+    merged
+}
+
+fn rivals(document: &Document) -> Vec<Value> {
+    document.conflicts().into_iter().flat_map(|it| it.candidates).map(|it| it.value).collect()
+}
+
+#[test]
+fn opposite_decisions_keep_the_edits_that_follow_them() {
+    let values = values();
+    let edited =
+        [r#"{"a": [1], "b": "text", "c": 1}"#, r#"[1, {"a": 2}, "text", 4]"#, r#""some text!""#, "705"]
+            .map(json);
+    for (one, other) in (0..4).flat_map(|one| (0..one).map(move |other| (one, other))) {
+        for place in [Path::from("k"), Path::from("l").index(0)] {
+            for edits in [[true, true], [true, false], [false, true]] {
+                let mut sides = in_conflict(&place, [&values[one], &values[other]]);
+                let (mut decisions, mut expected) = (Vec::new(), Vec::new());
+                for ((side, chosen), edits) in sides.iter_mut().zip([one, other]).zip(edits) {
+                    decisions.push(decide(side, &values[chosen].0));
+                    let value = if edits { &edited[chosen] } else { &values[chosen].0 };
+                    side.edit(3, |tx| tx.merge(&place, value)).unwrap();
+                    expected.insert(0, value.clone());
+                }
+                assert_eq!(rivals(&repaired(&sides, &decisions)), expected, "{place}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_chosen_value_outlives_an_edit_of_the_one_that_hid_it() {
+    let [mut decider, mut editor] = in_conflict(&Path::root(), [&values()[0], &values()[1]]);
+    let decision = decide(&mut decider, &values()[1].0);
+    editor.edit(3, |tx| tx.set("c", 1)).unwrap();
+    let expected = [editor.to_json(), decider.to_json()];
+    assert_eq!(rivals(&repaired(&[decider, editor], &[decision])), expected);
+}
+
+#[test]
+fn an_edit_inside_a_whole_value_decides_nothing() {
+    let (mut merging, _) = pair("{}");
+    merging
+        .edit(1, |tx| ["[1]", "[2]"].into_iter().try_for_each(|it| tx.dispute(&"k".into(), &json(it))))
+        .unwrap();
+    let mut patching = merging.fork([3; 32]);
+    let [shown, hidden] = <[Value; 2]>::try_from(rivals(&merging)).unwrap();
+    let longer = json(&shown.to_string().replace(']', ", 3]"));
+    merging.edit(2, |tx| tx.merge("k", &longer)).unwrap();
+    let append = |tx: &mut cs_crdt::Transaction<'_>| {
+        let list = tx.reach("/k", Some(Kind::List))?;
+        tx.insert(list, 1, 3)
+    };
+    patching.edit_seeded(2, 1 << 20, append).unwrap();
+    assert_eq!([rivals(&merging), rivals(&patching)], [[longer.clone(), hidden.clone()], [longer, hidden]]);
+}
+
+#[test]
+fn an_undo_takes_the_own_value_out_of_a_conflict() {
+    let values = values();
+    for (own, other) in (0..6).flat_map(|own| (0..4).map(move |other| (own, other))).filter(|it| it.0 != it.1)
+    {
+        let (mut a, mut b) = pair(r#"{"k": 0}"#);
+        a.keep_intact_undo();
+        for (document, (value, shapes)) in [(&mut a, &values[own]), (&mut b, &values[other])] {
+            document.edit(1, |tx| tx.set_shaped(&"k".into(), value, shapes)).unwrap();
+        }
+        a.merge(&b).unwrap();
+        a.undo(2).unwrap();
+        assert_eq!(
+            (a.value("k").as_ref(), a.conflicts()),
+            (Some(&values[other].0), vec![]),
+            "{own}, {other}"
+        );
+    }
+}
+
+#[test]
+fn an_undo_does_not_count_in_a_counter_that_is_gone() {
+    let (mut a, mut b) = pair("{}");
+    a.keep_intact_undo();
+    a.edit(1, |tx| tx.increment("k", 5)).unwrap();
+    a.edit(1, |tx| tx.increment("k", 4)).unwrap();
+    b.merge(&a).unwrap();
+    b.edit(2, |tx| tx.set("k", "text")).unwrap();
+    a.merge(&b).unwrap();
+    assert_eq!((a.undo(3), a.conflicts()), (Ok(None), vec![]));
+}

@@ -282,7 +282,7 @@ fn side(
         author: author.map(|author| author.to_string()).unwrap_or_default(),
         by: author.and_then(|author| cx.name_of(&author)),
         mine: author == Some(cx.me),
-        unix_ms: unix_ms.max(newest.map_or(0, |change| change.clock >> 16)),
+        unix_ms: unix_ms.max(newest.or(changes.last()).map_or(0, |change| change.clock >> 16)),
         what: String::new(),
     };
     let id = newest.map_or(OpId::from_bytes(actor), |change| change.id());

@@ -140,6 +140,19 @@ impl Transaction<'_> {
         self.slot(hops).and_then(Slot::rare).is_some_and(|rare| !self.is_own(rare.moves.item_of(element)))
     }
 
+    pub(super) fn has_counter(&self, hops: &[Hop]) -> bool {
+        self.slot(hops).and_then(Slot::parts).is_some_and(|parts| !parts.counter.is_empty())
+    }
+
+    /// Returns the kind of an own value that is as it was written, if a container of others is beside it.
+    fn own_kind_beside_container(&self, hops: &[Hop], wrote: Option<&Value>) -> Option<Kind> {
+        let (slot, actors) = (self.slot(hops)?, &self.document.state.actors);
+        let is_own = |kind: &Kind| slot.seen_of(*kind).iter().all(|(actor, _)| self.document.is_own(actor));
+        let (own, others): (Vec<Kind>, Vec<Kind>) = slot.kinds().into_iter().flatten().partition(is_own);
+        let is_intact = |kind: &Kind| extends(Some(&slot.part_to_json(*kind, actors)), wrote);
+        own.into_iter().find(is_intact).filter(|_| others.iter().any(|kind| *kind != Kind::Register))
+    }
+
     /// Returns the concurrent scalars of others beside an own value that is as it was written, the latest last.
     fn rivals_of(&self, hops: &[Hop], wrote: Option<&Value>) -> Vec<Scalar> {
         let Some(slot) = self.slot(hops) else { return Vec::new() };
@@ -170,6 +183,10 @@ impl Transaction<'_> {
         was: &Slot,
         wrote: Option<&Value>,
     ) -> Result<(), EditError> {
+        if let Some(kind) = self.own_kind_beside_container(hops, wrote) {
+            let seen = self.slot(hops).map(|slot| slot.seen_of(kind)).unwrap_or_default();
+            return self.emit(hops, seen, Action::Drop(kind));
+        }
         let seen = self.slot(hops).map(Slot::seen).unwrap_or_default();
         let rivals = self.rivals_of(hops, wrote);
         if rivals.is_empty() && !self.is_untouched(hops, &seen, wrote) {

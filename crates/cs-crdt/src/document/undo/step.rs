@@ -32,6 +32,10 @@ pub(crate) enum Did {
         by: i64,
         made: bool,
     },
+    /// Removed a counter, which changed its place `by` this.
+    Dropped {
+        by: i64,
+    },
     Member {
         member: Scalar,
         was_in: bool,
@@ -110,7 +114,7 @@ impl Step {
             Action::Increment(by) => Did::Added { by: *by, made: counter.is_none() },
             Action::Drop(Kind::Counter) => counter.map_or(Did::Nothing, |counter| {
                 let by = counter.total().saturating_neg().clamp(i64::MIN.into(), i64::MAX.into());
-                Did::Added { by: by as i64, made: false }
+                Did::Dropped { by: by as i64 }
             }),
             Action::Add(member) | Action::Discard(member) => {
                 let was_in = slot.and_then(Slot::parts).is_some_and(|parts| parts.set.contains(member));

@@ -57,7 +57,9 @@ impl Transaction<'_> {
                 result
             }
             Did::Wrote(was, wrote) => self.unwrite(hops, was, (**wrote).as_ref()),
+            Did::Added { .. } if is_intact && !self.has_counter(hops) => Ok(()),
             Did::Added { by, made } => self.subtract(hops, *by, *made),
+            Did::Dropped { by } => self.subtract(hops, *by, false),
             Did::Member { member, was_in } => self.turn_member(hops, member, *was_in),
             Did::Inserted { first, count } if is_intact => self.uninsert(hops, *first, *count),
             Did::Inserted { first, count } => self.take_out(hops, *first, *count),
