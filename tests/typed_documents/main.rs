@@ -1,6 +1,7 @@
 //! Documents that an application writes with a schema (NODE-27, CRDT-30, CRDT-31).
 
 mod bases;
+mod decisions;
 mod devices;
 mod laws;
 mod other_kinds;

@@ -88,14 +88,11 @@ impl Transaction<'_> {
         if is_shown { Part(&shown) == want } else { hops.is_empty() && want.0 == "null" }
     }
 
-    /// Whether a place shows a whole value of this form, which one writer has put there with its rivals (CRDT-34).
+    /// Whether a place shows a whole value of this form that no rule asks for, as after a separation (CRDT-34).
     fn is_separated(&self, hops: &[Hop], form: Form) -> bool {
-        let written =
-            self.slot(hops).map(|slot| slot.written(&self.document.state.actors)).unwrap_or_default();
-        written.split_first().is_some_and(|((_, shown), rivals)| {
-            shown.scalar.whole_json().is_some_and(|json| Part(json).form() == form)
-                && rivals.iter().any(|(dot, _)| dot.actor == written[0].0.actor)
-        })
+        let shown = self.slot(hops).and_then(|slot| slot.winner(&self.document.state.actors));
+        shown.and_then(|(_, it)| it.scalar.whole_json()).is_some_and(|json| Part(json).form() == form)
+            && self.named_kind(hops, false) != Some(Kind::Whole)
     }
 
     /// The value that a place shows.

@@ -12,7 +12,7 @@ use cs_proto::api::{Condition, ConditionKind};
 use crate::base::context::Context;
 use crate::base::text::named;
 use crate::files::View;
-use crate::files::tree::{Head, Tree};
+use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::versions::file_versions;
 
 /// Changes of one device within this time of each other may come from one backup. This is 10
@@ -41,7 +41,10 @@ impl View<'_> {
         };
         let present = self.tree.node(&change.path).and_then(|node| time(&node.winner()?.content));
         let is_older = time(&change.content).zip(present).is_some_and(|(new, present)| new < present);
+        let heads = self.tree.node(&change.path).map(PathNode::heads).unwrap_or_default();
+        // The other side of a conflict is no earlier version.
         is_older
+            && heads.iter().all(|head| head.content != change.content)
             && file_versions(cx, self.replica, self.tree, &change.path)
                 .iter()
                 .any(|old| old.content == change.content)

@@ -55,10 +55,12 @@ impl Space {
             self.files.take_back(&change.path);
             self.files.paths.clear_refused(&change.path);
             self.files.paths.clear_unwritten(&change.path);
-            // The equal version may be one that followed an earlier rename, and is deleted next.
-            let is_back =
-                self.merging.renamed.has_arrived(&change) && self.merging.following.may_leave(&change.path);
-            let known = self.file_view().known_as(cx, &self.files, &change).filter(|_| !is_back);
+            // A rename is an edit, even onto an equal version: that may have followed an earlier rename and be
+            // deleted next, or the rename has overwritten the other side of its conflict.
+            let is_edit = self.merging.renamed.has_arrived(&change)
+                && (self.merging.following.may_leave(&change.path)
+                    || self.tree.conflicts().contains(&change.path));
+            let known = self.file_view().known_as(cx, &self.files, &change).filter(|_| !is_edit);
             if known.is_none() && is_stranded {
                 merging::View { replica: &self.replica, tree: &self.tree }.part_from_renamed(cx, &mut change);
             }

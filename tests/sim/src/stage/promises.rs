@@ -102,7 +102,7 @@ impl Stage {
             let is_due = save.space == space && !save.is_replaced && !save.is_damage && self.counts(save);
             if is_due
                 && !present.contains(mark)
-                && !may_be_ignored(&save.path)
+                && !save.paths.iter().chain([&save.path]).any(|path| may_be_ignored(path))
                 && !commands().chain(&conflicts).any(|path| self.model.concerns(path, save))
             {
                 return Err(Breach::Missing.at(node, &format!("{}, as n{} saved it", save.path, save.author)));
