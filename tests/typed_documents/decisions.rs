@@ -94,7 +94,7 @@ impl Subject {
 
 #[test]
 fn an_edit_is_shown_or_listed_until_a_device_that_saw_it_replaces_it() {
-    for seed in seeds(1, 4) {
+    for seed in seeds(3, 12) {
         let (mut devices, mut chance) = (Devices::new(seed), Chance::new(seed, "decisions"));
         let mut subjects = Vec::new();
         for place in ["/x", "/l/0", ""].into_iter().cycle().take(DOCUMENTS) {
