@@ -7,9 +7,9 @@ use cs_proto::api::{Call, Retention};
 use cs_proto::build;
 use cs_proto::ticket::{PaperKey, RecoveryKey, RecoveryProof, Ticket, TypedKey};
 use cs_proto::wire::{
-    Bundle, Census, Compressor, DeviceName, DeviceState, Fate, Frame, Freeing, HandOver, Hold, Inquiry,
-    Keeping, Key32, Listed, Message, Presence, PurgeNote, PurgeSays, PurgedSegments, Roll, Set, Storing,
-    Succession, Swarm,
+    Bundle, Census, Compressor, DeviceName, DeviceState, Fate, Frame, Freeing, HandOver, Hold, HubList,
+    Inquiry, Keeping, Key32, Listed, Message, NamedHub, Presence, PurgeNote, PurgeSays, PurgedSegments, Roll,
+    Set, Storing, Succession, Swarm,
 };
 use data_encoding::BASE32_NOPAD;
 
@@ -20,6 +20,7 @@ use crate::laws::{one_encoding, same_value};
 pub(crate) const TARGETS: &[Target] = &[
     Target::new("proto_bundle", bundle, bundle_seeds),
     Target::new("proto_call", call, call_seeds),
+    Target::new("proto_hubs", hubs, hubs_seeds),
     Target::new("proto_message", message, message_seeds),
     Target::new("proto_presence", presence, presence_seeds),
     Target::new("proto_purge_note", purge_note, purge_note_seeds),
@@ -122,6 +123,19 @@ pub fn bundle_seeds() -> Vec<Vec<u8>> {
         Bundle::new([1; 32].into(), Some([2; 32].into()), vec![(7, [3; 32].into())], vec![4; 104].into());
     bundle.reader = Some(([5; 32].into(), vec![6; 144].into()));
     vec![bundle.to_bytes()]
+}
+
+/// Decodes the hubs that a manager names.
+pub fn hubs(bytes: &[u8]) -> bool {
+    let Ok(list) = HubList::from_bytes(bytes) else { return false };
+    assert_eq!(HubList::from_bytes(&list.to_bytes()), Ok(list), "an encoded list differs");
+    true
+}
+
+/// A hub with an address and a host name.
+pub fn hubs_seeds() -> Vec<Vec<u8>> {
+    let hub = NamedHub::new(node(1), vec![([62, 0, 0, 1], 4040).into()], Some("hub.example.org".to_owned()));
+    vec![build!(HubList { number: 1, hubs: vec![hub] }).to_bytes()]
 }
 
 /// Reads an invitation as text.

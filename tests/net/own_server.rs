@@ -131,3 +131,64 @@ fn a_device_with_only_ipv6_joins_through_the_server_and_its_own_hub_stays_its_ow
     let used = lead.run("cosync net");
     assert!(!used.contains(&other.run("cosync id")[..8]), "{used}");
 }
+
+/// NODE-148. The colleague never attaches, and knows the server only from the space.
+#[test]
+fn a_colleague_follows_the_host_name_of_the_server_starts_without_udp_and_loses_the_hub_with_the_space() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let rented = internet.public("server", 2);
+    let server = Shell::new(&lab, "server", &rented);
+    let homes = ["lead", "ann"].map(|name| (name, internet.home(Kind::Port, 1).unwrap()));
+    let [lead, ann] = homes.each_ref().map(|(name, home)| Shell::new(&lab, name, &home.hosts()[0]));
+    let hosts = lab.folder("dns", &[]).join("hosts");
+    let serve = |at: usize| {
+        let address = rented.v4()[at];
+        std::fs::write(&hosts, format!("{address} hub.test\n")).unwrap();
+        server.run(&format!("cosync serve --room 1G --detach --host hub.test --listen {address}:4040"))
+    };
+    let up = format!("mount --bind {} /etc/hosts && cosync up --detach", hosts.display());
+    let served = serve(0);
+    lead.run(&format!("{up} && mkdir notes && cosync share notes"));
+    let attached = lead.run(&format!("cosync attach {} --hub-only", invitation_in(&served).unwrap()));
+    assert!(attached.contains("All devices of `notes` use it"), "{attached}");
+    let invited = lead.run("cosync invite");
+    ann.run(&format!("{up} && cosync join {} notes && cosync down", invitation_in(&invited).unwrap()));
+
+    server.run("cosync down");
+    serve(1);
+    let chain = "add table inet f; add chain inet f out { type filter hook output priority 0; }";
+    ann.run(&format!("nft '{chain}; add rule inet f out meta l4proto udp drop' && {up}"));
+    lead.run("echo later >notes/a");
+    ann.until("cat notes/a", "later");
+
+    let refused =
+        ann.try_run(&format!("cosync attach --forget {}", server.run("cosync id").trim())).unwrap_err();
+    assert!(refused.contains("does not manage"), "{refused}");
+    ann.run("nft flush ruleset");
+    ann.until("cosync doctor lead", "directly");
+    lead.run("cosync attach --forget server");
+    ann.until("cosync net --json", "\"hubs\":[]");
+}
+
+/// NODE-12.
+#[test]
+fn the_configuration_of_a_server_reaches_a_device_that_only_joined_and_so_does_its_next_one() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let rented = ["server", "spare"].map(|name| (name, internet.public(name, 1)));
+    let [server, spare] = rented.each_ref().map(|(name, host)| Shell::new(&lab, name, host));
+    let home = internet.home(Kind::Port, 2).unwrap();
+    let [lead, ann] = [("lead", 0), ("ann", 1)].map(|(name, at)| Shell::new(&lab, name, &home.hosts()[at]));
+    let id = spare.run("cosync up --detach --role hub --listen :4040 >/dev/null 2>&1 && cosync id");
+    let relay = format!("{}@{}:4040", id.trim(), rented[1].1.v4()[0]);
+    let served = server.run(&format!("cosync serve --room 1G --detach --relay {relay}"));
+    lead.run(&format!(
+        "mkdir notes && cosync share notes --detach && cosync attach {}",
+        invitation_in(&served).unwrap()
+    ));
+    ann.run(&format!("cosync join {} notes --detach", invitation_in(&lead.run("cosync invite")).unwrap()));
+    let uses_spare = format!("cosync net --json | grep -o '\"hubs\":[^]]*' | grep -c {} || true", id.trim());
+    ann.until(&uses_spare, "1");
+
+    server.run("cosync down && cosync config unset relays && cosync up --detach");
+    ann.until(&uses_spare, "0");
+}

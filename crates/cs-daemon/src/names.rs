@@ -1,4 +1,4 @@
-//! Hubs, bootstrap nodes and relays that the user gave by host name. The node looks the names up
+//! Hubs, bootstrap nodes and relays that the user or a space gave by host name. The node looks the names up
 //! again, since their addresses may change (NODE-12).
 
 use std::net::SocketAddr;
@@ -37,7 +37,9 @@ pub enum NamedKind {
 /// The host names that the node looks up again.
 #[derive(Debug, Default)]
 pub(crate) struct Followed {
+    /// Those of the user come first.
     named: Vec<Named>,
+    of_user: usize,
     lookups: Option<(Names, Receiver<Resolved>)>,
 }
 
@@ -45,7 +47,19 @@ impl Followed {
     pub(crate) fn new(named: Vec<Named>) -> Self {
         let hosts: Vec<_> = named.iter().map(|named| (named.host.clone(), named.port)).collect();
         let lookups = (!hosts.is_empty()).then(|| Names::start(hosts));
-        Self { named, lookups }
+        Self { of_user: named.len(), named, lookups }
+    }
+
+    /// Replaces the names that are not the user's.
+    pub(crate) fn set_hubs(&mut self, hubs: Vec<(NodeId, String, u16)>) {
+        let mut named = std::mem::take(&mut self.named);
+        named.truncate(self.of_user);
+        named.extend(hubs.into_iter().map(|(id, host, port)| Named {
+            host,
+            port,
+            what: NamedKind::Bootstrap(id),
+        }));
+        *self = Self { of_user: self.of_user, ..Self::new(named) };
     }
 
     /// Waits until a name has new addresses. No result is lost if the future is dropped.

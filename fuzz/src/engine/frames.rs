@@ -62,6 +62,7 @@ fn node_frames() -> Steps {
     vec![
         frame(hello(MEMBER, Some(1_900_000_002_000))),
         later(Frame::Time { unix_ms: None }),
+        grant(STRANGER, Rights::RELAY),
         later(Frame::Introducing(Introducing::Places(vec![hub]))),
         later(Frame::Build { name: "1.0".to_owned() }),
         later(Frame::Succession { space, what: Succession::Announce(Key32([5; 32])) }),

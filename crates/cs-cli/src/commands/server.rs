@@ -44,7 +44,8 @@ pub(crate) async fn serve(client: &Client, mut serve: Serve) -> Result<(), Probl
         dir,
         place: serve.terms.place,
         hold_s: serve.terms.hold,
-        new_line: serve.new_line
+        new_line: serve.new_line,
+        host: serve.host
     });
     serving::with_node(
         client,
@@ -147,6 +148,12 @@ pub(crate) async fn attach(client: &Client, attach: Attach) -> Result<(), Proble
                 "{name} is a server of this device now, with {} of disk space.\n",
                 size(attached.room)
             );
+            if !attached.hub_of.is_empty() {
+                text += &format!(
+                    "All devices of `{}` use it as their hub.\n",
+                    safe(&attached.hub_of.join("`, `"))
+                );
+            }
             if attach.hub_only {
                 text += &format!("`cosync share DIR --with {name}` has it keep a folder.\n");
             } else {

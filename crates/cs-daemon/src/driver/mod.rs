@@ -64,7 +64,7 @@ pub use options::Options;
 pub use start::{StartError, Starting};
 
 use crate::home::Home;
-use crate::names::{Followed, Named};
+use crate::names::{Followed, Named, NamedKind};
 use aside::{Dropped, aside};
 pub(crate) use clock::unix_ms;
 use clock::{Monotonic, utc_offset_s};
@@ -263,8 +263,14 @@ impl Driver {
         self.core.set_build(name);
     }
 
-    /// Looks these host names up again while the node runs, and uses their new addresses.
+    /// Looks these host names up again while the node runs, and uses their new addresses. The bootstrap nodes
+    /// among them become hubs of the spaces that this device manages. Call this before [`Driver::run`].
     pub fn follow(&mut self, names: Vec<Named>) {
+        let host = |named: &Named| match named.what {
+            NamedKind::Bootstrap(id) => Some((id, named.host.clone())),
+            NamedKind::Relay { .. } => None,
+        };
+        self.core.set_bootstrap_hosts(names.iter().filter_map(host).collect());
         self.names = Followed::new(names);
     }
 
@@ -601,6 +607,9 @@ impl Driver {
         }
         if let Some(members) = self.core.take_served() {
             self.endpoint.relay_for(members);
+        }
+        if let Some(hubs) = self.core.take_hub_hosts() {
+            self.names.set_hubs(hubs);
         }
         self.obey_limits();
     }

@@ -392,6 +392,20 @@ impl Dht {
         Ok(())
     }
 
+    /// Replaces [`Config::authorities`] by the first [`MAX_AUTHORITIES`](crate::MAX_AUTHORITIES) of these.
+    /// The configuration of a former authority is dropped.
+    pub fn set_authorities(&mut self, authorities: &[NodeId]) {
+        self.config.authorities = authorities.iter().take(crate::MAX_AUTHORITIES).copied().collect();
+        self.network_config.take_if(|known| !self.config.authorities.contains(&known.authority));
+    }
+
+    /// Asks a peer for a newer network configuration. [`Event::NetworkConfig`] reports one. A node asks by
+    /// itself only when it joins.
+    pub fn ask_network_config(&mut self, now: Duration, peer: &Contact) {
+        self.advance_clock(now);
+        peer.addrs.iter().for_each(|addr| self.ask_config(Node { id: peer.id, addr: *addr }));
+    }
+
     /// Leaves the network. The node informs the closest peers, answers no more requests, and passes
     /// on the records that it held for others. This takes a few round trips, and [`Event::Left`]
     /// reports the end. A program that cannot wait may just stop. The network then repairs itself.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use cs_dht::{Contact, NetworkConfig};
 use cs_identity::{NodeId, Signed};
+use cs_transport::mapping::is_global;
 use minicbor::bytes::ByteArray;
 
 use crate::base::context::Context;
@@ -19,9 +20,6 @@ const CONFIG_LIFETIME_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 /// of the DHT.
 const NETWORK_PEERS: usize = 6;
 
-/// The most addresses of each node in a configuration.
-const NETWORK_ADDRS: usize = 2;
-
 /// Returns the network configuration of a bootstrap node. It names the node itself, its bootstrap
 /// nodes and its hubs.
 pub(crate) fn network_config(
@@ -31,10 +29,7 @@ pub(crate) fn network_config(
     hubs: &[Contact],
 ) -> Signed<NetworkConfig> {
     let me = Contact { id: cx.me, addrs: listen.to_vec() };
-    let some_addrs = |contact: &Contact| Contact {
-        id: contact.id,
-        addrs: contact.addrs.iter().take(NETWORK_ADDRS).copied().collect(),
-    };
+    let some_addrs = |contact: &Contact| Contact { id: contact.id, addrs: best(&contact.addrs) };
     let known = std::iter::once(&me).chain(bootstrap).take(NETWORK_PEERS);
     let further = hubs.iter().filter(|hub| bootstrap.iter().all(|contact| contact.id != hub.id));
     let config = NetworkConfig {
@@ -84,8 +79,13 @@ pub(crate) fn load(cx: &Context) -> Vec<Contact> {
 
 /// Returns one contact for each node that an invitation or a recovery key names.
 pub(crate) fn named<'a>(nodes: impl IntoIterator<Item = &'a (NodeId, SocketAddr)>) -> Vec<Contact> {
+    merged(&Vec::from_iter(nodes.into_iter().map(|&(id, addr)| Contact { id, addrs: vec![addr] })))
+}
+
+/// Returns one contact for each node that has an address, with all its addresses.
+pub(crate) fn merged<'a>(all: impl IntoIterator<Item = &'a Contact>) -> Vec<Contact> {
     let mut contacts: Vec<Contact> = Vec::new();
-    for &(id, addr) in nodes {
+    for (id, addr) in all.into_iter().flat_map(|it| it.addrs.iter().map(|addr| (it.id, *addr))) {
         match contacts.iter_mut().find(|it| it.id == id) {
             Some(contact) if contact.addrs.contains(&addr) => {}
             Some(contact) => contact.addrs.push(addr),
@@ -93,4 +93,18 @@ pub(crate) fn named<'a>(nodes: impl IntoIterator<Item = &'a (NodeId, SocketAddr)
         }
     }
     contacts
+}
+
+/// Returns the best address, and a public one of the other family. Public addresses are better.
+pub(crate) fn best(addrs: &[SocketAddr]) -> Vec<SocketAddr> {
+    let public = || addrs.iter().filter(|addr| is_global(addr.ip()));
+    let Some(first) = public().next().or(addrs.first()) else { return Vec::new() };
+    [first].into_iter().chain(public().find(|it| it.is_ipv4() != first.is_ipv4())).copied().collect()
+}
+
+/// Returns nodes as an invitation lists them. Second addresses are last, since the list may be cut.
+pub(crate) fn listed(nodes: &[Contact]) -> Vec<(NodeId, SocketAddr)> {
+    let column =
+        |at| nodes.iter().filter_map(move |node| Some((node.id, *best(&node.addrs).get::<usize>(at)?)));
+    column(0).chain(column(1)).collect()
 }

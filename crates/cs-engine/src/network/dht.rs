@@ -155,7 +155,7 @@ impl Discovery {
         };
         let dht = &self.dht;
         if dht.table_len() == 0 {
-            let (text, advice) = if self.bootstrap.is_empty() {
+            let (text, advice) = if self.hubs.known().is_empty() {
                 let advice =
                     "For other networks, run `cosync internet on`, or use a server: `cosync help serve`.";
                 ("Only devices on the local network can be found.", advice)

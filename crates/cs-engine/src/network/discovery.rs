@@ -11,23 +11,21 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use cs_dht::{Contact, Dht, LookupId, Mode};
-use cs_identity::{NodeId, Signed};
+use cs_identity::NodeId;
 use cs_transport::mapping::is_global;
 
 use crate::base::config::Config;
 use crate::base::connectivity::Network;
 use crate::base::context::Context;
-use crate::base::ports::Moved;
 use crate::base::troubles::{Of, Trouble};
 use crate::network::announcing::offer_in;
 use crate::network::contacts;
 use crate::network::dht::Asked;
 use crate::network::dialling::Known;
 use crate::network::hubs::{self, Hubs};
+use crate::network::naming::{NETWORK, Naming};
 use crate::network::public_hubs::PublicHubs;
 use crate::network::redialling::{Attempts, Budget};
-
-const NETWORK: &[u8] = b"dht/network";
 
 /// A new member of a space is sought only after this time. It dials all members itself.
 const NEWCOMER_WAIT: Duration = Duration::from_secs(5);
@@ -97,7 +95,7 @@ pub(crate) struct Discovery {
     pub(crate) serves: bool,
     /// Whether the driver announces this node in the local network.
     pub(crate) is_on_lan: bool,
-    pub(crate) bootstrap: Vec<Contact>,
+    pub(crate) naming: Naming,
     pub(crate) lookups: BTreeMap<LookupId, Purpose>,
     /// The address that a router maps to this node.
     mapped: Option<SocketAddr>,
@@ -120,7 +118,8 @@ impl Discovery {
     pub(crate) fn new(cx: &mut Context, config: Config) -> Self {
         let Config { addrs: listen, bootstrap, is_bootstrap, is_hub, relays, is_hidden, .. } = config;
         let serves = is_bootstrap || is_hub;
-        let mut hubs = Hubs::new(&bootstrap, relays, is_hidden && !serves);
+        let naming = Naming::new(cx.now, &bootstrap, hubs::nodes_among(&relays), is_bootstrap);
+        let hubs = Hubs::new(&[], relays, is_hidden && !serves);
         let mut config = cs_dht::Config::new(cx.unix_ms());
         config.mode = if hubs.hidden { Mode::Client } else { Mode::Server };
         let authorities = bootstrap.iter().map(|c| c.id).chain(is_bootstrap.then_some(cx.me));
@@ -128,23 +127,10 @@ impl Discovery {
         config.authorities = authorities.take(cs_dht::MAX_AUTHORITIES).collect();
         let seed = cx.random();
         let mut dht = Dht::new(config, cx.me, cx.now, seed).expect("the default configuration is valid");
-        let mut contacts = bootstrap.clone();
+        let mut contacts = bootstrap;
         contacts.extend(contacts::load(cx));
         if !contacts.is_empty() {
             dht.bootstrap(cx.now, contacts);
-        }
-        let network = if is_bootstrap {
-            Some(contacts::network_config(cx, &listen, &bootstrap, hubs.known()))
-        } else {
-            cx.store.local(NETWORK).and_then(|bytes| Signed::from_bytes(&bytes).ok())
-        };
-        if let Some(network) = network {
-            let named = network.hubs.clone();
-            // A configuration is refused if it has expired, or if its authority is no longer a
-            // bootstrap node.
-            if dht.set_network_config(cx.now, network).is_ok() {
-                hubs.learn(&named);
-            }
         }
         let public = PublicHubs::new(cx, serves);
         let known =
@@ -165,7 +151,7 @@ impl Discovery {
             serves,
             is_on_lan: true,
             mapped: None,
-            bootstrap,
+            naming,
             lookups: BTreeMap::new(),
             addrs: listen,
             roles: roles.iter().filter(|(has, _)| *has).map(|(_, role)| role).sum(),
@@ -177,28 +163,19 @@ impl Discovery {
             budget: Budget::default(),
             is_back: false,
         };
-        if !discovery.hubs.relays(cx.me).is_empty() {
-            discovery.tell_relays(cx);
-        }
-        discovery.seek_hubs(cx);
+        discovery.sign_config(cx);
+        discovery.review_hubs(cx);
         discovery
     }
 
-    /// Returns nodes that an invitation may name: bootstrap nodes, and hubs that pass on signals to
-    /// this one. Their public addresses of the other family follow at the end.
+    /// Returns the hubs that pass on signals to this node now.
+    pub(crate) fn connected_hubs(&self) -> impl Iterator<Item = &Contact> {
+        self.hubs.homes().filter(|hub| self.connected.contains(&hub.id))
+    }
+
+    /// Returns the nodes through which this one is found: named hubs, and those in use.
     pub(crate) fn bootstrap_nodes(&self) -> Vec<(NodeId, SocketAddr)> {
-        let homes = self.hubs.homes().filter(|hub| self.connected.contains(&hub.id));
-        let mut nodes: Vec<(NodeId, SocketAddr)> = Vec::new();
-        let mut others = Vec::new();
-        for contact in self.bootstrap.iter().chain(homes) {
-            let is_new = !nodes.iter().any(|(id, _)| *id == contact.id);
-            let Some(first) = contact.addrs.first().filter(|_| is_new) else { continue };
-            let other = contact.addrs.iter().find(|it| it.is_ipv4() != first.is_ipv4() && is_global(it.ip()));
-            nodes.push((contact.id, *first));
-            others.extend(other.map(|addr| (contact.id, *addr)));
-        }
-        nodes.extend(others);
-        nodes
+        contacts::listed(&contacts::merged(self.hubs.known().iter().chain(self.connected_hubs())))
     }
 
     /// Takes what the transport found out about this node's network: whether strangers can reach
@@ -255,36 +232,6 @@ impl Discovery {
         if let Some(known) = self.known.get_mut(peer).filter(|known| known.attempts.is_absent()) {
             known.attempts = Attempts::default();
         }
-    }
-
-    /// Adds hubs that an invitation or the network's configuration names.
-    fn learn_hubs(&mut self, cx: &mut Context, hubs: &[Contact]) {
-        if self.hubs.learn(hubs) {
-            self.tell_relays(cx);
-            self.seek_hubs(cx);
-        }
-    }
-
-    /// Stops using a node as a named hub and as a bootstrap node.
-    pub(crate) fn forget_hub(&mut self, cx: &mut Context, id: &NodeId) {
-        self.bootstrap.retain(|known| known.id != *id);
-        self.hubs.forget(id);
-        self.tell_relays(cx);
-    }
-
-    /// Takes the new addresses of a host name.
-    pub(crate) fn moved(&mut self, cx: &mut Context, moved: Moved) {
-        match moved {
-            Moved::Bootstrap(node) => {
-                self.bootstrap.retain(|known| known.id != node.id);
-                self.bootstrap.push(node.clone());
-                self.hubs.moved(&node);
-                self.learn(cx, node.id, &node.addrs);
-                self.dht.bootstrap(cx.now, vec![node]);
-            }
-            Moved::Relays(relays) => self.hubs.relays_moved(relays),
-        }
-        self.tell_relays(cx);
     }
 
     pub(crate) fn tell_relays(&self, cx: &mut Context) {
@@ -349,7 +296,10 @@ impl Discovery {
     /// Takes the hubs that a large space gives this device. `None` if it has no such space.
     pub(crate) fn set_share(&mut self, cx: &mut Context, share: Option<Vec<NodeId>>) {
         if self.hubs.share != share {
-            self.hubs.share = share;
+            let was_large = std::mem::replace(&mut self.hubs.share, share).is_some();
+            if was_large != self.hubs.share.is_some() {
+                self.seek_hubs(cx);
+            }
             self.tell_relays(cx);
             self.announce_soon(cx.now);
         }
@@ -385,14 +335,6 @@ impl Discovery {
         self.known.entry(peer).or_default().hubs = hubs;
     }
 
-    /// Takes the nodes that an invitation names.
-    pub(crate) fn bootstrap_from(&mut self, cx: &mut Context, nodes: Vec<Contact>) {
-        self.learn_hubs(cx, &nodes);
-        if !nodes.is_empty() {
-            self.dht.bootstrap(cx.now, nodes);
-        }
-    }
-
     pub(crate) fn connected(&mut self, cx: &mut Context, peer: NodeId, addr: SocketAddr) {
         self.connected.insert(peer);
         let known = self.known.entry(peer).or_default();
@@ -407,7 +349,9 @@ impl Discovery {
         if was_cut_off {
             self.redial_all();
         }
-        self.dht.introduce(cx.now, &Contact { id: peer, addrs: vec![addr] });
+        let contact = Contact { id: peer, addrs: vec![addr] };
+        self.dht.introduce(cx.now, &contact);
+        self.ask_for_config(cx, &contact);
         self.home_changed(cx, &peer);
     }
 
@@ -434,6 +378,7 @@ impl Discovery {
             Some(self.announce_at),
             self.codes_at,
             Some(self.save_at),
+            Some(self.naming.renew_at),
             self.dht.poll_timeout(),
             self.public.timeout(),
         ];
@@ -445,6 +390,7 @@ impl Discovery {
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context, offered: &[[u8; 32]], sought: &[[u8; 32]]) {
         self.dht.handle_timeout(cx.now);
         self.on_hubs_timeout(cx);
+        self.renew_config(cx);
         self.dial_wanted(cx);
         if self.announce_at <= cx.now {
             let announced = self.announce(cx);
@@ -535,8 +481,7 @@ impl Discovery {
             }
             cs_dht::Event::NetworkConfig(config) => {
                 cx.store.put_local(NETWORK, config.bytes());
-                self.learn_hubs(cx, &config.hubs);
-                self.bootstrap_from(cx, config.bootstrap.clone());
+                self.review_hubs(cx);
             }
             cs_dht::Event::Left => found.push(Found::Left),
             cs_dht::Event::Expiring { .. } => self.announce_soon(cx.now),

@@ -6,8 +6,8 @@
 //! then open a path to each other, or use a relay.
 //!
 //! Connected members that serve as hubs come first, but take at most two of the three places. The
-//! others are public hubs. A public hub is either *named* by the user, an invitation or the
-//! network's configuration, or *found* by `public_hubs`. With three hubs, any two may fail.
+//! others are public hubs. A public hub is either *named* (see `naming`), or *found* by
+//! `public_hubs`. With three hubs, any two may fail.
 //! A large space divides its devices among the hubs instead, and gives each device two (NODE-117). A public
 //! hub comes on top of two members, since these pass on no signal of a stranger with an invitation.
 //!
@@ -60,8 +60,10 @@ const WEB_PORT: u16 = 443;
 /// The hubs that this node may use, and whether it needs them.
 #[derive(Debug, Default)]
 pub(crate) struct Hubs {
-    /// Named by the user, by invitations, or by the network's configuration.
+    /// The named hubs.
     known: Vec<Contact>,
+    /// Whether hubs that nobody has named may be used.
+    pub(crate) may_search: bool,
     /// Connected members that serve as hubs.
     members: Vec<Contact>,
     /// Public hubs that answer, the nearest first. Some are also in `known`, and the others were
@@ -76,44 +78,19 @@ pub(crate) struct Hubs {
 }
 
 impl Hubs {
-    /// Takes what the user configured. Relays with a node ID are hubs as well.
-    pub(crate) fn new(bootstrap: &[Contact], relays: Vec<Relay>, hidden: bool) -> Self {
-        let mut hubs = Self { relays, hidden, ..Self::default() };
-        let nodes = hubs.relays.iter().filter_map(|relay| match relay.credentials {
-            RelayCredentials::Node(id) => Some(Contact { id, addrs: vec![relay.addr] }),
-            RelayCredentials::Password { .. } => None,
-        });
-        let nodes: Vec<Contact> = nodes.collect();
-        hubs.learn(&nodes);
-        hubs.learn(bootstrap);
-        hubs
+    pub(crate) fn new(known: &[Contact], relays: Vec<Relay>, hidden: bool) -> Self {
+        Self { known: known.to_vec(), relays, hidden, ..Self::default() }
     }
 
-    /// Adds hubs. Returns `true` if one is new.
-    pub(crate) fn learn(&mut self, hubs: &[Contact]) -> bool {
-        let before = self.known.len();
-        for hub in hubs.iter().filter(|hub| !hub.addrs.is_empty()) {
-            match self.known.iter_mut().find(|known| known.id == hub.id) {
-                Some(known) => {
-                    let fresh = hub.addrs.iter().filter(|addr| !known.addrs.contains(addr)).copied();
-                    let fresh: Vec<SocketAddr> = fresh.collect();
-                    known.addrs.extend(fresh);
-                }
-                None => self.known.push(hub.clone()),
-            }
-        }
-        self.known.len() > before
+    /// Replaces the named hubs.
+    pub(super) fn set_known(&mut self, hubs: Vec<Contact>) {
+        self.known = hubs;
     }
 
-    /// Replaces the addresses of a hub, after its host name got new ones.
-    pub(crate) fn moved(&mut self, hub: &Contact) {
-        self.known.iter_mut().filter(|known| known.id == hub.id).for_each(|known| known.addrs.clear());
-        self.learn(std::slice::from_ref(hub));
-    }
-
-    /// Removes a hub that was named.
-    pub(crate) fn forget(&mut self, id: &NodeId) {
-        self.known.retain(|hub| hub.id != *id);
+    /// Whether this node must measure public hubs to choose among them. Otherwise it uses all that are named,
+    /// and its sessions with them show whether they run.
+    pub(super) fn has_choice(&self) -> bool {
+        self.may_search || self.known.len() > if self.share.is_some() { 1 } else { HOMES_MAX }
     }
 
     /// Replaces the relays of a host name, after the name got new addresses. The old relays are
@@ -188,7 +165,7 @@ impl Hubs {
         all.filter(|hub| seen.insert(hub.id)).take(count).collect()
     }
 
-    fn is_named(&self, id: &NodeId) -> bool {
+    pub(super) fn is_named(&self, id: &NodeId) -> bool {
         self.known.iter().any(|known| known.id == *id)
     }
 
@@ -241,7 +218,9 @@ impl Hubs {
         };
         // One address of each IP version. The transport knows which of them this machine can use.
         let places = hubs.iter().flat_map(|hub| {
-            let of = |is_v4| hub.addrs.iter().find(move |addr| addr.is_ipv4() == is_v4);
+            let is_elsewhere = hub.addrs.iter().any(|addr| !addr.ip().is_loopback());
+            let usable = hub.addrs.iter().filter(move |addr| !(is_elsewhere && addr.ip().is_loopback()));
+            let of = move |is_v4| usable.clone().find(|addr| addr.is_ipv4() == is_v4);
             [true, false].into_iter().filter_map(of).map(|addr| (*hub, *addr))
         });
         // A member that serves as a hub does not relay on the web port.
@@ -309,6 +288,15 @@ impl Hubs {
         };
         named.into_iter().take(HOMES_MAX).filter_map(contact).collect()
     }
+}
+
+/// Returns the relays that have a node ID. They are hubs as well.
+pub(super) fn nodes_among(relays: &[Relay]) -> Vec<Contact> {
+    let node = |relay: &Relay| match relay.credentials {
+        RelayCredentials::Node(id) => Some(Contact { id, addrs: vec![relay.addr] }),
+        RelayCredentials::Password { .. } => None,
+    };
+    relays.iter().filter_map(node).collect()
 }
 
 /// Whether two relays differ only in their IP addresses.
@@ -401,7 +389,7 @@ mod tests {
             },
         };
         let mut hubs = Hubs::new(&[hub(1)], vec![relay(1, "a"), relay(2, "a"), relay(3, "b")], true);
-        hubs.moved(&Contact { id: id(1), addrs: vec![([62, 0, 9, 9], 4040).into()] });
+        hubs.set_known(vec![Contact { id: id(1), addrs: vec![([62, 0, 9, 9], 4040).into()] }]);
         hubs.relays_moved(vec![relay(4, "a")]);
         let places: Vec<_> = hubs.relays(id(7)).iter().map(|relay| relay.addr).collect();
         let expected =

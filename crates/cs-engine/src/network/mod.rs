@@ -6,6 +6,7 @@
 //! - `dht` runs the lookups of `cosync dht`.
 //! - `hubs` chooses the hubs of this node. Hubs forward connection requests (*signals*) to it, and
 //!   relay its traffic.
+//! - `naming` keeps the list of the hubs that were named.
 //! - `public_hubs` finds hubs that serve strangers, and measures which are near.
 //! - `contacts` stores addresses for the next start.
 //! - `reporting` makes the trees along which nodes add up numbers.
@@ -17,6 +18,7 @@ pub(crate) mod dht;
 mod dialling;
 pub(crate) mod discovery;
 pub(crate) mod hubs;
+mod naming;
 pub(crate) mod public_hubs;
 mod redialling;
 pub(crate) mod relays;

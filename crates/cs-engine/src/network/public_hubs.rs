@@ -5,7 +5,8 @@
 //! nearest ones in different networks. [`Roles`] decides that. No node becomes a public hub by
 //! itself: its user must choose that.
 //!
-//! A node searches the DHT for hubs when none of its own answers. A hub without a parent in the
+//! A node whose spaces name their hubs chooses only among the named ones (NODE-148). Any other node
+//! searches the DHT for hubs when none of its own answers. A hub without a parent in the
 //! tree searches the DHT every 2 minutes.
 //!
 //! Hubs and the nodes that use them form a tree ([`Tree`]), which counts them for `cosync net`.
@@ -281,7 +282,7 @@ impl Discovery {
     pub(crate) fn seek_hubs(&mut self, cx: &mut Context) {
         let zone = self.public_network().map_or(Zone(0), |network| Zone(network.0));
         self.public.roles.set_zone(zone);
-        if self.hubs.hidden || self.serves {
+        if self.hubs.hidden && self.hubs.has_choice() || self.serves {
             (self.public.rests_until, self.public.next_rest) = (None, RESTS[0]);
             self.public.roles.resume(cx.now);
             let known = ids(self.hubs.known());
@@ -293,7 +294,15 @@ impl Discovery {
         self.pump_hubs(cx, None);
     }
 
+    /// Whether this node may send anything to a hub. A probe shows the hub its ID and address.
+    fn may_use(&self, hub: &NodeId) -> bool {
+        self.serves || self.hubs.may_search || self.hubs.is_named(hub)
+    }
+
     fn search_hubs(&mut self, cx: &mut Context) {
+        if !self.serves && !self.hubs.may_search {
+            return self.public.rest(cx.now);
+        }
         match self.dht.find_providers(cx.now, meeting_point()) {
             Ok(lookup) => drop(self.lookups.insert(lookup, Purpose::Hubs)),
             Err(_) => self.found_hubs(cx, Vec::new()),
@@ -387,6 +396,7 @@ impl Discovery {
     /// Sends a message to a node, if its address is known. Otherwise the address is searched for.
     fn tell_node(&mut self, cx: &mut Context, to: NodeId, bytes: Vec<u8>) {
         match self.public.children.get(&to).map(|child| child.addr).or_else(|| self.addr_of(&to)) {
+            _ if !self.may_use(&to) => {}
             Some(addr) => self.tell_hub(cx, to, addr, bytes),
             None if self.public.named.len() >= NAMED_MAX => {}
             None => {
@@ -407,13 +417,16 @@ impl Discovery {
     }
 
     fn addr_of(&self, hub: &NodeId) -> Option<SocketAddr> {
-        self.addrs_of(hub).first().copied()
+        // The address of a session is of a family that this machine has.
+        let used = self.known.get(hub).filter(|_| self.connected.contains(hub)).and_then(|it| it.last_addr);
+        used.or_else(|| self.addrs_of(hub).first().copied())
     }
 
     /// Makes this node use the hubs that it is attached to, the nearest first.
     fn use_attached(&mut self, cx: &mut Context) {
         let mut attached: Vec<(Option<Duration>, NodeId)> =
             self.public.roles.attached().map(|(id, round_trip)| (round_trip, id)).collect();
+        attached.retain(|(_, id)| self.may_use(id));
         attached.sort_unstable();
         // Round trips vary, and each new order would move this node's addresses to other relays.
         let (before, ids) = (self.hubs.answering(), BTreeSet::from_iter(attached.iter().map(|(_, id)| *id)));
@@ -434,7 +447,7 @@ impl Discovery {
     /// Returns the hubs that this node's record names. It is a set, so a change of their order does
     /// not cause a new record.
     fn connected_homes(&self) -> BTreeSet<NodeId> {
-        self.hubs.homes().map(|hub| hub.id).filter(|hub| self.connected.contains(hub)).collect()
+        self.connected_hubs().map(|hub| hub.id).collect()
     }
 }
 

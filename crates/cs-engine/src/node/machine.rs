@@ -122,6 +122,19 @@ impl<D: Disk> NodeCore<D> {
         self.node.handle_moved(now, moved);
     }
 
+    /// Sets the hosts of the bootstrap nodes that the user chose, as the user wrote them. This node then names
+    /// them as hubs in the spaces that it manages.
+    pub fn set_bootstrap_hosts(&mut self, hosts: Vec<(NodeId, String)>) {
+        self.node.introductions.hubs.set_settings(hosts);
+        self.node.introductions.changed(self.node.cx.now);
+    }
+
+    /// Returns the other hubs that have a host name, each with that name and its port, if they changed since
+    /// the last call. Pass their addresses to [`Self::handle_moved`].
+    pub fn take_hub_hosts(&mut self) -> Option<Vec<(NodeId, String, u16)>> {
+        self.node.introductions.hubs.take_hosts()
+    }
+
     /// Notes that nobody waits for the answer to a command any more, for example after Ctrl-C. If
     /// the command removes files from this device, it stops. Other commands continue.
     pub fn give_up(&mut self, now: Duration, command: CommandId) {

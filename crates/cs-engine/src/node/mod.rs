@@ -63,7 +63,6 @@ use crate::base::event::Event;
 use crate::base::fault::Fault;
 use crate::base::ports::{CommandId, Effect, Input, Moved, Output};
 use crate::base::troubles::{Of, Trouble};
-use crate::network::contacts;
 use crate::network::discovery::{Discovery, Found};
 use crate::network::{public_hubs, relays};
 use crate::node::commands::{Creating, Deferred, Waits};
@@ -149,7 +148,7 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(
-        mut config: Config,
+        config: Config,
         secret: SecretKey,
         store: Archive,
         now: Duration,
@@ -158,7 +157,6 @@ impl Node {
         let mut cx = Context::new(secret, store, now, config.unix_ms, entropy);
         let lost_statements = config.lost_statements;
         let introductions = Introductions::load(&cx);
-        config.bootstrap.extend(introductions.servers.contacts());
         let discovery = Discovery::new(&mut cx, config);
         let claims = Claims::load(&cx);
         let mut node = Self {
@@ -204,6 +202,7 @@ impl Node {
             restored::note_salvage(&mut node.cx, &mut node.spaces);
         }
         node.limits.renew(&mut node.cx, &mut node.spaces);
+        introductions::hubs::apply(&mut node);
         node.announce_codes();
         node.after();
         node
@@ -294,8 +293,9 @@ impl Node {
                     let blame = dht_fault(from, fault);
                     // Strangers could fill the log with invalid requests, so only invalid answers
                     // are logged. Records with wrong times are not logged: this device's own clock
-                    // may be wrong.
-                    if !matches!(fault, cs_dht::PeerFault::Expired | cs_dht::PeerFault::FromTheFuture) {
+                    // may be wrong. A peer may trust other authorities than this device.
+                    use cs_dht::PeerFault::{Expired, FromTheFuture, UntrustedConfig};
+                    if !matches!(fault, Expired | FromTheFuture | UntrustedConfig) {
                         self.cx.event(Event::Fault { peer: blame.peer, what: blame.what });
                     }
                     blame
@@ -348,6 +348,7 @@ impl Node {
     pub(crate) fn handle_moved(&mut self, now: Duration, moved: Moved) {
         self.cx.now = self.cx.now.max(now);
         self.discovery.moved(&mut self.cx, moved);
+        self.introductions.changed(self.cx.now);
         self.after();
     }
 
@@ -426,6 +427,7 @@ impl Node {
             let join = self.joins.remove(at);
             let problem = self.introductions.internet.failure(&join).unwrap_or_else(|| join.failure());
             self.cx.outbox.answer(join.command, Err(problem));
+            self.introductions.changed(now);
         }
     }
 
@@ -567,6 +569,9 @@ impl Node {
             self.order_neighbours();
             self.mind_role();
         }
+        if self.introductions.hubs.is_due(&self.spaces) {
+            self.introductions.changed(self.cx.now);
+        }
         self.discovery.drain(&mut self.cx).into_iter().for_each(|found| self.on_found(found));
         if std::mem::take(&mut self.discovery.is_back) {
             self.restart_neighbours();
@@ -625,7 +630,7 @@ impl Node {
             Means::Code(_) => return self.discovery.codes_changed(self.cx.now),
         };
         let (inviter, addrs) = (ticket.inviter, ticket.addrs.clone());
-        self.discovery.bootstrap_from(&mut self.cx, contacts::named(&ticket.bootstrap));
+        introductions::hubs::apply(self);
         self.introductions.changed(self.cx.now);
         self.candidate(inviter, addrs, Option::is_none);
     }

@@ -16,7 +16,8 @@ use cs_proto::wire::{
     ABILITY_KEEPING, ABILITY_LOGS, ABILITY_OWN_DEVICES, ABILITY_PACKED_CHUNKS, ABILITY_PRESENCE,
     ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_REVIEW, ABILITY_SEVERAL_OBJECTS,
     ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, ABILITY_SUCCESSION, ABILITY_SWARM,
-    ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession, VERSION,
+    ABILITY_TEAM, ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession,
+    VERSION,
 };
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -181,6 +182,7 @@ impl Node {
                 | ABILITY_BUILD
                 | ABILITY_PRESENCE
                 | ABILITY_SWARM
+                | ABILITY_TEAM
                 | ABILITY_TIME
                 | ABILITY_CENSUS
                 | ABILITY_BUNDLES
@@ -586,6 +588,7 @@ impl Node {
             return self.cx.send(known.session, Lane::Control, &message);
         }
         let mut join = self.joins.remove(at);
+        self.introductions.changed(self.cx.now);
         let problem = if has_other_purpose { join.wrong_purpose() } else { join.refused(why) };
         self.cx.outbox.answer(join.command, Err(problem));
     }
@@ -596,7 +599,9 @@ impl Node {
         if !self.joins[at].welcomed(peer, proof) {
             return;
         }
+        let hubs = self.joins[at].ticket().map(introductions::hubs::of_ticket).unwrap_or_default();
         let Joining { command, entry, internet_by, .. } = self.joins.remove(at);
+        self.introductions.changed(self.cx.now);
         let has_entered = self.enter(command, id, statements, Entry { name, ..entry });
         // A welcome can name any space that this device has.
         let manages =
@@ -605,6 +610,9 @@ impl Node {
             return;
         }
         vouching::note_code(&mut self.cx, &id, &peer, vouching::Code::Used);
+        if let Some(space) = self.spaces.get_mut(&id) {
+            introductions::hubs::hear(&mut self.cx, space, &hubs);
+        }
         if internet_by == Some(peer) {
             self.introductions.internet.choose(&mut self.cx, id, true);
         }

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{NodeId, OpId, Signed, Unverified};
-use cs_proto::wire::{BUNDLE, SHORTENING};
+use cs_proto::wire::{BUNDLE, HUBS, SHORTENING};
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
@@ -99,7 +99,8 @@ impl Replica {
             _ if forked.contains(&statement.author) => Effect::Any,
             Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
             Action::Extension {
-                kind: SHORTENING | BUNDLE | PART | STORE | RECOVERY_KEY | KEY_LABEL, ..
+                kind: SHORTENING | BUNDLE | PART | STORE | RECOVERY_KEY | KEY_LABEL | HUBS,
+                ..
             } => Effect::None,
             Action::Endorse { .. } => Effect::Adds,
             _ => Effect::Any,

@@ -49,6 +49,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cs_identity::{NodeId, SpaceId};
+use cs_proto::wire::NamedHub;
 
 use crate::backup::Keepers;
 use crate::base::changes::Arrivals;
@@ -124,6 +125,9 @@ pub(crate) struct Space {
     arrivals: Arrivals,
     /// Whether this device has joined, and has not received the history yet.
     pub(crate) is_new: bool,
+    /// The hubs that an invitation or an older manager has named. They serve until a statement names hubs.
+    /// `None` if the space is from a release that did not store them.
+    pub(crate) heard_hubs: Option<Vec<NamedHub>>,
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
@@ -182,6 +186,7 @@ impl Space {
             presences: Presences::default(),
             arrivals: Arrivals::default(),
             is_new: false,
+            heard_hubs: Some(Vec::new()),
             seen: Seen::default(),
             neighbours: Neighbours::default(),
             census: Census::default(),

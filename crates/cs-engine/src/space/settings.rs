@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cs_identity::control::{Action, Draft, Statement};
 use cs_identity::{Signed, SpaceId};
+use cs_proto::wire::NamedHub;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
@@ -54,6 +55,9 @@ pub(crate) struct Settings {
     /// Whether this device has joined, and has not received the history yet. `None` means no.
     #[n(8)]
     pub(crate) is_new: Option<bool>,
+    /// See [`Space::heard_hubs`].
+    #[n(9)]
+    pub(crate) heard_hubs: Option<Vec<NamedHub>>,
 }
 
 impl Settings {
@@ -103,6 +107,7 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         let mut space = Space::new(cx, id, settings.name, dir, Keyring::default());
         space.paused = settings.paused;
         space.is_new = settings.is_new.unwrap_or_default();
+        space.heard_hubs = settings.heard_hubs;
         space.paused_until = settings.paused_until;
         space.signer = Signer::new(settings.is_restored.unwrap_or_default());
         if let Some(terms) = settings.keeps {
@@ -158,6 +163,7 @@ impl Space {
             is_restored: self.signer.check_not_restored().is_err().then_some(true),
             wanted: self.moved.stored(),
             is_new: self.is_new.then_some(true),
+            heard_hubs: self.heard_hubs.clone(),
         }
     }
 

@@ -78,7 +78,8 @@ pub enum Call {
     Serve(ServeQuery),
     /// Makes a server the hub of this device. A [`Response::Attached`] answers it.
     Attach(AttachQuery),
-    /// Undoes [`Call::Attach`] on this device. A [`Reply::Done`] answers it.
+    /// Undoes [`Call::Attach`], and takes the hub out of the spaces that this device manages. A
+    /// [`Reply::Done`] answers it.
     ForgetServer {
         /// The name or ID of the server.
         server: String,

@@ -139,6 +139,10 @@ pub struct ServeQuery {
     /// Whether to make a new line. All devices need it before they can send further spaces.
     #[serde(default)]
     pub new_line: bool,
+    /// The host name by which devices follow this machine to a new address. An empty one removes it, and
+    /// `None` changes nothing.
+    #[serde(default)]
+    pub host: Option<String>,
 }
 
 /// How devices attach to this server.
@@ -175,4 +179,7 @@ pub struct Attached {
     pub server: Recipient,
     /// Its room for all spaces, in bytes.
     pub room: u64,
+    /// The names of the spaces that name it as their hub now.
+    #[serde(default)]
+    pub hub_of: Vec<String>,
 }

@@ -89,7 +89,7 @@ pub struct NetHub {
     /// Whether there is a session with it.
     pub connected: bool,
     /// Why it was chosen: `device` (it shares a space with this one), `nearest` (the nearest hub
-    /// that answers) or `named` (by the user, an invitation or the network).
+    /// that answers) or `named` (by the user, a space or the network).
     #[serde(default)]
     pub why: String,
     /// How many devices use it, if it serves strangers.

@@ -12,6 +12,8 @@ use cs_identity::NodeId;
 use minicbor::{Decode, Encode};
 use zeroize::Zeroizing;
 
+use crate::wire::NamedHub;
+
 pub use paper::{KeyError, PaperKey, TypedKey};
 pub use recovery::{RecoveryKey, RecoveryProof};
 
@@ -55,11 +57,13 @@ pub struct TicketWith {
     pub internet: bool,
     /// Whether this is the line of a server, and leads to no space.
     pub is_server: bool,
+    /// The host names of its bootstrap nodes, or of the server.
+    pub hosts: Vec<(NodeId, String)>,
 }
 
 impl From<Ticket> for TicketWith {
     fn from(ticket: Ticket) -> Self {
-        Self { ticket, internet: false, is_server: false }
+        Self { ticket, internet: false, is_server: false, hosts: Vec::new() }
     }
 }
 
@@ -102,6 +106,9 @@ struct Body {
     internet: Option<bool>,
     #[n(5)]
     is_server: Option<bool>,
+    /// Each with the place of its node: 0 for the inviter, and then those of `bootstrap`.
+    #[n(6)]
+    hosts: Option<Vec<(u8, String)>>,
 }
 
 #[derive(Encode, Decode)]
@@ -199,6 +206,11 @@ impl fmt::Display for Ticket {
 
 impl fmt::Display for TicketWith {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let nodes =
+            || std::iter::once(&self.inviter).chain(self.bootstrap.iter().take(MAX_ADDRS).map(|it| &it.0));
+        let place =
+            |(id, host): &(NodeId, String)| Some((nodes().position(|it| it == id)? as u8, host.clone()));
+        let hosts = Vec::from_iter(self.hosts.iter().filter_map(place).take(MAX_ADDRS));
         let body = Body {
             inviter: *self.inviter.as_bytes(),
             secret: self.secret,
@@ -208,6 +220,7 @@ impl fmt::Display for TicketWith {
                 .collect(),
             internet: self.internet.then_some(true),
             is_server: self.is_server.then_some(true),
+            hosts: Some(hosts).filter(|hosts| !hosts.is_empty()),
         };
         write_record(f, PREFIX, VERSION, &body)
     }
@@ -231,7 +244,14 @@ impl FromStr for TicketWith {
             body.bootstrap.iter().map(|k| Ok((node(&k.id)?, k.addr))).collect::<Result<_, _>>()?;
         let ticket =
             Ticket { inviter: node(&body.inviter)?, secret: body.secret, addrs: body.addrs, bootstrap };
-        Ok(Self { ticket, internet: body.internet == Some(true), is_server: body.is_server == Some(true) })
+        let named = |(place, host): (u8, String)| {
+            let mut nodes = std::iter::once(ticket.inviter).chain(ticket.bootstrap.iter().map(|it| it.0));
+            let id = nodes.nth(place.into()).filter(|_| NamedHub::is_host(&host));
+            Ok((id.ok_or(TicketError::Damaged)?, host))
+        };
+        let hosts = body.hosts.into_iter().flatten().map(named).collect::<Result<_, _>>()?;
+        let (internet, is_server) = (body.internet == Some(true), body.is_server == Some(true));
+        Ok(Self { ticket, internet, is_server, hosts })
     }
 }
 
@@ -239,7 +259,8 @@ impl FromStr for TicketWith {
 fn decode(bytes: &[u8]) -> Option<Body> {
     let mut decoder = minicbor::Decoder::new(bytes);
     let body: Body = decoder.decode().ok()?;
-    let is_within = body.addrs.len() <= MAX_ADDRS && body.bootstrap.len() <= MAX_ADDRS;
+    let lengths = [body.addrs.len(), body.bootstrap.len(), body.hosts.as_ref().map_or(0, Vec::len)];
+    let is_within = lengths.iter().all(|length| *length <= MAX_ADDRS);
     (decoder.position() == bytes.len() && is_within).then_some(body)
 }
 
@@ -302,8 +323,16 @@ mod tests {
         let body = |addrs| {
             let inviter = *ticket().inviter.as_bytes();
             let (bootstrap, internet, is_server) = (Vec::new(), None, None);
-            minicbor::to_vec(Body { inviter, secret: [9; 16], addrs, bootstrap, internet, is_server })
-                .unwrap()
+            minicbor::to_vec(Body {
+                inviter,
+                secret: [9; 16],
+                addrs,
+                bootstrap,
+                internet,
+                is_server,
+                hosts: None,
+            })
+            .unwrap()
         };
         assert!(text_of(&body(addrs(MAX_ADDRS))).parse::<Ticket>().is_ok());
         assert_eq!(text_of(&body(addrs(MAX_ADDRS + 1))).parse::<Ticket>(), Err(TicketError::Damaged));
@@ -314,7 +343,9 @@ mod tests {
     #[test]
     fn later_fields_survive_the_text_and_leave_the_invitation_as_it_is() {
         for (internet, is_server) in [(true, false), (false, true)] {
-            let with = TicketWith { ticket: ticket(), internet, is_server };
+            let named = if is_server { ticket().inviter } else { ticket().bootstrap[0].0 };
+            let hosts = vec![(named, "hub.example.org".to_owned())];
+            let with = TicketWith { ticket: ticket(), internet, is_server, hosts };
             assert_eq!(with.to_string().parse(), Ok(ticket()));
             assert_eq!(with.to_string().parse(), Ok(with));
         }

@@ -14,6 +14,9 @@ pub const ABILITY_INTRODUCING: u64 = 1_048_576;
 /// Ability of the sender of a `Hello`: it understands [`Introducing::Own`].
 pub const ABILITY_OWN_DEVICES: u64 = 1 << 33;
 
+/// Ability of the sender of a `Hello`: it takes the hubs of a space from its statements (NODE-148).
+pub const ABILITY_TEAM: u64 = 1 << 31;
+
 /// Most places or offers in one message.
 pub const MAX_INTRODUCED: usize = 32;
 
@@ -116,7 +119,7 @@ pub struct Place {
     /// Its addresses, best first.
     #[n(1)]
     pub addrs: Vec<SocketAddr>,
-    /// Whether it was named to the sender as a hub or bootstrap node.
+    /// Whether it is a named hub. Only between nodes of which one lacks [`ABILITY_TEAM`].
     #[n(2)]
     pub is_named_hub: bool,
 }

@@ -9,6 +9,7 @@ mod census;
 mod compression;
 mod frame;
 mod freeing;
+mod hubs;
 mod introducing;
 mod joining;
 mod keeping;
@@ -33,8 +34,10 @@ pub use census::{ABILITY_CENSUS, Census, DeviceState, Inquiry, Places, Roll};
 pub use compression::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, padded, plain_frame, unpack};
 pub use frame::Frame;
 pub use freeing::{Freeing, Promise};
+pub use hubs::{HUBS, HubList, NamedHub};
 pub use introducing::{
-    ABILITY_INTRODUCING, ABILITY_OWN_DEVICES, Claim, Introducing, MAX_INTRODUCED, Offered, Owning, Place,
+    ABILITY_INTRODUCING, ABILITY_OWN_DEVICES, ABILITY_TEAM, Claim, Introducing, MAX_INTRODUCED, Offered,
+    Owning, Place,
 };
 pub use joining::{Purpose, Refusal};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};

@@ -36,6 +36,9 @@ pub(crate) struct Serve {
     /// Make the old token invalid. Devices need the new one before they can send further spaces
     #[arg(long)]
     pub(crate) new_line: bool,
+    /// Host name of this machine. Devices follow it when the address changes
+    #[arg(long, value_name = "NAME")]
+    pub(crate) host: Option<String>,
     #[command(flatten)]
     pub(crate) wait: Wait,
     #[command(flatten)]
@@ -50,7 +53,7 @@ pub(crate) struct Attach {
     /// Send no space to the server; it only helps devices to connect
     #[arg(long)]
     pub(crate) hub_only: bool,
-    /// Stop using this server as a hub
+    /// Stop using this server, and take it out of the hubs of the spaces that this device manages
     #[arg(long, value_name = "SERVER", conflicts_with_all = ["line", "hub_only"])]
     pub(crate) forget: Option<String>,
     #[command(flatten)]

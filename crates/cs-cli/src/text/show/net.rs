@@ -79,7 +79,7 @@ fn hub(hub: &NetHub) -> String {
     let why = match hub.why.as_str() {
         "device" => "a device of your spaces",
         "nearest" => "one of the nearest",
-        _ => "named by you, an invitation or the network",
+        _ => "named by you, a space or the network",
     };
     let state = if hub.connected { "connected" } else { "away" };
     let time = hub.rtt_us.map_or_else(String::new, |rtt| format!(", {}", ms(rtt)));

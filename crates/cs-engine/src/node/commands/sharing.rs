@@ -202,7 +202,8 @@ impl Node {
         self.spaces[&id].signer.check_not_restored()?;
         let (secret, code) = self.invitations.make(&mut self.cx, id, terms);
         let expires_unix_ms = terms.expires_unix_ms(&self.cx);
-        let ticket = self.introductions.ticket(self.cx.me, &self.discovery, &id, secret);
+        let ticket =
+            self.introductions.ticket(&self.cx, &self.spaces, &self.discovery, &self.spaces[&id], secret);
         self.announce_codes();
         Ok(Reply::Invited(Invited {
             space: id.to_string(),

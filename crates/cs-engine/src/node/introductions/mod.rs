@@ -2,7 +2,8 @@
 //! features below with the node.
 //!
 //! - `internet` and `meeting` find devices through the BitTorrent DHT.
-//! - `places` passes on where hubs and keepers are.
+//! - `hubs` names and uses the hubs of each space.
+//! - `places` passes on where keepers and the hubs among the members are.
 //! - `servers` attaches this device to a server, and `server_side` is the server's side.
 //! - `offers` sends invitations to devices that are known already.
 //! - `own` makes two devices those of one person, and `shutting_out` ends what a lost one still has.
@@ -11,6 +12,7 @@
 //! Each of them compares what should be with what it has done. That *review* runs shortly after
 //! sessions, members, invitations or joins have changed.
 
+pub(crate) mod hubs;
 mod internet;
 mod meeting;
 mod offers;
@@ -27,7 +29,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_identity::{NodeId, Rights, SpaceId};
-use cs_proto::api::{self, Call, OfferQuery, Problem, Recipient, Reply, Response};
+use cs_proto::api::{self, Call, OfferQuery, Problem, ProblemCode, Recipient, Reply, Response};
 use cs_proto::build;
 use cs_proto::ticket::{Ticket, TicketWith};
 use cs_proto::wire::{ABILITY_INTRODUCING, Frame, Introducing, Offered, Owning};
@@ -43,6 +45,9 @@ use crate::node::joining::invitations::Invitation;
 use crate::node::joining::{Joining, Means};
 use crate::node::peers::Peer;
 use crate::node::people::trust;
+use crate::space::Space;
+use crate::space::spaces::Spaces;
+use hubs::SpaceHubs;
 use internet::{Internet, Sought};
 use offers::Offers;
 use places::Places;
@@ -59,6 +64,7 @@ const NO_COMMAND: CommandId = CommandId::MAX;
 
 /// The state of all features of this module.
 pub(crate) struct Introductions {
+    pub(crate) hubs: SpaceHubs,
     pub(crate) internet: Internet,
     pub(crate) servers: Servers,
     pub(crate) server_side: ServerSide,
@@ -73,6 +79,7 @@ impl Introductions {
     pub(crate) fn load(cx: &Context) -> Self {
         let (internet, servers, server_side) = (Internet::load(cx), Servers::load(cx), ServerSide::load(cx));
         Self {
+            hubs: SpaceHubs::default(),
             internet,
             servers,
             server_side,
@@ -107,14 +114,17 @@ impl Introductions {
     /// Returns the full text of an invitation that was made here.
     pub(crate) fn ticket(
         &self,
-        me: NodeId,
+        cx: &Context,
+        spaces: &Spaces,
         discovery: &Discovery,
-        space: &SpaceId,
+        space: &Space,
         secret: [u8; 16],
     ) -> TicketWith {
-        let (addrs, bootstrap) = (discovery.addrs.clone(), discovery.bootstrap_nodes());
-        let mut ticket = TicketWith::from(Ticket { inviter: me, secret, addrs, bootstrap });
-        ticket.internet = self.internet.is_chosen(space);
+        let (bootstrap, hosts) = hubs::for_invitation(cx, (spaces, space), self, discovery);
+        let addrs = discovery.addrs.clone();
+        let mut ticket = TicketWith::from(Ticket { inviter: cx.me, secret, addrs, bootstrap });
+        ticket.internet = self.internet.is_chosen(&space.id);
+        ticket.hosts = hosts;
         ticket
     }
 
@@ -134,6 +144,8 @@ pub(crate) fn handle_timeout(node: &mut Node) {
     let is_changed = node.introductions.review_at.take().is_some();
     if is_changed {
         own::review(node);
+        hubs::name_chosen(node);
+        hubs::apply(node);
     }
     let sought =
         if is_changed || node.introductions.internet.is_seeking() { sought(node) } else { Vec::new() };
@@ -141,14 +153,17 @@ pub(crate) fn handle_timeout(node: &mut Node) {
     introductions.internet.forget_others(cx, spaces);
     introductions.internet.seek(cx, sought.into_iter());
     introductions.internet.handle_timeout(cx);
-    introductions.servers.ask(cx, peers, discovery);
+    if introductions.servers.ask(cx, peers, discovery) {
+        introductions.changed(cx.now);
+    }
     if is_changed {
         introductions.places.use_known(cx, discovery);
         introductions.places.send_new(cx, spaces, peers, discovery);
-        let (me, mut offers) = (cx.me, std::mem::take(&mut introductions.offers));
-        offers.send_new(cx, peers, invitations, |one| {
-            let ticket = introductions.ticket(me, discovery, &one.space(), one.secret());
-            Some(offers::offer_of(one, &ticket, &spaces.get(&one.space())?.name))
+        let mut offers = std::mem::take(&mut introductions.offers);
+        offers.send_new(cx, peers, invitations, |cx, one| {
+            let space = spaces.get(&one.space())?;
+            let ticket = introductions.ticket(cx, spaces, discovery, space, one.secret());
+            Some(offers::offer_of(one, &ticket, &space.name))
         });
         introductions.offers = offers;
     }
@@ -188,14 +203,14 @@ pub(crate) fn on_news(node: &mut Node, now: Duration, meeting: u64, news: Intern
 
 /// Handles a message. Those of a peer that has no right to send them are dropped.
 pub(crate) fn on_message(node: &mut Node, from: NodeId, what: Introducing) {
-    let Node { cx, spaces, peers, discovery, introductions, .. } = node;
+    let Node { cx, spaces, peers, introductions, .. } = node;
     let Some(peer) = peers.get(&from) else { return };
-    let has = |right| spaces.values().any(|space| space.replica.members.rights_of(cx, &from).contains(right));
-    let (is_reader, is_manager) = (has(Rights::READ), has(Rights::MANAGE));
+    let is_reader =
+        spaces.values().any(|space| space.replica.members.rights_of(cx, &from).contains(Rights::READ));
     introductions.changed(cx.now);
     match what {
         Introducing::Places(places) if is_reader => {
-            introductions.places.take(cx, discovery, places, is_manager)
+            introductions.places.take(cx, spaces, (from, peer), places)
         }
         Introducing::Offers(offers) => on_offers(node, from, is_reader, offers),
         Introducing::Own(state) if is_reader || node.joins.iter().any(|join| join.concerns(&from)) => {
@@ -211,11 +226,15 @@ pub(crate) fn on_message(node: &mut Node, from: NodeId, what: Introducing) {
             send(cx, peer, answer);
         }
         Introducing::Attached { name, room } => {
-            introductions.servers.on_answer(cx, discovery, from, Some((name, room)));
+            let Some(command) = introductions.servers.on_accepted(cx, from, &name) else { return };
+            hubs::apply(node);
+            let hub_of = hubs::name_attached(node, &from);
+            let attached = build!(api::Attached { server: recipient(node, &from), room, hub_of });
+            node.cx.respond(command, Ok(Response::Attached(attached)));
             // Servers are among the wanted peers.
             node.statements_seen = usize::MAX;
         }
-        Introducing::NotAttached => introductions.servers.on_answer(cx, discovery, from, None),
+        Introducing::NotAttached => introductions.servers.on_refused(cx, from),
         Introducing::Internet => {
             if let Some(join) = node.joins.iter_mut().find(|join| join.concerns(&from)) {
                 join.internet_by = Some(from);
@@ -267,9 +286,14 @@ pub(crate) fn call(node: &mut Node, id: CommandId, call: Call) -> Option<Result<
     Some(match call {
         Call::Internet(query) => introductions.internet.answer(cx, spaces, &query).map(Response::Internet),
         Call::Serve(query) => {
-            Ok(Response::ServerLine(introductions.server_side.serve(cx, spaces, &discovery.addrs, query)))
+            introductions.server_side.serve(cx, spaces, &discovery.addrs, query).map(Response::ServerLine)
         }
-        Call::Attach(query) => Err(introductions.servers.attach(cx, discovery, id, &query).err()?),
+        Call::Attach(query) => {
+            let begun = introductions.servers.attach(cx, id, &query);
+            // As a hub, the server also relays the first dial from a network that blocks UDP.
+            hubs::apply(node);
+            Err(begun.err()?)
+        }
         Call::Offer(query) => offer(node, &query).map(Response::Recipient),
         Call::ForgetServer { server } => forget_server(node, &server),
         _ => unreachable!("`Node::call` passes on only these"),
@@ -278,7 +302,7 @@ pub(crate) fn call(node: &mut Node, id: CommandId, call: Call) -> Option<Result<
 
 fn offer(node: &mut Node, query: &OfferQuery) -> Result<Recipient, Problem> {
     let Node { cx, spaces, introductions, .. } = &*node;
-    let id = match introductions.servers.find(cx, &query.device) {
+    let id = match find_among(cx, introductions.servers.ids(), &query.device) {
         Some(server) => server,
         None => trust::find_device(cx, spaces, None, &query.device, &cx.petnames())?,
     };
@@ -323,8 +347,9 @@ fn recipient(Node { cx, spaces, peers, introductions, .. }: &Node, id: &NodeId) 
 pub(crate) fn list_offers(node: &Node) -> api::Offers {
     let Node { cx, spaces, discovery, introductions, .. } = node;
     let sent = |one: &Invitation| {
-        let (to, name) = (one.recipient()?, spaces.get(&one.space())?.name.clone());
-        let ticket = introductions.ticket(cx.me, discovery, &one.space(), one.secret());
+        let (to, space) = (one.recipient()?, spaces.get(&one.space())?);
+        let ticket = introductions.ticket(cx, spaces, discovery, space, one.secret());
+        let name = space.name.clone();
         let offer = offers::shown(cx, &to, &offers::offer_of(one, &ticket, &name));
         Some(build!(api::Offer { name, is_declined: one.is_declined(), ..offer }))
     };
@@ -336,17 +361,45 @@ pub(crate) fn list_offers(node: &Node) -> api::Offers {
 }
 
 fn forget_server(node: &mut Node, typed: &str) -> Result<Response, Problem> {
-    let Node { cx, discovery, introductions: Introductions { servers, .. }, .. } = node;
+    let Node { cx, spaces, introductions: Introductions { servers, .. }, .. } = node;
+    let of_spaces = spaces.values().flat_map(|space| hubs::of_space(cx, space)).map(|hub| hub.id);
     let unknown =
-        || not_found(format!("No server here is called `{typed}`."), "`cosync status` lists the servers.");
-    let id = servers.find(cx, typed).ok_or_else(unknown)?;
-    servers.forget(cx, discovery, id);
-    let name = cx.called(&id);
+        || not_found(format!("No server or hub here is called `{typed}`."), "`cosync net` lists the hubs.");
+    let id = find_among(cx, servers.ids().chain(of_spaces), typed).ok_or_else(unknown)?;
+    let taken = hubs::take_out(cx, spaces, id)?;
+    let was_own = servers.forget(cx, id);
+    let names = |space: &&Space| hubs::of_space(cx, space).iter().any(|hub| hub.id == id);
+    let left = Vec::from_iter(spaces.listed().filter(names).map(|space| space.name.clone()));
+    let (name, list) = (cx.called(&id), |names: &[String]| format!("`{}`", names.join("`, `")));
+    if !was_own && taken.is_empty() {
+        let what = format!("{name} is a hub of {}, which this device does not manage.", list(&left));
+        return Err(Problem::new(
+            ProblemCode::Forbidden,
+            what,
+            "Run this on a manager: `cosync who` lists them.",
+        ));
+    }
+    let is_keeper = spaces.values().any(|space| space.replica.members.all_keepers().contains(&id));
+    let said = [
+        was_own.then(|| format!("{name} is not a server of this device any more.")),
+        (!taken.is_empty())
+            .then(|| format!("The devices of {} stop using {name} as their hub.", list(&taken))),
+        (!left.is_empty())
+            .then(|| format!("It stays a hub of {}, until a manager takes it out.", list(&left))),
+        is_keeper.then(|| format!("It keeps a space until `cosync revoke {name}`.")),
+    ];
     node.statements_seen = usize::MAX;
-    let message = format!(
-        "{name} is not a server of this device any more. It keeps a space until `cosync revoke {name}`."
-    );
-    Ok(Reply::Done { message }.into())
+    hubs::apply(node);
+    Ok(Reply::Done { message: Vec::from_iter(said.into_iter().flatten()).join(" ") }.into())
+}
+
+/// Returns the only one of some nodes with this name, or with this beginning of its ID.
+fn find_among(cx: &Context, nodes: impl Iterator<Item = NodeId>, typed: &str) -> Option<NodeId> {
+    let is_called = |id: &NodeId| cx.names_of(id).any(|name| name.eq_ignore_ascii_case(typed));
+    let has_id =
+        |id: &NodeId| typed.len() >= id.short().to_string().len() && id.to_string().starts_with(typed);
+    let mut found = BTreeSet::from_iter(nodes.filter(|id| is_called(id) || has_id(id)));
+    found.pop_first().filter(|_| found.is_empty())
 }
 
 /// Sends a message if the peer understands it. Returns whether it does.

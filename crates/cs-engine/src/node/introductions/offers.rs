@@ -42,14 +42,14 @@ impl Offers {
         cx: &mut Context,
         peers: &Peers,
         invitations: &Invitations,
-        describe: impl Fn(&Invitation) -> Option<Offered>,
+        describe: impl Fn(&Context, &Invitation) -> Option<Offered>,
     ) {
         for (id, peer) in invitations.recipients().into_iter().filter_map(|id| Some((id, peers.get(&id)?))) {
             let open = invitations.open(cx.unix_ms()).into_iter();
             let open =
                 open.filter(|one| one.recipient() == Some(id) && !one.is_declined()).take(MAX_INTRODUCED);
             let (ids, offers): (Vec<_>, Vec<_>) =
-                open.filter_map(|one| Some((one.id(), describe(one)?))).unzip();
+                open.filter_map(|one| Some((one.id(), describe(cx, one)?))).unzip();
             let list = (peer.session, ids);
             if self.sent.get(&id) != Some(&list) && send(cx, peer, Introducing::Offers(offers)) {
                 self.sent.insert(id, list);

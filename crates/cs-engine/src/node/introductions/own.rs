@@ -262,7 +262,7 @@ fn take_heard(node: &mut Node) {
         }
         state.key.iter().for_each(|key| devices::take_key(cx, spaces, key.0));
         for server in std::mem::take(&mut state.servers) {
-            if introductions.servers.adopt(cx, discovery, server) {
+            if introductions.servers.adopt(cx, server) {
                 // Servers are among the wanted peers.
                 *statements_seen = usize::MAX;
             }

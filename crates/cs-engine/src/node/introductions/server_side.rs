@@ -4,10 +4,10 @@
 use std::net::SocketAddr;
 
 use cs_identity::{NodeId, SpaceId};
-use cs_proto::api::{KeepWith, ServeQuery, ServerLine};
+use cs_proto::api::{KeepWith, Problem, ProblemCode, ServeQuery, ServerLine};
 use cs_proto::build;
 use cs_proto::ticket::{MAX_ADDRS, Ticket, TicketWith, proof_of};
-use cs_proto::wire::{Introducing, Key32};
+use cs_proto::wire::{Introducing, Key32, NamedHub};
 use cs_store::vault::SharedRoom;
 use cs_transport::mapping::is_global;
 use minicbor::{Decode, Encode};
@@ -48,6 +48,8 @@ struct Terms {
     place: Option<String>,
     #[n(5)]
     hold_s: Option<u64>,
+    #[n(6)]
+    host: Option<String>,
 }
 
 impl ServerSide {
@@ -65,7 +67,12 @@ impl ServerSide {
         spaces: &mut Spaces,
         addrs: &[SocketAddr],
         query: ServeQuery,
-    ) -> ServerLine {
+    ) -> Result<ServerLine, Problem> {
+        if let Some(host) = query.host.as_ref().filter(|host| !host.is_empty() && !NamedHub::is_host(host)) {
+            let hint =
+                "Give a name such as `hub.example.org`, without a port. For an address, use `--external`.";
+            return Err(Problem::new(ProblemCode::Usage, format!("`{host}` is not a host name."), hint));
+        }
         let hold_s = query.hold_s.map(|hold_s| hold_s.min(KeepWith::MAX_HOLD_S));
         for space in spaces.values_mut() {
             change_terms(cx, space, query.place.as_deref(), hold_s);
@@ -78,6 +85,7 @@ impl ServerSide {
         }
         (terms.dir, terms.place) = (query.dir.or(terms.dir.take()), query.place.or(terms.place.take()));
         terms.hold_s = hold_s.or(terms.hold_s);
+        terms.host = query.host.or(terms.host.take()).filter(|host| !host.is_empty());
         terms.room = query.room;
         terms.save(cx);
         self.room.set_limit(query.room);
@@ -90,7 +98,8 @@ impl ServerSide {
         let mut line =
             TicketWith::from(Ticket { inviter: cx.me, secret: terms.secret, addrs, bootstrap: Vec::new() });
         line.is_server = true;
-        build!(ServerLine { line: line.to_string(), addresses, is_public })
+        line.hosts.extend(terms.host.clone().map(|host| (cx.me, host)));
+        Ok(build!(ServerLine { line: line.to_string(), addresses, is_public }))
     }
 
     /// Makes a peer an owner if it proves that it has the line. Returns the answer.

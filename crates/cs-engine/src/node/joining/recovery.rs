@@ -400,7 +400,7 @@ impl Node {
             *has_addrs = !key.spaces.is_empty();
             let named = if *has_addrs { key.keepers.clone() } else { self.discovery.bootstrap_nodes() };
             self.discovery
-                .bootstrap_from(&mut self.cx, contacts::named(key.keepers.iter().chain(&key.bootstrap)));
+                .recover_through(&mut self.cx, contacts::named(key.keepers.iter().chain(&key.bootstrap)));
             named.iter().for_each(|(keeper, addr)| self.discovery.learn(&mut self.cx, *keeper, &[*addr]));
             keepers.extend(named.iter().map(|(keeper, _)| keeper));
         }

@@ -1,11 +1,12 @@
 //! The members of a space and their rights, as the control statements give them.
 //!
-//! `rights`, `roles` and `ending` read the statements. `admission` and `epochs` compute new ones,
-//! which the caller signs. `room` has the limits that statements reach over the years.
+//! `rights`, `roles`, `hubs` and `ending` read the statements. `admission` and `epochs` compute new
+//! ones, which the caller signs. `room` has the limits that statements reach over the years.
 
 pub(crate) mod admission;
 pub(crate) mod ending;
 pub(crate) mod epochs;
+mod hubs;
 mod rights;
 mod roles;
 pub(crate) mod room;
@@ -17,6 +18,7 @@ use cs_identity::Rights;
 use cs_identity::control::{ControlGraph, Statement};
 use cs_identity::{NodeId, Signed, SpaceId};
 use cs_keeper::is_keeper;
+use cs_proto::wire::NamedHub;
 
 use crate::base::fault::Fault;
 use crate::replica::members::ending::Ending;
@@ -30,6 +32,7 @@ struct Lists {
     keepers: Vec<NodeId>,
     stores: BTreeSet<NodeId>,
     marked_keys: Vec<(NodeId, NodeId)>,
+    hubs: Vec<NamedHub>,
 }
 
 /// The control statements of a space, and what follows from them.
@@ -71,7 +74,8 @@ impl Members {
         self.lists.get_or_init(|| {
             let all = self.graph.members();
             let keepers = all.iter().filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| *who).collect();
-            Lists { all, keepers, stores: self.read_stores(), marked_keys: self.read_marks().collect() }
+            let marked_keys = self.read_marks().collect();
+            Lists { all, keepers, stores: self.read_stores(), marked_keys, hubs: self.read_hubs() }
         })
     }
 
