@@ -3,7 +3,8 @@
 use cs_identity::Rights;
 use cs_proto::build;
 use cs_proto::wire::{
-    Census, Claim, Frame, Freeing, Introducing, Key32, Message, Offered, Owning, Promise, Roll, Succession,
+    Census, Claim, Frame, Freeing, Introducing, Key32, Message, Offered, OpenInvitation, Owning, Promise,
+    Roll, Succession,
 };
 
 use super::device::{MEMBER, STRANGER};
@@ -19,6 +20,7 @@ pub(super) fn seeds() -> Vec<Steps> {
         attaching(),
         offers(),
         claiming(),
+        invitations(),
         welcome(),
         own_succession(),
         members_succession(),
@@ -82,6 +84,16 @@ fn offers() -> Steps {
 fn claiming() -> Steps {
     let state = build!(Owning { claim: Some(Claim::default()) });
     vec![later(Frame::Introducing(Introducing::Own(state.into()))), vec![COMMAND, CLAIM], vec![WAIT, 11]]
+}
+
+/// The member lists an invitation of its own, and withdraws one of the node.
+fn invitations() -> Steps {
+    let own = build!(OpenInvitation { expires_unix_ms: u64::MAX, uses: (1, 9) });
+    vec![
+        vec![COMMAND, OFFER],
+        later(Frame::Introducing(Introducing::Invitations(space(), vec![own]))),
+        later(Frame::Introducing(Introducing::Withdraw([0; 16]))),
+    ]
 }
 
 /// The user joins a space whose members meet through the BitTorrent DHT.

@@ -117,6 +117,12 @@ fn echo_other(answer: &mut Frame, question: Frame) -> Option<()> {
             *id = offers.first()?.invitation.parse::<TicketWith>().ok()?.id();
         }
         (
+            Frame::Introducing(Introducing::Withdraw(id)),
+            Frame::Introducing(Introducing::Invitations(_, all)),
+        ) if *id == [0; 16] => {
+            *id = all.first()?.id;
+        }
+        (
             Frame::Message(Message::Welcome { space, statements, .. }),
             Frame::Message(Message::Redeem { .. }),
         ) if *space == ASKED => {

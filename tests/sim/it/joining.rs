@@ -152,3 +152,67 @@ fn a_revocation_ends_the_invitations_for_several_devices_of_all_managers() {
         assert!(refusal.message.contains("withdrawn"), "{refusal:?}");
     }
 }
+
+fn team_invitation(world: &mut World, manager: usize) -> String {
+    let invited = invite(world, manager, Access::Write);
+    let query = build!(UsesQuery { invitation: Some(invited.code), most: 50 });
+    world.call(manager, Call::Uses(query)).unwrap().unwrap();
+    invited.invitation
+}
+
+/// NODE-149.
+#[test]
+fn a_manager_lists_the_invitation_of_another_also_while_that_is_off_and_withdraws_it() {
+    let (mut world, _) = world_of(5, &[Access::Manage, Access::Write]);
+    let others = |world: &mut World, node| match world.call(node, Call::Uses(UsesQuery::default())) {
+        Ok(Ok(Response::Uses(uses))) => uses.of_others,
+        other => panic!("{other:?}"),
+    };
+    let team = team_invitation(&mut world, 1);
+    world.run_for(WHILE).unwrap();
+    world.kill(1);
+    let listed = others(&mut world, 0);
+    assert_eq!((listed.len(), listed[0].uses, others(&mut world, 2).len()), (1, (0, 50), 0));
+
+    world.start_after(1, Duration::ZERO);
+    world.run_for(WHILE).unwrap();
+    world.ask(0, Request::Withdraw { code: listed[0].id.clone() }).unwrap().unwrap();
+    let newcomer = world.add_machine();
+    world.run_for(WHILE).unwrap();
+    assert_eq!(others(&mut world, 0), []);
+    assert!(world.ask(newcomer, join(team)).unwrap().unwrap_err().message.contains("withdrawn"));
+}
+
+#[test]
+fn a_device_that_has_left_joins_again_by_the_invitation_of_the_team() {
+    let (mut world, _) = world_of(6, &[Access::Write]);
+    let colleague = world.add_machine();
+    world.run_for(WHILE).unwrap();
+    let team = team_invitation(&mut world, 0);
+    for _ in 0..2 {
+        world.ask(colleague, join(team.clone())).unwrap().unwrap();
+        world.run_for(WHILE).unwrap();
+        world.ask(colleague, Request::Leave { space: None }).unwrap().unwrap();
+        world.run_for(WHILE).unwrap();
+    }
+}
+
+/// NODE-150. The first machine is a hub for everybody.
+#[test]
+fn a_revoked_device_is_disconnected_also_after_an_absence_and_can_be_invited_again() {
+    let (mut world, _) = world_of(7, &[Access::Write, Access::Write, Access::Write]);
+    world.kill(3);
+    for node in [2, 3] {
+        world.ask(0, Request::Revoke { space: None, node: world.id(node).to_string() }).unwrap().unwrap();
+    }
+    world.start_after(3, WHILE);
+    world.run_for(Duration::from_secs(120)).unwrap();
+    let dials = world.dials(2) + world.dials(3);
+    world.run_for(Duration::from_secs(120)).unwrap();
+    assert_eq!((world.sessions(1), world.dials(2) + world.dials(3)), (1, dials));
+
+    let invited = invite(&mut world, 0, Access::Write);
+    world.ask(2, join(invited.invitation)).unwrap().unwrap();
+    world.run_for(Duration::from_secs(60)).unwrap();
+    assert_eq!(world.sessions(1), 2);
+}

@@ -125,13 +125,13 @@ pub(crate) async fn print(
 
 /// Lists the open invitations, and how many devices each has admitted.
 pub(crate) async fn list(client: &Client, space: Option<String>) -> Result<(), Problem> {
-    let reply = client.ask(Request::Invitations { space }).await?;
+    let reply = client.ask(Request::Invitations { space: space.clone() }).await?;
     let Reply::Invitations { invitations } = &reply else {
         return client.out.reply(&reply);
     };
     // An older node has only invitations for one device.
-    let uses = client.line().query(UsesQuery::default()).await.unwrap_or_default();
-    let mut object = serde_json::json!({ "invitations": invitations });
+    let uses = client.line().query(build!(UsesQuery { space })).await.unwrap_or_default();
+    let mut object = serde_json::json!({ "invitations": invitations, "of_others": uses.of_others });
     for (at, one) in invitations.iter().enumerate() {
         object["invitations"][at]["is_code_spent"] = uses.spent.contains(&one.code).into();
     }

@@ -14,7 +14,7 @@
 //! | `stores` | answers for the disks and buckets that keep a space |
 //! | `succession` | tells members about the successor of a space |
 //! | `people` | knows which devices belong to which person, and who trusts whom |
-//! | `serving`, `sparing` | make this node a hub for members, and end sessions that nobody needs |
+//! | `serving`, `sparing`, `parting` | make this node a hub for members, and end sessions that nobody needs |
 //! | `limits`, `pausing`, `leaving` | slow down, pause and stop the sync |
 //! | `copying` | takes files from other folders of this device instead of fetching them |
 //! | `clocks`, `full_disk`, `restored` | handle a wrong clock, a full disk and a restored state directory |
@@ -35,6 +35,7 @@ mod logs;
 pub(crate) mod machine;
 mod net_report;
 pub(crate) mod overview;
+mod parting;
 mod pausing;
 mod peers;
 mod people;
@@ -114,6 +115,7 @@ pub(crate) struct Node {
     pub(crate) discovery: Discovery,
     pub(crate) network: Network,
     pub(crate) serving: Serving,
+    pub(crate) parting: parting::Parting,
     pub(crate) health: Health,
     logged: conditions::Logged,
     pub(crate) health_totals: HealthTotals,
@@ -176,6 +178,7 @@ impl Node {
             discovery,
             network: Network::default(),
             serving: Serving::default(),
+            parting: parting::Parting::default(),
             health: Health::default(),
             logged: conditions::Logged::new(),
             health_totals: HealthTotals::default(),
@@ -376,6 +379,7 @@ impl Node {
         }
         self.health.handle_timeout(&mut self.cx, &self.spaces, &self.peers);
         self.on_neighbours_timeout();
+        self.on_parting_timeout();
         introductions::handle_timeout(self);
         self.health_totals.handle_timeout(
             &mut self.cx,
@@ -496,6 +500,7 @@ impl Node {
             .chain(self.health.keep_at)
             .chain(self.health_totals.timeout())
             .chain(self.neighbours_at)
+            .chain(self.parting.timeout())
             .chain(self.limits.renew_at)
             .chain(self.pause_ends_at())
             .chain(self.deferred.iter().map(|one| one.until))
@@ -527,7 +532,9 @@ impl Node {
         if !self.cx.is_reader && self.hosting.tend(&mut self.cx, &mut self.spaces) {
             self.spaces_changed();
         }
-        self.end_shared_invitations();
+        if self.invitations.end_after_revocation(&mut self.cx, &self.spaces) {
+            self.announce_codes();
+        }
         for space in self.spaces.values_mut() {
             space.limit_memory();
             space.announce_arrivals(&mut self.cx);
@@ -550,6 +557,8 @@ impl Node {
                 let on_paper = space.replica.members.recovery_keys();
                 let members = space.replica.members.members_without_spare_keys().map(|(who, _)| who);
                 let members = members.filter(|who| !space.replica.members.is_store(who));
+                let keepers = parting::is_shut_out(self, space).then(|| space.replica.members.all_keepers());
+                let members = members.filter(|who| keepers.as_ref().is_none_or(|only| only.contains(who)));
                 members.filter(|who| *who != me && !on_paper.contains(who) && space.is_source(who)).collect()
             };
             let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();
@@ -566,6 +575,9 @@ impl Node {
             self.discovery.want(&mut self.cx, wanted, circles);
             self.introductions.changed(self.cx.now);
             recovery_keys::publish_for_recovery(&self.cx, &self.spaces, &mut self.discovery);
+            Vec::from_iter(self.peers.keys().copied())
+                .into_iter()
+                .for_each(|peer| self.part_if_revoked(peer));
             self.order_neighbours();
             self.mind_role();
         }

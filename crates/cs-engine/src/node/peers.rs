@@ -260,10 +260,13 @@ impl Node {
             link.is_parked_if_idle = self.discovery.serves;
             space.link_up(&mut self.cx, peer, link);
             builds::announce(&mut self.cx, known);
+            self.introductions.managers.meet(&mut self.cx, space.id, &peer, *session);
+            self.introductions.changed(self.cx.now);
             if space.replica.members.rights_of(&self.cx, &peer).is_empty() {
                 credentials::tell_revoked(&mut self.cx, &space.replica, &space.links, peer);
             }
         }
+        self.part_if_revoked(peer);
     }
 
     /// Handles a message from a peer. A peer that sends more requests than it may is disconnected.

@@ -88,13 +88,14 @@ impl Node {
     }
 
     /// Finds the members that are not neighbours in any common space, and are not this person's
-    /// devices.
-    fn find_distant(&mut self) {
+    /// devices, or managers that must learn of an invitation.
+    pub(super) fn find_distant(&mut self) {
         let running = || self.spaces.values().filter(|space| !space.paused);
         let mut distant: BTreeSet<NodeId> =
             running().flat_map(|space| &space.neighbours.distant).copied().collect();
         distant.retain(|id| {
             !self.health_totals.own_devices.contains(id)
+                && !self.introductions.managers.audience.contains(id)
                 && running().all(|space| {
                     space.neighbours.distant.contains(id) || !space.replica.members.is_member(id)
                 })

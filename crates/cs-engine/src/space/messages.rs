@@ -127,7 +127,8 @@ impl Space {
         }
         let members = &self.replica.members;
         // Two devices that are both void would answer each other for ever.
-        if rights.is_empty() && members.is_recovery_void(&peer) && members.is_member(&cx.me) {
+        let is_out = || members.is_recovery_void(&peer) || !before.is_empty() && members.is_revoked(&peer);
+        if rights.is_empty() && members.is_member(&cx.me) && is_out() {
             credentials::tell_revoked(cx, &self.replica, &self.links, peer);
         }
         if before != rights {

@@ -86,8 +86,8 @@ pub use past::{Obstacle, PastEntry, PastPage, PastQuery, PastSelection, Rewind, 
 pub use patch::{Kinds, Patch, ValueKind};
 pub use pausing::Pause;
 pub use people::{
-    Access, Builds, Device, Invitation, InviteWith, Invited, Member, PathPolicy, RECOVERY_KEY, Recoverable,
-    Trust, Uses, UsesQuery,
+    Access, Builds, Device, Invitation, InviteWith, Invited, Member, OthersInvitation, PathPolicy,
+    RECOVERY_KEY, Recoverable, Trust, Uses, UsesQuery,
 };
 pub use problem::{Problem, ProblemCode};
 pub use purging::{Purge, PurgeMember};

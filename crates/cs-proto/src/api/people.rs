@@ -104,6 +104,9 @@ pub struct UsesQuery {
     /// How many devices it admits in all, from 1 to [`Self::MOST`].
     #[serde(default)]
     pub most: u32,
+    /// The only space for [`Uses::of_others`]. `None` means all.
+    #[serde(default)]
+    pub space: Option<String>,
 }
 
 impl UsesQuery {
@@ -124,6 +127,27 @@ pub struct Uses {
     /// By its code, the name of the device that has used an invitation up. It is listed until it expires.
     #[serde(default)]
     pub used_by: std::collections::BTreeMap<String, String>,
+    /// The open invitations of other managers, as these last reported them.
+    #[serde(default)]
+    pub of_others: Vec<OthersInvitation>,
+}
+
+/// An open invitation that another manager has made.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OthersInvitation {
+    /// The beginning of its ID. [`Request::Withdraw`](super::Request::Withdraw) takes it in place of a code.
+    pub id: String,
+    /// The name of the space on this device.
+    pub space: String,
+    /// The name of the manager, or else the beginning of its ID.
+    pub device: String,
+    /// `read`, `write`, `manage`, or `relay` for a keeper.
+    pub access: String,
+    /// How many devices it has admitted, and how many it admits in all.
+    pub uses: (u32, u32),
+    /// Unix time in milliseconds at which it expires.
+    pub expires_unix_ms: u64,
 }
 
 /// The choices of an invitation, for [`Request::InviteWith`](super::Request::InviteWith).

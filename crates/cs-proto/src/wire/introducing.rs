@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
-use super::{Key32, MAX_ADDRS};
+use super::{Key32, MAX_ADDRS, MAX_NAME};
 
 /// Ability of the sender of a `Hello`: it understands [`Frame::Introducing`](super::Frame).
 pub const ABILITY_INTRODUCING: u64 = 1_048_576;
@@ -14,7 +14,8 @@ pub const ABILITY_INTRODUCING: u64 = 1_048_576;
 /// Ability of the sender of a `Hello`: it understands [`Introducing::Own`].
 pub const ABILITY_OWN_DEVICES: u64 = 1 << 33;
 
-/// Ability of the sender of a `Hello`: it takes the hubs of a space from its statements (NODE-148).
+/// Ability of the sender of a `Hello`: it takes the hubs of a space from its statements (NODE-148), and
+/// understands [`Introducing::Invitations`] and [`Introducing::Withdraw`].
 pub const ABILITY_TEAM: u64 = 1 << 31;
 
 /// Most places or offers in one message.
@@ -59,6 +60,16 @@ pub enum Introducing {
     /// The members of the space in the next `Welcome` meet through the BitTorrent DHT.
     #[n(6)]
     Internet,
+    /// To another manager of a space: all open invitations of the sender there. The list replaces the last one.
+    #[n(7)]
+    Invitations(#[n(0)] Key32, #[n(1)] Vec<OpenInvitation>),
+    /// Another manager withdraws the invitation with this ID.
+    #[n(8)]
+    Withdraw(
+        #[n(0)]
+        #[cbor(with = "minicbor::bytes")]
+        [u8; 16],
+    ),
     /// What the sender has for the receiver as a device of the same person. It replaces the last one, and
     /// needs [`ABILITY_OWN_DEVICES`].
     #[n(16)]
@@ -107,6 +118,30 @@ pub struct Claim {
     /// Whether the receiver has claimed the sender before.
     #[n(1)]
     pub is_answer: bool,
+}
+
+/// An invitation, without anything by which it could be used.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct OpenInvitation {
+    /// Its public ID.
+    #[n(0)]
+    #[cbor(with = "minicbor::bytes")]
+    pub id: [u8; 16],
+    /// `read`, `write`, `manage`, or `relay` for a keeper.
+    #[n(1)]
+    pub access: String,
+    /// Unix time in milliseconds at which it expires.
+    #[n(2)]
+    pub expires_unix_ms: u64,
+    /// How many devices it has admitted, and how many it admits in all.
+    #[n(3)]
+    pub uses: (u32, u32),
+}
+
+impl OpenInvitation {
+    /// Most invitations in one message.
+    pub const MAX: usize = 256;
 }
 
 /// Where a hub or keeper is.
@@ -170,6 +205,9 @@ impl Introducing {
                     && own.losses.len() <= Owning::MAX_LOSSES
             }
             Self::Offers(all) => all.len() <= MAX_INTRODUCED && all.iter().all(is_short),
+            Self::Invitations(_, all) => {
+                all.len() <= OpenInvitation::MAX && all.iter().all(|it| it.access.len() <= MAX_NAME)
+            }
             _ => true,
         }
     }

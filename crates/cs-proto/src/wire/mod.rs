@@ -37,7 +37,7 @@ pub use freeing::{Freeing, Promise};
 pub use hubs::{HUBS, HubList, NamedHub};
 pub use introducing::{
     ABILITY_INTRODUCING, ABILITY_OWN_DEVICES, ABILITY_TEAM, Claim, Introducing, MAX_INTRODUCED, Offered,
-    Owning, Place,
+    OpenInvitation, Owning, Place,
 };
 pub use joining::{Purpose, Refusal};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};

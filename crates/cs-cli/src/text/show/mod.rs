@@ -428,19 +428,28 @@ fn indicators(indicators: &[Indicator]) -> String {
 }
 
 pub(crate) fn invitations(invitations: &[Invitation], uses: &Uses, now_ms: u64) -> String {
-    if invitations.is_empty() {
+    if invitations.is_empty() && uses.of_others.is_empty() {
         return "No invitation is open: `cosync invite` makes one.\n".to_owned();
     }
     let is_spent = |one: &Invitation| uses.spent.contains(&one.code);
+    let access = |name: &str| if name == "relay" { "keeper".to_owned() } else { safe(name) };
     let mut rows = vec![["CODE", "SPACE", "ACCESS", "USED", "ENDS"].map(str::to_owned).to_vec()];
     rows.extend(invitations.iter().map(|one| {
-        let access = if one.access == "relay" { "keeper".to_owned() } else { one.access.clone() };
         let (used, most) = uses.invitations.get(&one.code).unwrap_or(&(0, 1));
         vec![
             one.code.clone() + if is_spent(one) { " (spent)" } else { "" },
             safe(&one.space),
-            access,
+            access(&one.access),
             format!("{used} of {most}"),
+            when(one.expires_unix_ms, now_ms),
+        ]
+    }));
+    rows.extend(uses.of_others.iter().map(|one| {
+        vec![
+            format!("{} (by {})", safe(&one.id), safe(&one.device)),
+            safe(&one.space),
+            access(&one.access),
+            format!("{} of {}", one.uses.0, one.uses.1),
             when(one.expires_unix_ms, now_ms),
         ]
     }));

@@ -426,7 +426,7 @@ impl Node {
             spaces: self
                 .spaces
                 .listed()
-                .filter(|s| s.links.contains_key(node))
+                .filter(|s| s.links.get(node).is_some_and(|link| !link.rights.is_empty()))
                 .map(|s| s.name.clone())
                 .collect(),
         });

@@ -8,6 +8,7 @@ use crate::backup::stores;
 use crate::base::answer::{Answer, done, not_found};
 use crate::base::context::Context;
 use crate::node::Node;
+use crate::node::introductions::managers;
 use crate::node::people::{devices, trust};
 use crate::space::spaces::Spaces;
 use crate::space::{Space, guests};
@@ -83,8 +84,18 @@ pub(super) fn revoke(node: &mut Node, named: Option<&str>, device: &str) -> Answ
              until this device is up to date.",
         ));
     };
+    let was_reader = spaces[&found].replica.members.ever_had(&who, Rights::READ);
     let mut message = end_access(cx, spaces.get_mut(&found).expect("it was just found"), who)?;
-    for code in node.end_shared_invitations() {
+    if !was_reader {
+        return done(message);
+    }
+    message += &managers::after_revocation(cx, &spaces[&found]);
+    // This also holds for a device that had left by itself.
+    let codes = node.invitations.end_shared(cx, found);
+    if !codes.is_empty() {
+        node.announce_codes();
+    }
+    for code in codes {
         message += &format!(" It may know the invitation {code} for several devices, so that has ended too.");
     }
     done(message)

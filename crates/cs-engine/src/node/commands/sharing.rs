@@ -18,6 +18,7 @@ use crate::files::selection::Selection;
 use crate::network::discovery::Discovery;
 use crate::node::Node;
 use crate::node::commands::{folder_problem, places};
+use crate::node::introductions::managers;
 use crate::node::joining::invitations::Invitation;
 use crate::node::joining::recovery_keys;
 use crate::replica::keys::Keyring;
@@ -262,23 +263,17 @@ impl Node {
             }
             self.announce_codes();
         }
+        let only = query.space.as_deref().map(|named| self.spaces.find(Some(named))).transpose()?;
         let (open, used) =
             (self.invitations.open(self.cx.unix_ms()), self.invitations.used(self.cx.unix_ms()));
+        let spaces = self.spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
         let several = open.iter().filter(|one| one.uses().1 > 1);
         Ok(build!(Uses {
             invitations: several.map(|one| (one.code.clone(), one.uses())).collect(),
             spent: open.iter().filter(|one| one.is_spent()).map(|one| one.code.clone()).collect(),
             used_by: used.map(|(code, by)| (code.to_owned(), self.cx.called(&by))).collect(),
+            of_others: spaces.flat_map(|space| managers::list(&self.cx, space)).collect(),
         }))
-    }
-
-    /// Withdraws the invitations that a revoked device may know (NODE-6). Returns their codes.
-    pub(crate) fn end_shared_invitations(&mut self) -> Vec<String> {
-        let codes = self.invitations.end_after_revocation(&mut self.cx, &self.spaces);
-        if !codes.is_empty() {
-            self.announce_codes();
-        }
-        codes
     }
 
     /// Withdraws an invitation, for `invitations --withdraw`.
@@ -288,7 +283,7 @@ impl Node {
             return done("The offer is declined.".to_owned());
         }
         if !self.invitations.withdraw(&mut self.cx, code.trim()) {
-            return Err(no_invitation(code));
+            return managers::withdraw(self, code.trim()).unwrap_or_else(|| Err(no_invitation(code)));
         }
         self.announce_codes();
         done(format!("Nobody can use {code} any more."))

@@ -99,7 +99,10 @@ pub(crate) fn apply(node: &mut Node) {
     let is_inherited = spaces.values().any(|space| space.heard_hubs.is_none());
     let may_search =
         !is_stated && servers.ids().next().is_none() && (discovery.naming.has_settings() || is_inherited);
+    let before = Vec::from_iter(discovery.connected_hubs().map(|hub| hub.id));
     discovery.name_hubs(cx, all.iter().map(contact).collect(), may_search);
+    let gone = before.into_iter().filter(|id| discovery.hubs.homes().all(|hub| hub.id != *id));
+    gone.for_each(|hub| node.parting.begin(cx.now, hub));
 }
 
 /// Names the chosen hubs in the spaces that this device manages. It names each only once, so that managers

@@ -5,6 +5,7 @@
 //! - `hubs` names and uses the hubs of each space.
 //! - `places` passes on where keepers and the hubs among the members are.
 //! - `servers` attaches this device to a server, and `server_side` is the server's side.
+//! - `managers` shows each manager the open invitations of the others.
 //! - `offers` sends invitations to devices that are known already.
 //! - `own` makes two devices those of one person, and `shutting_out` ends what a lost one still has.
 //! - `untold` remembers the own devices that must still hear of a lost one.
@@ -14,6 +15,7 @@
 
 pub(crate) mod hubs;
 mod internet;
+pub(crate) mod managers;
 mod meeting;
 mod offers;
 pub(crate) mod own;
@@ -49,6 +51,7 @@ use crate::space::Space;
 use crate::space::spaces::Spaces;
 use hubs::SpaceHubs;
 use internet::{Internet, Sought};
+use managers::Managers;
 use offers::Offers;
 use places::Places;
 use server_side::ServerSide;
@@ -69,6 +72,7 @@ pub(crate) struct Introductions {
     pub(crate) servers: Servers,
     pub(crate) server_side: ServerSide,
     pub(crate) offers: Offers,
+    pub(crate) managers: Managers,
     own: own::Own,
     due: shutting_out::Due,
     places: Places,
@@ -84,6 +88,7 @@ impl Introductions {
             servers,
             server_side,
             offers: Offers::default(),
+            managers: Managers::default(),
             own: own::Own::default(),
             due: shutting_out::Due::load(cx),
             places: Places::default(),
@@ -166,6 +171,9 @@ pub(crate) fn handle_timeout(node: &mut Node) {
             Some(offers::offer_of(one, &ticket, &space.name))
         });
         introductions.offers = offers;
+        if introductions.managers.send_new(cx, spaces, peers, invitations) {
+            node.find_distant();
+        }
     }
 }
 
@@ -235,6 +243,12 @@ pub(crate) fn on_message(node: &mut Node, from: NodeId, what: Introducing) {
             node.statements_seen = usize::MAX;
         }
         Introducing::NotAttached => introductions.servers.on_refused(cx, from),
+        Introducing::Invitations(space, list) => {
+            if let Some(space) = spaces.get(&SpaceId::from_bytes(space.0)) {
+                managers::take(cx, space, from, &list);
+            }
+        }
+        Introducing::Withdraw(id) => managers::on_withdraw(node, from, &id),
         Introducing::Internet => {
             if let Some(join) = node.joins.iter_mut().find(|join| join.concerns(&from)) {
                 join.internet_by = Some(from);

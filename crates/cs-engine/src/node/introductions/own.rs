@@ -236,7 +236,7 @@ fn take_losses(node: &mut Node) {
 
 /// Takes the consents of claimed devices, and what own devices have sent.
 fn take_heard(node: &mut Node) {
-    let Node { cx, spaces, peers, joins, discovery, introductions, statements_seen, .. } = node;
+    let Node { cx, spaces, peers, joins, introductions, statements_seen, .. } = node;
     let own = in_use(cx, spaces);
     let claimed = claims(cx);
     let listed = on_list(cx, spaces);

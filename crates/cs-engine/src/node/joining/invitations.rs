@@ -157,6 +157,11 @@ impl Invitation {
         self.burned && self.recipient.is_none()
     }
 
+    /// Whether it is open, and for several devices.
+    pub(crate) fn is_shared(&self, unix_ms: u64) -> bool {
+        self.uses().1 > 1 && self.is_open(unix_ms)
+    }
+
     fn is_open(&self, unix_ms: u64) -> bool {
         self.used_by.is_none() && unix_ms < self.expires_unix_ms
     }
@@ -336,27 +341,31 @@ impl Invitations {
     }
 
     /// Withdraws the invitations for several devices whose space has shut out another device, which may know
-    /// them. Call this after each change. Returns their codes.
-    pub(crate) fn end_after_revocation(&mut self, cx: &mut Context, spaces: &Spaces) -> Vec<String> {
-        let is_shared = |one: &&Invitation| one.uses().1 > 1 && one.is_open(cx.unix_ms());
-        let shared = Vec::from_iter(self.all.values().filter(is_shared).cloned());
-        let before = std::mem::take(&mut self.shut_out);
-        let mut ended = Vec::new();
-        for invitation in shared {
-            let Some(space) = spaces.get(&invitation.space()) else { continue };
+    /// them. Call this after each change. Returns whether any has ended.
+    pub(crate) fn end_after_revocation(&mut self, cx: &mut Context, spaces: &Spaces) -> bool {
+        let shared = self.all.values().filter(|one| one.is_shared(cx.unix_ms()));
+        let watched = BTreeSet::from_iter(shared.map(Invitation::space));
+        self.shut_out.retain(|id, _| watched.contains(id));
+        let mut has_ended = false;
+        for space in watched.iter().filter_map(|id| spaces.get(id)) {
             let members = &space.replica.members;
-            let known = before.get(&space.id);
-            let now = match known {
-                Some((statements, grants)) if *statements == members.graph.len() => grants.clone(),
-                _ => members.shut_out(cx),
-            };
-            if known.is_some_and(|(_, grants)| !now.is_subset(grants)) {
-                ended.push(invitation.code.clone());
-                self.keep(cx, Invitation { expires_unix_ms: 0, ..invitation });
+            if self.shut_out.get(&space.id).is_some_and(|(count, _)| *count == members.graph.len()) {
+                continue;
             }
+            let now = members.shut_out(cx);
+            let is_more = self.shut_out.get(&space.id).is_some_and(|(_, before)| !now.is_subset(before));
             self.shut_out.insert(space.id, (members.graph.len(), now));
+            has_ended |= is_more && !self.end_shared(cx, space.id).is_empty();
         }
-        ended
+        has_ended
+    }
+
+    /// Withdraws the invitations of a space that are for several devices. Returns their codes.
+    pub(crate) fn end_shared(&mut self, cx: &mut Context, space: SpaceId) -> Vec<String> {
+        let shared = self.all.values().filter(|one| one.space() == space && one.is_shared(cx.unix_ms()));
+        let shared = Vec::from_iter(shared.cloned());
+        shared.iter().for_each(|one| self.keep(cx, Invitation { expires_unix_ms: 0, ..one.clone() }));
+        shared.into_iter().map(|one| one.code).collect()
     }
 
     /// Lets an invitation admit this many devices in all. Returns `false` if none can be used.

@@ -70,7 +70,7 @@ impl Applicant<'_> {
     }
 
     /// Fails if it expects something else than `space`, or has lost rights there since it used
-    /// the invitation.
+    /// the invitation. A device that has left by itself may use an open invitation for several devices again.
     fn check_use(&self, cx: &Context, space: Option<&Space>) -> Result<(), Denial> {
         let Self { who, peer, invitation, purpose } = self;
         let fits = purpose.as_ref().is_none_or(|purpose| match purpose {
@@ -83,7 +83,11 @@ impl Applicant<'_> {
             let is_capped = it.guest_share.is_bridge() && invitation.access() == Some(Access::Manage);
             let given = if is_capped { Some(Access::Write) } else { invitation.access() };
             let has_less = |given: Access| !members.has_until(who, given.rights(), invitation.until_unix_ms);
-            members.rights_of(cx, who).is_empty() || members.is_departing(who) || given.is_some_and(has_less)
+            let has_lost = members.rights_of(cx, who).is_empty()
+                || members.is_departing(who)
+                || given.is_some_and(has_less);
+            let may_return = invitation.is_shared(cx.unix_ms()) && members.departed().contains(who);
+            has_lost && !may_return
         };
         if !fits {
             Err(Denial::OtherPurpose)

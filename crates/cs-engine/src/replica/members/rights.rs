@@ -111,6 +111,11 @@ impl Members {
         !self.is_member(who) && !self.unrevoked_grants_of(who).is_empty()
     }
 
+    /// Whether a former member has lost all its grants by revocations.
+    pub(crate) fn is_revoked(&self, who: &NodeId) -> bool {
+        !self.is_member(who) && self.ever_had(who, Rights::RELAY) && !self.has_void_grant(who)
+    }
+
     /// Whether a key signed two statements with one number. None of its later statements counts.
     pub(crate) fn has_forked_statements(&self, key: &NodeId) -> bool {
         self.graph.forks().any(|(author, _)| author == *key)
