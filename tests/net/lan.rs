@@ -135,7 +135,27 @@ fn a_join_names_the_address_and_the_firewall_of_an_inviter_that_does_not_answer(
     let [inviter, joiner] = neighbours(&lab, &home);
     block(&inviter, "udp dport != 5353 ct state new");
     let said = joiner.try_run(&format!("{} --timeout 8s", offer(&inviter, "notes"))).unwrap_err();
-    assert!(said.contains(&format!("{}:", home.hosts()[0].v4()[0])) && said.contains("firewall"), "{said}");
+    assert!(
+        said.contains(&format!("{}:61000", home.hosts()[0].v4()[0])) && said.contains("firewall"),
+        "{said}"
+    );
+}
+
+#[test]
+fn the_documented_ports_are_enough_and_each_node_of_a_machine_keeps_its_port() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let home = internet.home(Kind::Port, 2).unwrap();
+    let [inviter, joiner] = neighbours(&lab, &home);
+    block(&inviter, "udp dport != { 5353, 61000 } ct state new");
+    joiner.run(&offer(&inviter, "notes"));
+
+    let second = Shell::new(&lab, "second", &home.hosts()[1]);
+    second.run(&offer(&inviter, "photos"));
+    joiner.run("cosync down");
+    assert!(
+        !second.run("cosync down && cosync up --detach && cosync net | grep ^addresses").contains(":61000")
+    );
+    assert!(joiner.run("cosync up --detach && cosync net | grep ^addresses").contains(":61000"));
 }
 
 #[test]

@@ -49,7 +49,7 @@ impl Driver {
     ) -> Result<(Self, Handle), StartError> {
         let (store, recovery) =
             Store::open(MemDisk::new(), OpenOptions::default()).map_err(StartError::Store)?;
-        let (parts, handle) = Parts::bind(&secret, options).await?;
+        let (parts, handle) = Parts::bind(&secret, options, None).await?;
         let (config, clock, router) = parts.prepare(&recovery);
         let core = NodeCore::with_store(config, secret, store, clock.now(), Box::new(random));
         let disks = Mutex::new(BTreeMap::<SpaceId, MemVfs>::new());

@@ -14,6 +14,9 @@ use cs_transport::turn::Offer;
 use crate::driver::Driver;
 use crate::driver::options::Options;
 
+/// The UDP port that the manual names for firewalls.
+pub(super) const PORT: u16 = 61_000;
+
 /// The port of HTTPS. Hubs relay on it over TCP for networks that block everything else.
 const RELAY_TCP_PORT: u16 = 443;
 
@@ -30,14 +33,22 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// Binds the sockets. Hubs and bootstrap nodes relay for others. They also relay over TCP, if the
 /// port is free and this user may use it. If the machine has two public addresses, it also helps
 /// others to find out the kind of their NAT.
-pub(crate) async fn bind(secret: &SecretKey, options: &Options) -> Result<(Endpoint, Events), BindError> {
-    let usual_port = Some(usual_port(&secret.node_id())).filter(|_| options.listen.is_empty());
+///
+/// Without an address in the options, it tries `first_port`, then the port of this device, and then any.
+pub(crate) async fn bind(
+    secret: &SecretKey,
+    options: &Options,
+    first_port: Option<u16>,
+) -> Result<(Endpoint, Events), BindError> {
+    let ports = first_port.into_iter().chain([usual_port(&secret.node_id())]);
+    let mut ports = ports.filter(|_| options.listen.is_empty());
+    let usual_port = ports.next();
     let over_tcp = options.is_hub || options.is_bootstrap;
     let mut extras = Extras { usual_port, over_tcp, alternate: alternate(&options.listen) };
     loop {
         match Endpoint::bind(config(secret, options, extras)).await {
             Err(BindError::Socket { address, .. }) if extras.usual_port == Some(address.port()) => {
-                extras.usual_port = None;
+                extras.usual_port = ports.next();
             }
             // An extra socket that cannot be bound is left out.
             Err(BindError::Socket { address, .. }) if extras.over_tcp && address.port() == RELAY_TCP_PORT => {
@@ -55,13 +66,13 @@ pub(crate) async fn bind(secret: &SecretKey, options: &Options) -> Result<(Endpo
 /// Sockets besides the node's own port.
 #[derive(Clone, Copy)]
 struct Extras {
-    /// The port to use if no address was given. If another program has it, any free port is used.
+    /// The port to use if no address was given. `None` means any.
     usual_port: Option<u16>,
     over_tcp: bool,
     alternate: Option<Alternate>,
 }
 
-/// Returns the default port of a device. It is the same after each start. So two devices that were
+/// Returns the port of a device that does not have [`PORT`]. It is the same after each start. So two devices that were
 /// both off find each other again, and a rule of the router stays valid. It is a dynamic port (RFC
 /// 6335, section 6) above those that Linux gives to programs.
 fn usual_port(me: &NodeId) -> u16 {
@@ -139,7 +150,7 @@ mod tests {
     #[test]
     fn a_device_without_a_port_has_the_same_one_after_each_start_if_it_is_free() {
         let secret = SecretKey::from_bytes([3; 32]);
-        let port = async || bind(&secret, &Options::default()).await.unwrap().0.local_addrs()[0].port();
+        let port = async || bind(&secret, &Options::default(), None).await.unwrap().0.local_addrs()[0].port();
         // Dropping the runtime closes the sockets of a node.
         let start = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         for _ in 0..2 {
@@ -153,8 +164,8 @@ mod tests {
     async fn a_hub_that_cannot_have_the_port_for_tcp_relays_without_it() {
         let options = on_loopback(true, false);
         // The first node may or may not get the port. The second one cannot.
-        let (_first, _events) = bind(&SecretKey::from_bytes([1; 32]), &options).await.unwrap();
-        let (second, _events) = bind(&SecretKey::from_bytes([2; 32]), &options).await.unwrap();
+        let (_first, _events) = bind(&SecretKey::from_bytes([1; 32]), &options, None).await.unwrap();
+        let (second, _events) = bind(&SecretKey::from_bytes([2; 32]), &options, None).await.unwrap();
         assert!(second.relay_tcp_addrs().is_empty());
         assert!(second.relay_counters().is_some());
     }

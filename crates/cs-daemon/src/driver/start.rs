@@ -29,6 +29,9 @@ use cs_proto::api::{
 };
 use tokio::task::JoinSet;
 
+/// The key in the store that marks a device which has listened on the documented port.
+const HAS_PORT: &[u8] = b"has-port";
+
 /// The most requests that wait for the core.
 const REQUESTS: usize = 64;
 
@@ -97,8 +100,16 @@ impl Starting {
             own.create().map_err(unusable)?;
             Ok((open_store(&own, is_salvaged)?, own.secret().map_err(unusable)?))
         };
-        let ((store, recovery), secret) = aside("cosync-start", open).await?;
-        let (parts, handle) = Parts::bind(&secret, options).await?;
+        let ((mut store, recovery), secret) = aside("cosync-start", open).await?;
+        // A device with spaces keeps its port, since other devices and firewalls know it.
+        let has_port = store.local(HAS_PORT).is_ok_and(|it| it.is_some());
+        let is_new = store.spaces().next().is_none();
+        let first_port = (has_port || is_new).then_some(sockets::PORT);
+        let (parts, handle) = Parts::bind(&secret, options, first_port).await?;
+        if !has_port && lan::port(&parts.endpoint) == Some(sockets::PORT) {
+            // If this is lost, the next start takes another port.
+            let _ = store.put_local(HAS_PORT, &[1]);
+        }
         Ok((Self { home: home.clone(), began_at, store, recovery, secret, parts }, handle))
     }
 
@@ -136,8 +147,13 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    pub(super) async fn bind(secret: &SecretKey, options: Options) -> Result<(Self, Handle), StartError> {
-        let (endpoint, events) = sockets::bind(secret, &options).await.map_err(StartError::Bind)?;
+    pub(super) async fn bind(
+        secret: &SecretKey,
+        options: Options,
+        first_port: Option<u16>,
+    ) -> Result<(Self, Handle), StartError> {
+        let (endpoint, events) =
+            sockets::bind(secret, &options, first_port).await.map_err(StartError::Bind)?;
         let ((sender, asked), interim) = (mpsc::channel(REQUESTS), Interim::default());
         let is_stop_asked = watch::Sender::new(false);
         let handle =

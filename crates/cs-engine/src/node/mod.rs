@@ -424,6 +424,9 @@ impl Node {
         let codes = self.joins.iter().filter_map(Joining::rendezvous);
         let sought: Vec<[u8; 32]> =
             codes.chain(self.recoveries.iter().map(Recovery::meeting_point)).collect();
+        if self.discovery.codes_at.is_some_and(|at| at <= now) {
+            joining::asking::ask(self);
+        }
         self.discovery.offers_held(now, &sought).into_iter().for_each(|found| self.on_found(found));
         self.discovery.handle_timeout(&mut self.cx, &offered, &sought);
         let late = |join: &Joining| join.deadline <= now && !join.is_admitted();

@@ -150,7 +150,7 @@ impl Node {
             .for_each(|it| it.is_near = true);
         let offers = |sought: &[u8; 32]| codes.iter().any(|code| sought.starts_with(code));
         self.candidate(peer, addrs.clone(), |sought| sought.as_ref().is_none_or(offers));
-        asking::ask(self, peer, &addrs);
+        asking::dial(self, peer, &addrs);
     }
 
     pub(crate) fn address_observed(&mut self, addr: SocketAddr) {
@@ -507,7 +507,7 @@ impl Node {
 
     fn on_code_answer(&mut self, peer: NodeId, answer: &[u8]) {
         let Some(&Peer { session, exporter, .. }) = self.peers.get(&peer) else { return };
-        if let Some(offered) = asking::answered(self, &peer) {
+        if let Some(offered) = asking::answered(self, &peer, None) {
             return self.candidate(peer, Vec::new(), |sought| *sought == Some(offered));
         }
         if answer.is_empty() {
@@ -578,7 +578,7 @@ impl Node {
     }
 
     fn on_refused(&mut self, peer: NodeId, why: Refusal, has_other_purpose: bool) {
-        if asking::answered(self, &peer).is_some() {
+        if asking::answered(self, &peer, Some(why)).is_some() {
             return;
         }
         let Some(at) = self.joins.iter().position(|j| j.concerns(&peer)) else {

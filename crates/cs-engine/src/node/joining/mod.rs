@@ -367,7 +367,7 @@ impl Joining {
             Some(_) => "Ask for a new one: `cosync invite --keeper` on the other device.",
             None => "Ask for a new one: `cosync invite` on the other device.",
         };
-        match (self.last, &self.means) {
+        match (self.last.or(self.asking.ended), &self.means) {
             (Some(Refusal::Used), _) => Problem::new(
                 ProblemCode::BadInvitation,
                 "This invitation is used up: it has admitted as many devices as it may.",
@@ -405,6 +405,14 @@ impl Joining {
                 ProblemCode::Unreachable,
                 "No device was found that offers this code. It is mistyped, unless an older cosync made it.",
                 RETYPE,
+            ),
+            (None, Means::Code(_)) if !self.asking.silent().is_empty() => Problem::new(
+                ProblemCode::Unreachable,
+                format!(
+                    "No device was found that offers this code. cosync was seen at {}, and does not answer there.",
+                    list(&self.asking.silent())
+                ),
+                "If the code is from there, a firewall is likely. Let that UDP port in, and join again: the code is not spent.",
             ),
             (None, Means::Code(_)) => Problem::new(
                 ProblemCode::Unreachable,
