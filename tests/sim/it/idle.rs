@@ -31,3 +31,22 @@ fn many_spaces_wake_a_device_about_as_often_as_one() {
     });
     assert!(2 * many < 3 * one, "{many} busy seconds against {one}");
 }
+
+/// NODE-33.
+#[test]
+fn idle_devices_do_not_repeat_their_totals_and_still_count_each_other() {
+    let (mut world, _) = world_of(7302, &[Access::Write, Access::Write]);
+    let covered = |world: &mut cs_sim::World| match world.ask_now(1, Request::HealthOfAll) {
+        Some(Ok(Reply::HealthOfAll { spaces })) => spaces[0].covered,
+        other => panic!("{other:?}"),
+    };
+    world.run_for(HOUR / 6).unwrap();
+    let before = world.received(1);
+    world.run_for(HOUR / 4).unwrap();
+    // Each of two peers repeats its summary three times.
+    assert!(world.received(1) - before < 1_000, "{} bytes", world.received(1) - before);
+    assert_eq!(covered(&mut world), 3);
+    world.cut_power(2);
+    world.run_for(HOUR / 30).unwrap();
+    assert_eq!(covered(&mut world), 2);
+}

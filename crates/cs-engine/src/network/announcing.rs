@@ -2,7 +2,6 @@
 //! which recovery keys it has spaces for, and that it is a public hub.
 
 use std::collections::BTreeSet;
-use std::collections::btree_map::Entry;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use cs_dht::wire::Extensions;
 use cs_dht::{PeerRecord, ProviderRecord};
 
 use crate::base::context::Context;
-use crate::network::discovery::{CODE_INTERVAL, Discovery, Found, Purpose};
+use crate::network::discovery::{CODE_INTERVAL, Discovery, Found, Purpose, RENEWALS};
 use crate::network::hubs::{self, Hubs};
 use crate::network::public_hubs::meeting_point;
 
@@ -32,6 +31,11 @@ impl Discovery {
         };
         for point in self.points.clone().into_iter().chain(self.serves.then(meeting_point)) {
             self.provide(cx, point, &self.addrs.clone());
+        }
+        if !self.renewals.is_empty() {
+            // The records of codes have the same addresses and hubs.
+            self.renewals.values_mut().for_each(|(at, _)| *at = cx.now);
+            self.codes_changed(cx.now);
         }
         self.dht.announce(cx.now, cx.key.sign(record)).is_ok()
     }
@@ -75,10 +79,12 @@ impl Discovery {
     /// joins use.
     pub(crate) fn meet(&mut self, cx: &mut Context, offered: &[[u8; 32]], sought: &[[u8; 32]]) {
         // A published code stays in the DHT, so it needs only rare renewals.
-        self.renewals.retain(|_, at| cx.now < *at);
+        self.renewals.retain(|code, _| offered.contains(code));
         for rendezvous in offered {
-            if let Entry::Vacant(renewal) = self.renewals.entry(*rendezvous) {
-                renewal.insert(cx.now + 10 * CODE_INTERVAL);
+            let (at, pause) = self.renewals.entry(*rendezvous).or_insert((cx.now, 5 * CODE_INTERVAL));
+            if *at <= cx.now {
+                *pause = (*pause * 2).min(self.dht.record_lifetime() / RENEWALS);
+                *at = cx.now + *pause;
                 self.provide(cx, *rendezvous, &self.addrs.clone());
             }
         }
@@ -88,7 +94,7 @@ impl Discovery {
             }
         }
         if sought.is_empty() {
-            self.codes_at = self.renewals.values().min().copied();
+            self.codes_at = self.renewals.values().map(|(at, _)| *at).min();
         }
     }
 

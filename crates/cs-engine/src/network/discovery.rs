@@ -31,13 +31,12 @@ use crate::network::redialling::{Attempts, Budget};
 const NEWCOMER_WAIT: Duration = Duration::from_secs(5);
 
 /// How many times a record of this node is signed again within its lifetime.
-const RENEWALS: u32 = 6;
+pub(super) const RENEWALS: u32 = 6;
 
 /// How often announcing is tried while no node of the DHT is known.
 const ANNOUNCE_RETRY: Duration = Duration::from_secs(30);
 
-/// How often a join searches the DHT for its code. An offered code is published ten times less
-/// often.
+/// How often a join searches the DHT for its code.
 pub(crate) const CODE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How often the good peers of the routing table are stored.
@@ -106,8 +105,8 @@ pub(crate) struct Discovery {
     pub(crate) points: BTreeSet<[u8; 32]>,
     announce_at: Duration,
     pub(crate) codes_at: Option<Duration>,
-    /// When the record of each offered code is signed again.
-    pub(super) renewals: BTreeMap<[u8; 32], Duration>,
+    /// When the record of each offered code is signed again, and the pause before that, which grows.
+    pub(super) renewals: BTreeMap<[u8; 32], (Duration, Duration)>,
     save_at: Duration,
     /// Whether all absent peers are about to be dialled again. The node takes this flag.
     pub(crate) is_back: bool,

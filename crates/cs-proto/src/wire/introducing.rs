@@ -15,7 +15,8 @@ pub const ABILITY_INTRODUCING: u64 = 1_048_576;
 pub const ABILITY_OWN_DEVICES: u64 = 1 << 33;
 
 /// Ability of the sender of a `Hello`: it takes the hubs of a space from its statements (NODE-148), and
-/// understands [`Introducing::Invitations`] and [`Introducing::Withdraw`].
+/// understands [`Introducing::Invitations`] and [`Introducing::Withdraw`]. It needs no repetition of unchanged
+/// totals (NODE-33).
 pub const ABILITY_TEAM: u64 = 1 << 31;
 
 /// Most places or offers in one message.

@@ -110,6 +110,13 @@ impl Children {
         }
     }
 
+    /// Lets the summary of a child count as if it had just been repeated.
+    pub(crate) fn keep(&mut self, id: &NodeId, now: Duration) {
+        if let Some(told) = self.all.get_mut(id).and_then(|child| child.told.as_mut()) {
+            told.heard_at = now;
+        }
+    }
+
     /// Handles a Bye: the child now reports to another parent. Its summaries up to this version no
     /// longer count.
     pub(crate) fn silence(&mut self, id: &NodeId, version: Version) {

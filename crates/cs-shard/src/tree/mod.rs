@@ -7,7 +7,7 @@ mod digest;
 mod message;
 
 use core::time::Duration;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use cs_identity::NodeId;
 use rand::{RngExt, SeedableRng};
@@ -19,6 +19,12 @@ use children::Children;
 pub use config::{TreeConfig, TreeConfigError};
 pub use digest::{Aggregate, Coverage, Digest, Frequent, Spread};
 pub use message::{MAX_TREE_MESSAGE, Report, TreeFault, TreeMessage};
+
+/// A steady peer gets unchanged values this many times, since it may not have known its place at first.
+const REPEATS: u32 = 2;
+
+/// After that it gets them only once in this many intervals.
+const REMINDER: u32 = 30;
 
 /// An input of [`Tree`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -95,6 +101,9 @@ pub struct Tree {
     report_at: Duration,
     digest: Option<(Duration, Digest)>,
     digest_version: u64,
+    steady: BTreeSet<NodeId>,
+    /// The intervals since the summary, the place or a child's report last changed.
+    calm_rounds: u32,
     outbox: VecDeque<TreeOutput>,
     counters: TreeCounters,
 }
@@ -132,6 +141,8 @@ impl Tree {
             report_at,
             digest: None,
             digest_version: 0,
+            steady: BTreeSet::new(),
+            calm_rounds: 0,
             outbox: VecDeque::new(),
             counters: TreeCounters::default(),
         })
@@ -164,8 +175,16 @@ impl Tree {
         }
         self.level = level.min(config::TOP_LEVEL);
         self.children.keep_below(self.level);
+        self.calm_rounds = 0;
         self.merge();
         self.report_soon();
+    }
+
+    /// Sets the *steady* peers. Messages to and from them are never lost, and the caller changes the parent or
+    /// dismisses the child when one goes. Their values then hold without repetition, so an idle tree is almost
+    /// silent. Both sides must count each other as steady.
+    pub fn set_steady(&mut self, peers: BTreeSet<NodeId>) {
+        self.steady = peers;
     }
 
     /// Accepts reports of a child on `level` from now on. Does nothing if that level is not lower
@@ -228,6 +247,12 @@ impl Tree {
     /// Does what is due at `now`. Calls that are early, late or repeated do no harm.
     pub fn handle_timeout(&mut self, now: Duration) {
         self.advance_clock(now);
+        self.steady.iter().for_each(|child| self.children.keep(child, self.now));
+        if self.has_steady_parent()
+            && let Some((at, _)) = &mut self.digest
+        {
+            *at = self.now;
+        }
         let lost = self.children.forget_silent(self.now, self.config.child_lifetime);
         if lost > 0 {
             self.counters.children_lost += lost;
@@ -236,6 +261,7 @@ impl Tree {
         if self.report_at <= self.now {
             self.report();
             self.publish();
+            self.calm_rounds = self.calm_rounds.wrapping_add(1);
             let jitter = self.rng.random_range(0.9..1.1);
             self.report_at = self.now + self.config.report_interval.mul_f64(jitter);
         }
@@ -308,6 +334,7 @@ impl Tree {
         let age = Duration::from_millis(report.age_ms);
         if self.children.replace(&from, (report.epoch, report.version), summary, self.now, age) {
             self.counters.reports_taken += 1;
+            self.calm_rounds = 0;
             self.merge();
         } else {
             self.counters.reports_stale += 1;
@@ -336,6 +363,7 @@ impl Tree {
         self.children.summaries().for_each(|summary| merged.merge(summary));
         if merged != self.merged {
             self.merged = merged;
+            self.calm_rounds = 0;
             self.version += 1;
         }
     }
@@ -351,7 +379,9 @@ impl Tree {
         let age_ms = self.aggregate(self.epoch + self.now).age.as_millis() as u64;
         let (epoch, version) = (self.config.epoch, self.version);
         if self.told == Some(version) {
-            self.send(parent, &TreeMessage::Still { epoch, version, age_ms });
+            if self.needs_repetition(&parent) {
+                self.send(parent, &TreeMessage::Still { epoch, version, age_ms });
+            }
             return;
         }
         let summary = self.merged.clone();
@@ -360,19 +390,33 @@ impl Tree {
         self.counters.reports_sent += 1;
     }
 
-    /// The root sends its children a new digest. Another node does so only if it gets none from its
-    /// parent.
+    /// The root sends its children a new digest. Another node does so if it gets none from its parent. It
+    /// repeats that of a steady parent in its own name, since a child takes only a new version.
     fn publish(&mut self) {
-        if self.is_connected(self.epoch + self.now) {
+        let is_connected = self.is_connected(self.epoch + self.now);
+        if is_connected && !self.has_steady_parent() {
             return;
         }
-        self.digest = None;
         self.digest_version += 1;
-        let digest = self.own_digest(self.now);
-        for child in self.children.reporting().collect::<Vec<_>>() {
+        let digest = if is_connected {
+            let of_parent = self.view(self.epoch + self.now);
+            Digest { root: self.me, epoch: self.config.epoch, version: self.digest_version, ..of_parent }
+        } else {
+            self.digest = None;
+            self.own_digest(self.now)
+        };
+        for child in self.children.reporting().filter(|it| self.needs_repetition(it)).collect::<Vec<_>>() {
             self.send(child, &TreeMessage::Digest(digest.clone()));
         }
         self.outbox.push_back(TreeOutput::View);
+    }
+
+    fn has_steady_parent(&self) -> bool {
+        self.parent.is_some_and(|parent| self.steady.contains(&parent))
+    }
+
+    fn needs_repetition(&self, peer: &NodeId) -> bool {
+        !self.steady.contains(peer) || self.calm_rounds < REPEATS || self.calm_rounds.is_multiple_of(REMINDER)
     }
 
     fn own_digest(&self, now: Duration) -> Digest {

@@ -1,8 +1,8 @@
 //! Adds up how well sync works on all devices of a space, for `cosync health --all` (NODE-33).
 //!
-//! The connected devices of a space form a tree ([`cs_shard::Tree`]). Once a minute, each device
-//! reports its numbers to its parent, together with those of the devices below it. The root sends
-//! the totals back. So a device sends one small message a minute, however many devices there are.
+//! The connected devices of a space form a tree ([`cs_shard::Tree`]). Each device measures once a
+//! minute. After a change it reports its numbers to its parent, together with those of the devices below it,
+//! and the root sends the totals back. An older node needs both each minute.
 //! The devices of one person form another tree, with the numbers of all their spaces.
 //!
 //! [`Place`] decides the parent of each device. Hubs come first, since the others reach them. A large
@@ -14,7 +14,7 @@ use std::time::Duration;
 use cs_identity::{NodeId, SpaceId};
 use cs_proto::api::{Indicator, Reply, SpaceHealth};
 use cs_proto::build;
-use cs_proto::wire::{ABILITY_HEALTH, Message};
+use cs_proto::wire::{ABILITY_HEALTH, ABILITY_TEAM, Message};
 use cs_shard::{Digest, Limits, Metric, Summary, Tree, TreeFault, TreeInput, TreeOutput};
 use cs_transport::wire::Lane;
 
@@ -195,6 +195,9 @@ impl HealthTotals {
             let gone: Vec<NodeId> =
                 tree.children().filter(|child| !place.children.contains_key(child)).collect();
             gone.into_iter().for_each(|child| tree.dismiss(now, child));
+            let is_steady =
+                |id: &NodeId| peers.get(id).is_some_and(|peer| peer.abilities & ABILITY_TEAM != 0);
+            tree.set_steady(devices.iter().copied().filter(is_steady).collect());
             tree.set_place(now, place.level, place.parent);
             place.children.iter().for_each(|(child, level)| tree.admit(now, *child, *level));
             self.send_reports(cx, peers, id);
