@@ -18,6 +18,7 @@ mod lan;
 mod line;
 mod mapping;
 mod matrix;
+mod monitoring;
 mod nat;
 mod observer;
 mod own_server;

@@ -182,30 +182,44 @@ async fn aside_if<T: Send + 'static>(is_large: bool, work: impl FnOnce() -> T + 
     }
 }
 
-/// Returns metrics in the format of
-/// [OpenMetrics](https://prometheus.io/docs/specs/om/open_metrics_spec/), version 1.
-async fn metrics(Extension(Caller { node, is_asked, .. }): Extension<Caller>) -> Response {
+/// Returns metrics in the text format of Prometheus. A client that accepts
+/// [OpenMetrics](https://prometheus.io/docs/specs/om/open_metrics_spec/) gets its version 1.
+async fn metrics(
+    Extension(Caller { node, is_asked, .. }): Extension<Caller>,
+    headers: HeaderMap,
+) -> Response {
     is_asked.store(true, Ordering::Relaxed);
-    let response = metrics_of(&node).await;
+    let response = metrics_of(&node, &headers).await;
     is_asked.store(false, Ordering::Relaxed);
     response
 }
 
-async fn metrics_of(node: &Handle) -> Response {
-    const KIND: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    match (node.ask(Request::Status).await, node.ask(Request::Health).await) {
-        (Ok(Reply::Status(status)), Ok(Reply::Health(health))) => {
-            ([(header::CONTENT_TYPE, KIND)], metrics::text(&status, &health)).into_response()
+async fn metrics_of(node: &Handle, headers: &HeaderMap) -> Response {
+    const OPEN: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    const CLASSIC: &str = "text/plain; version=0.0.4; charset=utf-8";
+    let accepted = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok()).unwrap_or_default();
+    match figures(node).await.map(|figures| metrics::text(&figures)) {
+        Ok(text) if accepted.contains("openmetrics") => {
+            ([(header::CONTENT_TYPE, OPEN)], text).into_response()
         }
-        (Err(problem), _) | (_, Err(problem)) => refusal(problem),
-        _ => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+        Ok(text) => ([(header::CONTENT_TYPE, CLASSIC)], metrics::classic(text)).into_response(),
+        Err(problem) => refusal(problem),
     }
+}
+
+async fn figures(node: &Handle) -> Result<metrics::Figures, Problem> {
+    let Reply::Status(status) = node.ask(Request::Status).await? else { return Err(strange()) };
+    let Reply::Health(health) = node.ask(Request::Health).await? else { return Err(strange()) };
+    let Reply::HealthOfAll { spaces } = node.ask(Request::HealthOfAll).await? else { return Err(strange()) };
+    let Reply::Net(net) = node.ask(Request::Net).await? else { return Err(strange()) };
+    Ok(metrics::Figures { status, health, totals: spaces, net: *net, relay: node.relay_counters() })
 }
 
 /// Serves `GET /metrics`, and nothing else, to everybody who connects. Runs until the task is
 /// dropped. A connection has one request, and a new one may replace the oldest.
 pub async fn serve_metrics(listener: TcpListener, node: Handle) {
-    let router = Router::new().route("/metrics", get(move || async move { metrics_of(&node).await }));
+    let router = Router::new()
+        .route("/metrics", get(move |headers: HeaderMap| async move { metrics_of(&node, &headers).await }));
     let (service, mut open, mut tasks) = (TowerToHyperService::new(router), Vec::new(), JoinSet::new());
     loop {
         while tasks.try_join_next().is_some() {}

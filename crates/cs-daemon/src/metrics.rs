@@ -1,14 +1,23 @@
-//! Metrics of the node in the format of OpenMetrics, for Prometheus.
+//! Metrics of the node, for Prometheus.
 
+use cs_proto::api::{DeviceHolding, Health, Indicator, Net, NetPath, Space, SpaceHealth, Status};
+use cs_transport::net::RelayCounters;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use cs_proto::api::{Health, Space, Status};
+type Labels = Vec<(&'static str, String)>;
 
-type Labels = [(&'static str, String); 1];
+/// What the metrics are made from.
+pub(crate) struct Figures {
+    pub(crate) status: Status,
+    pub(crate) health: Health,
+    pub(crate) totals: Vec<SpaceHealth>,
+    pub(crate) net: Net,
+    pub(crate) relay: RelayCounters,
+}
 
 /// A metric of each space: its name, its description, and the function that reads it.
 type OfSpace = (&'static str, &'static str, fn(&Space) -> u64);
@@ -30,44 +39,127 @@ const COUNTERS: [OfSpace; 2] = [
     ("sent_bytes", "File content sent since the node started", |space| space.bytes_sent),
 ];
 
-/// Returns all metrics. Spaces are identified by their IDs, since names may repeat.
-pub(crate) fn text(status: &Status, health: &Health) -> String {
-    let mut registry = Registry::with_prefix("cosync");
-    let label = |space: &Space| -> Labels { [("space", space.id.clone())] };
-    for (name, help, read) in GAUGES {
-        let family = Family::<Labels, Gauge>::default();
-        for space in &status.spaces {
-            family.get_or_create(&label(space)).set(number(read(space)));
-        }
-        registry.register(name, help, family);
-    }
-    for (name, help, read) in COUNTERS {
-        let family = Family::<Labels, Counter>::default();
-        for space in &status.spaces {
-            family.get_or_create(&label(space)).inc_by(read(space));
-        }
-        registry.register(name, help, family);
-    }
-    let names = Family::<[(&'static str, String); 2], Gauge>::default();
-    for space in &status.spaces {
-        names.get_or_create(&[("space", space.id.clone()), ("name", space.name.clone())]).set(1);
-    }
-    registry.register("space_names", "Name of each space on this device", names);
-    let (values, targets) = (Family::<Labels, Gauge>::default(), Family::<Labels, Gauge>::default());
-    for indicator in &health.indicators {
-        let label: Labels = [("name", indicator.name.clone())];
-        if let Some(value) = indicator.value {
-            values.get_or_create(&label).set(number(value));
-        }
-        targets.get_or_create(&label).set(number(indicator.target));
-    }
-    registry.register("indicator", "How well sync works here, as `cosync health` shows it", values);
-    registry.register("indicator_target", "Highest good value of an indicator", targets);
+/// A metric of each other device of a space. It is left out while it is not known.
+type OfDevice = (&'static str, &'static str, fn(&DeviceHolding) -> Option<u64>);
+
+const OF_DEVICES: [OfDevice; 5] = [
+    ("device_up", "Whether it is connected, also through others", |it| {
+        Some((it.connected || it.through_others).into())
+    }),
+    ("device_complete", "Whether it had everything that is known here", |it| Some(it.complete.into())),
+    ("device_needs_help", "Whether a person must act there", |it| {
+        Some((it.needs_help || it.holds_deletions).into())
+    }),
+    ("device_missing_files", "Files that it knows and does not have", |it| {
+        Some(it.known?.saturating_sub(it.files?))
+    }),
+    ("device_seen_timestamp_seconds", "When it was last connected", |it| Some(it.seen_unix_ms? / 1000)),
+];
+
+/// Returns all metrics in the format of OpenMetrics. Spaces and devices have their IDs, since names may repeat.
+pub(crate) fn text(figures: &Figures) -> String {
+    let mut metrics = Metrics(Registry::with_prefix("cosync"));
+    metrics.add_spaces(&figures.status.spaces);
+    metrics.add_health(&figures.health, &figures.totals);
+    metrics.add_network(&figures.net, &figures.relay);
     let mut text = String::new();
-    encode(&mut text, &registry).expect("writing to a string cannot fail");
+    encode(&mut text, &metrics.0).expect("writing to a string cannot fail");
     text
 }
 
-fn number(value: u64) -> i64 {
-    i64::try_from(value).unwrap_or(i64::MAX)
+/// Turns OpenMetrics into the text format of Prometheus, which describes a counter by the name of its samples.
+pub(crate) fn classic(text: String) -> String {
+    let counters = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
+    let heads = counters.flat_map(|name| [format!("# HELP {name}"), format!("# TYPE {name}")]);
+    heads.fold(text.clone(), |text, head| text.replace(&format!("\n{head} "), &format!("\n{head}_total ")))
+}
+
+struct Metrics(Registry);
+
+impl Metrics {
+    fn add_spaces(&mut self, spaces: &[Space]) {
+        let of = |space: &Space| vec![("space", space.id.clone())];
+        for (name, help, read) in GAUGES {
+            self.gauge(name, help, spaces.iter().map(|space| (of(space), read(space))));
+        }
+        for (name, help, read) in COUNTERS {
+            self.counter(name, help, spaces.iter().map(|space| (of(space), read(space))));
+        }
+        let names = spaces.iter().map(|space| ([of(space), vec![("name", space.name.clone())]].concat(), 1));
+        self.gauge("space_names", "Name of each space on this device", names);
+        let devices = spaces.iter().flat_map(|space| space.devices.iter().map(move |device| (space, device)));
+        for (name, help, read) in OF_DEVICES {
+            let values = devices.clone().filter_map(|(space, device)| {
+                let who =
+                    [("device", device.node.clone()), ("name", device.name.clone().unwrap_or_default())];
+                Some((of(space).into_iter().chain(who).collect(), read(device)?))
+            });
+            self.gauge(name, help, values);
+        }
+    }
+
+    fn add_health(&mut self, health: &Health, totals: &[SpaceHealth]) {
+        let named = |it: &Indicator| vec![("name", it.name.clone())];
+        let values = health.indicators.iter().filter_map(|it| Some((named(it), it.value?)));
+        self.gauge("indicator", "How well sync works here, as `cosync health` shows it", values);
+        let targets = health.indicators.iter().map(|it| (named(it), it.target));
+        self.gauge("indicator_target", "Highest good value of an indicator", targets);
+
+        let of = |total: &SpaceHealth| vec![("space", total.space.clone())];
+        self.gauge("team_devices", "All devices", totals.iter().map(|it| (of(it), it.devices)));
+        self.gauge(
+            "team_devices_counted",
+            "Devices in the totals",
+            totals.iter().map(|it| (of(it), it.covered)),
+        );
+        let all = totals
+            .iter()
+            .flat_map(|total| total.indicators.iter().map(move |it| ([of(total), named(it)].concat(), it)));
+        let values = all.clone().filter_map(|(labels, it)| Some((labels, it.value?)));
+        self.gauge("team_indicator", "How well sync works on all devices together", values);
+        let targets = all.map(|(labels, it)| (labels, it.target));
+        self.gauge("team_indicator_target", "Highest good value of a total", targets);
+    }
+
+    fn add_network(&mut self, net: &Net, relay: &RelayCounters) {
+        let is_relayed = |paths: &[NetPath]| paths.iter().any(|path| path.in_use && path.relay.is_some());
+        let relayed = net.sessions.iter().filter(|session| is_relayed(&session.paths)).count();
+        let sessions = [("direct", net.sessions.len() - relayed), ("relayed", relayed)];
+        let sessions = sessions.map(|(path, count)| (vec![("path", path.to_owned())], count as u64));
+        self.gauge("sessions", "Connections with other nodes", sessions);
+        let alone = |value: u64| [(Labels::new(), value)];
+        let hubs = net.hubs.iter().filter(|hub| hub.connected).count();
+        self.gauge("hubs_connected", "Hubs of this device that are connected", alone(hubs as u64));
+        self.gauge(
+            "relay_allocations",
+            "Addresses that others hold on this relay",
+            alone(relay.allocations as u64),
+        );
+        self.counter(
+            "relayed_bytes",
+            "Bytes relayed for others since the node started",
+            alone(relay.relayed_bytes),
+        );
+        self.counter(
+            "relay_dropped_datagrams",
+            "Datagrams above the rate of this relay",
+            alone(relay.too_fast),
+        );
+    }
+
+    fn gauge(&mut self, name: &str, help: &str, values: impl IntoIterator<Item = (Labels, u64)>) {
+        let family = Family::<Labels, Gauge>::default();
+        for (labels, value) in values {
+            family.get_or_create(&labels).set(i64::try_from(value).unwrap_or(i64::MAX));
+        }
+        self.0.register(name, help, family);
+    }
+
+    fn counter(&mut self, name: &str, help: &str, values: impl IntoIterator<Item = (Labels, u64)>) {
+        let family = Family::<Labels, Counter>::default();
+        for (labels, value) in values {
+            family.get_or_create(&labels).inc_by(value);
+        }
+        self.0.register(name, help, family);
+    }
 }

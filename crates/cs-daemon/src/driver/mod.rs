@@ -106,6 +106,7 @@ pub struct Handle {
     asked: mpsc::Sender<Asked>,
     is_stop_asked: watch::Sender<bool>,
     interim: InterimAnswers,
+    relay_counters: watch::Receiver<net::RelayCounters>,
     id: NodeId,
 }
 
@@ -114,6 +115,11 @@ impl Handle {
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.id
+    }
+
+    /// Returns the counts of the relay at the last [`Request::Net`].
+    pub(crate) fn relay_counters(&self) -> net::RelayCounters {
+        *self.relay_counters.borrow()
     }
 
     /// Sends a request to the node and waits for its answer.
@@ -193,6 +199,7 @@ pub struct Driver {
     sending: Rates,
     compression: compression::Compression,
     interim: Interim,
+    relay_counters: watch::Sender<net::RelayCounters>,
     lookout: lookout::Lookout,
     /// When the core next gets the time of the wall clock.
     wall_clock_at: Instant,

@@ -23,6 +23,7 @@ impl Driver {
         }
         if matches!(call, Call::Request(Request::Net | Request::Health | Request::Doctor { .. })) {
             self.look_at_network();
+            self.relay_counters.send_replace(self.endpoint.relay_counters().unwrap_or_default());
             let finding = |errors| send_errors::finding(errors, !self.sessions.is_empty());
             self.core.set_socket_findings(self.endpoint.send_errors().iter().map(finding).collect());
         }

@@ -144,6 +144,7 @@ pub(super) struct Parts {
     events: Events,
     asked: mpsc::Receiver<Asked>,
     interim: Interim,
+    relay_counters: watch::Sender<cs_transport::net::RelayCounters>,
 }
 
 impl Parts {
@@ -156,9 +157,15 @@ impl Parts {
             sockets::bind(secret, &options, first_port).await.map_err(StartError::Bind)?;
         let ((sender, asked), interim) = (mpsc::channel(REQUESTS), Interim::default());
         let is_stop_asked = watch::Sender::new(false);
-        let handle =
-            Handle { asked: sender, interim: interim.answers(), is_stop_asked, id: secret.node_id() };
-        Ok((Self { options, endpoint, events, asked, interim }, handle))
+        let relay_counters = watch::Sender::default();
+        let handle = Handle {
+            asked: sender,
+            relay_counters: relay_counters.subscribe(),
+            interim: interim.answers(),
+            is_stop_asked,
+            id: secret.node_id(),
+        };
+        Ok((Self { options, endpoint, events, asked, interim, relay_counters }, handle))
     }
 
     /// Starts the clock, asks the router for a port, and returns the settings of the core.
@@ -176,7 +183,7 @@ impl Parts {
         (folders, news): (Folders, Received),
         log: Box<dyn FnMut(&Event) + Send>,
     ) -> Driver {
-        let Self { options, endpoint, events, asked, interim } = self;
+        let Self { options, endpoint, events, asked, interim, relay_counters } = self;
         core.set_name(&crate::system::host_name());
         core.set_utc_offset(utc_offset_s());
         core.set_on_lan(options.lan);
@@ -210,6 +217,7 @@ impl Parts {
             sending: Rates::default(),
             compression: Default::default(),
             interim,
+            relay_counters,
             lookout: Default::default(),
             wall_clock_at: Instant::now() + super::WALL_CLOCK_INTERVAL,
             lan,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_identity::SpaceId;
+use cs_identity::{NodeId, SpaceId};
 use cs_proto::api::{
     self, Condition, ConditionKind as Kind, Conditions, Finding, Indicator, Level, PathProblem, Severity,
     Subject,
@@ -127,6 +127,11 @@ pub(crate) fn indicator(node: &Node) -> Indicator {
     build!(Indicator { name: "needs-you".to_owned(), text, value: Some(count), is_met: count == 0 })
 }
 
+/// Whether a line of the log is about a condition of the device that affects all its spaces.
+pub(crate) fn is_for_managers(line: &str) -> bool {
+    [Kind::StateDiskFull, Kind::KeyCopied].iter().any(|kind| line.ends_with(kind.summary()))
+}
+
 /// Logs the kinds that have begun or ended. Managers may read the log, so it gets no names of files.
 pub(crate) fn log(node: &mut Node) {
     let key = |it: Condition| (it.space.and_then(|id| id.parse().ok()), it.kind);
@@ -135,4 +140,13 @@ pub(crate) fn log(node: &mut Node) {
         node.cx.event(Event::Condition { space, kind, is_over: !present.contains(&(space, kind)) });
     }
     node.logged = present;
+}
+
+impl Node {
+    /// Brings the log up to date before a member reads it.
+    pub(super) fn log_conditions_for(&mut self, asker: &NodeId) {
+        if self.discovery.wanted().contains(asker) {
+            log(self);
+        }
+    }
 }

@@ -303,6 +303,9 @@ impl Node {
                 Ok(())
             }
             Frame::Inquiry { space, what } => {
+                if matches!(what, cs_proto::wire::Inquiry::Ask { .. }) {
+                    self.log_conditions_for(&peer);
+                }
                 self.gatherings.on_inquiry(&mut self.cx, &self.spaces, peer, space_of(space), what);
                 Ok(())
             }
@@ -362,6 +365,7 @@ impl Node {
                 }
             }
             Message::AskLogs { space, since_ms, severity } => {
+                self.log_conditions_for(&peer);
                 logs::on_ask_logs(&mut self.cx, &self.spaces, peer, space_of(space), (since_ms, severity));
             }
             Message::Logs { space, lines } => {

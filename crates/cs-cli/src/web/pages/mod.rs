@@ -8,6 +8,7 @@ mod devices;
 mod files;
 mod health;
 pub(super) mod invitations;
+mod map;
 pub(super) mod merging;
 mod network;
 mod notices;

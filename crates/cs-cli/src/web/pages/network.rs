@@ -5,10 +5,12 @@ use maud::{Markup, html};
 
 use crate::text::words;
 use crate::web::Shared;
-use crate::web::pages::health;
+use crate::web::pages::{health, map};
 
 pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     let Reply::Net(net) = node.ask(Request::Net).await? else { return Ok(html! {}) };
+    let Reply::Status(status) = node.ask(Request::Status).await? else { return Ok(html! {}) };
+    let map = map::drawn(&net, status.spaces.iter().flat_map(|space| &space.devices));
     let Net { reachable, addresses, sessions, relays, hubs, role, .. } = *net;
     Ok(html! {
         h1 { "Network" }
@@ -20,6 +22,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
         @if role != "member" {
             p { "This device is a hub: it helps others to connect, and relays if there is no direct path." }
         }
+        (map)
         h2 { "Connections" }
         table.card {
             tr { th { "Device" } th { "Path" } th.number { "Round trip" } th.number.wide { "Lost" } }

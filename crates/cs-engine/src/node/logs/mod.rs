@@ -25,6 +25,7 @@ use crate::base::context::Context;
 use crate::base::event::Severity;
 use crate::base::journal::Line;
 use crate::base::ports::CommandId;
+use crate::node::conditions;
 use crate::node::logs::inquiries::Inquiries;
 use crate::node::peers::Peers;
 use crate::node::people::trust;
@@ -291,8 +292,9 @@ fn lines_for(
     let lines = cx.journal.since(since_ms, Severity::numbered(severity));
     let noted =
         |line: &Line| Noted { unix_ms: line.unix_ms, severity: line.severity as u8, text: line.text.clone() };
-    let mut lines: Vec<Noted> =
-        lines.filter(|line| is_own || line.space == Some(space.id)).map(noted).collect();
+    let is_for_managers =
+        |line: &Line| line.space.map_or_else(|| conditions::is_for_managers(&line.text), |id| id == space.id);
+    let mut lines: Vec<Noted> = lines.filter(|line| is_own || is_for_managers(line)).map(noted).collect();
     Some(lines.split_off(lines.len().saturating_sub(most)))
 }
 
