@@ -192,3 +192,34 @@ fn the_configuration_of_a_server_reaches_a_device_that_only_joined_and_so_does_i
     server.run("cosync down && cosync config unset relays && cosync up --detach");
     ann.until(&uses_spare, "0");
 }
+
+/// NODE-151.
+#[test]
+fn a_private_server_admits_by_invitation_and_serves_a_stranger_only_once_it_is_public() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let rented = internet.public("server", 1);
+    let server = Shell::new(&lab, "server", &rented);
+    let homes = ["lead", "ann", "stranger"].map(|name| (name, internet.home(Kind::Port, 1).unwrap()));
+    let [lead, ann, stranger] = homes.each_ref().map(|(name, home)| Shell::new(&lab, name, &home.hosts()[0]));
+    let served = server.run("cosync serve --room 1G --detach --private");
+    assert!(served.contains("serves only attached devices"), "{served}");
+    lead.run("mkdir notes && cosync share notes --detach");
+    lead.run(&format!("cosync attach {}", invitation_in(&served).unwrap()));
+    ann.run(&format!("cosync join {} notes --detach", invitation_in(&lead.run("cosync invite")).unwrap()));
+    ann.until("cosync net --json", "\"allocated\"");
+
+    let find = format!("cosync dht find {}", lead.run("cosync id").trim());
+    let address = homes[0].1.outer().unwrap().to_string();
+    ann.until(&find, &address);
+    let id = server.run("cosync id");
+    let up = format!("cosync up --detach --bootstrap {}@{}:4040", id.trim(), rented.v4()[0]);
+    stranger.run(&up);
+    stranger.until("cosync net --json", "\"refused\"");
+    let found = stranger.run(&format!("{find} || true"));
+    assert!(!found.contains(&address), "{found}");
+
+    assert!(server.run("cosync serve --room 1G --public").contains("serves anybody"));
+    stranger.run(&format!("cosync down && {up}"));
+    stranger.until("cosync net --json", "\"allocated\"");
+    stranger.until(&find, &address);
+}

@@ -45,7 +45,8 @@ pub(crate) async fn serve(client: &Client, mut serve: Serve) -> Result<(), Probl
         place: serve.terms.place,
         hold_s: serve.terms.hold,
         new_line: serve.new_line,
-        host: serve.host
+        host: serve.host,
+        is_private: (serve.private || serve.public).then_some(serve.private)
     });
     serving::with_node(
         client,
@@ -112,9 +113,14 @@ fn instructions(served: &ServerLine, query: &ServeQuery, line: &cs_client::Node)
             )
         }
     };
+    let whom = if served.is_private {
+        "As a hub, it serves only attached devices and the members of its spaces."
+    } else {
+        "As a hub, it serves anybody who knows its address. `--private` limits that to your spaces."
+    };
     let until = if line.is_embedded() { "It runs until Ctrl-C. After that, " } else { "" };
     format!(
-        "This machine is a hub, a bootstrap node and a keeper, with {} for all spaces together.{}\n\
+        "This machine is a hub, a bootstrap node and a keeper, with {} for all spaces together.{}\n{whom}\n\
          {until}`cosync service install --system` starts it with the machine.\n\n\
          Open these ports in its firewall or router:\n\n{ports}\n{warning}\
          Run the command below on your device. Keep its token secret: it lets any device store spaces here.\n\n  \

@@ -612,8 +612,10 @@ impl Driver {
                 _ => {}
             }
         }
-        if let Some(members) = self.core.take_served() {
-            self.endpoint.relay_for(members);
+        match self.core.take_served() {
+            Some(_) if self.core.serves_all() => self.endpoint.relay_for_all(),
+            Some(members) => self.endpoint.relay_for(members),
+            None => {}
         }
         if let Some(hubs) = self.core.take_hub_hosts() {
             self.names.set_hubs(hubs);

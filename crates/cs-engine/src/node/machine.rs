@@ -237,6 +237,12 @@ impl<D: Disk> NodeCore<D> {
         self.node.take_served()
     }
 
+    /// Whether the transport may relay for every node, whatever [`Self::take_served`] returns.
+    #[must_use]
+    pub fn serves_all(&self) -> bool {
+        self.node.serves_all()
+    }
+
     /// Sets how to open a vault, the storage that this node uses as a keeper of a space. `open`
     /// gets the space, a directory or `None` for the default one, and the room in bytes. Without
     /// this call the node stores nothing for others.

@@ -278,6 +278,7 @@ impl Node {
                 self.traffic.note_received(session, bytes);
                 return self.on_message(session, peer, bytes);
             }
+            Input::RpcRequest { from, .. } if self.serving.shuts_out(&from) => {}
             Input::RpcRequest { from, addr, bytes, token } if public_hubs::is_for_hubs(bytes) => {
                 self.discovery.on_hub_request(&mut self.cx, (from, addr), bytes, token);
             }

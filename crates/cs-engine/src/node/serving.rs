@@ -32,7 +32,9 @@ pub(crate) struct Serving {
     is_willing: bool,
     /// The members that it serves.
     members: BTreeSet<NodeId>,
-    /// Whether `members` has changed since the transport last got it.
+    /// The only nodes that a private server serves.
+    own: Option<BTreeSet<NodeId>>,
+    /// Whether `members` or `own` has changed since the transport last got it.
     is_new: bool,
     is_on_battery: bool,
     /// Since when the conditions hold.
@@ -48,12 +50,21 @@ impl Node {
     }
 
     pub(crate) fn take_served(&mut self) -> Option<BTreeSet<NodeId>> {
-        std::mem::take(&mut self.serving.is_new).then(|| self.serving.members.clone())
+        std::mem::take(&mut self.serving.is_new)
+            .then(|| self.serving.own.as_ref().unwrap_or(&self.serving.members).clone())
+    }
+
+    pub(crate) fn serves_all(&self) -> bool {
+        self.discovery.serves && self.serving.own.is_none()
     }
 
     /// Starts or stops serving members, depending on the present conditions. Sends a new hello to
     /// every member for whom this changes.
     pub(crate) fn mind_role(&mut self) {
+        let owners = self.introductions.server_side.private_owners().filter(|_| self.discovery.serves);
+        let own = owners.map(|owners| &owners | self.discovery.wanted());
+        self.serving.is_new |= own != self.serving.own;
+        self.serving.own = own;
         let is_reached = self.network.is_reached().unwrap_or(!self.discovery.hubs.hidden);
         let is_large = self.has_large_space();
         let is_weak = is_large && self.cx.sending.all.is_some_and(|rate| rate < STRONG);
@@ -120,6 +131,11 @@ impl Serving {
     /// Whether a peer may use this node as its hub.
     pub(crate) fn serves(&self, discovery: &Discovery, peer: &NodeId) -> bool {
         discovery.serves || self.members.contains(peer)
+    }
+
+    /// Whether this is a private server, and the peer is not one of its nodes (NODE-151).
+    pub(crate) fn shuts_out(&self, peer: &NodeId) -> bool {
+        self.own.as_ref().is_some_and(|own| !own.contains(peer))
     }
 
     /// Returns the role of this node, as `net` shows it.

@@ -143,6 +143,9 @@ pub struct ServeQuery {
     /// `None` changes nothing.
     #[serde(default)]
     pub host: Option<String>,
+    /// Whether it serves only its owners and the members of its spaces. `None` changes nothing.
+    #[serde(default)]
+    pub is_private: Option<bool>,
 }
 
 /// How devices attach to this server.
@@ -155,6 +158,9 @@ pub struct ServerLine {
     pub addresses: Vec<String>,
     /// Whether one of them is public.
     pub is_public: bool,
+    /// As [`ServeQuery::is_private`].
+    #[serde(default)]
+    pub is_private: bool,
 }
 
 /// The fields of [`Call::Attach`](super::Call::Attach).

@@ -585,6 +585,11 @@ impl Endpoint {
         }
     }
 
+    /// Undoes [`Self::relay_for`]: the relay serves every node.
+    pub fn relay_for_all(&self) {
+        self.shared().relay.iter().for_each(|relay| relay.serve_all());
+    }
+
     /// Returns the addresses at which the relay accepts TCP connections, with the bound ports.
     #[must_use]
     pub fn relay_tcp_addrs(&self) -> Vec<SocketAddr> {

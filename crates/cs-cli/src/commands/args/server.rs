@@ -39,6 +39,12 @@ pub(crate) struct Serve {
     /// Host name of this machine. Devices follow it when the address changes
     #[arg(long, value_name = "NAME")]
     pub(crate) host: Option<String>,
+    /// Relay and look up addresses only for attached devices, and for the members of the spaces that are kept here
+    #[arg(long)]
+    pub(crate) private: bool,
+    /// Undo `--private`
+    #[arg(long, conflicts_with = "private")]
+    pub(crate) public: bool,
     #[command(flatten)]
     pub(crate) wait: Wait,
     #[command(flatten)]

@@ -232,6 +232,7 @@ pub(crate) fn on_message(node: &mut Node, from: NodeId, what: Introducing) {
         Introducing::Attach(proof) => {
             let answer = introductions.server_side.on_attach(cx, from, &peer.exporter, &proof);
             send(cx, peer, answer);
+            node.mind_role();
         }
         Introducing::Attached { name, room } => {
             let Some(command) = introductions.servers.on_accepted(cx, from, &name) else { return };
@@ -300,7 +301,9 @@ pub(crate) fn call(node: &mut Node, id: CommandId, call: Call) -> Option<Result<
     Some(match call {
         Call::Internet(query) => introductions.internet.answer(cx, spaces, &query).map(Response::Internet),
         Call::Serve(query) => {
-            introductions.server_side.serve(cx, spaces, &discovery.addrs, query).map(Response::ServerLine)
+            let line = introductions.server_side.serve(cx, spaces, &discovery.addrs, query);
+            node.mind_role();
+            line.map(Response::ServerLine)
         }
         Call::Attach(query) => {
             let begun = introductions.servers.attach(cx, id, &query);

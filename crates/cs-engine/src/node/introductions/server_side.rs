@@ -1,6 +1,7 @@
 //! This machine as a server: it keeps the spaces that its *owners* offer. These are the devices
 //! that have shown its line (NODE-91).
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use cs_identity::{NodeId, SpaceId};
@@ -50,6 +51,8 @@ struct Terms {
     hold_s: Option<u64>,
     #[n(6)]
     host: Option<String>,
+    #[n(7)]
+    is_private: Option<bool>,
 }
 
 impl ServerSide {
@@ -86,6 +89,7 @@ impl ServerSide {
         (terms.dir, terms.place) = (query.dir.or(terms.dir.take()), query.place.or(terms.place.take()));
         terms.hold_s = hold_s.or(terms.hold_s);
         terms.host = query.host.or(terms.host.take()).filter(|host| !host.is_empty());
+        terms.is_private = query.is_private.or(terms.is_private);
         terms.room = query.room;
         terms.save(cx);
         self.room.set_limit(query.room);
@@ -99,7 +103,14 @@ impl ServerSide {
             TicketWith::from(Ticket { inviter: cx.me, secret: terms.secret, addrs, bootstrap: Vec::new() });
         line.is_server = true;
         line.hosts.extend(terms.host.clone().map(|host| (cx.me, host)));
-        Ok(build!(ServerLine { line: line.to_string(), addresses, is_public }))
+        let is_private = terms.is_private == Some(true);
+        Ok(build!(ServerLine { line: line.to_string(), addresses, is_public, is_private }))
+    }
+
+    /// Returns the owners, if this server is limited to them and to the members of its spaces.
+    pub(crate) fn private_owners(&self) -> Option<BTreeSet<NodeId>> {
+        let terms = self.terms.as_ref().filter(|terms| terms.is_private == Some(true))?;
+        Some(terms.owners.iter().filter_map(|owner| NodeId::from_bytes(&owner.0).ok()).collect())
     }
 
     /// Makes a peer an owner if it proves that it has the line. Returns the answer.

@@ -192,6 +192,10 @@ impl RelayService {
         self.server().serve_only(nodes);
     }
 
+    pub(crate) fn serve_all(&self) {
+        self.server().serve_all();
+    }
+
     pub(crate) fn counters(&self) -> ServerCounters {
         self.server().counters()
     }

@@ -233,6 +233,11 @@ impl Server {
         self.accounts.only = Some(nodes);
     }
 
+    /// Undoes [`Self::serve_only`].
+    pub(crate) fn serve_all(&mut self) {
+        self.accounts.only = None;
+    }
+
     /// Returns whether any user may allocate.
     #[must_use]
     pub fn serves_anybody(&self) -> bool {
