@@ -270,12 +270,15 @@ fn a_device_whose_router_maps_a_port_is_reached_from_behind_another_router() {
     let mapped = until(LIMIT, || {
         let net = net(&homes.nodes[0])?;
         let mapping = net.port_mapping?;
-        (mapping.state == "mapped" && net.reachable).then_some(mapping)
+        (mapping.state == "mapped").then_some(mapping)
     });
     let mapping = mapped.unwrap_or_else(|| panic!("not mapped: {:?}", net(&homes.nodes[0])));
     let outer = homes.homes[0].outer().expect("it has IPv4").to_string();
     assert!(mapping.external.as_ref().is_some_and(|external| external.starts_with(&outer)), "{mapping:?}");
     homes.sync_directly(&lab);
+    // NODE-152: the router's word is not enough, since the device may have a firewall.
+    let reached = until(LIMIT, || net(&homes.nodes[0]).filter(|net| net.reachable));
+    assert!(reached.is_some(), "{:?}", net(&homes.nodes[0]));
 }
 
 #[test]

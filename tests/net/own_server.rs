@@ -223,3 +223,23 @@ fn a_private_server_admits_by_invitation_and_serves_a_stranger_only_once_it_is_p
     stranger.until("cosync net --json", "\"allocated\"");
     stranger.until(&find, &address);
 }
+
+/// NODE-152.
+#[test]
+fn a_member_with_a_public_address_is_a_hub_only_without_a_firewall_and_keeps_the_server() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let hosts = ["server", "open", "walled"].map(|name| (name, internet.public(name, 1)));
+    let [server, open, walled] = hosts.each_ref().map(|(name, host)| Shell::new(&lab, name, host));
+    let chain = "add table inet f; add chain inet f in { type filter hook input priority 0; }";
+    walled.run(&format!("nft '{chain}; add rule inet f in iif != lo ct state new meta l4proto udp drop'"));
+    let served = server.run("cosync serve --room 1G --detach");
+    open.run("mkdir notes && cosync share notes --detach");
+    open.run(&format!("cosync attach {} --hub-only", invitation_in(&served).unwrap()));
+    walled.run(&format!("cosync join {} notes --detach", invitation_in(&open.run("cosync invite")).unwrap()));
+
+    open.until("cosync net --json", "\"role\":\"hub-for-members\"");
+    open.until("cosync net --json | grep -o '\"hubs\":[^]]*'", server.run("cosync id").trim());
+    walled.until("cosync net --json", "\"filtering\":\"address-and-port-dependent\"");
+    let net = walled.run("cosync net --json");
+    assert!(net.contains("\"reachable\":false") && net.contains("\"role\":\"member\""), "{net}");
+}

@@ -512,11 +512,14 @@ impl Driver {
 
     fn on_event(&mut self, event: net::Event) {
         match event {
-            net::Event::Up { session, peer, addr, exporter, .. } => {
+            net::Event::Up { session, peer, addr, exporter, dialled } => {
                 let number = self.number();
                 self.sessions.insert(number, (session, peer));
                 self.numbers.insert(session, number);
                 self.input(Input::SessionUp { session: number, peer, addr, exporter });
+                if dialled.is_none() && self.is_visit(session, addr) {
+                    self.core.handle_visit(self.clock.now());
+                }
             }
             net::Event::Message { session, bytes, .. } => {
                 let Some(number) = self.numbers.get(&session).copied() else { return };
@@ -562,6 +565,15 @@ impl Driver {
             }
             _ => {}
         }
+    }
+
+    /// Whether a session that this node did not dial shows that the internet can reach it.
+    fn is_visit(&self, session: net::SessionId, from: std::net::SocketAddr) -> bool {
+        let is_unaided = |path: &net::PathReport| matches!(path.how, net::How::Accepted | net::How::Mapped);
+        from.is_ipv4()
+            && cs_transport::mapping::is_global(from.ip())
+            && (!self.router.is_between() || !self.router.mapped().is_empty())
+            && self.endpoint.paths(session).first().is_some_and(is_unaided)
     }
 
     fn on_router(&mut self) {

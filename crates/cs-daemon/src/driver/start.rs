@@ -173,7 +173,8 @@ impl Parts {
         let (clock, addrs) = (Monotonic::start(), self.endpoint.reachable_addrs());
         let bound = if self.options.no_port_mapping { Vec::new() } else { self.endpoint.local_addrs() };
         let router = Router::of(&addrs, &bound);
-        (config_of(&self.options, addrs, router.is_between(), recovery), clock, router)
+        let is_hidden = !addrs.iter().all(|addr| addr.ip().is_loopback());
+        (config_of(&self.options, addrs, is_hidden, recovery), clock, router)
     }
 
     pub(super) fn into_driver(

@@ -37,12 +37,19 @@ impl Network {
         self.paths.get(&session)?.iter().find(|path| path.in_use).map(|path| path.rtt)
     }
 
-    /// Whether strangers can reach this node. `None` while that is not known.
-    pub(crate) fn is_reached(&self) -> Option<bool> {
-        let is_reached = self.nat.mapping == NatMapping::Public || self.mapped().is_some();
-        // An open NAT is not enough: it admits strangers only while a session with a hub keeps the
-        // NAT's mapping alive.
-        (is_reached || self.nat.mapping != NatMapping::Unknown).then_some(is_reached)
+    /// Whether strangers can reach this node (NODE-152). `None` while that is not known. A firewall may be in
+    /// front of any address. So a session must have come in (`is_visited`), or the test datagram of a relay.
+    pub(crate) fn is_reached(&self, is_visited: bool) -> Option<bool> {
+        use NatFiltering::{AddressAndPortDependent, EndpointIndependent, PortIndependent};
+        let is_shown = is_visited || matches!(self.nat.filtering, PortIndependent | EndpointIndependent);
+        match self.nat.mapping {
+            _ if self.mapped().is_some() => Some(is_shown),
+            NatMapping::Public => Some(is_shown && self.nat.filtering != AddressAndPortDependent),
+            NatMapping::Unknown => is_visited.then_some(true),
+            // An open NAT is not enough: it admits strangers only while a session with a hub keeps the
+            // NAT's mapping alive.
+            _ => Some(false),
+        }
     }
 
     /// Whether the NAT admits packets from any sender, while this node keeps the mapping alive.

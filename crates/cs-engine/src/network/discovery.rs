@@ -13,6 +13,7 @@ use std::time::Duration;
 use cs_dht::{Contact, Dht, LookupId, Mode};
 use cs_identity::NodeId;
 use cs_transport::mapping::is_global;
+use cs_transport::net::NatMapping;
 
 use crate::base::config::Config;
 use crate::base::connectivity::Network;
@@ -26,6 +27,7 @@ use crate::network::hubs::{self, Hubs};
 use crate::network::naming::{NETWORK, Naming};
 use crate::network::public_hubs::PublicHubs;
 use crate::network::redialling::{Attempts, Budget};
+use crate::network::visits::Visits;
 
 /// A new member of a space is sought only after this time. It dials all members itself.
 const NEWCOMER_WAIT: Duration = Duration::from_secs(5);
@@ -111,6 +113,7 @@ pub(crate) struct Discovery {
     /// Whether all absent peers are about to be dialled again. The node takes this flag.
     pub(crate) is_back: bool,
     pub(super) budget: Budget,
+    visits: Visits,
 }
 
 impl Discovery {
@@ -118,7 +121,8 @@ impl Discovery {
         let Config { addrs: listen, bootstrap, is_bootstrap, is_hub, relays, is_hidden, .. } = config;
         let serves = is_bootstrap || is_hub;
         let naming = Naming::new(cx.now, &bootstrap, hubs::nodes_among(&relays), is_bootstrap);
-        let hubs = Hubs::new(&[], relays, is_hidden && !serves);
+        let mut hubs = Hubs::new(&[], relays, is_hidden && !serves);
+        hubs.keeps_named = !serves;
         let mut config = cs_dht::Config::new(cx.unix_ms());
         config.mode = if hubs.hidden { Mode::Client } else { Mode::Server };
         let authorities = bootstrap.iter().map(|c| c.id).chain(is_bootstrap.then_some(cx.me));
@@ -152,6 +156,7 @@ impl Discovery {
             mapped: None,
             naming,
             lookups: BTreeMap::new(),
+            visits: Visits::load(cx, if is_hidden { &[] } else { &listen }),
             addrs: listen,
             roles: roles.iter().filter(|(has, _)| *has).map(|(_, role)| role).sum(),
             points: BTreeSet::new(),
@@ -187,7 +192,10 @@ impl Discovery {
             self.mapped = mapped;
             self.announce_soon(cx.now);
         }
-        let Some(is_reached) = network.is_reached() else { return };
+        // Without a public address, "no NAT" means that all nodes are on this machine.
+        let is_local = network.nat.mapping == NatMapping::Public
+            && self.addrs.iter().all(|addr| !is_global(addr.ip()) || addr.is_ipv6());
+        let Some(is_reached) = network.is_reached(is_local || self.visits.cover(&self.addrs)) else { return };
         let hidden = !is_reached && !self.serves;
         if hidden != self.hubs.hidden {
             self.hubs.hidden = hidden;
@@ -196,6 +204,12 @@ impl Discovery {
             self.announce_soon(cx.now);
             self.seek_hubs(cx);
         }
+    }
+
+    /// Notes that a session has come in from the internet without help.
+    pub(crate) fn visited(&mut self, cx: &mut Context, network: &Network) {
+        self.visits.note(cx, &self.addrs);
+        self.on_network(cx, network);
     }
 
     /// Handles a change of the network, or the end of the machine's sleep. Joins the DHT again and

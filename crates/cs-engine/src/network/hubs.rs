@@ -73,6 +73,8 @@ pub(crate) struct Hubs {
     relays: Vec<Relay>,
     /// Whether strangers cannot reach this node, as far as it knows.
     pub(crate) hidden: bool,
+    /// Whether it keeps the hubs of its spaces although strangers can reach it.
+    pub(super) keeps_named: bool,
     /// The hubs that a large space gives this node. `None` if it has no such space.
     pub(super) share: Option<Vec<NodeId>>,
 }
@@ -201,10 +203,12 @@ impl Hubs {
         &self.known
     }
 
-    /// Returns the hubs with which this node keeps sessions: its *homes*. There are none while
-    /// strangers can reach this node.
+    /// Returns the hubs with which this node keeps sessions: its *homes*. While strangers can reach it,
+    /// these are only hubs that its spaces name.
     pub(crate) fn homes(&self) -> impl Iterator<Item = &Contact> {
-        if self.hidden { self.best() } else { Vec::new() }.into_iter()
+        let keeps_named = self.keeps_named && !self.may_search;
+        let best = if self.hidden || keeps_named { self.best() } else { Vec::new() };
+        best.into_iter().filter(|hub| self.hidden || self.is_named(&hub.id))
     }
 
     /// Returns the relays to use, the best first: those of the user, then hubs over UDP, then hubs
@@ -267,7 +271,7 @@ impl Hubs {
         via
     }
 
-    /// Returns the extension that names the hubs of this node. `None` if strangers can reach it.
+    /// Returns the extension that names the hubs of this node. `None` if it has none.
     pub(crate) fn extension(&self, connected: &BTreeSet<NodeId>) -> Option<Vec<u8>> {
         let hubs = self.homes().filter(|hub| connected.contains(&hub.id));
         let hubs: Vec<(ByteArray<32>, Vec<SocketAddr>)> = hubs

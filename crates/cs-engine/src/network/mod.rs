@@ -23,3 +23,4 @@ pub(crate) mod public_hubs;
 mod redialling;
 pub(crate) mod relays;
 pub(crate) mod reporting;
+mod visits;

@@ -117,6 +117,16 @@ impl<D: Disk> NodeCore<D> {
         self.node.introductions.set_internet(self.node.cx.now, is_available);
     }
 
+    /// Handles a session that came in from another network, at a public or mapped IPv4 address of this node,
+    /// without a dial of this node or the help of a hub. It shows that no firewall is in the way.
+    pub fn handle_visit(&mut self, now: Duration) {
+        let node = &mut self.node;
+        node.cx.now = node.cx.now.max(now);
+        node.discovery.visited(&mut node.cx, &node.network);
+        node.mind_role();
+        node.after();
+    }
+
     /// Handles a host name that now resolves to other addresses.
     pub fn handle_moved(&mut self, now: Duration, moved: Moved) {
         self.node.handle_moved(now, moved);

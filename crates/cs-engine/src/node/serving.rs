@@ -65,7 +65,7 @@ impl Node {
         let own = owners.map(|owners| &owners | self.discovery.wanted());
         self.serving.is_new |= own != self.serving.own;
         self.serving.own = own;
-        let is_reached = self.network.is_reached().unwrap_or(!self.discovery.hubs.hidden);
+        let is_reached = !self.discovery.hubs.hidden;
         let is_large = self.has_large_space();
         let is_weak = is_large && self.cx.sending.all.is_some_and(|rate| rate < STRONG);
         let has_room = self.serving.is_willing && !self.limits.is_metered && !self.serving.is_on_battery;

@@ -35,6 +35,7 @@ use super::report::{NatFiltering, NatMapping, RelayTransport};
 use super::routes::is_route;
 use super::stun::{observe, reflected};
 use super::system::receive;
+use crate::mapping::is_global;
 use crate::punch::judge_ports;
 use crate::stun::{Behaviour, Discovery, DiscoveryOutput, Message, binding_request, read_binding_answer};
 use crate::wire::NatHint;
@@ -123,7 +124,9 @@ pub(crate) async fn look(shared: &Shared, stun: &[SocketAddr]) -> Outside {
 /// Tests the filter of the NAT, after a relay has given an address.
 pub(crate) async fn find_out(shared: Arc<Shared>, server: SocketAddr) {
     let own = own(&shared);
-    let fresh = |reflector: &Reflector| !own.contains(&reflector.mapped.ip());
+    // A public address may have a firewall, which filters as a NAT does.
+    let is_public = |ip: IpAddr| ip.is_ipv4() && is_global(ip);
+    let fresh = |it: &Reflector| is_public(it.mapped.ip()) || !own.contains(&it.mapped.ip());
     let reflectors = shared.allocations.reflectors(&shared).into_iter().filter(fresh);
     // This must come first, because a datagram to the relayed address would open the NAT for it.
     let tests = join_all(reflectors.map(|reflector| test_filter(&shared, reflector))).await;
