@@ -85,7 +85,15 @@ fn census() -> Steps {
     let step = |what| later(Frame::Census { space: space(), what });
     let root = Census::Root(Some(Key32(*node(MEMBER).as_bytes())));
     let below = Census::Below(Roll::default());
-    vec![vec![GROW], step(below), vec![WAIT, 11], step(Census::Left), step(root), vec![WAIT, 12]]
+    vec![
+        vec![GROW],
+        step(below),
+        vec![WAIT, 11],
+        step(Census::Left),
+        step(root),
+        vec![WAIT, 12],
+        step(Census::Guest(true)),
+    ]
 }
 
 /// The node forwards frames between the member and a reader.

@@ -15,7 +15,10 @@ const MANAGER: usize = 3;
 
 /// Returns a space whose devices are behind NATs, except for the last `hubs`.
 fn fleet(seed: u64, devices: usize, hubs: usize) -> World {
-    let mut world = World::new(seed, MANAGER + devices, Weather::default());
+    fleet_in(World::new(seed, MANAGER + devices, Weather::default()), hubs)
+}
+
+fn fleet_in(mut world: World, hubs: usize) -> World {
     let all = world.len();
     (1..MANAGER).for_each(|hub| world.be_hub(hub));
     (MANAGER..all - hubs).for_each(|node| world.hide(node));
@@ -161,6 +164,42 @@ fn hubs_follow_their_conditions_and_move_only_their_share() {
     assert_eq!(net(&mut world, laptop).role, "member", "one that has stopped waits longer");
     world.run_for(2 * MINUTE).unwrap();
     assert_eq!(shares(&mut world), before);
+}
+
+/// NODE-153.
+#[test]
+#[cfg(feature = "long-tests")]
+fn nine_of_ten_devices_have_a_hub_in_their_region_and_a_crowded_hub_gives_guests_away() {
+    let (devices, hubs) = (42, 6);
+    let weather = Weather { delay: (SECOND / 500, SECOND / 100), ..Weather::default() };
+    let mut world = World::new(7, MANAGER + devices + hubs, weather);
+    let all = world.len();
+    (0..all).for_each(|node| world.set_region(node, node % 3));
+    let mut world = fleet_in(world, hubs);
+    let numbers = BTreeMap::from_iter((all - hubs..all).map(|hub| (world.id(hub).to_string(), hub)));
+    let settled = |world: &mut World| {
+        world.run_for(10 * MINUTE).unwrap();
+        let pairs = Vec::from_iter(shares(world).into_iter().map(|(node, hub)| (node, numbers[&hub])));
+        let loads =
+            Vec::from_iter(numbers.values().map(|hub| pairs.iter().filter(|it| it.1 == *hub).count()));
+        assert!(
+            pairs.len() == 2 * devices && loads.iter().all(|it| *it <= 2 * devices * 13 / 10 / hubs),
+            "{loads:?}"
+        );
+        (pairs, loads)
+    };
+    let (pairs, loads) = settled(&mut world);
+    let at_home = BTreeSet::from_iter(pairs.iter().filter(|(node, hub)| node % 3 == hub % 3).map(|it| it.0));
+    println!("{} of {devices} have a hub in their region; the hubs have {loads:?}", at_home.len());
+    assert!(at_home.len() * 10 >= devices * 9);
+    assert_whole(&mut world, "in three regions");
+
+    // Now all devices are near one hub alone.
+    (0..all).for_each(|node| world.set_region(node, usize::from(node > all - hubs)));
+    (MANAGER..all - hubs).for_each(|node| world.kill(node));
+    (MANAGER..all - hubs).for_each(|node| world.start_after(node, MINUTE * node as u32 / all as u32));
+    let (pairs, loads) = settled(&mut world);
+    assert!(pairs.iter().filter(|it| it.1 == all - hubs).count() > 2 * devices / hubs, "{loads:?}");
 }
 
 #[test]

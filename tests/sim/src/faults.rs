@@ -215,6 +215,11 @@ impl World {
         self.network.set_slow(node, times);
     }
 
+    /// Moves a machine to a region. Round trips between regions take 150 ms longer.
+    pub fn set_region(&mut self, node: usize, region: usize) {
+        self.network.regions.insert(node, region);
+    }
+
     /// Limits the bytes of content that a machine sends to all others in a second.
     pub fn limit_uplink(&mut self, node: usize, rate: u64) {
         self.network.set_uplink(node, rate);

@@ -15,6 +15,9 @@ pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A sealed request ends after this time without an answer, as in the driver.
 pub(crate) const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The further delay between two regions, one way.
+const BETWEEN_REGIONS: Duration = Duration::from_millis(75);
+
 /// The properties of the network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Weather {
@@ -90,6 +93,8 @@ pub(crate) struct Network {
     slow: BTreeMap<usize, u32>,
     /// The bytes a second that the sessions of these nodes send together.
     uplinks: BTreeMap<usize, u64>,
+    /// The region of these nodes. All others are in region 0.
+    pub(crate) regions: BTreeMap<usize, usize>,
     chance: Chance,
 }
 
@@ -104,6 +109,7 @@ impl Network {
             cuts: BTreeSet::new(),
             slow: BTreeMap::new(),
             uplinks: BTreeMap::new(),
+            regions: BTreeMap::new(),
             chance,
         }
     }
@@ -118,7 +124,9 @@ impl Network {
     pub(crate) fn least_delay(&self, from: usize, to: usize) -> Duration {
         let link = (from.min(to) as u64) << 32 | from.max(to) as u64;
         let (least, most) = self.weather.delay;
-        least + Chance::new(self.seed ^ link, "link").span(most.saturating_sub(least))
+        let region = |node| self.regions.get(&node).copied().unwrap_or(0);
+        let far = if region(from) == region(to) { Duration::ZERO } else { BETWEEN_REGIONS };
+        far + least + Chance::new(self.seed ^ link, "link").span(most.saturating_sub(least))
     }
 
     pub(crate) fn loses_one(&mut self) -> bool {

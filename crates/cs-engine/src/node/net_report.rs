@@ -86,7 +86,7 @@ impl Node {
         }
     }
 
-    fn round_trip(&self, peer: &NodeId) -> Option<Duration> {
+    pub(super) fn round_trip(&self, peer: &NodeId) -> Option<Duration> {
         let of_session = self.peers.get(peer).and_then(|known| self.network.round_trip(known.session));
         of_session.or_else(|| self.discovery.public.round_trip(peer))
     }

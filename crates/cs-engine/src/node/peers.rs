@@ -434,6 +434,16 @@ impl Node {
                     (&signed, reached),
                 )?;
             }
+            Frame::Census { what: cs_proto::wire::Census::Guest(is_guest), .. }
+                if is_counted(&space.links[&peer]) =>
+            {
+                space.neighbours.hierarchy.regions.hear(
+                    &mut self.cx,
+                    (space.id, &space.links),
+                    peer,
+                    is_guest,
+                )
+            }
             Frame::Census { what, .. } if is_counted(&space.links[&peer]) => {
                 space.census.hear(&self.cx, peer, what)
             }

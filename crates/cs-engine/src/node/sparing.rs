@@ -11,6 +11,7 @@ use cs_identity::NodeId;
 
 use crate::node::Node;
 use crate::replica::replication::hierarchy::Surroundings;
+use crate::replica::replication::regions::FARTHER_BY;
 
 /// How often neighbours are chosen in large spaces.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -62,9 +63,9 @@ impl Node {
         for space in self.spaces.values_mut() {
             let parent = space.neighbours.hierarchy.parent;
             let is_transferring = space.files.paths.under_way() > 0;
-            space.neighbours.judge_trial(&mut self.cx, is_transferring, |id| {
-                self.network.round_trip(self.peers.get(id)?.session)
-            });
+            let round_trip = |id: &NodeId| self.network.round_trip(self.peers.get(id)?.session);
+            space.neighbours.judge_trial(&mut self.cx, is_transferring, round_trip);
+            space.neighbours.hierarchy.regions.review(&mut self.cx, (space.id, &space.links), round_trip);
             space.choose_neighbours(&mut self.cx, &around);
             if parent != space.neighbours.hierarchy.parent {
                 self.health_totals.place_soon(now);
@@ -74,6 +75,7 @@ impl Node {
         returned.for_each(|device| self.discovery.returned(&device));
         let largest = self.spaces.values().map(|space| &space.neighbours).max_by_key(|it| it.devices.len());
         let share = largest.filter(|it| it.is_large()).map(|it| it.hierarchy.hubs().collect());
+        let share = share.map(|share| self.with_near_server(share));
         self.discovery.set_share(&mut self.cx, share);
         let changed = self.spaces.values_mut().map(|space| std::mem::take(&mut space.neighbours.is_changed));
         if changed.fold(std::mem::take(&mut self.health_totals.has_new_devices), |any, it| any | it) {
@@ -81,6 +83,16 @@ impl Node {
         }
         let peers: Vec<NodeId> = self.peers.keys().copied().collect();
         peers.into_iter().for_each(|peer| self.review_session(peer));
+    }
+
+    /// Puts the nearest public hub before those of the share, if they are in other regions (NODE-153).
+    fn with_near_server(&self, mut share: Vec<NodeId>) -> Vec<NodeId> {
+        let public = self.discovery.hubs.answering();
+        let own =
+            share.iter().filter(|hub| public.contains(hub)).filter_map(|hub| self.round_trip(hub)).min();
+        let is_near = |hub: &&NodeId| self.round_trip(hub).is_some_and(|time| Some(time + FARTHER_BY) <= own);
+        share.splice(..0, public.first().filter(is_near).copied());
+        share
     }
 
     pub(super) fn has_large_space(&self) -> bool {

@@ -121,6 +121,7 @@ impl Space {
         self.broadcast.review_link(cx, &mut self.links, &self.neighbours, peer);
         if before.contains(Rights::READ) && !rights.contains(Rights::READ) {
             self.census.peer_gone(cx, peer);
+            self.neighbours.hierarchy.regions.peer_gone(&peer);
         }
         if is_keeper(before) && !is_keeper(rights) {
             self.with_keepers(cx, |keepers, cx, view, _| keepers.peer_revoked(cx, view, peer));
@@ -142,6 +143,7 @@ impl Space {
         let Some(link) = self.links.remove(&peer) else { return };
         self.seen.gone(cx, &peer);
         self.census.peer_gone(cx, peer);
+        self.neighbours.hierarchy.regions.peer_gone(&peer);
         self.files.transfers.peer_gone(cx.now, peer);
         self.files.uploads.forget(link.serving.len());
         self.keeper_gone(cx, peer);

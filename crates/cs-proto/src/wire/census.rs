@@ -28,6 +28,10 @@ pub enum Census {
     /// Replaces only the hubs of the last roll, which has this [`Roll::list`].
     #[n(4)]
     Hubs(#[n(0)] u64, #[n(1)] Places),
+    /// To a hub: whether the sender uses it, although it is not in its share. The hub answers `false` when it
+    /// has no room. Needs [`ABILITY_TEAM`](super::ABILITY_TEAM).
+    #[n(5)]
+    Guest(#[n(0)] bool),
 }
 
 /// The states of some devices. It names a device by its place in the ascending list of all.

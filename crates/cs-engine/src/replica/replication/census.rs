@@ -254,7 +254,7 @@ impl Census {
 }
 
 /// Sends a message, and returns its length.
-fn send(cx: &mut Context, (space, links): (SpaceId, &Links), to: NodeId, what: Say) -> usize {
+pub(super) fn send(cx: &mut Context, (space, links): (SpaceId, &Links), to: NodeId, what: Say) -> usize {
     let bytes = Frame::Census { space: space.into(), what }.to_bytes();
     let length = bytes.len();
     if let Some(link) = links.get(&to) {

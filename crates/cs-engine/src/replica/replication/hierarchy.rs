@@ -3,7 +3,7 @@
 //! All devices rank each other alike: hubs first, then by ID. A parent ranks before its child, so the
 //! tree has no cycle, and the first running device is its root. A device takes as its parent
 //!
-//! 1. one of the two hubs that [`divide`] gives it, or else
+//! 1. one of the two hubs that [`divide`] gives it, or a nearer one (`regions`), or else
 //! 2. the first of its neighbours on the rings, or else
 //! 3. an *elder*: the device at half its own place in the ranking, or the next one that answers.
 //!
@@ -16,6 +16,7 @@ use cs_identity::NodeId;
 use cs_shard::divide;
 
 use crate::replica::replication::neighbours::Search;
+use crate::replica::replication::regions::{Regions, Share};
 
 /// How many hubs each device has.
 pub(crate) const HUBS: usize = 2;
@@ -48,7 +49,7 @@ pub(super) struct Known {
 pub(crate) struct Hierarchy {
     known: Option<Known>,
     /// The members that are this device's hubs.
-    hubs: Vec<NodeId>,
+    pub(crate) regions: Regions,
     /// The hubs for strangers that are this device's.
     public: Vec<NodeId>,
     pub(super) elders: Search,
@@ -68,7 +69,7 @@ impl Hierarchy {
         }
         let (hubs, others): (Vec<NodeId>, Vec<NodeId>) =
             devices.iter().partition(|it| known.hubs.contains(it));
-        self.hubs = divide(&others, &hubs, HUBS, CAPACITY).remove(&me).unwrap_or_default();
+        self.regions.share = share(me, &others, &hubs);
         let public = Vec::from_iter(known.public.iter().copied());
         self.public = divide(devices, &public, HUBS, usize::MAX).remove(&me).unwrap_or_default();
         let ranking = hubs.into_iter().chain(others).filter(|it| !known.older.contains(it));
@@ -89,7 +90,7 @@ impl Hierarchy {
         // Only a device's own word counts here. Hearsay could make two devices follow each other for ever.
         let rank = |id: &NodeId| (!around.serving.contains(id), *id);
         let is_before = |id: &NodeId| can_lead(id) && rank(id) < rank(&me);
-        let hub = self.hubs.iter().copied().find(is_before);
+        let hub = self.regions.hubs().copied().find(is_before);
         let at_hand = hub.or_else(|| neighbours.iter().copied().filter(is_before).min_by_key(rank));
         self.parent = self.elders.unless(at_hand, is_before);
         let near = neighbours.iter().copied().find(|it| *it < me && around.lan.contains(it) && can_lead(it));
@@ -98,12 +99,27 @@ impl Hierarchy {
 
     /// Returns the hubs of this device, the members first.
     pub(crate) fn hubs(&self) -> impl Iterator<Item = NodeId> {
-        self.hubs.iter().chain(&self.public).copied()
+        self.regions.hubs().chain(&self.public).copied()
     }
 
     pub(super) fn dialled(&self) -> impl Iterator<Item = &NodeId> {
-        self.hubs.iter().chain(self.elders.dialled()).chain(self.lan_elders.dialled())
+        let hubs = self.regions.hubs().chain(self.regions.on_trial());
+        hubs.chain(self.elders.dialled()).chain(self.lan_elders.dialled())
     }
+}
+
+/// Divides the devices that are no hubs, and returns the part that concerns `me`.
+fn share(me: NodeId, devices: &[NodeId], hubs: &[NodeId]) -> Share {
+    let mut division = divide(devices, hubs, HUBS, CAPACITY);
+    let Some(own) = division.remove(&me) else {
+        let places = HUBS.min(hubs.len()) * devices.len();
+        let bound = (places * 13 / 10 / hubs.len().max(1)).min(CAPACITY);
+        let devices = division.into_iter().filter(|(_, hubs)| hubs.contains(&me)).map(|(id, _)| id).collect();
+        return Share { devices, bound, ..Share::default() };
+    };
+    let mut others = Vec::from_iter(hubs.iter().copied().filter(|hub| !own.contains(hub)));
+    others.sort_by_cached_key(|hub| *blake3::keyed_hash(me.as_bytes(), hub.as_bytes()).as_bytes());
+    Share { hubs: own, others, ..Share::default() }
 }
 
 /// Returns the devices before `me` in a ranking, in the order in which they are tried: from half of its

@@ -23,6 +23,7 @@ pub(crate) mod live;
 pub(crate) mod names;
 pub(crate) mod neighbours;
 pub(crate) mod pulling;
+pub(crate) mod regions;
 pub(crate) mod roster;
 pub(crate) mod seen;
 pub(crate) mod summaries;
