@@ -29,6 +29,7 @@ mod random_work;
 mod restored;
 mod secrecy;
 mod shell;
+mod strict;
 mod sync;
 mod systems;
 mod tls;

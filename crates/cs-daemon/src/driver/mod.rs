@@ -7,6 +7,7 @@
 //! | Module | What it does |
 //! |---|---|
 //! | `sockets` | binds the sockets, and configures the relay |
+//! | `proxy` | reaches relays through `HTTPS_PROXY` |
 //! | `folders` | runs each busy folder on a thread of its own, and detects changes in it |
 //! | `reports` | carries the reports of folders to the core |
 //! | `interim` | answers `status` while the core works on a large document or folder |
@@ -34,6 +35,7 @@ mod lookout;
 mod memory;
 mod objects;
 mod options;
+mod proxy;
 mod reports;
 mod requests;
 mod router;

@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::addresses::canonical;
-use super::allocations::{Command, End, Given, judge_udp, measured, state};
+use super::allocations::{Command, End, Given, judge_size, judge_udp, measured, state};
 use super::carrier::Wire;
 use super::change::addresses;
 use super::choice::{Known, key};
@@ -124,6 +124,8 @@ impl<'a> Allocation<'a> {
                         self.client.renew(self.now());
                         if self.was_up && self.wire.is_stream() {
                             self.shared.tasks.spawn(judge_udp(self.shared.clone()));
+                        } else if self.was_up {
+                            self.judge_size();
                         }
                     }
                 },
@@ -146,6 +148,13 @@ impl<'a> Allocation<'a> {
 
     pub(crate) fn now(&self) -> Duration {
         self.started.elapsed()
+    }
+
+    /// Only a node is known to answer large requests.
+    fn judge_size(&self) {
+        if matches!(self.relay.credentials, RelayCredentials::Node(_)) && is_global(self.relay.addr.ip()) {
+            self.shared.tasks.spawn(judge_size(self.shared.clone(), self.relay.addr));
+        }
     }
 
     fn input(&mut self, message: &[u8]) {
@@ -285,9 +294,7 @@ impl<'a> Allocation<'a> {
             turn::Event::Allocated { relayed, mapped, .. } => {
                 self.was_up = true;
                 let (relayed, mapped) = (reached(self.relay.addr, relayed), canonical(mapped));
-                // With TLS, a proxy may be in front of the relay, and the relay then sees the
-                // proxy's address.
-                if !self.wire.is_protected() {
+                if !self.wire.is_proxied() {
                     self.shared.seen(self.relay.addr, mapped);
                 }
                 self.shared.allocations.give(self.relay, Some(Given { relayed, mapped }));
@@ -297,6 +304,7 @@ impl<'a> Allocation<'a> {
                     self.shared.tasks.spawn(judge_udp(self.shared.clone()));
                 } else {
                     self.shared.tasks.spawn(nat::find_out(self.shared.clone(), self.relay.addr));
+                    self.judge_size();
                 }
             }
             turn::Event::Permitted(ip) | turn::Event::NotPermitted { ip, .. } => {

@@ -3,7 +3,7 @@
 //! - A relay without IPv4 (440) is asked for an IPv6 address.
 //! - If a relay reports that the port is in use (437), it is asked from another port.
 //! - UDP counts as blocked if there is an allocation over TCP, and neither relays nor peers answer
-//!   a datagram.
+//!   a datagram. It also does if small datagrams pass, and those of the size that QUIC needs do not.
 //! - If UDP is blocked, all traffic to the internet goes through the relay: dials, sealed requests
 //!   and checks. So does traffic to an address family that the machine lacks. Traffic within the
 //!   local network never uses a relay.
@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::addresses::canonical;
 use super::allocation::Allocation;
-use super::carrier::Wire;
+use super::carrier::{Tunnel, Wire};
 use super::choice::{Choice, Key, Known, key};
 use super::endpoint::{Shared, entropy};
 use super::event::Event;
@@ -28,7 +28,7 @@ use super::load::Load;
 use super::punching::is_private;
 use super::report::{Relay, RelayState, RelayTransport};
 use super::routes::{Exit, Leaving};
-use super::stun::observe;
+use super::stun::{observe, observe_large};
 use super::tls;
 use crate::stun::TransactionId;
 use crate::turn::Family;
@@ -37,6 +37,8 @@ use crate::turn::Family;
 const PEERS_ASKED: usize = 3;
 /// How long a server has to answer, before UDP counts as blocked.
 const JUDGE: Duration = Duration::from_millis(1500);
+/// How many times in a row a large request must fail, while a small one gets its answer.
+const SIZE_TESTS: usize = 4;
 /// After an allocation that lasted this long, the relay is asked again at once.
 const LASTING: Duration = Duration::from_secs(10);
 /// Commands and messages that may wait for one allocation.
@@ -49,6 +51,9 @@ pub(crate) struct Allocations {
     held: Mutex<BTreeMap<Key, Held>>,
     choice: Mutex<Choice>,
     udp: Mutex<Udp>,
+    /// The same for large datagrams.
+    large: Mutex<Udp>,
+    pub(crate) tunnel: Tunnel,
     /// Counts the addresses that were added or removed.
     changed: watch::Sender<u64>,
 }
@@ -107,15 +112,28 @@ pub(crate) enum Command {
 impl Allocations {
     /// Returns this node's addresses on relays.
     pub(crate) fn relayed(&self) -> Vec<SocketAddr> {
-        self.lock().values().filter_map(|held| held.given).map(|given| given.relayed).collect()
+        let is_useful = self.usefulness();
+        let held = self.lock();
+        held.iter()
+            .filter(|(key, _)| is_useful(key))
+            .filter_map(|(_, held)| Some(held.given?.relayed))
+            .collect()
+    }
+
+    /// Returns a test for whether a relay can carry sessions.
+    fn usefulness(&self) -> impl Fn(&Key) -> bool + use<> {
+        let is_narrow = *lock(&self.large) == Udp::Blocked;
+        move |key| !is_narrow || key.1 != RelayTransport::Udp
     }
 
     /// Returns the addresses that stand for `peer` through this node's relays, best first (TP-60).
     pub(crate) fn by_relays(&self, shared: &Shared, peer: SocketAddr) -> Vec<SocketAddr> {
+        let is_useful = self.usefulness();
         let (mut held, peer, now) = (self.lock(), canonical(peer), Instant::now());
         let reaches =
             |held: &&mut Held| held.given.is_some_and(|given| given.relayed.is_ipv4() == peer.is_ipv4());
-        let mut usable = held.values_mut().filter(reaches).collect::<Vec<_>>();
+        let useful = held.iter_mut().filter(|(key, _)| is_useful(key)).map(|(_, held)| held);
+        let mut usable = useful.filter(reaches).collect::<Vec<_>>();
         usable.sort_by_key(|held| held.load.cost(now));
         for (rank, held) in usable.iter_mut().enumerate() {
             held.load.is_in_use = rank == 0;
@@ -178,8 +196,8 @@ impl Allocations {
     /// allocation over TCP.
     pub(crate) fn is_tcp_only(&self) -> bool {
         // A separate statement, so that this lock is free before the next one is taken.
-        let udp = *lock(&self.udp);
-        udp == Udp::Blocked && self.has_stream()
+        let is_blocked = [&self.udp, &self.large].iter().any(|udp| *lock(udp) == Udp::Blocked);
+        is_blocked && self.has_stream()
     }
 
     /// Returns whether there is an allocation over TCP.
@@ -221,6 +239,7 @@ impl Allocations {
     pub(crate) fn restart(&self) {
         lock(&self.choice).forget();
         *lock(&self.udp) = Udp::Unknown;
+        *lock(&self.large) = Udp::Unknown;
         for held in self.lock().values() {
             let _ = held.inbox.try_send(Command::Restart);
         }
@@ -407,6 +426,26 @@ pub(crate) async fn judge_udp(shared: Arc<Shared>) {
         *udp = Udp::Blocked;
         drop(udp);
         shared.allocations.changed.send_modify(|count| *count += 1);
+    }
+}
+
+/// Checks whether the path to a relay over UDP carries the datagrams of QUIC. One such path is enough.
+pub(crate) async fn judge_size(shared: Arc<Shared>, relay: SocketAddr) {
+    let allocations = &shared.allocations;
+    for _ in 0..SIZE_TESTS {
+        if *lock(&allocations.large) == Udp::Passes || observe_large(&shared, relay, JUDGE).await.is_ok() {
+            *lock(&allocations.large) = Udp::Passes;
+            return;
+        }
+        if observe(&shared, relay, JUDGE).await.is_err() {
+            return;
+        }
+    }
+    let mut large = lock(&allocations.large);
+    if *large == Udp::Unknown {
+        *large = Udp::Blocked;
+        drop(large);
+        allocations.changed.send_modify(|count| *count += 1);
     }
 }
 

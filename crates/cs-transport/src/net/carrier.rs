@@ -3,9 +3,10 @@
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::mpsc;
@@ -25,6 +26,29 @@ const CONNECT: Duration = Duration::from_secs(5);
 /// by then.
 const STALL: Duration = Duration::from_secs(10);
 
+type Open = Arc<dyn Fn(SocketAddr) -> BoxFuture<'static, Option<TcpStream>> + Send + Sync>;
+
+/// The application's own way to relays over TCP, if it has one.
+#[derive(Default)]
+pub(crate) struct Tunnel(Mutex<Option<Open>>);
+
+impl core::fmt::Debug for Tunnel {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str("Tunnel")
+    }
+}
+
+impl Tunnel {
+    pub(crate) fn set(&self, open: Open) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(open);
+    }
+
+    async fn open(&self, relay: SocketAddr) -> Option<TcpStream> {
+        let open = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        timeout(CONNECT, open(relay)).await.ok()?
+    }
+}
+
 /// The transport to a relay.
 pub(crate) enum Wire {
     Udp(SocketAddr),
@@ -32,7 +56,7 @@ pub(crate) enum Wire {
     Own(Arc<UdpSocket>),
     Stream {
         writer: Box<dyn AsyncWrite + Send + Sync + Unpin>,
-        is_protected: bool,
+        is_proxied: bool,
     },
 }
 
@@ -56,7 +80,12 @@ impl Wire {
             shared.tasks.spawn(read_datagrams(Arc::downgrade(&socket), sender));
             return Ok((Self::Own(socket), arrivals));
         }
-        let stream = timeout(CONNECT, TcpStream::connect(relay.addr)).await.map_err(io::Error::other)??;
+        let tunnel = shared.allocations.tunnel.open(relay.addr).await;
+        let is_proxied = tunnel.is_some() || known.tls.is_some();
+        let stream = match tunnel {
+            Some(stream) => stream,
+            None => timeout(CONNECT, TcpStream::connect(relay.addr)).await.map_err(io::Error::other)??,
+        };
         stream.set_nodelay(true)?;
         shared.tally.relay_streams.add();
         let writer: Box<dyn AsyncWrite + Send + Sync + Unpin> = match &known.tls {
@@ -72,7 +101,7 @@ impl Wire {
                 Box::new(writer)
             }
         };
-        Ok((Self::Stream { writer, is_protected: known.tls.is_some() }, arrivals))
+        Ok((Self::Stream { writer, is_proxied }, arrivals))
     }
 
     /// Sends a message. Returns `false` if the stream is broken.
@@ -102,9 +131,9 @@ impl Wire {
         matches!(self, Self::Stream { .. })
     }
 
-    /// Returns whether TLS protects it.
-    pub(crate) fn is_protected(&self) -> bool {
-        matches!(self, Self::Stream { is_protected: true, .. })
+    /// Returns whether the relay may see the address of a proxy: in a tunnel, or with TLS.
+    pub(crate) fn is_proxied(&self) -> bool {
+        matches!(self, Self::Stream { is_proxied: true, .. })
     }
 }
 

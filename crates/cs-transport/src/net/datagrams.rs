@@ -159,6 +159,7 @@ impl Service {
             return tally.rate_limited.add();
         }
         let Ok(fresh) = entropy() else { return };
+        let source = Some(side.to.ip()).filter(|ip| !ip.is_unspecified());
         let Ok(request) = open_request(&self.shared.local_key, fresh, &side.bytes) else {
             return tally.forged.add();
         };
@@ -168,7 +169,7 @@ impl Service {
             Err(ReplayFault::OutsideWindow) => {
                 tally.skewed.add();
                 if let Ok(datagram) = request.answer.seal(Answer::ClockSkew { unix_ms: unix_ms() }) {
-                    self.shared.datagrams.send(side.from, datagram);
+                    self.shared.datagrams.send_from(source, side.from, datagram);
                 }
                 return;
             }
@@ -177,7 +178,7 @@ impl Service {
             from: request.from,
             addr: side.from,
             bytes: Bytes::from(request.body),
-            token: RpcToken(Slot::Datagram { slot: Box::new(request.answer), addr: side.from }),
+            token: RpcToken(Slot::Datagram { slot: Box::new(request.answer), addr: side.from, source }),
         };
         if self.shared.events.try_send(event) {
             tally.requests.add();

@@ -432,9 +432,9 @@ impl Endpoint {
     pub fn reply(&self, token: RpcToken, answer: Bytes) {
         let room = token.room();
         match token.0 {
-            Slot::Datagram { slot, addr } => {
+            Slot::Datagram { slot, addr, source } => {
                 if let Ok(datagram) = slot.seal(Answer::Body(&answer)) {
-                    self.shared().datagrams.send(addr, datagram);
+                    self.shared().datagrams.send_from(source, addr, datagram);
                 }
             }
             Slot::Stream { stream, .. } if answer.len() <= room => stream.send(&self.shared().tasks, answer),
@@ -507,6 +507,14 @@ impl Endpoint {
     /// replace those of the system, for new connections.
     pub fn set_turn_authorities(&self, certificates: Vec<Vec<u8>>) {
         self.shared().servers.trust(certificates);
+    }
+
+    /// Sets a way to relays over TCP, such as a proxy. If `open` returns `None`, the relay is dialled directly.
+    pub fn set_tunnel<F>(&self, open: impl Fn(SocketAddr) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Option<tokio::net::TcpStream>> + Send + 'static,
+    {
+        self.shared().allocations.tunnel.set(Arc::new(move |relay| Box::pin(open(relay))));
     }
 
     /// Sets the outside addresses that routers have mapped to this endpoint, at most 8. They

@@ -209,6 +209,8 @@ pub(crate) enum Slot {
     Datagram {
         slot: Box<AnswerSlot>,
         addr: SocketAddr,
+        /// The address of this host that was asked.
+        source: Option<core::net::IpAddr>,
     },
     Stream {
         stream: AnswerStream,

@@ -13,7 +13,9 @@ use super::endpoint::{Shared, entropy};
 use super::event::Event;
 use super::rpc::RpcError;
 use crate::rpc::RpcRefused;
-use crate::stun::{Message, TransactionId, binding_request, read_binding_answer};
+use crate::stun::{
+    AttributeKind, Builder, Class, Message, Method, TransactionId, binding_request, read_binding_answer,
+};
 
 /// Wait for the first answer (RFC 8489 section 6.2.1). It doubles with each further datagram.
 const FIRST_WAIT: Duration = Duration::from_millis(500);
@@ -69,11 +71,33 @@ pub(crate) async fn observe(
     server: SocketAddr,
     limit: Duration,
 ) -> Result<SocketAddr, RpcError> {
+    ask(shared, server, limit, binding_request).await
+}
+
+/// The same as [`observe`], with a request of 1,200 bytes: the least that QUIC needs.
+pub(crate) async fn observe_large(
+    shared: &Shared,
+    server: SocketAddr,
+    limit: Duration,
+) -> Result<SocketAddr, RpcError> {
+    // A server ignores an unknown attribute from this range. The header and its own head take 24 bytes.
+    const FILLER: AttributeKind = AttributeKind(0xff00);
+    let request =
+        |id| Builder::new(Class::Request, Method::BINDING, id).attribute(FILLER, &[0; 1176]).finish();
+    ask(shared, server, limit, request).await
+}
+
+async fn ask(
+    shared: &Shared,
+    server: SocketAddr,
+    limit: Duration,
+    request: fn(TransactionId) -> Vec<u8>,
+) -> Result<SocketAddr, RpcError> {
     let server = canonical(server);
     let transaction = entropy().map_err(|_| RpcRefused::UnusableKey)?;
     let (sender, mut answer) = oneshot::channel();
     shared.bindings.lock().insert(transaction, Waiting { server, answer: sender });
-    let request = binding_request(transaction);
+    let request = request(transaction);
     let ask = async {
         let mut wait = FIRST_WAIT;
         loop {
