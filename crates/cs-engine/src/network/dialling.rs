@@ -5,7 +5,7 @@
 //! when it is back.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use cs_dht::Contact;
@@ -65,7 +65,8 @@ impl Discovery {
     }
 
     /// Dials a peer at these addresses. If it is already being dialled, they are tried too.
-    pub(crate) fn dial(&mut self, cx: &mut Context, peer: NodeId, addrs: Vec<SocketAddr>) {
+    pub(crate) fn dial(&mut self, cx: &mut Context, peer: NodeId, mut addrs: Vec<SocketAddr>) {
+        addrs.retain(|addr| !self.serves || has_way(&self.addrs, addr));
         let known = self.known.entry(peer).or_default();
         known.dialling = true;
         let circles = self.circles.iter().filter(|circle| circle.contains(&peer));
@@ -184,4 +185,22 @@ impl Discovery {
         });
         dials.min()
     }
+}
+
+/// Whether a server with these addresses may dial `to`. Its provider could take the dials of other people's
+/// private addresses for a scan.
+fn has_way(own: &[SocketAddr], to: &SocketAddr) -> bool {
+    let block = |addr: &SocketAddr| match addr.ip() {
+        IpAddr::V4(ip) if ip.is_private() => Some(ip.octets()[0]),
+        _ => None,
+    };
+    block(to).is_none() || own.iter().any(|addr| block(addr) == block(to))
+}
+
+#[test]
+fn a_server_dials_a_private_address_only_in_a_block_of_its_own() {
+    let at = |ip: [u8; 4]| SocketAddr::from((ip, 1));
+    let own = [at([62, 0, 0, 1]), at([10, 8, 0, 1])];
+    let dialled = [[62, 0, 0, 2], [10, 9, 0, 2], [192, 168, 0, 2]].map(|ip| has_way(&own, &at(ip)));
+    assert_eq!(dialled, [true, true, false]);
 }
