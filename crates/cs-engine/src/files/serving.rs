@@ -83,7 +83,9 @@ impl Uploads {
                 note_lack(link, id);
                 self.refuse(from, id, false);
             } else if view.fetch.is_coming(&id) && note_lack(link, id) {
-                if shares { later.push(id) } else { self.refuse(from, id, false) }
+                // The local network would wait for a promise, and so for this device's rate limit.
+                let would_slow = link.is_near && cx.receiving.all.is_some();
+                if shares && !would_slow { later.push(id) } else { self.refuse(from, id, false) }
             } else if shares && is_given {
                 passed_on.push(id);
             } else if link.serving.len() >= 4 * MAX_IDS {

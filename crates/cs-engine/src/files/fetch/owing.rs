@@ -15,7 +15,7 @@ const SAMPLE: u64 = ChunkRef::MAX_LEN as u64;
 const CREDIT_FOR: Duration = Duration::from_secs(10);
 
 /// While an elder sends this many bytes a second, peers outside the local network are not tried for this time.
-const BRISK: (u64, Duration) = (500_000, Duration::from_secs(30));
+const BRISK: (u64, Duration) = (500_000, Duration::from_secs(7));
 
 /// The chunks that a peer owes.
 #[derive(Debug, Default)]
