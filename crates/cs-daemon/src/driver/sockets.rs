@@ -26,9 +26,9 @@ const RELAY_TCP_PORT: u16 = 443;
 const PARK_AFTER: Duration = Duration::from_secs(45);
 
 /// The time between two packets on an idle session. Each wakes both devices, and a hub gets them
-/// from all its clients. So this is the longest time that the transport allows: half of its idle
-/// timeout.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// from all its clients. So this is the longest time that the transport allows. Routers keep
+/// a mapping for at least 30 s.
+const KEEP_ALIVE: Duration = Duration::from_secs(24);
 
 /// Binds the sockets. Hubs and bootstrap nodes relay for others. They also relay over TCP, if the
 /// port is free and this user may use it. If the machine has two public addresses, it also helps

@@ -27,6 +27,8 @@ const HELD_BACK: usize = 16;
 /// A relay that has sent nothing for this long is asked for an answer with the next keep-alive. So
 /// a relay over UDP is missed within a minute.
 const SILENCE: Duration = Duration::from_secs(10);
+/// A permission that was not used for this long is given up, and not renewed. The next signal of its peer asks again.
+const UNUSED: Duration = Duration::from_secs(180);
 /// A stream needs no keep-alives. Refreshes at this interval show within a minute that its relay is
 /// gone.
 const STREAM_REFRESH: Duration = Duration::from_secs(30);
@@ -51,6 +53,8 @@ pub(crate) struct Allocation<'a> {
     pub(crate) was_up: bool,
     /// When each peer was last permitted or sent to. A relay permits 64 at a time.
     used: BTreeMap<IpAddr, Duration>,
+    /// The peers with a channel. They keep their permissions, since a relay gives none of them another channel soon.
+    bound: BTreeSet<IpAddr>,
     /// This machine's addresses at the beginning.
     home: BTreeSet<IpAddr>,
 }
@@ -91,6 +95,7 @@ impl<'a> Allocation<'a> {
             held_back,
             was_up: false,
             used,
+            bound: BTreeSet::new(),
             home,
         })
     }
@@ -142,12 +147,21 @@ impl<'a> Allocation<'a> {
                     self.client.renew(self.now());
                 }
             }
+            self.release_unused();
             self.client.handle_timeout(self.now());
         }
     }
 
     pub(crate) fn now(&self) -> Duration {
         self.started.elapsed()
+    }
+
+    fn release_unused(&mut self) {
+        let now = self.now();
+        let is_unused = |ip: &IpAddr, at: &mut Duration| *at + UNUSED <= now && !self.bound.contains(ip);
+        for (ip, _) in self.used.extract_if(.., is_unused) {
+            self.client.release(now, ip);
+        }
     }
 
     /// Only a node is known to answer large requests.
@@ -200,6 +214,7 @@ impl<'a> Allocation<'a> {
             let others = self.used.iter().filter(|(other, _)| **other != ip);
             if let Some(oldest) = others.min_by_key(|(_, at)| **at).map(|(other, _)| *other) {
                 self.used.remove(&oldest);
+                self.bound.remove(&oldest);
                 self.client.release(now, oldest);
             }
             asked = ask(&mut self.client, now);
@@ -310,7 +325,11 @@ impl<'a> Allocation<'a> {
             turn::Event::Permitted(ip) | turn::Event::NotPermitted { ip, .. } => {
                 return Ok(self.decided(ip).await);
             }
-            turn::Event::Bound(peer) | turn::Event::NotBound { peer, .. } => {
+            turn::Event::Bound(peer) => {
+                self.bound.insert(canonical(peer).ip());
+                return Ok(self.decided(peer.ip()).await);
+            }
+            turn::Event::NotBound { peer, .. } => {
                 return Ok(self.decided(peer.ip()).await);
             }
             turn::Event::Refused(code) => return Err(End::Refused(code)),

@@ -21,8 +21,8 @@ pub struct EndpointConfig {
     /// Ends a session that has received nothing for this long. The lower value of both sides
     /// counts. 1 s to 10 min, default 30 s.
     pub idle_timeout: Duration,
-    /// Interval of packets on an idle session, which also keep NAT mappings open. At most half of
-    /// `idle_timeout`; zero sends none. The side that accepted the session waits a quarter longer.
+    /// Interval of packets on an idle session, which also keep NAT mappings open. At most four fifths of
+    /// `idle_timeout`; zero sends none. The side that accepted the session waits up to a quarter longer.
     /// Default 12 s.
     pub keep_alive: Duration,
     /// Time limit of a dial. Default 10 s.
@@ -68,7 +68,7 @@ impl EndpointConfig {
         if !(Duration::from_secs(1)..=Duration::from_secs(600)).contains(&self.idle_timeout) {
             return Err(BindError::OutOfRange("idle_timeout"));
         }
-        if self.keep_alive * 2 > self.idle_timeout {
+        if self.keep_alive > self.idle_timeout * 4 / 5 {
             return Err(BindError::OutOfRange("keep_alive"));
         }
         if self.event_bytes < MAX_MESSAGE {

@@ -215,7 +215,7 @@ impl Endpoint {
         let early_client = client(crypto().with_early(Arc::new(unix_ms)), &Arc::new(silent));
         let client = client(crypto(), &transport);
         let server = ServerCrypto::new(local_key.clone(), incarnation, source).with_early(ask::gate());
-        let server = settings::server(server, (*transport).clone(), config.keep_alive)?;
+        let server = settings::server(server, (*transport).clone(), &config)?;
         let jumbo = Jumbo::new(&client, &transport, &server);
         let (endpoint, runtime) = (quic(&config.secret), Arc::new(GridRuntime::new(tasks.clone())));
         let quic = noq::Endpoint::new_with_abstract_socket(endpoint, Some(server), Box::new(socket), runtime);
@@ -586,7 +586,7 @@ impl Endpoint {
     /// Restricts the relay to these nodes, in place of
     /// [`RelayConfig::only`](super::RelayConfig::only). It has no effect on an endpoint that was
     /// bound without a relay. To start a relay later, bind it with an empty set, and the relay
-    /// answers nobody until this call.
+    /// answers nobody until this call. Unless the set is empty, signals pass only to and from these nodes.
     pub fn relay_for(&self, nodes: BTreeSet<NodeId>) {
         if let Some(relay) = &self.shared().relay {
             relay.serve_only(nodes);

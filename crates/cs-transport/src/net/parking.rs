@@ -42,7 +42,8 @@ pub(crate) struct Policy {
 
 impl Policy {
     pub(crate) fn new(config: &EndpointConfig) -> Self {
-        Self { idle_limit: Mutex::default(), keep_alive: config.keep_alive, lifetime: config.idle_timeout }
+        let lifetime = config.idle_timeout.max(config.keep_alive * 2);
+        Self { idle_limit: Mutex::default(), keep_alive: config.keep_alive, lifetime }
     }
 
     pub(crate) fn idle_limit(&self) -> Option<Duration> {

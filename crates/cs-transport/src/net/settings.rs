@@ -70,13 +70,15 @@ pub(crate) fn client(crypto: ClientCrypto, transport: &Arc<noq::TransportConfig>
 ///
 /// An acceptor waits a quarter longer before a keep-alive, so the dialler usually sends them all. A
 /// hub then only acknowledges. Otherwise a hub that reads late would repeat thousands of its own
-/// keep-alives, and read even later.
+/// keep-alives, and read even later. It sends before its idle timeout, since that starts the timeout again (RFC 9000
+/// section 10.1).
 pub(crate) fn server(
     crypto: ServerCrypto,
     mut transport: noq::TransportConfig,
-    keep_alive: Duration,
+    EndpointConfig { keep_alive, idle_timeout, .. }: &EndpointConfig,
 ) -> Result<noq::ServerConfig, BindError> {
-    let later = Some(keep_alive + keep_alive / 4).filter(|interval| !interval.is_zero());
+    let later = (*keep_alive * 5 / 4).min((*keep_alive + *idle_timeout) / 2);
+    let later = Some(later).filter(|interval| !interval.is_zero());
     transport.keep_alive_interval(later).default_path_keep_alive_interval(later);
     let mut config = noq::ServerConfig::new(Arc::new(crypto), Arc::new(TokenKey::new(entropy()?)));
     config

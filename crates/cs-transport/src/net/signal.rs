@@ -165,13 +165,16 @@ fn send(shared: &Shared, link: &Link, signal: SignalMessage) -> bool {
     if link.is_up() { peers.send(link.session(), signal) } else { link.send(signal) }.is_ok()
 }
 
-/// Forwards a signal, if there is a session with its target.
+/// Forwards a signal, if there is a session with its target. A relay for some nodes needs one of them at an end.
 fn pass(shared: &Arc<Shared>, link: &Arc<Link>, to: [u8; 32], id: u32, bytes: Vec<u8>) {
     let from = *link.peer.node.as_bytes();
     if to == *shared.me.as_bytes() {
         return receive(shared, link, from, id, bytes);
     }
-    let target = NodeId::from_bytes(&to).ok().and_then(|node| shared.peers().session_with(&node));
+    let is_served =
+        |to: &NodeId| shared.relay.as_ref().is_none_or(|it| !it.are_strangers([&link.peer.node, to]));
+    let target =
+        NodeId::from_bytes(&to).ok().filter(is_served).and_then(|node| shared.peers().session_with(&node));
     let signal = Item::Signal(SignalMessage::Passed { from, id, bytes });
     let passed =
         link.admit_signal() && target.is_some_and(|target| shared.peers().send(target, signal).is_ok());

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::addresses::canonical;
 use super::endpoint::{Shared, entropy};
 use super::event::Event;
+use super::routes::is_route;
 use super::rpc::RpcError;
 use crate::rpc::RpcRefused;
 use crate::stun::{
@@ -114,6 +115,10 @@ async fn ask(
     shared.bindings.lock().remove(&transaction);
     let addr = address?;
     shared.allocations.udp_passes();
+    // A peer that is asked through its own relay sees only the address of that route.
+    if is_route(addr) {
+        return Err(RpcError::Timeout);
+    }
     shared.seen(server, addr);
     if let Some(report) = shared.reach.observed(addr) {
         shared.events.try_send(Event::NatChanged(report));

@@ -179,6 +179,29 @@ async fn tp_31_the_forwarding_node_is_dialled_if_there_is_no_session_with_it() {
 }
 
 #[tokio::test]
+async fn tp_31_a_relay_for_some_nodes_does_not_introduce_two_strangers() {
+    let mut hub = Node::with(161, |config| config.relay = Some(RelayConfig::default())).await;
+    let mut member = Node::new(162).await;
+    let mut strangers = [Node::new(163).await, Node::new(164).await];
+    hub.endpoint.relay_for([member.id].into());
+    let at_hub = vec![hub.addr];
+    for node in strangers.iter_mut().chain([&mut member]) {
+        connect(node, &mut hub, at_hub.clone()).await;
+    }
+    let [mut one, two] = strangers;
+    let via = vec![Via { node: hub.id, addrs: vec![] }];
+    one.endpoint.dial(two.id, vec![], via.clone());
+    let has_failed = one.until(|event| match event {
+        Event::DialFailed { peer, .. } if peer == two.id => Some(true),
+        Event::Up { peer, .. } if peer == two.id => Some(false),
+        _ => None,
+    });
+    assert!(has_failed.await);
+    one.endpoint.dial(member.id, vec![], via);
+    one.up_with(member.id).await;
+}
+
+#[tokio::test]
 async fn tp_31_a_node_that_nobody_can_signal_is_not_found() {
     let (mut hub, mut one) = (Node::new(67).await, Node::new(68).await);
     let at_hub = vec![hub.addr];

@@ -37,9 +37,9 @@ const FIRST_WAIT: Duration = Duration::from_millis(250);
 const TRIES: u32 = 3;
 /// Time limit for UPnP: the search, the description and the request.
 const UPNP_WAIT: Duration = Duration::from_secs(20);
-/// Pause after all protocols failed: the first one, which then doubles, and the longest. A router
+/// Pause after all protocols failed: the first one, which then grows fourfold, and the longest. A router
 /// that restarts is silent for about a minute.
-const RETRY: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(10 * 60));
+const RETRY: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(30 * 60));
 /// Bounds for the pause that a gateway requests. RFC 6887 section 7.4 recommends them for short and
 /// long errors.
 const ERROR_LIFETIME: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(30 * 60));
@@ -396,7 +396,7 @@ impl Mapper {
             return self.ask(Method::Upnp, 0);
         }
         let rest = self.useless.take().unwrap_or(self.retry);
-        self.retry = (self.retry * 2).min(RETRY.1);
+        self.retry = (self.retry * 4).min(RETRY.1);
         self.stage = Stage::Resting { until: self.now + rest };
         self.say(Event::Refused(why));
     }

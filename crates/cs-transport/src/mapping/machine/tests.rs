@@ -121,7 +121,7 @@ fn tp_42_silence_leads_from_pcp_to_upnp_and_then_to_a_refusal() {
             mapper.handle_input(now, Input::Upnp(UpnpAnswer::Silent));
         }
     }
-    assert_eq!(rests, [30, 60, 120, 240, 480, 600, 600]);
+    assert_eq!(rests, [30, 120, 480, 1800, 1800, 1800, 1800]);
 }
 
 #[test]

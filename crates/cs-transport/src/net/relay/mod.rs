@@ -196,6 +196,10 @@ impl RelayService {
         self.server().serve_all();
     }
 
+    pub(crate) fn are_strangers(&self, nodes: [&NodeId; 2]) -> bool {
+        self.server().are_strangers(nodes)
+    }
+
     pub(crate) fn counters(&self) -> ServerCounters {
         self.server().counters()
     }

@@ -62,7 +62,7 @@ impl Session {
         let client = ClientCrypto::new(key(0), 1, Arc::new(|| [3; 32]));
         let client = settings::client(client, &Arc::new(transport.clone()));
         let server = ServerCrypto::new(key(1), 1, Arc::new(|| [4; 32]));
-        let server = settings::server(server, transport, config.keep_alive).unwrap();
+        let server = settings::server(server, transport, &config).unwrap();
         let endpoint = |side, server, socket| {
             let mut config = settings::quic(&secret(side));
             config.rng_seed(Some([seed; 32]));

@@ -238,6 +238,12 @@ impl Server {
         self.accounts.only = None;
     }
 
+    /// Returns whether the server is limited to some nodes, and these are not among them.
+    pub(crate) fn are_strangers(&self, nodes: [&NodeId; 2]) -> bool {
+        let only = self.accounts.only.as_ref().filter(|only| !only.is_empty());
+        only.is_some_and(|only| nodes.iter().all(|node| !only.contains(node)))
+    }
+
     /// Returns whether any user may allocate.
     #[must_use]
     pub fn serves_anybody(&self) -> bool {
