@@ -16,7 +16,7 @@ const METRICS: &str = "curl --silent --unix-socket .local/state/cosync/api.sock 
 const SERIES: [(&str, &str, &str); 7] = [
     ("cosync_device_seen_timestamp_seconds", "-700000+0x120", "0+60x120"),
     ("cosync_device_up", "1+0x120", "0+0x120"),
-    ("cosync_device_complete", "0+0x120", "0+0x120"),
+    ("cosync_device_lag_seconds", "0+60x120", "0+60x120"),
     ("cosync_device_needs_help", "1+0x120", "0+0x120"),
     ("cosync_team_indicator", "2+0x120", "1+0x120"),
     ("cosync_team_indicator_target", "1+0x120", "1+0x120"),
@@ -57,16 +57,21 @@ fn prometheus_reads_the_state_of_each_device_and_the_rules_of_the_guide_fire() {
     let [lead, ann] = homes.each_ref().map(|(name, home)| Shell::new(&lab, name, &home.hosts()[0]));
     let served = server.run("cosync serve --room 1G --detach");
     lead.run("mkdir notes && echo text >notes/a && cosync share notes --detach --metrics 127.0.0.1:9464");
-    lead.run(&format!("cosync attach {} --hub-only", invitation_in(&served).unwrap()));
+    lead.run(&format!("cosync attach {}", invitation_in(&served).unwrap()));
     ann.run(&format!("cosync join {} notes --detach", invitation_in(&lead.run("cosync invite")).unwrap()));
     lead.until(&format!("{METRICS} | grep ^cosync_device_complete"), "name=\"ann\"} 1");
     lead.until(&format!("{METRICS} | grep ^cosync_team_devices_counted"), "} 2");
+    for shell in [&lead, &server] {
+        shell.until(&format!("{METRICS} | grep '^cosync_team_devices{{'"), "} 2");
+    }
+    server.until(&format!("{METRICS} | grep ^cosync_device_complete"), "name=\"ann\"} 1");
     server.run(&format!("{METRICS} | grep '^cosync_relayed_bytes_total.* [1-9]'"));
     for shell in [&lead, &server] {
         shell.run(&format!("{METRICS} | promtool check metrics"));
     }
     let all = lead.run(METRICS);
-    assert_eq!(SERIES.iter().find(|(name, ..)| !all.contains(&format!("\n{name}{{"))), None, "{all}");
+    let names = Vec::from_iter(all.lines().filter_map(|line| line.split(['{', ' ']).next()));
+    assert_eq!(SERIES.iter().find(|(name, ..)| !names.contains(name)), None, "{all}");
 
     let config = "global: {scrape_interval: 1s}\nrule_files: [rules.yml]\n\
                   scrape_configs: [{job_name: cosync, static_configs: [{targets: ['127.0.0.1:9464']}]}]\n";
@@ -78,4 +83,17 @@ fn prometheus_reads_the_state_of_each_device_and_the_rules_of_the_guide_fire() {
     );
     lead.until("promtool query instant http://127.0.0.1:9090 'cosync_device_up{name=\"ann\"}'", "=> 1");
     lead.run("kill $(cat pid)");
+}
+
+/// NODE-29.
+#[test]
+fn the_logs_of_all_name_the_full_disk_of_a_colleague() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let home = internet.home(Kind::Port, 2).unwrap();
+    let [lead, ann] = [("lead", 0), ("ann", 1)].map(|(name, at)| Shell::new(&lab, name, &home.hosts()[at]));
+    let invited =
+        lead.run("mkdir notes && head -c 3000000 /dev/urandom >notes/a && cosync share notes --detach");
+    let small = "mkdir disk && mount -t tmpfs -o size=1M none disk";
+    ann.run(&format!("{small} && cosync join {} disk/notes --detach", invitation_in(&invited).unwrap()));
+    lead.until("cosync logs --all | grep -w ann", "The disk of the folder is full.");
 }

@@ -376,8 +376,9 @@ fn each_device_knows_what_kind_of_router_it_is_behind() {
         }
         scope.spawn(|| {
             let node = matrix::node(&lab, "public", &other, &contacts);
-            let known = until(LIMIT, || net(&node).filter(|net| net.mapping == "public"));
-            assert!(known.is_some_and(|net| net.reachable), "{:?}", net(&node));
+            // NODE-152: it counts as reachable only after the test of the filter.
+            let known = until(LIMIT, || net(&node).filter(|net| net.mapping == "public" && net.reachable));
+            assert!(known.is_some(), "{:?}", net(&node));
         });
     });
 }

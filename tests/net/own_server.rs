@@ -243,3 +243,21 @@ fn a_member_with_a_public_address_is_a_hub_only_without_a_firewall_and_keeps_the
     let net = walled.run("cosync net --json");
     assert!(net.contains("\"reachable\":false") && net.contains("\"role\":\"member\""), "{net}");
 }
+
+/// NODE-148, NODE-150.
+#[test]
+fn a_keeper_that_is_taken_out_is_no_hub_any_more_and_loses_its_session_when_it_is_revoked() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let rented = internet.public("server", 1);
+    let server = Shell::new(&lab, "server", &rented);
+    let home = internet.home(Kind::Port, 1).unwrap();
+    let lead = Shell::new(&lab, "lead", &home.hosts()[0]);
+    let served = server.run("cosync serve --room 1G --detach");
+    lead.run("mkdir notes && cosync share notes --detach");
+    lead.run(&format!("cosync attach {}", invitation_in(&served).unwrap()));
+    lead.until("cosync net --json", "\"why\":\"device\"");
+    lead.run("cosync attach --forget server");
+    lead.until("cosync net --json", "\"hubs\":[]");
+    lead.run("cosync revoke server --yes --now");
+    lead.until("cosync net --json", "\"sessions\":[]");
+}

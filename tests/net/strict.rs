@@ -28,6 +28,15 @@ fn joins(prepare: impl FnOnce(&Internet, &Shell) -> String) {
 }
 
 #[test]
+fn a_first_start_where_udp_is_blocked_leads_to_tcp() {
+    joins(|_, ann| {
+        let chain = "add table inet f; add chain inet f out { type filter hook output priority 0; }";
+        ann.run(&format!("nft '{chain}; add rule inet f out meta l4proto udp drop'"));
+        String::new()
+    });
+}
+
+#[test]
 fn a_small_mtu_leads_to_tcp() {
     joins(|_, _| "ip link set $(ip -o route show default | cut -d' ' -f5) mtu 1200 &&".to_owned());
 }

@@ -8,6 +8,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
+use crate::driver::unix_ms;
+
 type Labels = Vec<(&'static str, String)>;
 
 /// What the metrics are made from.
@@ -42,7 +44,7 @@ const COUNTERS: [OfSpace; 2] = [
 /// A metric of each other device of a space. It is left out while it is not known.
 type OfDevice = (&'static str, &'static str, fn(&DeviceHolding) -> Option<u64>);
 
-const OF_DEVICES: [OfDevice; 5] = [
+const OF_DEVICES: [OfDevice; 6] = [
     ("device_up", "Whether it is connected, also through others", |it| {
         Some((it.connected || it.through_others).into())
     }),
@@ -52,6 +54,9 @@ const OF_DEVICES: [OfDevice; 5] = [
     }),
     ("device_missing_files", "Files that it knows and does not have", |it| {
         Some(it.known?.saturating_sub(it.files?))
+    }),
+    ("device_lag_seconds", "For how long it has not had everything", |it| {
+        Some(it.behind_unix_ms.map_or(0, |since| unix_ms().saturating_sub(since) / 1000))
     }),
     ("device_seen_timestamp_seconds", "When it was last connected", |it| Some(it.seen_unix_ms? / 1000)),
 ];
@@ -85,6 +90,9 @@ impl Metrics {
         for (name, help, read) in COUNTERS {
             self.counter(name, help, spaces.iter().map(|space| (of(space), read(space))));
         }
+        // A keeper is not a device of its spaces.
+        let all = |space: &Space| space.devices.len() as u64 + u64::from(space.access != "relay");
+        self.gauge("team_devices", "All devices", spaces.iter().map(|space| (of(space), all(space))));
         let names = spaces.iter().map(|space| ([of(space), vec![("name", space.name.clone())]].concat(), 1));
         self.gauge("space_names", "Name of each space on this device", names);
         let devices = spaces.iter().flat_map(|space| space.devices.iter().map(move |device| (space, device)));
@@ -106,7 +114,6 @@ impl Metrics {
         self.gauge("indicator_target", "Highest good value of an indicator", targets);
 
         let of = |total: &SpaceHealth| vec![("space", total.space.clone())];
-        self.gauge("team_devices", "All devices", totals.iter().map(|it| (of(it), it.devices)));
         self.gauge(
             "team_devices_counted",
             "Devices in the totals",

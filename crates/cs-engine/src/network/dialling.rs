@@ -64,6 +64,11 @@ impl Discovery {
         self.look_again(cx, peer);
     }
 
+    /// Lets the next dial of a peer wait.
+    pub(crate) fn postpone(&mut self, peer: NodeId, now: Duration, pause: Duration) {
+        self.known.entry(peer).or_default().attempts = Attempts::after(now, pause);
+    }
+
     /// Dials a peer at these addresses. If it is already being dialled, they are tried too.
     pub(crate) fn dial(&mut self, cx: &mut Context, peer: NodeId, mut addrs: Vec<SocketAddr>) {
         addrs.retain(|addr| !self.serves || has_way(&self.addrs, addr));
@@ -197,10 +202,15 @@ fn has_way(own: &[SocketAddr], to: &SocketAddr) -> bool {
     block(to).is_none() || own.iter().any(|addr| block(addr) == block(to))
 }
 
-#[test]
-fn a_server_dials_a_private_address_only_in_a_block_of_its_own() {
-    let at = |ip: [u8; 4]| SocketAddr::from((ip, 1));
-    let own = [at([62, 0, 0, 1]), at([10, 8, 0, 1])];
-    let dialled = [[62, 0, 0, 2], [10, 9, 0, 2], [192, 168, 0, 2]].map(|ip| has_way(&own, &at(ip)));
-    assert_eq!(dialled, [true, true, false]);
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_dials_a_private_address_only_in_a_block_of_its_own() {
+        let at = |ip: [u8; 4]| SocketAddr::from((ip, 1));
+        let own = [at([62, 0, 0, 1]), at([10, 8, 0, 1])];
+        let dialled = [[62, 0, 0, 2], [10, 9, 0, 2], [192, 168, 0, 2]].map(|ip| has_way(&own, &at(ip)));
+        assert_eq!(dialled, [true, true, false]);
+    }
 }

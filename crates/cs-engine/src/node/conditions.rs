@@ -13,6 +13,7 @@ use crate::base::event::Event;
 use crate::node::commands::overwrites;
 use crate::node::people::vouching;
 use crate::node::{Node, clocks, introductions, succession};
+use crate::replica::replication::summaries::FULL_DISK;
 use crate::space::{Space, guests};
 
 /// The kinds that each space had when the log last looked.
@@ -127,15 +128,18 @@ pub(crate) fn indicator(node: &Node) -> Indicator {
     build!(Indicator { name: "needs-you".to_owned(), text, value: Some(count), is_met: count == 0 })
 }
 
-/// Whether a line of the log is about a condition of the device that affects all its spaces.
+/// Whether a line of the log is about a kind of [`of_device`]. Such a line names nothing of another space.
 pub(crate) fn is_for_managers(line: &str) -> bool {
-    [Kind::StateDiskFull, Kind::KeyCopied].iter().any(|kind| line.ends_with(kind.summary()))
+    let kinds = [Kind::LeftOpen, Kind::StateDiskFull, Kind::KeyCopied, Kind::Offer];
+    kinds.iter().any(|kind| line.ends_with(kind.summary()))
 }
 
 /// Logs the kinds that have begun or ended. Managers may read the log, so it gets no names of files.
 pub(crate) fn log(node: &mut Node) {
     let key = |it: Condition| (it.space.and_then(|id| id.parse().ok()), it.kind);
-    let present = Logged::from_iter(all(node).into_iter().map(key));
+    let mut present = Logged::from_iter(all(node).into_iter().map(key));
+    let full = node.spaces.listed().filter(|space| space.listing().holding().trouble == FULL_DISK);
+    present.extend(full.map(|space| (Some(space.id), Kind::FolderDiskFull)));
     for &(space, kind) in present.symmetric_difference(&node.logged) {
         node.cx.event(Event::Condition { space, kind, is_over: !present.contains(&(space, kind)) });
     }

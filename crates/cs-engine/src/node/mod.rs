@@ -338,6 +338,10 @@ impl Node {
                 self.set_wall_clock(unix_ms);
                 // It reads, so it comes before the steps that free memory and close files.
                 conditions::log(self);
+                for space in self.spaces.values_mut() {
+                    let behind = space.copies().incomplete(&self.cx);
+                    space.seen.note_behind(behind, self.cx.unix_ms());
+                }
                 upkeep::keep_store_small(&mut self.cx, &self.spaces, self.is_disk_full);
                 upkeep::keep_checkpoints(&mut self.cx, &mut self.spaces, self.is_disk_full);
                 self.health.measure(&mut self.cx, &self.spaces, &self.peers);
@@ -437,6 +441,13 @@ impl Node {
             self.cx.outbox.answer(join.command, Err(problem));
             self.introductions.changed(now);
         }
+        let due = |join: &mut Joining| {
+            join.redial_at.take_if(|at| *at <= now)?;
+            join.ticket().map(|ticket| (ticket.inviter, ticket.addrs.clone()))
+        };
+        for (inviter, addrs) in Vec::from_iter(self.joins.iter_mut().filter_map(due)) {
+            self.candidate(inviter, addrs, Option::is_none);
+        }
     }
 
     pub(crate) fn poll_effect(&mut self) -> Option<Effect> {
@@ -491,7 +502,11 @@ impl Node {
 
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         let spaces = self.spaces.values().filter_map(Space::timeout);
-        let joins = self.joins.iter().filter(|j| !j.is_admitted()).map(|j| j.deadline);
+        let joins = self
+            .joins
+            .iter()
+            .filter(|j| !j.is_admitted())
+            .flat_map(|j| j.redial_at.into_iter().chain([j.deadline]));
         spaces
             .chain(joins)
             .chain(self.recoveries.iter().map(Recovery::timeout))

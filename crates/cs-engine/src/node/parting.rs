@@ -1,7 +1,7 @@
 //! Ends sessions that have lost their purpose: with a revoked device, or with a hub that was taken out (NODE-150).
 //!
 //! A session stays for a moment, so that a revoked device gets the statements that explain this to its user. It
-//! then stops dialling. An older node does not, so each further session with one peer stays four times as long.
+//! then stops dialling, or dials rarely. An older node returns at once, so each such session stays four times as long.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,19 +14,38 @@ use crate::space::Space;
 /// How long a session stays, the first time and at most.
 const GRACE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(24 * 60 * 60));
 
+/// A peer that returns within this time after a parting gets a longer grace.
+const AT_ONCE: Duration = Duration::from_secs(10 * 60);
+
+/// How long a peer is not dialled that has sent a revocation which this device cannot check.
+const REVOKED_PAUSE: Duration = Duration::from_secs(3600);
+
+/// Two machines with one key would take the session from each other for ever (NODE-14). So one that has lost it
+/// within `BRIEF` waits for `COPY_PAUSE`.
+const BRIEF: Duration = Duration::from_secs(30);
+const COPY_PAUSE: Duration = Duration::from_secs(120);
+
 /// The most peers whose last grace is remembered.
 const REMEMBERED_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(crate) struct Parting {
     ends_at: BTreeMap<NodeId, Duration>,
-    graces: BTreeMap<NodeId, Duration>,
+    /// For each peer, the time of the last parting, and the next grace.
+    graces: BTreeMap<NodeId, (Duration, Duration)>,
 }
 
 impl Parting {
     /// Plans to end the session with a peer, unless it has a purpose by then.
     pub(crate) fn begin(&mut self, now: Duration, peer: NodeId) {
-        self.ends_at.entry(peer).or_insert(now + self.graces.get(&peer).copied().unwrap_or(GRACE.0));
+        if !self.ends_at.contains_key(&peer) {
+            self.graces.retain(|id, (at, _)| *id != peer || now < *at + AT_ONCE);
+            self.ends_at.insert(peer, now + self.grace(&peer));
+        }
+    }
+
+    fn grace(&self, peer: &NodeId) -> Duration {
+        self.graces.get(peer).map_or(GRACE.0, |(_, grace)| *grace)
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {
@@ -65,9 +84,18 @@ impl Node {
             if self.parting.graces.len() >= REMEMBERED_MAX {
                 self.parting.graces.pop_first();
             }
-            let grace = self.parting.graces.entry(id).or_insert(GRACE.0);
-            *grace = GRACE.1.min(*grace * 4);
+            let next = GRACE.1.min(self.parting.grace(&id) * 4);
+            self.parting.graces.insert(id, (now, next));
         }
+    }
+
+    /// Returns how long a peer should not be dialled, whose session from `up_at` has just ended.
+    pub(super) fn pause_after(&self, peer: &NodeId, up_at: Duration) -> Option<Duration> {
+        let mut links = self.spaces.values().filter_map(|space| space.links.get(peer)).peekable();
+        if links.peek().is_some() && links.all(|link| link.claims_revocation) {
+            return Some(REVOKED_PAUSE);
+        }
+        (self.claims.is_copied() && self.cx.now < up_at + BRIEF).then_some(COPY_PAUSE)
     }
 
     fn has_purpose(&self, peer: &NodeId) -> bool {

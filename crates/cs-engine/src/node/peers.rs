@@ -44,6 +44,7 @@ use crate::space::guests::bridge;
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) session: SessionId,
+    up_at: Duration,
     pub(crate) addr: SocketAddr,
     pub(crate) exporter: [u8; 32],
     /// The tags of its spaces, from its last hello. A tag identifies a space only to devices that
@@ -92,6 +93,7 @@ impl Node {
             peer,
             Peer {
                 session,
+                up_at: self.cx.now,
                 addr,
                 exporter,
                 tags: Vec::new(),
@@ -117,15 +119,18 @@ impl Node {
         if self.peers.get(&peer).is_none_or(|p| p.session != session) {
             return;
         }
-        self.peers.remove(&peer);
+        let pause = self.peers.remove(&peer).and_then(|it| self.pause_after(&peer, it.up_at));
         self.report_newcomer(peer);
         self.forget_links(peer);
         self.invitations.peer_gone(&peer);
         self.introductions.changed(self.cx.now);
         self.discovery.disconnected(&mut self.cx, peer);
+        if let Some(pause) = pause {
+            self.discovery.postpone(peer, self.cx.now, pause);
+        }
         clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
         self.health_totals.place_soon(self.cx.now);
-        self.joins.iter_mut().for_each(|join| join.peer_failed(&peer));
+        self.joins.iter_mut().for_each(|join| join.peer_failed(self.cx.now, &peer));
         self.cx.event(Event::PeerDown(peer));
     }
 
@@ -138,7 +143,7 @@ impl Node {
 
     pub(crate) fn dial_failed(&mut self, peer: NodeId) {
         self.discovery.dial_failed(&mut self.cx, peer);
-        self.joins.iter_mut().for_each(|join| join.peer_failed(&peer));
+        self.joins.iter_mut().for_each(|join| join.peer_failed(self.cx.now, &peer));
     }
 
     pub(crate) fn lan_peer(&mut self, peer: NodeId, addrs: Vec<SocketAddr>, codes: &[[u8; 8]]) {
@@ -355,7 +360,9 @@ impl Node {
                 if is_member {
                     self.cx.hear_name(&peer, &name.unwrap_or_default());
                     self.report_newcomer(peer);
-                    let places = if serves == Some(true) { places(&addrs) } else { Vec::new() };
+                    let is_hub =
+                        serves == Some(true) && introductions::hubs::may_serve(&self.cx, &self.spaces, &peer);
+                    let places = if is_hub { places(&addrs) } else { Vec::new() };
                     self.discovery.served_by(&mut self.cx, peer, places);
                     let [claim, heard] = [&claim, &heard].map(|bytes| bytes.as_ref().map(|bytes| &bytes[..]));
                     if self.claims.hear(&mut self.cx, peer, claim, heard)? {

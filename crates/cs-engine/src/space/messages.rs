@@ -40,6 +40,8 @@ impl Space {
                 let interest = interest.ok_or(Fault::Malformed)?;
                 self.links.entry(peer).and_modify(|link| (link.interest, link.told) = (interest, None));
                 self.take_statements(cx, &credentials).1?;
+                let claims = credentials::claim_revocation(cx, &self.replica, &credentials);
+                self.links.entry(peer).and_modify(|link| link.claims_revocation = claims);
                 self.review_link(cx, peer);
                 self.changed(cx.now);
                 pulling::seek_statements(cx, &self.replica, &mut self.links, peer);

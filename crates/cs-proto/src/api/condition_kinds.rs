@@ -91,6 +91,8 @@ kinds! {
     // This device
     Clock: Fault, LISTED, "The clock of a device is wrong.";
     StateDiskFull: Fault, APART, "cosync cannot write to the state directory.";
+    /// Only the log has this kind. Elsewhere, each file that waits for room is a [`Self::PathFailed`].
+    FolderDiskFull: Fault, APART, "The disk of the folder is full.";
     HistoryDamaged: Fault, LISTED, "The disk has damaged the history.";
 
     // Backups

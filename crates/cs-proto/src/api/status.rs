@@ -140,6 +140,10 @@ pub struct DeviceHolding {
     /// it never was.
     #[serde(default)]
     pub seen_unix_ms: Option<u64>,
+    /// Unix time in milliseconds since which it has not had everything. This device looks once a minute, and
+    /// forgets the time when it stops.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub behind_unix_ms: Option<u64>,
     /// In a status: a notice if it is a new member, and nobody whom the user trusts vouches for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unvouched: Option<String>,

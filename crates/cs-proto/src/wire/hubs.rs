@@ -58,11 +58,10 @@ impl HubList {
     /// [`DecodeError`], also for a host name that is not valid.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         let list: Self = minicbor::decode(bytes).map_err(|_| DecodeError::Malformed)?;
-        if list.hubs.len() > Self::MAX || list.hubs.iter().any(|hub| hub.addrs.len() > 2) {
+        if list.hubs.len() > Self::MAX {
             return Err(DecodeError::TooMany);
         }
-        let mut hosts = list.hubs.iter().filter_map(|hub| hub.host.as_deref());
-        if hosts.all(NamedHub::is_host) { Ok(list) } else { Err(DecodeError::Malformed) }
+        if list.hubs.iter().all(NamedHub::is_valid) { Ok(list) } else { Err(DecodeError::Malformed) }
     }
 }
 
@@ -78,6 +77,10 @@ impl NamedHub {
     pub fn is_host(text: &str) -> bool {
         let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
         is_plain && text.len() <= MAX_HOST && text.bytes().any(|byte| byte.is_ascii_alphabetic())
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        self.addrs.len() <= 2 && self.host.as_deref().is_none_or(Self::is_host)
     }
 }
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
-use super::{Key32, MAX_ADDRS, MAX_NAME};
+use super::{Key32, MAX_ADDRS, MAX_NAME, NamedHub};
 
 /// Ability of the sender of a `Hello`: it understands [`Frame::Introducing`](super::Frame).
 pub const ABILITY_INTRODUCING: u64 = 1_048_576;
@@ -98,7 +98,7 @@ pub struct Owning {
     pub key: Option<Key32>,
     /// The servers that get each new folder.
     #[n(5)]
-    pub servers: Vec<Place>,
+    pub servers: Vec<NamedHub>,
     /// For each own device that was ever revoked, how often the user has revoked it or admitted it again.
     #[n(6)]
     pub losses: Vec<(Key32, u64)>,
@@ -196,12 +196,13 @@ impl Introducing {
             let texts = [&offer.invitation, &offer.name].into_iter().chain(&offer.access);
             texts.map(String::len).all(|length| length <= MAX_TEXT)
         };
-        let are_few =
-            |all: &[Place]| all.len() <= MAX_INTRODUCED && all.iter().all(|it| it.addrs.len() <= MAX_ADDRS);
         match self {
-            Self::Places(all) => are_few(all),
+            Self::Places(all) => {
+                all.len() <= MAX_INTRODUCED && all.iter().all(|it| it.addrs.len() <= MAX_ADDRS)
+            }
             Self::Own(own) => {
-                are_few(&own.servers)
+                own.servers.len() <= MAX_INTRODUCED
+                    && own.servers.iter().all(NamedHub::is_valid)
                     && own.added.len().max(own.removed.len()) <= MAX_INTRODUCED
                     && own.losses.len() <= Owning::MAX_LOSSES
             }

@@ -29,9 +29,9 @@ const NAME_MAX: usize = 22;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Link {
-    Direct,
-    /// With the place of the relay among the hubs, if it is one of them.
+    /// With the place of the relay among the hubs, if it is one of them. These rows are first, next to the hubs.
     Relayed(Option<usize>),
+    Direct,
     ThroughOthers,
     Away,
 }
@@ -79,6 +79,9 @@ pub(super) fn drawn<'a>(net: &Net, devices: impl Iterator<Item = &'a DeviceHoldi
             circle.here cx=(SELF_X) cy=(self_y) r="9" {}
             text x=(SELF_X) y=(self_y + 22) text-anchor="middle" { "this device" }
             @for row in &rows { (drawn_row(row)) }
+        }
+        @if rows.iter().flat_map(|row| &row.devices).any(|device| device.needs_help) {
+            p { "Red devices need a person. " a href="#/devices" { "Devices" } " says why." }
         }
     }
 }

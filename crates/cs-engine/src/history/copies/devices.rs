@@ -30,6 +30,11 @@ impl View<'_> {
         devices
     }
 
+    /// Returns the devices that lack something.
+    pub(crate) fn incomplete(&self, cx: &Context) -> Vec<NodeId> {
+        self.replica.members.other_devices().filter(|node| !self.device(cx, node).complete).collect()
+    }
+
     pub(crate) fn device(&self, cx: &Context, node: &NodeId) -> api::DeviceHolding {
         let mine = self.summary;
         let link = self.links.get(node);
@@ -56,12 +61,14 @@ impl View<'_> {
                 false => holding,
             }
         });
+        let complete = !lacks_keys && theirs.is_some_and(|theirs| self.reports_everything(node, theirs));
         build!(api::DeviceHolding {
             node: node.to_string(),
             name: None,
             connected: link.is_some(),
             through_others: link.is_none() && self.roster.is_running(node),
-            complete: !lacks_keys && theirs.is_some_and(|theirs| self.reports_everything(node, theirs)),
+            complete,
+            behind_unix_ms: self.seen.behind_since(node).filter(|_| !complete),
             files: holding.map(|holding| holding.files),
             known: holding.map(|holding| holding.known),
             trouble: holding

@@ -8,7 +8,7 @@ use crate::backup::stores;
 use crate::base::answer::{Answer, done, not_found};
 use crate::base::context::Context;
 use crate::node::Node;
-use crate::node::introductions::managers;
+use crate::node::introductions::{hubs, managers};
 use crate::node::people::{devices, trust};
 use crate::space::spaces::Spaces;
 use crate::space::{Space, guests};
@@ -69,7 +69,7 @@ fn admitted(cx: &Context, spaces: &Spaces, space: &Space, by: NodeId) -> Vec<Adm
 
 /// Revokes a member of a space, or a guest of one of its directories.
 pub(super) fn revoke(node: &mut Node, named: Option<&str>, device: &str) -> Answer {
-    let Node { cx, spaces, .. } = node;
+    let Node { cx, spaces, peers, .. } = node;
     let id = spaces.find(named)?;
     let who = trust::find_device(cx, spaces, Some(&id.to_string()), device, &cx.petnames())?;
     check_not_me(cx, who)?;
@@ -86,10 +86,11 @@ pub(super) fn revoke(node: &mut Node, named: Option<&str>, device: &str) -> Answ
     };
     let was_reader = spaces[&found].replica.members.ever_had(&who, Rights::READ);
     let mut message = end_access(cx, spaces.get_mut(&found).expect("it was just found"), who)?;
+    message += &hubs::after_revocation(cx, &spaces[&found], &who);
     if !was_reader {
         return done(message);
     }
-    message += &managers::after_revocation(cx, &spaces[&found]);
+    message += &managers::after_revocation(cx, &spaces[&found], peers, &who);
     // This also holds for a device that had left by itself.
     let codes = node.invitations.end_shared(cx, found);
     if !codes.is_empty() {

@@ -59,6 +59,14 @@ pub(super) fn of_space(cx: &Context, space: &Space) -> Vec<NamedHub> {
     space.heard_hubs.iter().flatten().filter(is_no_device).cloned().collect()
 }
 
+/// Whether a peer that offers to be a hub may be used. It must be a member, and no keeper that was taken out.
+pub(crate) fn may_serve(cx: &Context, spaces: &Spaces, peer: &NodeId) -> bool {
+    spaces.values().map(|space| &space.replica.members).any(|members| {
+        let is_taken_out = members.stated_hubs().iter().any(|hub| hub.id == *peer && is_out(hub));
+        members.is_member(peer) && (!is_taken_out || members.rights_of(cx, peer).contains(Rights::READ))
+    })
+}
+
 /// Returns the hubs that an invitation names.
 pub(crate) fn of_ticket(ticket: &TicketWith) -> Vec<NamedHub> {
     let host = |id| ticket.hosts.iter().find(|(of, _)| *of == id).map(|(_, host)| host.clone());
@@ -100,6 +108,8 @@ pub(crate) fn apply(node: &mut Node) {
     let may_search =
         !is_stated && servers.ids().next().is_none() && (discovery.naming.has_settings() || is_inherited);
     let before = Vec::from_iter(discovery.connected_hubs().map(|hub| hub.id));
+    let former = Vec::from_iter(discovery.hubs.members().filter(|hub| !may_serve(cx, spaces, hub)));
+    former.into_iter().for_each(|hub| discovery.served_by(cx, hub, Vec::new()));
     discovery.name_hubs(cx, all.iter().map(contact).collect(), may_search);
     let gone = before.into_iter().filter(|id| discovery.hubs.homes().all(|hub| hub.id != *id));
     gone.for_each(|hub| node.parting.begin(cx.now, hub));
@@ -120,7 +130,7 @@ pub(super) fn name_chosen(node: &mut Node) {
             Some(stated) if is_out(stated) || is_same(stated, hub) => false,
             Some(stated) => {
                 // A bare address may be older than the one that another manager has named.
-                let earlier = members.hubs_named_here();
+                let earlier = members.hubs_named_by(&cx.me);
                 let is_better = hub.host.is_some() || inherited.contains(hub) || earlier.contains(stated);
                 is_better && !earlier.iter().any(|it| is_same(it, hub))
             }
@@ -169,6 +179,26 @@ pub(super) fn take_out(cx: &mut Context, spaces: &mut Spaces, hub: NodeId) -> Re
         }
     }
     Ok(names)
+}
+
+/// Names the hubs through which a revoked node may still see who is online: itself, and those that it has named.
+pub(crate) fn after_revocation(cx: &Context, space: &Space, who: &NodeId) -> String {
+    let members = &space.replica.members;
+    let named_by =
+        |device: &NodeId, hub: &NamedHub| members.hubs_named_by(device).iter().any(|it| it.id == hub.id);
+    let is_its = |hub: &NamedHub| hub.id == *who || named_by(who, hub) && !named_by(&cx.me, hub);
+    let notice = |hub: NamedHub| {
+        let what = if hub.id == *who {
+            "It stays".to_owned()
+        } else {
+            format!("It has named {} as", cx.called(&hub.id))
+        };
+        format!(
+            " {what} a hub, which sees who is online. `cosync attach --forget {}` ends that.",
+            hub.id.short()
+        )
+    };
+    of_space(cx, space).into_iter().filter(is_its).map(notice).collect()
 }
 
 type Hosts = Vec<(NodeId, String)>;

@@ -16,7 +16,7 @@ use crate::base::context::Context;
 use crate::base::ports::SessionId;
 use crate::node::Node;
 use crate::node::joining::invitations::{Invitation, Invitations};
-use crate::node::peers::Peers;
+use crate::node::peers::{Peer, Peers};
 use crate::replica::members::access_name;
 use crate::space::Space;
 use crate::space::spaces::Spaces;
@@ -37,7 +37,7 @@ pub(crate) struct Managers {
 }
 
 impl Managers {
-    /// Starts anew with a manager with which a space was just opened. Each side sends its list, if it has any.
+    /// Starts again with a manager with which a space was just opened. Each side sends its list, if it has any.
     pub(crate) fn meet(&mut self, cx: &mut Context, space: SpaceId, manager: &NodeId, session: SessionId) {
         self.sent.remove(&(session, space));
         if cx.store.local(&key_of(manager, &space)).is_some() {
@@ -109,14 +109,11 @@ pub(crate) fn withdraw(Node { cx, spaces, peers, .. }: &mut Node, typed: &str) -
     let (by, one) =
         spaces.values().flat_map(|space| stored(cx, space)).find(|(_, one)| short(one) == typed)?;
     let name = cx.called(&by);
-    let Some(peer) = peers.get(&by) else {
+    if !peers.get(&by).is_some_and(|peer| ask_to_withdraw(cx, peer, &one)) {
         let what = format!("{name} made this invitation, and is not connected.");
         let hint =
             "Nobody can join by it while that device is off. Try again when it runs, or withdraw it there.";
         return Some(Err(Problem::new(ProblemCode::Unreachable, what, hint)));
-    };
-    if peer.abilities & ABILITY_TEAM != 0 {
-        send(cx, peer, Introducing::Withdraw(one.id));
     }
     Some(done(format!("{name} was told to withdraw {typed}. `cosync invitations` lists it until it has.")))
 }
@@ -132,20 +129,37 @@ pub(super) fn on_withdraw(node: &mut Node, from: NodeId, id: &[u8; 16]) {
     }
 }
 
-/// Returns what a revocation means for the invitations that other managers have made for several devices.
-pub(crate) fn after_revocation(cx: &Context, space: &Space) -> String {
-    let shared = list(cx, space).into_iter().filter(|one| one.uses.1 > 1);
-    let ending = shared.map(|OthersInvitation { id, device, .. }| {
-        format!(" The invitation {id} for several devices ends as soon as {device} hears of this.")
-    });
+/// Has the other managers end their invitations for several devices, after `who` was revoked. Returns what the
+/// user must know about that.
+pub(crate) fn after_revocation(cx: &mut Context, space: &Space, peers: &Peers, who: &NodeId) -> String {
+    // A maker ends them by itself, unless the device had left before.
+    let has_left = space.replica.members.departed().contains(who);
+    let mut said = String::new();
+    for (by, one) in stored(cx, space).into_iter().filter(|(_, one)| one.uses.1 > 1) {
+        let name = cx.called(&by);
+        let id = short(&one);
+        let is_told = peers.get(&by).is_some_and(|peer| ask_to_withdraw(cx, peer, &one));
+        said += &if is_told {
+            format!(" {name} ends its invitation {id} for several devices.")
+        } else if has_left {
+            format!(
+                " It may know the invitation {id} of {name}. When that runs, use `cosync invitations --withdraw {id}`."
+            )
+        } else {
+            format!(" The invitation {id} for several devices ends as soon as {name} hears of this.")
+        };
+    }
     let managers = others(cx, space);
-    let older = space.seen.without(ABILITY_TEAM).filter(|id| managers.contains(id)).map(|id| {
-        format!(
-            " {} runs an older cosync: withdraw its invitations for several devices there.",
-            cx.called(&id)
-        )
-    });
-    ending.chain(older).collect()
+    for older in space.seen.without(ABILITY_TEAM).filter(|id| managers.contains(id)) {
+        let name = cx.called(&older);
+        said += &format!(" {name} runs an older cosync: withdraw its invitations for several devices there.");
+    }
+    said
+}
+
+/// Returns whether the peer understands the request.
+fn ask_to_withdraw(cx: &mut Context, maker: &Peer, one: &OpenInvitation) -> bool {
+    maker.abilities & ABILITY_TEAM != 0 && send(cx, maker, Introducing::Withdraw(one.id))
 }
 
 fn stored(cx: &Context, space: &Space) -> Vec<(NodeId, OpenInvitation)> {

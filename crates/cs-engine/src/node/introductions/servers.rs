@@ -7,11 +7,12 @@ use cs_dht::Contact;
 use cs_identity::NodeId;
 use cs_proto::api::{AttachQuery, Problem, ProblemCode};
 use cs_proto::ticket::TicketWith;
-use cs_proto::wire::{Introducing, Key32, MAX_INTRODUCED, NamedHub, Place};
+use cs_proto::wire::{Introducing, MAX_INTRODUCED, NamedHub};
 
 use super::send;
 use crate::base::context::Context;
 use crate::base::ports::{CommandId, SessionId};
+use crate::network::contacts;
 use crate::network::discovery::Discovery;
 use crate::node::joining::{list, time_limit};
 use crate::node::peers::Peers;
@@ -77,18 +78,18 @@ impl Servers {
     }
 
     /// Returns the servers that get each new folder, for the user's other devices.
-    pub(super) fn for_all(&self, cx: &Context) -> Vec<Place> {
+    pub(super) fn for_all(&self, cx: &Context) -> Vec<NamedHub> {
         let all = self.all.iter().filter(|(id, _)| self.is_for_all(cx, id)).take(MAX_INTRODUCED);
-        all.map(|(id, hub)| Place::new(Key32(*id.as_bytes()), hub.addrs.clone(), true)).collect()
+        all.map(|(id, hub)| NamedHub::new(*id, contacts::best(&hub.addrs), hub.host.clone())).collect()
     }
 
     /// Uses a server of another own device, unless the user has attached or forgotten it here. Returns
     /// whether it is new.
-    pub(super) fn adopt(&mut self, cx: &mut Context, server: Place) -> bool {
-        let Ok(id) = NodeId::from_bytes(&server.node.0) else { return false };
+    pub(super) fn adopt(&mut self, cx: &mut Context, server: NamedHub) -> bool {
+        let id = server.id;
         let is_new = id != cx.me && self.all.len() < MAX_INTRODUCED && cx.store.local(&key_of(&id)).is_none();
         if is_new {
-            self.keep(cx, NamedHub::new(id, server.addrs, None), true);
+            self.keep(cx, server, true);
         }
         is_new
     }
@@ -152,7 +153,8 @@ impl Servers {
         for asked in self.asked.extract_if(.., |asked| asked.deadline <= now) {
             let what = format!("The server does not answer at {}.", list(&asked.line.addrs));
             let hint = "Check that cosync runs there, and that its firewall and router let UDP in on that port. If \
-                        these are not its public addresses, give it `--external IP`.";
+                        these are not its public addresses, give it `--external IP`. Where only the web \
+                        is allowed, `HTTPS_PROXY` and its password must let cosync reach TCP port 443 there.";
             cx.respond(asked.command, Err(Problem::new(ProblemCode::Unreachable, what, hint)));
         }
         for asked in &mut self.asked {

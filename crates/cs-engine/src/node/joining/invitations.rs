@@ -157,6 +157,11 @@ impl Invitation {
         self.burned && self.recipient.is_none()
     }
 
+    /// Returns why a device that has used it cannot do so again.
+    pub(crate) fn second_refusal(&self, unix_ms: u64) -> Refusal {
+        if self.used_by.is_none() && !self.is_open(unix_ms) { Refusal::Expired } else { Refusal::Used }
+    }
+
     /// Whether it is open, and for several devices.
     pub(crate) fn is_shared(&self, unix_ms: u64) -> bool {
         self.uses().1 > 1 && self.is_open(unix_ms)

@@ -45,6 +45,12 @@ const RETYPE: &str = "Compare it with the code on the other device, and type it 
 /// The time after which a join has failed, unless the user sets another one.
 const LIMIT: Duration = Duration::from_secs(45);
 
+/// The same for a code that fails its check, until a device offers it. Only an older version makes such codes.
+const SLIP_LIMIT: Duration = Duration::from_secs(10);
+
+/// The pause before the inviter of an invitation is dialled again. The first dial may have come before any relay.
+const REDIAL_AFTER: Duration = Duration::from_secs(3);
+
 /// The longest time limit that the user can set.
 const LIMIT_MAX: Duration = Duration::from_secs(60 * 60);
 
@@ -93,6 +99,10 @@ pub(crate) struct Joining {
     /// The peer that has said that its space uses the BitTorrent DHT (NODE-88).
     pub(crate) internet_by: Option<NodeId>,
     pub(crate) deadline: Duration,
+    /// The deadline from the time that a peer is found.
+    full_deadline: Duration,
+    /// When the inviter of an invitation is dialled again.
+    pub(crate) redial_at: Option<Duration>,
     /// The addresses of the last peer that was found and dialled, until it answers.
     pub(crate) unanswered: Option<Vec<SocketAddr>>,
     asking: asking::Asking,
@@ -114,13 +124,17 @@ impl Joining {
         limit_s: Option<u64>,
     ) -> Self {
         let stage = Stage::Seeking;
+        let full_deadline = now + time_limit(limit_s);
+        let is_slip = limit_s.is_none() && matches!(&means, Means::Code(code) if !slips::is_checked(code));
         Self {
             command,
             means,
             entry,
             again: None,
             internet_by: None,
-            deadline: now + time_limit(limit_s),
+            deadline: if is_slip { now + SLIP_LIMIT } else { full_deadline },
+            full_deadline,
+            redial_at: None,
             unanswered: None,
             asking: asking::Asking::new(now),
             stage,
@@ -140,6 +154,7 @@ impl Joining {
             return false;
         }
         self.stage = Stage::Dialling(peer);
+        self.deadline = self.full_deadline;
         true
     }
 
@@ -292,9 +307,10 @@ impl Joining {
     }
 
     /// Handles a peer that disconnected or could not be reached.
-    pub(crate) fn peer_failed(&mut self, peer: &NodeId) {
+    pub(crate) fn peer_failed(&mut self, now: Duration, peer: &NodeId) {
         if self.concerns(peer) {
             self.stage = Stage::Seeking;
+            self.redial_at = self.ticket().map(|_| now + REDIAL_AFTER);
         }
     }
 

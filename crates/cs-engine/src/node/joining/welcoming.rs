@@ -92,7 +92,7 @@ impl Applicant<'_> {
         if !fits {
             Err(Denial::OtherPurpose)
         } else if invitation.is_used_by(who) && space.is_none_or(is_gone) {
-            Err(Denial::Invalid(Refusal::Used))
+            Err(Denial::Invalid(invitation.second_refusal(cx.unix_ms())))
         } else {
             Ok(())
         }

@@ -127,6 +127,11 @@ impl Claims {
         }
     }
 
+    /// Whether another machine is known to use the key of this device.
+    pub(crate) fn is_copied(&self) -> bool {
+        self.cloned.contains(&self.me)
+    }
+
     /// Returns the warnings about devices, by their ID.
     pub(crate) fn warnings(&self) -> BTreeMap<NodeId, &'static str> {
         let set_back = self.set_back.iter().map(|device| (*device, SET_BACK));

@@ -28,9 +28,9 @@ impl Members {
         by_age.into_values().rev().collect()
     }
 
-    /// Returns each hub as this device has ever named it.
-    pub(crate) fn hubs_named_here(&self) -> Vec<NamedHub> {
-        self.hub_lists().filter(|(by, _)| *by == self.me).flat_map(|(_, list)| list.hubs).collect()
+    /// Returns each hub as a device has ever named it.
+    pub(crate) fn hubs_named_by(&self, device: &NodeId) -> Vec<NamedHub> {
+        self.hub_lists().filter(|(by, _)| by == device).flat_map(|(_, list)| list.hubs).collect()
     }
 
     /// Returns the statement that names these hubs, or takes them out.

@@ -171,7 +171,11 @@ impl Members {
         for statement in self.graph.statements() {
             if let Some(grant) = statement.action.as_grant().filter(|it| it.rights.contains(Rights::READ)) {
                 last.insert(grant.holder, statement.id());
-            } else if matches!(statement.action, Action::Extension { kind: LEFT, .. }) {
+            } else if matches!(statement.action, Action::Extension { kind: LEFT, .. })
+                && last
+                    .get(&statement.author)
+                    .is_some_and(|grant| !self.is_cut_unaware_of(grant, &statement.id()))
+            {
                 last.remove(&statement.author);
             }
         }
@@ -181,6 +185,14 @@ impl Members {
             !self.is_member(who) && !self.is_spare_key(who) && self.ended_at(cx, who).is_none()
         });
         last.into_values().collect()
+    }
+
+    /// Whether a manager has revoked a grant without knowing a farewell. Leaving does not make up for that.
+    fn is_cut_unaware_of(&self, grant: &OpId, farewell: &OpId) -> bool {
+        let is_cut =
+            |one: &&Signed<Statement>| matches!(&one.action, Action::Cut { grant: cut, .. } if cut == grant);
+        let mut cuts = self.graph.statements().filter(is_cut);
+        cuts.any(|cut| self.graph.since(&[cut.id()]).any(|unknown| unknown.id() == *farewell))
     }
 
     /// Whether a member has left the space, and its old rights are still to be revoked.

@@ -1,7 +1,7 @@
 //! Sends statements to peers that cannot reconcile yet, or no longer may.
 
 use cs_identity::control::{Action, ControlGraph, Statement};
-use cs_identity::{NodeId, OpId, Rights, Signed};
+use cs_identity::{NodeId, OpId, Rights, Signed, Unverified};
 use cs_proto::wire::Message;
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -72,6 +72,20 @@ pub(crate) fn tell_revoked(cx: &mut Context, replica: &Replica, links: &Links, w
     for credentials in in_parts(cuts.chain(forks)) {
         send_open(cx, replica, links, who, credentials);
     }
+}
+
+/// Whether statements revoke a grant that this device still has. A device that has missed the statements before them
+/// cannot accept them. They are not verified: a peer can only make this device leave it alone.
+pub(crate) fn claim_revocation(cx: &Context, replica: &Replica, statements: &[ByteVec]) -> bool {
+    let is_own_cut = |one: Unverified<Statement>| match &one.value().action {
+        Action::Cut { grant, .. } => {
+            let granted = replica.members.graph.get(grant).and_then(|it| it.action.as_grant());
+            granted.is_some_and(|it| it.holder == cx.me)
+                && replica.members.unrevoked_grants_of(&cx.me).contains(grant)
+        }
+        _ => false,
+    };
+    statements.iter().filter_map(|bytes| Unverified::from_bytes(bytes).ok()).any(is_own_cut)
 }
 
 /// Divides statements into lists that each fit into a message.

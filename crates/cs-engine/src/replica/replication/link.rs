@@ -134,6 +134,8 @@ pub(crate) struct Link {
     pub(crate) is_near: bool,
     /// Whether the transport parks the session if it is idle, as that of a hub for strangers does.
     pub(crate) is_parked_if_idle: bool,
+    /// Whether its last `Open` had a revocation of this device that could not be checked here.
+    pub(crate) claims_revocation: bool,
     /// Whether the peer is a disk or a bucket, for which this node answers itself.
     pub(crate) is_store: bool,
     pub(crate) is_bucket: bool,
@@ -190,6 +192,7 @@ impl Link {
             lacks: BTreeSet::new(),
             is_near: false,
             is_parked_if_idle: false,
+            claims_revocation: false,
             is_store: false,
             is_bucket: false,
             uploads_until: now,

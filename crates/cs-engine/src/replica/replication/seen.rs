@@ -106,11 +106,22 @@ pub(crate) struct Seen {
     /// Members whose stored record is out of date.
     unwritten: BTreeSet<NodeId>,
     keep_at: Option<Duration>,
+    /// Since when each device has lacked something, in Unix milliseconds.
+    behind: BTreeMap<NodeId, u64>,
 }
 
 impl Seen {
     pub(crate) fn of(&self, member: &NodeId) -> Option<&Sighting> {
         self.members.get(member)
+    }
+
+    pub(crate) fn behind_since(&self, device: &NodeId) -> Option<u64> {
+        self.behind.get(device).copied()
+    }
+
+    /// Takes all devices that lack something now.
+    pub(crate) fn note_behind(&mut self, devices: Vec<NodeId>, unix_ms: u64) {
+        self.behind = devices.into_iter().map(|id| (id, self.behind_since(&id).unwrap_or(unix_ms))).collect();
     }
 
     /// Returns the members that have named their abilities, and not this one.
@@ -157,6 +168,7 @@ impl Seen {
     /// Notes that a member has everything that is here. `newest` is the highest clock among these
     /// operations.
     pub(crate) fn note_complete(&mut self, now: Duration, member: &NodeId, newest: u64) {
+        self.behind.remove(member);
         if let Some(sighting) = self.members.get_mut(member).filter(|it| it.has_until != Some(newest)) {
             sighting.has_until = Some(newest);
             self.unwritten.insert(*member);
