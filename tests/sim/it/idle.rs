@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use cs_proto::api::{Access, Reply, Request};
-use cs_sim::scene::{join, world_of};
+use cs_sim::scene::{invite, join, put, share, world_of};
+use cs_sim::{Weather, World};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -35,8 +36,16 @@ fn many_spaces_wake_a_device_about_as_often_as_one() {
 /// NODE-33.
 #[test]
 fn idle_devices_do_not_repeat_their_totals_and_still_count_each_other() {
-    let (mut world, _) = world_of(7302, &[Access::Write, Access::Write]);
-    let covered = |world: &mut cs_sim::World| match world.ask_now(1, Request::HealthOfAll) {
+    // The bootstrap node is no member, since a hub for strangers repeats its summary more often.
+    let mut world = World::new(7302, 4, Weather::default());
+    world.run_for(HOUR / 60).unwrap();
+    put(&mut world, 1, "f", b"hello");
+    share(&mut world, 1);
+    for node in [2, 3] {
+        let ticket = invite(&mut world, 1, Access::Write).invitation;
+        world.ask(node, join(ticket)).unwrap().unwrap();
+    }
+    let covered = |world: &mut World| match world.ask_now(1, Request::HealthOfAll) {
         Some(Ok(Reply::HealthOfAll { spaces })) => spaces[0].covered,
         other => panic!("{other:?}"),
     };

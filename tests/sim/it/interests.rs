@@ -65,8 +65,8 @@ fn edits_of_other_paths_cost_a_device_nothing() {
         world.received(1) - before
     };
     let (idle, busy) = (received_with(0), received_with(120));
-    // The margin is for the regular health reports, whose size depends on their numbers.
-    assert!(busy < idle + 240, "{busy} bytes with edits, {idle} without");
+    // The margin is for the totals of two minutes, which are sent only while they change.
+    assert!(busy < idle + 400, "{busy} bytes with edits, {idle} without");
     assert_eq!(world.spaces(1)[0].operations, 3, "one file and two directories");
     assert!(!world.spaces(0)[0].devices[0].complete);
     assert_at_rest(&mut world);

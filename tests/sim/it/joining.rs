@@ -216,3 +216,23 @@ fn a_revoked_device_is_disconnected_also_after_an_absence_and_can_be_invited_aga
     world.run_for(Duration::from_secs(60)).unwrap();
     assert_eq!(world.sessions(1), 2);
 }
+
+/// NODE-6. The maker of the invitation hears of the farewell first.
+#[test]
+fn a_device_does_not_escape_its_revocation_by_leaving() {
+    let (mut world, _) = world_of(9, &[Access::Manage]);
+    let colleague = world.add_machine();
+    world.run_for(WHILE).unwrap();
+    let team = team_invitation(&mut world, 1);
+    world.ask(colleague, join(team.clone())).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    world.partition(|node| node == 0);
+    world.run_for(WHILE).unwrap();
+    let revoke = Request::Revoke { space: None, node: world.id(colleague).to_string() };
+    world.ask(0, revoke).unwrap().unwrap();
+    world.ask(colleague, Request::Leave { space: None }).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    world.heal();
+    world.run_for(5 * WHILE).unwrap();
+    assert!(world.ask(colleague, join(team)).unwrap().is_err());
+}

@@ -10,6 +10,7 @@ mod byzantine;
 mod catching_up;
 mod checkpoints;
 mod clocks;
+mod codes;
 mod copies;
 mod copying;
 mod deletions;

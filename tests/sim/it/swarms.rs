@@ -116,6 +116,16 @@ fn own_devices_share_later_folders_and_shut_one_out_among_random_faults() {
     assert!(outcomes.iter().any(|it| it.done.contains("RevokeOwn")));
 }
 
+/// NODE-148 to NODE-150.
+#[test]
+#[cfg(feature = "long-tests")]
+fn teams_keep_their_hubs_and_revocations_among_random_faults() {
+    let outcomes = worlds("teams", 7, 50, seeds(6, 100));
+    for action in ["AttachHub", "TakeOutHub", "InviteTeam"] {
+        assert!(outcomes.iter().any(|it| it.done.contains(action)), "{action}");
+    }
+}
+
 /// NODE-104, NODE-105.
 #[test]
 #[cfg(feature = "long-tests")]
@@ -156,4 +166,20 @@ fn backups_are_read(preset: &str, nodes: usize, steps: usize) {
     let seeds = seeds(12, 200);
     let readings: usize = worlds(preset, nodes, steps, seeds.clone()).iter().map(|it| it.readings).sum();
     assert!(readings >= seeds.count() / 6, "{readings} readings");
+}
+
+/// NODE-6.
+#[test]
+fn a_revoked_device_does_not_come_back_by_the_invitation_of_another_manager() {
+    let script = r#"[1,3]
+        [1500,{"Share":{"node":0,"space":0}}]
+        [1500,{"Join":{"inviter":0,"node":1,"space":0,"means":"Invitation"}}]
+        [1500,{"Join":{"inviter":0,"node":2,"space":0,"means":"Invitation"}}]
+        [1500,"Rest"]
+        [0,{"InviteTeam":{"node":1}}]
+        [1500,{"Kill":{"node":1,"down_ms":20000}}]
+        [1500,{"Revoke":{"node":0,"space":0,"who":2}}]
+        [1500,{"ComeBack":{"node":2}}]"#;
+    let outcome = run(&script.parse().unwrap(), LIMIT, false).unwrap();
+    assert_eq!(outcome.skipped, []);
 }

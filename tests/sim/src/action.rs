@@ -147,6 +147,16 @@ pub enum Action {
     Disown { node: usize, who: usize },
     /// The faults end, and a user revokes an own device once, perhaps without a network. It then tries all its offers.
     RevokeOwn { node: usize, who: usize, is_apart: bool },
+    /// A user attaches a machine that is in no space as a hub.
+    AttachHub { node: usize, server: usize },
+    /// The faults end, and a manager takes a hub out. The others must then stop using it.
+    TakeOutHub { node: usize, server: usize },
+    /// A manager makes an invitation for several devices.
+    InviteTeam { node: usize },
+    /// A manager withdraws an invitation of another one.
+    WithdrawOthers { node: usize },
+    /// The faults end, and the first revoked device from this machine on tries each earlier invitation for several.
+    ComeBack { node: usize },
     /// A device takes over a space, and may shut out another.
     Succeed { node: usize, space: usize, without: Option<usize> },
     /// A user follows the last device that has taken over a space.

@@ -144,6 +144,10 @@ pub enum Breach {
     RevokedStays,
     #[error("a folder is offered to a device that only one side has confirmed")]
     StrangerGotOffer,
+    #[error("a revoked device has joined again by an earlier invitation")]
+    RevokedReturned,
+    #[error("a device uses a hub that neither its user nor a manager has chosen")]
+    StrangeHub,
     #[error("all devices say \"up to date\", and differ")]
     NotUpToDate,
     #[error("one store alone lacks what is called backed up")]

@@ -40,6 +40,8 @@ pub enum Feature {
     Members,
     /// Users call devices their own, share further folders with them, and revoke one everywhere.
     OwnDevices,
+    /// Users attach hubs and take them out, and managers make invitations for several devices.
+    Teams,
     /// A device lacks the history.
     LateDevices,
     /// A guest has one directory.
@@ -89,13 +91,14 @@ pub enum Feature {
 /// The features, by the share of worlds that have them: one in this many. A new feature goes last, so
 /// that a seed draws the others as before.
 #[rustfmt::skip]
-const ODDS: [(u64, &[Feature]); 4] = [
+const ODDS: [(u64, &[Feature]); 5] = [
     (2, &[Programs, Renames, Texts, Network, Crashes, RareScans, SmallLimits, Rests, Drills]),
     (4, &[LargeFiles, Replacements, Documents, Groups, Ignores, Decisions, Members, Guests, Stores, DamagedBackups,
           GuestRenames, Bursts]),
     (8, &[Rewinds, Moments, Parts, Purges, LateDevices, Successions, Spaces, Keepers, Losses, Restores,
           DamagedDevices, LostEvents, Systems, NoRoom, CopiedStores]),
     (2, &[OwnDevices]),
+    (2, &[Teams]),
 ];
 
 /// Features that work on the same things. Most worlds have nearly all of one area, and few others.
@@ -109,7 +112,7 @@ const AREAS: [&[Feature]; 6] = [
 ];
 
 /// A feature is off if one of the others is on, since the checks could not judge such a world.
-const UNLESS: [(Feature, &[Feature]); 5] = [
+const UNLESS: [(Feature, &[Feature]); 6] = [
     // The checks read the members from the last root, so it must survive.
     (Losses, &[Successions]),
     // `eviction.rs` knows only edits and decisions as reasons to remove a content.
@@ -123,6 +126,8 @@ const UNLESS: [(Feature, &[Feature]); 5] = [
         OwnDevices,
         &[Spaces, Guests, Keepers, Stores, Losses, Successions, Restores, DamagedDevices, NoRoom, Parts],
     ),
+    // Its checks need one space, whose managers keep their rights and statements.
+    (Teams, &[Spaces, OwnDevices, Losses, Successions, Restores, DamagedDevices, NoRoom]),
 ];
 
 const SWARM: &[Feature] = &[Renames, Texts, Documents, Decisions, Members, Network, Crashes];
@@ -130,12 +135,13 @@ const BACKUPS: &[Feature] = &[Keepers, Guests, LateDevices, Parts, Purges, Rewin
 const RESTORES: &[Feature] = &[Restores, NoRoom, Decisions, Network, Crashes];
 
 /// Named sets of features. Each name is an option of `cargo xtask sim`.
-pub const PRESETS: [(&str, &[&[Feature]]); 10] = [
+pub const PRESETS: [(&str, &[&[Feature]]); 11] = [
     ("swarm", &[SWARM, &[Spaces]]),
     ("rewinds", &[SWARM, &[Rewinds]]),
     ("systems", &[SWARM, &[Systems]]),
     ("successions", &[SWARM, &[Successions, Keepers]]),
     ("own", &[SWARM, &[OwnDevices]]),
+    ("teams", &[SWARM, &[Teams, Guests, LateDevices]]),
     ("restores", &[RESTORES]),
     ("renames", &[RESTORES, &[Renames]]),
     ("backups", &[SWARM, BACKUPS]),

@@ -73,6 +73,8 @@ enum Role {
     LateDevice,
     Keeper,
     Guest,
+    /// It is in no space, and users may attach it as a hub.
+    Server,
 }
 
 /// The world of one seed, while its steps are drawn.
@@ -103,6 +105,8 @@ impl Draw {
             (Role::Keeper, has(Feature::Keepers) && chance.one_in(2)),
             (Role::LateDevice, has(Feature::LateDevices)),
             (Role::Keeper, has(Feature::Keepers) && chance.one_in(2)),
+            (Role::Server, has(Feature::Teams)),
+            (Role::Server, has(Feature::Teams)),
         ];
         let mut roles =
             Vec::from_iter(cast.into_iter().filter_map(|(role, is_cast)| is_cast.then_some(role)));
@@ -182,7 +186,7 @@ impl Draw {
 
     fn admission(&mut self, inviter: usize, node: usize, space: usize) -> Action {
         match self.roles[node] {
-            Role::Bootstrap => Action::Heal,
+            Role::Bootstrap | Role::Server => Action::Heal,
             Role::Device => {
                 let means = self.chance.pick(&[Means::Code, Means::Invitation, Means::Invitation]);
                 Action::Join { inviter, node, space, means }

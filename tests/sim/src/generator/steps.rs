@@ -72,6 +72,13 @@ pub(super) const STEPS: &[Row] = &[
     (OwnDevices, 6, |d| Write { node: d.node, space: d.later_space(), path: d.tree.path(&[File]), len: 100 }),
     (OwnDevices, 1, |d| Disown { node: d.node, who: d.one(&[Role::Device]) }),
     (OwnDevices, 4, |d| RevokeOwn { node: d.node, who: d.one(&[Role::Device]), is_apart: d.chance.one_in(2) }),
+    (Teams, 3, |d| AttachHub { node: d.node, server: d.one(&[Role::Server]) }),
+    (Teams, 2, |d| AttachHub { node: d.one(&[Role::Guest, Role::LateDevice]), server: d.one(&[Role::Server]) }),
+    (Teams, 1, |d| TakeOutHub { node: d.node, server: d.one(&[Role::Server]) }),
+    (Teams, 3, |d| InviteTeam { node: d.node }),
+    (Teams, 1, |d| WithdrawOthers { node: d.node }),
+    (Teams, 1, |d| Revoke { node: d.node, space: 0, who: d.one(&[Role::Device, Role::LateDevice]) }),
+    (Teams, 3, |d| ComeBack { node: d.one(&[Role::Device, Role::LateDevice]) }),
     (Guests, 4, |d| {
         Write { node: d.one(&[Role::Guest]), space: GUEST_SPACE, path: format!("f{}", d.chance.index(3)), len: 100 }
     }),

@@ -115,6 +115,7 @@ impl Stage {
             matches!(self.world.ask_now(node, Request::Revoke { space: named, node: member }), Some(Ok(_)));
         if done {
             self.note_gone(&id, space, who);
+            self.team.note_revoked(who);
             self.model.revocations.entry((node, space)).or_default().insert(who);
             // This machine's backup lacks the revocation, so it must not be restored.
             self.backups.remove(&node);

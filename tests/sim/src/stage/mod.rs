@@ -11,6 +11,7 @@ mod promises;
 mod stores;
 mod succession;
 mod systems;
+mod teams;
 
 use crate::Violation;
 use crate::faults::Backup;
@@ -49,6 +50,7 @@ pub(crate) struct Stage {
     /// For each space, the last machine that has taken it over, and its code.
     successors: BTreeMap<usize, succession::Succession>,
     claims: own::Claims,
+    team: teams::Team,
     moments: Vec<Moment>,
     /// The paths that a user has asked to purge.
     purged: Vec<String>,
@@ -84,6 +86,7 @@ impl Stage {
             paper_keys: Vec::new(),
             successors: BTreeMap::new(),
             claims: own::Claims::default(),
+            team: teams::Team::default(),
             moments: Vec::new(),
             purged: Vec::new(),
             has_odd_names: false,
@@ -111,6 +114,7 @@ impl Stage {
         self.collect();
         self.observe()?;
         self.observe_offers()?;
+        self.observe_hubs()?;
         self.world.tell(|| format!("-- {action:?}"));
         if self.act(action)? {
             self.done.insert(action.name());
@@ -176,6 +180,11 @@ impl Stage {
             Action::RevokeOwn { node, who, is_apart } => {
                 self.revoke_own(node % nodes, who % nodes, is_apart)?
             }
+            Action::AttachHub { node, server } => self.attach_hub(node % nodes, server % nodes),
+            Action::TakeOutHub { node, server } => self.take_out_hub(node % nodes, server % nodes)?,
+            Action::InviteTeam { node } => self.invite_team(node % nodes),
+            Action::WithdrawOthers { node } => self.withdraw_others(node % nodes),
+            Action::ComeBack { node } => self.come_back(node % nodes)?,
             Action::Succeed { node, space, without } => {
                 self.succeed(node % nodes, space, without.map(|it| it % nodes))
             }
@@ -300,6 +309,7 @@ impl Stage {
         }
         self.observe()?;
         self.observe_offers()?;
+        self.observe_hubs()?;
         let took = converged?;
         self.model.saves.values_mut().for_each(|save| save.is_scanned = true);
         self.check_at_rest().map(|()| took)
