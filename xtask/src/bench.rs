@@ -35,7 +35,7 @@ const BENCHES: &[Bench] = &[
     Bench {
         name: "fleet",
         home: Home::Tests,
-        about: "12 and 40 real devices behind routers, compared with Syncthing and libtorrent; needs root",
+        about: "2, 12 and 40 real devices behind routers, compared with Syncthing and libtorrent; needs root",
     },
     Bench {
         name: "line",

@@ -9,11 +9,12 @@ use cs_tests::internet::Host;
 use cs_tests::real::{Node, Setup};
 
 use crate::network::{Device, Devices, Network};
+use crate::plan::PAIR;
 use crate::program::{FIRST_FILE, Fleet, Program};
 use crate::progress;
 use crate::rows::Row;
 
-/// The roles of the hubs. The first introduces the others and the manager.
+/// The roles of the hubs. The first introduces the others. The manager names all three.
 const HUBS: [&str; 3] = ["bootstrap", "hub", "hub"];
 
 /// Time limit for the manager to connect to a hub.
@@ -36,26 +37,26 @@ impl Program for Cosync {
         network: &'a Network,
         devices: &'a Devices<'a>,
     ) -> Result<Box<dyn Fleet + 'a>, Failure> {
-        let (mut hubs, mut contact) = (Vec::new(), None::<String>);
-        for (number, role) in HUBS.into_iter().enumerate() {
+        let mut hubs = Vec::new();
+        let mut contacts: Vec<String> = Vec::new();
+        for (number, role) in HUBS.into_iter().filter(|_| devices.all.len() != PAIR).enumerate() {
             let name = format!("hub{number}");
             let host = network.internet.public(&name, 1);
             let address = format!("{}:4040", host.v4()[0]);
             let mut options = vec!["--role", role, "--listen", &address];
-            options.extend(contact.iter().flat_map(|contact| ["--bootstrap", contact]));
+            options.extend(contacts.iter().take(1).flat_map(|contact| ["--bootstrap", contact]));
             let node = up(&Setup::within(host.netns().name(), network.dir().join(name)).with(&options))?;
-            contact.get_or_insert(format!("{}@{address}", node.status()?.node));
+            contacts.push(format!("{}@{address}", node.status()?.node));
             hubs.push((node, host));
         }
-        let contact = contact.expect("there is a hub");
-        Ok(Box::new(Nodes { manager: devices.inviter(), contact, running: BTreeMap::new(), hubs }))
+        Ok(Box::new(Nodes { manager: devices.inviter(), contacts, running: BTreeMap::new(), hubs }))
     }
 }
 
 struct Nodes<'a> {
     manager: &'a Device<'a>,
-    /// The ID and address of the first hub.
-    contact: String,
+    /// The ID and address of each hub. A pair has none.
+    contacts: Vec<String>,
     running: BTreeMap<usize, Node>,
     hubs: Vec<(Node, Host)>,
 }
@@ -88,9 +89,11 @@ impl Fleet for Nodes<'_> {
 
 impl Nodes<'_> {
     fn share(&self, setup: Setup) -> Result<Node, Failure> {
-        let node = up(&setup.with(&["--bootstrap", &self.contact]))?;
+        let options = Vec::from_iter(self.contacts.iter().flat_map(|contact| ["--bootstrap", contact]));
+        let node = up(&setup.with(&options))?;
         // Devices outside the office learn of the hubs from their invitations.
-        let has_hub = || net(&node).is_ok_and(|net| net.hubs.iter().any(|hub| hub.connected));
+        let has_hub =
+            || self.hubs.is_empty() || net(&node).is_ok_and(|net| net.hubs.iter().any(|hub| hub.connected));
         progress::wait(HUB_LIMIT, || (!has_hub()).then(|| "the manager has no hub".to_owned()))?;
         node.share(&self.manager.folder, Access::Write)?;
         Ok(node)

@@ -7,7 +7,7 @@ use cs_tests::bench::{Failure, median};
 use cs_tests::real::usage;
 
 use crate::network::{Device, Devices, Network};
-use crate::plan::Plan;
+use crate::plan::{PAIR, Plan};
 use crate::program::{FIRST_FILE, Fleet, Program};
 use crate::rows::{Figures, Row};
 use crate::{idle, progress, spread};
@@ -19,7 +19,7 @@ const ROUTER_TIME: Duration = Duration::from_secs(40);
 /// so far.
 pub(crate) fn run(program: &dyn Program, plan: &Plan, size: usize) -> Figures {
     let mut rows = plan.rows.clone();
-    rows.retain(|row| program.rows().contains(row));
+    rows.retain(|row| program.rows().contains(row) && (size != PAIR || *row == Row::Idle));
     let mut figures = Figures::new(program.name(), rows);
     if !figures.rows.is_empty() {
         eprintln!("{}, {size} devices", program.name());
@@ -37,7 +37,7 @@ fn measure(program: &dyn Program, plan: &Plan, size: usize, figures: &mut Figure
     let devices = &network.devices()?;
     fs::write(devices.inviter().folder.join(FIRST_FILE), "hello")?;
     let mut fleet = program.fleet(&network, devices)?;
-    let (early, late) = devices.all.split_at(devices.laptop().number + 1);
+    let (early, late) = devices.all.split_at(if size == PAIR { PAIR } else { devices.laptop().number + 1 });
     start(&mut *fleet, early)?;
     if figures.wants(&[Row::Router]) {
         let most = most_connections(devices)?;
@@ -50,7 +50,7 @@ fn measure(program: &dyn Program, plan: &Plan, size: usize, figures: &mut Figure
     start(&mut *fleet, late)?;
     // A program without idle traffic has no connections that must settle.
     if program.rows().contains(&Row::Idle) {
-        progress::pass(time, "resting", || ());
+        progress::pass(plan.rest, "resting", || ());
     }
     if figures.wants(&[Row::Idle, Row::Off]) {
         let traffic = idle::mb_a_day(devices.members(), time)?;
@@ -65,7 +65,7 @@ fn measure(program: &dyn Program, plan: &Plan, size: usize, figures: &mut Figure
     }
     if figures.wants(&[Row::Off]) {
         let members = idle::stop_three_quarters(&mut *fleet, devices)?;
-        progress::pass(time, "resting", || ());
+        progress::pass(plan.rest, "resting", || ());
         let traffic = idle::mb_a_day(members, time)?;
         check_running(&*fleet)?;
         figures.set(Row::Off, traffic);

@@ -10,6 +10,7 @@ use cs_tests::internet::{Home, Internet, Kind, Netns};
 use cs_tests::real::Traffic;
 use tempfile::TempDir;
 
+use crate::plan::PAIR;
 use crate::progress;
 
 /// The number of devices behind random ports.
@@ -35,9 +36,13 @@ impl Network {
     pub(crate) fn new(devices: usize) -> Result<Self, Failure> {
         let failed = || Failure::new("cannot build the network; it needs root, iproute2 and nftables");
         let internet = Internet::new().ok_or_else(failed)?;
-        let homes = std::iter::repeat_n((Kind::Linux, 1), devices - devices / 2 - IN_BRANCH);
-        let all = [(Kind::Linux, devices / 2), (Kind::Sym, IN_BRANCH)].into_iter().chain(homes);
-        let sites: Option<_> = all.map(|(kind, hosts)| internet.home(kind, hosts.try_into().ok()?)).collect();
+        let mut all = vec![(Kind::Linux, PAIR)];
+        if devices != PAIR {
+            all = vec![(Kind::Linux, devices / 2), (Kind::Sym, IN_BRANCH)];
+            all.extend(std::iter::repeat_n((Kind::Linux, 1), devices - devices / 2 - IN_BRANCH));
+        }
+        let sites: Option<_> =
+            all.into_iter().map(|(kind, hosts)| internet.home(kind, hosts.try_into().ok()?)).collect();
         Ok(Self { sites: sites.ok_or_else(failed)?, internet, dir: tempfile::tempdir()? })
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cs_tests::bench::Metric;
 
-use crate::plan::Plan;
+use crate::plan::{PAIR, Plan};
 use crate::progress;
 
 /// A row of the table.
@@ -41,12 +41,12 @@ impl Row {
         }
     }
 
-    fn goal(self, ours: &Figures) -> Option<f64> {
+    fn goal(self, devices: usize, ours: &Figures) -> Option<f64> {
         match self {
             Self::Copies => Some(1.3),
             Self::Time => Some(2.0),
             Self::Office => Some(1.5),
-            Self::Idle => Some(30.0),
+            Self::Idle => Some(if devices == PAIR { 4.0 } else { 15.0 }),
             Self::Off => ours.values.get(&Self::Idle).copied(),
             Self::Router => Some(1500.0),
             Self::Sessions => ours.most_sessions,
@@ -95,7 +95,8 @@ pub(crate) fn print(plan: &Plan, devices: usize, ours: &Figures, peers: &[Figure
     let size = format!("{devices} devices");
     for row in Row::ALL.into_iter().filter(|row| ours.wants(&[*row])) {
         let (metric, unit) = row.label();
-        let metric = Metric { row: &size, metric, unit, goal: row.goal(ours).filter(|_| !plan.is_quick) };
+        let metric =
+            Metric { row: &size, metric, unit, goal: row.goal(devices, ours).filter(|_| !plan.is_quick) };
         let peers = peers.iter().filter(|peer| peer.wants(&[row]));
         let mut others: Vec<_> = peers.map(|peer| (peer.program.as_str(), peer.value(row))).collect();
         if row == Row::Sessions {
