@@ -62,6 +62,7 @@ fn node_frames() -> Steps {
     vec![
         frame(hello(MEMBER, Some(1_900_000_002_000))),
         later(Frame::Time { unix_ms: None }),
+        grant(STRANGER, Rights::RELAY),
         later(Frame::Introducing(Introducing::Places(vec![hub]))),
         later(Frame::Build { name: "1.0".to_owned() }),
         later(Frame::Succession { space, what: Succession::Announce(Key32([5; 32])) }),
@@ -84,7 +85,15 @@ fn census() -> Steps {
     let step = |what| later(Frame::Census { space: space(), what });
     let root = Census::Root(Some(Key32(*node(MEMBER).as_bytes())));
     let below = Census::Below(Roll::default());
-    vec![vec![GROW], step(below), vec![WAIT, 11], step(Census::Left), step(root), vec![WAIT, 12]]
+    vec![
+        vec![GROW],
+        step(below),
+        vec![WAIT, 11],
+        step(Census::Left),
+        step(root),
+        vec![WAIT, 12],
+        step(Census::Guest(true)),
+    ]
 }
 
 /// The node forwards frames between the member and a reader.

@@ -7,6 +7,7 @@
 //! | Module | What it does |
 //! |---|---|
 //! | `sockets` | binds the sockets, and configures the relay |
+//! | `proxy` | reaches relays through `HTTPS_PROXY` |
 //! | `folders` | runs each busy folder on a thread of its own, and detects changes in it |
 //! | `reports` | carries the reports of folders to the core |
 //! | `interim` | answers `status` while the core works on a large document or folder |
@@ -34,6 +35,7 @@ mod lookout;
 mod memory;
 mod objects;
 mod options;
+mod proxy;
 mod reports;
 mod requests;
 mod router;
@@ -64,7 +66,7 @@ pub use options::Options;
 pub use start::{StartError, Starting};
 
 use crate::home::Home;
-use crate::names::{Followed, Named};
+use crate::names::{Followed, Named, NamedKind};
 use aside::{Dropped, aside};
 pub(crate) use clock::unix_ms;
 use clock::{Monotonic, utc_offset_s};
@@ -106,6 +108,7 @@ pub struct Handle {
     asked: mpsc::Sender<Asked>,
     is_stop_asked: watch::Sender<bool>,
     interim: InterimAnswers,
+    relay_counters: watch::Receiver<net::RelayCounters>,
     id: NodeId,
 }
 
@@ -114,6 +117,11 @@ impl Handle {
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.id
+    }
+
+    /// Returns the counts of the relay at the last [`Request::Net`].
+    pub(crate) fn relay_counters(&self) -> net::RelayCounters {
+        *self.relay_counters.borrow()
     }
 
     /// Sends a request to the node and waits for its answer.
@@ -193,6 +201,7 @@ pub struct Driver {
     sending: Rates,
     compression: compression::Compression,
     interim: Interim,
+    relay_counters: watch::Sender<net::RelayCounters>,
     lookout: lookout::Lookout,
     /// When the core next gets the time of the wall clock.
     wall_clock_at: Instant,
@@ -263,8 +272,14 @@ impl Driver {
         self.core.set_build(name);
     }
 
-    /// Looks these host names up again while the node runs, and uses their new addresses.
+    /// Looks these host names up again while the node runs, and uses their new addresses. The bootstrap nodes
+    /// among them become hubs of the spaces that this device manages. Call this before [`Driver::run`].
     pub fn follow(&mut self, names: Vec<Named>) {
+        let host = |named: &Named| match named.what {
+            NamedKind::Bootstrap(id) => Some((id, named.host.clone())),
+            NamedKind::Relay { .. } => None,
+        };
+        self.core.set_bootstrap_hosts(names.iter().filter_map(host).collect());
         self.names = Followed::new(names);
     }
 
@@ -499,11 +514,14 @@ impl Driver {
 
     fn on_event(&mut self, event: net::Event) {
         match event {
-            net::Event::Up { session, peer, addr, exporter, .. } => {
+            net::Event::Up { session, peer, addr, exporter, dialled } => {
                 let number = self.number();
                 self.sessions.insert(number, (session, peer));
                 self.numbers.insert(session, number);
                 self.input(Input::SessionUp { session: number, peer, addr, exporter });
+                if dialled.is_none() && self.is_visit(session, addr) {
+                    self.core.handle_visit(self.clock.now());
+                }
             }
             net::Event::Message { session, bytes, .. } => {
                 let Some(number) = self.numbers.get(&session).copied() else { return };
@@ -549,6 +567,15 @@ impl Driver {
             }
             _ => {}
         }
+    }
+
+    /// Whether a session that this node did not dial shows that the internet can reach it.
+    fn is_visit(&self, session: net::SessionId, from: std::net::SocketAddr) -> bool {
+        let is_unaided = |path: &net::PathReport| matches!(path.how, net::How::Accepted | net::How::Mapped);
+        from.is_ipv4()
+            && cs_transport::mapping::is_global(from.ip())
+            && (!self.router.is_between() || !self.router.mapped().is_empty())
+            && self.endpoint.paths(session).first().is_some_and(is_unaided)
     }
 
     fn on_router(&mut self) {
@@ -599,8 +626,13 @@ impl Driver {
                 _ => {}
             }
         }
-        if let Some(members) = self.core.take_served() {
-            self.endpoint.relay_for(members);
+        match self.core.take_served() {
+            Some(_) if self.core.serves_all() => self.endpoint.relay_for_all(),
+            Some(members) => self.endpoint.relay_for(members),
+            None => {}
+        }
+        if let Some(hubs) = self.core.take_hub_hosts() {
+            self.names.set_hubs(hubs);
         }
         self.obey_limits();
     }

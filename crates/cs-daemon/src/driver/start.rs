@@ -29,6 +29,9 @@ use cs_proto::api::{
 };
 use tokio::task::JoinSet;
 
+/// The key in the store that marks a device which has listened on the documented port.
+const HAS_PORT: &[u8] = b"has-port";
+
 /// The most requests that wait for the core.
 const REQUESTS: usize = 64;
 
@@ -97,8 +100,16 @@ impl Starting {
             own.create().map_err(unusable)?;
             Ok((open_store(&own, is_salvaged)?, own.secret().map_err(unusable)?))
         };
-        let ((store, recovery), secret) = aside("cosync-start", open).await?;
-        let (parts, handle) = Parts::bind(&secret, options).await?;
+        let ((mut store, recovery), secret) = aside("cosync-start", open).await?;
+        // A device with spaces keeps its port, since other devices and firewalls know it.
+        let has_port = store.local(HAS_PORT).is_ok_and(|it| it.is_some());
+        let is_new = store.spaces().next().is_none();
+        let first_port = (has_port || is_new).then_some(sockets::PORT);
+        let (parts, handle) = Parts::bind(&secret, options, first_port).await?;
+        if !has_port && lan::port(&parts.endpoint) == Some(sockets::PORT) {
+            // If this is lost, the next start takes another port.
+            let _ = store.put_local(HAS_PORT, &[1]);
+        }
         Ok((Self { home: home.clone(), began_at, store, recovery, secret, parts }, handle))
     }
 
@@ -133,16 +144,28 @@ pub(super) struct Parts {
     events: Events,
     asked: mpsc::Receiver<Asked>,
     interim: Interim,
+    relay_counters: watch::Sender<cs_transport::net::RelayCounters>,
 }
 
 impl Parts {
-    pub(super) async fn bind(secret: &SecretKey, options: Options) -> Result<(Self, Handle), StartError> {
-        let (endpoint, events) = sockets::bind(secret, &options).await.map_err(StartError::Bind)?;
+    pub(super) async fn bind(
+        secret: &SecretKey,
+        options: Options,
+        first_port: Option<u16>,
+    ) -> Result<(Self, Handle), StartError> {
+        let (endpoint, events) =
+            sockets::bind(secret, &options, first_port).await.map_err(StartError::Bind)?;
         let ((sender, asked), interim) = (mpsc::channel(REQUESTS), Interim::default());
         let is_stop_asked = watch::Sender::new(false);
-        let handle =
-            Handle { asked: sender, interim: interim.answers(), is_stop_asked, id: secret.node_id() };
-        Ok((Self { options, endpoint, events, asked, interim }, handle))
+        let relay_counters = watch::Sender::default();
+        let handle = Handle {
+            asked: sender,
+            relay_counters: relay_counters.subscribe(),
+            interim: interim.answers(),
+            is_stop_asked,
+            id: secret.node_id(),
+        };
+        Ok((Self { options, endpoint, events, asked, interim, relay_counters }, handle))
     }
 
     /// Starts the clock, asks the router for a port, and returns the settings of the core.
@@ -150,7 +173,8 @@ impl Parts {
         let (clock, addrs) = (Monotonic::start(), self.endpoint.reachable_addrs());
         let bound = if self.options.no_port_mapping { Vec::new() } else { self.endpoint.local_addrs() };
         let router = Router::of(&addrs, &bound);
-        (config_of(&self.options, addrs, router.is_between(), recovery), clock, router)
+        let is_hidden = !addrs.iter().all(|addr| addr.ip().is_loopback());
+        (config_of(&self.options, addrs, is_hidden, recovery), clock, router)
     }
 
     pub(super) fn into_driver(
@@ -160,7 +184,7 @@ impl Parts {
         (folders, news): (Folders, Received),
         log: Box<dyn FnMut(&Event) + Send>,
     ) -> Driver {
-        let Self { options, endpoint, events, asked, interim } = self;
+        let Self { options, endpoint, events, asked, interim, relay_counters } = self;
         core.set_name(&crate::system::host_name());
         core.set_utc_offset(utc_offset_s());
         core.set_on_lan(options.lan);
@@ -194,6 +218,7 @@ impl Parts {
             sending: Rates::default(),
             compression: Default::default(),
             interim,
+            relay_counters,
             lookout: Default::default(),
             wall_clock_at: Instant::now() + super::WALL_CLOCK_INTERVAL,
             lan,

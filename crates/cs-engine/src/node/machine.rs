@@ -117,9 +117,32 @@ impl<D: Disk> NodeCore<D> {
         self.node.introductions.set_internet(self.node.cx.now, is_available);
     }
 
+    /// Handles a session that came in from another network, at a public or mapped IPv4 address of this node,
+    /// without a dial of this node or the help of a hub. It shows that no firewall is in the way.
+    pub fn handle_visit(&mut self, now: Duration) {
+        let node = &mut self.node;
+        node.cx.now = node.cx.now.max(now);
+        node.discovery.visited(&mut node.cx, &node.network);
+        node.mind_role();
+        node.after();
+    }
+
     /// Handles a host name that now resolves to other addresses.
     pub fn handle_moved(&mut self, now: Duration, moved: Moved) {
         self.node.handle_moved(now, moved);
+    }
+
+    /// Sets the hosts of the bootstrap nodes that the user chose, as the user wrote them. This node then names
+    /// them as hubs in the spaces that it manages.
+    pub fn set_bootstrap_hosts(&mut self, hosts: Vec<(NodeId, String)>) {
+        self.node.introductions.hubs.set_settings(hosts);
+        self.node.introductions.changed(self.node.cx.now);
+    }
+
+    /// Returns the other hubs that have a host name, each with that name and its port, if they changed since
+    /// the last call. Pass their addresses to [`Self::handle_moved`].
+    pub fn take_hub_hosts(&mut self) -> Option<Vec<(NodeId, String, u16)>> {
+        self.node.introductions.hubs.take_hosts()
     }
 
     /// Notes that nobody waits for the answer to a command any more, for example after Ctrl-C. If
@@ -222,6 +245,12 @@ impl<D: Disk> NodeCore<D> {
     /// Returns the peers for which the transport may relay, if they changed since the last call.
     pub fn take_served(&mut self) -> Option<BTreeSet<NodeId>> {
         self.node.take_served()
+    }
+
+    /// Whether the transport may relay for every node, whatever [`Self::take_served`] returns.
+    #[must_use]
+    pub fn serves_all(&self) -> bool {
+        self.node.serves_all()
     }
 
     /// Sets how to open a vault, the storage that this node uses as a keeper of a space. `open`

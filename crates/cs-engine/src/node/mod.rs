@@ -14,7 +14,7 @@
 //! | `stores` | answers for the disks and buckets that keep a space |
 //! | `succession` | tells members about the successor of a space |
 //! | `people` | knows which devices belong to which person, and who trusts whom |
-//! | `serving`, `sparing` | make this node a hub for members, and end sessions that nobody needs |
+//! | `serving`, `sparing`, `parting` | make this node a hub for members, and end sessions that nobody needs |
 //! | `limits`, `pausing`, `leaving` | slow down, pause and stop the sync |
 //! | `copying` | takes files from other folders of this device instead of fetching them |
 //! | `clocks`, `full_disk`, `restored` | handle a wrong clock, a full disk and a restored state directory |
@@ -35,6 +35,7 @@ mod logs;
 pub(crate) mod machine;
 mod net_report;
 pub(crate) mod overview;
+mod parting;
 mod pausing;
 mod peers;
 mod people;
@@ -63,7 +64,6 @@ use crate::base::event::Event;
 use crate::base::fault::Fault;
 use crate::base::ports::{CommandId, Effect, Input, Moved, Output};
 use crate::base::troubles::{Of, Trouble};
-use crate::network::contacts;
 use crate::network::discovery::{Discovery, Found};
 use crate::network::{public_hubs, relays};
 use crate::node::commands::{Creating, Deferred, Waits};
@@ -115,6 +115,7 @@ pub(crate) struct Node {
     pub(crate) discovery: Discovery,
     pub(crate) network: Network,
     pub(crate) serving: Serving,
+    pub(crate) parting: parting::Parting,
     pub(crate) health: Health,
     logged: conditions::Logged,
     pub(crate) health_totals: HealthTotals,
@@ -149,7 +150,7 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(
-        mut config: Config,
+        config: Config,
         secret: SecretKey,
         store: Archive,
         now: Duration,
@@ -158,7 +159,6 @@ impl Node {
         let mut cx = Context::new(secret, store, now, config.unix_ms, entropy);
         let lost_statements = config.lost_statements;
         let introductions = Introductions::load(&cx);
-        config.bootstrap.extend(introductions.servers.contacts());
         let discovery = Discovery::new(&mut cx, config);
         let claims = Claims::load(&cx);
         let mut node = Self {
@@ -178,6 +178,7 @@ impl Node {
             discovery,
             network: Network::default(),
             serving: Serving::default(),
+            parting: parting::Parting::default(),
             health: Health::default(),
             logged: conditions::Logged::new(),
             health_totals: HealthTotals::default(),
@@ -204,6 +205,7 @@ impl Node {
             restored::note_salvage(&mut node.cx, &mut node.spaces);
         }
         node.limits.renew(&mut node.cx, &mut node.spaces);
+        introductions::hubs::apply(&mut node);
         node.announce_codes();
         node.after();
         node
@@ -276,6 +278,7 @@ impl Node {
                 self.traffic.note_received(session, bytes);
                 return self.on_message(session, peer, bytes);
             }
+            Input::RpcRequest { from, .. } if self.serving.shuts_out(&from) => {}
             Input::RpcRequest { from, addr, bytes, token } if public_hubs::is_for_hubs(bytes) => {
                 self.discovery.on_hub_request(&mut self.cx, (from, addr), bytes, token);
             }
@@ -294,8 +297,9 @@ impl Node {
                     let blame = dht_fault(from, fault);
                     // Strangers could fill the log with invalid requests, so only invalid answers
                     // are logged. Records with wrong times are not logged: this device's own clock
-                    // may be wrong.
-                    if !matches!(fault, cs_dht::PeerFault::Expired | cs_dht::PeerFault::FromTheFuture) {
+                    // may be wrong. A peer may trust other authorities than this device.
+                    use cs_dht::PeerFault::{Expired, FromTheFuture, UntrustedConfig};
+                    if !matches!(fault, Expired | FromTheFuture | UntrustedConfig) {
                         self.cx.event(Event::Fault { peer: blame.peer, what: blame.what });
                     }
                     blame
@@ -334,6 +338,10 @@ impl Node {
                 self.set_wall_clock(unix_ms);
                 // It reads, so it comes before the steps that free memory and close files.
                 conditions::log(self);
+                for space in self.spaces.values_mut() {
+                    let behind = space.copies().incomplete(&self.cx);
+                    space.seen.note_behind(behind, self.cx.unix_ms());
+                }
                 upkeep::keep_store_small(&mut self.cx, &self.spaces, self.is_disk_full);
                 upkeep::keep_checkpoints(&mut self.cx, &mut self.spaces, self.is_disk_full);
                 self.health.measure(&mut self.cx, &self.spaces, &self.peers);
@@ -348,6 +356,7 @@ impl Node {
     pub(crate) fn handle_moved(&mut self, now: Duration, moved: Moved) {
         self.cx.now = self.cx.now.max(now);
         self.discovery.moved(&mut self.cx, moved);
+        self.introductions.changed(self.cx.now);
         self.after();
     }
 
@@ -375,6 +384,7 @@ impl Node {
         }
         self.health.handle_timeout(&mut self.cx, &self.spaces, &self.peers);
         self.on_neighbours_timeout();
+        self.on_parting_timeout();
         introductions::handle_timeout(self);
         self.health_totals.handle_timeout(
             &mut self.cx,
@@ -419,6 +429,9 @@ impl Node {
         let codes = self.joins.iter().filter_map(Joining::rendezvous);
         let sought: Vec<[u8; 32]> =
             codes.chain(self.recoveries.iter().map(Recovery::meeting_point)).collect();
+        if self.discovery.codes_at.is_some_and(|at| at <= now) {
+            joining::asking::ask(self);
+        }
         self.discovery.offers_held(now, &sought).into_iter().for_each(|found| self.on_found(found));
         self.discovery.handle_timeout(&mut self.cx, &offered, &sought);
         let late = |join: &Joining| join.deadline <= now && !join.is_admitted();
@@ -426,6 +439,14 @@ impl Node {
             let join = self.joins.remove(at);
             let problem = self.introductions.internet.failure(&join).unwrap_or_else(|| join.failure());
             self.cx.outbox.answer(join.command, Err(problem));
+            self.introductions.changed(now);
+        }
+        let due = |join: &mut Joining| {
+            join.redial_at.take_if(|at| *at <= now)?;
+            join.ticket().map(|ticket| (ticket.inviter, ticket.addrs.clone()))
+        };
+        for (inviter, addrs) in Vec::from_iter(self.joins.iter_mut().filter_map(due)) {
+            self.candidate(inviter, addrs, Option::is_none);
         }
     }
 
@@ -481,7 +502,11 @@ impl Node {
 
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         let spaces = self.spaces.values().filter_map(Space::timeout);
-        let joins = self.joins.iter().filter(|j| !j.is_admitted()).map(|j| j.deadline);
+        let joins = self
+            .joins
+            .iter()
+            .filter(|j| !j.is_admitted())
+            .flat_map(|j| j.redial_at.into_iter().chain([j.deadline]));
         spaces
             .chain(joins)
             .chain(self.recoveries.iter().map(Recovery::timeout))
@@ -494,6 +519,7 @@ impl Node {
             .chain(self.health.keep_at)
             .chain(self.health_totals.timeout())
             .chain(self.neighbours_at)
+            .chain(self.parting.timeout())
             .chain(self.limits.renew_at)
             .chain(self.pause_ends_at())
             .chain(self.deferred.iter().map(|one| one.until))
@@ -525,7 +551,9 @@ impl Node {
         if !self.cx.is_reader && self.hosting.tend(&mut self.cx, &mut self.spaces) {
             self.spaces_changed();
         }
-        self.end_shared_invitations();
+        if self.invitations.end_after_revocation(&mut self.cx, &self.spaces) {
+            self.announce_codes();
+        }
         for space in self.spaces.values_mut() {
             space.limit_memory();
             space.announce_arrivals(&mut self.cx);
@@ -548,6 +576,8 @@ impl Node {
                 let on_paper = space.replica.members.recovery_keys();
                 let members = space.replica.members.members_without_spare_keys().map(|(who, _)| who);
                 let members = members.filter(|who| !space.replica.members.is_store(who));
+                let keepers = parting::is_shut_out(self, space).then(|| space.replica.members.all_keepers());
+                let members = members.filter(|who| keepers.as_ref().is_none_or(|only| only.contains(who)));
                 members.filter(|who| *who != me && !on_paper.contains(who) && space.is_source(who)).collect()
             };
             let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();
@@ -564,8 +594,14 @@ impl Node {
             self.discovery.want(&mut self.cx, wanted, circles);
             self.introductions.changed(self.cx.now);
             recovery_keys::publish_for_recovery(&self.cx, &self.spaces, &mut self.discovery);
+            Vec::from_iter(self.peers.keys().copied())
+                .into_iter()
+                .for_each(|peer| self.part_if_revoked(peer));
             self.order_neighbours();
             self.mind_role();
+        }
+        if self.introductions.hubs.is_due(&self.spaces) {
+            self.introductions.changed(self.cx.now);
         }
         self.discovery.drain(&mut self.cx).into_iter().for_each(|found| self.on_found(found));
         if std::mem::take(&mut self.discovery.is_back) {
@@ -625,7 +661,7 @@ impl Node {
             Means::Code(_) => return self.discovery.codes_changed(self.cx.now),
         };
         let (inviter, addrs) = (ticket.inviter, ticket.addrs.clone());
-        self.discovery.bootstrap_from(&mut self.cx, contacts::named(&ticket.bootstrap));
+        introductions::hubs::apply(self);
         self.introductions.changed(self.cx.now);
         self.candidate(inviter, addrs, Option::is_none);
     }

@@ -16,7 +16,8 @@ use cs_proto::wire::{
     ABILITY_KEEPING, ABILITY_LOGS, ABILITY_OWN_DEVICES, ABILITY_PACKED_CHUNKS, ABILITY_PRESENCE,
     ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_REVIEW, ABILITY_SEVERAL_OBJECTS,
     ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, ABILITY_SUCCESSION, ABILITY_SWARM,
-    ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession, VERSION,
+    ABILITY_TEAM, ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession,
+    VERSION,
 };
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -43,6 +44,7 @@ use crate::space::guests::bridge;
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) session: SessionId,
+    up_at: Duration,
     pub(crate) addr: SocketAddr,
     pub(crate) exporter: [u8; 32],
     /// The tags of its spaces, from its last hello. A tag identifies a space only to devices that
@@ -91,6 +93,7 @@ impl Node {
             peer,
             Peer {
                 session,
+                up_at: self.cx.now,
                 addr,
                 exporter,
                 tags: Vec::new(),
@@ -116,15 +119,18 @@ impl Node {
         if self.peers.get(&peer).is_none_or(|p| p.session != session) {
             return;
         }
-        self.peers.remove(&peer);
+        let pause = self.peers.remove(&peer).and_then(|it| self.pause_after(&peer, it.up_at));
         self.report_newcomer(peer);
         self.forget_links(peer);
         self.invitations.peer_gone(&peer);
         self.introductions.changed(self.cx.now);
         self.discovery.disconnected(&mut self.cx, peer);
+        if let Some(pause) = pause {
+            self.discovery.postpone(peer, self.cx.now, pause);
+        }
         clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
         self.health_totals.place_soon(self.cx.now);
-        self.joins.iter_mut().for_each(|join| join.peer_failed(&peer));
+        self.joins.iter_mut().for_each(|join| join.peer_failed(self.cx.now, &peer));
         self.cx.event(Event::PeerDown(peer));
     }
 
@@ -137,7 +143,7 @@ impl Node {
 
     pub(crate) fn dial_failed(&mut self, peer: NodeId) {
         self.discovery.dial_failed(&mut self.cx, peer);
-        self.joins.iter_mut().for_each(|join| join.peer_failed(&peer));
+        self.joins.iter_mut().for_each(|join| join.peer_failed(self.cx.now, &peer));
     }
 
     pub(crate) fn lan_peer(&mut self, peer: NodeId, addrs: Vec<SocketAddr>, codes: &[[u8; 8]]) {
@@ -149,7 +155,7 @@ impl Node {
             .for_each(|it| it.is_near = true);
         let offers = |sought: &[u8; 32]| codes.iter().any(|code| sought.starts_with(code));
         self.candidate(peer, addrs.clone(), |sought| sought.as_ref().is_none_or(offers));
-        asking::ask(self, peer, &addrs);
+        asking::dial(self, peer, &addrs);
     }
 
     pub(crate) fn address_observed(&mut self, addr: SocketAddr) {
@@ -181,6 +187,7 @@ impl Node {
                 | ABILITY_BUILD
                 | ABILITY_PRESENCE
                 | ABILITY_SWARM
+                | ABILITY_TEAM
                 | ABILITY_TIME
                 | ABILITY_CENSUS
                 | ABILITY_BUNDLES
@@ -258,10 +265,13 @@ impl Node {
             link.is_parked_if_idle = self.discovery.serves;
             space.link_up(&mut self.cx, peer, link);
             builds::announce(&mut self.cx, known);
+            self.introductions.managers.meet(&mut self.cx, space.id, &peer, *session);
+            self.introductions.changed(self.cx.now);
             if space.replica.members.rights_of(&self.cx, &peer).is_empty() {
                 credentials::tell_revoked(&mut self.cx, &space.replica, &space.links, peer);
             }
         }
+        self.part_if_revoked(peer);
     }
 
     /// Handles a message from a peer. A peer that sends more requests than it may is disconnected.
@@ -298,6 +308,9 @@ impl Node {
                 Ok(())
             }
             Frame::Inquiry { space, what } => {
+                if matches!(what, cs_proto::wire::Inquiry::Ask { .. }) {
+                    self.log_conditions_for(&peer);
+                }
                 self.gatherings.on_inquiry(&mut self.cx, &self.spaces, peer, space_of(space), what);
                 Ok(())
             }
@@ -347,7 +360,9 @@ impl Node {
                 if is_member {
                     self.cx.hear_name(&peer, &name.unwrap_or_default());
                     self.report_newcomer(peer);
-                    let places = if serves == Some(true) { places(&addrs) } else { Vec::new() };
+                    let is_hub =
+                        serves == Some(true) && introductions::hubs::may_serve(&self.cx, &self.spaces, &peer);
+                    let places = if is_hub { places(&addrs) } else { Vec::new() };
                     self.discovery.served_by(&mut self.cx, peer, places);
                     let [claim, heard] = [&claim, &heard].map(|bytes| bytes.as_ref().map(|bytes| &bytes[..]));
                     if self.claims.hear(&mut self.cx, peer, claim, heard)? {
@@ -357,6 +372,7 @@ impl Node {
                 }
             }
             Message::AskLogs { space, since_ms, severity } => {
+                self.log_conditions_for(&peer);
                 logs::on_ask_logs(&mut self.cx, &self.spaces, peer, space_of(space), (since_ms, severity));
             }
             Message::Logs { space, lines } => {
@@ -424,6 +440,16 @@ impl Node {
                     peer,
                     (&signed, reached),
                 )?;
+            }
+            Frame::Census { what: cs_proto::wire::Census::Guest(is_guest), .. }
+                if is_counted(&space.links[&peer]) =>
+            {
+                space.neighbours.hierarchy.regions.hear(
+                    &mut self.cx,
+                    (space.id, &space.links),
+                    peer,
+                    is_guest,
+                )
             }
             Frame::Census { what, .. } if is_counted(&space.links[&peer]) => {
                 space.census.hear(&self.cx, peer, what)
@@ -502,7 +528,7 @@ impl Node {
 
     fn on_code_answer(&mut self, peer: NodeId, answer: &[u8]) {
         let Some(&Peer { session, exporter, .. }) = self.peers.get(&peer) else { return };
-        if let Some(offered) = asking::answered(self, &peer) {
+        if let Some(offered) = asking::answered(self, &peer, None) {
             return self.candidate(peer, Vec::new(), |sought| *sought == Some(offered));
         }
         if answer.is_empty() {
@@ -573,7 +599,7 @@ impl Node {
     }
 
     fn on_refused(&mut self, peer: NodeId, why: Refusal, has_other_purpose: bool) {
-        if asking::answered(self, &peer).is_some() {
+        if asking::answered(self, &peer, Some(why)).is_some() {
             return;
         }
         let Some(at) = self.joins.iter().position(|j| j.concerns(&peer)) else {
@@ -586,6 +612,7 @@ impl Node {
             return self.cx.send(known.session, Lane::Control, &message);
         }
         let mut join = self.joins.remove(at);
+        self.introductions.changed(self.cx.now);
         let problem = if has_other_purpose { join.wrong_purpose() } else { join.refused(why) };
         self.cx.outbox.answer(join.command, Err(problem));
     }
@@ -596,7 +623,9 @@ impl Node {
         if !self.joins[at].welcomed(peer, proof) {
             return;
         }
+        let hubs = self.joins[at].ticket().map(introductions::hubs::of_ticket).unwrap_or_default();
         let Joining { command, entry, internet_by, .. } = self.joins.remove(at);
+        self.introductions.changed(self.cx.now);
         let has_entered = self.enter(command, id, statements, Entry { name, ..entry });
         // A welcome can name any space that this device has.
         let manages =
@@ -605,6 +634,9 @@ impl Node {
             return;
         }
         vouching::note_code(&mut self.cx, &id, &peer, vouching::Code::Used);
+        if let Some(space) = self.spaces.get_mut(&id) {
+            introductions::hubs::hear(&mut self.cx, space, &hubs);
+        }
         if internet_by == Some(peer) {
             self.introductions.internet.choose(&mut self.cx, id, true);
         }

@@ -40,6 +40,8 @@ impl Space {
                 let interest = interest.ok_or(Fault::Malformed)?;
                 self.links.entry(peer).and_modify(|link| (link.interest, link.told) = (interest, None));
                 self.take_statements(cx, &credentials).1?;
+                let claims = credentials::claim_revocation(cx, &self.replica, &credentials);
+                self.links.entry(peer).and_modify(|link| link.claims_revocation = claims);
                 self.review_link(cx, peer);
                 self.changed(cx.now);
                 pulling::seek_statements(cx, &self.replica, &mut self.links, peer);
@@ -121,13 +123,15 @@ impl Space {
         self.broadcast.review_link(cx, &mut self.links, &self.neighbours, peer);
         if before.contains(Rights::READ) && !rights.contains(Rights::READ) {
             self.census.peer_gone(cx, peer);
+            self.neighbours.hierarchy.regions.peer_gone(&peer);
         }
         if is_keeper(before) && !is_keeper(rights) {
             self.with_keepers(cx, |keepers, cx, view, _| keepers.peer_revoked(cx, view, peer));
         }
         let members = &self.replica.members;
         // Two devices that are both void would answer each other for ever.
-        if rights.is_empty() && members.is_recovery_void(&peer) && members.is_member(&cx.me) {
+        let is_out = || members.is_recovery_void(&peer) || !before.is_empty() && members.is_revoked(&peer);
+        if rights.is_empty() && members.is_member(&cx.me) && is_out() {
             credentials::tell_revoked(cx, &self.replica, &self.links, peer);
         }
         if before != rights {
@@ -141,6 +145,7 @@ impl Space {
         let Some(link) = self.links.remove(&peer) else { return };
         self.seen.gone(cx, &peer);
         self.census.peer_gone(cx, peer);
+        self.neighbours.hierarchy.regions.peer_gone(&peer);
         self.files.transfers.peer_gone(cx.now, peer);
         self.files.uploads.forget(link.serving.len());
         self.keeper_gone(cx, peer);

@@ -139,6 +139,13 @@ pub struct ServeQuery {
     /// Whether to make a new line. All devices need it before they can send further spaces.
     #[serde(default)]
     pub new_line: bool,
+    /// The host name by which devices follow this machine to a new address. An empty one removes it, and
+    /// `None` changes nothing.
+    #[serde(default)]
+    pub host: Option<String>,
+    /// Whether it serves only its owners and the members of its spaces. `None` changes nothing.
+    #[serde(default)]
+    pub is_private: Option<bool>,
 }
 
 /// How devices attach to this server.
@@ -151,6 +158,9 @@ pub struct ServerLine {
     pub addresses: Vec<String>,
     /// Whether one of them is public.
     pub is_public: bool,
+    /// As [`ServeQuery::is_private`].
+    #[serde(default)]
+    pub is_private: bool,
 }
 
 /// The fields of [`Call::Attach`](super::Call::Attach).
@@ -175,4 +185,7 @@ pub struct Attached {
     pub server: Recipient,
     /// Its room for all spaces, in bytes.
     pub room: u64,
+    /// The names of the spaces that name it as their hub now.
+    #[serde(default)]
+    pub hub_of: Vec<String>,
 }

@@ -215,7 +215,7 @@ impl Endpoint {
         let early_client = client(crypto().with_early(Arc::new(unix_ms)), &Arc::new(silent));
         let client = client(crypto(), &transport);
         let server = ServerCrypto::new(local_key.clone(), incarnation, source).with_early(ask::gate());
-        let server = settings::server(server, (*transport).clone(), config.keep_alive)?;
+        let server = settings::server(server, (*transport).clone(), &config)?;
         let jumbo = Jumbo::new(&client, &transport, &server);
         let (endpoint, runtime) = (quic(&config.secret), Arc::new(GridRuntime::new(tasks.clone())));
         let quic = noq::Endpoint::new_with_abstract_socket(endpoint, Some(server), Box::new(socket), runtime);
@@ -432,9 +432,9 @@ impl Endpoint {
     pub fn reply(&self, token: RpcToken, answer: Bytes) {
         let room = token.room();
         match token.0 {
-            Slot::Datagram { slot, addr } => {
+            Slot::Datagram { slot, addr, source } => {
                 if let Ok(datagram) = slot.seal(Answer::Body(&answer)) {
-                    self.shared().datagrams.send(addr, datagram);
+                    self.shared().datagrams.send_from(source, addr, datagram);
                 }
             }
             Slot::Stream { stream, .. } if answer.len() <= room => stream.send(&self.shared().tasks, answer),
@@ -509,6 +509,14 @@ impl Endpoint {
         self.shared().servers.trust(certificates);
     }
 
+    /// Sets a way to relays over TCP, such as a proxy. If `open` returns `None`, the relay is dialled directly.
+    pub fn set_tunnel<F>(&self, open: impl Fn(SocketAddr) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Option<tokio::net::TcpStream>> + Send + 'static,
+    {
+        self.shared().allocations.tunnel.set(Arc::new(move |relay| Box::pin(open(relay))));
+    }
+
     /// Sets the outside addresses that routers have mapped to this endpoint, at most 8. They
     /// replace the previous ones.
     pub fn set_mapped(&self, addrs: Vec<SocketAddr>) {
@@ -578,11 +586,16 @@ impl Endpoint {
     /// Restricts the relay to these nodes, in place of
     /// [`RelayConfig::only`](super::RelayConfig::only). It has no effect on an endpoint that was
     /// bound without a relay. To start a relay later, bind it with an empty set, and the relay
-    /// answers nobody until this call.
+    /// answers nobody until this call. Unless the set is empty, signals pass only to and from these nodes.
     pub fn relay_for(&self, nodes: BTreeSet<NodeId>) {
         if let Some(relay) = &self.shared().relay {
             relay.serve_only(nodes);
         }
+    }
+
+    /// Undoes [`Self::relay_for`]: the relay serves every node.
+    pub fn relay_for_all(&self) {
+        self.shared().relay.iter().for_each(|relay| relay.serve_all());
     }
 
     /// Returns the addresses at which the relay accepts TCP connections, with the bound ports.

@@ -8,6 +8,7 @@ use crate::backup::stores;
 use crate::base::answer::{Answer, done, not_found};
 use crate::base::context::Context;
 use crate::node::Node;
+use crate::node::introductions::{hubs, managers};
 use crate::node::people::{devices, trust};
 use crate::space::spaces::Spaces;
 use crate::space::{Space, guests};
@@ -68,7 +69,7 @@ fn admitted(cx: &Context, spaces: &Spaces, space: &Space, by: NodeId) -> Vec<Adm
 
 /// Revokes a member of a space, or a guest of one of its directories.
 pub(super) fn revoke(node: &mut Node, named: Option<&str>, device: &str) -> Answer {
-    let Node { cx, spaces, .. } = node;
+    let Node { cx, spaces, peers, .. } = node;
     let id = spaces.find(named)?;
     let who = trust::find_device(cx, spaces, Some(&id.to_string()), device, &cx.petnames())?;
     check_not_me(cx, who)?;
@@ -83,8 +84,19 @@ pub(super) fn revoke(node: &mut Node, named: Option<&str>, device: &str) -> Answ
              until this device is up to date.",
         ));
     };
+    let was_reader = spaces[&found].replica.members.ever_had(&who, Rights::READ);
     let mut message = end_access(cx, spaces.get_mut(&found).expect("it was just found"), who)?;
-    for code in node.end_shared_invitations() {
+    message += &hubs::after_revocation(cx, &spaces[&found], &who);
+    if !was_reader {
+        return done(message);
+    }
+    message += &managers::after_revocation(cx, &spaces[&found], peers, &who);
+    // This also holds for a device that had left by itself.
+    let codes = node.invitations.end_shared(cx, found);
+    if !codes.is_empty() {
+        node.announce_codes();
+    }
+    for code in codes {
         message += &format!(" It may know the invitation {code} for several devices, so that has ended too.");
     }
     done(message)

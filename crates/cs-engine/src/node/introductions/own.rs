@@ -236,7 +236,7 @@ fn take_losses(node: &mut Node) {
 
 /// Takes the consents of claimed devices, and what own devices have sent.
 fn take_heard(node: &mut Node) {
-    let Node { cx, spaces, peers, joins, discovery, introductions, statements_seen, .. } = node;
+    let Node { cx, spaces, peers, joins, introductions, statements_seen, .. } = node;
     let own = in_use(cx, spaces);
     let claimed = claims(cx);
     let listed = on_list(cx, spaces);
@@ -262,7 +262,7 @@ fn take_heard(node: &mut Node) {
         }
         state.key.iter().for_each(|key| devices::take_key(cx, spaces, key.0));
         for server in std::mem::take(&mut state.servers) {
-            if introductions.servers.adopt(cx, discovery, server) {
+            if introductions.servers.adopt(cx, server) {
                 // Servers are among the wanted peers.
                 *statements_seen = usize::MAX;
             }

@@ -1,13 +1,14 @@
 //! This machine as a server: it keeps the spaces that its *owners* offer. These are the devices
 //! that have shown its line (NODE-91).
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use cs_identity::{NodeId, SpaceId};
-use cs_proto::api::{KeepWith, ServeQuery, ServerLine};
+use cs_proto::api::{KeepWith, Problem, ProblemCode, ServeQuery, ServerLine};
 use cs_proto::build;
 use cs_proto::ticket::{MAX_ADDRS, Ticket, TicketWith, proof_of};
-use cs_proto::wire::{Introducing, Key32};
+use cs_proto::wire::{Introducing, Key32, NamedHub};
 use cs_store::vault::SharedRoom;
 use cs_transport::mapping::is_global;
 use minicbor::{Decode, Encode};
@@ -48,6 +49,10 @@ struct Terms {
     place: Option<String>,
     #[n(5)]
     hold_s: Option<u64>,
+    #[n(6)]
+    host: Option<String>,
+    #[n(7)]
+    is_private: Option<bool>,
 }
 
 impl ServerSide {
@@ -65,7 +70,12 @@ impl ServerSide {
         spaces: &mut Spaces,
         addrs: &[SocketAddr],
         query: ServeQuery,
-    ) -> ServerLine {
+    ) -> Result<ServerLine, Problem> {
+        if let Some(host) = query.host.as_ref().filter(|host| !host.is_empty() && !NamedHub::is_host(host)) {
+            let hint =
+                "Give a name such as `hub.example.org`, without a port. For an address, use `--external`.";
+            return Err(Problem::new(ProblemCode::Usage, format!("`{host}` is not a host name."), hint));
+        }
         let hold_s = query.hold_s.map(|hold_s| hold_s.min(KeepWith::MAX_HOLD_S));
         for space in spaces.values_mut() {
             change_terms(cx, space, query.place.as_deref(), hold_s);
@@ -78,6 +88,8 @@ impl ServerSide {
         }
         (terms.dir, terms.place) = (query.dir.or(terms.dir.take()), query.place.or(terms.place.take()));
         terms.hold_s = hold_s.or(terms.hold_s);
+        terms.host = query.host.or(terms.host.take()).filter(|host| !host.is_empty());
+        terms.is_private = query.is_private.or(terms.is_private);
         terms.room = query.room;
         terms.save(cx);
         self.room.set_limit(query.room);
@@ -90,7 +102,15 @@ impl ServerSide {
         let mut line =
             TicketWith::from(Ticket { inviter: cx.me, secret: terms.secret, addrs, bootstrap: Vec::new() });
         line.is_server = true;
-        build!(ServerLine { line: line.to_string(), addresses, is_public })
+        line.hosts.extend(terms.host.clone().map(|host| (cx.me, host)));
+        let is_private = terms.is_private == Some(true);
+        Ok(build!(ServerLine { line: line.to_string(), addresses, is_public, is_private }))
+    }
+
+    /// Returns the owners, if this server is limited to them and to the members of its spaces.
+    pub(crate) fn private_owners(&self) -> Option<BTreeSet<NodeId>> {
+        let terms = self.terms.as_ref().filter(|terms| terms.is_private == Some(true))?;
+        Some(terms.owners.iter().filter_map(|owner| NodeId::from_bytes(&owner.0).ok()).collect())
     }
 
     /// Makes a peer an owner if it proves that it has the line. Returns the answer.

@@ -192,6 +192,14 @@ impl RelayService {
         self.server().serve_only(nodes);
     }
 
+    pub(crate) fn serve_all(&self) {
+        self.server().serve_all();
+    }
+
+    pub(crate) fn are_strangers(&self, nodes: [&NodeId; 2]) -> bool {
+        self.server().are_strangers(nodes)
+    }
+
     pub(crate) fn counters(&self) -> ServerCounters {
         self.server().counters()
     }
