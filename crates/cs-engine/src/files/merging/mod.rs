@@ -456,17 +456,20 @@ impl Merging {
     }
 
     /// Gives up the merges that wait for chunks which nobody has.
-    pub(crate) fn give_up_lost(&mut self, now: Duration, tree: &Tree, links: &Links, fetch: &Fetch) {
+    pub(crate) fn give_up_lost(&mut self, cx: &Context, tree: &Tree, links: &Links, fetch: &Fetch) {
         let lost = self.readings().filter(|(_, reading)| reading.is_lost(links, fetch));
-        // The folder cannot get a winner that is missing. When that arrives, it must merge first.
+        // The folder cannot get a winner that is missing. When that arrives, it must merge first. Its author
+        // tries to fetch it, and takes it back if it is nowhere (NODE-121).
         let keeps_side = |node: &PathNode, reading: &Reading| {
             node.sides_on_disk().next().is_some()
-                && node.winner().is_some_and(|it| reading.lost(links, fetch).any(|lost| lost == it.id))
+                && node.winner().is_some_and(|it| {
+                    it.author != cx.me && reading.lost(links, fetch).any(|lost| lost == it.id)
+                })
         };
         let lost =
             lost.map(|(path, it)| (path.clone(), tree.node(path).is_some_and(|node| keeps_side(node, it))));
         for (path, is_held) in lost.collect::<Vec<_>>() {
-            self.leave_conflict(now, &path);
+            self.leave_conflict(cx.now, &path);
             self.lacking.insert(path, is_held);
         }
     }

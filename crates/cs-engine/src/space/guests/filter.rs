@@ -300,9 +300,14 @@ fn may_be_of_predecessor(
     let is_left_over = view
         .predecessor_until(cx, dir, since)
         .is_some_and(|until| !held().any(|it| it.clock > until && is_alike(&it.content, content)));
+    let newest = outer.tree.node(dir).and_then(|node| node.heads().iter().map(|head| head.clock).max());
     let is_saved_elsewhere = || {
         let mut dirs = held().flat_map(|head| view.outdated_dirs(cx, &there, head));
-        dirs.any(|it| it.seen < since && dir.holds(&it.path) && view.is_replaced(cx, &it))
+        dirs.any(|it| {
+            // A file can overtake the versions that make its directory another one.
+            let is_unknown = it.path == *dir && Some(it.seen) > newest;
+            is_unknown || it.seen < since && dir.holds(&it.path) && view.is_replaced(cx, &it)
+        })
     };
     (is_left_over || is_saved_elsewhere()) && !part.tree.node(path).is_some_and(|node| node.shows(content))
 }
