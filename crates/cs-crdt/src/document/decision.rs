@@ -85,7 +85,7 @@ impl Transaction<'_> {
         }
         let edited = self.slot(hops).map_or(Some(Vec::new()), |slot| self.values_behind(path, slot, sides));
         let Some(mut values) = edited else { return Ok(()) };
-        let mut kinds = Vec::from_iter(values.iter().map(|(age, _)| sides[*age].kind(path)));
+        let mut kinds = Vec::from_iter(values.iter().map(|(age, _)| sides.get(*age)?.kind(path)));
         for (age, side) in sides.iter().enumerate().rev() {
             if !kinds.contains(&side.kind(path)) {
                 kinds.push(side.kind(path));
