@@ -186,7 +186,7 @@ fn a_fragment_that_was_chosen_can_still_be_completed() {
 /// Gives a replica all changes of the others, and separates what the `decisions` or edits have broken.
 fn repaired(sides: &[Document], decisions: &[Vec<u8>]) -> Document {
     let mut merged = sides[0].clone();
-    sides.iter().for_each(|side| _ = merged.merge(side).unwrap());
+    sides.iter().for_each(|side| merged.merge(side).unwrap());
     let mut places =
         Vec::from_iter(decisions.iter().flat_map(|it| merged.emptied_by(it)).chain(merged.mixed()));
     places.dedup();
