@@ -235,28 +235,12 @@ impl Space {
         is_due
     }
 
-    /// Ends the damage of files that need no fetch, since they are deleted or not kept here. The folder names no
-    /// version for them, so the tree takes them for gone.
-    fn tend_damage(&mut self, cx: &mut Context) {
-        for path in &Vec::from_iter(self.files.concerned(&[Concern::Damaged]).into_iter().cloned()) {
-            if self.tree.node(path).is_some_and(PathNode::has_nothing_left) {
-                let deleted = self.file_view().superseded(cx, path);
-                self.tree.set_on_disk(path, deleted);
-            } else if self.tree.is_elsewhere(path) && !self.freeing.has_jobs() {
-                let mut parts = self.tree.selection().clone();
-                parts.set(path, true);
-                self.tree.select(parts);
-                self.keep_settings(cx);
-            }
-        }
-    }
-
     /// Asks the folder to apply the versions that it lacks, and asks peers for missing chunks.
     pub(crate) fn settle(&mut self, cx: &mut Context) {
         if self.files.has_unrecorded() && self.signer.is_caught_up(cx, &self.replica) {
             self.files.report_unrecorded(cx, View::new(&self.tree, &self.replica));
         }
-        self.tend_damage(cx);
+        tend_damage(self, cx);
         let has_copy = |path: &RelPath| self.copies().is_backed(cx, path, |_| true);
         if let Some(answers) = self.files.old_versions.ask_copies(cx.now, has_copy) {
             self.files.old_versions.note_copies(cx.now, answers);
@@ -449,5 +433,21 @@ fn fetch_needed(space: &mut Space, cx: &mut Context, path: &RelPath, mut chunks:
     space.files.want_chunks(&space.tree, path, &chunks);
     if !chunks.is_empty() {
         groups::take_back_if_alone(space, cx, path);
+    }
+}
+
+/// Ends the damage of files that need no fetch, since they are deleted or not kept here. The folder names no
+/// version for them, so the tree takes them for gone.
+fn tend_damage(space: &mut Space, cx: &mut Context) {
+    for path in &Vec::from_iter(space.files.concerned(&[Concern::Damaged]).into_iter().cloned()) {
+        if space.tree.node(path).is_some_and(PathNode::has_nothing_left) {
+            let deleted = space.file_view().superseded(cx, path);
+            space.tree.set_on_disk(path, deleted);
+        } else if space.tree.is_elsewhere(path) && !space.freeing.has_jobs() {
+            let mut parts = space.tree.selection().clone();
+            parts.set(path, true);
+            space.tree.select(parts);
+            space.keep_settings(cx);
+        }
     }
 }
