@@ -138,8 +138,7 @@ fn a_colleague_follows_the_host_name_of_the_server_starts_without_udp_and_loses_
     let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
     let rented = internet.public("server", 2);
     let server = Shell::new(&lab, "server", &rented);
-    let homes = [("lead", Kind::Full), ("ann", Kind::Port)]
-        .map(|(name, kind)| (name, internet.home(kind, 1).unwrap()));
+    let homes = ["lead", "ann"].map(|name| (name, internet.home(Kind::Port, 1).unwrap()));
     let [lead, ann] = homes.each_ref().map(|(name, home)| Shell::new(&lab, name, &home.hosts()[0]));
     let hosts = lab.folder("dns", &[]).join("hosts");
     let serve = |at: usize| {
@@ -165,7 +164,7 @@ fn a_colleague_follows_the_host_name_of_the_server_starts_without_udp_and_loses_
     let refused =
         ann.try_run(&format!("cosync attach --forget {}", server.run("cosync id").trim())).unwrap_err();
     assert!(refused.contains("does not manage"), "{refused}");
-    ann.run(&format!("nft flush ruleset && cosync down && {up}"));
+    ann.run("nft flush ruleset");
     ann.until("cosync doctor lead", "directly");
     lead.run("cosync attach --forget server");
     ann.until("cosync net --json", "\"hubs\":[]");
