@@ -96,7 +96,7 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
     }
 
     /// Reverses the last edit, save or `apply` on this node. The edits of other devices stay. Returns `false` if
-    /// there is none. It does not remove defaults. In a conflict, it removes only the value of this node.
+    /// there is none. Defaults stay. In a conflict, the values of the other devices stay.
     ///
     /// A node remembers 1,000 edits for each of the last 64 documents. It forgets them at a rename and when it
     /// ends, and may when members or keys change, or when very old edits arrive.
