@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Write, copy};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 
+use cs_identity::SecretKey;
 use cs_tests::internet::{Internet, Kind};
 
 use crate::lab::Lab;
@@ -11,6 +12,11 @@ use crate::shell::{Shell, invitation_in};
 
 /// Lets a colleague join and sync. `prepare` changes her network, and returns what comes before her `join`.
 fn joins(prepare: impl FnOnce(&Internet, &Shell) -> String) {
+    joins_and_then(prepare, |_, _| ());
+}
+
+/// The same. `then` gets the shells of the lead and the colleague afterwards.
+fn joins_and_then(prepare: impl FnOnce(&Internet, &Shell) -> String, then: impl FnOnce(&Shell, &Shell)) {
     let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
     let rented = internet.public("server", 1);
     let server = Shell::new(&lab, "server", &rented);
@@ -25,6 +31,7 @@ fn joins(prepare: impl FnOnce(&Internet, &Shell) -> String) {
     ann.until("tail -1 notes/a", "100000");
     ann.run("echo back >notes/b");
     lead.until("cat notes/b", "back");
+    then(&lead, &ann);
 }
 
 #[test]
@@ -42,6 +49,22 @@ fn a_small_mtu_leads_to_tcp() {
 }
 
 #[test]
+fn an_mtu_that_shrinks_without_notice_leads_to_tcp() {
+    joins_and_then(
+        |_, _| String::new(),
+        |lead, ann| {
+            for hook in ["input", "output"] {
+                let chain = format!("add chain inet f {hook} {{ type filter hook {hook} priority 0; }}");
+                let rule = format!("add rule inet f {hook} meta l4proto udp meta length gt 1100 drop");
+                ann.run(&format!("nft 'add table inet f; {chain}; {rule}'"));
+            }
+            lead.run("seq 200000 >notes/c");
+            ann.until("tail -1 notes/c", "200000");
+        },
+    );
+}
+
+#[test]
 fn the_only_way_out_is_a_proxy_with_a_password() {
     let mut kept = None;
     joins(|internet, ann| {
@@ -54,6 +77,10 @@ fn the_only_way_out_is_a_proxy_with_a_password() {
         let chain = "add table inet f; add chain inet f out { type filter hook output priority 0; }";
         let rules = "add rule inet f out tcp dport 3128 accept; add rule inet f out oif != lo drop";
         ann.run(&format!("nft '{chain}; {rules}'"));
+        let hub = format!("{}@{address}:4040", SecretKey::from_bytes([1; 32]).node_id());
+        ann.run(&format!("HTTPS_PROXY=http://ann:wrong@{address}:3128 cosync up --detach --bootstrap {hub}"));
+        ann.until("cosync doctor net || true", "The proxy does not lead to");
+        ann.run("cosync down && cosync config unset bootstrap");
         format!("HTTPS_PROXY=http://ann:secret@{address}:3128")
     });
 }

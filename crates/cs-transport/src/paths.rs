@@ -27,6 +27,8 @@ const GAIN: Duration = Duration::from_millis(10);
 const STEADY: Duration = Duration::from_secs(1);
 /// A direct path counts as relayed above this loss, in packets per 1,000.
 const LOSSY_PERMILLE: u32 = 200;
+/// Shortest time between two reports of such loss. The search for other paths adds to the load.
+const LOSSY_AGAIN: Duration = Duration::from_secs(60);
 /// Weight of a new measurement of loss, in eighths.
 const LOSS_WEIGHT: u32 = 2;
 /// Minimum number of packets for a measurement of loss.
@@ -60,6 +62,9 @@ pub enum Output {
     /// Look for another path, because nothing is heard on the only one. Reported once, until
     /// something is heard.
     Stranded(u32),
+    /// Look for another path, because the one in use loses more than a fifth of its packets. Reported at
+    /// most once a minute.
+    Lossy(u32),
 }
 
 /// The paths of one session, by numbers that the caller chooses. Rules TP-37 and TP-38.
@@ -67,6 +72,8 @@ pub enum Output {
 pub struct Paths {
     paths: Few<u32, Path>,
     in_use: Option<u32>,
+    /// When loss was last reported.
+    lossy_at: Option<Duration>,
     outbox: VecDeque<Output>,
 }
 
@@ -154,7 +161,11 @@ impl Paths {
         if is_heard {
             state.heard_at = now;
         }
-        state.measure_loss();
+        let is_lossy = state.measure_loss() && state.is_lossy();
+        if is_lossy && self.in_use == Some(path) && self.lossy_at.is_none_or(|at| at + LOSSY_AGAIN <= now) {
+            self.lossy_at = Some(now);
+            self.outbox.push_back(Output::Lossy(path));
+        }
         let patience = state.patience();
         state.watch = match state.watch {
             // With a short round trip, probe and answer are in one sample. They must not cause
@@ -303,10 +314,15 @@ impl Path {
     }
 
     fn counts_as_relayed(&self) -> bool {
-        self.is_relayed || self.loss_permille > LOSSY_PERMILLE
+        self.is_relayed || self.is_lossy()
     }
 
-    fn measure_loss(&mut self) {
+    fn is_lossy(&self) -> bool {
+        self.loss_permille > LOSSY_PERMILLE
+    }
+
+    /// Returns whether enough packets were sent for a new measurement.
+    fn measure_loss(&mut self) -> bool {
         if self.last.sent < self.measured.0 {
             // The counters started again, because the peer has another address.
             self.measured = (self.last.sent, self.last.lost);
@@ -314,11 +330,12 @@ impl Path {
         let (sent, lost) = self.measured;
         let (sent, lost) = (self.last.sent.saturating_sub(sent), self.last.lost.saturating_sub(lost));
         if sent < LOSS_SAMPLE {
-            return;
+            return false;
         }
         self.measured = (self.last.sent, self.last.lost);
         let permille = u32::try_from((lost * 1000 / sent).min(1000)).unwrap_or(1000);
         self.loss_permille = (self.loss_permille * (8 - LOSS_WEIGHT) + permille * LOSS_WEIGHT) / 8;
+        true
     }
 }
 
@@ -473,7 +490,7 @@ mod tests {
             let lossy = Sample { rtt: ms(60), sent, heard: sent, lost: sent * 3 / 10 };
             paths.sampled(ms(round * 100), DIRECT, lossy);
         }
-        assert_eq!(paths.in_use(), Some(RELAY));
+        assert_eq!(outputs(&mut paths), [Output::Lossy(DIRECT), Output::Use(RELAY)]);
         // It is used again after it has recovered.
         for round in 21..=60 {
             let sent = round * 100;

@@ -130,7 +130,7 @@ impl<'a> Allocation<'a> {
                         if self.was_up && self.wire.is_stream() {
                             self.shared.tasks.spawn(judge_udp(self.shared.clone()));
                         } else if self.was_up {
-                            self.judge_size();
+                            self.shared.tasks.spawn(judge_size(self.shared.clone()));
                         }
                     }
                 },
@@ -161,13 +161,6 @@ impl<'a> Allocation<'a> {
         let is_unused = |ip: &IpAddr, at: &mut Duration| *at + UNUSED <= now && !self.bound.contains(ip);
         for (ip, _) in self.used.extract_if(.., is_unused) {
             self.client.release(now, ip);
-        }
-    }
-
-    /// Only a node is known to answer large requests.
-    fn judge_size(&self) {
-        if matches!(self.relay.credentials, RelayCredentials::Node(_)) && is_global(self.relay.addr.ip()) {
-            self.shared.tasks.spawn(judge_size(self.shared.clone(), self.relay.addr));
         }
     }
 
@@ -319,7 +312,7 @@ impl<'a> Allocation<'a> {
                     self.shared.tasks.spawn(judge_udp(self.shared.clone()));
                 } else {
                     self.shared.tasks.spawn(nat::find_out(self.shared.clone(), self.relay.addr));
-                    self.judge_size();
+                    self.shared.tasks.spawn(judge_size(self.shared.clone()));
                 }
             }
             turn::Event::Permitted(ip) | turn::Event::NotPermitted { ip, .. } => {

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use futures::future::join_all;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -22,14 +23,16 @@ use super::addresses::canonical;
 use super::allocation::Allocation;
 use super::carrier::{Tunnel, Wire};
 use super::choice::{Choice, Key, Known, key};
+use super::connection::Link;
 use super::endpoint::{Shared, entropy};
 use super::event::Event;
 use super::load::Load;
 use super::punching::is_private;
-use super::report::{Relay, RelayState, RelayTransport};
+use super::report::{Relay, RelayCredentials, RelayState, RelayTransport};
 use super::routes::{Exit, Leaving};
 use super::stun::{observe, observe_large};
-use super::tls;
+use super::{dial, tls};
+use crate::mapping::is_global;
 use crate::stun::TransactionId;
 use crate::turn::Family;
 
@@ -39,6 +42,8 @@ const PEERS_ASKED: usize = 3;
 const JUDGE: Duration = Duration::from_millis(1500);
 /// How many times in a row a large request must fail, while a small one gets its answer.
 const SIZE_TESTS: usize = 4;
+/// Shortest time between two tests of size that sessions ask for.
+const SIZE_PAUSE: Duration = Duration::from_secs(10);
 /// After an allocation that lasted this long, the relay is asked again at once.
 const LASTING: Duration = Duration::from_secs(10);
 /// Commands and messages that may wait for one allocation.
@@ -53,6 +58,8 @@ pub(crate) struct Allocations {
     udp: Mutex<Udp>,
     /// The same for large datagrams.
     large: Mutex<Udp>,
+    /// When a session last asked for a test of large datagrams.
+    size_doubted_at: Mutex<Option<Instant>>,
     pub(crate) tunnel: Tunnel,
     /// Counts the addresses that were added or removed.
     changed: watch::Sender<u64>,
@@ -179,6 +186,15 @@ impl Allocations {
         self.changed.subscribe()
     }
 
+    /// Waits until this node has an address on a relay that is not among `known`.
+    pub(crate) async fn until_other_than(&self, known: &[SocketAddr]) {
+        let mut changes = self.changes();
+        while self.relayed().iter().all(|addr| known.contains(addr)) {
+            // The sender lives as long as `self`.
+            let _ = changes.changed().await;
+        }
+    }
+
     /// Notes the addresses that a relay gave, or that they are gone.
     pub(crate) fn give(&self, relay: &Relay, given: Option<Given>) {
         if let Some(held) = self.lock().get_mut(&(canonical(relay.addr), relay.transport)) {
@@ -232,7 +248,7 @@ impl Allocations {
                 }
             }
         }
-        let _ = timeout(PERMIT, futures::future::join_all(permitted)).await;
+        let _ = timeout(PERMIT, join_all(permitted)).await;
     }
 
     /// Asks every relay again.
@@ -420,7 +436,7 @@ pub(crate) async fn judge_udp(shared: Arc<Shared>) {
     let servers = relays.chain(peers).collect::<BTreeSet<_>>();
     let answers = servers.into_iter().map(|server| observe(&shared, server, JUDGE));
     // The results are not needed: the receiver of an answer records that UDP works.
-    let _ = futures::future::join_all(answers).await;
+    let _ = join_all(answers).await;
     let mut udp = lock(&shared.allocations.udp);
     if *udp == Udp::Unknown {
         *udp = Udp::Blocked;
@@ -429,24 +445,49 @@ pub(crate) async fn judge_udp(shared: Arc<Shared>) {
     }
 }
 
-/// Checks whether the path to a relay over UDP carries the datagrams of QUIC. One such path is enough.
-pub(crate) async fn judge_size(shared: Arc<Shared>, relay: SocketAddr) {
-    let allocations = &shared.allocations;
+/// Tests large datagrams again, since a session has a poor path. Paths become narrow without notice.
+pub(crate) fn doubt_size(shared: &Arc<Shared>) {
+    let mut doubted_at = lock(&shared.allocations.size_doubted_at);
+    if doubted_at.is_none_or(|at| at.elapsed() >= SIZE_PAUSE) {
+        *doubted_at = Some(Instant::now());
+        shared.tasks.spawn(judge_size(shared.clone()));
+    }
+}
+
+/// Checks whether UDP carries the datagrams of QUIC to the internet. If it no longer does, sessions that
+/// leave the local network are dialled again: small packets would keep them alive, but no data would pass.
+pub(crate) async fn judge_size(shared: Arc<Shared>) {
+    let Some(verdict) = test_size(&shared).await else { return };
+    if core::mem::replace(&mut *lock(&shared.allocations.large), verdict) == verdict {
+        return;
+    }
+    shared.allocations.changed.send_modify(|count| *count += 1);
+    if verdict == Udp::Blocked {
+        let sessions = shared.peers().all_sessions();
+        let leaves = |link: &&Arc<Link>| link.ways.remotes().into_iter().all(|addr| !is_private(addr));
+        sessions.iter().filter(leaves).for_each(|link| dial::again(&shared, link));
+    }
+}
+
+/// Asks the public relays over UDP. One answer is enough. Returns `None` if small datagrams get none either.
+async fn test_size(shared: &Shared) -> Option<Udp> {
+    // Only a node is known to answer large requests.
+    let is_node = |relay: &Relay| matches!(relay.credentials, RelayCredentials::Node(_));
+    let nodes = shared.reach.relays().into_iter().filter(is_node).map(|relay| key(&relay));
+    let is_held = |key: &Key| shared.allocations.lock().get(key).is_some_and(|held| held.given.is_some());
+    let relays = nodes.filter(|key| key.1 == RelayTransport::Udp && is_global(key.0.ip()) && is_held(key));
+    let relays = relays.map(|(addr, _)| addr).collect::<Vec<_>>();
     for _ in 0..SIZE_TESTS {
-        if *lock(&allocations.large) == Udp::Passes || observe_large(&shared, relay, JUDGE).await.is_ok() {
-            *lock(&allocations.large) = Udp::Passes;
-            return;
+        let large = join_all(relays.iter().map(|relay| observe_large(shared, *relay, JUDGE))).await;
+        if large.iter().any(Result::is_ok) {
+            return Some(Udp::Passes);
         }
-        if observe(&shared, relay, JUDGE).await.is_err() {
-            return;
+        let small = join_all(relays.iter().map(|relay| observe(shared, *relay, JUDGE))).await;
+        if !small.iter().any(Result::is_ok) {
+            return None;
         }
     }
-    let mut large = lock(&allocations.large);
-    if *large == Udp::Unknown {
-        *large = Udp::Blocked;
-        drop(large);
-        allocations.changed.send_modify(|count| *count += 1);
-    }
+    Some(Udp::Blocked)
 }
 
 /// Waits until there has been no address on any relay for `patience`. TCP and TLS are used only

@@ -7,10 +7,11 @@
 use core::net::SocketAddr;
 use std::sync::Arc;
 
-use noq::{ClientConfig, MtuDiscoveryConfig, ServerConfig, TransportConfig};
+use noq::{ClientConfig, ServerConfig, TransportConfig};
 
 use super::addresses::canonical;
 use super::routes::is_route;
+use super::settings::size_search;
 use super::system::route_mtu;
 
 /// The size with which every path begins (RFC 9000 section 14).
@@ -38,7 +39,7 @@ impl Jumbo {
     /// Takes the ordinary settings of diallers and of acceptors. `dialling` is part of `client`.
     pub(crate) fn new(client: &ClientConfig, dialling: &TransportConfig, server: &ServerConfig) -> Self {
         let widened = |transport: &TransportConfig| {
-            let (mut transport, mut search) = (transport.clone(), MtuDiscoveryConfig::default());
+            let (mut transport, mut search) = (transport.clone(), size_search());
             search.upper_bound(JUMBO_BYTES).minimum_change(ORDINARY_BYTES - FIRST_BYTES);
             transport.mtu_discovery_config(Some(search));
             Arc::new(transport)

@@ -25,7 +25,7 @@ use super::endpoint::{Shared, entropy};
 use super::report::{CandidateKind, How, Outcome, RelayCredentials, Via};
 use super::routes::is_route;
 use super::signal::{self, SignalFault};
-use super::{dial, nat, parking, punching};
+use super::{allocations, dial, nat, parking, punching};
 use crate::mapping::is_global;
 use crate::punch::{CheckKey, PunchConfig, is_allowed};
 use crate::wire::{Candidate, CandidateSource, Connect, MAX_CANDIDATES};
@@ -50,6 +50,8 @@ const OPEN_AGAIN: Duration = Duration::from_millis(100);
 /// that carries little looks twice, and then waits for the longest time.
 const RENEW_FIRST: Duration = Duration::from_secs(10);
 const RENEW_MOST: Duration = Duration::from_secs(3600);
+/// The same after this node got a new address on a relay, which shows that its network passes more than before.
+const RENEW_SOON: Duration = Duration::from_secs(3);
 /// Interval at which a session checks whether it has become relayed.
 const RENEW_LOOK: Duration = Duration::from_secs(30);
 /// Interval at which a relayed session looks at the bytes that it has carried.
@@ -103,6 +105,10 @@ pub(crate) async fn answer(
     if let Some(answer) = shared.reach.answered(&from, &question.nonce) {
         return Some(answer);
     }
+    // The peer may ask because this node's network loses its large packets.
+    if shared.peers().link_with(&from).is_some() {
+        allocations::doubt_size(shared);
+    }
     // The peer may send to this node's relayed addresses as soon as it knows them.
     let (answer, ()) = join(gather(shared, &[]), shared.allocations.permit(ips(&question))).await;
     let answer = answer?;
@@ -116,6 +122,7 @@ pub(crate) async fn answer(
 pub(crate) async fn renew_on_demand(shared: &Arc<Shared>, link: &Arc<Link>) {
     let (mut wait, mut was_worth) = (RENEW_FIRST, false);
     let mut due = Instant::now() + drawn(wait);
+    let mut offered = shared.allocations.relayed();
     loop {
         let (is_dialler, is_relayed) = (link.dialled, link.ways.is_relayed());
         tokio::select! {
@@ -124,10 +131,15 @@ pub(crate) async fn renew_on_demand(shared: &Arc<Shared>, link: &Arc<Link>) {
                 wait = if was_worth || wait == RENEW_FIRST { (wait * 2).min(RENEW_MOST) } else { RENEW_MOST };
             }
             () = until_worth(link), if !was_worth && is_relayed => (wait, was_worth) = (RENEW_FIRST, true),
+            () = shared.allocations.until_other_than(&offered), if is_relayed => {
+                sleep(drawn(RENEW_SOON)).await;
+                wait = RENEW_FIRST;
+            }
             _ = link.connection.closed() => return,
             // The kind of path may have changed.
             () = sleep(RENEW_LOOK) => continue,
         }
+        offered = shared.allocations.relayed();
         tokio::select! {
             // Boxed, because it is large and rarely runs.
             () = Box::pin(renew(shared, link)) => {}
@@ -154,6 +166,7 @@ fn drawn(most: Duration) -> Duration {
 
 async fn renew(shared: &Arc<Shared>, link: &Arc<Link>) {
     let peer = link.peer.node;
+    allocations::doubt_size(shared);
     let Some(offer) = gather(shared, &[]).await else { return };
     let vias = shared.reach.vias(&peer);
     let through = join_all(vias.iter().map(|via| link_to(shared, via))).await;

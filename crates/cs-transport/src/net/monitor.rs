@@ -249,6 +249,7 @@ impl Monitor<'_> {
                     self.close(path);
                     self.link.renew.notify_one();
                 }
+                Output::Lossy(_) => self.link.renew.notify_one(),
                 Output::Stranded(path) => {
                     self.shared.tally.paths_died.add();
                     // Without a node that forwards signals, candidates could only be sent on the

@@ -46,6 +46,8 @@ const SERVERS_MAX: usize = 3;
 const PARKED_MAX: usize = 16;
 /// Time limit for their answers.
 const OBSERVE: Duration = Duration::from_millis(600);
+/// How often they are asked after a relay has given an address, while too few answer in time.
+const LOOKS_MAX: usize = 4;
 /// Sockets that show whether the NAT counts ports in steps.
 const COUNTERS: usize = 3;
 /// After this time without an answer, new sockets ask the server again.
@@ -130,7 +132,11 @@ pub(crate) async fn find_out(shared: Arc<Shared>, server: SocketAddr) {
     let reflectors = shared.allocations.reflectors(&shared).into_iter().filter(fresh);
     // This must come first, because a datagram to the relayed address would open the NAT for it.
     let tests = join_all(reflectors.map(|reflector| test_filter(&shared, reflector))).await;
-    look(&shared, &[]).await;
+    for _ in 0..LOOKS_MAX {
+        if look(&shared, &[]).await.hint != NatHint::Unknown {
+            break;
+        }
+    }
     shared.reach.tested(judge_tests(&shared, &tests).await);
     // Over IPv6 every device looks public, even if its IPv4 is translated.
     let discoveries = if server.is_ipv4() { DISCOVERIES } else { 0 };

@@ -51,13 +51,21 @@ pub(crate) fn transport(config: &EndpointConfig) -> Result<noq::TransportConfig,
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))
         .receive_window(VarInt::from_u32(EARLY_WINDOW))
         .send_window(Window::default().bytes().into())
-        .mtu_discovery_config(Some(noq::MtuDiscoveryConfig::default()))
+        .mtu_discovery_config(Some(size_search()))
         .congestion_controller_factory(Arc::new(CongestionConfig::default()))
         .datagram_receive_buffer_size(Some(DATAGRAMS))
         .datagram_send_buffer_size(DATAGRAMS)
         .send_observed_address_reports(true)
         .receive_observed_address_reports(true);
     Ok(transport)
+}
+
+/// Returns how paths probe for larger datagrams. A search that fails costs 10 kB, and fails again on most relayed
+/// paths. So it is repeated less often than the 10 minutes that RFC 8899 suggests.
+pub(crate) fn size_search() -> noq::MtuDiscoveryConfig {
+    let mut search = noq::MtuDiscoveryConfig::default();
+    search.interval(core::time::Duration::from_secs(2 * 3600));
+    search
 }
 
 pub(crate) fn client(crypto: ClientCrypto, transport: &Arc<noq::TransportConfig>) -> noq::ClientConfig {
