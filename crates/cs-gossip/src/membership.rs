@@ -51,7 +51,8 @@ const MAX_ASKED: usize = 24;
 /// How long a peer that misbehaved is ignored (*shunned*), and how many such peers are remembered.
 const SHUNNED: Duration = Duration::from_secs(600);
 const MAX_SHUNNED: usize = 256;
-/// The wait before a peer that refused is asked again.
+/// The wait before a peer that refused is asked again. It doubles with each refusal, up to eight times, since all
+/// others may stay full. It starts again when a neighbour is lost.
 const REFUSED_AFTER: Duration = Duration::from_secs(5);
 /// The first wait after a failure. It doubles up to [`RETRY_MAX`].
 const RETRY_FIRST: Duration = Duration::from_secs(1);
@@ -74,6 +75,7 @@ pub(crate) struct Membership {
 #[derive(Clone, Copy, Debug, Default)]
 struct Candidate {
     failures: u8,
+    refusals: u8,
     retry_at: Duration,
 }
 
@@ -249,7 +251,8 @@ impl Membership {
             }
             let wait = core.jitter(REFUSED_AFTER);
             if let Some(candidate) = self.passive.get_mut(&from) {
-                candidate.retry_at = core.after(wait);
+                candidate.retry_at = core.after(wait * (1 << candidate.refusals));
+                candidate.refusals = (candidate.refusals + 1).min(8);
             }
         }
         self.refill(core);
@@ -498,6 +501,10 @@ impl Membership {
         if let Some(link) = self.links.get_mut(&peer) {
             link.active = false;
             link.probe = None;
+        }
+        for candidate in self.passive.values_mut().filter(|candidate| candidate.refusals > 0) {
+            candidate.refusals = 0;
+            candidate.retry_at = candidate.retry_at.min(core.after(REFUSED_AFTER));
         }
         core.timers.cancel(Timer::Probe(peer));
         core.timers.cancel(Timer::Unanswered(peer));

@@ -54,6 +54,31 @@ fn a_full_node_refuses_requests_of_low_priority_and_grants_those_of_high_priorit
     assert_eq!(sent_away.count(), 1);
 }
 
+/// GOS-2. Ten nodes of twelve can fill all their places with each other.
+#[test]
+fn a_peer_that_stays_full_is_asked_ever_more_rarely_until_a_neighbour_is_lost() {
+    let day = Duration::from_secs(86_400);
+    let quiet = Config { shuffle_interval: day, probe_interval: day, ..Config::default() };
+    let mut bench = Bench::with_neighbours(quiet, 3);
+    bench.up(4);
+    let refuse_for = |bench: &mut Bench, seconds| {
+        let is_asked =
+            |bench: &mut Bench| bench.said_to(4).iter().any(|it| matches!(it, Message::Neighbour { .. }));
+        let mut refusals = 0;
+        for _ in 0..seconds {
+            if is_asked(bench) {
+                bench.hear(4, &Message::NeighbourReply { accepted: false, peers: Vec::new() }).unwrap();
+                refusals += 1;
+            }
+            bench.wait(Duration::from_secs(1));
+        }
+        refusals
+    };
+    assert!((8..=13).contains(&refuse_for(&mut bench, 3600)));
+    bench.hear(1, &Message::Disconnect { leaving: true, peers: Vec::new() }).unwrap();
+    assert!(refuse_for(&mut bench, 7) > 0);
+}
+
 /// GOS-2
 #[test]
 fn a_swap_is_granted_for_a_link_that_no_tree_uses() {
