@@ -193,6 +193,9 @@ impl IgnoreRules {
         let is_save = |old: &RelPath| synced.is_some() && is_named_for(old, path);
         let is_other = has_news || synced.as_ref().is_some_and(|entry| entry.is_other_dir(stat));
         let has_moved = is_other && old_names.iter().any(|old| !is_draft_of(old, path) && !is_save(old));
+        // A file with an ignored inode is no copy of the synced one, whatever its size and time.
+        let is_replaced = |entry: &Entry| entry.stat.is_some_and(|was| was.inode != stat.inode);
+        let synced = synced.filter(|entry| !(known.contains(&stat.inode) && is_replaced(entry)));
         let is_released =
             path.ancestors().chain([path.clone()]).any(|it| self.private.released.contains(&it));
         let is_private = !is_released

@@ -259,14 +259,14 @@ fn take_stat(input: &mut &[u8]) -> Result<Option<Stat>, DecodeError> {
     Ok(Some(Stat { kind, size, mtime_ns, ctime_ns, inode, foreign, mode }))
 }
 
-fn put_versions(out: &mut Vec<u8>, versions: &[Version]) {
+pub(crate) fn put_versions(out: &mut Vec<u8>, versions: &[Version]) {
     put_varint(out, versions.len() as u64);
     for version in versions {
         out.extend_from_slice(version.as_bytes());
     }
 }
 
-fn take_versions(input: &mut &[u8]) -> Result<Vec<Version>, DecodeError> {
+pub(crate) fn take_versions(input: &mut &[u8]) -> Result<Vec<Version>, DecodeError> {
     let count = take_count(input, MAX_VERSIONS, 32)?;
     let mut versions = Vec::with_capacity(count);
     for _ in 0..count {

@@ -201,3 +201,49 @@ fn a_download_does_not_replace_an_edit_that_was_confirmed_meanwhile() {
         assert_eq!(a.vfs.list(Some(&path(".cosync/tmp"))), Ok(Vec::new()));
     }
 }
+
+#[test]
+fn the_rename_of_a_directory_is_reported_again_until_the_core_has_answered() {
+    let mut peer = Peer::new(0);
+    peer.vfs.put(&path("a/note"), b"one");
+    peer.scan().expect("no fuse");
+    peer.flush().expect("no fuse");
+    peer.vfs.rename(&path("a"), &path("b"), Rename::NoReplace).expect("the name is free");
+    let mut run = |is_answered: bool| {
+        peer.tick();
+        let mut events = Vec::new();
+        let mut worker = Worker::new(peer.folder.take().expect("it is open"), &mut |it| events.push(it));
+        worker.command(Command::Scan { scope: None });
+        let mut renamed = Vec::new();
+        while worker.step(peer.now_ms, &mut |it| events.push(it)) || !events.is_empty() {
+            for event in std::mem::take(&mut events) {
+                match event {
+                    Event::Renamed { renames } => renamed.extend(renames.into_iter().map(|it| it.to)),
+                    Event::Changed { changes, .. } if is_answered => {
+                        let changes = changes.into_iter().map(|it| (it.path, it.content, vec![version(1)]));
+                        worker.command(Command::Confirm { changes: changes.collect() });
+                    }
+                    _ => {}
+                }
+            }
+        }
+        peer.folder = Some(worker.folder);
+        peer.flush().expect("no fuse");
+        peer.restart();
+        renamed.contains(&path("b"))
+    };
+    assert_eq!([run(false), run(true), run(true)], [true, true, false]);
+}
+
+#[test]
+fn an_ignored_file_stays_private_if_it_replaces_one_of_its_size_and_time() {
+    let mut desk = super::desk::Desk::with(&[("part/a", b"first"), (".cosyncignore", b"secret")]);
+    desk.save("secret", b"diary");
+    let shared = desk.vfs.stat(&path("part/a")).unwrap();
+    desk.vfs.open_or_create(&path("secret")).unwrap().set_meta(shared.mode, shared.mtime_ns).unwrap();
+    desk.finish();
+    desk.vfs.rename(&path("secret"), &path("part/a"), Rename::Exchange).unwrap();
+    desk.vfs.remove_file(&path("secret")).unwrap();
+    desk.worker.command(Command::Scan { scope: Some(path("part/a")) });
+    assert_eq!(desk.finish(), "end");
+}

@@ -9,6 +9,7 @@ pub(crate) mod compat;
 pub(crate) mod detector;
 mod scans;
 mod scrub;
+mod unanswered;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -26,6 +27,7 @@ use crate::kept::dormancy;
 use crate::values::{Access, Content, FolderError, LocalChange, RelPath, VfsError, Why, limit};
 use crate::worker::detector::Due;
 use crate::worker::scrub::Scrub;
+use crate::worker::unanswered::Unanswered;
 use scans::{Survey, Wanted};
 
 /// Maximum number of complete files that wait for a flush. One sync of the disk serves all of them.
@@ -63,6 +65,7 @@ pub struct Worker<F: Vfs> {
     /// Number of changes from before a crash that the core has not answered. Until it has answered,
     /// a scan would use the wrong base.
     unanswered: usize,
+    dir_news: Unanswered,
     /// Paths with a reported problem.
     troubled: BTreeSet<RelPath>,
     /// The paths of the last [`Event::PutOff`].
@@ -114,6 +117,7 @@ impl<F: Vfs> Worker<F> {
             concerns: BTreeMap::new(),
             looked_ms: 0,
             unanswered: 0,
+            dir_news: Unanswered::default(),
             troubled: BTreeSet::new(),
             put_off: Vec::new(),
             warnings: 0,
@@ -152,7 +156,19 @@ impl<F: Vfs> Worker<F> {
         tell(Event::Opened);
         let unconfirmed = self.folder.unconfirmed()?;
         self.unanswered = unconfirmed.len();
-        self.tell_changes(unconfirmed, Vec::new(), tell);
+        self.dir_news = Unanswered::load(&mut self.folder.index)?;
+        let Unanswered { renames, replaced } = self.dir_news.clone();
+        if !replaced.is_empty() {
+            tell(Event::Replaced { dirs: replaced });
+        }
+        self.tell_changes(unconfirmed, renames, tell);
+        Ok(())
+    }
+
+    fn note_answers(&mut self) -> Result<(), FolderError> {
+        if self.unanswered == 0 && self.folder.awaiting.is_empty() {
+            self.dir_news.clear(&mut self.folder.index)?;
+        }
         Ok(())
     }
 
@@ -415,6 +431,7 @@ impl<F: Vfs> Worker<F> {
                         self.want_scan(Some(path));
                     }
                 }
+                self.note_answers()?;
                 self.tell_lost(tell);
                 if !self.troubled.is_empty() {
                     self.tell_problems(tell);
@@ -423,6 +440,7 @@ impl<F: Vfs> Worker<F> {
             Command::Withdraw { path } => {
                 self.unanswered = self.unanswered.saturating_sub(1);
                 self.folder.withdraw(&path);
+                self.note_answers()?;
             }
             Command::Apply { updates } => {
                 updates.into_iter().try_for_each(|update| self.apply(update, unix_ms, tell))?;

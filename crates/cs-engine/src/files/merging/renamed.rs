@@ -11,7 +11,7 @@ use cs_identity::OpId;
 use crate::base::context::Context;
 use crate::files::merging::View;
 use crate::files::merging::following::ToWrite;
-use crate::files::tree::Tree;
+use crate::files::tree::{Head, Tree};
 
 /// The renames among the changes that the folder is about to report.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ impl OwnRenames {
     /// equal version with the mark.
     pub(crate) fn take(&mut self, cx: &Context, view: &View<'_>, renames: Vec<Renamed>) -> Vec<ToWrite> {
         *self = Self::default();
-        let mut again = Vec::from_iter(renames.iter().filter_map(|it| replacement(view, it)));
+        let mut again = Vec::from_iter(renames.iter().filter_map(|it| replacement(cx, view, it)));
         for rename in renames.into_iter().filter(|it| it.successor.is_none()) {
             let Some(node) = view.tree.node(&rename.from) else { continue };
             let old = view.replica.drafts.resolve(&rename.versions);
@@ -78,14 +78,25 @@ impl OwnRenames {
 }
 
 /// Returns the version for the old name of a directory, if another directory has that name now.
-fn replacement(view: &View<'_>, rename: &Renamed) -> Option<ToWrite> {
+fn replacement(cx: &Context, view: &View<'_>, rename: &Renamed) -> Option<ToWrite> {
     let successor = view.replica.drafts.resolve(rename.successor.as_ref()?);
+    let replaced = view.replica.drafts.resolve(&rename.versions);
+    // After a crash, the folder may report a rename again.
+    let is_written = |head: &Head| {
+        let departure = || view.replica.stored_version(cx, &head.id)?.departure();
+        head.author == cx.me
+            && !replaced.contains(&head.id)
+            && departure().is_some_and(|(_, to)| to == rename.to)
+    };
+    if view.tree.node(&rename.from).is_some_and(|node| node.heads().iter().any(is_written)) {
+        return None;
+    }
     let mut version = FileVersion::new(rename.from.clone(), Content::Dir);
     if !successor.is_empty() {
         version = version.with_origin(&Origin::new(successor, None));
     }
     let version = departed(view.tree, version, &rename.to, &Content::Dir);
-    Some((version, view.replica.drafts.resolve(&rename.versions)))
+    Some((version, replaced))
 }
 
 /// Adds to a version that the former content of its path is at `to` now, where it is `content`.
