@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use cs_folder::{MemVfs, Rename, Vfs, VfsFile};
 use cs_proto::api::{Access, InviteWith, Member, Reply, Request};
 use cs_sim::scene::{file, path, put, world_of};
 use cs_sim::{Chance, World};
@@ -215,4 +216,67 @@ fn a_purge_on_any_manager_reaches_the_guests() {
     let answer = world.ask(2, Request::Purge { space: None, path: "part/b".into() }).unwrap();
     let Ok(Reply::Purges { purges }) = answer else { panic!("{answer:?}") };
     assert_eq!(purges[0].unreached, ["part"]);
+}
+
+/// NODE-83.
+#[test]
+fn hosts_that_rename_the_directory_while_apart_agree_on_one_name() {
+    let mut world = world_with_hosts(31);
+    world.partition(|machine| machine == 1);
+    for (node, name) in [(0, "one"), (1, "two")] {
+        let rename = |vfs: &MemVfs| vfs.rename(&path("part"), &path(name), Rename::NoReplace).unwrap();
+        world.edit(node, "/d", &["part", name], rename);
+        world.run_for(5 * SECOND).unwrap();
+    }
+    world.converge(LIMIT).unwrap();
+    let folders = [0, 1, 2].map(|node| world.spaces(node).into_iter().filter_map(|it| it.folder).max());
+    assert!(folders.iter().all(|it| *it == folders[0] && it.as_deref() != Some("/d")), "{folders:?}");
+}
+
+/// NODE-83. Sizes and times do not show that the bytes differ.
+#[test]
+fn a_private_file_that_replaces_one_of_its_size_and_time_stays_private() {
+    for seed in 32..36 {
+        let mut world = world_with_hosts(seed);
+        put(&mut world, 0, ".cosyncignore", b"secret\n");
+        world.run_for(5 * SECOND).unwrap();
+        world.edit(0, "/d", &["secret"], |vfs| {
+            let shared = vfs.stat(&path("part/a")).unwrap();
+            assert!(vfs.put(&path("secret"), b"\0diary"));
+            vfs.open_or_create(&path("secret")).unwrap().set_meta(shared.mode, shared.mtime_ns).unwrap();
+        });
+        world.run_for(10 * SECOND).unwrap();
+        world.edit(0, "/d", &["part/a", "secret"], |vfs| {
+            vfs.rename(&path("secret"), &path("part/a"), Rename::Exchange).unwrap();
+            vfs.remove_file(&path("secret")).unwrap();
+        });
+        world.run_for(30 * SECOND).unwrap();
+        assert_eq!([1, GUEST].map(|node| read(&world, node, "a").unwrap()), ["\0first"; 2], "seed {seed}");
+    }
+}
+
+/// NODE-83.
+#[test]
+fn a_file_of_the_directory_that_had_the_name_before_is_named_and_not_passed_on() {
+    let mut world = world_with_hosts(36);
+    put(&mut world, 0, "other/old", b"not for guests");
+    world.run_for(5 * SECOND).unwrap();
+    world.partition(|machine| machine == 1);
+    world.edit(0, "/d", &["other"], |vfs| vfs.remove_all(&path("other")));
+    world.run_for(5 * SECOND).unwrap();
+    let rename = |vfs: &MemVfs| vfs.rename(&path("part"), &path("other"), Rename::NoReplace).unwrap();
+    world.edit(0, "/d", &["part", "other"], rename);
+    put(&mut world, 1, "other/new", b"not for guests");
+    world.run_for(10 * SECOND).unwrap();
+    world.heal();
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(read(&world, GUEST, "new"), None);
+    let problems = Vec::from_iter(world.spaces(0).into_iter().flat_map(|it| it.problems));
+    assert!(
+        problems.iter().any(|it| it.why.contains("another directory of that name: new.")),
+        "{problems:?}"
+    );
+
+    put(&mut world, 0, "other/new", b"saved again");
+    arrives(&mut world, &[GUEST], "new", Some("saved again"));
 }

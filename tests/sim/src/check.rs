@@ -397,18 +397,21 @@ impl World {
                 has_content && it.files_elsewhere == 0 && !self.ledger.late.contains(&(id.clone(), *node))
             };
             let is_whole = members.iter().all(lacks_nothing) && !self.ledger.has_ignore_files;
-            // Guests see a rewind of the outer space as old versions that a program wrote, and say so.
             let is_part =
                 members.iter().any(|(_, it)| it.folder.as_ref().is_some_and(|dir| dir.starts_with("/s0/")));
-            let may_have_notice =
-                is_part && self.ledger.rewound.iter().any(|path| guest_dir_of(path).is_some());
+            // Guests see a rewind of the outer space as old versions that a program wrote, and say so. So does
+            // a host that gets it through them first.
+            let is_rewound = self.ledger.rewound.iter().any(|path| guest_dir_of(path).is_some());
+            let is_about_rewind = |it: &api::PathProblem| {
+                let names = it.why.split_once("was copied into the folder: ").map(|(_, names)| names);
+                is_rewound && names.is_some_and(|names| is_part || guest_dir_of(names).is_some())
+            };
             for (node, space) in &members {
                 let mut problems = space
                     .problems
                     .iter()
                     .filter(|it| !self.ledger.explains(&it.why) && !self.ledger.may_differ(&it.path));
-                let problem = problems
-                    .find(|it| !(may_have_notice && it.path.is_empty() && !it.why.contains("`cosync move")));
+                let problem = problems.find(|it| !is_about_rewind(it));
                 let problem = problem.map(|it| format!("{}: {}", it.path, it.why));
                 // Until a guest has joined a part, its other hosts do not list it.
                 let has_hidden_hosts = is_part && members.len() == 1 && space.state == SpaceState::UpToDate;

@@ -35,7 +35,7 @@ pub(crate) struct Save {
     pub(crate) is_private: bool,
     /// Whether all folders have been in sync since it was saved.
     pub(crate) is_scanned: bool,
-    /// Whether its author had renamed the directory of guests, and saved it under the old name of that.
+    /// Whether it is in another directory that has a name of that of the guests.
     pub(crate) is_beside_guests: bool,
     /// Whether a failing disk made it.
     pub(crate) is_damage: bool,
@@ -70,6 +70,22 @@ impl Model {
         for mark in self.update(folder, listing(vfs)) {
             self.saves.entry(mark).and_modify(|save| _ = save.taken_from.insert(folder));
         }
+    }
+
+    /// Notes that another directory has got a name of the directory of guests.
+    pub(crate) fn note_beside_guests(&mut self, folder: FolderId, dir: &str) {
+        let inside = self
+            .listings
+            .get(&folder)
+            .into_iter()
+            .flatten()
+            .filter(|(_, path)| guest_dir_of(path) == Some(dir));
+        for (mark, _) in inside {
+            let Some(save) = self.saves.get_mut(mark) else { continue };
+            save.is_beside_guests |=
+                save.paths.iter().filter_map(|path| guest_dir_of(path)).all(|it| it == dir);
+        }
+        self.has_deleted_guest_dir = true;
     }
 
     /// Looks at a folder. All changes since the last look are those of its user.

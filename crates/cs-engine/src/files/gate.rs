@@ -93,7 +93,7 @@ impl Instruction {
         Self(Command::Scan { scope })
     }
 
-    pub(super) fn survey(ticket: u64, scopes: Vec<Option<RelPath>>) -> Self {
+    pub(crate) fn survey(ticket: u64, scopes: Vec<Option<RelPath>>) -> Self {
         Self(Command::Survey { ticket, scopes })
     }
 

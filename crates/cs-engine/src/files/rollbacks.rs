@@ -58,9 +58,10 @@ impl View<'_> {
             let text = format!(
                 "Earlier versions have replaced these files on all devices, as after a backup was copied into the \
                  folder: {}.",
-named(&paths));
-let remedy = "`cosync log` lists all that changed, and `cosync restore PATH...` undoes it.";
-Condition::new(ConditionKind::RolledBack, text).with_remedy(remedy)
+                named(&paths)
+            );
+            let remedy = "`cosync log` lists all that changed, and `cosync restore PATH...` undoes it.";
+            Condition::new(ConditionKind::RolledBack, text).with_remedy(remedy)
         })
     }
 }

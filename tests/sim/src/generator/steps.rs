@@ -86,6 +86,10 @@ pub(super) const STEPS: &[Row] = &[
         let (from, to) = d.tree.rename_guest_dir();
         Rename { node: d.node, space: 0, from, to, onto: Onto::FreeName }
     }),
+    (GuestRenames, 1, |d| {
+        let (from, to) = d.tree.cross_guest_rename();
+        Rename { node: d.node, space: 0, from, to, onto: Onto::FreeName }
+    }),
     (Successions, 4, |d| Succeed { node: d.node, space: d.space, without: None }),
     (Successions, 2, |d| Succeed { node: d.node, space: d.space, without: Some(d.one(&[Role::Device])) }),
     (Successions, 16, |d| Follow { node: d.machine(), space: d.space }),

@@ -100,6 +100,16 @@ impl Tree {
         (from, to)
     }
 
+    /// Returns a rename for a device that lacks the last one of the directory of guests: of that directory to
+    /// another name, or of another directory to its new name.
+    pub(super) fn cross_guest_rename(&mut self) -> (String, String) {
+        match self.guest_dirs.clone().as_slice() {
+            [.., before, last] if self.chance.one_in(2) => (before.clone(), format!("{last}{GUEST_DIR}")),
+            [_, .., last] => (self.path(&[Kind::Dir]), last.clone()),
+            _ => self.rename_guest_dir(),
+        }
+    }
+
     fn note_rename(&mut self, from: &str, to: &str) {
         for (_, path) in &mut self.paths {
             if cs_folder::is_within(path.as_bytes(), from.as_bytes()) {

@@ -12,7 +12,7 @@ impl Stage {
     /// Returns whether there was any advice.
     pub(super) fn mend_folders(&mut self) -> Result<bool, Violation> {
         self.observe()?;
-        Ok(self.remove_strays() || self.give_guests_a_directory()?)
+        Ok(self.remove_strays() || self.share_files_saved_elsewhere() || self.give_guests_a_directory()?)
     }
 
     /// Removes the groups that users have made in the place of one that they had freed.
@@ -28,6 +28,22 @@ impl Stage {
             }
         }
         has_any
+    }
+
+    /// Saves the files again that guests do not get, since they are from another directory of the same name.
+    fn share_files_saved_elsewhere(&mut self) -> bool {
+        let Some(id) = self.spaces.get(&GUEST_SPACE).cloned() else { return false };
+        for (node, part) in self.world.members().remove(&id).unwrap_or_default() {
+            let notice =
+                part.problems.iter().find_map(|it| it.why.split_once("another directory of that name: "));
+            let name = notice
+                .and_then(|(_, names)| names.split([',', ' ']).next().map(|it| it.trim_end_matches('.')));
+            let top = part.folder.as_deref().and_then(|folder| folder.strip_prefix(&format!("{}/", dir(0))));
+            if let Some((top, name)) = top.zip(name) {
+                return self.write((node, 0), &format!("{top}/{name}"), 100);
+            }
+        }
+        false
     }
 
     /// Runs `cosync move` for guests whose directory a user has deleted.

@@ -115,6 +115,8 @@ impl Stage {
             self.model.note_rename(from, to);
             if guest_dir_of(from) == Some(from) {
                 self.model.vacated.insert((folder.0, from.to_owned()));
+            } else if guest_dir_of(to) == Some(to) && guest_dir_of(from).is_none() {
+                self.model.note_beside_guests(folder, to);
             }
             self.model.deletions += usize::from(onto == Onto::Another);
             self.world.ledger.note_renamed(from);

@@ -177,7 +177,7 @@ impl Files {
         let here = self.groups.progress.or_default(&root).load(cx, &view.replica.id, &root);
         (!is_known && missing.clock <= here.versions.of(device(&missing.author))).then(|| {
             let (noun, root) = (kind.noun(), show(&root));
-            format!("it is not synced, since other devices have another {noun} at `{root}`; rename or remove this one")
+            format!("it is not synced, since it does not continue the shared {noun} at `{root}`; rename or remove this one")
         })
     }
 }

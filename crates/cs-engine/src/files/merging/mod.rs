@@ -47,7 +47,7 @@ mod plan;
 pub(crate) mod questions;
 mod reading;
 pub(crate) mod renamed;
-mod renamed_dirs;
+pub(crate) mod renamed_dirs;
 pub(crate) mod rules;
 mod settling;
 

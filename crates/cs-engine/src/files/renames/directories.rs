@@ -3,12 +3,15 @@
 //! Each edit names the version of the directory in which it was saved. So it belongs to that directory,
 //! also if another one has the name when the edit arrives.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use cs_folder::{Content, Departure, FileVersion, RelPath};
 use cs_identity::OpId;
 
 use super::{NewName, RENAMES_MAX};
 use crate::base::context::Context;
 use crate::files::View;
+use crate::files::merging::renamed_dirs::RenamedDirs;
 use crate::files::tree::Head;
 use crate::files::versions::file_versions;
 use crate::replica::drafts::Edit;
@@ -74,12 +77,81 @@ impl View<'_> {
     /// Whether the directory that a path had at a hybrid time was deleted, and another one has got its name.
     /// The later names of that other one are not its own.
     pub(crate) fn has_other_dir(&self, cx: &Context, path: &RelPath, since: u64) -> bool {
-        let first = NewName { path: path.clone(), since };
-        let names = Vec::from_iter(
-            std::iter::successors(Some(first), |name| self.next_name(cx, name)).take(RENAMES_MAX),
-        );
+        let names = self.names(cx, path, since);
         let ends = names.iter().skip(1).map(|next| next.since).chain([u64::MAX]);
         names.iter().zip(ends).any(|(name, until)| self.is_name_reused(cx, name, until))
+    }
+
+    /// Returns the name that a directory had at a hybrid time, and its later ones.
+    pub(crate) fn names(&self, cx: &Context, path: &RelPath, since: u64) -> Vec<NewName> {
+        let first = NewName { path: path.clone(), since };
+        std::iter::successors(Some(first), |name| self.next_name(cx, name)).take(RENAMES_MAX).collect()
+    }
+
+    /// Whether this device has the version by which a directory has got a name.
+    pub(crate) fn has_arrived(&self, cx: &Context, dirs: &RenamedDirs, name: &NewName) -> bool {
+        self.has_version(cx, &name.path, name.since) || self.old_name(cx, dirs, name).is_some()
+    }
+
+    /// Whether a path has a version with this hybrid time.
+    pub(crate) fn has_version(&self, cx: &Context, path: &RelPath, clock: u64) -> bool {
+        file_versions(cx, self.replica, self.tree, path).iter().any(|it| it.clock == clock)
+    }
+
+    /// Whether a device that did not know of a rename has given the new name to another directory. The files of
+    /// both are then in one.
+    pub(crate) fn is_merged(&self, cx: &Context, dirs: &RenamedDirs, name: &NewName) -> bool {
+        let heads = self.tree.node(&name.path).map_or(&[][..], |node| node.heads());
+        if matches!(heads, [only] if only.clock <= name.since) {
+            return false;
+        }
+        let mut versions = file_versions(cx, self.replica, self.tree, &name.path);
+        // A draft has no stored past. It follows all others if it is the only head.
+        versions.retain(|it| heads.len() > 1 || self.replica.drafts.get(&it.id).is_none());
+        let pasts = BTreeMap::from_iter(versions.iter().map(|it| (it.id, self.past_of(cx, it.id))));
+        let follows = |one: &Head, other: &Head| pasts[&one.id].contains(&other.id);
+        let apart_from =
+            |own: &Head| Vec::from_iter(versions.iter().filter(|it| !follows(it, own) && !follows(own, it)));
+        if versions.iter().all(|it| apart_from(it).is_empty()) {
+            return false;
+        }
+        let Some(from) = self.old_name(cx, dirs, name) else { return false };
+        let mut renames = file_versions(cx, self.replica, self.tree, &from);
+        let leads_here =
+            |id| self.replica.stored_version(cx, &id)?.departure().filter(|(_, to)| *to == name.path);
+        renames.retain(|it| leads_here(it.id).is_some());
+        let is_by_renamer =
+            |one: &&Head| renames.iter().any(|it| it.clock == name.since && it.author == one.author);
+        let arrivals = versions.iter().filter(|it| it.content == Content::Dir).filter(is_by_renamer);
+        let Some(arrival) = arrivals.min_by_key(|it| it.clock.abs_diff(name.since)) else { return false };
+        let apart = apart_from(arrival);
+        let is_same_rename =
+            |one: &Head| one.author != arrival.author && renames.iter().any(|it| it.author == one.author);
+        apart.iter().any(|one| {
+            one.content == Content::Dir
+                && !apart.iter().any(|later| later.id != one.id && follows(later, one))
+                && !apart.iter().any(|earlier| follows(one, earlier) && is_same_rename(earlier))
+        })
+    }
+
+    /// Returns the name that a directory had before the rename which gave it this one.
+    fn old_name(&self, cx: &Context, dirs: &RenamedDirs, name: &NewName) -> Option<RelPath> {
+        let before = name.since.saturating_sub(1);
+        dirs.old_names().find(|old| self.versions_after(cx, old, before).any(|(at, _)| at == name.since))
+    }
+
+    /// Returns a version and all that it follows.
+    fn past_of(&self, cx: &Context, version: OpId) -> BTreeSet<OpId> {
+        let mut past = BTreeSet::new();
+        let mut next = vec![version];
+        while let Some(id) = next.pop() {
+            if past.insert(id) {
+                next.extend(
+                    self.replica.stored_operation(cx, &id).iter().flat_map(|it| self.tree.behind(&it.deps)),
+                );
+            }
+        }
+        past
     }
 
     fn is_name_reused(&self, cx: &Context, NewName { path: dir, since }: &NewName, until: u64) -> bool {

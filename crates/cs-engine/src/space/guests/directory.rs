@@ -1,7 +1,7 @@
 //! Ties a part to its directory, and not to the name of that (NODE-83).
 //!
 //! A part follows each rename. If the directory is deleted, the part goes on only when that very directory is
-//! restored, or when a manager chooses another one.
+//! restored, or when a manager chooses another one. It also stops if the directory is merged with another.
 
 use cs_folder::{Content, Event, FileVersion, RelPath};
 use cs_identity::SpaceId;
@@ -25,13 +25,13 @@ pub(super) fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Spac
         _ => Some(place.path.clone()),
     };
     let Some(here) = here else { return part.guest_share.set_place(cx, &part.id, None) };
-    part.guest_share.awaits_rename = false;
+    part.guest_share.renamed_to = None;
     let chosen = NewName { path: here, since: 0 };
     let NewName { path, since } = match records::parts_in(&outer.replica).remove(&part.id) {
         Some(named) if named.path == chosen.path => named,
         // The statement can overtake its rename, and the path has another directory until then.
         Some(named) if chosen.path == place.path && named.since > 0 && part.guest_share.dir_since > 0 => {
-            part.guest_share.awaits_rename = named.since > part.guest_share.dir_since;
+            part.guest_share.renamed_to = Some(named);
             return;
         }
         Some(named) if chosen.path == place.path => {
@@ -69,13 +69,31 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
     if share.dir_since == 0 && newest.content == Content::Dir {
         share.set_dir_since(cx, &part.id, newest.clock);
     }
+    let view = outer.file_view();
+    let dirs = &outer.merging.following.dirs;
     let mut last = NewName { path: place.path.clone(), since: share.dir_since };
     if last.since > 0 {
-        let view = outer.file_view();
-        last = view.last_name(cx, &last.path, last.since).unwrap_or(last);
-        share.has_lost_dir = view.has_other_dir(cx, &place.path, share.dir_since);
+        let names = view.names(cx, &place.path, last.since);
+        // The last name is judged once the part has it, so that `move` can answer the question there.
+        let mut judged = names.iter().take(names.len().max(2) - 1);
+        share.has_lost_dir = view.has_other_dir(cx, &place.path, last.since)
+            || judged.any(|name| view.is_merged(cx, dirs, name));
+        last = names.last().cloned().unwrap_or(last);
     }
-    if last.path == place.path && !share.awaits_rename && !share.has_lost_dir {
+    let leads_here = |named: &NewName| {
+        view.last_name(cx, &named.path, named.since).is_some_and(|it| it.path == place.path)
+    };
+    let named = share.renamed_to.clone().filter(|named| !leads_here(named));
+    let is_at_end = last.path == place.path || share.has_lost_dir;
+    if let Some(named) = named.clone().filter(|named| is_at_end && view.has_arrived(cx, dirs, named)) {
+        // Devices that were apart have done different things to the directory. The last statement decides.
+        close_folder(cx, part);
+        part.guest_share.set_place(cx, &part.id, Some(Place { path: named.path, ..place }));
+        part.guest_share.set_dir_since(cx, &part.id, named.since);
+        return false;
+    }
+    let awaits_rename = named.is_some_and(|named| named.since > share.dir_since);
+    if last.path == place.path && !awaits_rename && !share.has_lost_dir {
         return true;
     }
     close_folder(cx, part);
@@ -109,9 +127,19 @@ pub(super) fn keep_whole(cx: &mut Context, part: &Space, others: &mut Spaces) {
 
 /// Gives a part the directory that its path has now, since a manager has chosen that.
 pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
-    let Some(place) = spaces[&id].guest_share.place() else { return };
-    let node = spaces.get(&place.outer).and_then(|outer| outer.tree.node(&place.path));
-    let newest = node.and_then(|node| node.heads().iter().map(|head| head.clock).max());
+    let part = &spaces[&id];
+    let Some(Place { outer, path, .. }) = part.guest_share.place().cloned() else { return };
+    let name = NewName { path, since: part.guest_share.dir_since };
+    let here = part.files.dir.clone().filter(|_| part.guest_share.renamed_to.is_some());
+    let Some(outer) = spaces.get_mut(&outer) else { return };
+    if here.is_some() && here == outer.files.dir.as_deref().map(|top| name.path.place_in(top)) {
+        // The choice replaces the name that another host has followed.
+        name_part(cx, outer, id, &NewName { since: 0, ..name.clone() });
+    }
+    let heads = outer.tree.node(&name.path).into_iter().flat_map(|node| node.heads());
+    // Other hosts take only a time after that of the rename.
+    let is_merged = outer.file_view().is_merged(cx, &outer.merging.following.dirs, &name);
+    let newest = heads.map(|head| head.clock).chain(is_merged.then_some(name.since + 1)).max();
     if let Some((part, clock)) = spaces.get_mut(&id).zip(newest) {
         part.guest_share.set_dir_since(cx, &id, clock);
     }

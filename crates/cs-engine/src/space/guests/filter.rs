@@ -3,18 +3,18 @@
 //! A part has a folder of its own, which cannot know what the outer folder keeps private. So a new path or
 //! content of the part waits until the outer space has it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cs_folder::{Concern, Content, Event, FileVersion, LocalChange, RelPath, Renamed};
-use cs_identity::{OpId, SpaceId};
+use cs_folder::{Concern, Content, Event, LocalChange, RelPath, Renamed};
+use cs_identity::SpaceId;
+use cs_proto::api::{Condition, ConditionKind};
 
 use crate::base::context::Context;
+use crate::base::text::named;
 use crate::files::gate::Instruction;
-use crate::files::paths::LeftOut;
-use crate::files::tree::Head;
-use crate::files::versions::lineage;
 use crate::space::Space;
 use crate::space::guests::directory;
+use crate::space::guests::mirror::{self, is_alike};
 use crate::space::spaces::Spaces;
 
 /// The paths of a part that wait.
@@ -23,18 +23,34 @@ pub(crate) struct Filter {
     withheld: BTreeSet<RelPath>,
     /// The new names of files that the part has.
     renamed: BTreeSet<RelPath>,
+    /// The new contents of files for which the outer folder is asked to look, by the ticket of that survey.
+    surveys: BTreeMap<u64, (RelPath, Content)>,
+    /// Those for which it has.
+    surveyed: BTreeMap<RelPath, Content>,
     /// Some counts of both spaces at the last comparison. It is repeated when one changes.
-    compared: Option<[usize; 8]>,
+    compared: Option<[usize; 9]>,
+}
+
+impl Filter {
+    fn note_surveyed(&mut self, ticket: u64) {
+        if let Some((path, content)) = self.surveys.remove(&ticket) {
+            self.surveyed.insert(path, content);
+            self.compared = None;
+        }
+    }
 }
 
 /// Takes the changes that must wait out of an event of a folder.
 pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &mut Event) {
     pass_on_damage(cx, spaces, id, event);
+    if let Event::Surveyed { ticket } = event {
+        spaces.values_mut().for_each(|part| part.guest_share.filter.note_surveyed(*ticket));
+    }
     if spaces.get(&id).is_none_or(|it| it.guest_share.place().is_none()) {
         return;
     }
     directory::restore_for_guests(cx, spaces, id, event);
-    pass_on_deletion(cx, spaces, id, event);
+    mirror::pass_on_deletion(cx, spaces, id, event);
     let part = &spaces[&id];
     let is_damaged = |path: &RelPath| is_damaged_outside(spaces, part, path);
     let must_wait = |LocalChange { path, content, .. }: &mut LocalChange| {
@@ -50,7 +66,7 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     let waiting = match event {
         Event::Changed { changes, .. } => {
             for change in changes.iter_mut().filter(|change| change.base.is_empty()) {
-                change.base = base_by_outer(spaces, part, change).unwrap_or_default();
+                change.base = mirror::base_by_outer(spaces, part, change).unwrap_or_default();
             }
             Vec::from_iter(changes.extract_if(.., must_wait))
         }
@@ -67,11 +83,19 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         }
         _ => BTreeSet::new(),
     };
+    let unseen = waiting.iter().filter(|it| is_unseen_outside(cx, spaces, part, (&it.path, &it.content)));
+    let unseen = Vec::from_iter(unseen.filter(|it| is_shared(spaces, part, &it.path)));
+    let surveys =
+        Vec::from_iter(unseen.into_iter().filter_map(|change| survey_outside(cx, spaces, part, change)));
     let Some(Space { guest_share, files, .. }) = spaces.get_mut(&id) else { return };
     let filter = &mut guest_share.filter;
+    filter.surveys.extend(surveys);
     match event {
         Event::Renamed { .. } => filter.renamed = renamed,
-        Event::Changed { .. } => filter.renamed.clear(),
+        Event::Changed { changes, .. } => {
+            filter.renamed.clear();
+            changes.iter().for_each(|passed| _ = filter.surveyed.remove(&passed.path));
+        }
         Event::Concerns { .. } => filter.compared = None,
         _ => {}
     }
@@ -107,7 +131,7 @@ fn is_damaged_outside(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
         .is_some_and(|(outer, there)| outer.files.is_damaged(&there))
 }
 
-/// Whether a file has new bytes, while the outer folder still lists the old ones. It may find them private.
+/// Whether a file has new bytes that the outer folder may not have seen. It may find them private.
 fn is_unseen_outside(
     cx: &Context,
     spaces: &Spaces,
@@ -117,37 +141,38 @@ fn is_unseen_outside(
     let Some(place) = part.guest_share.place() else { return false };
     let Some((outer, there)) = spaces.get(&place.outer).zip(place.outside(path)) else { return false };
     let Some(old @ Content::File { .. }) = part.file_view().content_on_disk(cx, path) else { return false };
-    !old.same_bytes(content)
-        && !is_alike(&old, content)
-        && outer.file_view().content_on_disk(cx, &there).is_some_and(|it| is_alike(&it, &old))
+    let is_listed = !is_alike(&old, content)
+        && outer.file_view().content_on_disk(cx, &there).is_some_and(|it| is_alike(&it, content));
+    !old.same_bytes(content) && !is_listed && part.guest_share.filter.surveyed.get(path) != Some(content)
 }
 
-/// Deletes a file that the outer space has deleted while the folder of the part ignored it. That folder reports
-/// only that it no longer holds the file, and would fetch it again.
-fn pass_on_deletion(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &Event) -> Option<()> {
-    let Event::Applied { path, versions } = event else { return None };
-    let part = spaces.get(&id).filter(|part| versions.is_empty() && !part.guest_share.stands_by())?;
+/// Has the outer folder look at a changed file. Returns the ticket of its answer.
+fn survey_outside(
+    cx: &mut Context,
+    spaces: &Spaces,
+    part: &Space,
+    LocalChange { path, content, .. }: &LocalChange,
+) -> Option<(u64, (RelPath, Content))> {
     let place = part.guest_share.place()?;
-    let outer = spaces.get(&place.outer)?;
-    let there = place.outside(path)?;
-    let node = part.tree.node(path).filter(|it| !it.is_gone() && !it.is_dir() && !it.in_conflict())?;
-    let content = &node.winner()?.content;
-    let is_deleted = outer.tree.node(&there)?.is_gone()
-        && lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_alike(&it.content, content));
-    let replaced = is_deleted.then(|| node.winning())?;
-    spaces.get_mut(&id)?.write(cx, FileVersion::new(path.clone(), Content::Deleted), replaced).ok().map(drop)
+    let outer = spaces.get(&place.outer).filter(|outer| outer.files.is_open())?;
+    // Groups count their tickets from 0.
+    let ticket = u64::from_le_bytes(*cx.random().first_chunk()?) | 1 << 63;
+    outer.files.send(cx, Instruction::survey(ticket, vec![Some(place.outside(path)?)]));
+    Some((ticket, (path.clone(), content.clone())))
 }
 
-/// Returns the versions that a change replaces, if the outer space has it as an undisputed edit.
-///
-/// A directory that has moved file by file looks like a restored copy, whose changes have no base.
-fn base_by_outer(spaces: &Spaces, part: &Space, change: &LocalChange) -> Option<Vec<OpId>> {
-    let place = part.guest_share.place()?;
-    let path = RelPath::under(Some(place.dir()?), change.path.as_bytes()).ok()?;
-    let outer =
-        spaces.get(&place.outer)?.tree.node(&path).filter(|it| it.is_settled() && !it.in_conflict())?;
-    let held = &part.tree.node(&change.path)?.on_disk;
-    is_alike(&outer.winner()?.content, &change.content).then(|| held.to_vec())
+/// Names the files that guests do not get, although the outer space has them in their directory.
+pub(super) fn notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option<Condition> {
+    let withheld = part.guest_share.filter.withheld.iter();
+    let paths = Vec::from_iter(withheld.filter(|path| is_saved_elsewhere(cx, spaces, part, path)));
+    let text = || {
+        format!(
+            "Guests do not get these, which were saved in another directory of that name: {}.",
+            named(&paths)
+        )
+    };
+    let remedy = "Move them out, or save them again to share them.";
+    (!paths.is_empty()).then(|| Condition::new(ConditionKind::Guests, text()).with_remedy(remedy))
 }
 
 /// Has the folder of a part report the paths that the outer space has got since.
@@ -165,15 +190,16 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         part.replica.operations.len(),
         part.files.paths.stranded().count(),
         part.guest_share.stands_by().into(),
+        outer.files.is_open().into(),
     ];
     if part.guest_share.filter.compared.replace(changes) == Some(changes) {
         return;
     }
     let hosted = part.guest_share.place().filter(|_| !part.guest_share.hosts.is_empty());
     outer.guest_share.hosted.extend(hosted.map(|place| (part.id, place.clone())));
-    take_back_overruled(cx, part, outer);
-    supersede_outdated(cx, part, outer);
-    part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| done_by_outer(part, outer));
+    mirror::take_back_overruled(cx, part, outer);
+    mirror::supersede_outdated(cx, part, outer);
+    part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| mirror::done_by_outer(part, outer));
     for path in part.files.concerned(&[Concern::Private]) {
         if !part.tree.has(path) && is_shared(others, part, path) {
             part.files.send(cx, Instruction::report(path.clone()));
@@ -186,80 +212,6 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
             part.guest_share.filter.withheld.insert(path);
         }
     }
-}
-
-/// Replaces the versions that another host has passed on, and that have lost in the outer space since. Their
-/// content is only among the old versions of that space, where the part cannot get it.
-fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Space) {
-    let dir = part.guest_share.place().and_then(|place| place.dir());
-    let replacement = |path: &RelPath| {
-        let node = part.tree.node(path)?;
-        let passed =
-            node.winner().filter(|it| it.author == cx.me || part.guest_share.hosts.contains(&it.author))?;
-        let there = RelPath::under(dir, path.as_bytes()).ok()?;
-        let here = part.file_view().content_on_disk(cx, path).unwrap_or(Content::Deleted);
-        let has_lost = is_alike(&outer.tree.node(&there)?.winner()?.content, &here)
-            && lineage(cx, &outer.replica, &outer.tree, &there)
-                .any(|it| is_alike(&it.content, &passed.content));
-        let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
-        has_lost.then(|| (FileVersion::new(path.clone(), here), Vec::from_iter(replaced)))
-    };
-    let due = part.files.paths.stranded().filter(|path| !part.files.groups.is_inner(path));
-    for (version, deps) in Vec::from_iter(due.filter_map(replacement)) {
-        part.files.take_back(&version.path);
-        if part.write(cx, version, deps).is_ok() {
-            part.settle(cx);
-        }
-    }
-}
-
-/// Ends the conflicts in the outer space between successive edits of guests, which two hosts have passed on.
-fn supersede_outdated(cx: &mut Context, part: &Space, outer: &mut Space) {
-    let Some(place) = part.guest_share.place().filter(|_| !part.guest_share.stands_by()) else { return };
-    let is_host = |head: &Head| head.author == cx.me || part.guest_share.hosts.contains(&head.author);
-    let choice = |there: &RelPath| {
-        let path = place.inside(there)?;
-        let heads = outer.tree.node(there)?.heads();
-        let [last] = part.tree.node(&path)?.heads() else { return None };
-        let newest = heads.iter().find(|head| is_alike(&head.content, &last.content))?;
-        // A host's version in between may only have shown the other side of a conflict.
-        let of_guests = lineage(cx, &part.replica, &part.tree, &path).take_while(|it| !is_host(it));
-        let of_guests = Vec::from_iter(of_guests);
-        let is_passed_on = |head: &Head| of_guests.iter().any(|it| is_alike(&it.content, &head.content));
-        let version = FileVersion::new(there.clone(), newest.content.clone()).into_choice().as_merge();
-        heads.iter().all(is_passed_on).then(|| (version, Vec::from_iter(heads.iter().map(|head| head.id))))
-    };
-    let conflicts = outer.tree.conflicts().iter().filter(|path| !outer.files.groups.is_inner(path));
-    for (version, deps) in Vec::from_iter(conflicts.filter_map(choice)) {
-        if outer.repeat(cx, version, deps).is_ok() {
-            outer.settle(cx);
-        }
-    }
-}
-
-/// Counts the unsettled paths of a part, up to the first that the outer folder still has to change.
-fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
-    let dir = part.guest_share.place().and_then(|place| place.dir());
-    let mut count = LeftOut::default();
-    for (path, node) in part.tree.unsettled() {
-        let Some((outside, newest)) = RelPath::under(dir, path.as_bytes()).ok().zip(node.winner()) else {
-            break;
-        };
-        let is_done = match outer.tree.node(&outside) {
-            Some(there) if there.needs_change() => outer.files.leaves_out(&outside),
-            // A deleted directory stays while it has files, and only one of the spaces may have restored it.
-            Some(there) if there.is_dir() && node.is_gone() => {
-                part.tree.walk(&path).any(|(_, it)| !it.is_gone())
-            }
-            Some(there) => there.winner().is_some_and(|it| is_alike(&it.content, &newest.content)),
-            None => node.is_gone(),
-        };
-        if !is_done {
-            break;
-        }
-        count.add(&node);
-    }
-    count
 }
 
 /// Whether the outer space has a path of a part, and its folder keeps no private file there.
@@ -300,24 +252,20 @@ fn may_be_of_predecessor(
     let is_left_over = view
         .predecessor_until(cx, dir, since)
         .is_some_and(|until| !held().any(|it| it.clock > until && is_alike(&it.content, content)));
-    let newest = outer.tree.node(dir).and_then(|node| node.heads().iter().map(|head| head.clock).max());
-    let is_saved_elsewhere = || {
-        let mut dirs = held().flat_map(|head| view.outdated_dirs(cx, &there, head));
-        dirs.any(|it| {
-            // A file can overtake the versions that make its directory another one.
-            let is_unknown = it.path == *dir && Some(it.seen) > newest;
-            is_unknown || it.seen < since && dir.holds(&it.path) && view.is_replaced(cx, &it)
-        })
-    };
-    (is_left_over || is_saved_elsewhere()) && !part.tree.node(path).is_some_and(|node| node.shows(content))
+    (is_left_over || is_saved_elsewhere(cx, spaces, part, path))
+        && !part.tree.node(path).is_some_and(|node| node.shows(content))
 }
 
-/// Compares contents of two spaces, whose chunks have different names.
-fn is_alike(a: &Content, b: &Content) -> bool {
-    match (a, b) {
-        (Content::File { mtime_ns: x, .. }, Content::File { mtime_ns: y, .. }) => {
-            (x, a.size()) == (y, b.size())
-        }
-        _ => a == b,
-    }
+/// Whether the outer space has a file from a device that saw another directory in the place of the part.
+fn is_saved_elsewhere(cx: &Context, spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
+    let Some(place) = part.guest_share.place() else { return false };
+    let Some((outer, dir)) = spaces.get(&place.outer).zip(place.dir()) else { return false };
+    let Some(there) = place.outside(path) else { return false };
+    let view = outer.file_view();
+    let held = outer.tree.node(&there).into_iter().flat_map(|node| node.sides_on_disk());
+    held.flat_map(|head| view.outdated_dirs(cx, &there, head)).any(|it| {
+        // A file can overtake the versions that make its directory another one.
+        let is_unknown = it.path == *dir && !view.has_version(cx, dir, it.seen);
+        is_unknown || it.seen < part.guest_share.dir_since && dir.holds(&it.path) && view.is_replaced(cx, &it)
+    })
 }

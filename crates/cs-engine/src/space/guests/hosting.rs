@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::{NodeId, Rights, SpaceId};
-use cs_proto::api::Access;
 
 use crate::base::context::Context;
 use crate::files::FolderState;
 use crate::files::renames::NewName;
 use crate::replica::keys::Keyring;
 use crate::replica::members::Members;
+use crate::replica::members::admission::Admission;
 use crate::replica::replication::Summary;
 use crate::replica::replication::summaries::NO_FOLDER;
 use crate::space::Space;
@@ -168,7 +168,7 @@ fn agree_on_hosts(cx: &mut Context, part: &mut Space, outer: &mut Space) {
     let creator = graph.root().filter(|_| graph.succession().is_none());
     let stranger = creator.filter(|who| !outer.ever_had(who, Rights::MANAGE)).or(stranger);
     for who in new.into_iter().filter(|_| may_sign) {
-        let _ = part.admit(cx, who, Some(Access::Manage), Some(true), None);
+        let _ = part.admit(cx, who, Admission::MANAGER);
     }
     let (mut hosts, guests): (BTreeSet<_>, BTreeSet<_>) =
         part.replica.members.other_devices().partition(|who| manages(cx, outer, who));

@@ -17,6 +17,8 @@
 //! | `records` | the statements by which a space names its parts |
 //! | `hosting` | admits and revokes hosts, opens their folders, and chooses the active one |
 //! | `directory` | follows the directory of a part through renames and deletions |
+//! | `filter` | holds back what the outer space does not have |
+//! | `mirror` | mends the differences between the two spaces that no file shows |
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |
 //! | `purges` | purges a path in all spaces that have it |
@@ -25,6 +27,7 @@ pub(crate) mod bridge;
 pub(crate) mod directory;
 pub(crate) mod filter;
 pub(crate) mod hosting;
+mod mirror;
 pub(crate) mod purges;
 pub(crate) mod records;
 pub(crate) mod share;
@@ -257,8 +260,8 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
     }
     if inner.guest_share.has_lost_dir {
         let why = format!(
-            "The directory of these guests was deleted, and they do not get the new one of its name. `cosync move DIR -s \
-             {}` gives them all that is in DIR.",
+            "The directory of these guests was deleted or merged with another, and they do not get what has its name now. \
+             `cosync move DIR -s {}` gives them all that is in DIR.",
             inner.name
         );
         return vec![Condition::new(ConditionKind::Guests, why)];
@@ -280,7 +283,7 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
                 ))
         })
     };
-    spaces.values().filter_map(problem).collect()
+    spaces.values().filter_map(problem).chain(filter::notice(cx, spaces, inner)).collect()
 }
 
 /// Returns whether one of the directories contains the other.

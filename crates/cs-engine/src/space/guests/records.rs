@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use cs_crypto::epoch::{self, PathKey};
 use cs_folder::RelPath;
-use cs_identity::control::{Action, ControlGraph};
-use cs_identity::{Rights, SpaceId};
+use cs_identity::control::{Action, ControlGraph, Statement};
+use cs_identity::{OpId, Rights, Signed, SpaceId};
 
 use crate::files::renames::NewName;
 use crate::replica::Replica;
@@ -26,11 +26,12 @@ pub(super) fn naming(outer: &Replica, part: &SpaceId, named: &NewName) -> Option
     Some(time.into_iter().chain([statement(&[])]).collect())
 }
 
-/// Returns the parts that managers have named, each with its last path.
+/// Returns the parts that managers have named, each with its last path. Of concurrent statements, the one with the
+/// later date counts.
 pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, NewName> {
     let Some(key) = key(outer) else { return BTreeMap::new() };
     let mut times: BTreeMap<Vec<u8>, Vec<u64>> = BTreeMap::new();
-    let open = |body: &[u8]| {
+    let mut open = |body: &[u8]| {
         let plain = epoch::open_operation(&key, &[], body.get(TAG..)?).ok()?;
         let (part, rest) = plain.split_first_chunk::<32>()?;
         if let Some(([path @ .., 0], time)) = rest.split_last_chunk() {
@@ -40,18 +41,27 @@ pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, NewName> {
         let since = times.get_mut(&plain[..]).and_then(Vec::pop).unwrap_or(0);
         Some((SpaceId::from_bytes(*part), NewName { path: RelPath::new(rest).ok()?, since }))
     };
-    bodies(&outer.members.graph).filter_map(open).collect()
+    let graph = &outer.members.graph;
+    let mut last: BTreeMap<SpaceId, BTreeMap<(u64, OpId), NewName>> = BTreeMap::new();
+    for (statement, body) in statements(graph) {
+        let Some((part, name)) = open(body) else { continue };
+        let concurrent = last.entry(part).or_default();
+        concurrent.retain(|(_, id), _| graph.since(&[statement.id()]).any(|unknown| unknown.id() == *id));
+        concurrent.insert((statement.unix_ms, statement.id()), name);
+    }
+    last.into_iter().filter_map(|(part, mut names)| Some((part, names.pop_last()?.1))).collect()
 }
 
 /// Whether a space is a part of the space with this graph. That needs no key.
 pub(crate) fn is_part_of(outer: &ControlGraph, part: &SpaceId) -> bool {
     let tag = tag(part);
-    bodies(outer).any(|body| body.starts_with(&tag))
+    statements(outer).any(|(_, body)| body.starts_with(&tag))
 }
 
-fn bodies(graph: &ControlGraph) -> impl Iterator<Item = &[u8]> {
+/// Returns the statements about parts, each with its body.
+fn statements(graph: &ControlGraph) -> impl Iterator<Item = (&Signed<Statement>, &[u8])> {
     graph.extensions(PART, Rights::MANAGE).filter_map(|statement| match &statement.action {
-        Action::Extension { body, .. } => Some(&body[..]),
+        Action::Extension { body, .. } => Some((statement, &body[..])),
         _ => None,
     })
 }

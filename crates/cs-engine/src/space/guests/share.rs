@@ -7,6 +7,7 @@ use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
+use crate::files::renames::NewName;
 use crate::files::tree::Tree;
 use crate::files::{Files, TROUBLE_RETRY, View};
 use crate::replica::Replica;
@@ -66,9 +67,9 @@ pub(crate) struct GuestShare {
     pub(super) hosts: BTreeSet<NodeId>,
     /// A hybrid time at which the directory had the path of its place. 0 if that is not known yet.
     pub(super) dir_since: u64,
-    /// Whether another host has followed a later rename of the directory.
-    pub(super) awaits_rename: bool,
-    /// Whether its directory was deleted, and another one has got the name.
+    /// The other name to which the last statement of a host has followed the directory.
+    pub(super) renamed_to: Option<NewName>,
+    /// Whether another directory has got the name of its own, after a deletion or at the same time.
     pub(super) has_lost_dir: bool,
     pub(super) filter: Filter,
     pub(super) has_guests: bool,
@@ -115,7 +116,7 @@ impl GuestShare {
             }
         }
         self.place = place;
-        self.awaits_rename = false;
+        self.renamed_to = None;
         self.has_lost_dir = false;
         self.set_dir_since(cx, id, 0);
     }
@@ -177,7 +178,13 @@ impl GuestShare {
             let side = tree
                 .node(path)
                 .filter(|node| self.stands_by && node.in_conflict() && node.shows(&change.content));
-            if let Some(version) = passed_on(cx, replica, tree, change).or_else(|| Some(side?.winner()?.id)) {
+            // What the active host has passed on itself is back for a reason, such as a conflict in the outer space.
+            let is_active = has_hosts && !self.stands_by;
+            let is_own = |id: &OpId| {
+                replica.stored_operation(cx, id).is_some_and(|it| replica.members.is_own(&it.author))
+            };
+            let passed = passed_on(cx, replica, tree, change).filter(|id| !(is_active && is_own(id)));
+            if let Some(version) = passed.or_else(|| Some(side?.winner()?.id)) {
                 files.take_back(path);
                 files.paths.clear_unwritten(path);
                 tree.set_on_disk(path, vec![version]);

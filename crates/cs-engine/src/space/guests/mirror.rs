@@ -1,0 +1,136 @@
+//! Keeps a part and its outer space alike where their common files do not show a change.
+
+use std::collections::BTreeSet;
+
+use cs_folder::{Content, Event, FileVersion, LocalChange, RelPath};
+use cs_identity::{OpId, SpaceId};
+
+use crate::base::context::Context;
+use crate::files::paths::LeftOut;
+use crate::files::tree::Head;
+use crate::files::versions::lineage;
+use crate::space::Space;
+use crate::space::spaces::Spaces;
+
+/// Deletes a file that the outer space has deleted while the folder of the part ignored it. That folder reports
+/// only that it no longer holds the file, and would fetch it again.
+pub(super) fn pass_on_deletion(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    id: SpaceId,
+    event: &Event,
+) -> Option<()> {
+    let Event::Applied { path, versions } = event else { return None };
+    let part = spaces.get(&id).filter(|part| versions.is_empty() && !part.guest_share.stands_by())?;
+    let place = part.guest_share.place()?;
+    let outer = spaces.get(&place.outer)?;
+    let there = place.outside(path)?;
+    let node = part.tree.node(path).filter(|it| !it.is_gone() && !it.is_dir() && !it.in_conflict())?;
+    let content = &node.winner()?.content;
+    let is_deleted = outer.tree.node(&there)?.is_gone()
+        && lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_alike(&it.content, content));
+    let replaced = is_deleted.then(|| node.winning())?;
+    spaces.get_mut(&id)?.write(cx, FileVersion::new(path.clone(), Content::Deleted), replaced).ok().map(drop)
+}
+
+/// Returns the versions that a change replaces, if the outer space has it as an undisputed edit.
+///
+/// A directory that has moved file by file looks like a restored copy, whose changes have no base.
+pub(super) fn base_by_outer(spaces: &Spaces, part: &Space, change: &LocalChange) -> Option<Vec<OpId>> {
+    let place = part.guest_share.place()?;
+    let path = RelPath::under(Some(place.dir()?), change.path.as_bytes()).ok()?;
+    let outer =
+        spaces.get(&place.outer)?.tree.node(&path).filter(|it| it.is_settled() && !it.in_conflict())?;
+    let held = &part.tree.node(&change.path)?.on_disk;
+    is_alike(&outer.winner()?.content, &change.content).then(|| held.to_vec())
+}
+
+/// Replaces the versions that another host has passed on, and that have lost in the outer space since. Their
+/// content is only among the old versions of that space, where the part cannot get it.
+pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Space) {
+    let dir = part.guest_share.place().and_then(|place| place.dir());
+    let replacement = |path: &RelPath| {
+        let node = part.tree.node(path)?;
+        let passed =
+            node.winner().filter(|it| it.author == cx.me || part.guest_share.hosts.contains(&it.author))?;
+        let there = RelPath::under(dir, path.as_bytes()).ok()?;
+        let here = part.file_view().content_on_disk(cx, path).unwrap_or(Content::Deleted);
+        let has_lost = is_alike(&outer.tree.node(&there)?.winner()?.content, &here)
+            && lineage(cx, &outer.replica, &outer.tree, &there)
+                .any(|it| is_alike(&it.content, &passed.content));
+        let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
+        has_lost.then(|| (FileVersion::new(path.clone(), here), Vec::from_iter(replaced)))
+    };
+    let due = part.files.paths.stranded().filter(|path| !part.files.groups.is_inner(path));
+    for (version, deps) in Vec::from_iter(due.filter_map(replacement)) {
+        part.files.take_back(&version.path);
+        if part.write(cx, version, deps).is_ok() {
+            part.settle(cx);
+        }
+    }
+}
+
+/// Ends the conflicts in the outer space between successive edits of guests, which two hosts have passed on.
+pub(super) fn supersede_outdated(cx: &mut Context, part: &Space, outer: &mut Space) {
+    let Some(place) = part.guest_share.place().filter(|_| !part.guest_share.stands_by()) else { return };
+    let is_host = |head: &Head| head.author == cx.me || part.guest_share.hosts.contains(&head.author);
+    let choice = |there: &RelPath| {
+        let path = place.inside(there)?;
+        let heads = outer.tree.node(there)?.heads();
+        let [last] = part.tree.node(&path)?.heads() else { return None };
+        let newest = heads.iter().find(|head| is_alike(&head.content, &last.content))?;
+        // A host's version in between may only have shown the other side of a conflict.
+        let of_guests = lineage(cx, &part.replica, &part.tree, &path).take_while(|it| !is_host(it));
+        let of_guests = Vec::from_iter(of_guests);
+        // After an edit that keeps the size and the time, these no longer tell whose bytes a version has.
+        let has_twin = |head: &Head| {
+            let mut all = lineage(cx, &outer.replica, &outer.tree, there);
+            all.any(|it| is_alike(&it.content, &head.content) && !it.content.same_bytes(&head.content))
+        };
+        let is_passed_on =
+            |head: &Head| of_guests.iter().any(|it| is_alike(&it.content, &head.content)) && !has_twin(head);
+        let version = FileVersion::new(there.clone(), newest.content.clone()).into_choice().as_merge();
+        heads.iter().all(is_passed_on).then(|| (version, Vec::from_iter(heads.iter().map(|head| head.id))))
+    };
+    let conflicts = outer.tree.conflicts().iter().filter(|path| !outer.files.groups.is_inner(path));
+    for (version, deps) in Vec::from_iter(conflicts.filter_map(choice)) {
+        if outer.repeat(cx, version, deps).is_ok() {
+            outer.settle(cx);
+        }
+    }
+}
+
+/// Counts the unsettled paths of a part, up to the first that the outer folder still has to change.
+pub(super) fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
+    let dir = part.guest_share.place().and_then(|place| place.dir());
+    let mut count = LeftOut::default();
+    for (path, node) in part.tree.unsettled() {
+        let Some((outside, newest)) = RelPath::under(dir, path.as_bytes()).ok().zip(node.winner()) else {
+            break;
+        };
+        let is_done = match outer.tree.node(&outside) {
+            Some(there) if there.needs_change() => outer.files.leaves_out(&outside),
+            // A deleted directory stays while it has files, and only one of the spaces may have restored it.
+            Some(there) if there.is_dir() && node.is_gone() => {
+                part.tree.walk(&path).any(|(_, it)| !it.is_gone())
+            }
+            Some(there) => there.winner().is_some_and(|it| is_alike(&it.content, &newest.content)),
+            None => node.is_gone(),
+        };
+        if !is_done {
+            break;
+        }
+        count.add(&node);
+    }
+    count
+}
+
+/// Compares contents of two spaces, whose chunks have different names.
+pub(super) fn is_alike(a: &Content, b: &Content) -> bool {
+    match (a, b) {
+        (Content::File { mtime_ns: x, .. }, Content::File { mtime_ns: y, .. }) => {
+            (x, a.size()) == (y, b.size())
+        }
+        _ => a == b,
+    }
+}
