@@ -60,10 +60,13 @@ fn prometheus_reads_the_state_of_each_device_and_the_rules_of_the_guide_fire() {
     lead.run(&format!("cosync attach {}", invitation_in(&served).unwrap()));
     ann.run(&format!("cosync join {} notes --detach", invitation_in(&lead.run("cosync invite")).unwrap()));
     lead.until(&format!("{METRICS} | grep ^cosync_device_complete"), "name=\"ann\"} 1");
-    lead.until(&format!("{METRICS} | grep ^cosync_team_devices_counted"), "} 2");
     for shell in [&lead, &server] {
         shell.until(&format!("{METRICS} | grep '^cosync_team_devices{{'"), "} 2");
+        shell.until(&format!("{METRICS} | grep ^cosync_team_devices_counted"), "} 2");
+        shell.run(&format!("{METRICS} | grep '^cosync_team_indicator{{'"));
     }
+    lead.until(&format!("{METRICS} | grep ^cosync_device_up"), "name=\"server\"} 1");
+    lead.until(&format!("{METRICS} | grep ^cosync_device_seen_timestamp_seconds"), "name=\"server\"}");
     server.until(&format!("{METRICS} | grep ^cosync_device_complete"), "name=\"ann\"} 1");
     server.run(&format!("{METRICS} | grep '^cosync_relayed_bytes_total.* [1-9]'"));
     for shell in [&lead, &server] {

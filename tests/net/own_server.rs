@@ -215,6 +215,7 @@ fn a_private_server_admits_by_invitation_and_serves_a_stranger_only_once_it_is_p
     let up = format!("cosync up --detach --bootstrap {}@{}:4040", id.trim(), rented.v4()[0]);
     stranger.run(&up);
     stranger.until("cosync net --json", "\"refused\"");
+    stranger.until("cosync doctor net || true", "does not serve this device");
     let found = stranger.run(&format!("{find} || true"));
     assert!(!found.contains(&address), "{found}");
 
@@ -222,6 +223,28 @@ fn a_private_server_admits_by_invitation_and_serves_a_stranger_only_once_it_is_p
     stranger.run(&format!("cosync down && {up}"));
     stranger.until("cosync net --json", "\"allocated\"");
     stranger.until(&find, &address);
+}
+
+/// NODE-151.
+#[test]
+fn a_private_server_that_keeps_nothing_serves_the_members_and_guests_of_its_owner() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let rented = internet.public("server", 1);
+    let server = Shell::new(&lab, "server", &rented);
+    let homes = ["lead", "ann", "guest"].map(|name| (name, internet.home(Kind::Port, 1).unwrap()));
+    let [lead, ann, guest] = homes.each_ref().map(|(name, home)| Shell::new(&lab, name, &home.hosts()[0]));
+    let served = server.run("cosync serve --room 1G --detach --private");
+    lead.run("mkdir -p notes/open && echo text >notes/open/a && cosync share notes --detach");
+    lead.run(&format!("cosync attach {} --hub-only", invitation_in(&served).unwrap()));
+    for (shell, invite) in [(&ann, "cosync invite"), (&guest, "cosync invite --path open")] {
+        shell.run(&format!("cosync join {} notes --detach", invitation_in(&lead.run(invite)).unwrap()));
+        shell.until("cosync net --json", "\"allocated\"");
+    }
+
+    lead.run("cosync down");
+    server.run("cosync down && cosync up --detach");
+    guest.run("cosync down && cosync up --detach");
+    guest.until("cosync net --json", "\"allocated\"");
 }
 
 /// NODE-152.

@@ -212,7 +212,17 @@ async fn figures(node: &Handle) -> Result<metrics::Figures, Problem> {
     let Reply::Health(health) = node.ask(Request::Health).await? else { return Err(strange()) };
     let Reply::HealthOfAll { spaces } = node.ask(Request::HealthOfAll).await? else { return Err(strange()) };
     let Reply::Net(net) = node.ask(Request::Net).await? else { return Err(strange()) };
-    Ok(metrics::Figures { status, health, totals: spaces, net: *net, relay: node.relay_counters() })
+    let mut keepers = Vec::new();
+    for space in &status.spaces {
+        // A space may have been left meanwhile.
+        let Ok(Reply::Members { members }) = node.ask(Request::Who { space: Some(space.id.clone()) }).await
+        else {
+            continue;
+        };
+        let held = members.into_iter().filter(|it| it.access == "relay").filter_map(|it| it.has);
+        keepers.extend(held.map(|keeper| (space.id.clone(), keeper)));
+    }
+    Ok(metrics::Figures { status, keepers, health, totals: spaces, net: *net, relay: node.relay_counters() })
 }
 
 /// Serves `GET /metrics`, and nothing else, to everybody who connects. Runs until the task is

@@ -15,6 +15,8 @@ type Labels = Vec<(&'static str, String)>;
 /// What the metrics are made from.
 pub(crate) struct Figures {
     pub(crate) status: Status,
+    /// The keepers, each after the ID of its space.
+    pub(crate) keepers: Vec<(String, DeviceHolding)>,
     pub(crate) health: Health,
     pub(crate) totals: Vec<SpaceHealth>,
     pub(crate) net: Net,
@@ -44,10 +46,15 @@ const COUNTERS: [OfSpace; 2] = [
 /// A metric of each other device of a space. It is left out while it is not known.
 type OfDevice = (&'static str, &'static str, fn(&DeviceHolding) -> Option<u64>);
 
-const OF_DEVICES: [OfDevice; 6] = [
+/// The metrics that keepers have too.
+const OF_MEMBERS: [OfDevice; 2] = [
     ("device_up", "Whether it is connected, also through others", |it| {
         Some((it.connected || it.through_others).into())
     }),
+    ("device_seen_timestamp_seconds", "When it was last connected", |it| Some(it.seen_unix_ms? / 1000)),
+];
+
+const OF_DEVICES: [OfDevice; 4] = [
     ("device_complete", "Whether it had everything that is known here", |it| Some(it.complete.into())),
     ("device_needs_help", "Whether a person must act there", |it| {
         Some((it.needs_help || it.holds_deletions).into())
@@ -58,13 +65,13 @@ const OF_DEVICES: [OfDevice; 6] = [
     ("device_lag_seconds", "For how long it has not had everything", |it| {
         Some(it.behind_unix_ms.map_or(0, |since| unix_ms().saturating_sub(since) / 1000))
     }),
-    ("device_seen_timestamp_seconds", "When it was last connected", |it| Some(it.seen_unix_ms? / 1000)),
 ];
 
 /// Returns all metrics in the format of OpenMetrics. Spaces and devices have their IDs, since names may repeat.
 pub(crate) fn text(figures: &Figures) -> String {
     let mut metrics = Metrics(Registry::with_prefix("cosync"));
     metrics.add_spaces(&figures.status.spaces);
+    metrics.add_devices(&figures.status.spaces, &figures.keepers);
     metrics.add_health(&figures.health, &figures.totals);
     metrics.add_network(&figures.net, &figures.relay);
     let mut text = String::new();
@@ -95,14 +102,23 @@ impl Metrics {
         self.gauge("team_devices", "All devices", spaces.iter().map(|space| (of(space), all(space))));
         let names = spaces.iter().map(|space| ([of(space), vec![("name", space.name.clone())]].concat(), 1));
         self.gauge("space_names", "Name of each space on this device", names);
-        let devices = spaces.iter().flat_map(|space| space.devices.iter().map(move |device| (space, device)));
-        for (name, help, read) in OF_DEVICES {
-            let values = devices.clone().filter_map(|(space, device)| {
-                let who =
-                    [("device", device.node.clone()), ("name", device.name.clone().unwrap_or_default())];
-                Some((of(space).into_iter().chain(who).collect(), read(device)?))
-            });
-            self.gauge(name, help, values);
+    }
+
+    fn add_devices(&mut self, spaces: &[Space], keepers: &[(String, DeviceHolding)]) {
+        let devices = spaces.iter().flat_map(|space| space.devices.iter().map(|device| (&space.id, device)));
+        let with_keepers =
+            Vec::from_iter(devices.clone().chain(keepers.iter().map(|(space, it)| (space, it))));
+        let devices = Vec::from_iter(devices);
+        for (metrics, members) in [(&OF_DEVICES[..], devices), (&OF_MEMBERS[..], with_keepers)] {
+            for (name, help, read) in metrics {
+                let values = members.iter().filter_map(|(space, member)| {
+                    let called = member.name.clone().unwrap_or_default();
+                    let labels =
+                        vec![("space", space.to_string()), ("device", member.node.clone()), ("name", called)];
+                    Some((labels, read(member)?))
+                });
+                self.gauge(name, help, values);
+            }
         }
     }
 

@@ -40,6 +40,7 @@ fn admissions() -> Steps {
         frame(Message::CodeProof { proof: vec![1; 32], purpose: None }),
         frame(Message::Recover { space: None, proof: vec![1; 32].into() }),
         later(Frame::Introducing(Introducing::Attach(Key32([1; 32])))),
+        later(Frame::Introducing(Introducing::Users(vec![Key32([1; 32])]))),
     ]
 }
 

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use cs_identity::control::MAX_FRONTIER_DOCUMENTS;
-use cs_proto::api::{Access, Request, SpaceState};
+use cs_proto::api::{Access, Call, ConditionKind, Request, Response, SpaceState, Subject, UsesQuery};
+use cs_proto::build;
 use cs_sim::World;
-use cs_sim::scene::{file, invite, path, put, world_of};
+use cs_sim::scene::{file, invite, join, path, put, world_of};
 
 use crate::keeping::content;
 
@@ -82,4 +83,38 @@ fn nobody_waits_for_the_content_of_a_version_that_no_longer_counts() {
             assert_eq!(found, (SpaceState::UpToDate, 0, vec![true]), "{name}, {has_asked_others}");
         }
     }
+}
+
+/// NODE-154. The maker of the invitation never meets the manager that has revoked.
+#[test]
+fn a_device_that_joins_by_an_invitation_which_a_revocation_has_ended_gets_nothing_new() {
+    let (mut world, _) = world_of(5, &[Access::Manage, Access::Write]);
+    let [early, late] = [world.add_machine(), world.add_machine()];
+    let team = invite(&mut world, 1, Access::Write);
+    let uses = build!(UsesQuery { invitation: Some(team.code), most: 50 });
+    world.call(1, Call::Uses(uses)).unwrap().unwrap();
+    world.partition(|machine| machine == 0);
+    world.run_for(WHILE).unwrap();
+    world.ask(early, join(team.invitation.clone())).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    world.ask(0, Request::Revoke { space: None, node: world.id(2).to_string() }).unwrap().unwrap();
+    put(&mut world, 0, "secret", b"after the revocation");
+    world.run_for(WHILE).unwrap();
+    world.ask(late, join(team.invitation)).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+
+    world.kill(1);
+    world.heal();
+    world.run_for(10 * WHILE).unwrap();
+    assert_eq!([early, late].map(|node| file(&world, node, "secret").is_some()), [true, false]);
+    let Ok(Response::Conditions(report)) = world.call(0, Call::Conditions).unwrap() else {
+        panic!("no list")
+    };
+    let told = report.conditions.iter().filter(|it| it.kind == ConditionKind::JoinedTooLate);
+    assert_eq!(Vec::from_iter(told.map(|it| &it.subject)), [&Subject::Device(world.id(late).to_string())]);
+
+    let ticket = invite(&mut world, 0, Access::Write).invitation;
+    world.ask(late, Request::Join { ticket, folder: None, limit_s: None }).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    assert!(file(&world, late, "secret").is_some(), "a new invitation admits it");
 }

@@ -184,6 +184,7 @@ pub struct Driver {
     workers: Vec<JoinHandle<()>>,
     clock: Monotonic,
     endpoint: Endpoint,
+    proxy: proxy::Proxy,
     events: Events,
     /// Requests that came while the node started.
     early: Vec<Asked>,

@@ -24,8 +24,10 @@ impl Driver {
         if matches!(call, Call::Request(Request::Net | Request::Health | Request::Doctor { .. })) {
             self.look_at_network();
             self.relay_counters.send_replace(self.endpoint.relay_counters().unwrap_or_default());
-            let finding = |errors| send_errors::finding(errors, !self.sessions.is_empty());
-            self.core.set_socket_findings(self.endpoint.send_errors().iter().map(finding).collect());
+            let is_connected = !self.sessions.is_empty();
+            let errors = self.endpoint.send_errors();
+            let findings = errors.iter().map(|errors| send_errors::finding(errors, is_connected));
+            self.core.set_socket_findings(findings.chain(self.proxy.finding(is_connected)).collect());
         }
         let id = self.number();
         self.answers.insert(id, answer);

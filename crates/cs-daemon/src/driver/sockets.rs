@@ -57,10 +57,7 @@ pub(crate) async fn bind(
             Err(_) if extras.alternate.is_some() => extras.alternate = None,
             bound => {
                 let limit = (options.is_hub || options.is_bootstrap).then_some(PARK_AFTER);
-                return bound.inspect(|(endpoint, _)| {
-                    endpoint.park_idle(limit);
-                    endpoint.set_tunnel(super::proxy::tunnel);
-                });
+                return bound.inspect(|(endpoint, _)| endpoint.park_idle(limit));
             }
         }
     }

@@ -203,6 +203,7 @@ impl Parts {
             workers: Vec::new(),
             folders,
             clock,
+            proxy: super::proxy::Proxy::of(&endpoint),
             endpoint,
             events,
             early: Vec::new(),

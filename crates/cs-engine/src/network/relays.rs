@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cs_dht::Contact;
 use cs_proto::api::{Finding, Level};
 use cs_transport::net::{RelayReport, RelayState};
 
@@ -30,9 +31,16 @@ pub(crate) fn note_troubles(cx: &mut Context, relays: &[RelayReport]) {
 }
 
 /// Returns a finding for each relay that refuses the credentials or has no valid certificate.
-pub(crate) fn findings(relays: &[RelayReport]) -> Vec<Finding> {
+pub(crate) fn findings(relays: &[RelayReport], hubs: &[Contact]) -> Vec<Finding> {
+    let is_hub =
+        |relay: &RelayReport| hubs.iter().flat_map(|hub| &hub.addrs).any(|it| it.ip() == relay.addr.ip());
     let finding = |relay: &RelayReport| {
         let (what, advice) = match relay.state {
+            RelayState::Refused(401) if is_hub(relay) => (
+                "does not serve this device (code 401)".to_owned(),
+                "A private server serves a new member once a device that is attached to it has heard of that one. \
+                 If `--relay` names this address, check the user name and the password.",
+            ),
             // The codes for wrong credentials in RFC 8489 and RFC 8656.
             RelayState::Refused(code @ (401 | 441)) => (
                 format!("refuses the user name or the password (code {code})"),
@@ -66,7 +74,7 @@ mod tests {
             rtt: None,
         };
         let states = [RelayState::Refused(401), RelayState::Untrusted, RelayState::Unreachable];
-        let found = findings(&states.map(relay));
+        let found = findings(&states.map(relay), &[]);
         assert_eq!(found.len(), 2, "others are tried again, or others serve");
         assert!(found[0].finding.contains("password (code 401)"), "{found:?}");
         assert!(found[1].finding.contains("certificate"), "{found:?}");

@@ -381,7 +381,7 @@ impl Node {
             Message::Health { space, report } => {
                 return self.health_totals.on_report(
                     &mut self.cx,
-                    &self.peers,
+                    (&self.spaces, &self.peers),
                     peer,
                     space_of(space),
                     &report,

@@ -61,11 +61,10 @@ impl Node {
     /// Starts or stops serving members, depending on the present conditions. Sends a new hello to
     /// every member for whom this changes.
     pub(crate) fn mind_role(&mut self) {
-        let owners = self.introductions.server_side.private_owners().filter(|_| self.discovery.serves);
+        let users = self.introductions.server_side.private_users().filter(|_| self.discovery.serves);
         // An empty set would let the transport pass on the signals of strangers.
-        let own = owners.map(|owners| {
-            owners.iter().chain(self.discovery.wanted()).chain([&self.cx.me]).copied().collect()
-        });
+        let own = users
+            .map(|users| users.iter().chain(self.discovery.wanted()).chain([&self.cx.me]).copied().collect());
         self.serving.is_new |= own != self.serving.own;
         self.serving.own = own;
         let is_reached = !self.discovery.hubs.hidden;

@@ -224,6 +224,11 @@ impl Keyring {
         Some(former.map(|pair| pair[0].number).chain([present.number]).collect())
     }
 
+    /// Returns the epochs whose keys this device has, and a reader lacks. The oldest comes first.
+    pub(crate) fn lacked_by(&self, reader: &NodeId) -> impl Iterator<Item = &EpochId> {
+        self.roots.keys().filter(move |id| !self.known.serves(id, reader.as_bytes()))
+    }
+
     /// Returns the readers that lack keys of this device, with the numbers of these epochs.
     pub(crate) fn missing_epochs(&self, readers: &[NodeId]) -> BTreeMap<NodeId, BTreeSet<u64>> {
         let mut missing = BTreeMap::<_, BTreeSet<_>>::new();

@@ -18,6 +18,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::replica::Replica;
 use crate::replica::eras::dropped::Dropped;
+use crate::replica::members::latecomers::BY_SHARED_INVITATION;
 use crate::replica::members::{KEY_LABEL, RECOVERY_KEY, STORE};
 
 /// What statements can do to the verdicts on stored operations.
@@ -99,7 +100,8 @@ impl Replica {
             _ if forked.contains(&statement.author) => Effect::Any,
             Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
             Action::Extension {
-                kind: SHORTENING | BUNDLE | PART | STORE | RECOVERY_KEY | KEY_LABEL | HUBS,
+                kind:
+                    SHORTENING | BUNDLE | PART | STORE | RECOVERY_KEY | KEY_LABEL | HUBS | BY_SHARED_INVITATION,
                 ..
             } => Effect::None,
             Action::Endorse { .. } => Effect::Adds,

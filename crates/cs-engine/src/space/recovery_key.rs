@@ -2,11 +2,11 @@
 
 use cs_identity::control::Action;
 use cs_identity::{NodeId, Rights};
-use cs_proto::api::Access;
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::key::Key;
+use crate::replica::members::admission::Admission;
 use crate::replica::members::{KEY_LABEL, RECOVERY_KEY, admission};
 use crate::replica::signer::spare_keys;
 use crate::space::Space;
@@ -20,7 +20,7 @@ pub(crate) fn add(
 ) -> Result<(), Fault> {
     space.state(cx, Action::Extension { kind: RECOVERY_KEY, body: key.as_bytes().to_vec() })?;
     label.into_iter().try_for_each(|body| space.state(cx, Action::Extension { kind: KEY_LABEL, body }))?;
-    space.admit(cx, key, Some(Access::Manage), Some(true), None)
+    space.admit(cx, key, Admission::MANAGER)
 }
 
 /// Admits this device by a recovery key. Two recoveries that do not know of each other fork the log of

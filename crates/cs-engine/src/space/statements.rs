@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use cs_identity::control::{Action, Draft, Statement};
 use cs_identity::{Area, NodeId, OpId, Rights, Signed};
-use cs_proto::api::Access;
 use minicbor::bytes::ByteVec;
 
 use crate::backup::stores;
@@ -12,6 +11,8 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::key::Key;
 use crate::files::gate::Instruction;
+use crate::replica::members::admission::Admission;
+use crate::replica::members::latecomers;
 use crate::replica::members::{admission, epochs};
 use crate::replica::replication::credentials;
 use crate::replica::replication::live::News;
@@ -154,16 +155,12 @@ impl Space {
         arrived.into_iter().map(|id| self.release(cx, id)).fold(Ok(()), Result::and)
     }
 
-    /// Admits a device, or a keeper if `access` is `None`. See [`admission::admit_device`].
-    pub(crate) fn admit(
-        &mut self,
-        cx: &mut Context,
-        who: NodeId,
-        access: Option<Access>,
-        history: Option<bool>,
-        until: Option<u64>,
-    ) -> Result<(), Fault> {
-        if self.replica.members.is_departing(&who) || self.replica.members.ending.has_ended(&who) {
+    /// Admits a device or a keeper. See [`admission::admit_device`].
+    pub(crate) fn admit(&mut self, cx: &mut Context, who: NodeId, admission: Admission) -> Result<(), Fault> {
+        let Admission { access, history, until, is_by_shared_invitation } = admission;
+        let members = &self.replica.members;
+        let is_late = members.is_latecomer(&who) && members.is_member(&who);
+        if members.is_departing(&who) || members.ending.has_ended(&who) || is_late {
             // Otherwise a manager would revoke the device after it joined again.
             self.revoke(cx, who)?;
         }
@@ -173,7 +170,8 @@ impl Space {
         };
         actions.first().map_or(Ok(()), |_| self.signer.check_not_restored())?;
         let is_new_reader = access.is_some() && !actions.is_empty();
-        self.state_all(cx, &cx.key.clone(), actions.into_iter())?;
+        let mark = (is_new_reader && is_by_shared_invitation).then(|| latecomers::mark(who));
+        self.state_all(cx, &cx.key.clone(), mark.into_iter().chain(actions))?;
         let of_stores =
             if is_new_reader { stores::inform_newcomer(cx, &self.replica, who) } else { Vec::new() };
         of_stores.into_iter().try_for_each(|action| self.state(cx, action))
@@ -209,7 +207,12 @@ impl Space {
         }
         match epochs::due_epoch(cx, &self.replica) {
             Some(action) => drop(self.state(cx, action)),
-            None => self.rotation.plan(cx, &self.replica, &self.links),
+            None => {
+                let missed = epochs::missed_epochs(cx, &self.replica);
+                // If this fails, it is tried again at the next check.
+                let _ = self.state_all(cx, &cx.key.clone(), missed.into_iter());
+                self.rotation.plan(cx, &self.replica, &self.links);
+            }
         }
     }
 

@@ -83,6 +83,7 @@ kinds! {
     LeftOpen: Action, APART, "A device that was shut out of one space still has access to others.";
     KeyCopied: Fault, APART, "Two machines may use the key of one device.";
     NewMember: Action, APART, "Nobody whom you trust vouches for a new member.";
+    JoinedTooLate: Notice, APART, "A device joined by an invitation that a revocation had ended.";
     Guests: Action, LISTED, "A directory that is shared with guests needs you.";
     DeviceTrouble: Action, APART, "Another device does not sync.";
     DeviceHoldsDeletions: Action, APART, "Another device holds back the deletion of many files.";

@@ -15,8 +15,8 @@ pub const ABILITY_INTRODUCING: u64 = 1_048_576;
 pub const ABILITY_OWN_DEVICES: u64 = 1 << 33;
 
 /// Ability of the sender of a `Hello`: it takes the hubs of a space from its statements (NODE-148), and
-/// understands [`Introducing::Invitations`] and [`Introducing::Withdraw`]. It needs no repetition of unchanged
-/// totals (NODE-33).
+/// understands [`Introducing::Invitations`], [`Introducing::Withdraw`] and [`Introducing::Users`]. It needs no
+/// repetition of unchanged totals (NODE-33).
 pub const ABILITY_TEAM: u64 = 1 << 31;
 
 /// Most places or offers in one message.
@@ -71,6 +71,10 @@ pub enum Introducing {
         #[cbor(with = "minicbor::bytes")]
         [u8; 16],
     ),
+    /// To a server of the sender: the members and guests of the sender's spaces that name it as a hub. The list
+    /// replaces the last one, and has at most [`Self::MAX_USERS`].
+    #[n(9)]
+    Users(#[n(0)] Vec<Key32>),
     /// What the sender has for the receiver as a device of the same person. It replaces the last one, and
     /// needs [`ABILITY_OWN_DEVICES`].
     #[n(16)]
@@ -191,6 +195,9 @@ pub struct Offered {
 }
 
 impl Introducing {
+    /// Most IDs in [`Self::Users`].
+    pub const MAX_USERS: usize = 4096;
+
     pub(super) fn is_within_limits(&self) -> bool {
         let is_short = |offer: &Offered| {
             let texts = [&offer.invitation, &offer.name].into_iter().chain(&offer.access);
@@ -206,6 +213,7 @@ impl Introducing {
                     && own.added.len().max(own.removed.len()) <= MAX_INTRODUCED
                     && own.losses.len() <= Owning::MAX_LOSSES
             }
+            Self::Users(all) => all.len() <= Self::MAX_USERS,
             Self::Offers(all) => all.len() <= MAX_INTRODUCED && all.iter().all(is_short),
             Self::Invitations(_, all) => {
                 all.len() <= OpenInvitation::MAX && all.iter().all(|it| it.access.len() <= MAX_NAME)

@@ -40,7 +40,7 @@ impl Node {
         if asked("net") {
             findings.push(self.network_finding());
             findings.extend(self.socket_findings.iter().cloned());
-            findings.extend(relays::findings(&self.network.nat.relays));
+            findings.extend(relays::findings(&self.network.nat.relays, self.discovery.hubs.known()));
             findings.extend(self.limits.metered_finding());
             findings.extend(self.parked_finding());
             findings.extend(self.spaces.listed().filter_map(|space| self.place_finding(space)));

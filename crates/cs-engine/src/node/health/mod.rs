@@ -5,6 +5,7 @@
 
 pub(crate) mod healing;
 mod indicators;
+mod servers;
 pub(crate) mod totals;
 pub(crate) mod upkeep;
 

@@ -26,11 +26,13 @@ use crate::network::discovery::Discovery;
 use crate::network::reporting::tree_of;
 use crate::node::health::Health;
 use crate::node::health::indicators::{Device, LIST, Total};
+use crate::node::health::servers::{self, Servers};
 use crate::node::peers::Peers;
 use crate::node::people::devices;
 use crate::node::serving::Serving;
 use crate::replica::members::Members;
 use crate::replica::replication::Links;
+use crate::space::Space;
 use crate::space::spaces::Spaces;
 
 /// The delay before the trees are updated, so that several changes of the connected devices cause
@@ -60,6 +62,9 @@ pub(crate) struct HealthTotals {
     pub(crate) has_new_devices: bool,
     /// When the trees are next adapted to the connected devices.
     place_at: Option<Duration>,
+    /// The trees in which this device has no parent.
+    roots: BTreeSet<SpaceId>,
+    servers: Servers,
 }
 
 impl HealthTotals {
@@ -129,6 +134,9 @@ impl HealthTotals {
             if let Some((tree, _)) = self.trees.get_mut(&id) {
                 tree.set_local(now, local);
                 tree.handle_timeout(now);
+                if let Some(space) = spaces.get(&id).filter(|_| self.roots.contains(&id)) {
+                    self.servers.send(cx, space, peers, tree.view(now));
+                }
             }
             self.send_reports(cx, peers, id);
         }
@@ -138,11 +146,14 @@ impl HealthTotals {
     pub(crate) fn on_report(
         &mut self,
         cx: &mut Context,
-        peers: &Peers,
+        (spaces, peers): (&Spaces, &Peers),
         peer: NodeId,
         id: SpaceId,
         bytes: &[u8],
     ) -> Result<(), Fault> {
+        if let Some(kept) = spaces.get(&id).filter(|space| space.keepers.is_keeper()) {
+            return self.servers.take(cx, kept, peer, bytes);
+        }
         let Some((tree, _)) = self.trees.get_mut(&id) else { return Ok(()) };
         let covered = |tree: &Tree| tree.aggregate(cx.now).coverage.nodes;
         let before = covered(tree);
@@ -183,13 +194,18 @@ impl HealthTotals {
         self.own_devices.clone_from(&own);
         own.retain(|device| groups.values().any(|reporting| reporting.contains(device)));
         groups.insert(person, own);
-        groups.retain(|_, peers| !peers.is_empty());
+        let has_server =
+            |id: &SpaceId| spaces.get(id).is_some_and(|it| !servers::sessions(it, peers).is_empty());
+        groups.retain(|id, devices| !devices.is_empty() || has_server(id));
+        self.roots.clear();
+        self.servers.forget_sent();
         self.trees.retain(|id, _| groups.contains_key(id));
         for (id, devices) in groups {
             let place = match spaces.get(&id).filter(|space| space.neighbours.is_large()) {
                 Some(space) => Place::below(space.neighbours.hierarchy.parent, &devices),
                 None => Place::of(me, &devices, &hubs),
             };
+            self.roots.extend(place.parent.is_none().then_some(id));
             let new = || (new_tree(cx.unix_ms(), me, now, cx.random()), Slack::default());
             let (tree, _) = self.trees.entry(id).or_insert_with(new);
             let gone: Vec<NodeId> =
@@ -231,23 +247,22 @@ impl HealthTotals {
         });
         let person = self.person.map(|(id, devices)| (id, "Your own devices".to_owned(), devices));
         let groups: Vec<(SpaceId, String, u64)> = running.chain(person).collect();
-        let totals = |(id, name, devices)| {
+        let of_kept = |space: &Space| {
+            let (digest, age) = self.servers.totals(cx.now, space)?;
+            let devices = space.replica.members.other_devices().count() as u64;
+            Some(row((space.id, space.name.clone(), devices), digest, age.as_secs()))
+        };
+        let kept =
+            Vec::from_iter(spaces.listed().filter(|space| space.keepers.is_keeper()).filter_map(of_kept));
+        let of_tree = |(id, name, devices)| {
             let (now, local) = (cx.now, self.own_health(cx, spaces, peers, health, &id));
             let mut alone = new_tree(0, cx.me, now, [0; 32]);
             let tree = self.trees.get_mut(&id).map_or(&mut alone, |(tree, _)| tree);
             tree.set_local(now, local);
             let digest = tree.view(now);
-            let (covered, age_s) = (digest.nodes.min(devices), digest.age_ms / 1000);
-            build!(SpaceHealth {
-                space: id.to_string(),
-                name,
-                devices,
-                covered,
-                age_s,
-                indicators: totals(&digest)
-            })
+            row((id, name, devices), &digest, digest.age_ms / 1000)
         };
-        Ok(Reply::HealthOfAll { spaces: groups.into_iter().map(totals).collect() })
+        Ok(Reply::HealthOfAll { spaces: groups.into_iter().map(of_tree).chain(kept).collect() })
     }
 
     /// Returns the numbers of this device alone, for the tree of a space or person.
@@ -283,6 +298,11 @@ fn new_tree(epoch: u64, me: NodeId, now: Duration, seed: [u8; 32]) -> Tree {
     let each = |most| (FIRST..).take(LIST.len()).map(|metric| (metric, most)).collect();
     let limits = Limits { sums: each(MOST), quantiles: each(1), ..Limits::default() };
     tree_of(limits, REPORT_AFTER, epoch, me, now, seed)
+}
+
+fn row((id, name, devices): (SpaceId, String, u64), digest: &Digest, age_s: u64) -> SpaceHealth {
+    let covered = digest.nodes.min(devices);
+    build!(SpaceHealth { space: id.to_string(), name, devices, covered, age_s, indicators: totals(digest) })
 }
 
 fn totals(digest: &Digest) -> Vec<Indicator> {

@@ -162,6 +162,7 @@ pub(crate) fn handle_timeout(node: &mut Node) {
         introductions.changed(cx.now);
     }
     if is_changed {
+        introductions.servers.tell_users(cx, spaces, peers);
         introductions.places.use_known(cx, discovery);
         introductions.places.send_new(cx, spaces, peers, discovery);
         let mut offers = std::mem::take(&mut introductions.offers);
@@ -242,6 +243,10 @@ pub(crate) fn on_message(node: &mut Node, from: NodeId, what: Introducing) {
             node.cx.respond(command, Ok(Response::Attached(attached)));
             // Servers are among the wanted peers.
             node.statements_seen = usize::MAX;
+        }
+        Introducing::Users(users) => {
+            introductions.server_side.take_users(cx, from, &users);
+            node.mind_role();
         }
         Introducing::NotAttached => introductions.servers.on_refused(cx, from),
         Introducing::Invitations(space, list) => {

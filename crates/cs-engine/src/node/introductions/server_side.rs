@@ -22,6 +22,9 @@ use crate::space::spaces::Spaces;
 
 const TERMS: &[u8] = b"server_side";
 
+/// The key prefix of the IDs of those who use this server through an owner. The ID of the owner follows.
+const USERS: &[u8] = b"server-users/";
+
 /// The most owners. A further one replaces the oldest.
 const OWNERS_MAX: usize = 256;
 
@@ -32,6 +35,8 @@ pub(crate) struct ServerSide {
     terms: Option<Terms>,
     /// The room of all vaults together.
     pub(crate) room: SharedRoom,
+    /// The owners, and the members and guests of their spaces.
+    users: BTreeSet<NodeId>,
 }
 
 #[derive(Default, Encode, Decode)]
@@ -60,7 +65,9 @@ impl ServerSide {
         let terms: Option<Terms> = cx.store.local(TERMS).and_then(|bytes| minicbor::decode(&bytes).ok());
         let room = SharedRoom::default();
         terms.iter().for_each(|terms| room.set_limit(terms.room));
-        Self { terms, room }
+        let mut side = Self { terms, room, users: BTreeSet::new() };
+        side.read_users(cx);
+        side
     }
 
     /// Sets the terms, and returns the line with these addresses, for `serve`.
@@ -104,13 +111,34 @@ impl ServerSide {
         line.is_server = true;
         line.hosts.extend(terms.host.clone().map(|host| (cx.me, host)));
         let is_private = terms.is_private == Some(true);
+        self.read_users(cx);
         Ok(build!(ServerLine { line: line.to_string(), addresses, is_public, is_private }))
     }
 
-    /// Returns the owners, if this server is limited to them and to the members of its spaces.
-    pub(crate) fn private_owners(&self) -> Option<BTreeSet<NodeId>> {
-        let terms = self.terms.as_ref().filter(|terms| terms.is_private == Some(true))?;
-        Some(terms.owners.iter().filter_map(|owner| NodeId::from_bytes(&owner.0).ok()).collect())
+    /// Returns the owners and those who use this server through them, if it is private.
+    pub(crate) fn private_users(&self) -> Option<&BTreeSet<NodeId>> {
+        self.terms.as_ref().filter(|terms| terms.is_private == Some(true)).map(|_| &self.users)
+    }
+
+    /// Stores who uses this server through a peer, if that is an owner.
+    pub(super) fn take_users(&mut self, cx: &mut Context, peer: NodeId, users: &[Key32]) {
+        let is_owner =
+            self.terms.as_ref().is_some_and(|terms| terms.owners.contains(&Key32(*peer.as_bytes())));
+        let key = [USERS, peer.as_bytes()].concat();
+        let list = Vec::from_iter(users.iter().flat_map(|user| user.0));
+        if is_owner && cx.store.local(&key).unwrap_or_default() != list {
+            cx.store.put_local(&key, &list);
+            self.read_users(cx);
+        }
+    }
+
+    fn read_users(&mut self, cx: &Context) {
+        self.users.clear();
+        for owner in self.terms.iter().flat_map(|terms| &terms.owners) {
+            let list = cx.store.local(&[USERS, &owner.0].concat()).unwrap_or_default();
+            let ids = list.as_chunks::<32>().0.iter().chain([&owner.0]);
+            self.users.extend(ids.filter_map(|id| NodeId::from_bytes(id).ok()));
+        }
     }
 
     /// Makes a peer an owner if it proves that it has the line. Returns the answer.
@@ -130,7 +158,9 @@ impl ServerSide {
             terms.owners.insert(0, owner);
             terms.save(cx);
         }
-        Introducing::Attached { name: cx.name.clone().unwrap_or_default(), room: terms.room }
+        let room = terms.room;
+        self.read_users(cx);
+        Introducing::Attached { name: cx.name.clone().unwrap_or_default(), room }
     }
 
     /// Whether a peer is an owner, or a member that belongs to the same person as an owner.

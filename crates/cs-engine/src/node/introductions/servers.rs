@@ -1,21 +1,23 @@
 //! The servers of this device: attaches to one by its line, and remembers it (NODE-91).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_dht::Contact;
 use cs_identity::NodeId;
 use cs_proto::api::{AttachQuery, Problem, ProblemCode};
 use cs_proto::ticket::TicketWith;
-use cs_proto::wire::{Introducing, MAX_INTRODUCED, NamedHub};
+use cs_proto::wire::{ABILITY_TEAM, Introducing, Key32, MAX_INTRODUCED, NamedHub};
 
-use super::send;
+use super::{hubs, send};
 use crate::base::context::Context;
 use crate::base::ports::{CommandId, SessionId};
 use crate::network::contacts;
 use crate::network::discovery::Discovery;
 use crate::node::joining::{list, time_limit};
 use crate::node::peers::Peers;
+use crate::space::Space;
+use crate::space::spaces::Spaces;
 
 /// The key prefix of a server's addresses, followed by its ID. A forgotten server has none.
 const SERVER: &[u8] = b"server/";
@@ -36,6 +38,8 @@ const PRINT_AGAIN: &str = "`cosync serve --room SIZE` on the server prints its t
 pub(crate) struct Servers {
     all: BTreeMap<NodeId, NamedHub>,
     asked: Vec<Asked>,
+    /// The users that were last sent to each server, with that session.
+    told: BTreeMap<NodeId, (SessionId, Vec<Key32>)>,
 }
 
 struct Asked {
@@ -56,7 +60,7 @@ impl Servers {
                 cx.store.local(&[HOST, id.as_bytes()].concat()).and_then(|it| String::from_utf8(it).ok());
             Some((id, NamedHub::new(id, minicbor::decode(&bytes).ok()?, host)))
         });
-        Self { all: stored.collect(), asked: Vec::new() }
+        Self { all: stored.collect(), ..Self::default() }
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
@@ -179,10 +183,31 @@ impl Servers {
         self.asked.len() < before
     }
 
+    /// Tells each server who uses it through the spaces of this device, so that a private one serves them (NODE-151).
+    pub(super) fn tell_users(&mut self, cx: &mut Context, spaces: &Spaces, peers: &Peers) {
+        for server in self.all.keys() {
+            let Some(peer) = peers.get(server).filter(|peer| peer.abilities & ABILITY_TEAM != 0) else {
+                continue;
+            };
+            let names = |space: &&Space| hubs::of_space(cx, space).iter().any(|hub| hub.id == *server);
+            let members =
+                spaces.values().filter(names).flat_map(|it| it.replica.members.members_without_spare_keys());
+            let users = BTreeSet::from_iter(members.map(|(who, _)| who));
+            let users =
+                Vec::from_iter(users.iter().take(Introducing::MAX_USERS).map(|it| Key32(*it.as_bytes())));
+            let told = (peer.session, users);
+            if self.told.get(server) != Some(&told) {
+                send(cx, peer, Introducing::Users(told.1.clone()));
+                self.told.insert(*server, told);
+            }
+        }
+    }
+
     /// Stores a server that has accepted this device. Returns the command that waits for that.
     pub(super) fn on_accepted(&mut self, cx: &mut Context, id: NodeId, name: &str) -> Option<CommandId> {
         let asked = self.take_asked(id)?;
         cx.hear_name(&id, name);
+        self.told.remove(&id);
         self.keep(cx, asked.hub(), asked.is_for_all);
         Some(asked.command)
     }

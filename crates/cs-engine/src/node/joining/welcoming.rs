@@ -9,6 +9,7 @@ use crate::base::event::Event;
 use crate::node::joining::invitations::Invitation;
 use crate::node::peers::Peer;
 use crate::node::succession;
+use crate::replica::members::admission::Admission;
 use crate::replica::tag_of;
 use crate::space::Space;
 use crate::space::guests::bridge;
@@ -61,7 +62,10 @@ impl Applicant<'_> {
             (invited.id, invitation.access(), invitation.history)
         };
         let space = spaces.get_mut(&id).ok_or(Denial::UNKNOWN)?;
-        space.admit(cx, who, access, history, invitation.until_unix_ms).map_err(|_| Denial::UNKNOWN)?;
+        let is_by_shared_invitation = invitation.uses().1 > 1;
+        let admission =
+            Admission { access, history, until: invitation.until_unix_ms, is_by_shared_invitation };
+        space.admit(cx, who, admission).map_err(|_| Denial::UNKNOWN)?;
         if peer.abilities & ABILITY_BUNDLES == 0 {
             let boxes = space.replica.boxes_for_older_node(cx, who);
             space.state_all(cx, &cx.key.clone(), boxes.into_iter()).map_err(|_| Denial::UNKNOWN)?;

@@ -16,6 +16,7 @@ use crate::base::answer::not_found;
 use crate::base::ports::CommandId;
 use crate::node::Node;
 use crate::node::stores::{Asker, areas_in};
+use crate::replica::members::admission::Admission;
 
 pub(super) struct Attaching {
     command: CommandId,
@@ -329,7 +330,7 @@ fn finish(node: &mut Node, area: Area, terms: StoreTerms) -> Result<(), Problem>
         stores::inform(cx, &space.replica, &area, &terms, &readers)
             .into_iter()
             .try_for_each(|it| space.state(cx, it))?;
-        space.admit(cx, area.keeper(), None, None, None)?;
+        space.admit(cx, area.keeper(), Admission::default())?;
     }
     if terms.moves > before.terms.moves
         || before.is_agreed && terms.place.address != before.terms.place.address

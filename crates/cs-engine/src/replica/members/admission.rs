@@ -19,6 +19,27 @@ use crate::base::key::Key;
 use crate::replica::Replica;
 use crate::replica::keys::Keyring;
 
+/// The terms on which somebody becomes a member. The default admits a keeper.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Admission {
+    /// `None` for a keeper.
+    pub(crate) access: Option<Access>,
+    pub(crate) history: Option<bool>,
+    pub(crate) until: Option<u64>,
+    /// Whether it used an invitation for several devices.
+    pub(crate) is_by_shared_invitation: bool,
+}
+
+impl Admission {
+    /// A manager that gets the history.
+    pub(crate) const MANAGER: Self = Self {
+        access: Some(Access::Manage),
+        history: Some(true),
+        until: None,
+        is_by_shared_invitation: false,
+    };
+}
+
 /// Gives a device access and keys. With `history` it gets the keys of all epochs, otherwise
 /// those of an epoch that begins now. `None` means that the policy of the space decides
 /// (NODE-15). The access ends at `until`, in Unix milliseconds, if that is given.

@@ -5,10 +5,12 @@
 //! the policy restricts older content, it always begins an epoch. Until then, the reader writes
 //! nothing.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_identity::Rights;
+use cs_crypto::epoch::EpochId;
 use cs_identity::control::Action;
+use cs_identity::{NodeId, Rights, Signed};
 
 use crate::base::context::Context;
 use crate::replica::Replica;
@@ -43,7 +45,8 @@ impl Rotation {
         }
         let is_lacking = !replica.members.to_see_off(cx, links).is_empty()
             || replica.keys.must_rotate()
-            || !replica.keys.unserved(&replica.members.readers()).is_empty();
+            || !replica.keys.unserved(&replica.members.readers()).is_empty()
+            || with_gap(replica).is_some();
         let until_due = until_old(cx, replica).map(|left| left.clamp(MEND_KEYS_AFTER, LOOK_AT_AGE_AFTER));
         let after = if is_lacking { Some(MEND_KEYS_AFTER) } else { until_due };
         self.check_at = after.map(|after| cx.now + after);
@@ -84,6 +87,34 @@ pub(crate) fn due_epoch(cx: &mut Context, replica: &Replica) -> Option<Action> {
     } else {
         replica.keys.box_for(cx, replica.id, &unserved)
     }
+}
+
+/// Returns the statements that give a reader the epochs which began while it was admitted elsewhere.
+pub(crate) fn missed_epochs(cx: &mut Context, replica: &Replica) -> Vec<Action> {
+    let hand_over = |reader| replica.keys.hand_over(cx, replica.id, &replica.epochs.bundles, reader);
+    with_gap(replica).map(hand_over).unwrap_or_default()
+}
+
+/// Returns a reader that lacks an epoch, although it has all that its inviter knew. So it was given the history.
+fn with_gap(replica: &Replica) -> Option<NodeId> {
+    let graph = &replica.members.graph;
+    let has_gap = |reader: &NodeId| {
+        let lacked = Vec::from_iter(replica.keys.lacked_by(reader));
+        let Some((grant, _)) =
+            graph.grants_of(reader).pop().filter(|_| lacked.first().is_some_and(|it| it.number > 0))
+        else {
+            return false;
+        };
+        let later = BTreeSet::from_iter(graph.since(&[grant]).map(Signed::id));
+        graph.statements().filter(|it| !later.contains(&it.id())).all(|known| match known.action {
+            Action::Epoch { number, root_commitment, .. } => {
+                !lacked.contains(&&EpochId { number, commitment: root_commitment })
+            }
+            _ => true,
+        })
+    };
+    let devices = replica.members.readers().into_iter().filter(|it| !replica.members.ending.has_ended(it));
+    devices.filter(|_| replica.members.gives_history()).find(has_gap)
 }
 
 /// Returns the time until this device must replace the present epoch because of its age. `None`

@@ -1,12 +1,13 @@
 //! The members of a space and their rights, as the control statements give them.
 //!
-//! `rights`, `roles`, `hubs` and `ending` read the statements. `admission` and `epochs` compute new
-//! ones, which the caller signs. `room` has the limits that statements reach over the years.
+//! `rights`, `roles`, `hubs`, `ending` and `latecomers` read the statements. `admission` and `epochs` compute
+//! new ones, which the caller signs. `room` has the limits that statements reach over the years.
 
 pub(crate) mod admission;
 pub(crate) mod ending;
 pub(crate) mod epochs;
 mod hubs;
+pub(crate) mod latecomers;
 mod rights;
 mod roles;
 pub(crate) mod room;
@@ -33,6 +34,7 @@ struct Lists {
     stores: BTreeSet<NodeId>,
     marked_keys: Vec<(NodeId, NodeId)>,
     hubs: Vec<NamedHub>,
+    latecomers: BTreeMap<NodeId, u64>,
 }
 
 /// The control statements of a space, and what follows from them.
@@ -75,7 +77,15 @@ impl Members {
             let all = self.graph.members();
             let keepers = all.iter().filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| *who).collect();
             let marked_keys = self.read_marks().collect();
-            Lists { all, keepers, stores: self.read_stores(), marked_keys, hubs: self.read_hubs() }
+            let latecomers = self.read_latecomers();
+            Lists {
+                all,
+                keepers,
+                stores: self.read_stores(),
+                marked_keys,
+                hubs: self.read_hubs(),
+                latecomers,
+            }
         })
     }
 

@@ -29,9 +29,9 @@ impl Members {
             || grants.any(|grant| grant.holder == *member && grant.rights.contains(rights))
     }
 
-    /// Returns everybody who may read.
+    /// Returns everybody who may read. A latecomer gets no key, even before it is revoked.
     pub(crate) fn readers(&self) -> Vec<NodeId> {
-        let members = self.all().iter().copied();
+        let members = self.all().iter().copied().filter(|(who, _)| !self.is_latecomer(who));
         members.filter(|(_, rights)| rights.contains(Rights::READ)).map(|(who, _)| who).collect()
     }
 

@@ -276,11 +276,12 @@ impl Members {
     }
 
     /// Returns the members that have left, or whose access has ended, and whose rights this device
-    /// must revoke. Of the connected managers, the one with the lowest ID does that.
+    /// must revoke. Of the connected managers, the one with the lowest ID does that. Each of them revokes
+    /// latecomers, since that one may be older, or a latecomer itself.
     pub(crate) fn to_see_off(&self, cx: &Context, links: &Links) -> Vec<NodeId> {
         let mut managers = links.keys().filter(|peer| self.managing_grant_of(peer).is_ok());
         let is_first = managers.all(|other| cx.me < *other);
-        if !is_first || self.may_invite(cx).is_err() {
+        if self.may_invite(cx).is_err() {
             return Vec::new();
         }
         let may_be_revoked = |who: &NodeId| *who != cx.me && self.graph.root() != Some(*who);
@@ -288,6 +289,7 @@ impl Members {
         let reserves =
             self.marked_keys().map(|(_, key)| key).filter(|key| !self.is_member(&self.paper_of(*key)));
         let over = self.departed().into_iter().chain(self.ended_members(cx)).chain(reserves);
+        let over = over.filter(|_| is_first).chain(self.lists().latecomers.keys().copied());
         let over: BTreeSet<NodeId> = over.filter(may_be_revoked).filter(|who| self.is_member(who)).collect();
         over.into_iter().collect()
     }

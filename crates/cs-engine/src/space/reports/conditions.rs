@@ -56,6 +56,7 @@ impl Report<'_> {
         ];
         let mut all = Vec::from_iter(of_whole.into_iter().flatten());
         all.extend(self.files.concern_notices());
+        all.extend(self.replica.members.latecomer_notices(cx));
         all.extend(self.of_backups(cx));
         all.extend(self.of_paths(cx));
         all.extend(self.replica.members.other_devices().filter_map(|device| self.of_device(cx, &device)));

@@ -36,6 +36,10 @@ const RECOVERED_TWICE: [&str; 2] = [
     "This device has no access any more: its recovery key was also used with another disk or keeper.",
     "Run `cosync recover` here again. The files stay.",
 ];
+const LATE: [&str; 2] = [
+    "This device has no access any more: its invitation had ended, since another device was revoked.",
+    REVOKED[1],
+];
 const VOID: [&str; 2] = [
     "This device has no access any more: the device that invited it was revoked, or restored from a backup.",
     REVOKED[1],
@@ -130,6 +134,7 @@ impl Report<'_> {
             Some(_) if self.replica.members.ended_at(cx, &cx.me).is_some() => ENDED,
             Some(_) if self.replica.members.is_recovery_void(&cx.me) => RECOVERED_TWICE,
             Some(_) if self.replica.members.has_void_grant(&cx.me) => VOID,
+            Some(_) if self.replica.members.is_latecomer(&cx.me) => LATE,
             Some(_) => REVOKED,
         };
         let has_access = self.replica.members.rights_of(cx, &cx.me).contains(needed);
