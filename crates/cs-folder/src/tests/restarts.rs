@@ -242,6 +242,8 @@ fn an_ignored_file_stays_private_if_it_replaces_one_of_its_size_and_time() {
     let shared = desk.vfs.stat(&path("part/a")).unwrap();
     desk.vfs.open_or_create(&path("secret")).unwrap().set_meta(shared.mode, shared.mtime_ns).unwrap();
     desk.finish();
+    desk.now_ms += 10_000;
+    desk.vfs.set_clock(desk.now_ms);
     desk.vfs.rename(&path("secret"), &path("part/a"), Rename::Exchange).unwrap();
     desk.vfs.remove_file(&path("secret")).unwrap();
     desk.worker.command(Command::Scan { scope: Some(path("part/a")) });
