@@ -280,3 +280,17 @@ fn a_file_of_the_directory_that_had_the_name_before_is_named_and_not_passed_on()
     put(&mut world, 0, "other/new", b"saved again");
     arrives(&mut world, &[GUEST], "new", Some("saved again"));
 }
+
+/// NODE-83.
+#[test]
+fn a_file_that_grows_all_the_time_reaches_guests_meanwhile() {
+    let mut world = world_with_hosts(37);
+    let mut log = String::new();
+    for line in 0..600 {
+        log += &format!("{line}\n");
+        write(&mut world, 0, "a", &log);
+        world.run_for(SECOND / 10).unwrap();
+    }
+    let lines = read(&world, GUEST, "a").unwrap().lines().count();
+    assert!(lines > 300, "{lines} lines");
+}

@@ -89,10 +89,13 @@ fn nobody_waits_for_the_content_of_a_version_that_no_longer_counts() {
 #[test]
 fn a_device_that_joins_by_an_invitation_which_a_revocation_has_ended_gets_nothing_new() {
     let (mut world, _) = world_of(5, &[Access::Manage, Access::Write]);
-    let [early, late] = [world.add_machine(), world.add_machine()];
-    let team = invite(&mut world, 1, Access::Write);
-    let uses = build!(UsesQuery { invitation: Some(team.code), most: 50 });
-    world.call(1, Call::Uses(uses)).unwrap().unwrap();
+    let [early, late, its_friend] = [(); 3].map(|()| world.add_machine());
+    let [team, of_managers] = [Access::Write, Access::Manage].map(|access| {
+        let invited = invite(&mut world, 1, access);
+        let uses = build!(UsesQuery { invitation: Some(invited.code.clone()), most: 50 });
+        world.call(1, Call::Uses(uses)).unwrap().unwrap();
+        invited
+    });
     world.partition(|machine| machine == 0);
     world.run_for(WHILE).unwrap();
     world.ask(early, join(team.invitation.clone())).unwrap().unwrap();
@@ -101,17 +104,26 @@ fn a_device_that_joins_by_an_invitation_which_a_revocation_has_ended_gets_nothin
     put(&mut world, 0, "secret", b"after the revocation");
     world.run_for(WHILE).unwrap();
     world.ask(late, join(team.invitation)).unwrap().unwrap();
+    let again = Request::Join { ticket: of_managers.invitation, folder: None, limit_s: None };
+    world.ask(late, again).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    let ticket = invite(&mut world, late, Access::Read).invitation;
+    world.ask(its_friend, join(ticket)).unwrap().unwrap();
     world.run_for(WHILE).unwrap();
 
     world.kill(1);
     world.heal();
     world.run_for(10 * WHILE).unwrap();
-    assert_eq!([early, late].map(|node| file(&world, node, "secret").is_some()), [true, false]);
+    assert_eq!(
+        [early, late, its_friend].map(|node| file(&world, node, "secret").is_some()),
+        [true, false, false]
+    );
     let Ok(Response::Conditions(report)) = world.call(0, Call::Conditions).unwrap() else {
         panic!("no list")
     };
     let told = report.conditions.iter().filter(|it| it.kind == ConditionKind::JoinedTooLate);
-    assert_eq!(Vec::from_iter(told.map(|it| &it.subject)), [&Subject::Device(world.id(late).to_string())]);
+    assert!(told.clone().any(|it| it.subject == Subject::Device(world.id(late).to_string())));
+    assert_eq!(told.count(), 2);
 
     let ticket = invite(&mut world, 0, Access::Write).invitation;
     world.ask(late, Request::Join { ticket, folder: None, limit_s: None }).unwrap().unwrap();

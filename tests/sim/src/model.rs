@@ -55,7 +55,8 @@ pub(crate) struct Model {
     pub(crate) restored: BTreeSet<usize>,
     /// The directories of guests that each device has renamed.
     pub(crate) vacated: BTreeSet<(usize, String)>,
-    pub(crate) has_deleted_guest_dir: bool,
+    /// Whether a user has deleted that directory, or given one of its names to another.
+    pub(crate) may_have_lost_guest_dir: bool,
     /// How many paths users have removed.
     pub(crate) deletions: usize,
     /// The devices that have changed a file, by its name.
@@ -85,7 +86,7 @@ impl Model {
             save.is_beside_guests |=
                 save.paths.iter().filter_map(|path| guest_dir_of(path)).all(|it| it == dir);
         }
-        self.has_deleted_guest_dir = true;
+        self.may_have_lost_guest_dir = true;
     }
 
     /// Looks at a folder. All changes since the last look are those of its user.

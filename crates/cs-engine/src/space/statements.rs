@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cs_identity::control::{Action, Draft, Statement};
 use cs_identity::{Area, NodeId, OpId, Rights, Signed};
+use cs_proto::wire::ABILITY_BUNDLES;
 use minicbor::bytes::ByteVec;
 
 use crate::backup::stores;
@@ -208,9 +209,8 @@ impl Space {
         match epochs::due_epoch(cx, &self.replica) {
             Some(action) => drop(self.state(cx, action)),
             None => {
-                let missed = epochs::missed_epochs(cx, &self.replica);
                 // If this fails, it is tried again at the next check.
-                let _ = self.state_all(cx, &cx.key.clone(), missed.into_iter());
+                let _ = epochs::with_gap(&self.replica).map(|reader| hand_over_keys(cx, self, reader));
                 self.rotation.plan(cx, &self.replica, &self.links);
             }
         }
@@ -290,4 +290,15 @@ impl Space {
         }
         Err(Fault::Forbidden)
     }
+}
+
+/// Gives a reader the keys of all epochs.
+fn hand_over_keys(cx: &mut Context, space: &mut Space, reader: NodeId) -> Result<(), Fault> {
+    let keys = space.replica.keys.hand_over(cx, space.id, &space.replica.epochs.bundles, reader);
+    space.state_all(cx, &cx.key.clone(), keys.into_iter())?;
+    if space.seen.without(ABILITY_BUNDLES).any(|older| older == reader) {
+        let boxes = space.replica.boxes_for_older_node(cx, reader);
+        space.state_all(cx, &cx.key.clone(), boxes.into_iter())?;
+    }
+    Ok(())
 }

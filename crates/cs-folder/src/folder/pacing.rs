@@ -82,9 +82,10 @@ impl Pacing {
         streak.is_waiting
     }
 
-    /// Ends the streaks at and below a path, or all. A version of another device waits for them.
+    /// Lets the next scan read the files at and below a path, or all. Something waits for them.
     pub(crate) fn hurry(&mut self, top: Option<&RelPath>) {
-        self.streaks.retain(|path, _| top.is_some_and(|top| !top.holds(path)));
+        let meant = self.streaks.iter_mut().filter(|(path, _)| top.is_none_or(|top| top.holds(path)));
+        meant.for_each(|(_, streak)| streak.read_ms = streak.began_ms);
     }
 
     /// Returns when the next file must be read.

@@ -229,6 +229,12 @@ impl ControlGraph {
         lacking.map(|entry| &entry.statement)
     }
 
+    /// Whether a statement is `other`, or its author knew that one. `false` if either is not accepted.
+    pub fn knows(&self, statement: &OpId, other: &OpId) -> bool {
+        let entry = |id| self.standing.history.find(id).map(|at| self.standing.history.entry(at));
+        entry(statement).zip(entry(other)).is_some_and(|(one, other)| one.past.contains(other.position))
+    }
+
     /// Returns an accepted statement. `None` if it is unknown or still waits.
     pub fn get(&self, id: &OpId) -> Option<&Signed<Statement>> {
         self.standing.history.find(id).map(|at| self.standing.history.statement(at))

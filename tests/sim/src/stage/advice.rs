@@ -53,7 +53,7 @@ impl Stage {
         let hosts = self.world.members().remove(&id).unwrap_or_default();
         let asking =
             hosts.iter().find(|(_, it)| it.problems.iter().any(|it| it.why.contains("`cosync move")));
-        let Some(&(node, _)) = asking.filter(|_| self.model.has_deleted_guest_dir || is_rewound) else {
+        let Some(&(node, _)) = asking.filter(|_| self.model.may_have_lost_guest_dir || is_rewound) else {
             return Ok(false);
         };
         self.model.vacated.clear();

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::systems::{PROGRAM, is_program};
 use super::{Stage, dir};
-use crate::generator::{MOVED_OUT, guest_dir_of};
+use crate::generator::{GUEST_DIR, MOVED_OUT, guest_dir_of};
 use crate::model::FolderId;
 use crate::programs::{save, text};
 use crate::scene::path;
@@ -42,7 +42,15 @@ impl Stage {
         let mut is_done = false;
         self.world.edit(node, &dir(space), paths, |vfs| {
             self.model.observe(folder, vfs);
+            let named =
+                paths.iter().filter_map(|it| guest_dir_of(it).filter(|dir| dir != it && *dir != GUEST_DIR));
+            let missing = Vec::from_iter(named.filter(|dir| space == 0 && vfs.stat(&path(dir)).is_err()));
             is_done = edit(vfs, self.stamp);
+            // This device does not have the directory of guests under that name, so its user makes another one.
+            for dir in missing.into_iter().filter(|dir| vfs.stat(&path(dir)).is_ok()) {
+                self.model.vacated.insert((node, dir.to_owned()));
+                self.model.may_have_lost_guest_dir = true;
+            }
             self.model.note_edit(folder, vfs);
         });
         if is_done {
@@ -91,7 +99,7 @@ impl Stage {
         });
         if !removed.is_empty() && guest_dir_of(name) == Some(name) {
             self.model.vacated.insert((folder.0, name.to_owned()));
-            self.model.has_deleted_guest_dir = true;
+            self.model.may_have_lost_guest_dir = true;
         }
         self.model.deletions += removed.len();
         !removed.is_empty()

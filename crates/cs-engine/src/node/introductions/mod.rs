@@ -389,7 +389,7 @@ fn forget_server(node: &mut Node, typed: &str) -> Result<Response, Problem> {
         || not_found(format!("No server or hub here is called `{typed}`."), "`cosync net` lists the hubs.");
     let id = find_among(cx, servers.ids().chain(of_spaces), typed).ok_or_else(unknown)?;
     let taken = hubs::take_out(cx, spaces, id)?;
-    let was_own = servers.forget(cx, id);
+    let was_own = servers.forget(cx, id, node.peers.get(&id));
     let names = |space: &&Space| hubs::of_space(cx, space).iter().any(|hub| hub.id == id);
     let left = Vec::from_iter(spaces.listed().filter(names).map(|space| space.name.clone()));
     let (name, list) = (cx.called(&id), |names: &[String]| format!("`{}`", names.join("`, `")));

@@ -15,7 +15,7 @@ use crate::base::ports::{CommandId, SessionId};
 use crate::network::contacts;
 use crate::network::discovery::Discovery;
 use crate::node::joining::{list, time_limit};
-use crate::node::peers::Peers;
+use crate::node::peers::{Peer, Peers};
 use crate::space::Space;
 use crate::space::spaces::Spaces;
 
@@ -226,7 +226,10 @@ impl Servers {
     }
 
     /// Forgets a server. Returns whether it was one.
-    pub(super) fn forget(&mut self, cx: &mut Context, id: NodeId) -> bool {
+    pub(super) fn forget(&mut self, cx: &mut Context, id: NodeId, peer: Option<&Peer>) -> bool {
+        if let Some((_, peer)) = self.told.remove(&id).zip(peer) {
+            send(cx, peer, Introducing::Users(Vec::new()));
+        }
         self.all.remove(&id).inspect(|_| cx.store.put_local(&key_of(&id), &[])).is_some()
     }
 }

@@ -5,12 +5,11 @@
 //! the policy restricts older content, it always begins an epoch. Until then, the reader writes
 //! nothing.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_crypto::epoch::EpochId;
 use cs_identity::control::Action;
-use cs_identity::{NodeId, Rights, Signed};
+use cs_identity::{NodeId, Rights};
 
 use crate::base::context::Context;
 use crate::replica::Replica;
@@ -89,14 +88,8 @@ pub(crate) fn due_epoch(cx: &mut Context, replica: &Replica) -> Option<Action> {
     }
 }
 
-/// Returns the statements that give a reader the epochs which began while it was admitted elsewhere.
-pub(crate) fn missed_epochs(cx: &mut Context, replica: &Replica) -> Vec<Action> {
-    let hand_over = |reader| replica.keys.hand_over(cx, replica.id, &replica.epochs.bundles, reader);
-    with_gap(replica).map(hand_over).unwrap_or_default()
-}
-
 /// Returns a reader that lacks an epoch, although it has all that its inviter knew. So it was given the history.
-fn with_gap(replica: &Replica) -> Option<NodeId> {
+pub(crate) fn with_gap(replica: &Replica) -> Option<NodeId> {
     let graph = &replica.members.graph;
     let has_gap = |reader: &NodeId| {
         let lacked = Vec::from_iter(replica.keys.lacked_by(reader));
@@ -105,8 +98,7 @@ fn with_gap(replica: &Replica) -> Option<NodeId> {
         else {
             return false;
         };
-        let later = BTreeSet::from_iter(graph.since(&[grant]).map(Signed::id));
-        graph.statements().filter(|it| !later.contains(&it.id())).all(|known| match known.action {
+        graph.statements().filter(|it| graph.knows(&grant, &it.id())).all(|known| match known.action {
             Action::Epoch { number, root_commitment, .. } => {
                 !lacked.contains(&&EpochId { number, commitment: root_commitment })
             }

@@ -4,10 +4,11 @@
 //! the invitation cannot refuse that before it hears of the revocation. So it marks each such admission, and
 //! every manager that knows both undoes it.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::control::{Action, Statement};
-use cs_identity::{NodeId, OpId, Rights, Signed};
+use cs_identity::{NodeId, Rights, Signed};
 use cs_proto::api::{Condition, ConditionKind, Subject};
 
 use crate::base::context::Context;
@@ -26,45 +27,36 @@ pub(crate) fn mark(holder: NodeId) -> Action {
 }
 
 impl Members {
-    /// Returns each device whose last grant came too late, with the date of that grant. A device that has
-    /// another valid grant is left out.
+    /// Returns each member whose last grant and all valid ones came too late, with the date of the last. A grant
+    /// that rests on a late one is late too.
     pub(super) fn read_latecomers(&self) -> BTreeMap<NodeId, u64> {
-        let marked = self.marked_grants();
-        let revocations = if marked.is_empty() { Vec::new() } else { self.revocations() };
+        let revocations = LazyCell::new(|| self.revocations());
         // Clocks differ, so dates are compared only if the two statements are concurrent.
-        let is_late = |grant: &Signed<Statement>| {
-            let earlier = revocations.iter().filter(|cut| cut.unix_ms <= grant.unix_ms);
-            let earlier = BTreeSet::from_iter(earlier.map(|cut| cut.id()));
-            !earlier.is_empty()
-                && self
-                    .graph
-                    .since(&[grant.id()])
-                    .any(|it| earlier.contains(&it.id()) && !self.knows(it, grant))
+        let is_after_revocation = |grant: &Signed<Statement>| {
+            let mut earlier = revocations.iter().filter(|cut| cut.unix_ms <= grant.unix_ms);
+            earlier.any(|cut| !self.knows(grant, cut) && !self.knows(cut, grant))
         };
-        let is_alone = |holder: &NodeId, grant: OpId| {
-            self.graph.root() != Some(*holder)
-                && self.graph.grants_of(holder).iter().all(|(id, _)| *id == grant)
-        };
-        let late =
-            marked.into_iter().filter(|(holder, grant)| is_late(grant) && is_alone(holder, grant.id()));
-        late.map(|(holder, grant)| (holder, grant.unix_ms)).collect()
-    }
-
-    /// Returns the last grant of each device, if it is marked.
-    fn marked_grants(&self) -> BTreeMap<NodeId, &Signed<Statement>> {
         let mut marks = BTreeSet::new();
-        let mut marked = BTreeMap::new();
+        let mut late_grants = BTreeSet::new();
+        let mut late = BTreeMap::new();
         for statement in self.graph.statements() {
             if let Action::Extension { kind: BY_SHARED_INVITATION, body } = &statement.action {
-                marks.insert((statement.author, body.clone()));
-            } else if let Some(grant) = statement.action.as_grant() {
-                marked.remove(&grant.holder);
-                if marks.remove(&(statement.author, grant.holder.as_bytes().to_vec())) {
-                    marked.insert(grant.holder, statement);
+                marks.insert((statement.author, &body[..]));
+            } else if let Action::Grant { holder, parent, .. } = &statement.action {
+                let is_marked = marks.remove(&(statement.author, &holder.as_bytes()[..]));
+                late.remove(holder);
+                if is_marked && is_after_revocation(statement)
+                    || parent.is_some_and(|it| late_grants.contains(&it))
+                {
+                    late_grants.insert(statement.id());
+                    late.insert(*holder, statement.unix_ms);
                 }
             }
         }
-        marked
+        let has_other_grant =
+            |who: &NodeId| self.graph.grants_of(who).iter().any(|(id, _)| !late_grants.contains(id));
+        late.retain(|who, _| self.graph.root() != Some(*who) && !has_other_grant(who));
+        late
     }
 
     /// Returns the valid cuts that shut out a reader: it had not left, and its time had not ended.
@@ -87,7 +79,7 @@ impl Members {
     }
 
     fn knows(&self, one: &Signed<Statement>, other: &Signed<Statement>) -> bool {
-        self.graph.since(&[one.id()]).all(|unknown| unknown.id() != other.id())
+        self.graph.knows(&one.id(), &other.id())
     }
 
     pub(crate) fn is_latecomer(&self, who: &NodeId) -> bool {

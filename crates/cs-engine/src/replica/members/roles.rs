@@ -153,7 +153,7 @@ impl Members {
             self.graph.statements().filter(|one| matches!(one.action, Action::Extension { kind: LEFT, .. }));
         // The clocks of two devices may differ, so dates are compared only if the two statements
         // are concurrent.
-        let knows = |one: &OpId, other: &OpId| self.graph.since(&[*one]).all(|new| new.id() != *other);
+        let knows = |one: &OpId, other: &OpId| self.graph.knows(one, other);
         let is_newer = |grant: &OpId, farewell: &Signed<Statement>| {
             let dated_later = || self.graph.get(grant).is_some_and(|grant| grant.unix_ms > farewell.unix_ms);
             knows(grant, &farewell.id()) || !knows(&farewell.id(), grant) && dated_later()
@@ -192,7 +192,7 @@ impl Members {
         let is_cut =
             |one: &&Signed<Statement>| matches!(&one.action, Action::Cut { grant: cut, .. } if cut == grant);
         let mut cuts = self.graph.statements().filter(is_cut);
-        cuts.any(|cut| self.graph.since(&[cut.id()]).any(|unknown| unknown.id() == *farewell))
+        cuts.any(|cut| !self.graph.knows(&cut.id(), farewell))
     }
 
     /// Whether a member has left the space, and its old rights are still to be revoked.

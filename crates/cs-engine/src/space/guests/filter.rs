@@ -23,28 +23,19 @@ pub(crate) struct Filter {
     withheld: BTreeSet<RelPath>,
     /// The new names of files that the part has.
     renamed: BTreeSet<RelPath>,
-    /// The new contents of files for which the outer folder is asked to look, by the ticket of that survey.
-    surveys: BTreeMap<u64, (RelPath, Content)>,
-    /// Those for which it has.
-    surveyed: BTreeMap<RelPath, Content>,
+    /// The changed files at which the outer folder is asked to look, by the ticket of that survey.
+    surveys: BTreeMap<u64, RelPath>,
+    /// Those at which it has just looked, until the folder of the part has read them again.
+    surveyed: BTreeSet<RelPath>,
     /// Some counts of both spaces at the last comparison. It is repeated when one changes.
     compared: Option<[usize; 9]>,
-}
-
-impl Filter {
-    fn note_surveyed(&mut self, ticket: u64) {
-        if let Some((path, content)) = self.surveys.remove(&ticket) {
-            self.surveyed.insert(path, content);
-            self.compared = None;
-        }
-    }
 }
 
 /// Takes the changes that must wait out of an event of a folder.
 pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &mut Event) {
     pass_on_damage(cx, spaces, id, event);
     if let Event::Surveyed { ticket } = event {
-        spaces.values_mut().for_each(|part| part.guest_share.filter.note_surveyed(*ticket));
+        spaces.values_mut().for_each(|part| note_surveyed(cx, part, id, *ticket));
     }
     if spaces.get(&id).is_none_or(|it| it.guest_share.place().is_none()) {
         return;
@@ -66,7 +57,7 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     let waiting = match event {
         Event::Changed { changes, .. } => {
             for change in changes.iter_mut().filter(|change| change.base.is_empty()) {
-                change.base = mirror::base_by_outer(spaces, part, change).unwrap_or_default();
+                change.base = mirror::base_by_outer(cx, spaces, part, change).unwrap_or_default();
             }
             Vec::from_iter(changes.extract_if(.., must_wait))
         }
@@ -85,16 +76,18 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     };
     let unseen = waiting.iter().filter(|it| is_unseen_outside(cx, spaces, part, (&it.path, &it.content)));
     let unseen = Vec::from_iter(unseen.filter(|it| is_shared(spaces, part, &it.path)));
-    let surveys =
-        Vec::from_iter(unseen.into_iter().filter_map(|change| survey_outside(cx, spaces, part, change)));
+    let surveys = Vec::from_iter(
+        unseen.into_iter().filter_map(|change| survey_outside(cx, spaces, part, &change.path)),
+    );
     let Some(Space { guest_share, files, .. }) = spaces.get_mut(&id) else { return };
     let filter = &mut guest_share.filter;
     filter.surveys.extend(surveys);
     match event {
         Event::Renamed { .. } => filter.renamed = renamed,
-        Event::Changed { changes, .. } => {
-            filter.renamed.clear();
-            changes.iter().for_each(|passed| _ = filter.surveyed.remove(&passed.path));
+        Event::Changed { .. } => filter.renamed.clear(),
+        Event::Opened => {
+            filter.surveyed.clear();
+            guest_share.compared = 0;
         }
         Event::Concerns { .. } => filter.compared = None,
         _ => {}
@@ -143,22 +136,30 @@ fn is_unseen_outside(
     let Some(old @ Content::File { .. }) = part.file_view().content_on_disk(cx, path) else { return false };
     let is_listed = !is_alike(&old, content)
         && outer.file_view().content_on_disk(cx, &there).is_some_and(|it| is_alike(&it, content));
-    !old.same_bytes(content) && !is_listed && part.guest_share.filter.surveyed.get(path) != Some(content)
+    !old.same_bytes(content) && !is_listed && !part.guest_share.filter.surveyed.contains(path)
 }
 
 /// Has the outer folder look at a changed file. Returns the ticket of its answer.
-fn survey_outside(
-    cx: &mut Context,
-    spaces: &Spaces,
-    part: &Space,
-    LocalChange { path, content, .. }: &LocalChange,
-) -> Option<(u64, (RelPath, Content))> {
+fn survey_outside(cx: &mut Context, spaces: &Spaces, part: &Space, path: &RelPath) -> Option<(u64, RelPath)> {
     let place = part.guest_share.place()?;
     let outer = spaces.get(&place.outer).filter(|outer| outer.files.is_open())?;
     // Groups count their tickets from 0.
     let ticket = u64::from_le_bytes(*cx.random().first_chunk()?) | 1 << 63;
     outer.files.send(cx, Instruction::survey(ticket, vec![Some(place.outside(path)?)]));
-    Some((ticket, (path.clone(), content.clone())))
+    Some((ticket, path.clone()))
+}
+
+/// Takes the end of a survey by the folder of a space. That of the outer space comes first, and then that of the part.
+fn note_surveyed(cx: &mut Context, part: &mut Space, by: SpaceId, ticket: u64) {
+    let filter = &mut part.guest_share.filter;
+    let Some(path) = filter.surveys.get(&ticket).cloned() else { return };
+    if by == part.id {
+        filter.surveys.remove(&ticket);
+        filter.surveyed.remove(&path);
+    } else {
+        filter.surveyed.insert(path.clone());
+        part.files.send(cx, Instruction::survey(ticket, vec![Some(path)]));
+    }
 }
 
 /// Names the files that guests do not get, although the outer space has them in their directory.

@@ -222,7 +222,10 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
             && !outer.freeing.has_jobs()
             && match is_bridge {
                 true => outer.tree.count_unsettled() == 0 && bridge::has_list(part),
-                false => !outer.tree.has_unsettled_in(&path),
+                false => {
+                    let unsettled = outer.tree.unsettled_from(Some(path.clone())).map(|(it, _)| it);
+                    unsettled.take_while(|it| path.holds(it)).all(|it| outer.files.leaves_out(&it))
+                }
             }
     };
     let is_wanted = (part.guest_share.has_guests || !is_adopted)

@@ -33,14 +33,23 @@ pub(super) fn pass_on_deletion(
     spaces.get_mut(&id)?.write(cx, FileVersion::new(path.clone(), Content::Deleted), replaced).ok().map(drop)
 }
 
-/// Returns the versions that a change replaces, if the outer space has it as an undisputed edit.
+/// Returns the versions that a change replaces, if the outer space has it as its newest one. A new side of a
+/// conflict there replaces nothing here either.
 ///
 /// A directory that has moved file by file looks like a restored copy, whose changes have no base.
-pub(super) fn base_by_outer(spaces: &Spaces, part: &Space, change: &LocalChange) -> Option<Vec<OpId>> {
+pub(super) fn base_by_outer(
+    cx: &Context,
+    spaces: &Spaces,
+    part: &Space,
+    change: &LocalChange,
+) -> Option<Vec<OpId>> {
     let place = part.guest_share.place()?;
     let path = RelPath::under(Some(place.dir()?), change.path.as_bytes()).ok()?;
-    let outer =
-        spaces.get(&place.outer)?.tree.node(&path).filter(|it| it.is_settled() && !it.in_conflict())?;
+    // The part would take one of its earlier versions for outdated, and so decide the conflict.
+    let was_here =
+        || lineage(cx, &part.replica, &part.tree, &change.path).any(|it| it.content == change.content);
+    let outer = spaces.get(&place.outer)?.tree.node(&path);
+    let outer = outer.filter(|it| it.is_settled() && (!it.in_conflict() || was_here()))?;
     let held = &part.tree.node(&change.path)?.on_disk;
     is_alike(&outer.winner()?.content, &change.content).then(|| held.to_vec())
 }

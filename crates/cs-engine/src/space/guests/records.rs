@@ -46,7 +46,7 @@ pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, NewName> {
     for (statement, body) in statements(graph) {
         let Some((part, name)) = open(body) else { continue };
         let concurrent = last.entry(part).or_default();
-        concurrent.retain(|(_, id), _| graph.since(&[statement.id()]).any(|unknown| unknown.id() == *id));
+        concurrent.retain(|(_, id), _| !graph.knows(&statement.id(), id));
         concurrent.insert((statement.unix_ms, statement.id()), name);
     }
     last.into_iter().filter_map(|(part, mut names)| Some((part, names.pop_last()?.1))).collect()

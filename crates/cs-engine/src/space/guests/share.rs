@@ -82,8 +82,8 @@ pub(crate) struct GuestShare {
     stands_by: bool,
     /// Changes in the folder for which no version has arrived.
     unmatched: BTreeMap<RelPath, Content>,
-    /// The number of operations when `unmatched` was last compared.
-    compared: usize,
+    /// The number of operations when `unmatched` was last compared, since the folder opened.
+    pub(super) compared: usize,
 }
 
 impl GuestShare {
@@ -178,13 +178,7 @@ impl GuestShare {
             let side = tree
                 .node(path)
                 .filter(|node| self.stands_by && node.in_conflict() && node.shows(&change.content));
-            // What the active host has passed on itself is back for a reason, such as a conflict in the outer space.
-            let is_active = has_hosts && !self.stands_by;
-            let is_own = |id: &OpId| {
-                replica.stored_operation(cx, id).is_some_and(|it| replica.members.is_own(&it.author))
-            };
-            let passed = passed_on(cx, replica, tree, change).filter(|id| !(is_active && is_own(id)));
-            if let Some(version) = passed.or_else(|| Some(side?.winner()?.id)) {
+            if let Some(version) = passed_on(cx, replica, tree, change).or_else(|| Some(side?.winner()?.id)) {
                 files.take_back(path);
                 files.paths.clear_unwritten(path);
                 tree.set_on_disk(path, vec![version]);
