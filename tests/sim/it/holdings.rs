@@ -138,3 +138,21 @@ fn files_behind_a_link_out_of_the_folder_are_no_copy() {
     world.run_for(60 * SECOND).unwrap();
     assert!(!safety(&mut world, None).is_safe() && !other(&mut world).in_sync);
 }
+
+/// An alert about a device that lags must not clear when the watching node restarts.
+#[test]
+fn the_time_since_which_a_device_is_behind_outlives_a_restart() {
+    let (mut world, _) = world_of(1, &[Access::Write]);
+    world.kill(1);
+    put(&mut world, 0, "new", b"only here");
+    world.run_for(180 * SECOND).unwrap();
+    let since = world.spaces(0)[0].devices[0].behind_unix_ms;
+    assert!(since.is_some());
+
+    put(&mut world, 0, "newer", b"only here");
+    world.run_for(30 * SECOND).unwrap();
+    world.kill(0);
+    world.start_after(0, SECOND);
+    world.run_for(180 * SECOND).unwrap();
+    assert_eq!(world.spaces(0)[0].devices[0].behind_unix_ms, since);
+}

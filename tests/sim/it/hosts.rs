@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use cs_folder::{MemVfs, Rename, Vfs, VfsFile};
-use cs_proto::api::{Access, InviteWith, Member, Reply, Request};
+use cs_proto::api::{Access, Call, InviteWith, Member, Reply, Request, UsesQuery};
+use cs_proto::build;
 use cs_sim::scene::{file, path, put, world_of};
 use cs_sim::{Chance, World};
 
@@ -293,4 +294,39 @@ fn a_file_that_grows_all_the_time_reaches_guests_meanwhile() {
     }
     let lines = read(&world, GUEST, "a").unwrap().lines().count();
     assert!(lines > 300, "{lines} lines");
+}
+
+#[test]
+fn revoking_a_host_names_the_invitation_for_guests_that_it_ends() {
+    let mut world = world_with_hosts(3);
+    let choices = InviteWith { path: Some("part".into()), expires_s: 600, ..InviteWith::default() };
+    let Ok(Reply::Invited(invited)) = world.ask(0, Request::InviteWith(choices)).unwrap() else {
+        panic!("refused")
+    };
+    let uses = build!(UsesQuery { invitation: Some(invited.code.clone()), most: 5 });
+    world.call(0, Call::Uses(uses)).unwrap().unwrap();
+    let revoke = Request::Revoke { space: Some("d".into()), node: world.id(1).to_string() };
+    let said = format!("{:?}", world.ask(0, revoke).unwrap().unwrap());
+    assert!(said.contains(&invited.code), "{said}");
+}
+
+#[test]
+fn a_move_of_the_part_to_an_ignored_directory_releases_nothing() {
+    let mut world = world_with_hosts(37);
+    put(&mut world, 0, ".cosyncignore", b"/part/diary\n/attic\n.env\n");
+    world.run_for(5 * SECOND).unwrap();
+    ["part/diary", "attic/box", ".env"].iter().for_each(|name| put(&mut world, 0, name, b"private"));
+    for (from, to) in [(".env", "part/env"), ("part", "attic/part")] {
+        world.run_for(5 * SECOND).unwrap();
+        world
+            .edit(0, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
+    }
+    world
+        .ask(0, Request::Move { space: Some("part".into()), folder: "/d/attic/part".into() })
+        .unwrap()
+        .unwrap();
+    world.run_for(30 * SECOND).unwrap();
+    world.edit(0, "/d/attic/part", &["new"], |vfs| assert!(vfs.put(&path("new"), b"for guests")));
+    arrives(&mut world, &[GUEST], "new", Some("for guests"));
+    assert_eq!(["diary", "env"].map(|name| read(&world, GUEST, name)), [None, None]);
 }

@@ -88,7 +88,8 @@ fn nobody_waits_for_the_content_of_a_version_that_no_longer_counts() {
 /// NODE-154. The maker of the invitation never meets the manager that has revoked.
 #[test]
 fn a_device_that_joins_by_an_invitation_which_a_revocation_has_ended_gets_nothing_new() {
-    let (mut world, _) = world_of(5, &[Access::Manage, Access::Write]);
+    let (mut world, _) = world_of(5, &[Access::Manage, Access::Write, Access::Write]);
+    let innocent = 3;
     let [early, late, its_friend] = [(); 3].map(|()| world.add_machine());
     let [team, of_managers] = [Access::Write, Access::Manage].map(|access| {
         let invited = invite(&mut world, 1, access);
@@ -109,6 +110,7 @@ fn a_device_that_joins_by_an_invitation_which_a_revocation_has_ended_gets_nothin
     world.run_for(WHILE).unwrap();
     let ticket = invite(&mut world, late, Access::Read).invitation;
     world.ask(its_friend, join(ticket)).unwrap().unwrap();
+    world.ask(late, Request::Revoke { space: None, node: world.id(innocent).to_string() }).unwrap().unwrap();
     world.run_for(WHILE).unwrap();
 
     world.kill(1);
@@ -122,7 +124,8 @@ fn a_device_that_joins_by_an_invitation_which_a_revocation_has_ended_gets_nothin
         panic!("no list")
     };
     let told = report.conditions.iter().filter(|it| it.kind == ConditionKind::JoinedTooLate);
-    assert!(told.clone().any(|it| it.subject == Subject::Device(world.id(late).to_string())));
+    let about_late = told.clone().find(|it| it.subject == Subject::Device(world.id(late).to_string()));
+    assert!(about_late.unwrap().text.contains("It has revoked"), "{about_late:?}");
     assert_eq!(told.count(), 2);
 
     let ticket = invite(&mut world, 0, Access::Write).invitation;

@@ -51,7 +51,10 @@ impl Proxy {
 /// Opens a tunnel to a relay. `None` if there is no proxy for it.
 async fn tunnel(relay: SocketAddr) -> Option<Result<TcpStream, String>> {
     let uri: Uri = format!("https://{relay}").parse().ok().filter(|_| is_global(relay.ip()))?;
-    let proxy = Matcher::from_env().intercept(&uri).filter(|it| it.uri().scheme_str() == Some("http"))?;
+    let proxy = Matcher::from_env().intercept(&uri)?;
+    if proxy.uri().scheme_str() != Some("http") {
+        return Some(Err("only a proxy with `http://` is supported".to_owned()));
+    }
     let mut tunnel = Tunnel::new(proxy.uri().clone(), HttpConnector::new());
     if let Some(password) = proxy.basic_auth() {
         tunnel = tunnel.with_auth(password.clone());

@@ -101,8 +101,12 @@ impl Instruction {
         Self(Command::Confirm { changes })
     }
 
-    pub(super) fn withdraw(path: RelPath) -> Self {
+    pub(crate) fn withdraw(path: RelPath) -> Self {
         Self(Command::Withdraw { path })
+    }
+
+    pub(crate) fn keep_private(path: RelPath) -> Self {
+        Self(Command::KeepPrivate { path })
     }
 
     pub(crate) fn report(path: RelPath) -> Self {

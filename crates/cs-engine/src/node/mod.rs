@@ -340,7 +340,7 @@ impl Node {
                 conditions::log(self);
                 for space in self.spaces.values_mut() {
                     let behind = space.copies().incomplete(&self.cx);
-                    space.seen.note_behind(behind, self.cx.unix_ms());
+                    space.seen.note_behind(behind, &space.id, &mut self.cx);
                 }
                 upkeep::keep_store_small(&mut self.cx, &self.spaces, self.is_disk_full);
                 upkeep::keep_checkpoints(&mut self.cx, &mut self.spaces, self.is_disk_full);

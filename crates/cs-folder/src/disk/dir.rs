@@ -131,6 +131,11 @@ impl Vfs for DirVfs {
         self.root.take();
     }
 
+    fn working_tree_around(&self) -> Option<(Self, RelPath)> {
+        let top = self.path.ancestors().skip(1).find(|dir| dir.join(".git").is_dir())?;
+        Self::open(top).ok().zip(RelPath::inside(top, &self.path))
+    }
+
     fn is_in_use(&self, path: &RelPath) -> bool {
         let mut search = self.search.lock().unwrap_or_else(PoisonError::into_inner);
         self.root().is_ok_and(|root| search.finds(root, &self.real(path)))

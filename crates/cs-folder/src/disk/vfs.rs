@@ -174,6 +174,14 @@ pub trait Vfs {
         OpenNames::default()
     }
 
+    /// Returns the nearest working tree of git around this directory, with the place in it. `None` by default.
+    fn working_tree_around(&self) -> Option<(Self, RelPath)>
+    where
+        Self: Sized,
+    {
+        None
+    }
+
     /// Returns the free space in bytes. `None`, the default, if the file system does not report it.
     fn free_bytes(&self) -> Option<u64> {
         None

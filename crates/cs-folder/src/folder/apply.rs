@@ -404,6 +404,11 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<Placed, FolderError> {
         let closes = |access: &Access| entry.stat.is_some_and(|stat| Access::of(&stat) != *access);
         let is_touched = entry.content != *content || self.expected.get(path).is_some_and(closes);
+        // With a new stat, damage that nothing has read yet would pass for an edit.
+        if is_touched && !entry.pending && !entry.racy && !self.reads_the_same(path, &entry, unix_ms)? {
+            self.suspect(path.clone())?;
+            return Ok(Placed::Edited);
+        }
         if is_touched && let Err(error) = self.set_meta(path, content) {
             return Ok(Placed::Refused(why(error)));
         }

@@ -106,6 +106,11 @@ pub enum Command {
         /// The path of the refused change.
         path: RelPath,
     },
+    /// Make a path private after its `Withdraw`, since it may have been ignored in another folder.
+    KeepPrivate {
+        /// A file or directory.
+        path: RelPath,
+    },
     /// Report what a path holds as an edit: its version is lost, or a user has answered its [`Concern`] so.
     Report {
         /// A file, or a private directory.

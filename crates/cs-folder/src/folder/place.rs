@@ -111,7 +111,12 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Reads a file whose times could hide an edit. Returns true if there was none.
-    fn reads_the_same(&mut self, path: &RelPath, entry: &Entry, unix_ms: u64) -> Result<bool, FolderError> {
+    pub(super) fn reads_the_same(
+        &mut self,
+        path: &RelPath,
+        entry: &Entry,
+        unix_ms: u64,
+    ) -> Result<bool, FolderError> {
         use crate::disk::VfsFile;
         let Ok(file) = self.vfs.open(path) else { return Ok(false) };
         let Ok(before) = file.stat() else { return Ok(false) };

@@ -190,7 +190,9 @@ impl IgnoreRules {
         let synced = index.entry(path)?.filter(Entry::is_present);
         let has_news = synced.as_ref().is_none_or(|entry| !entry.still_has(stat));
         // Programs save a synced file by way of an ignored one.
-        let is_save = |old: &RelPath| synced.is_some() && is_named_for(old, path);
+        let is_save = |old: &RelPath| {
+            synced.is_some() && is_named_for(old, path) && (is_fresh(vfs, path) || is_of_rsync(old, path))
+        };
         let is_other = has_news || synced.as_ref().is_some_and(|entry| entry.is_other_dir(stat));
         let has_moved = is_other && old_names.iter().any(|old| !is_draft_of(old, path) && !is_save(old));
         // A file with an ignored inode is no copy of the synced one, whatever its size and time.
@@ -221,6 +223,12 @@ impl IgnoreRules {
     /// Returns the private paths that exist, and that no rule names.
     pub(crate) fn private_paths(&self) -> impl Iterator<Item = &RelPath> {
         self.private.paths.iter().filter(|(_, misses)| **misses == 0).map(|(path, _)| path)
+    }
+
+    /// Makes a path private, although this folder has never ignored it.
+    pub(crate) fn keep_private(&mut self, path: RelPath) {
+        self.private.paths.insert(path, 0);
+        self.private.is_changed = true;
     }
 
     /// Releases the private paths at and below `top`, and returns them.
@@ -314,9 +322,15 @@ pub(super) fn is_for_drafts(dir: &RelPath) -> bool {
     words.any(|word| word.eq_ignore_ascii_case(b"tmp") || word.eq_ignore_ascii_case(b"temp"))
 }
 
-/// Whether a name contains another one of its directory, as rsync's `.plan.md.x7Qa` does.
+/// Whether a name contains another one of its directory.
 fn is_named_for(old: &RelPath, new: &RelPath) -> bool {
     old.parent() == new.parent() && old.name().windows(new.name().len()).any(|part| part == new.name())
+}
+
+/// Whether a name is that under which rsync writes a file, however long that takes: `.plan.md.x7Qa3b`.
+fn is_of_rsync(old: &RelPath, new: &RelPath) -> bool {
+    let rest = old.name().strip_prefix(&[b".", new.name(), b"."].concat()[..]);
+    rest.is_some_and(|rest| rest.len() == 6 && !rest.iter().all(u8::is_ascii_lowercase))
 }
 
 /// Whether a file was created just before its last rename.

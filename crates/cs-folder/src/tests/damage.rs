@@ -50,6 +50,18 @@ fn a_scrub_finds_damage_which_is_then_never_sent_and_becomes_an_old_version() {
     assert!(has_chunk(&mut desk, &damaged));
 }
 
+#[test]
+fn a_new_time_from_another_device_does_not_make_damage_an_edit() {
+    let mut desk = with_damaged_film();
+    let (mut touched, _) = file(GOOD);
+    if let Content::File { mtime_ns, .. } = &mut touched {
+        *mtime_ns += 7;
+    }
+    desk.apply("film", &touched);
+    assert_eq!(after_days(&mut desk, 0), [Concern::Damaged]);
+    assert!(desk.sent.iter().all(|sent| sent.same_bytes(&touched)), "{:?}", desk.sent);
+}
+
 fn has_chunk(desk: &mut Desk, bytes: &[u8]) -> bool {
     desk.worker.folder.read_chunk(&file(bytes).1[0].0).unwrap().is_some()
 }

@@ -310,6 +310,21 @@ fn a_reported_rename_releases_nothing_but_a_draft() {
     assert_sends(&mut peer, &["copy", "mail"], &["env", "diary", "album/photo"]);
 }
 
+#[test]
+fn an_old_ignored_file_is_no_save_of_the_one_whose_name_it_contains() {
+    let mut peer = with_files(&[(IGNORE_FILE, b"*.local\n.film.*")]);
+    assert_sends(&mut peer, &[".env", "film"], &[]);
+    let renames = [(".env.local", ".env"), (".film.x7Qa3b", "film")];
+    renames.iter().for_each(|(name, _)| assert!(peer.vfs.put(&path(name), b"other bytes")));
+    assert_eq!(private(&mut peer), [""; 0]);
+    (0..3).for_each(|_| peer.tick());
+    for (from, to) in renames {
+        peer.vfs.rename(&path(from), &path(to), Rename::Exchange).unwrap();
+        peer.vfs.remove_file(&path(from)).unwrap();
+    }
+    assert_eq!(private(&mut peer), [".env"]);
+}
+
 /// Returns a peer that ignores `.env` and `diary/`, and whose last scan was a while ago.
 fn stopped_peer() -> Peer {
     let vfs = MemVfs::with_traits(Traits::LINUX);

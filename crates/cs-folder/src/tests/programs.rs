@@ -8,8 +8,14 @@ const OWN: &str = "[core]\n\thooksPath = .husky/_\n[include]\n\tpath = ../team.c
 
 fn would_run(at: &str, text: &str) -> bool {
     let vfs = MemVfs::new();
-    let files =
-        [("p/.git/config", OWN), ("bare/HEAD", ""), ("trap/config", "[core]\npager=x"), ("new", text)];
+    let files = [
+        ("p/.git/config", OWN),
+        ("near/.git/config", "[core]\n\thooksPath = ../for-all"),
+        ("far/.git/config", "[core]\n\thooksPath = /home/me/folder/tools/git"),
+        ("bare/HEAD", ""),
+        ("trap/config", "[core]\npager=x"),
+        ("new", text),
+    ];
     files.iter().for_each(|(name, text)| assert!(vfs.put(&path(name), text.as_bytes())));
     Programs::default().would_run(&vfs, &path(at), &path("new"))
 }
@@ -31,6 +37,9 @@ fn each_way_to_a_program_is_found() {
         ("p/.git/commondir", "../../trap"),
         ("p/.git/rebase-merge/git-rebase-todo", "pick 1\n exec x"),
         ("p/.husky/pre-commit", ""),
+        ("linked-tree/.husky/pre-commit", ""),
+        ("for-all/commit-msg", ""),
+        ("tools/git/post-merge", ""),
         ("p/team.cfg", ""),
         ("bare/hooks/update", ""),
         ("trap/HEAD", ""),
@@ -49,8 +58,21 @@ fn what_git_writes_by_itself_and_files_of_other_programs_pass() {
         ("p/.git/rebase-merge/git-rebase-todo", "pick 1\n# x, exec"),
         ("p/.git/refs/heads/config", "0123"),
         ("p/src/hooks/useState.js", ""),
+        ("scripts/pre-commit", ""),
         ("ssh/config", "Host a"),
     ] {
         assert!(!would_run(at, text), "{at}: {text}");
+    }
+}
+
+#[test]
+fn a_folder_inside_a_working_tree_knows_what_that_runs() {
+    let vfs = MemVfs::new();
+    assert!(vfs.put(&path("p/.git/config"), b"[core]\n\thooksPath = web/hooks"));
+    for (folder, at, runs) in
+        [("p/web", "hooks/common.sh", true), ("p/web/hooks", "common.sh", true), ("p/web", "index.js", false)]
+    {
+        let inner = vfs.below(&path(folder));
+        assert_eq!(Programs::default().would_run(&inner, &path(at), &path("new")), runs, "{folder}: {at}");
     }
 }

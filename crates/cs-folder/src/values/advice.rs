@@ -81,7 +81,7 @@ impl Why {
             Self::Special => "it is a device, socket or pipe, which cannot be synced",
             Self::NoLinks => "it is a link, and this disk does not sync links; other devices keep theirs",
             Self::OtherFileSystem => "another disk is mounted there; share it separately",
-            Self::Ignored => "the ignore file names it, so it is not written to this folder",
+            Self::Ignored => "it is ignored or private here, so it is not written to this folder",
             Self::UnusableRules => "its change is not sent until the ignore file is corrected",
             Self::Reserved => "the name `.cosync` is reserved for cosync",
             Self::NotEmpty => {

@@ -61,6 +61,11 @@ impl<F: Vfs> Worker<F> {
         Ok(())
     }
 
+    pub(super) fn keep_private(&mut self, path: RelPath) {
+        self.folder.rules.keep_private(path.clone());
+        self.want_scan(Some(path));
+    }
+
     pub(super) fn mend(&mut self, path: RelPath) -> Result<(), FolderError> {
         self.wanted.paths.get_or_insert_default();
         self.folder.judge_damage(&path, false)

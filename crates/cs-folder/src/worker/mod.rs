@@ -446,6 +446,7 @@ impl<F: Vfs> Worker<F> {
                 updates.into_iter().try_for_each(|update| self.apply(update, unix_ms, tell))?;
             }
             Command::Report { path } => self.report(path, tell)?,
+            Command::KeepPrivate { path } => self.keep_private(path),
             Command::Mend { path } => self.mend(path)?,
             Command::Suspect { path } => {
                 self.folder.suspect(path)?;

@@ -53,6 +53,7 @@ pub(crate) fn move_folder(
     }
     let shown = dir.display().to_string();
     let former = spaces.folder_of(&id).cloned();
+    guests::apart::note_move(cx, spaces, id, &dir);
     guests::put_folder(cx, spaces, id, dir.clone(), true);
     guests::directory::choose(cx, spaces, id);
     if let Some(former) = former {

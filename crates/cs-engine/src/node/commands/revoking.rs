@@ -92,7 +92,9 @@ pub(super) fn revoke(node: &mut Node, named: Option<&str>, device: &str) -> Answ
     }
     message += &managers::after_revocation(cx, &spaces[&found], peers, &who);
     // This also holds for a device that had left by itself.
-    let codes = node.invitations.end_shared(cx, found);
+    let read = guests::with_parts(spaces, found).into_iter();
+    let read = read.filter(|space| space.replica.members.ever_had(&who, Rights::READ));
+    let codes = Vec::from_iter(read.flat_map(|space| node.invitations.end_shared(cx, space.id)));
     if !codes.is_empty() {
         node.announce_codes();
     }

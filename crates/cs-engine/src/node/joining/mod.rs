@@ -455,6 +455,17 @@ impl Joining {
                     }
                 },
             ),
+            (None, Means::Invitation(ticket)) if !ticket.bootstrap.is_empty() => Problem::new(
+                ProblemCode::Unreachable,
+                format!(
+                    "The inviting device {} cannot be reached at {}, or through {}.",
+                    ticket.inviter.short(),
+                    list(&ticket.addrs),
+                    list(&Vec::from_iter(ticket.bootstrap.iter().map(|(_, addr)| *addr)))
+                ),
+                "Check that cosync is running there. If a firewall blocks UDP here, cosync must reach TCP port 443 of \
+                 a hub, or start with `HTTPS_PROXY`: see `cosync doctor`. The invitation remains valid.",
+            ),
             (None, Means::Invitation(ticket)) => Problem::new(
                 ProblemCode::Unreachable,
                 format!(

@@ -78,6 +78,16 @@ impl Members {
         self.graph.statements().filter(shuts_out).collect()
     }
 
+    /// Returns the devices that one has revoked, and that are still out. No revocation is ever undone.
+    fn shut_out_by(&self, who: &NodeId) -> BTreeSet<NodeId> {
+        let holder = |cut: &Signed<Statement>| match &cut.action {
+            Action::Cut { grant, .. } => Some(self.graph.get(grant)?.action.as_grant()?.holder),
+            _ => None,
+        };
+        let own = self.revocations().into_iter().filter(|cut| cut.author == *who);
+        own.filter_map(holder).filter(|holder| !self.is_member(holder)).collect()
+    }
+
     fn knows(&self, one: &Signed<Statement>, other: &Signed<Statement>) -> bool {
         self.graph.knows(&one.id(), &other.id())
     }
@@ -90,8 +100,11 @@ impl Members {
     pub(crate) fn latecomer_notices(&self, cx: &Context) -> Vec<Condition> {
         let notice = |(who, _): (&NodeId, &u64)| {
             let name = cx.called(who);
-            let text =
+            let mut text =
                 format!("{name} joined by an invitation that a revocation had ended, so it has no access.");
+            for revoked in self.shut_out_by(who) {
+                text += &format!(" It has revoked {}, which needs a new invitation.", cx.called(&revoked));
+            }
             Condition::new(ConditionKind::JoinedTooLate, text)
                 .with_remedy("If it belongs here, give it a new invitation.")
                 .about(Subject::Device(who.to_string()))

@@ -19,6 +19,9 @@ use crate::replica::replication::summaries::IDLE_INTERVAL;
 /// The key prefix in the store, followed by the IDs of the space and of the member.
 const SEEN: &[u8] = b"seen/";
 
+/// Stands for the member in the key of [`Seen::behind`].
+const BEHIND: &[u8] = b"behind";
+
 /// The delay before a summary is stored, so that a busy member causes few writes.
 const KEEP_AFTER: Duration = Duration::from_secs(10 * 60);
 
@@ -120,8 +123,16 @@ impl Seen {
     }
 
     /// Takes all devices that lack something now.
-    pub(crate) fn note_behind(&mut self, devices: Vec<NodeId>, unix_ms: u64) {
-        self.behind = devices.into_iter().map(|id| (id, self.behind_since(&id).unwrap_or(unix_ms))).collect();
+    pub(crate) fn note_behind(&mut self, devices: Vec<NodeId>, space: &SpaceId, cx: &mut Context) {
+        let since = |id| (id, self.behind_since(&id).unwrap_or(cx.unix_ms()));
+        self.behind = devices.into_iter().map(since).collect();
+        let key = [SEEN, space.as_bytes(), BEHIND].concat();
+        let entries =
+            self.behind.iter().map(|(id, since)| [&id.as_bytes()[..], &since.to_le_bytes()].concat());
+        let bytes = Vec::from_iter(entries.flatten());
+        if cx.store.local(&key).unwrap_or_default() != bytes {
+            cx.store.jot_local(&key, &bytes);
+        }
     }
 
     /// Returns the members that have named their abilities, and not this one.
@@ -241,6 +252,12 @@ impl Seen {
                 self.members.insert(member, sighting);
             }
         }
+        let entry = |bytes: &[u8]| {
+            let (id, since) = bytes.split_first_chunk()?;
+            Some((NodeId::from_bytes(id).ok()?, u64::from_le_bytes(since.try_into().ok()?)))
+        };
+        let behind = cx.store.local(&[&prefix, BEHIND].concat()).unwrap_or_default();
+        self.behind = behind.chunks(32 + 8).filter_map(entry).collect();
     }
 }
 

@@ -13,8 +13,8 @@ use crate::base::context::Context;
 use crate::base::text::named;
 use crate::files::gate::Instruction;
 use crate::space::Space;
-use crate::space::guests::directory;
 use crate::space::guests::mirror::{self, is_alike};
+use crate::space::guests::{apart, directory};
 use crate::space::spaces::Spaces;
 
 /// The paths of a part that wait.
@@ -36,6 +36,9 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     pass_on_damage(cx, spaces, id, event);
     if let Event::Surveyed { ticket } = event {
         spaces.values_mut().for_each(|part| note_surveyed(cx, part, id, *ticket));
+    }
+    if let Some(space) = spaces.get_mut(&id) {
+        apart::keep_private(cx, space, event);
     }
     if spaces.get(&id).is_none_or(|it| it.guest_share.place().is_none()) {
         return;
@@ -202,7 +205,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
     mirror::supersede_outdated(cx, part, outer);
     part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| mirror::done_by_outer(part, outer));
     for path in part.files.concerned(&[Concern::Private]) {
-        if !part.tree.has(path) && is_shared(others, part, path) {
+        if !part.tree.has(path) && is_in_outer(others, part) && is_shared(others, part, path) {
             part.files.send(cx, Instruction::report(path.clone()));
         }
     }
@@ -215,12 +218,19 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
     }
 }
 
+/// Whether the outer space has ever had the directory of a part.
+fn is_in_outer(spaces: &Spaces, part: &Space) -> bool {
+    part.guest_share.place().is_some_and(|place| {
+        let outer = spaces.get(&place.outer);
+        outer.is_some_and(|outer| place.dir().is_none_or(|dir| outer.tree.node(dir).is_some()))
+    })
+}
+
 /// Whether the outer space has a path of a part, and its folder keeps no private file there.
 fn is_shared(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
     let Some(place) = part.guest_share.place() else { return true };
     // A directory that the outer space has never had is shared by itself.
-    let has_dir = |outer: &&Space| place.dir().is_none_or(|dir| outer.tree.node(dir).is_some());
-    let Some(outer) = spaces.get(&place.outer).filter(has_dir) else { return true };
+    let Some(outer) = spaces.get(&place.outer).filter(|_| is_in_outer(spaces, part)) else { return true };
     // A file below a deleted directory may belong to a new one, whose own version has not arrived.
     if place.dir().is_some_and(|dir| !outer.tree.has(dir)) || part.guest_share.has_lost_dir {
         return false;

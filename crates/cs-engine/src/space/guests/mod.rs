@@ -18,11 +18,13 @@
 //! | `hosting` | admits and revokes hosts, opens their folders, and chooses the active one |
 //! | `directory` | follows the directory of a part through renames and deletions |
 //! | `filter` | holds back what the outer space does not have |
+//! | `apart` | keeps that private when the part leaves the outer space |
 //! | `mirror` | mends the differences between the two spaces that no file shows |
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |
 //! | `purges` | purges a path in all spaces that have it |
 
+pub(crate) mod apart;
 pub(crate) mod bridge;
 pub(crate) mod directory;
 pub(crate) mod filter;

@@ -11,6 +11,7 @@ use crate::files::renames::NewName;
 use crate::files::tree::Tree;
 use crate::files::{Files, TROUBLE_RETRY, View};
 use crate::replica::Replica;
+use crate::space::guests::apart::Apart;
 use crate::space::guests::filter::Filter;
 
 /// The key prefix of [`Place`] in the store. The ID of the part follows.
@@ -72,6 +73,7 @@ pub(crate) struct GuestShare {
     /// Whether another directory has got the name of its own, after a deletion or at the same time.
     pub(super) has_lost_dir: bool,
     pub(super) filter: Filter,
+    pub(super) apart: Option<Apart>,
     pub(super) has_guests: bool,
     /// A manager of the part that is no longer a member of the outer space.
     pub(super) stranger: Option<NodeId>,
@@ -91,6 +93,7 @@ impl GuestShare {
         Self {
             place: Place::load(cx, id),
             dir_since: cx.store.count(&[DIR_SINCE, id.as_bytes()].concat()),
+            apart: Apart::load(cx, id),
             ..Self::default()
         }
     }

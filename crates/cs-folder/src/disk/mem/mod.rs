@@ -402,6 +402,10 @@ impl Vfs for MemVfs {
         self.lock().dir(self.root.as_ref()).map(drop)
     }
 
+    fn working_tree_around(&self) -> Option<(Self, RelPath)> {
+        self.around_with(b".git")
+    }
+
     fn stat(&self, path: &RelPath) -> Result<Stat, VfsError> {
         let state = self.lock();
         state.find_local(&self.whole(path)).map(|(number, inode)| state.stat_of(number, inode))

@@ -38,6 +38,17 @@ impl MemVfs {
         }
     }
 
+    /// Returns the nearest directory around this one that has an entry, with the place in it.
+    pub(super) fn around_with(&self, name: &[u8]) -> Option<(Self, RelPath)> {
+        let root = self.root.as_ref()?;
+        let has = |top: &Option<RelPath>| {
+            RelPath::under(top.as_ref(), name).is_ok_and(|entry| self.lock().find_local(&entry).is_ok())
+        };
+        let top = [None].into_iter().chain(root.ancestors().map(Some)).filter(has).last()?;
+        let place = &root.as_bytes()[top.as_ref().map_or(0, |top| top.as_bytes().len() + 1)..];
+        Some((Self { root: top, lodging: None, ..self.clone() }, RelPath::new(place).ok()?))
+    }
+
     /// Returns the path in the whole file system.
     pub(crate) fn whole(&self, path: &RelPath) -> RelPath {
         let path = &*Lodging::real(self.lodging.as_ref(), path);

@@ -8,14 +8,17 @@ pub(crate) mod config;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::Vfs;
-use crate::disk::vfs::read_whole;
+use crate::disk::vfs::{read_whole, visit_below};
 use crate::folder::programs::config::risky_git_settings;
 use crate::values::names::{GIT_CONTROLS, folded};
 use crate::values::path::is_within;
-use crate::values::{Kind, RelPath, Stat, VfsError};
+use crate::values::{Kind, RelPath, Stat, VfsError, is_reserved};
 
 /// The largest file of settings that is read. A larger one counts as risky.
 const CONFIG_MAX: u64 = 1 << 20;
+
+/// Stands for all paths among the named ones.
+const EVERYTHING: &str = "/";
 
 /// The paths whose next content must be judged.
 #[derive(Debug, Default)]
@@ -23,6 +26,8 @@ pub(crate) struct Programs {
     untrusted: BTreeSet<RelPath>,
     /// For some directories, the paths that the repository there runs or includes, in folded spelling.
     named: BTreeMap<Option<RelPath>, Vec<String>>,
+    /// The directories of hooks that any repository of the folder names, once that was needed.
+    hook_dirs: Option<Vec<String>>,
 }
 
 impl Programs {
@@ -38,6 +43,7 @@ impl Programs {
     /// Has the settings of repositories read again.
     pub(crate) fn forget_settings(&mut self) {
         self.named.clear();
+        self.hook_dirs = None;
     }
 
     /// Whether the file or link `new` must not take the place of `path`.
@@ -65,22 +71,67 @@ impl Programs {
             let known = if new == path { Vec::new() } else { risks(vfs, &control, path, path) };
             risks(vfs, &control, path, new).iter().any(|risk| !known.contains(risk))
         };
-        path.ancestors().chain([path.clone()]).filter(is_control).any(adds_risk) || self.is_named(vfs, path)
+        path.ancestors().chain([path.clone()]).filter(is_control).any(adds_risk)
+            || self.is_named(vfs, path)
+            || self.may_be_hook(vfs, path)
+    }
+
+    /// Whether a path may be the hook of any repository: in a linked working tree, or outside the repository.
+    fn may_be_hook(&mut self, vfs: &impl Vfs, path: &RelPath) -> bool {
+        let Some(dir) = path.parent().filter(|_| is_hook_name(&folded(path.name()))) else { return false };
+        let dir = format!("/{}/", folded(dir.as_bytes()));
+        let hook_dirs = self.hook_dirs.get_or_insert_with(|| hook_dirs(vfs));
+        hook_dirs.iter().any(|named| named.ends_with(&dir) || dir.ends_with(named))
     }
 
     /// Whether the settings or hooks of a repository around a path lead to it.
     fn is_named(&mut self, vfs: &impl Vfs, path: &RelPath) -> bool {
         path.ancestors().map(Some).chain([None]).any(|top| {
             let inner = &path.as_bytes()[top.as_ref().map_or(0, |top| top.as_bytes().len() + 1)..];
-            let named = self.named.entry(top).or_insert_with_key(|top| named_paths(vfs, top.as_ref()));
+            let named = self.named.entry(top).or_insert_with_key(|top| match top {
+                Some(top) => named_paths(vfs, Some(top)),
+                None => [named_paths(vfs, None), named_from_around(vfs)].concat(),
+            });
             named.iter().any(|name| {
                 let inner = folded(inner);
                 let inner = inner.trim_start_matches(".git/");
                 // A link can take the place of a directory above it.
-                is_within(name.as_bytes(), inner.as_bytes()) || name.ends_with('/') && inner.starts_with(name)
+                is_within(name.as_bytes(), inner.as_bytes())
+                    || name.ends_with('/') && inner.starts_with(name)
+                    || name == EVERYTHING
             })
         })
     }
+}
+
+/// Whether git runs a file of this name in its directory of hooks (githooks(5)).
+fn is_hook_name(name: &str) -> bool {
+    const OTHERS: &str = "applypatch-msg commit-msg fsmonitor-watchman prepare-commit-msg proc-receive push-to-checkout \
+                          reference-transaction sendemail-validate update";
+    let has_prefix = ["pre-", "post-", "p4-"].iter().any(|prefix| name.starts_with(prefix));
+    has_prefix && !name.contains('.') || OTHERS.split(' ').any(|other| other == name)
+}
+
+/// Searches the whole folder for repositories, and returns their directories of hooks between slashes.
+fn hook_dirs(vfs: &impl Vfs) -> Vec<String> {
+    let mut tops = vec![None];
+    for (name, _) in vfs.list(None).unwrap_or_default() {
+        let Some(dir) = RelPath::new(name).ok().filter(|dir| !is_reserved(dir)) else { continue };
+        visit_below(vfs, &dir, &mut |path, _| tops.extend((path.name() == b".git").then(|| path.parent())));
+    }
+    let named = tops.iter().flat_map(|top| named_paths(vfs, top.as_ref()));
+    named.filter(|name| name.ends_with('/')).map(|dir| format!("/{dir}")).collect()
+}
+
+/// Returns the paths of the folder that a repository around it names, as with the directory of guests.
+fn named_from_around(vfs: &impl Vfs) -> Vec<String> {
+    let Some((around, place)) = vfs.working_tree_around() else { return Vec::new() };
+    let place = format!("{}/", folded(place.as_bytes()));
+    let inside = |name: String| match name.ends_with('/') && place.starts_with(&name) {
+        true => Some(EVERYTHING.to_owned()),
+        false => name.strip_prefix(&place).map(str::to_owned),
+    };
+    named_paths(&around, None).into_iter().filter_map(inside).collect()
 }
 
 /// Returns the relative paths in the risky settings and linked hooks of a working tree. That of a directory
