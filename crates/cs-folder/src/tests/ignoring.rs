@@ -321,6 +321,8 @@ fn an_old_ignored_file_is_no_save_of_the_one_whose_name_it_contains() {
     for (from, to) in renames {
         peer.vfs.rename(&path(from), &path(to), Rename::Exchange).unwrap();
         peer.vfs.remove_file(&path(from)).unwrap();
+        let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
+        rules.note_rename(vfs, index, path(from), path(to));
     }
     assert_eq!(private(&mut peer), [".env"]);
 }

@@ -157,12 +157,13 @@ fn an_edit_made_while_the_time_of_its_file_is_set_is_found() {
     a.scan().expect("no fuse");
     a.tick();
     a.scan().expect("no fuse");
-    a.vfs.inject(Fault::GrowsWhenRead(path("x")));
-    assert_eq!(apply(&mut a, "x", &file(b"data").0, 9), Applied::Done, "only the time differs");
-    a.vfs.clear_faults();
+    let (content, _) = file(b"data");
+    assert_eq!(apply(&mut a, "x", &content, 9), Applied::Done, "only the time differs");
+    // Such an edit leaves no trace in the stat.
+    assert!(a.vfs.damage(&path("x"), 1));
     a.tick();
     let found = changes(&mut a, Scope::All);
-    assert!(matches!(&found[..], [LocalChange { content: Content::File { size: 5, .. }, .. }]), "{found:?}");
+    assert!(matches!(&found[..], [edit] if !edit.content.same_bytes(&content)), "{found:?}");
 }
 
 #[test]

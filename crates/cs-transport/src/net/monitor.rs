@@ -86,6 +86,17 @@ impl Ways {
         self.lock().open.iter().map(|(_, way)| way.addr).filter(|addr| !is_route(*addr)).collect()
     }
 
+    /// Closes the newest relayed path that stands by, if there is one.
+    pub(crate) fn close_relayed_standby(&self, connection: &Connection) {
+        let known = self.lock();
+        let is_spare =
+            |(path, way): &(u32, &Way)| way.kind != PathKind::Direct && known.in_use != Some(*path);
+        let newest = known.open.iter().filter(is_spare).map(|(path, _)| path).max();
+        drop(known);
+        // An error means that it is closed already.
+        let _ = newest.and_then(|path| connection.path(PathId::from(path))).map(|path| path.close());
+    }
+
     /// Returns the path that data takes.
     pub(crate) fn in_use(&self) -> Option<PathId> {
         self.lock().in_use.map(PathId::from)
