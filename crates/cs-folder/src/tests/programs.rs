@@ -11,7 +11,7 @@ fn would_run(at: &str, text: &str) -> bool {
     let files = [
         ("p/.git/config", OWN),
         ("near/.git/config", "[core]\n\thooksPath = ../for-all"),
-        ("far/.git/config", "[core]\n\thooksPath = /home/me/folder/tools/git"),
+        ("far/.git/config", "[core]\n\thooksPath = /srv/folder/tools/git"),
         ("bare/HEAD", ""),
         ("trap/config", "[core]\npager=x"),
         ("new", text),
