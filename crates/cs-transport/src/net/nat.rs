@@ -137,7 +137,9 @@ pub(crate) async fn find_out(shared: Arc<Shared>, server: SocketAddr) {
             break;
         }
     }
-    shared.reach.tested(judge_tests(&shared, &tests).await);
+    if let Some(report) = shared.reach.tested(judge_tests(&shared, &tests).await) {
+        shared.events.try_send(Event::NatChanged(report));
+    }
     // Over IPv6 every device looks public, even if its IPv4 is translated.
     let discoveries = if server.is_ipv4() { DISCOVERIES } else { 0 };
     for _ in 0..discoveries {

@@ -179,11 +179,15 @@ impl Reach {
         known.conclude(step)
     }
 
-    /// Notes the filter that datagrams from new relayed addresses showed, unless it is unknown.
-    pub(crate) fn tested(&self, filtering: NatFiltering) {
+    /// Notes the filter that datagrams from new relayed addresses showed, unless it is unknown. Returns the report
+    /// if that has changed.
+    pub(crate) fn tested(&self, filtering: NatFiltering) -> Option<NatReport> {
+        let mut known = self.lock();
         if filtering != NatFiltering::Unknown {
-            self.lock().evidence.tested = filtering;
+            known.evidence.tested = filtering;
         }
+        let step = known.nat.step;
+        known.conclude(step)
     }
 
     /// Returns whether this relayed address is new, and nothing was sent to it. If so, its test
