@@ -434,7 +434,8 @@ mod tests {
         let (own, mapped) = (BTreeSet::from([IpAddr::from([10, 0, 0, 1])]), ([192, 0, 2, 1], 7).into());
         reach.moved(own.clone());
         assert_eq!(reach.judged(NatMapping::Unknown, NatHint::Unknown), None);
-        reach.tested(NatFiltering::PortIndependent);
+        let report = reach.tested(NatFiltering::PortIndependent);
+        assert_eq!(report.map(|it| it.filtering), Some(NatFiltering::PortIndependent));
         assert!(reach.judged(NatMapping::PortIndependent, NatHint::Cone).is_some());
         assert_eq!(verdict(), (NatMapping::PortIndependent, NatFiltering::PortIndependent, None));
         // A server with two addresses knows more. One datagram that arrived counts more than a
