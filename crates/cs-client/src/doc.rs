@@ -95,8 +95,9 @@ impl<T: Serialize + DeserializeOwned> Doc<T> {
         self.root.apply(Some(version.to_owned()), patches.into_iter().collect()).await
     }
 
-    /// Reverses the last edit, save or `apply` on this node. The edits of other devices stay. Returns `false` if
-    /// there is none. Defaults stay. In a conflict, the values of the other devices stay.
+    /// Reverses the last edit, save or `apply` on this node. Returns `false` if there is nothing to undo.
+    ///
+    /// It keeps default values, and all that other devices wrote, also their sides of a conflict.
     ///
     /// A node remembers 1,000 edits for each of the last 64 documents. It forgets them at a rename and when it
     /// ends, and may when members or keys change, or when very old edits arrive.

@@ -181,7 +181,7 @@ pub(super) fn take_out(cx: &mut Context, spaces: &mut Spaces, hub: NodeId) -> Re
     Ok(names)
 }
 
-/// Returns a warning for each hub that is the revoked node, or that it has named. A hub sees who is online.
+/// Warns if the revoked device is a hub, or has named hubs. Such hubs still see who is online.
 pub(crate) fn after_revocation(cx: &Context, space: &Space, who: &NodeId) -> String {
     let members = &space.replica.members;
     let named_by =
