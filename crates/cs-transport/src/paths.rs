@@ -84,6 +84,8 @@ struct Path {
     loss_permille: u32,
     /// The values of `sent` and `lost` at the last measurement of loss.
     measured: (u64, u64),
+    /// Whether the next measurement includes the packets of an outage, which say nothing about loss.
+    has_outage: bool,
     watch: Watch,
     /// When something was last heard on it.
     heard_at: Duration,
@@ -118,6 +120,7 @@ impl Paths {
             last: sample,
             loss_permille: 0,
             measured,
+            has_outage: false,
             watch: Watch::Quiet,
             heard_at: now,
             better_since: None,
@@ -327,12 +330,18 @@ impl Path {
             // The counters started again, because the peer has another address.
             self.measured = (self.last.sent, self.last.lost);
         }
+        if self.watch == Watch::Stranded {
+            (self.measured, self.has_outage) = ((self.last.sent, self.last.lost), true);
+        }
         let (sent, lost) = self.measured;
         let (sent, lost) = (self.last.sent.saturating_sub(sent), self.last.lost.saturating_sub(lost));
         if sent < LOSS_SAMPLE {
             return false;
         }
         self.measured = (self.last.sent, self.last.lost);
+        if core::mem::take(&mut self.has_outage) {
+            return false;
+        }
         let permille = u32::try_from((lost * 1000 / sent).min(1000)).unwrap_or(1000);
         self.loss_permille = (self.loss_permille * (8 - LOSS_WEIGHT) + permille * LOSS_WEIGHT) / 8;
         true
@@ -480,6 +489,23 @@ mod tests {
         assert_eq!(paths.in_use(), Some(1));
         paths.handle_timeout(ms(1950));
         assert_eq!(paths.in_use(), Some(2));
+    }
+
+    #[test]
+    fn tp_37_an_outage_does_not_count_as_loss() {
+        let mut paths = Paths::new();
+        let counted = |sent, heard, lost| Sample { rtt: ms(20), sent, heard, lost };
+        paths.opened(ms(0), DIRECT, false, counted(0, 0, 0));
+        paths.sampled(ms(100), DIRECT, counted(1, 0, 0));
+        paths.handle_timeout(ms(160));
+        paths.handle_timeout(ms(220));
+        assert_eq!(outputs(&mut paths).pop(), Some(Output::Stranded(DIRECT)));
+        // Packets are declared lost only when a later one is acknowledged.
+        paths.sampled(ms(1000), DIRECT, counted(40, 1, 0));
+        paths.sampled(ms(1100), DIRECT, counted(60, 20, 40));
+        assert_eq!(outputs(&mut paths), []);
+        paths.sampled(ms(1200), DIRECT, counted(80, 22, 58));
+        assert_eq!(outputs(&mut paths), [Output::Lossy(DIRECT)]);
     }
 
     #[test]
