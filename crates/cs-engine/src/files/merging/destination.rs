@@ -128,6 +128,24 @@ impl View<'_> {
         Destination::Free { to: to.clone(), origin, deps: deps.into_iter().collect() }
     }
 
+    /// Returns the winner at `to` and the version that it is a copy of, if that has won against `loser` under
+    /// the old name.
+    pub(super) fn arrived_winner(
+        &self,
+        cx: &Context,
+        history: &History,
+        loser: &Head,
+        to: &RelPath,
+    ) -> Option<(&Head, OpId)> {
+        let winner = self.tree.node(to)?.winner()?;
+        let copy = self.record(&self.replica.stored_operation(cx, &winner.id)?);
+        let original = history.get(copy.origin.as_ref()?.parents.first()?)?;
+        let has_won = (original.clock, original.id) > (loser.clock, loser.id)
+            && original.has_data_of(&copy)
+            && !winner.content.same_data(&loser.content);
+        has_won.then_some((winner, original.id))
+    }
+
     /// Returns the versions of a path that count, the oldest first.
     fn counting<'a>(&self, path: &RelPath, history: &'a History) -> Vec<&'a Record> {
         let heads = self.tree.node(path).map(PathNode::heads).unwrap_or_default();

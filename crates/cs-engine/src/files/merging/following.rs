@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use cs_folder::{Content, Departure, FileVersion, RelPath};
+use cs_folder::{Content, Departure, FileVersion, Origin, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::{Context, at_the_latest};
@@ -19,6 +19,7 @@ use crate::base::watched::Watched;
 use crate::files::groups::Groups;
 use crate::files::merging::View;
 use crate::files::merging::destination::Destination;
+use crate::files::merging::history::History;
 use crate::files::merging::renamed_dirs::RenamedDirs;
 use crate::files::tree::{Head, PathNode, Tree};
 
@@ -193,6 +194,40 @@ impl Following {
                 Destination::Reached(to) => Step::Await(to),
             })
         };
-        node.heads().iter().filter(|head| head.content != Content::Deleted).filter_map(step).collect()
+        // The version that is written last wins, so the sides of a conflict go in their order.
+        let mut sides = Vec::from_iter(node.heads().iter().filter(|head| head.content != Content::Deleted));
+        sides.sort_by_key(|head| (head.clock, head.id));
+        let mut steps = Vec::new();
+        for side in sides {
+            let Some(step) = step(side) else { continue };
+            let again = match &step {
+                Step::Write(copy) if copy.0.path != *path => {
+                    winner_again(cx, view, (node, &history), side, copy)
+                }
+                _ => None,
+            };
+            steps.push(step);
+            steps.extend(again.map(Step::Write));
+        }
+        steps
     }
+}
+
+/// Repeats the winner of a conflict that is under the new name already. The copy of the losing `side` is newer, and
+/// would take its place in every folder.
+fn winner_again(
+    cx: &Context,
+    view: &View<'_>,
+    (old, history): (&PathNode, &History),
+    side: &Head,
+    (copy, superseded): &ToWrite,
+) -> Option<ToWrite> {
+    let (winner, original) = view.arrived_winner(cx, history, side, &copy.path)?;
+    let has_content = winner.author == cx.me
+        || old.on_disk.contains(&original)
+        || view.tree.node(&copy.path)?.on_disk.contains(&winner.id);
+    let again = FileVersion::new(copy.path.clone(), winner.content.clone())
+        .with_origin(&Origin::new(vec![original, winner.id], None))
+        .with_access(view.tree.access(&winner.id));
+    (has_content && !superseded.contains(&winner.id)).then(|| (again, vec![winner.id]))
 }
