@@ -245,14 +245,14 @@ impl Dht {
         {
             return;
         }
-        let start = self.draw(self.join.seeds.len());
-        let seeds =
-            self.join.seeds.iter().cycle().skip(start).take(self.join.seeds.len().min(RESETTLE_SEEDS));
+        let may_answer = |id: &NodeId| !self.join.introduced.contains(id) || self.table.find(id).is_some();
+        let seeds = self.join.seeds.iter().filter(|seed| may_answer(&seed.id));
         let seeds: Vec<Node> =
             seeds.filter_map(|seed| Some(Node { id: seed.id, addr: *seed.addrs.first()? })).collect();
+        let start = self.draw(seeds.len());
         let request = self.question(Ask::Sample).padded();
-        for seed in seeds {
-            self.ask(seed, &request, Purpose::Join);
+        for seed in seeds.iter().cycle().skip(start).take(seeds.len().min(RESETTLE_SEEDS)) {
+            self.ask(*seed, &request, Purpose::Join);
         }
         self.place();
     }

@@ -269,6 +269,22 @@ fn a_client_that_was_only_introduced_is_not_called_for_ever_but_a_bootstrap_peer
     }
 }
 
+/// DHT-16.
+#[test]
+fn a_client_that_was_only_introduced_is_not_called_after_a_join_through_another_peer() {
+    let mut net = Net::new(22);
+    let mut config = net.config();
+    config.mode = Mode::Client;
+    let (node, server, client) = (net.add(), net.add(), net.add_with(config));
+    let (met, entry) = (net.contact(client), net.contact(server));
+    net.with(node, |dht, now| dht.introduce(now, &met));
+    net.with(node, |dht, now| dht.bootstrap(now, vec![entry]));
+    net.run(MINUTE);
+    let before = net.dht(node).counters().lost;
+    net.run(30 * MINUTE);
+    assert_eq!(net.dht(node).counters().lost, before);
+}
+
 /// DHT-16. Devices of one person may join through different peers, and must still find each other.
 #[test]
 fn separate_networks_merge_when_two_of_their_nodes_meet() {
