@@ -40,8 +40,13 @@ impl Accounts {
         }
         let secret = self.nodes.as_ref()?;
         let node = username.parse::<NodeId>().ok()?;
-        let admitted = self.only.as_ref().is_none_or(|only| only.contains(&node));
-        admitted.then(|| node_password(secret, &node))
+        self.admits(username).then(|| node_password(secret, &node))
+    }
+
+    /// Returns whether a user may use the relay now.
+    pub(crate) fn admits(&self, username: &str) -> bool {
+        let is_listed = |only: &BTreeSet<NodeId>| username.parse().is_ok_and(|node| only.contains(&node));
+        self.only.as_ref().is_none_or(is_listed) || self.users.iter().any(|user| user.username() == username)
     }
 }
 

@@ -67,7 +67,7 @@ impl Server {
         let user = core::str::from_utf8(username).map_err(|_| Code(401))?;
         let held = self.table.of(from).map(|allocation| (allocation.user == user, allocation.key.clone()));
         let key = match held {
-            Some((true, key)) => key,
+            Some((true, key)) if self.accounts.admits(user) => key,
             Some((false, _)) if request.method() != Method::ALLOCATE => return Err(Code(441)),
             _ => self.key_of(user).ok_or(Code(401))?,
         };

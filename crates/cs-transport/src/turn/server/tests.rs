@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::stun::{Credentials, HEADER};
-use crate::turn::{Client, ClientConfig, Event, NotPermitted, client};
+use crate::turn::{Client, ClientConfig, Event, NotPermitted, client, node_credentials};
 
 const NOW: Duration = Duration::new(77_777, 777);
 
@@ -41,8 +41,12 @@ impl World {
 
     /// Adds a client that requests an allocation, and returns the result.
     fn join(&mut self, name: &str, tuple: FiveTuple) -> (usize, Event) {
+        self.join_as(user(name), tuple)
+    }
+
+    fn join_as(&mut self, credentials: Credentials, tuple: FiveTuple) -> (usize, Event) {
         let seed = [self.clients.len() as u8 + 1; 32];
-        let client = Client::new(ClientConfig::new(user(name), tuple.transport), seed);
+        let client = Client::new(ClientConfig::new(credentials, tuple.transport), seed);
         self.clients.push((tuple, client, Vec::new()));
         let index = self.clients.len() - 1;
         self.clients[index].1.start(self.now);
@@ -551,4 +555,21 @@ fn clients_reach_an_allocation_at_every_address_of_the_relays_host() {
     world.say(ann, by_outside, b"hi").expect("it is permitted");
     assert_eq!(world.to_clients, [(bob, at_ann, b"hi".to_vec())]);
     assert!(world.server.is_relayed(by_outside));
+}
+
+#[test]
+fn tp_24_a_node_that_is_no_longer_served_cannot_renew_its_allocation() {
+    let [relay, kept, removed] = [1, 2, 3].map(|seed| cs_identity::SecretKey::from_bytes([seed; 32]));
+    let tuples = [1, 2, 3].map(|host| tuple(host, 4000, Transport::Udp));
+    let mut world = World::new(ServerConfig::default());
+    world.server.accounts.nodes = Some(relay.clone());
+    world.join("ann", tuples[0]);
+    world.join_as(node_credentials(&kept, &relay.node_id()), tuples[1]);
+    world.join_as(node_credentials(&removed, &relay.node_id()), tuples[2]);
+    assert_eq!(tuples.map(|it| world.server.has_allocation(&it)), [true; 3]);
+
+    world.server.serve_only([kept.node_id()].into());
+    world.run(NOW + Duration::from_secs(11 * 60));
+    assert_eq!(tuples.map(|it| world.server.has_allocation(&it)), [true, true, false]);
+    assert_eq!(world.events(2), [Event::Lost(crate::turn::Loss::Gone)]);
 }
