@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_identity::NodeId;
 use mdns_sd::{ResolvedService, ScopedIp, ServiceDaemon, ServiceEvent, ServiceInfo};
 use thiserror::Error;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// The service name of the announcements.
 const SERVICE: &str = "_cosync._udp.local.";
@@ -20,6 +20,10 @@ const FAREWELL: Duration = Duration::from_millis(500);
 /// How long listeners keep the addresses. Each one asks again before that, and all hear it. With the usual 120 s
 /// (RFC 6762 section 10), that costs each of 20 nodes 50 MB a day. A node announces new addresses by itself.
 const ADDRESS_TTL_S: u32 = 4500;
+/// A search ends after this time, if it has found this many nodes. Each question lists all known nodes and reaches all
+/// of them, so the cost grows with the square of their number. A later node announces itself, and searches too.
+const SEARCH: Duration = Duration::from_secs(80);
+const MANY: usize = 4;
 /// Addresses taken from one announcement.
 const ADDRESSES_MAX: usize = 16;
 /// Texts taken from one announcement, and bytes of each.
@@ -33,6 +37,10 @@ pub struct LanDiscovery {
     /// The announced port, and the full name of the announcement.
     announced: Option<(u16, String)>,
     events: mdns_sd::Receiver<ServiceEvent>,
+    /// When the search under way may end.
+    search_ends_at: Option<Instant>,
+    /// The first nodes that it has found.
+    found: BTreeSet<NodeId>,
     me: NodeId,
 }
 
@@ -81,7 +89,9 @@ impl LanDiscovery {
             let _ = daemon.shutdown();
             return Err(LanError::Unavailable);
         };
-        let mut discovery = Self { daemon, announced: None, events, me };
+        let search_ends_at = Some(Instant::now() + SEARCH);
+        let mut discovery =
+            Self { daemon, announced: None, events, search_ends_at, found: BTreeSet::new(), me };
         if let Some(port) = port {
             discovery.register(port, txt)?;
         }
@@ -92,15 +102,34 @@ impl LanDiscovery {
     /// This keeps no list of peers, so the caller must limit its own.
     pub async fn recv(&mut self) -> Option<LanEvent> {
         loop {
-            match self.events.recv_async().await {
-                Ok(event) => {
-                    if let Some(event) = lan_event(self.me, &event) {
-                        return Some(event);
+            let has_many = self.found.len() == MANY;
+            tokio::select! {
+                biased;
+                received = self.events.recv_async() => match received {
+                    Ok(event) => {
+                        if let Some(event) = lan_event(self.me, &event) {
+                            self.note(&event);
+                            return Some(event);
+                        }
                     }
+                    // The daemon drops a listener that is too slow. A new one gets all events again.
+                    Err(_) => self.begin_search()?,
+                },
+                () = sleep_until(self.search_ends_at.unwrap_or_else(Instant::now)),
+                    if has_many && self.search_ends_at.is_some() =>
+                {
+                    self.search_ends_at = None;
+                    self.events = self.daemon.browse_cache(SERVICE).ok()?;
                 }
-                // The daemon drops a listener that is too slow. A new one gets all events again.
-                Err(_) => self.events = self.daemon.browse(SERVICE).ok()?,
             }
+        }
+    }
+
+    fn note(&mut self, event: &LanEvent) {
+        if let LanEvent::Found { peer, .. } = event
+            && self.found.len() < MANY
+        {
+            self.found.insert(*peer);
         }
     }
 
@@ -108,9 +137,14 @@ impl LanDiscovery {
     /// less and less often, and finds a node late if its announcement was lost.
     pub fn search(&mut self) {
         // If the daemon has ended, `recv` reports that.
-        if let Ok(events) = self.daemon.browse(SERVICE) {
-            self.events = events;
-        }
+        let _ = self.begin_search();
+    }
+
+    fn begin_search(&mut self) -> Option<()> {
+        self.events = self.daemon.browse(SERVICE).ok()?;
+        self.search_ends_at = Some(Instant::now() + SEARCH);
+        self.found.clear();
+        Some(())
     }
 
     /// Changes the announced texts. Without an announced port, it does nothing.
