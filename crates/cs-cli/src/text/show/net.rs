@@ -14,7 +14,7 @@ pub(crate) fn text(net: &Net) -> String {
     };
     let mut text = format!("reach      {reach}, as far as it knows\n");
     match net.role.as_str() {
-        "hub" => text.push_str("role       hub: helps everybody to connect, and relays their traffic\n"),
+        "hub" => text.push_str("role       hub: helps others to connect, and relays their traffic\n"),
         "hub-for-members" => text.push_str(
             "role       hub for the devices of your spaces, since they reach this one from every network\n",
         ),
