@@ -51,6 +51,10 @@ const OURS: u64 = 1 << 63;
 /// as the last.
 const RESTS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(10 * 60)];
 
+/// The time between two probes of a hub, and between two questions for other hubs, while only named hubs may be
+/// used. Few are there to choose from, and sessions watch those in use. A hub forgets a node after 75 s.
+const AMONG_NAMED: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(10 * 60));
+
 /// How often a hub without a parent searches the DHT for others. This lets separate trees join.
 const ROOT_SEARCH: Duration = Duration::from_secs(120);
 
@@ -282,6 +286,13 @@ impl Discovery {
     pub(crate) fn seek_hubs(&mut self, cx: &mut Context) {
         let zone = self.public_network().map_or(Zone(0), |network| Zone(network.0));
         self.public.roles.set_zone(zone);
+        let RolesConfig { probe_interval, explore_interval, .. } = RolesConfig::default();
+        let (probe, explore) = if self.serves || self.hubs.may_search {
+            (probe_interval, explore_interval)
+        } else {
+            AMONG_NAMED
+        };
+        self.public.roles.set_intervals(probe, explore).expect("the settings are constant");
         if self.hubs.hidden && self.hubs.has_choice() || self.serves {
             (self.public.rests_until, self.public.next_rest) = (None, RESTS[0]);
             self.public.roles.resume(cx.now);

@@ -250,6 +250,18 @@ impl Roles {
         self.config.zone = zone;
     }
 
+    /// Replaces [`RolesConfig::probe_interval`] and [`RolesConfig::explore_interval`], from the next probe on.
+    /// A hub forgets a leaf that is silent for 2.5 of the hub's own probe intervals.
+    ///
+    /// # Errors
+    /// [`RolesConfigError`]. Nothing has changed.
+    pub fn set_intervals(&mut self, probe: Duration, explore: Duration) -> Result<(), RolesConfigError> {
+        let config = RolesConfig { probe_interval: probe, explore_interval: explore, ..self.config.clone() };
+        config.check()?;
+        self.config = config;
+        Ok(())
+    }
+
     /// Sets what the node measured about itself. Call it whenever that changes.
     pub fn set_facts(&mut self, now: Duration, facts: Facts) {
         self.advance_clock(now);

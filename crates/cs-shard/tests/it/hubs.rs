@@ -286,6 +286,20 @@ fn hubs_give_up_when_they_are_unfit_for_long_or_go_to_sleep() {
     assert_eq!((few.nodes[1].home(), few.nodes[0].place()), (None, (0, None)));
 }
 
+/// SHARD-21.
+#[test]
+fn a_leaf_with_longer_intervals_sends_less_and_stays_attached() {
+    let mut few = Few::new(2, |_| ());
+    assert_eq!(few.nodes[2].set_intervals(SECOND / 2, MINUTE), Err(RolesConfigError::Intervals));
+    few.nodes[2].set_intervals(MINUTE, MINUTE * 10).unwrap();
+    few.pass(MINUTE * 6);
+    few.said.clear();
+    few.pass(MINUTE * 12);
+    let [usual, slow] = [1, 2].map(|leaf| few.said.iter().filter(|(from, _)| *from == leaf).count());
+    assert!(slow * 3 < usual * 2, "{slow} against {usual}");
+    assert!(!few.events.iter().any(|(_, event)| matches!(event, RolesEvent::ChildGone { .. })));
+}
+
 /// SHARD-21: a leaf gives up a silent hub within a probe interval, or at once if the transport
 /// reports it as unreachable.
 #[test]
