@@ -170,3 +170,23 @@ fn an_invitation_has_the_real_address_of_a_machine_with_many_bridges() {
     let said = inviter.run("mkdir notes && cosync share notes --detach --no-lan");
     joiner.run(&format!("cosync join {} notes --detach --no-lan", invitation_in(&said).unwrap()));
 }
+
+/// TP-16.
+#[test]
+fn devices_find_each_other_after_both_got_new_addresses_during_an_outage() {
+    let (Some(internet), lab) = (Internet::new(), Lab::new()) else { return };
+    let home = internet.home(Kind::Port, 2).unwrap();
+    let both = neighbours(&lab, &home);
+    both.iter().for_each(|shell| _ = shell.run("sysctl -w net.ipv6.conf.eth0.disable_ipv6=1"));
+    both[1].run(&offer(&both[0], "notes"));
+    both.iter().for_each(|shell| block(shell, "iifname eth0"));
+    for (shell, host) in both.iter().zip(home.hosts()) {
+        let [a, b, c, last] = host.v4()[0].octets();
+        shell.run(&format!("ip -4 addr flush dev eth0 && ip addr add {a}.{b}.{c}.{}/24 dev eth0", last + 50));
+    }
+    let is_apart = || both.iter().all(|shell| !shell.run("cosync net").contains("in use")).then_some(());
+    until(LIMIT, is_apart).expect("the session ends");
+    both.iter().for_each(|shell| _ = shell.run("nft delete table inet f"));
+    both[0].run("echo new > notes/new");
+    until(3 * LIMIT, || both[1].try_run("test -e notes/new").ok()).expect("the file arrives");
+}

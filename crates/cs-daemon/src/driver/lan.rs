@@ -36,8 +36,14 @@ pub(crate) fn port(endpoint: &Endpoint) -> Option<u16> {
 #[derive(Debug)]
 pub(crate) struct Link {
     codes: watch::Sender<Vec<[u8; 8]>>,
-    search: Arc<Notify>,
+    wishes: Arc<Wishes>,
     task: JoinHandle<()>,
+}
+
+#[derive(Debug, Default)]
+struct Wishes {
+    search: Notify,
+    start_anew: Notify,
 }
 
 impl Link {
@@ -56,7 +62,13 @@ impl Link {
 
     /// Asks the network for other nodes.
     pub(crate) fn search(&self) {
-        self.search.notify_one();
+        self.wishes.search.notify_one();
+    }
+
+    /// Forgets all nodes, and searches anew. They may have other addresses now, and a node does not answer a
+    /// question that lists it as known (RFC 6762 section 7.1).
+    pub(crate) fn network_changed(&self) {
+        self.wishes.start_anew.notify_one();
     }
 }
 
@@ -68,9 +80,9 @@ pub(crate) fn spawn(
     tell: impl Fn(Heard) -> bool + Send + Sync + 'static,
 ) -> Link {
     let (codes, announced) = watch::channel(Vec::new());
-    let search = Arc::new(Notify::new());
-    let task = tokio::spawn(run(me, port, announced, Arc::clone(&search), tell));
-    Link { codes, search, task }
+    let wishes = Arc::<Wishes>::default();
+    let task = tokio::spawn(run(me, port, announced, Arc::clone(&wishes), tell));
+    Link { codes, wishes, task }
 }
 
 /// Runs until `tell` returns false, which means that there is no receiver.
@@ -78,12 +90,12 @@ async fn run(
     me: NodeId,
     port: Option<u16>,
     mut codes: watch::Receiver<Vec<[u8; 8]>>,
-    search: Arc<Notify>,
+    wishes: Arc<Wishes>,
     tell: impl Fn(Heard) -> bool + Send + Sync + 'static,
 ) {
     let text = |codes: &[[u8; 8]]| codes.iter().take(MAX_CODES).map(hex).collect::<String>();
-    let first = text(&codes.borrow_and_update());
-    let Ok(mut lan) = LanDiscovery::start(me, port, &[(TEXT, &first)]) else { return };
+    let start = |codes: &[[u8; 8]]| LanDiscovery::start(me, port, &[(TEXT, &text(codes))]);
+    let Ok(mut lan) = start(&codes.borrow_and_update()) else { return };
     loop {
         tokio::select! {
             event = lan.recv() => match event {
@@ -96,7 +108,12 @@ async fn run(
                 Some(LanEvent::Lost { .. }) => {}
                 None => return,
             },
-            () = search.notified() => lan.search(),
+            () = wishes.search.notified() => lan.search(),
+            () = wishes.start_anew.notified() => {
+                lan.close().await;
+                let Ok(fresh) = start(&codes.borrow_and_update()) else { return };
+                lan = fresh;
+            }
             changed = codes.changed() => {
                 if changed.is_err() {
                     return lan.close().await;

@@ -561,6 +561,7 @@ impl Driver {
             net::Event::NetworkChanged => {
                 self.names.look_again();
                 self.router.network_changed();
+                self.lan.iter().for_each(lan::Link::network_changed);
                 self.ask_for_conditions();
                 let addrs = self.endpoint.reachable_addrs();
                 self.input(Input::NetworkChanged { addrs });
