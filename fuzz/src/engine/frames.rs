@@ -8,9 +8,11 @@ use cs_proto::wire::{
 
 use super::device::{MEMBER, STRANGER, address};
 use super::member::{
-    AS_KEEPER, AWAITED_CHUNK, AWAITED_VERSION, FIRST_CHUNK, GROW, JOIN, LOOK, WAIT, hello, placeholder,
+    AS_KEEPER, AWAITED_CHUNK, AWAITED_VERSION, COMMAND, FIRST_CHUNK, GROW, JOIN, LOOK, WAIT, hello,
+    placeholder,
 };
 use super::seeds::{Steps, frame, grant, later, of_stranger, space};
+use super::user::SERVE;
 use crate::identity::{key, node, place};
 
 pub(super) fn seeds() -> Vec<Steps> {
@@ -18,6 +20,7 @@ pub(super) fn seeds() -> Vec<Steps> {
         vec![requests(), admissions(), orders(), node_frames(), health(), census(), forwarded(), to_keeper()];
     seeds.extend(joining());
     seeds.extend(swarming());
+    seeds.push(serving());
     seeds
 }
 
@@ -40,8 +43,13 @@ fn admissions() -> Steps {
         frame(Message::CodeProof { proof: vec![1; 32], purpose: None }),
         frame(Message::Recover { space: None, proof: vec![1; 32].into() }),
         later(Frame::Introducing(Introducing::Attach(Key32([1; 32])))),
-        later(Frame::Introducing(Introducing::Users(vec![Key32([1; 32])]))),
     ]
+}
+
+/// The owner of a private server names its users.
+fn serving() -> Steps {
+    let users = Introducing::Users(vec![Key32(*node(STRANGER).as_bytes())]);
+    vec![vec![COMMAND, SERVE], later(Frame::Introducing(users))]
 }
 
 fn orders() -> Steps {

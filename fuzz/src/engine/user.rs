@@ -2,12 +2,13 @@
 
 use cs_proto::api::{
     Access, AttachQuery, Call, CheckQuery, Follow, HandOverQuery, OfferQuery, OwnQuery, Reply, Request,
-    Response, Succeed,
+    Response, ServeQuery, Succeed,
 };
 use cs_proto::build;
-use cs_proto::ticket::{Ticket, TicketWith};
+use cs_proto::ticket::{Ticket, TicketWith, proof_of};
+use cs_proto::wire::{Frame, Introducing};
 
-use super::device::{Device, MEMBER, STRANGER, address};
+use super::device::{Device, EXPORTER, MEMBER, STRANGER, address};
 use crate::identity::node;
 
 /// The file that the user edits and frees.
@@ -30,6 +31,8 @@ pub(super) const SUCCEED: u8 = 6;
 pub(super) const FOLLOW: u8 = 7;
 /// Calls the member an own device.
 pub(super) const CLAIM: u8 = 8;
+/// Makes the node a private server, to which the member attaches.
+pub(super) const SERVE: u8 = 9;
 
 /// Gives a command that needs the frames of a peer. Returns `None` if it cannot be given.
 pub(super) fn command(device: &mut Device, number: u8) -> Option<()> {
@@ -63,10 +66,19 @@ pub(super) fn command(device: &mut Device, number: u8) -> Option<()> {
             let Some(Ok(Response::Successors(all))) = device.responses.last() else { return None };
             Call::Follow(build!(Follow { code: Some(all.successors.last()?.code.clone()) }))
         }
+        SERVE => return serve(device),
         _ => return None,
     };
     device.call(call);
     Some(())
+}
+
+fn serve(device: &mut Device) -> Option<()> {
+    device.call(Call::Serve(build!(ServeQuery { room: 1 << 30, is_private: Some(true) })));
+    let Some(Ok(Response::ServerLine(server))) = device.responses.last() else { return None };
+    let secret = server.line.parse::<TicketWith>().ok()?.secret;
+    let proof = proof_of(&secret, &EXPORTER, &node(MEMBER));
+    device.receive(MEMBER, &Frame::Introducing(Introducing::Attach(proof.into())).to_bytes())
 }
 
 /// Returns an invitation of a peer.
