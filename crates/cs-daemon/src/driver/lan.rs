@@ -36,14 +36,14 @@ pub(crate) fn port(endpoint: &Endpoint) -> Option<u16> {
 #[derive(Debug)]
 pub(crate) struct Link {
     codes: watch::Sender<Vec<[u8; 8]>>,
-    wishes: Arc<Wishes>,
+    requests: Arc<Requests>,
     task: JoinHandle<()>,
 }
 
 #[derive(Debug, Default)]
-struct Wishes {
+struct Requests {
     search: Notify,
-    start_anew: Notify,
+    restart: Notify,
 }
 
 impl Link {
@@ -62,13 +62,15 @@ impl Link {
 
     /// Asks the network for other nodes.
     pub(crate) fn search(&self) {
-        self.wishes.search.notify_one();
+        self.requests.search.notify_one();
     }
 
-    /// Forgets all nodes, and searches anew. They may have other addresses now, and a node does not answer a
-    /// question that lists it as known (RFC 6762 section 7.1).
+    /// Restarts mDNS with an empty cache, since other nodes may have new addresses too.
+    ///
+    /// A search would not be enough. Its query lists the cached nodes, and those do not answer
+    /// (RFC 6762 section 7.1).
     pub(crate) fn network_changed(&self) {
-        self.wishes.start_anew.notify_one();
+        self.requests.restart.notify_one();
     }
 }
 
@@ -80,9 +82,9 @@ pub(crate) fn spawn(
     tell: impl Fn(Heard) -> bool + Send + Sync + 'static,
 ) -> Link {
     let (codes, announced) = watch::channel(Vec::new());
-    let wishes = Arc::<Wishes>::default();
-    let task = tokio::spawn(run(me, port, announced, Arc::clone(&wishes), tell));
-    Link { codes, wishes, task }
+    let requests = Arc::<Requests>::default();
+    let task = tokio::spawn(run(me, port, announced, Arc::clone(&requests), tell));
+    Link { codes, requests, task }
 }
 
 /// Runs until `tell` returns false, which means that there is no receiver.
@@ -90,7 +92,7 @@ async fn run(
     me: NodeId,
     port: Option<u16>,
     mut codes: watch::Receiver<Vec<[u8; 8]>>,
-    wishes: Arc<Wishes>,
+    requests: Arc<Requests>,
     tell: impl Fn(Heard) -> bool + Send + Sync + 'static,
 ) {
     let text = |codes: &[[u8; 8]]| codes.iter().take(MAX_CODES).map(hex).collect::<String>();
@@ -108,8 +110,8 @@ async fn run(
                 Some(LanEvent::Lost { .. }) => {}
                 None => return,
             },
-            () = wishes.search.notified() => lan.search(),
-            () = wishes.start_anew.notified() => {
+            () = requests.search.notified() => lan.search(),
+            () = requests.restart.notified() => {
                 lan.close().await;
                 let Ok(fresh) = start(&codes.borrow_and_update()) else { return };
                 lan = fresh;

@@ -181,7 +181,8 @@ pub(super) fn take_out(cx: &mut Context, spaces: &mut Spaces, hub: NodeId) -> Re
     Ok(names)
 }
 
-/// Warns if the revoked device is a hub, or has named hubs. Such hubs still see who is online.
+/// Returns a warning about each hub that the revoked device runs or has chosen for the space.
+/// A hub sees who is online, and a revocation does not change that.
 pub(crate) fn after_revocation(cx: &Context, space: &Space, who: &NodeId) -> String {
     let members = &space.replica.members;
     let named_by =
