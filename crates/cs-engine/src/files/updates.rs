@@ -144,7 +144,8 @@ impl Files {
         }
         self.deletions.note_version(tree, path, new);
         self.moves.note_version(version);
-        if self.paths.get(path).runs_program() {
+        let state = self.paths.get(path);
+        if state.runs_program() || state.is_ignored() && version.content == Content::Deleted {
             self.paths.clear_failure(path);
         }
         self.doubt_altered(path);

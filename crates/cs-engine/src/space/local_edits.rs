@@ -17,6 +17,7 @@ use crate::files::{FolderState, View, merging};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
+use crate::space::guests::namesakes::GuestDirs;
 use crate::space::{Space, groups};
 
 impl Space {
@@ -48,7 +49,11 @@ impl Space {
         });
         self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
+        let guest_dirs = GuestDirs::of(cx, self);
         for mut change in changes {
+            if !guest_dirs.admit(cx, self, &change) {
+                continue;
+            }
             self.moved.note_deleted(&self.tree, &change);
             let is_stranded = self.files.paths.is_stranded(&change.path);
             // The version for this path is determined again after the edit.

@@ -38,8 +38,9 @@ pub(crate) enum Found {
 }
 
 impl<F: Vfs> Folder<F> {
-    /// Compares a path with the index. `is_dir` means that a directory is to be created there. Then
-    /// a directory that the index does not know is accepted.
+    /// Compares a path with the index. `is_dir` means that a directory is to be created there.
+    ///
+    /// A directory that no scan has seen is an edit, also for the paths below it.
     pub(crate) fn look(
         &mut self,
         path: &RelPath,
@@ -80,8 +81,11 @@ impl<F: Vfs> Folder<F> {
             Ok(stat) => stat,
             Err(VfsError::NotFound | VfsError::NotDirectory) => {
                 let Some(entry) = entry.filter(|entry| entry.is_present()) else {
-                    let taken = self.taken_above(path)?;
-                    return Ok(taken.map_or(Found::AsKnown(None), |_| Found::Refused(Why::NameCollision)));
+                    return Ok(match self.taken_above(path)? {
+                        Some(_) => Found::Refused(Why::NameCollision),
+                        None if self.is_in_new_dir(path)? => Found::Edited,
+                        None => Found::AsKnown(None),
+                    });
                 };
                 return Ok(match self.absence(path, entry) {
                     Absence::Unseen(why) => Found::Refused(why),
@@ -105,9 +109,23 @@ impl<F: Vfs> Folder<F> {
                 Ok(Found::Refused(Why::NoLinks))
             }
             None if self.is_taken(path)? => Ok(Found::Refused(Why::NameCollision)),
-            None if is_dir && stat.kind == Kind::Dir => Ok(Found::AsKnown(Some(stat))),
+            None if is_dir && self.is_left_over(path)? => Ok(Found::AsKnown(Some(stat))),
             _ => Ok(Found::Edited),
         }
+    }
+
+    /// Whether a user has made a directory above a path since the last scan.
+    fn is_in_new_dir(&mut self, path: &RelPath) -> Result<bool, FolderError> {
+        for dir in std::iter::successors(path.parent(), RelPath::parent) {
+            if self.index.entry(&dir)?.is_some_and(|entry| entry.is_present()) {
+                break;
+            }
+            let is_dir = self.vfs.stat(&dir).is_ok_and(|stat| stat.kind == Kind::Dir && !stat.foreign);
+            if is_dir && !self.is_left_over(&dir)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Reads a file whose times could hide an edit. Returns true if there was none.
@@ -174,13 +192,15 @@ impl<F: Vfs> Folder<F> {
         }
         let above: Vec<RelPath> = path.ancestors().collect();
         for dir in above {
-            match self.vfs.stat(&dir) {
+            let exists = match self.vfs.stat(&dir) {
                 Ok(stat) if stat.foreign => return Ok(Err(Why::OtherFileSystem)),
+                // A scan looks for deletions only below the directories of the index.
+                Ok(stat) if stat.kind == Kind::Dir && self.is_left_over(&dir)? => true,
                 Ok(stat) if stat.kind == Kind::Dir => continue,
                 Ok(_) => return Ok(Err(Why::ParentNotDirectory)),
-                Err(VfsError::NotFound) => {}
+                Err(VfsError::NotFound) => false,
                 Err(error) => return Ok(Err(why(error))),
-            }
+            };
             let known = self.index.entry(&dir)?;
             let is_withdrawn = self.withdrawn.remove(&dir);
             if known.as_ref().is_some_and(|entry| entry.is_present() || entry.pending) && !is_withdrawn {
@@ -188,7 +208,7 @@ impl<F: Vfs> Folder<F> {
                 self.dirty.insert(dir);
                 return Ok(Err(Why::Changing));
             }
-            if let Err(error) = self.vfs.make_dir(&dir) {
+            if !exists && let Err(error) = self.vfs.make_dir(&dir) {
                 return Ok(Err(why(error)));
             }
             let stat = self.vfs.stat(&dir).ok();

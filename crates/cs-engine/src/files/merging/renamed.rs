@@ -63,6 +63,14 @@ impl OwnRenames {
         self.by_new_name.get(&change.path).is_some_and(|(content, _)| *content == change.content)
     }
 
+    /// Returns the old name of a directory. The rename of a large one is known only after those of its files.
+    pub(crate) fn old_name_of_dir(&self, dir: &RelPath) -> Option<RelPath> {
+        self.by_old_name.values().find_map(|Renamed { from, to, .. }| {
+            let rest = to.as_bytes().strip_prefix(dir.as_bytes()).filter(|_| dir.holds(to))?;
+            RelPath::new(from.as_bytes().strip_suffix(rest)?).ok()
+        })
+    }
+
     /// Adds the marks of renames to the version for a local change of the versions `base`.
     pub(crate) fn mark(&mut self, tree: &Tree, mut version: FileVersion, base: &[OpId]) -> FileVersion {
         if let Some(rename) = self.by_old_name.remove(&version.path).filter(|it| it.versions == base) {

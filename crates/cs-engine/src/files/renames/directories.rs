@@ -88,6 +88,12 @@ impl View<'_> {
         std::iter::successors(Some(first), |name| self.next_name(cx, name)).take(RENAMES_MAX).collect()
     }
 
+    /// Whether another device has given a name to the directory that the folder holds at `old`.
+    pub(crate) fn has_got_name(&self, cx: &Context, old: &RelPath, name: &RelPath) -> bool {
+        self.held_since(cx, old)
+            .is_some_and(|since| self.names(cx, old, since).iter().any(|it| it.path == *name))
+    }
+
     /// Whether this device has the version by which a directory has got a name.
     pub(crate) fn has_arrived(&self, cx: &Context, dirs: &RenamedDirs, name: &NewName) -> bool {
         self.has_version(cx, &name.path, name.since) || self.old_name(cx, dirs, name).is_some()

@@ -145,6 +145,15 @@ pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
     }
 }
 
+/// Returns the directories that a part had before it was given its present one.
+pub(super) fn given_up(cx: &Context, part: &Space, outer: &Space) -> impl Iterator<Item = RelPath> {
+    let present = part.guest_share.place().filter(|_| part.guest_share.renamed_to.is_none());
+    records::names_of(&outer.replica, &part.id).filter_map(move |name| {
+        let last = outer.file_view().last_name(cx, &name.path, name.since).unwrap_or(name);
+        (last.path != present?.path).then_some(last.path)
+    })
+}
+
 /// Writes the deletion that no scan has seen, if one of these directories had guests.
 pub(crate) fn note_replaced(cx: &mut Context, outer: &mut Space, dirs: &[RelPath]) {
     for NewName { path, .. } in

@@ -99,6 +99,9 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         files.withhold(cx, &path);
         filter.withheld.insert(path);
     }
+    if let Event::Changed { changes, .. } = event {
+        changes.iter_mut().for_each(|change| _ = mirror::succeed_other_hosts(cx, spaces, id, change));
+    }
 }
 
 /// Has the other folders with the same files read those that one has found damaged. They would otherwise take

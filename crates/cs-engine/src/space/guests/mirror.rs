@@ -10,6 +10,7 @@ use crate::files::paths::LeftOut;
 use crate::files::tree::Head;
 use crate::files::versions::lineage;
 use crate::space::Space;
+use crate::space::guests::directory;
 use crate::space::spaces::Spaces;
 
 /// Deletes a file that the outer space has deleted while the folder of the part ignored it. That folder reports
@@ -54,8 +55,34 @@ pub(super) fn base_by_outer(
     is_alike(&outer.winner()?.content, &change.content).then(|| held.to_vec())
 }
 
-/// Replaces the versions that another host has passed on, and that have lost in the outer space since. Their
-/// content is only among the old versions of that space, where the part cannot get it.
+/// Bases a change on the versions by which other hosts have passed on earlier states of its file. A host that stood
+/// by may never have read those.
+pub(super) fn succeed_other_hosts(
+    cx: &Context,
+    spaces: &mut Spaces,
+    id: SpaceId,
+    change: &mut LocalChange,
+) -> Option<()> {
+    let part = spaces.get(&id).filter(|part| !part.guest_share.stands_by())?;
+    let passed = part.tree.node(&change.path)?.winner()?;
+    let is_unread = part.guest_share.hosts.contains(&passed.author)
+        && !change.base.contains(&passed.id)
+        && matches!((&passed.content, &change.content), (Content::File { .. }, Content::File { .. }))
+        && !passed.content.same_data(&change.content);
+    let place = part.guest_share.place().filter(|_| is_unread)?;
+    let outer = spaces.get(&place.outer)?;
+    let there = place.outside(&change.path)?;
+    outer.tree.node(&there).filter(|it| it.is_settled() && !it.in_conflict())?;
+    let states = Vec::from_iter(lineage(cx, &outer.replica, &outer.tree, &there));
+    let earlier = states.rsplit(|it| is_alike(&it.content, &change.content)).next()?;
+    earlier.iter().find(|it| is_alike(&it.content, &passed.content))?;
+    change.base.push(passed.id);
+    spaces.get_mut(&id)?.tree.set_on_disk(&change.path, change.base.clone());
+    Some(())
+}
+
+/// Replaces the versions that a host has passed on, and that have lost in the outer space since, or
+/// were in another directory. The part cannot get their content from that space.
 pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Space) {
     let dir = part.guest_share.place().and_then(|place| place.dir());
     let replacement = |path: &RelPath| {
@@ -64,9 +91,15 @@ pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Sp
             node.winner().filter(|it| it.author == cx.me || part.guest_share.hosts.contains(&it.author))?;
         let there = RelPath::under(dir, path.as_bytes()).ok()?;
         let here = part.file_view().content_on_disk(cx, path).unwrap_or(Content::Deleted);
-        let has_lost = is_alike(&outer.tree.node(&there)?.winner()?.content, &here)
-            && lineage(cx, &outer.replica, &outer.tree, &there)
-                .any(|it| is_alike(&it.content, &passed.content));
+        let has_had = |there: &RelPath| {
+            lineage(cx, &outer.replica, &outer.tree, there).any(|it| is_alike(&it.content, &passed.content))
+        };
+        let was_outside = has_had(&there)
+            || directory::given_up(cx, part, outer)
+                .flat_map(|dir| RelPath::under(Some(&dir), path.as_bytes()))
+                .any(|it| has_had(&it));
+        let newest = outer.tree.node(&there).and_then(|it| it.winner());
+        let has_lost = was_outside && is_alike(newest.map_or(&Content::Deleted, |it| &it.content), &here);
         let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
         has_lost.then(|| (FileVersion::new(path.clone(), here), Vec::from_iter(replaced)))
     };

@@ -17,6 +17,7 @@
 //! | `records` | the statements by which a space names its parts |
 //! | `hosting` | admits and revokes hosts, opens their folders, and chooses the active one |
 //! | `directory` | follows the directory of a part through renames and deletions |
+//! | `namesakes` | tells it from a local directory that has its new name |
 //! | `filter` | holds back what the outer space does not have |
 //! | `apart` | keeps that private when the part leaves the outer space |
 //! | `mirror` | mends the differences between the two spaces that no file shows |
@@ -30,6 +31,7 @@ pub(crate) mod directory;
 pub(crate) mod filter;
 pub(crate) mod hosting;
 mod mirror;
+pub(crate) mod namesakes;
 pub(crate) mod purges;
 pub(crate) mod records;
 pub(crate) mod share;

@@ -29,7 +29,23 @@ pub(super) fn naming(outer: &Replica, part: &SpaceId, named: &NewName) -> Option
 /// Returns the parts that managers have named, each with its last path. Of concurrent statements, the one with the
 /// later date counts.
 pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, NewName> {
-    let Some(key) = key(outer) else { return BTreeMap::new() };
+    let graph = &outer.members.graph;
+    let mut last: BTreeMap<SpaceId, BTreeMap<(u64, OpId), NewName>> = BTreeMap::new();
+    for (statement, (part, name)) in namings(outer) {
+        let concurrent = last.entry(part).or_default();
+        concurrent.retain(|(_, id), _| !graph.knows(&statement.id(), id));
+        concurrent.insert((statement.unix_ms, statement.id()), name);
+    }
+    last.into_iter().filter_map(|(part, mut names)| Some((part, names.pop_last()?.1))).collect()
+}
+
+/// Returns all paths that managers have ever named for a part.
+pub(super) fn names_of(outer: &Replica, part: &SpaceId) -> impl Iterator<Item = NewName> {
+    namings(outer).into_iter().filter(move |(_, (it, _))| it == part).map(|(_, (_, name))| name)
+}
+
+fn namings(outer: &Replica) -> Vec<(&Signed<Statement>, (SpaceId, NewName))> {
+    let Some(key) = key(outer) else { return Vec::new() };
     let mut times: BTreeMap<Vec<u8>, Vec<u64>> = BTreeMap::new();
     let mut open = |body: &[u8]| {
         let plain = epoch::open_operation(&key, &[], body.get(TAG..)?).ok()?;
@@ -41,15 +57,7 @@ pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, NewName> {
         let since = times.get_mut(&plain[..]).and_then(Vec::pop).unwrap_or(0);
         Some((SpaceId::from_bytes(*part), NewName { path: RelPath::new(rest).ok()?, since }))
     };
-    let graph = &outer.members.graph;
-    let mut last: BTreeMap<SpaceId, BTreeMap<(u64, OpId), NewName>> = BTreeMap::new();
-    for (statement, body) in statements(graph) {
-        let Some((part, name)) = open(body) else { continue };
-        let concurrent = last.entry(part).or_default();
-        concurrent.retain(|(_, id), _| !graph.knows(&statement.id(), id));
-        concurrent.insert((statement.unix_ms, statement.id()), name);
-    }
-    last.into_iter().filter_map(|(part, mut names)| Some((part, names.pop_last()?.1))).collect()
+    statements(&outer.members.graph).filter_map(|(statement, body)| Some((statement, open(body)?))).collect()
 }
 
 /// Whether a space is a part of the space with this graph. That needs no key.
