@@ -10,8 +10,10 @@ impl World {
     /// Makes the choices that are open on one member of each space. Returns whether there were any.
     pub(crate) fn follow_advice(&mut self) -> bool {
         let mut has_chosen = false;
-        for (node, space) in self.members().into_values().filter_map(|members| members.into_iter().next()) {
-            has_chosen |= self.delete_missing(node, &space) | self.make_way_for_documents(node, &space);
+        for members in self.members().into_values() {
+            has_chosen |= members.iter().any(|(node, space)| self.delete_missing(*node, space));
+            has_chosen |=
+                members.first().is_some_and(|(node, space)| self.make_way_for_documents(*node, space));
         }
         has_chosen
     }

@@ -1,5 +1,7 @@
 //! Decides whether a local change is an edit, or a version that the space knows.
 
+use std::collections::BTreeSet;
+
 use cs_folder::{Access, Content, FileVersion, LocalChange, RelPath};
 use cs_identity::{OpId, Rights, Signed};
 use cs_store::Operation;
@@ -35,6 +37,22 @@ impl View<'_> {
         // Only a folder that was just opened can have forgotten a version.
         let placed = files.is_scanning().then(|| self.placed_before_a_crash(cx, change, &base)).flatten();
         placed.map(|version| vec![version])
+    }
+
+    /// Returns the directories among some changes that are new, although their names have had directories before.
+    /// All directories look alike, so only a known file shows that one was placed before a crash.
+    pub(crate) fn new_dirs(&self, cx: &Context, files: &Files, changes: &[LocalChange]) -> BTreeSet<RelPath> {
+        let is_former = |it: &&LocalChange| {
+            it.content == Content::Dir && self.tree.node(&it.path).is_some_and(|node| !node.is_dir())
+        };
+        let mut dirs = BTreeSet::from_iter(changes.iter().filter(is_former).map(|it| it.path.clone()));
+        for change in changes.iter().filter(|it| matches!(it.content, Content::File { .. })) {
+            let is_inside = !dirs.is_empty() && change.path.ancestors().any(|dir| dirs.contains(&dir));
+            if is_inside && self.known_as(cx, files, change).is_some() {
+                change.path.ancestors().for_each(|dir| _ = dirs.remove(&dir));
+            }
+        }
+        dirs
     }
 
     /// Returns the version for an edit that was made on `base`, and the versions that it

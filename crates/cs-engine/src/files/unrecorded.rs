@@ -73,6 +73,9 @@ impl View<'_> {
 
     /// Whether a version of a path names a lost statement. It cannot count until a peer returns that.
     fn is_unjudged(&self, cx: &Context, path: &RelPath) -> bool {
+        if self.replica.eras.awaited(&self.replica.members.graph).is_some() && self.holds_dropped(path) {
+            return true;
+        }
         let document = document_id(KIND_FILE, &self.replica.prefix_of(path));
         let is_lost = |statement| self.replica.members.graph.get(statement).is_none();
         let stored = cx.store.document(&self.replica.id, &document);

@@ -124,7 +124,7 @@ impl Space {
     }
 
     fn folder_opened(&mut self, cx: &mut Context) {
-        if self.holes.were_found {
+        if self.holes.were_found || self.replica.eras.awaited(&self.replica.members.graph).is_some() {
             self.files.hold_unjudged(cx, View::new(&self.tree, &self.replica));
         }
         self.files.uploads.refuse_unread(&mut self.links);

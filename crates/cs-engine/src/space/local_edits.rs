@@ -50,6 +50,7 @@ impl Space {
         self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
         let guest_dirs = GuestDirs::of(cx, self);
+        let new_dirs = self.file_view().new_dirs(cx, &self.files, &changes);
         for mut change in changes {
             if !guest_dirs.admit(cx, self, &change) {
                 continue;
@@ -65,6 +66,7 @@ impl Space {
             let is_edit = self.merging.renamed.has_arrived(&change)
                 && (self.merging.following.may_leave(&change.path)
                     || self.tree.conflicts().contains(&change.path));
+            let is_edit = is_edit || new_dirs.contains(&change.path);
             let known = self.file_view().known_as(cx, &self.files, &change).filter(|_| !is_edit);
             if known.is_none() && is_stranded {
                 merging::View { replica: &self.replica, tree: &self.tree }.part_from_renamed(cx, &mut change);
