@@ -16,6 +16,7 @@ use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::{Draft, Edit};
 use crate::replica::keys::document_id;
 use crate::replica::replication::live::News;
+use crate::space::guests::namesakes::GuestDirs;
 use crate::space::{Space, programs};
 
 impl Space {
@@ -147,11 +148,15 @@ impl Space {
         let paths: BTreeSet<RelPath> = drafts.iter().map(|(_, draft)| draft.path().clone()).collect();
         paths.iter().for_each(|path| self.without_drafts(cx, path));
         let texts = self.find_texts(cx, &drafts);
+        let namesakes = GuestDirs::of(self).among_drafts(cx, self, drafts.iter().map(|(_, draft)| draft));
         let mut drafts = drafts.into_iter();
         let (last_change, arrivals) = (cx.changes.last(), std::mem::take(&mut self.arrivals));
         while let Some((id, draft)) = drafts.next() {
-            let signed =
-                if texts.contains(draft.path()) { Ok(Vec::new()) } else { self.sign_draft(cx, &draft) };
+            let signed = if texts.contains(draft.path()) {
+                Ok(Vec::new())
+            } else {
+                self.sign_draft(cx, &draft, &namesakes)
+            };
             let signed = match signed {
                 Err(Fault::NoKey | Fault::Disk) => {
                     // Both faults are temporary. This draft and those after it wait.
@@ -203,7 +208,12 @@ impl Space {
     }
 
     /// Returns the operations that a draft became. Empty for the value of a document, whose ID nothing uses.
-    fn sign_draft(&mut self, cx: &mut Context, draft: &Draft) -> Result<Vec<OpId>, Fault> {
+    fn sign_draft(
+        &mut self,
+        cx: &mut Context,
+        draft: &Draft,
+        namesakes: &BTreeSet<RelPath>,
+    ) -> Result<Vec<OpId>, Fault> {
         match &draft.edit {
             Edit::File(file) => {
                 let deps: Vec<OpId> = self
@@ -216,7 +226,9 @@ impl Space {
                 if self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
                     return Ok(deps);
                 }
-                if let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps) {
+                if !namesakes.contains(&file.path)
+                    && let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps)
+                {
                     return Ok(vec![version]);
                 }
                 let clock = self.signer.clock_of_draft(cx, &self.replica, &file.path, &deps, draft.clock)?;

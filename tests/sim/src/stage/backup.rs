@@ -231,7 +231,10 @@ impl Stage {
     /// Whether users have overwritten a file in each folder that had it, and there is no backup.
     fn has_no_copy(&self, mark: &Mark, space: usize) -> bool {
         let is_kept = |save: &Save| {
-            save.taken_from.iter().any(|&(node, of)| of == space && self.is_member(node, space))
+            // A device that frees a file keeps no old version of it.
+            let mut keeping =
+                save.taken_from.iter().filter(|(node, _)| !self.world.ledger.freeing.contains(node));
+            keeping.any(|&(node, of)| of == space && self.is_member(node, space))
         };
         self.paper_keys.is_empty()
             && matches!(mark, Mark::File(_))

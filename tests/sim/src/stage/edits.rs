@@ -68,7 +68,10 @@ impl Stage {
     }
 
     pub(super) fn edit(&mut self, folder: FolderId, name: &str, change: Change) -> bool {
-        self.as_user(folder, &[name], |vfs, stamp| change_file(vfs, name, change, stamp) == Some(true))
+        // After a power cut, the draft of the last save may be a synced file.
+        let draft = format!("{name}.tmp");
+        let paths = if matches!(change, Change::SaveByRename { .. }) { &[name, &draft][..] } else { &[name] };
+        self.as_user(folder, paths, |vfs, stamp| change_file(vfs, name, change, stamp) == Some(true))
     }
 
     /// Appends to a file so often that its versions are paced.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cs_folder::Vfs;
 use cs_proto::api::Request;
 use cs_store::Disk;
 
@@ -9,7 +10,7 @@ use super::{Stage, dir};
 use crate::generator::{GUEST_SPACE, PRIVATE_NAMES, guest_dir_of};
 use crate::model::{FolderId, marks};
 use crate::scene::path;
-use crate::{Action, Violation};
+use crate::{Action, Violation, World};
 
 impl Stage {
     /// Carries out an action that is always possible.
@@ -39,7 +40,14 @@ impl Stage {
                 world.start_after(node % nodes, Duration::from_millis(down_ms));
             }
             Action::CutPower { node, down_ms } => {
+                let is_missing = |world: &World, name: &str| {
+                    world.directory(node % nodes, &dir(0)).is_some_and(|vfs| vfs.stat(&path(name)).is_err())
+                };
+                let mut renamed = self.model.vacated.clone();
+                renamed.retain(|(at, name)| *at == node % nodes && is_missing(world, name));
                 world.cut_power(node % nodes);
+                // The cut may have undone a rename of the directory of guests.
+                self.model.vacated.retain(|it| !renamed.contains(it) || is_missing(world, &it.1));
                 world.start_after(node % nodes, Duration::from_millis(down_ms));
                 self.accept_disk(node % nodes);
             }

@@ -3,6 +3,8 @@
 //! A part follows each rename. If the directory is deleted, the part goes on only when that very directory is
 //! restored, or when a manager chooses another one. It also stops if the directory is merged with another.
 
+use std::collections::BTreeSet;
+
 use cs_folder::{Content, Event, FileVersion, RelPath};
 use cs_identity::SpaceId;
 
@@ -145,13 +147,14 @@ pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
     }
 }
 
-/// Returns the directories that a part had before it was given its present one.
-pub(super) fn given_up(cx: &Context, part: &Space, outer: &Space) -> impl Iterator<Item = RelPath> {
-    let present = part.guest_share.place().filter(|_| part.guest_share.renamed_to.is_none());
-    records::names_of(&outer.replica, &part.id).filter_map(move |name| {
-        let last = outer.file_view().last_name(cx, &name.path, name.since).unwrap_or(name);
-        (last.path != present?.path).then_some(last.path)
-    })
+/// Returns the other names that the directories of a part have had.
+pub(super) fn former_names(cx: &Context, part: &Space, outer: &Space) -> BTreeSet<RelPath> {
+    let Some(place) = part.guest_share.place().filter(|_| part.guest_share.renamed_to.is_none()) else {
+        return BTreeSet::new();
+    };
+    let named = records::names_of(&outer.replica, &part.id);
+    let names = named.flat_map(|name| outer.file_view().names(cx, &name.path, name.since));
+    names.map(|name| name.path).filter(|path| *path != place.path).collect()
 }
 
 /// Writes the deletion that no scan has seen, if one of these directories had guests.

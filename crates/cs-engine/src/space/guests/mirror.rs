@@ -75,7 +75,9 @@ pub(super) fn succeed_other_hosts(
     outer.tree.node(&there).filter(|it| it.is_settled() && !it.in_conflict())?;
     let states = Vec::from_iter(lineage(cx, &outer.replica, &outer.tree, &there));
     let earlier = states.rsplit(|it| is_alike(&it.content, &change.content)).next()?;
-    earlier.iter().find(|it| is_alike(&it.content, &passed.content))?;
+    earlier
+        .iter()
+        .find(|it| is_alike(&it.content, &passed.content) && !has_twin(cx, part, &change.path, passed))?;
     change.base.push(passed.id);
     spaces.get_mut(&id)?.tree.set_on_disk(&change.path, change.base.clone());
     Some(())
@@ -94,10 +96,13 @@ pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Sp
         let has_had = |there: &RelPath| {
             lineage(cx, &outer.replica, &outer.tree, there).any(|it| is_alike(&it.content, &passed.content))
         };
-        let was_outside = has_had(&there)
-            || directory::given_up(cx, part, outer)
-                .flat_map(|dir| RelPath::under(Some(&dir), path.as_bytes()))
-                .any(|it| has_had(&it));
+        // A file in a deleted directory may still follow its rename.
+        let has_stayed_behind = |dir: &RelPath| {
+            RelPath::under(Some(dir), path.as_bytes())
+                .is_ok_and(|old| (outer.tree.has(dir) || !outer.tree.has(&old)) && has_had(&old))
+        };
+        let was_outside =
+            has_had(&there) || directory::former_names(cx, part, outer).iter().any(has_stayed_behind);
         let newest = outer.tree.node(&there).and_then(|it| it.winner());
         let has_lost = was_outside && is_alike(newest.map_or(&Content::Deleted, |it| &it.content), &here);
         let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
@@ -124,13 +129,10 @@ pub(super) fn supersede_outdated(cx: &mut Context, part: &Space, outer: &mut Spa
         // A host's version in between may only have shown the other side of a conflict.
         let of_guests = lineage(cx, &part.replica, &part.tree, &path).take_while(|it| !is_host(it));
         let of_guests = Vec::from_iter(of_guests);
-        // After an edit that keeps the size and the time, these no longer tell whose bytes a version has.
-        let has_twin = |head: &Head| {
-            let mut all = lineage(cx, &outer.replica, &outer.tree, there);
-            all.any(|it| is_alike(&it.content, &head.content) && !it.content.same_bytes(&head.content))
+        let is_passed_on = |head: &Head| {
+            of_guests.iter().any(|it| is_alike(&it.content, &head.content))
+                && !has_twin(cx, outer, there, head)
         };
-        let is_passed_on =
-            |head: &Head| of_guests.iter().any(|it| is_alike(&it.content, &head.content)) && !has_twin(head);
         let version = FileVersion::new(there.clone(), newest.content.clone()).into_choice().as_merge();
         heads.iter().all(is_passed_on).then(|| (version, Vec::from_iter(heads.iter().map(|head| head.id))))
     };
@@ -165,6 +167,12 @@ pub(super) fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
         count.add(&node);
     }
     count
+}
+
+/// Whether an edit of a file has kept its size and time. These then no longer tell whose bytes a version has.
+fn has_twin(cx: &Context, space: &Space, path: &RelPath, head: &Head) -> bool {
+    let mut all = lineage(cx, &space.replica, &space.tree, path);
+    all.any(|it| is_alike(&it.content, &head.content) && !it.content.same_bytes(&head.content))
 }
 
 /// Compares contents of two spaces, whose chunks have different names.

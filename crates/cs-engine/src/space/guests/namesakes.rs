@@ -1,76 +1,89 @@
-//! Tells a directory of this device from another device's of the same name, where guests are concerned.
+//! Tells a directory of this device from another device's of the same name, in a space with guests.
 //!
-//! A scan takes a directory for the version that its name has, also if that was never placed here. If one of the
-//! two is the renamed directory of guests, they would get the files of the other. So the local one gets a
-//! concurrent version, by which all hosts see the merge.
+//! A scan takes a directory for the version that its name has, also if that was never placed here. Either may be
+//! the renamed directory of guests, even if the rename has not arrived. They would then get the files of the other
+//! one. So the local directory gets a concurrent version, by which all hosts see the merge.
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Content, FileVersion, LocalChange, RelPath};
+use cs_folder::{Content, Departure, FileVersion, LocalChange, RelPath};
 
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
+use crate::replica::drafts::{Draft, Edit};
 use crate::space::Space;
 use crate::space::guests::records;
 
-/// The names of the directories with guests in a space.
-#[derive(Default)]
-pub(crate) struct GuestDirs {
-    names: BTreeSet<RelPath>,
-    /// Those that a rename has given.
-    new_names: BTreeSet<RelPath>,
-}
+/// The directories with guests in a space.
+pub(crate) struct GuestDirs(Vec<RelPath>);
 
 impl GuestDirs {
-    pub(crate) fn of(cx: &Context, space: &Space) -> Self {
-        let mut dirs = Self::default();
-        for part in records::parts_in(&space.replica).into_values() {
-            for name in space.file_view().names(cx, &part.path, part.since) {
-                dirs.new_names.extend((name.since > 0).then(|| name.path.clone()));
-                dirs.names.insert(name.path);
-            }
-        }
-        dirs
+    pub(crate) fn of(space: &Space) -> Self {
+        Self(records::parts_in(&space.replica).into_values().map(|part| part.path).collect())
     }
 
-    /// Writes the version of a local directory, if a change shows that it is another one. Returns whether the change
+    /// Writes the versions of the local directories that a change shows to be other ones. Returns whether the change
     /// may be taken.
     pub(crate) fn admit(&self, cx: &mut Context, space: &mut Space, change: &LocalChange) -> bool {
         let LocalChange { path, content, .. } = change;
-        if self.names.is_empty() || *content == Content::Deleted {
+        if self.0.is_empty() || *content == Content::Deleted {
             return true;
         }
-        if *content == Content::Dir && is_unplaced(cx, space, path) {
-            match space.merging.renamed.old_name_of_dir(path) {
-                Some(old) if space.file_view().has_got_name(cx, &old, path) => return true,
-                Some(old) if self.names.contains(&old) || self.new_names.contains(path) => {
-                    write_namesake(cx, space, path);
-                }
+        if *content == Content::Dir && self.is_in_doubt(cx, space, path) {
+            let Some(old) = space.merging.renamed.old_name_of_dir(path) else {
                 // The folder may have made it just before a crash. Only its entries tell.
-                None if self.new_names.contains(path) => {
-                    space.files.send(cx, Instruction::withdraw(path.clone()));
-                    return false;
-                }
-                _ => {}
+                space.files.send(cx, Instruction::withdraw(path.clone()));
+                return false;
+            };
+            if !space.file_view().has_got_name(cx, &old, path) {
+                write_namesake(cx, space, path);
             }
+            return true;
         }
-        let above = path.ancestors().find(|dir| self.new_names.contains(dir) && is_unplaced(cx, space, dir));
-        if let Some(dir) = above
-            && space.file_view().known_as(cx, &space.files, change).is_none()
-        {
-            write_namesake(cx, space, &dir);
+        let above = Vec::from_iter(path.ancestors().filter(|dir| self.is_in_doubt(cx, space, dir)));
+        if !above.is_empty() && space.file_view().known_as(cx, &space.files, change).is_none() {
+            above.iter().for_each(|dir| write_namesake(cx, space, dir));
         }
         true
     }
-}
 
-/// Whether other devices have a directory at a path, and the folder has never had theirs.
-fn is_unplaced(cx: &Context, space: &Space, dir: &RelPath) -> bool {
-    space.tree.node(dir).is_some_and(|node| {
-        node.is_dir()
-            && !node.heads().iter().any(|head| head.author == cx.me && head.content == Content::Dir)
+    /// Returns the directories whose drafts must be signed, even if another device's version has arrived since.
+    pub(crate) fn among_drafts<'a>(
+        &self,
+        cx: &Context,
+        space: &Space,
+        drafts: impl Iterator<Item = &'a Draft>,
+    ) -> BTreeSet<RelPath> {
+        let (mut own, mut renamed_alike) = (BTreeSet::new(), BTreeSet::new());
+        for draft in drafts.filter(|_| !self.0.is_empty()) {
+            let Edit::File(file) = &draft.edit else { continue };
+            let known = space.replica.version_with(cx, &file.path, &file.content, &[]);
+            if let Some((Departure::Dir { .. }, to)) = file.departure() {
+                let theirs = known.and_then(|id| space.replica.stored_version(cx, &id)?.departure());
+                let is_alike = theirs.is_some_and(|(_, name)| name == to);
+                if is_alike { &mut renamed_alike } else { &mut own }.insert(to);
+            } else if known.is_none() && file.content != Content::Deleted {
+                own.extend(file.path.ancestors());
+            }
+        }
+        own.retain(|dir| !renamed_alike.contains(dir) && !self.is_inside(dir));
+        own
+    }
+
+    fn is_inside(&self, path: &RelPath) -> bool {
+        self.0.iter().any(|shared| shared != path && shared.holds(path))
+    }
+
+    /// Whether other devices have a directory that may be that of guests, and the folder has never had it.
+    fn is_in_doubt(&self, cx: &Context, space: &Space, dir: &RelPath) -> bool {
+        let Some(node) = space.tree.node(dir).filter(|node| node.is_dir() && !node.is_settled()) else {
+            return false;
+        };
+        !node.heads().iter().any(|head| head.author == cx.me && head.content == Content::Dir)
             && space.file_view().content_held(cx, node) != Some(Content::Dir)
-    })
+            && !self.is_inside(dir)
+            && !space.files.groups.is_inner(dir)
+    }
 }
 
 fn write_namesake(cx: &mut Context, space: &mut Space, dir: &RelPath) {
