@@ -214,6 +214,7 @@ impl<F: Vfs> Folder<F> {
         self.unsynced = true;
         self.vfs.must_last(path);
         self.renames.note(path, &entry, None, scan.unix_ms);
+        self.keeping().take_from_inner(&mut scan.inner, path, &entry)?;
         self.keeping().forget_source(&entry)?;
         if entry.versions.is_empty() {
             self.index.remove_entry(path)?;

@@ -3,6 +3,7 @@
 
 pub(crate) mod bases;
 pub(crate) mod dormancy;
+pub(crate) mod inner;
 mod large;
 pub(crate) mod list;
 pub(crate) mod packs;

@@ -312,3 +312,29 @@ fn an_old_version_whose_file_is_gone_is_not_listed_after_a_restart() {
 fn a_month_later(unix_ms: u64) -> u64 {
     unix_ms + Duration::from_secs(31 * 24 * 3600).as_millis() as u64
 }
+
+#[test]
+fn a_file_that_an_inner_folder_replaces_or_removes_stays_in_the_outer_one_too() {
+    let mut outer = Peer::new(0);
+    outer.folder().expect("no fuse").keep_bases().expect("memory");
+    let (small, large, edited) = (noise(1, 1000), noise(2, 6 << 20), noise(3, 1000));
+    for (name, bytes) in [("g/small", &small), ("g/large", &large), ("g/edited", &edited)] {
+        outer.vfs.put(&path(name), bytes);
+    }
+    let mut inner = Peer::on(1, outer.vfs.below(&path("g")));
+    inner.scan().expect("no fuse");
+    outer.scan().expect("no fuse");
+
+    replace(&mut inner, "small", b"from a guest", 1);
+    assert_eq!(apply(&mut inner, "large", &Content::Deleted, 2), Applied::Done);
+    outer.vfs.put(&path("g/edited"), b"by the user");
+    assert_eq!(outer.scan().expect("no fuse"), 3);
+    inner.folder().expect("no fuse").purge(&path("large")).expect("memory");
+    outer.restart();
+
+    let kept = outer.folder().expect("no fuse").kept().expect("memory");
+    assert_eq!(Vec::from_iter(kept.into_iter().map(|it| it.path)), [path("g/small"), path("g/large")]);
+    for (id, bytes) in [small, large].iter().flat_map(|bytes| file(bytes).1) {
+        assert_eq!(outer.folder().expect("no fuse").read_chunk(&id).expect("memory"), Some(bytes));
+    }
+}

@@ -298,7 +298,7 @@ fn a_directory_that_cannot_be_written_is_a_problem_of_its_path_and_tried_again()
     let (mut a, mut b) = (Peer::new(0), Peer::new(1));
     a.vfs.put(&path("d/x"), b"data");
     a.vfs.put(&path("y"), b"data");
-    b.vfs.make_dir(&path("d")).expect("memory");
+    assert_eq!(apply(&mut b, "d", &Content::Dir, 1), Applied::Done);
     b.vfs.inject(Fault::Unwritable(path("d")));
     sync(&mut a, &mut b);
     assert_eq!(b.problems(), [(path("d/x"), Why::Disk(VfsError::Denied))]);
@@ -310,10 +310,21 @@ fn a_directory_that_cannot_be_written_is_a_problem_of_its_path_and_tried_again()
 }
 
 #[test]
+fn nothing_is_written_at_or_below_a_directory_that_no_scan_has_seen() {
+    let mut a = Peer::new(0);
+    let (content, _) = file(b"data");
+    a.vfs.make_dir(&path("d")).expect("memory");
+    assert_eq!(apply(&mut a, "d", &Content::Dir, 1), Applied::Edited);
+    assert_eq!(apply(&mut a, "d/e/x", &content, 2), Applied::Edited);
+    assert_eq!(a.scan().expect("no fuse"), 1);
+    assert!(matches!(apply(&mut a, "d/e/x", &content, 2), Applied::Needs(_)));
+}
+
+#[test]
 fn a_version_that_is_applied_again_after_a_refusal_needs_another_flush() {
     let mut a = Peer::new(0);
     let (content, chunks) = file(b"data");
-    a.vfs.make_dir(&path("d")).expect("memory");
+    assert_eq!(apply(&mut a, "d", &Content::Dir, 2), Applied::Done);
     a.vfs.inject(Fault::Unwritable(path("d")));
     assert!(matches!(apply(&mut a, "d/x", &content, 1), Applied::Needs(_)));
     give(&mut a, &chunks);

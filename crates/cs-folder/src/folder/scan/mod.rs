@@ -15,6 +15,7 @@ use crate::folder::renames::{has_other_entries, stat_to_store};
 use crate::folder::spelling::{Listing, narrow, respell};
 use crate::index::FullList;
 use crate::index::record::{Entry, Place};
+use crate::kept::inner::InnerKept;
 use crate::values::{
     Content, FolderError, IGNORE_FILE, Kind, LocalChange, RelPath, Stat, VfsError, Why, is_reserved,
     shows_document,
@@ -84,6 +85,7 @@ pub struct Scan<F: Vfs> {
     /// The large files, by size. They are read when nothing else is left, the smallest first.
     large: BTreeMap<(u64, RelPath), Option<Reading<F::File>>>,
     pub(crate) missing: Missing,
+    pub(crate) inner: InnerKept,
     problems: BTreeMap<RelPath, Why>,
     /// The paths that were known to differ from the index when the scan began.
     pub(crate) dirty: BTreeSet<RelPath>,
@@ -195,6 +197,7 @@ impl<F: Vfs> Folder<F> {
             reading: None,
             large: BTreeMap::new(),
             missing: Missing::default(),
+            inner: InnerKept::default(),
             problems: BTreeMap::new(),
             dirty,
             summary: Summary::default(),
@@ -273,6 +276,7 @@ impl<F: Vfs> Folder<F> {
                 && !self.report_missing(scan, sink)?
                 && !self.read_large(scan, bytes_end, sink)?
             {
+                self.keeping().finish_inner(&mut scan.inner)?;
                 self.review_ignored(&scan.scope)?;
                 if scan.scope == Scope::All {
                     self.looked_through()?;
@@ -282,6 +286,7 @@ impl<F: Vfs> Folder<F> {
                 return Ok(Step::Done(scan.summary));
             }
         }
+        self.keeping().finish_inner(&mut scan.inner)?;
         Ok(Step::More(scan.summary))
     }
 
@@ -580,6 +585,7 @@ impl<F: Vfs> Folder<F> {
             // Only its time or its read permissions have changed.
             entry = Entry { stat: Some(stat), content, racy, pending: true, is_chosen, ..entry };
         } else {
+            self.keeping().take_from_inner(&mut scan.inner, path, &entry)?;
             self.keeping().forget_source(&entry)?;
             self.renames.note(path, &entry, Some(&stat), scan.unix_ms);
             self.look_at_other_names(scan, path, &stat);

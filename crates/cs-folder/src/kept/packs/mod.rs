@@ -74,7 +74,7 @@ pub(crate) struct Packing<'a, F> {
 }
 
 /// The next pack, while it is in memory.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Batch {
     contents: Contents,
     has: BTreeSet<ChunkId>,
