@@ -124,9 +124,9 @@ impl Stage {
         let damaged = vfs.get(&path(name));
         // On a host, the space of guests has the same file.
         let of_guests = guest_dir_of(name).filter(|_| at % 4 == 3).zip(self.spaces.get(&GUEST_SPACE));
-        let (id, name) = of_guests.map_or((id, name), |(top, part)| (part.clone(), &name[top.len() + 1..]));
-        for version in self.world.log(node, &id, Some(name)) {
-            self.world.cat(node, &id, name, &version.id)?;
+        let (id, inside) = of_guests.map_or((id, name), |(top, part)| (part.clone(), &name[top.len() + 1..]));
+        for version in self.world.log(node, &id, Some(inside)) {
+            self.world.cat(node, &id, inside, &version.id)?;
         }
         // An old version with the same chunks may have served these reads.
         let is_noticed = self.world.spaces(node).iter().any(|it| it.id == id && it.files_wanted > 0);

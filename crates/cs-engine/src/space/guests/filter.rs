@@ -100,7 +100,7 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         filter.withheld.insert(path);
     }
     if let Event::Changed { changes, .. } = event {
-        changes.iter_mut().for_each(|change| _ = mirror::succeed_other_hosts(cx, spaces, id, change));
+        changes.iter_mut().for_each(|change| mirror::succeed_other_hosts(cx, spaces, id, change));
     }
 }
 

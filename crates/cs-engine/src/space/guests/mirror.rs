@@ -55,32 +55,43 @@ pub(super) fn base_by_outer(
     is_alike(&outer.winner()?.content, &change.content).then(|| held.to_vec())
 }
 
-/// Bases a change on the versions by which other hosts have passed on earlier states of its file. A host that stood
-/// by may never have read those.
-pub(super) fn succeed_other_hosts(
+/// Bases a changed file on the versions by which other hosts have passed on earlier states of its path. A host that
+/// stood by may never have read those.
+pub(super) fn succeed_other_hosts(cx: &Context, spaces: &mut Spaces, id: SpaceId, change: &mut LocalChange) {
+    let part = &spaces[&id];
+    if part.guest_share.stands_by() || !matches!(change.content, Content::File { .. }) {
+        return;
+    }
+    let heads = part.tree.node(&change.path).filter(|it| !it.shows(&change.content)).map(|it| it.heads());
+    let is_unread =
+        |head: &&Head| part.guest_share.hosts.contains(&head.author) && !change.base.contains(&head.id);
+    // If the deletion is a rename that the file must follow, it does so in the outer space.
+    let is_outdated = |head: &&Head| {
+        head.content == Content::Deleted || earlier_outside(cx, spaces, part, head, change).is_some()
+    };
+    let outdated =
+        Vec::from_iter(heads.into_iter().flatten().filter(is_unread).filter(is_outdated).map(|it| it.id));
+    if let Some(part) = spaces.get_mut(&id).filter(|_| !outdated.is_empty()) {
+        change.base.extend(outdated);
+        part.tree.set_on_disk(&change.path, change.base.clone());
+    }
+}
+
+/// Returns the version of the outer space that was passed on, if it is earlier than a change.
+fn earlier_outside(
     cx: &Context,
-    spaces: &mut Spaces,
-    id: SpaceId,
-    change: &mut LocalChange,
-) -> Option<()> {
-    let part = spaces.get(&id).filter(|part| !part.guest_share.stands_by())?;
-    let passed = part.tree.node(&change.path)?.winner()?;
-    let is_unread = part.guest_share.hosts.contains(&passed.author)
-        && !change.base.contains(&passed.id)
-        && matches!((&passed.content, &change.content), (Content::File { .. }, Content::File { .. }))
-        && !passed.content.same_data(&change.content);
-    let place = part.guest_share.place().filter(|_| is_unread)?;
+    spaces: &Spaces,
+    part: &Space,
+    passed: &Head,
+    change: &LocalChange,
+) -> Option<Head> {
+    let place = part.guest_share.place().filter(|_| !has_twin(cx, part, &change.path, passed))?;
     let outer = spaces.get(&place.outer)?;
     let there = place.outside(&change.path)?;
     outer.tree.node(&there).filter(|it| it.is_settled() && !it.in_conflict())?;
     let states = Vec::from_iter(lineage(cx, &outer.replica, &outer.tree, &there));
     let earlier = states.rsplit(|it| is_alike(&it.content, &change.content)).next()?;
-    earlier
-        .iter()
-        .find(|it| is_alike(&it.content, &passed.content) && !has_twin(cx, part, &change.path, passed))?;
-    change.base.push(passed.id);
-    spaces.get_mut(&id)?.tree.set_on_disk(&change.path, change.base.clone());
-    Some(())
+    earlier.iter().find(|it| is_alike(&it.content, &passed.content)).cloned()
 }
 
 /// Replaces the versions that a host has passed on, and that have lost in the outer space since, or
