@@ -11,10 +11,11 @@ use crate::files::tree::Head;
 use crate::files::versions::lineage;
 use crate::space::Space;
 use crate::space::guests::directory;
+use crate::space::guests::share::GuestShare;
 use crate::space::spaces::Spaces;
 
-/// Deletes a file that the outer space has deleted while the folder of the part ignored it. That folder reports
-/// only that it no longer holds the file, and would fetch it again.
+/// Deletes a file that the outer space has deleted while the folder of the part ignored it, or moved. That folder
+/// reports only that it no longer holds the file, and would fetch it again.
 pub(super) fn pass_on_deletion(
     cx: &mut Context,
     spaces: &mut Spaces,
@@ -22,7 +23,9 @@ pub(super) fn pass_on_deletion(
     event: &Event,
 ) -> Option<()> {
     let Event::Applied { path, versions } = event else { return None };
-    let part = spaces.get(&id).filter(|part| versions.is_empty() && !part.guest_share.stands_by())?;
+    // A host that stands by only until it has caught up would fetch the file then.
+    let may_write = |share: &GuestShare| share.stranger.is_none() && !share.is_in_doubt;
+    let part = spaces.get(&id).filter(|part| versions.is_empty() && may_write(&part.guest_share))?;
     let place = part.guest_share.place()?;
     let outer = spaces.get(&place.outer)?;
     let there = place.outside(path)?;
