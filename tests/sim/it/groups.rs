@@ -199,6 +199,21 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
 }
 
 #[test]
+fn commits_on_two_devices_are_one_conflict_also_after_their_folders_have_moved() {
+    let mut world = devices(43, &[Access::Write]);
+    for node in 0..2 {
+        world.ask(node, Request::Move { space: None, folder: "/d".into() }).unwrap().unwrap();
+    }
+    converge(&mut world);
+    apart(&mut world, |device| device.commit(2), |device| device.commit(3));
+    for (node, own) in [(0, 2), (1, 3)] {
+        let mut device = Device(&mut world, node);
+        assert_eq!(device.conflicts(), ["p/.git"]);
+        assert_eq!(device.reachable("p/.git/refs"), [1, own].into());
+    }
+}
+
+#[test]
 #[cfg(feature = "long-tests")]
 fn a_decision_removes_nothing_that_was_not_committed() {
     for (seed, decider, keep) in [(41, 0, "mine"), (42, 1, "theirs")] {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use cs_engine::Event;
 use cs_folder::{Vfs, count_old_files};
 use cs_proto::api::{
-    Access, Call, MassOverwrite, Obstacle, OverwritesQuery, PastQuery, PastSelection, Response,
+    Access, Call, MassOverwrite, Obstacle, OverwritesQuery, PastQuery, PastSelection, Request, Response,
 };
 use cs_proto::build;
 use cs_sim::scene::{file, join_all, path, put};
@@ -92,6 +92,16 @@ fn the_reported_time_undoes_two_overwrites_after_weeks_without_room() {
     undo(&mut world);
     assert_eq!(at_round(&world, 0), FILES);
     assert!(ask(&mut world, 1, false).iter().all(|mass| !mass.is_news));
+}
+
+#[test]
+#[cfg(feature = "long-tests")]
+fn the_versions_before_an_overwrite_stay_after_the_folder_has_moved() {
+    let mut world = pair(21, false);
+    write(&mut world, 1, FILES, Duration::ZERO);
+    world.ask(1, Request::Move { space: None, folder: "/d".into() }).unwrap().unwrap();
+    world.run_for(HOUR).unwrap();
+    assert_eq!((ask(&mut world, 1, false).len(), old_files(&world)), (1, FILES));
 }
 
 #[test]

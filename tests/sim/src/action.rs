@@ -181,6 +181,8 @@ pub enum Action {
     Move { node: usize, down_ms: u64 },
     /// The disk of the state directory is full, or has room again.
     FillDisk { node: usize, full: bool },
+    /// A user runs `cosync move` with the place that the folder has.
+    MoveFolder { node: usize, space: usize },
     /// The open folders fail, and the node opens them again.
     FailFolders { node: usize },
     /// The wall clock is wrong by this much.

@@ -178,6 +178,12 @@ impl Files {
         }
     }
 
+    /// Forgets the folder, and takes another one. What follows from the versions stays.
+    pub(crate) fn change_folder(&mut self, dir: Option<PathBuf>) {
+        let Self { groups, overwrites, .. } = std::mem::replace(self, Self::new(self.space, dir));
+        (self.groups, self.overwrites) = (groups, overwrites);
+    }
+
     /// Whether the folder takes commands.
     pub(crate) fn is_open(&self) -> bool {
         matches!(self.state, FolderState::Scanning | FolderState::Ready)

@@ -14,7 +14,6 @@ use crate::base::context::Context;
 use crate::base::event::Event;
 use crate::base::fault::Fault;
 use crate::documents::projection::Projection;
-use crate::files::Files;
 use crate::files::selection::Selection;
 use crate::replica::keys::Keyring;
 use crate::replica::members::LEFT;
@@ -180,7 +179,7 @@ impl Space {
         if !self.files.overwrites.is_empty() {
             checkpoint::spoil(self);
         }
-        self.files = Files::new(self.id, dir);
+        self.files.change_folder(dir);
         self.tree.forget_disk();
         self.projection = Projection::default();
     }

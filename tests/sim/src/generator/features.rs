@@ -86,12 +86,14 @@ pub enum Feature {
     Bursts,
     /// Now and then, the faults end and nobody works.
     Rests,
+    /// Users run `cosync move`.
+    Moves,
 }
 
 /// The features, by the share of worlds that have them: one in this many. A new feature goes last, so
 /// that a seed draws the others as before.
 #[rustfmt::skip]
-const ODDS: [(u64, &[Feature]); 5] = [
+const ODDS: [(u64, &[Feature]); 6] = [
     (2, &[Programs, Renames, Texts, Network, Crashes, RareScans, SmallLimits, Rests, Drills]),
     (4, &[LargeFiles, Replacements, Documents, Groups, Ignores, Decisions, Members, Guests, Stores, DamagedBackups,
           GuestRenames, Bursts]),
@@ -99,6 +101,7 @@ const ODDS: [(u64, &[Feature]); 5] = [
           DamagedDevices, LostEvents, Systems, NoRoom, CopiedStores]),
     (2, &[OwnDevices]),
     (2, &[Teams]),
+    (4, &[Moves]),
 ];
 
 /// Features that work on the same things. Most worlds have nearly all of one area, and few others.

@@ -139,6 +139,7 @@ pub(super) const STEPS: &[Row] = &[
     }),
     (Systems, 8, |d| Evict { node: d.node, space: d.space, path: d.tree.path(&[File]) }),
     (Systems, 5, |d| CloseFiles { node: d.node }),
+    (Moves, 2, |d| MoveFolder { node: d.node, space: d.space }),
     (Rests, 4, |d| if d.chance.one_in(20) { Idle } else { Rest }),
 ];
 

@@ -193,6 +193,7 @@ impl Stage {
             }
             Action::Follow { node, space } => self.follow_successor(node % nodes, space),
             Action::Pause { node, space, paused } => self.pause(node % nodes, space, paused),
+            Action::MoveFolder { node, space } => self.move_folder(node % nodes, space),
             _ => self.act_in_folder(action)?,
         })
     }
@@ -267,6 +268,12 @@ impl Stage {
     fn pause(&mut self, node: usize, space: usize, paused: bool) -> bool {
         let Some(space) = self.spaces.get(&space).cloned().map(Some) else { return false };
         let request = if paused { Request::Pause { space } } else { Request::Resume { space } };
+        matches!(self.world.ask_now(node, request), Some(Ok(_)))
+    }
+
+    fn move_folder(&mut self, node: usize, space: usize) -> bool {
+        let Some(id) = self.space_of(node, space) else { return false };
+        let request = Request::Move { space: Some(id), folder: dir(space) };
         matches!(self.world.ask_now(node, request), Some(Ok(_)))
     }
 

@@ -14,7 +14,6 @@ use crate::backup::{KeeperDisk, KeeperTerms, is_keeper};
 use crate::base::context::Context;
 use crate::base::key::Key;
 use crate::base::ports::CommandId;
-use crate::files::Files;
 use crate::files::selection::Selection;
 use crate::node::Node;
 use crate::node::commands::folder_problem;
@@ -129,7 +128,7 @@ impl Node {
         let joining = folder.filter(|_| !is_keeper && space.files.dir.is_none());
         let opens = joining.is_some();
         if let Some((dir, ours)) = joining {
-            space.files = Files::new(space.id, Some(dir));
+            space.files.change_folder(Some(dir));
             space.tree.select(parts);
             space.files.joining.begin(&mut self.cx, &space.id, ours);
             space.files.open(&mut self.cx, &space.replica, true);
