@@ -93,7 +93,6 @@ impl View<'_> {
             Some(access) => version.with_access(access),
             None => version,
         };
-        let version = if self.is_rollback(cx, change) { version.into_rollback() } else { version };
         (version, deps)
     }
 

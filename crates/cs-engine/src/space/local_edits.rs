@@ -100,6 +100,10 @@ impl Space {
         let has_left = self.merging.renamed.has_left(change);
         let (version, deps) =
             self.file_view().version_of(cx, change, (&base, has_left), self.files.paths.access(&change.path));
+        // A file that gets its former name back has its former time too.
+        let is_rollback =
+            !self.merging.renamed.has_arrived(change) && self.file_view().is_rollback(cx, change);
+        let version = if is_rollback { version.into_rollback() } else { version };
         let version = self.merging.renamed.mark(&self.tree, self.files.groups.marked(version), &change.base);
         if change.base.is_empty() && change.content != Content::Deleted && !self.files.is_scanning() {
             for (dir, deps) in self.merging.following.dirs.used_again(cx, &self.tree, &change.path) {

@@ -231,7 +231,7 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    fn found_lost(&mut self, path: &RelPath, entry: &Entry) -> Result<(), FolderError> {
+    pub(super) fn found_lost(&mut self, path: &RelPath, entry: &Entry) -> Result<(), FolderError> {
         if self.waits_for_answer(path) {
             return Ok(());
         }

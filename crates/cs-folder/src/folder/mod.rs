@@ -259,14 +259,15 @@ impl<F: Vfs> Folder<F> {
         Ok(same && !self.dirty.contains(path))
     }
 
-    /// Lets the next scan report what a path holds as an edit.
+    /// Lets the next scan report what a path holds as an edit. An ignored one holds no version from now on.
     pub(crate) fn report_again(&mut self, path: &RelPath) -> Result<(), FolderError> {
-        if let Some(entry) = self.index.entry(path)?.filter(Entry::is_present) {
-            self.index.put_entry(path, &Entry { pending: true, ..entry })?;
-            self.dirty.insert(path.clone());
-            self.unsynced = true;
+        let Some(entry) = self.index.entry(path)?.filter(Entry::is_present) else { return Ok(()) };
+        self.dirty.insert(path.clone());
+        if self.rules.ignores_at_any_depth(path, entry.content == Content::Dir) {
+            return self.found_lost(path, &entry);
         }
-        Ok(())
+        self.unsynced = true;
+        Ok(self.index.put_entry(path, &Entry { pending: true, ..entry })?)
     }
 
     /// Refuses a local change. It stays on disk, and later scans report it again.

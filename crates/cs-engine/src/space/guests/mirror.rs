@@ -107,8 +107,11 @@ pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Sp
             node.winner().filter(|it| it.author == cx.me || part.guest_share.hosts.contains(&it.author))?;
         let there = RelPath::under(dir, path.as_bytes()).ok()?;
         let here = part.file_view().content_on_disk(cx, path).unwrap_or(Content::Deleted);
+        // The outer space may have only the version from before an edit that kept the size and the time.
+        let is_twin = has_twin(cx, part, path, passed);
         let has_had = |there: &RelPath| {
             lineage(cx, &outer.replica, &outer.tree, there).any(|it| is_alike(&it.content, &passed.content))
+                && (!is_twin || has_twin(cx, outer, there, passed) && !outer.tree.is_unsettled(there))
         };
         // A file in a deleted directory may still follow its rename.
         let has_stayed_behind = |dir: &RelPath| {
@@ -183,10 +186,13 @@ pub(super) fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
     count
 }
 
-/// Whether an edit of a file has kept its size and time. These then no longer tell whose bytes a version has.
+/// Whether several contents of a file have the size and time of a version, since an edit has kept these.
 fn has_twin(cx: &Context, space: &Space, path: &RelPath, head: &Head) -> bool {
-    let mut all = lineage(cx, &space.replica, &space.tree, path);
-    all.any(|it| is_alike(&it.content, &head.content) && !it.content.same_bytes(&head.content))
+    let mut alike =
+        lineage(cx, &space.replica, &space.tree, path).filter(|it| is_alike(&it.content, &head.content));
+    alike
+        .next()
+        .is_some_and(|first| alike.any(|it| it.content.size() > 0 && !it.content.same_bytes(&first.content)))
 }
 
 /// Compares contents of two spaces, whose chunks have different names.
