@@ -40,19 +40,24 @@ impl View<'_> {
     }
 
     /// Returns the directories among some changes that are new, although their names have had directories before.
-    /// All directories look alike, so only a known file shows that one was placed before a crash.
+    /// All directories look alike. One that was placed before a crash is empty, or has a file that the space knows.
     pub(crate) fn new_dirs(&self, cx: &Context, files: &Files, changes: &[LocalChange]) -> BTreeSet<RelPath> {
         let is_former = |it: &&LocalChange| {
             it.content == Content::Dir && self.tree.node(&it.path).is_some_and(|node| !node.is_dir())
         };
-        let mut dirs = BTreeSet::from_iter(changes.iter().filter(is_former).map(|it| it.path.clone()));
-        for change in changes.iter().filter(|it| matches!(it.content, Content::File { .. })) {
-            let is_inside = !dirs.is_empty() && change.path.ancestors().any(|dir| dirs.contains(&dir));
-            if is_inside && self.known_as(cx, files, change).is_some() {
-                change.path.ancestors().for_each(|dir| _ = dirs.remove(&dir));
+        let former = BTreeSet::from_iter(changes.iter().filter(is_former).map(|it| &it.path));
+        let (mut new, mut placed) = (BTreeSet::new(), BTreeSet::new());
+        for change in changes.iter().filter(|it| !former.is_empty() && it.content != Content::Deleted) {
+            let above = Vec::from_iter(change.path.ancestors().filter(|dir| former.contains(dir)));
+            if above.is_empty() {
+                continue;
+            } else if self.known_as(cx, files, change).is_none() {
+                new.extend(above);
+            } else if change.content != Content::Dir {
+                placed.extend(above);
             }
         }
-        dirs
+        &new - &placed
     }
 
     /// Returns the version for an edit that was made on `base`, and the versions that it

@@ -11,7 +11,7 @@ use crate::index::FullList;
 use crate::index::record::{Entry, Kept, Place};
 use crate::kept::recover::forget_base;
 use crate::values::{
-    Content, FolderError, Kind, RelPath, Stat, Version, VfsError, Why, is_reserved, kept_path,
+    Content, FolderError, Kind, RelPath, Stat, Version, VfsError, Why, is_ignore_file, is_reserved, kept_path,
 };
 
 /// A file or link that is complete in `.cosync/tmp/` and waits to be synced and renamed.
@@ -83,7 +83,8 @@ impl<F: Vfs> Folder<F> {
                 let Some(entry) = entry.filter(|entry| entry.is_present()) else {
                     return Ok(match self.taken_above(path)? {
                         Some(_) => Found::Refused(Why::NameCollision),
-                        None if self.is_in_new_dir(path)? => Found::Edited,
+                        // An ignore file must be there before the scan of its directory.
+                        None if !is_ignore_file(path) && self.is_in_new_dir(path)? => Found::Edited,
                         None => Found::AsKnown(None),
                     });
                 };

@@ -310,12 +310,13 @@ fn a_directory_that_cannot_be_written_is_a_problem_of_its_path_and_tried_again()
 }
 
 #[test]
-fn nothing_is_written_at_or_below_a_directory_that_no_scan_has_seen() {
+fn a_directory_that_no_scan_has_seen_gets_only_its_ignore_file() {
     let mut a = Peer::new(0);
     let (content, _) = file(b"data");
     a.vfs.make_dir(&path("d")).expect("memory");
     assert_eq!(apply(&mut a, "d", &Content::Dir, 1), Applied::Edited);
     assert_eq!(apply(&mut a, "d/e/x", &content, 2), Applied::Edited);
+    assert!(matches!(apply(&mut a, "d/.cosyncignore", &content, 3), Applied::Needs(_)));
     assert_eq!(a.scan().expect("no fuse"), 1);
     assert!(matches!(apply(&mut a, "d/e/x", &content, 2), Applied::Needs(_)));
 }

@@ -190,9 +190,8 @@ pub(super) fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
 fn has_twin(cx: &Context, space: &Space, path: &RelPath, head: &Head) -> bool {
     let mut alike =
         lineage(cx, &space.replica, &space.tree, path).filter(|it| is_alike(&it.content, &head.content));
-    alike
-        .next()
-        .is_some_and(|first| alike.any(|it| it.content.size() > 0 && !it.content.same_bytes(&first.content)))
+    let Some(first) = alike.next().filter(|it| it.content.size() > 0) else { return false };
+    alike.any(|it| !it.content.same_bytes(&first.content))
 }
 
 /// Compares contents of two spaces, whose chunks have different names.
