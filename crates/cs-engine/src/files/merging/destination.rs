@@ -38,7 +38,7 @@ impl<'a> Examined<'a> {
     /// the same file.
     fn taken_by(&self, past: &Past, record: &'a Record) -> Option<&'a Record> {
         let old = self.history.before(record).filter(|old| !old.is_deletion()).min_by_key(|old| old.clock)?;
-        // A file that was written anew after a deletion may be another one, and must not replace the renamed one.
+        // After a deletion, the same name may hold a different file. That must not overwrite the renamed file.
         (past.is_one_file(self.head.id, old.id) && !past.was_rewritten(self.head.id, old.id)).then_some(old)
     }
 }
