@@ -194,14 +194,14 @@ impl BlindKey {
     /// The key for tags below `component`.
     #[must_use]
     pub fn child(&self, component: &[u8]) -> Self {
-        Self(step(&self.0, CHILD, component))
+        Self(self.step(CHILD, component))
     }
 
     /// The tag of `component` at this place, which others see instead of the name. Equal names
     /// under different parents have unrelated tags.
     #[must_use]
     pub fn tag(&self, component: &[u8]) -> [u8; 16] {
-        let full = step(&self.0, TAG, component);
+        let full = self.step(TAG, component);
         let mut tag = [0; 16];
         tag.iter_mut().zip(full.iter()).for_each(|(to, from)| *to = *from);
         tag
@@ -218,6 +218,11 @@ impl BlindKey {
             }
         }
         tags
+    }
+
+    /// The same as [`step`], in one call that leaves no hasher to wipe. Each operation needs two for each component.
+    fn step(&self, kind: u8, component: &[u8]) -> Zeroizing<[u8; 32]> {
+        Zeroizing::new(blake3::keyed_hash(&self.0, &[&[kind], component].concat()).into())
     }
 }
 
@@ -297,6 +302,7 @@ mod tests {
         assert_eq!(ab[0], ac[0]);
         assert_ne!(ab[1], ac[1]);
         assert_eq!(ab[0], blind.tag(b"a"));
+        assert_eq!(ab[1], step(&step(&blind.0, CHILD, b"a"), TAG, b"b")[..16]);
         assert_eq!(ab[1], blind.child(b"a").tag(b"b"));
         assert_ne!(blind.tags(&[b"b"])[0], ab[1], "b at the root and b in a");
     }
