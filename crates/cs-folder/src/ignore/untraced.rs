@@ -4,7 +4,7 @@
 //! directory, and a save can change the inode of an ignored file. So only times are left as evidence. A new path
 //! stays private if it has come from somewhere else, and something ignored has changed or vanished meanwhile.
 //!
-//! A file that was written under its present name has no such past. Nothing tells it from a copy.
+//! A file that was made and written in one go has no such past. It is a new file, like any copy.
 
 use std::collections::BTreeSet;
 
@@ -52,7 +52,8 @@ enum Arrival {
     Old { since_ns: i64 },
     /// It is newer than that scan, and was renamed after its last write.
     Renamed { at_ns: i64 },
-    /// The same, right after its creation. Most such files come from an ordinary save.
+    /// The same, right after its creation. Or a later write hides whether it was renamed. Most such files come
+    /// from an ordinary save.
     Fresh { at_ns: i64 },
 }
 
@@ -152,7 +153,7 @@ impl Untraced {
     }
 }
 
-/// Returns `None` for a path that was made or last written where it is.
+/// Returns `None` for a path that was made where it is.
 fn arrival(vfs: &impl Vfs, looks: Looks, path: &RelPath, stat: &Stat) -> Option<Arrival> {
     let (written_ns, changed_ns) = match stat.kind {
         Kind::Dir => vfs.times_of_dir(path)?,
@@ -168,8 +169,11 @@ fn arrival(vfs: &impl Vfs, looks: Looks, path: &RelPath, stat: &Stat) -> Option<
     } else if created_ns < looks.full_ns && is_renamed {
         // A scan of other paths began after the rename.
         Some(Arrival::Old { since_ns: changed_ns.saturating_sub(TICK_NS) })
-    } else if !is_renamed || stat.kind != Kind::File {
+    } else if stat.kind != Kind::File {
         None
+    } else if !is_renamed {
+        let is_written_again = created_ns >= looks.any_ns && changed_ns.saturating_sub(created_ns) >= TICK_NS;
+        is_written_again.then_some(Arrival::Fresh { at_ns: changed_ns })
     } else if changed_ns.saturating_sub(created_ns) < DRAFT_NS {
         Some(Arrival::Fresh { at_ns: changed_ns })
     } else {

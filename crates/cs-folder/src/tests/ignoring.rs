@@ -362,12 +362,18 @@ fn what_leaves_an_ignored_directory_unreported_stays_private() {
 
 #[test]
 fn an_ignored_file_that_is_saved_and_renamed_unreported_stays_private() {
-    let mut peer = stopped_peer();
-    peer.vfs.remove_all(&path(".env"));
-    peer.vfs.put(&path(".env"), b"a new inode");
-    rename_all(&peer, &[(".env", "env")]);
-    peer.vfs.put(&path("new"), b"new");
-    assert_eq!(private(&mut peer), ["env"]);
+    for is_edited in [false, true] {
+        let mut peer = stopped_peer();
+        peer.vfs.remove_all(&path(".env"));
+        peer.vfs.put(&path(".env"), b"a new inode");
+        rename_all(&peer, &[(".env", "env")]);
+        if is_edited {
+            peer.tick();
+            peer.vfs.put(&path("env"), b"edited after the rename");
+        }
+        peer.vfs.put(&path("new"), b"new");
+        assert_eq!(private(&mut peer), ["env"], "{is_edited}");
+    }
 }
 
 #[test]
