@@ -318,6 +318,7 @@ impl<F: Vfs> Folder<F> {
     /// folder inside them. Paths that they ignore are not synced here either. By default, there are
     /// no such files.
     pub fn set_outer_rules(&mut self, outer: Vec<(RelPath, Vec<u8>)>) {
+        self.old.bases.queue.has_outer = !outer.is_empty();
         self.rules.set_outer(outer);
     }
 

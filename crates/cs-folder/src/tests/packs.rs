@@ -114,6 +114,22 @@ fn files_stay_plain_if_packing_saves_nothing_or_they_are_deleted() {
     assert!(files(&peer.vfs, "kept") == [noise(1, 30_000), b"deleted".to_vec()]);
 }
 
+#[test]
+fn a_folder_inside_another_leaves_that_one_a_minute_to_copy_a_replaced_file() {
+    let mut peer = packing();
+    folder(&mut peer).set_outer_rules(vec![(path("g"), Vec::new())]);
+    edit(&mut peer, "note", &[&[0][..], &text(1, 500)].concat());
+    let (content, chunks) = file(b"from a guest");
+    assert!(matches!(apply(&mut peer, "note", &content, 1), Applied::Needs(_)));
+    give(&mut peer, &chunks);
+    peer.flush().expect("no fuse");
+    for (later_ms, plain) in [(50_000, 1), (DAY_MS, 0)] {
+        peer.now_ms += later_ms;
+        idle(&mut peer);
+        assert_eq!(files(&peer.vfs, "kept").len(), plain, "after {later_ms} ms");
+    }
+}
+
 /// Returns a folder with plain old versions, as earlier releases left it, and their bytes.
 fn unpacked() -> (Peer, Vec<Vec<u8>>) {
     let (mut peer, all) = (Peer::new(0), Vec::from_iter((0..12).map(|n| text(n, 50))));

@@ -18,6 +18,9 @@ const ROUND_MS: u64 = 2_000;
 /// The wait before an open file is checked again.
 const AGAIN_MS: u64 = 60_000;
 
+/// In a folder inside another one, files are due this much later. The outer folder must copy them first.
+const OUTER_MS: u64 = 60_000;
+
 /// The longest wait for programs that the system hides.
 const HIDDEN_MS: u64 = 24 * 3600 * 1000;
 
@@ -29,6 +32,7 @@ pub(crate) struct Queue {
     open: Option<(u64, OpenNames)>,
     /// When the driver last woke the folder. Earlier times need no timer.
     pub(crate) woken_ms: u64,
+    pub(crate) has_outer: bool,
 }
 
 /// A file in the queue.
@@ -73,12 +77,17 @@ impl Queue {
 
     /// Returns when the driver should wake the folder for the next file.
     pub(crate) fn due_ms(&self) -> Option<u64> {
-        self.due.first().map(|(due_ms, _)| *due_ms).filter(|due_ms| *due_ms > self.woken_ms)
+        self.first().map(|(due_ms, _)| due_ms).filter(|due_ms| *due_ms > self.woken_ms)
+    }
+
+    fn first(&self) -> Option<(u64, Waiting)> {
+        let later_ms = if self.has_outer { OUTER_MS } else { 0 };
+        self.due.first().map(|(due_ms, file)| (due_ms.saturating_add(later_ms), *file))
     }
 
     /// Takes the next file whose time has come.
     pub(crate) fn next(&mut self, unix_ms: u64) -> Option<Waiting> {
-        let (due_ms, file) = self.due.first().copied().filter(|(due_ms, _)| *due_ms <= unix_ms)?;
+        let (due_ms, file) = self.first().filter(|(due_ms, _)| *due_ms <= unix_ms)?;
         self.due.pop_first();
         // No program opens a file in `kept/`, so a list holds for all files that were there before.
         self.open.take_if(|(listed_ms, _)| !(due_ms..=unix_ms).contains(listed_ms));
