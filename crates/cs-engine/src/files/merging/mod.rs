@@ -341,7 +341,12 @@ impl Merging {
         }
         let history = view.history(cx, &path);
         let past = view.past(cx, &history);
-        let plans = view.plans(cx, &path, &past, self.rules.merging(&path));
+        let rule = self.rules.merging(&path);
+        let mut plans = view.plans(cx, &path, &past, rule);
+        if !plans.is_empty() && view.only_change(cx, &path, rule).is_some() {
+            // The old bytes need not be read, and may be nowhere.
+            plans.retain(|plan| plan.versions().is_none());
+        }
         let before = self.cases.remove(&path);
         self.left.remove(&path);
         self.lacking.remove(&path);

@@ -188,28 +188,42 @@ impl View<'_> {
     }
 
     /// Returns the content of the only side of a conflict that changed the data. Each other side
-    /// must have the same data, or still have the data of the last version that both share. If
-    /// `rule` merges, it may also have been created empty.
+    /// must have the same data, or still have the bytes of the last version that both share. If
+    /// `rule` merges, it may also have been created empty. A change of the executable bit counts on any side.
     pub(super) fn only_change(&self, cx: &Context, path: &RelPath, rule: Rule) -> Option<Content> {
         let (heads, past) = (self.tree.node(path)?.heads(), self.past(cx, &self.history(cx, path)));
         let sides = || heads.iter().filter(|head| head.content != Content::Deleted);
         let is_empty = |side: &Head| matches!(side.content, Content::File { size: 0, .. });
         let is_renamed =
             |side: &Head| self.replica.stored_version(cx, &side.id).is_some_and(|it| it.origin().is_some());
-        let gives_way = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
-            _ if side.content.same_data(&to.content) || self.is_copy_of_earlier(cx, &past, side, to) => true,
-            _ if rule.merges() && is_empty(side) && self.are_both_new(cx, &past, side, to) => true,
-            // A file that returns to a name has its old data, although another file has taken that name.
-            _ if is_renamed(side) && !past.is_one_file(side.id, to.id) => false,
-            Shared::Base(id) => {
-                self.replica.content_of(cx, &id).is_some_and(|base| base.same_data(&side.content))
+        let base = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
+            Shared::Base(id) => self.replica.content_of(cx, &id),
+            _ => None,
+        };
+        let gives_way = |side: &Head, to: &Head| {
+            if side.content.same_data(&to.content) || self.is_copy_of_earlier(cx, &past, side, to) {
+                return true;
             }
-            _ => false,
+            // A file that returns to a name has its old data, although another file has taken that name.
+            let is_other_file = || is_renamed(side) && !past.is_one_file(side.id, to.id);
+            let is_kept = |base: Content| base == side.content || base.same_bytes(&side.content);
+            rule.merges() && is_empty(side) && self.are_both_new(cx, &past, side, to)
+                || !is_other_file() && base(side, to).is_some_and(is_kept)
         };
         let is_file = |head: &&Head| matches!(head.content, Content::File { .. });
         let changed =
             sides().filter(is_file).take(MAX_SIDES).find(|one| sides().all(|side| gives_way(side, one)))?;
-        Some(changed.content.clone())
+        let has_new_bit = |side: &&Head| {
+            base(side, changed)
+                .is_some_and(|base| base.same_bytes(&side.content) && !base.same_data(&side.content))
+        };
+        let mut content = changed.content.clone();
+        if let Content::File { exec, .. } = &mut content
+            && let Some(Content::File { exec: chosen, .. }) = sides().find(has_new_bit).map(|it| &it.content)
+        {
+            *exec = *chosen;
+        }
+        Some(content)
     }
 
     /// Returns the last version that two others have in common, if it is a file that can be merged.
