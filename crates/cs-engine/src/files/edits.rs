@@ -41,11 +41,21 @@ impl View<'_> {
 
     /// Returns the directories among some changes that are new, although their names have had directories before.
     /// All directories look alike. One that was placed before a crash is empty, or has a file that the space knows.
-    pub(crate) fn new_dirs(&self, cx: &Context, files: &Files, changes: &[LocalChange]) -> BTreeSet<RelPath> {
+    /// That is a guess, by which its other files follow the old one's rename. So a space with guests makes none.
+    pub(crate) fn new_dirs(
+        &self,
+        cx: &Context,
+        files: &Files,
+        changes: &[LocalChange],
+        has_guests: bool,
+    ) -> BTreeSet<RelPath> {
         let is_former = |it: &&LocalChange| {
             it.content == Content::Dir && self.tree.node(&it.path).is_some_and(|node| !node.is_dir())
         };
         let former = BTreeSet::from_iter(changes.iter().filter(is_former).map(|it| &it.path));
+        if has_guests {
+            return former.into_iter().cloned().collect();
+        }
         let (mut new, mut placed) = (BTreeSet::new(), BTreeSet::new());
         for change in changes.iter().filter(|it| !former.is_empty() && it.content != Content::Deleted) {
             let above = Vec::from_iter(change.path.ancestors().filter(|dir| former.contains(dir)));
@@ -84,7 +94,9 @@ impl View<'_> {
             && !has_left
         {
             // The content was freed or damaged here, so the writer has not seen it. The edit conflicts with it.
-            deps.retain(|id| !node.heads().iter().any(|head| head.id == *id && head.content.size() > 0));
+            let is_unseen =
+                |head: &&Head| head.content.size() > 0 && !head.content.same_bytes(&change.content);
+            deps.retain(|id| !node.heads().iter().filter(is_unseen).any(|head| head.id == *id));
         }
         // An edit that equals the newest version replaces that version. New content at a deleted
         // path replaces the deletion.

@@ -50,7 +50,7 @@ impl Space {
         self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
         let guest_dirs = GuestDirs::of(self);
-        let new_dirs = self.file_view().new_dirs(cx, &self.files, &changes);
+        let new_dirs = self.file_view().new_dirs(cx, &self.files, &changes, !guest_dirs.is_empty());
         for mut change in changes {
             if !guest_dirs.admit(cx, self, &change) {
                 continue;

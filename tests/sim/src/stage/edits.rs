@@ -112,7 +112,11 @@ impl Stage {
         if is_within(from.as_bytes(), to.as_bytes()) || is_within(to.as_bytes(), from.as_bytes()) {
             return false;
         }
+        let mut looks_deleted = false;
         let is_renamed = self.as_user(folder, &[from, to], |vfs, _| {
+            // Without times of creation, only its files show that a directory was renamed.
+            let is_empty = vfs.list(Some(&path(from))).is_ok_and(|entries| entries.is_empty());
+            looks_deleted = is_empty && vfs.created_ns(&path(from)).is_none();
             let is_open = |name| vfs.stat(&path(&format!("{name}-wal"))).is_ok();
             match onto {
                 // SQLite forbids to rename a database that is open.
@@ -126,6 +130,7 @@ impl Stage {
             self.model.note_rename(from, to);
             if guest_dir_of(from) == Some(from) {
                 self.model.vacated.insert((folder.0, from.to_owned()));
+                self.model.may_have_lost_guest_dir |= looks_deleted;
             } else if guest_dir_of(to) == Some(to) && guest_dir_of(from).is_none() {
                 self.model.note_beside_guests(folder, to);
             }

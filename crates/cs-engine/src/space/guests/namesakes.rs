@@ -22,6 +22,10 @@ impl GuestDirs {
         Self(records::parts_in(&space.replica).into_values().map(|part| part.path).collect())
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Writes the versions of the local directories that a change shows to be other ones. Returns whether the change
     /// may be taken.
     pub(crate) fn admit(&self, cx: &mut Context, space: &mut Space, change: &LocalChange) -> bool {
