@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use crate::disk::Vfs;
+use crate::disk::stubs::is_gone;
 use crate::folder::Folder;
 use crate::folder::missing::Absence;
 use crate::index::inodes::{replace, row_of};
 use crate::index::record::{Entry, Place};
-use crate::values::{FolderError, RelPath, Stat};
+use crate::values::{Content, FolderError, RelPath, Stat};
 
 /// A name that a file has lost, with its entry in the index.
 #[derive(Debug)]
@@ -17,9 +18,26 @@ pub(crate) struct OldName {
 }
 
 impl<F: Vfs> Folder<F> {
-    /// Whether a scan of these paths would enter a directory that has replaced another one, and not notice that.
-    /// The rename must be reported first, and only a full scan finds its other names.
+    /// Whether a scan of these paths would miss the rename of a directory. That must be reported first, and only a
+    /// full scan finds its other names.
     pub(crate) fn has_unreported_rename(&mut self, paths: &BTreeSet<RelPath>) -> Result<bool, FolderError> {
+        Ok(self.enters_other_dir(paths)? || self.may_have_moved_on(paths)?)
+    }
+
+    /// Whether a directory is gone, and so is a name that no scan has seen. It may have had that one in between.
+    fn may_have_moved_on(&mut self, paths: &BTreeSet<RelPath>) -> Result<bool, FolderError> {
+        let (mut has_lost_dir, mut unseen) = (false, Vec::new());
+        for path in paths.iter().filter(|path| path.parent().is_none_or(|dir| !paths.contains(&dir))) {
+            match self.index.entry(path)? {
+                Some(entry) => has_lost_dir |= entry.content == Content::Dir && is_gone(&self.vfs, path),
+                None => unseen.push(path),
+            }
+        }
+        Ok(has_lost_dir && unseen.into_iter().any(|path| is_gone(&self.vfs, path)))
+    }
+
+    /// Whether a directory above these paths has replaced another one.
+    fn enters_other_dir(&mut self, paths: &BTreeSet<RelPath>) -> Result<bool, FolderError> {
         let above = paths
             .iter()
             .chain(&self.dirty)
