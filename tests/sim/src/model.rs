@@ -98,8 +98,13 @@ impl Model {
             self.note_editor(author, path);
             let hidden_from = self.revocations.get(&folder).cloned().unwrap_or_default();
             let is_private = is_ignored(vfs, path);
-            let is_beside_guests =
-                guest_dir_of(path).is_some_and(|dir| self.vacated.contains(&(author, dir.to_owned())));
+            let is_of_guests = |(old, at): &(Mark, String)| {
+                at == path
+                    && self.saves.get(old).is_some_and(|it| !it.is_beside_guests && it.author != author)
+            };
+            let is_beside_guests = guest_dir_of(path)
+                .is_some_and(|dir| self.vacated.contains(&(author, dir.to_owned())))
+                && !before.iter().any(is_of_guests);
             let new = Save {
                 author,
                 space,
@@ -179,7 +184,10 @@ impl Model {
 
 /// Returns the marks in the bytes of a file. Scripts put a zero byte into each file that is not a text.
 pub(crate) fn marks(bytes: &[u8]) -> Vec<Mark> {
-    if bytes.contains(&0) {
+    if bytes.iter().all(|byte| *byte == 0) {
+        // Power cuts can leave this of any file, on several machines.
+        return Vec::new();
+    } else if bytes.contains(&0) {
         return vec![Mark::File(*blake3::hash(bytes).as_bytes())];
     }
     let words = bytes.split(|byte| !byte.is_ascii_alphanumeric()).filter(|word| word.starts_with(b"typed"));

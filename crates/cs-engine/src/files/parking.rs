@@ -11,6 +11,7 @@
 //! | of the whole space | nothing: no path is planned or parked meanwhile |
 //! | its transfer, edit or failure | `Paths::edit` |
 //! | a claim of a feature | the `Watched` map that has it |
+//! | `Standby` of one path | the end of the wait in `guests::overtaking` |
 //! | the deletion guard | `Pending`, which has all consents |
 //! | `Move` | the end of its claim in `moves` |
 //! | `Endorsement`, `Operation` | a new verdict, or a change of who may endorse |
@@ -57,6 +58,12 @@ impl Files {
     pub(crate) fn park_conflict(&self, now: Duration, tree: &mut Tree, path: &RelPath, wait: Wait) {
         self.groups.watch_anchor(tree, path, wait);
         tree.park_conflict(now, path, wait);
+    }
+
+    /// Wakes all paths and groups.
+    pub(crate) fn doubt_waits(&mut self, now: Duration, tree: &mut Tree) {
+        tree.wake_below(None);
+        self.groups.doubt_waits(now);
     }
 
     /// Wakes the paths and groups whose reasons may have ended. `claimed` has the paths whose

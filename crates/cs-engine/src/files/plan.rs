@@ -51,7 +51,7 @@ pub(crate) trait Surroundings {
     fn may_be_endorsed(&self) -> bool;
 
     /// Returns the work of other features that needs a path as it is.
-    fn claims(&self, path: &RelPath) -> Waits;
+    fn claims(&self, tree: &Tree, path: &RelPath) -> Waits;
 
     /// Returns what the feature behind an intent is about to do at a path.
     fn prepared(&self, tree: &Tree, intent: Intent, path: &RelPath) -> Option<Deed>;
@@ -135,7 +135,7 @@ impl Planner<'_> {
                 | Waits::when(&[(Wait::Move, files.moves.holds(path, node.is_gone()))])
                 | around.state()
                 | of_group.unwrap_or_default()
-                | around.claims(path),
+                | around.claims(tree, path),
             prepared: around.prepared(tree, intent, path),
         }
     }

@@ -84,7 +84,7 @@ impl View<'_> {
     }
 
     /// Whether one of these versions is unknown, although nothing has removed it on purpose.
-    pub(super) fn has_lost(&self, versions: &[OpId]) -> bool {
+    pub(crate) fn has_lost(&self, versions: &[OpId]) -> bool {
         let replica = self.replica;
         let is_lost = |id: &OpId| {
             !replica.is_known_version(id)

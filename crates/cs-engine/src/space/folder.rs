@@ -166,6 +166,10 @@ impl Space {
 
     fn applied(&mut self, cx: &mut Context, path: &RelPath, versions: Vec<OpId>) {
         self.files.applied(cx.now, path);
+        if versions.is_empty() {
+            // The file is gone with its edit, which no scan will report again.
+            self.files.paths.clear_unwritten(path);
+        }
         self.files.unplaced.forget(cx, &self.id, path);
         self.arrivals.note_applied(path);
         for kept in pruning::kept_if_replaced(cx, &self.replica, &self.tree, path) {

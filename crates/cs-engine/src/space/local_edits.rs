@@ -111,6 +111,7 @@ impl Space {
             }
         }
         let version = self.file_view().with_directory(cx, version);
+        let version = if self.guest_share.place().is_some() { version.as_passed_on() } else { version };
         let is_late = self.files.is_scanning()
             && self.files.joining.ours().is_none()
             && !self.files.groups.is_inner(&change.path);

@@ -284,6 +284,7 @@ impl Space {
             self.pruning.timeout(),
             self.projection.timeout(),
             self.presences.timeout(),
+            self.guest_share.overtaking.timeout(),
         ]
         .iter()
         .filter_map(|at| *at)

@@ -17,6 +17,7 @@ use crate::history::selective_sync::{Freeing, Moved};
 use crate::replica::Replica;
 use crate::replica::replication::Links;
 use crate::space::Space;
+use crate::space::guests::overtaking::Overtaking;
 use crate::space::selective_sync::follow_kept_parts;
 
 /// The parts of a space around its folder.
@@ -30,6 +31,7 @@ pub(super) struct Around<'a> {
     projection: &'a Projection,
     freeing: &'a Freeing,
     purging: &'a Purging,
+    overtaking: &'a Overtaking,
 }
 
 impl Surroundings for Around<'_> {
@@ -42,8 +44,9 @@ impl Surroundings for Around<'_> {
     }
 
     /// [`Space::wake_parked`] must learn of each change of these claims.
-    fn claims(&self, path: &RelPath) -> Waits {
+    fn claims(&self, tree: &Tree, path: &RelPath) -> Waits {
         Waits::when(&[
+            (Wait::Standby, self.overtaking.holds(tree, path)),
             (Wait::Follow, self.merging.following.holds(path)),
             (Wait::Merge, self.merging.holds(path)),
             (Wait::Rename, self.moved.holds(path)),
@@ -77,8 +80,19 @@ impl Space {
         ]);
         let may_be_endorsed = self.signer.may_be_endorsed(cx, &self.links);
         let Self { files, tree, replica, links, merging, moved, projection, freeing, purging, .. } = self;
-        let around =
-            Around { replica, links, state, may_be_endorsed, merging, moved, projection, freeing, purging };
+        let overtaking = &self.guest_share.overtaking;
+        let around = Around {
+            replica,
+            links,
+            state,
+            may_be_endorsed,
+            merging,
+            moved,
+            projection,
+            freeing,
+            purging,
+            overtaking,
+        };
         (files, tree, around)
     }
 

@@ -28,10 +28,16 @@ struct Listing {
 }
 
 impl InnerKept {
-    /// Returns where an inner folder has the file that was at `path`.
-    fn find(&mut self, vfs: &impl Vfs, path: &RelPath, was: &Stat) -> Option<RelPath> {
+    /// Returns where an inner folder has the file that was at `path`. The last one that `moved` may have taken it along.
+    fn find(
+        &mut self,
+        vfs: &impl Vfs,
+        path: &RelPath,
+        was: &Stat,
+        moved: Option<&RelPath>,
+    ) -> Option<RelPath> {
         let key = |stat: &Stat| (stat.inode, stat.size, stat.mtime_ns);
-        path.ancestors().find_map(|dir| {
+        path.ancestors().chain(moved.cloned()).find_map(|dir| {
             let kept = RelPath::under(Some(&dir), own(&[KEPT]).as_bytes()).ok()?;
             let listing =
                 self.dirs.entry(dir).or_insert_with(|| vfs.stat(&kept).ok().map(|_| Listing::default()));
@@ -55,7 +61,10 @@ impl<F: Vfs> Keeping<'_, F> {
     ) -> Result<(), FolderError> {
         let is_shared = entry.source.is_some() && !entry.pending && can_hold(&entry.content);
         let was = entry.stat.filter(|_| is_shared && self.old.bases.is_on);
-        let Some(file) = was.and_then(|was| inner.find(self.vfs, path, &was)) else { return Ok(()) };
+        let Some(file) = was.and_then(|was| inner.find(self.vfs, path, &was, self.old.moved_inner.as_ref()))
+        else {
+            return Ok(());
+        };
         let fits = self.vfs.free_bytes().is_none_or(|free| entry.content.size() <= free / 2);
         if !fits || !self.index.kept_like(&entry.content)?.is_empty() {
             return Ok(());

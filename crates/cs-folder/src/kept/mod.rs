@@ -62,6 +62,8 @@ pub(crate) struct OldVersions {
     pub(crate) bases: Bases,
     pub(crate) packs: Packs,
     pub(crate) strays: Strays,
+    /// The last directory to which the `.cosync` of an inner folder was moved.
+    pub(crate) moved_inner: Option<RelPath>,
 }
 
 /// The old versions of a folder, with the parts that they work on.

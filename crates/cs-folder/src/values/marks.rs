@@ -10,6 +10,7 @@ const CHOICE: u16 = 4;
 const NOTICED: u16 = 11;
 const FOUND: u16 = 12;
 const RESTORED: u16 = 13;
+const PASSED_ON: u16 = 15;
 
 impl FileVersion {
     /// Marks the version as an automatic merge of the versions that its operation replaces.
@@ -79,6 +80,20 @@ impl FileVersion {
     #[must_use]
     pub fn is_restored(&self) -> bool {
         self.has_mark(RESTORED)
+    }
+
+    /// Notes that the author has found the version in a directory that is also in another shared folder.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn as_passed_on(self) -> Self {
+        self.marked(PASSED_ON)
+    }
+
+    /// Whether the version has the mark of [`Self::as_passed_on`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_passed_on(&self) -> bool {
+        self.has_mark(PASSED_ON)
     }
 
     fn marked(self, kind: u16) -> Self {

@@ -129,8 +129,9 @@ impl Stage {
         if is_renamed {
             self.model.note_rename(from, to);
             if guest_dir_of(from) == Some(from) {
+                let is_second = self.model.vacated.iter().any(|(node, dir)| *node != folder.0 && dir == from);
                 self.model.vacated.insert((folder.0, from.to_owned()));
-                self.model.may_have_lost_guest_dir |= looks_deleted;
+                self.model.may_have_lost_guest_dir |= looks_deleted || is_second;
             } else if guest_dir_of(to) == Some(to) && guest_dir_of(from).is_none() {
                 self.model.note_beside_guests(folder, to);
             }

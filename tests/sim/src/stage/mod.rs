@@ -13,13 +13,13 @@ mod succession;
 mod systems;
 mod teams;
 
-use crate::Violation;
 use crate::faults::Backup;
 use crate::model::Model;
 use crate::network::Weather;
 use crate::programs::{commit, transact};
 use crate::world::World;
 use crate::{Action, Outcome, Script};
+use crate::{Breach, Violation};
 use backup::Moment;
 use cs_engine::CommandId;
 use cs_proto::api::{Reply, Request};
@@ -305,6 +305,10 @@ impl Stage {
         self.follow_everywhere()?;
         self.remove_odd_names()?;
         let mut converged = self.world.converge(self.limit);
+        if matches!(converged, Err(Violation::Promise(Breach::NotUpToDate, _))) && self.release_untraced() {
+            // Only the outer space names a private file in the directory of guests.
+            converged = self.world.converge(self.limit);
+        }
         for _ in 0..ADVICE_ROUNDS {
             if matches!(converged, Err(Violation::Diverged(_)))
                 && (self.agree_to_stores()?

@@ -171,9 +171,12 @@ impl Files {
         let missing =
             absent(&kind.anchor(root)?).or_else(|| absent(&change.path).filter(|_| role == Role::State));
         let (missing, root) = (missing.filter(|_| role != Role::Working)?, root.clone());
-        // The folder may have placed it before a crash, or the user has copied the database back.
-        let is_known = view.tree.node(&change.path).is_some_and(|node| node.shows(&change.content))
-            && (change.path == root || is_first_scan && view.tree.selection().keeps(&root));
+        // The folder has placed it before a crash, an outer folder has, or the user has copied the database back.
+        let is_known = view.tree.node(&change.path).and_then(|node| node.winner()).is_some_and(|it| {
+            let is_placed = is_first_scan || it.content == change.content;
+            it.content.same_data(&change.content)
+                && (change.path == root || is_placed && view.tree.selection().keeps(&root))
+        });
         let here = self.groups.progress.or_default(&root).load(cx, &view.replica.id, &root);
         (!is_known && missing.clock <= here.versions.of(device(&missing.author))).then(|| {
             let (noun, root) = (kind.noun(), show(&root));

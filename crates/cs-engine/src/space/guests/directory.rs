@@ -113,6 +113,13 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
     has_followed
 }
 
+/// Returns the last name of the directory of a part, if that is one of `outer`.
+pub(super) fn last_path(cx: &Context, part: &Space, outer: &Space) -> Option<RelPath> {
+    let dir = part.guest_share.place().filter(|place| place.outer == outer.id)?.dir()?;
+    let renamed = outer.file_view().last_name(cx, dir, part.guest_share.dir_since);
+    Some(renamed.map_or_else(|| dir.clone(), |name| name.path))
+}
+
 /// Has the creator of a part fetch all of its directory, since a rename can bring freed content there.
 pub(super) fn keep_whole(cx: &mut Context, part: &Space, others: &mut Spaces) {
     let place = part.guest_share.place().filter(|place| !place.is_adopted && part.ends_at.is_none());
@@ -132,9 +139,17 @@ pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
     let part = &spaces[&id];
     let Some(Place { outer, path, .. }) = part.guest_share.place().cloned() else { return };
     let name = NewName { path, since: part.guest_share.dir_since };
-    let here = part.files.dir.clone().filter(|_| part.guest_share.renamed_to.is_some());
+    let is_renamed = part.guest_share.renamed_to.is_some();
+    let dir = part.files.dir.clone();
     let Some(outer) = spaces.get_mut(&outer) else { return };
-    if here.is_some() && here == outer.files.dir.as_deref().map(|top| name.path.place_in(top)) {
+    let chosen = outer.files.dir.as_deref().zip(dir).and_then(|(top, dir)| RelPath::inside(top, &dir));
+    if let Some(path) = &chosen
+        && let Some(deletions) = outer.tree.node(path).filter(|it| it.is_gone()).map(|it| it.winning())
+    {
+        // A deleted directory stays in the folder while it has files. If this fails, `status` asks again.
+        let _ = outer.write(cx, FileVersion::new(path.clone(), Content::Dir), deletions);
+    }
+    if is_renamed && chosen.as_ref() == Some(&name.path) {
         // The choice replaces the name that another host has followed.
         name_part(cx, outer, id, &NewName { since: 0, ..name.clone() });
     }
@@ -159,17 +174,22 @@ pub(super) fn former_names(cx: &Context, part: &Space, outer: &Space) -> BTreeSe
 
 /// Writes the deletion that no scan has seen, if one of these directories had guests.
 pub(crate) fn note_replaced(cx: &mut Context, outer: &mut Space, dirs: &[RelPath]) {
-    for NewName { path, .. } in
-        records::parts_in(&outer.replica).into_values().filter(|it| dirs.contains(&it.path))
-    {
-        let Some(held) = outer.tree.node(&path).map(|node| node.on_disk.to_vec()) else { continue };
-        let new =
-            FileVersion::new(path.clone(), Content::Dir).with_access(outer.tree.inherited_access(&held));
-        // A device that cannot write this cannot share the new files either.
-        let _ = outer
-            .write(cx, FileVersion::new(path, Content::Deleted), held)
-            .and_then(|deletion| outer.write(cx, new, vec![deletion]));
+    for NewName { path, .. } in records::parts_in(&outer.replica).into_values() {
+        if dirs.contains(&path) {
+            write_replaced(cx, outer, &path);
+        }
     }
+}
+
+/// Writes that a directory was deleted, and that another one has its name.
+pub(super) fn write_replaced(cx: &mut Context, outer: &mut Space, path: &RelPath) {
+    let Some(node) = outer.tree.node(path).filter(|node| !node.heads().is_empty()) else { return };
+    let held = if outer.file_view().has_lost(&node.on_disk) { node.winning() } else { node.on_disk.to_vec() };
+    let new = FileVersion::new(path.clone(), Content::Dir).with_access(outer.tree.inherited_access(&held));
+    // A device that cannot write this cannot share the new files either.
+    let _ = outer
+        .write(cx, FileVersion::new(path.clone(), Content::Deleted), held)
+        .and_then(|deletion| outer.write(cx, new, vec![deletion]));
 }
 
 /// Returns the directories with guests whose names belonged to other directories at the hybrid time `until`.

@@ -15,7 +15,7 @@ use crate::replica::replication::Summary;
 use crate::replica::replication::summaries::NO_FOLDER;
 use crate::space::Space;
 use crate::space::guests::share::Place;
-use crate::space::guests::{around, bridge, directory, filter, records};
+use crate::space::guests::{around, bridge, directory, filter, overtaking, records};
 use crate::space::spaces::Spaces;
 
 /// Keeps the parts of all spaces in line with their outer spaces.
@@ -43,6 +43,10 @@ impl Hosting {
                 }
                 filter::pass_on(cx, part, others);
             });
+        }
+        let is_due = |space: &&Space| space.guest_share.overtaking.timeout().is_some_and(|at| at <= cx.now);
+        for id in Vec::from_iter(spaces.values().filter(is_due).map(|space| space.id)) {
+            with_others(spaces, id, |part, others| overtaking::end_wait(cx, part, others));
         }
         // A part that was moved out of its outer space stops standing by too.
         spaces.values_mut().for_each(|space| choose_host(cx, space));
@@ -267,6 +271,10 @@ fn choose_host(cx: &mut Context, space: &mut Space) {
     let has_better = part.hosts.iter().any(|host| rank(host) < rank(&cx.me) && has_folder(host));
     let is_behind = !part.hosts.is_empty() && !signer.has_caught_up();
     if space.guest_share.set_standby(has_better || is_behind || part.stranger.is_some() || part.is_in_doubt) {
+        let share = &mut space.guest_share;
+        if space.tree.count_unsettled() > 0 {
+            share.overtaking.begin(cx.now, share.hosts.iter().copied());
+        }
         space.files.groups.doubt_waits(cx.now);
         space.files.write_again(cx);
         space.settle(cx);

@@ -31,7 +31,9 @@ pub(super) fn pass_on_deletion(
     let there = place.outside(path)?;
     let node = part.tree.node(path).filter(|it| !it.is_gone() && !it.is_dir() && !it.in_conflict())?;
     let content = &node.winner()?.content;
-    let is_deleted = outer.tree.node(&there)?.is_gone()
+    // An older deletion belongs to another directory that had this name.
+    let is_since = |it: &Head| it.content == Content::Deleted && it.clock > part.guest_share.dir_since;
+    let is_deleted = outer.tree.node(&there)?.winner().is_some_and(is_since)
         && lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_alike(&it.content, content));
     let replaced = is_deleted.then(|| node.winning())?;
     spaces.get_mut(&id)?.write(cx, FileVersion::new(path.clone(), Content::Deleted), replaced).ok().map(drop)
@@ -54,8 +56,13 @@ pub(super) fn base_by_outer(
         || lineage(cx, &part.replica, &part.tree, &change.path).any(|it| it.content == change.content);
     let outer = spaces.get(&place.outer)?.tree.node(&path);
     let outer = outer.filter(|it| it.is_settled() && (!it.in_conflict() || was_here()))?;
-    let held = &part.tree.node(&change.path)?.on_disk;
-    is_alike(&outer.winner()?.content, &change.content).then(|| held.to_vec())
+    let node = part.tree.node(&change.path)?;
+    // A host takes the files that leave for deleted, until the rename of their directory arrives.
+    let is_passed_on =
+        |head: &Head| part.replica.stored_version(cx, &head.id).is_some_and(|it| it.is_passed_on());
+    let has_returned = node.is_gone() && node.heads().iter().all(is_passed_on);
+    let held = if has_returned { node.winning() } else { node.on_disk.to_vec() };
+    is_alike(&outer.winner()?.content, &change.content).then_some(held)
 }
 
 /// Bases a changed file on the versions by which other hosts have passed on earlier states of its path. A host that
@@ -66,6 +73,15 @@ pub(super) fn succeed_other_hosts(cx: &Context, spaces: &mut Spaces, id: SpaceId
         return;
     }
     let heads = part.tree.node(&change.path).filter(|it| !it.shows(&change.content)).map(|it| it.heads());
+    let is_side_of_guests = |head: &Head| {
+        change.base.contains(&head.id)
+            && head.author != cx.me
+            && !part.guest_share.hosts.contains(&head.author)
+    };
+    if heads.into_iter().flatten().any(is_side_of_guests) {
+        // The others are in conflict with it, although the outer space has them in a row.
+        return;
+    }
     let is_unread =
         |head: &&Head| part.guest_share.hosts.contains(&head.author) && !change.base.contains(&head.id);
     // If the deletion is a rename that the file must follow, it does so in the outer space.
@@ -101,12 +117,11 @@ fn earlier_outside(
 /// were in another directory. The part cannot get their content from that space.
 pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Space) {
     let dir = part.guest_share.place().and_then(|place| place.dir());
-    let replacement = |path: &RelPath| {
-        let node = part.tree.node(path)?;
-        let passed =
-            node.winner().filter(|it| it.author == cx.me || part.guest_share.hosts.contains(&it.author))?;
-        let there = RelPath::under(dir, path.as_bytes()).ok()?;
-        let here = part.file_view().content_on_disk(cx, path).unwrap_or(Content::Deleted);
+    let is_of_host = |it: &&Head| it.author == cx.me || part.guest_share.hosts.contains(&it.author);
+    let was_outside = |path: &&RelPath| {
+        let Some(passed) = part.tree.node(path).and_then(|node| node.winner()).filter(is_of_host) else {
+            return false;
+        };
         // The outer space may have only the version from before an edit that kept the size and the time.
         let is_twin = has_twin(cx, part, path, passed);
         let has_had = |there: &RelPath| {
@@ -118,15 +133,24 @@ pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Sp
             RelPath::under(Some(dir), path.as_bytes())
                 .is_ok_and(|old| (outer.tree.has(dir) || !outer.tree.has(&old)) && has_had(&old))
         };
-        let was_outside =
-            has_had(&there) || directory::former_names(cx, part, outer).iter().any(has_stayed_behind);
-        let newest = outer.tree.node(&there).and_then(|it| it.winner());
-        let has_lost = was_outside && is_alike(newest.map_or(&Content::Deleted, |it| &it.content), &here);
-        let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
-        has_lost.then(|| (FileVersion::new(path.clone(), here), Vec::from_iter(replaced)))
+        RelPath::under(dir, path.as_bytes()).is_ok_and(|there| has_had(&there))
+            || directory::former_names(cx, part, outer).iter().any(has_stayed_behind)
     };
-    let due = part.files.paths.stranded().filter(|path| !part.files.groups.is_inner(path));
-    for (version, deps) in Vec::from_iter(due.filter_map(replacement)) {
+    let paths = Vec::from_iter(part.files.paths.stranded().filter(was_outside).cloned());
+    replace_by_outer(cx, part, outer, paths);
+}
+
+/// Replaces the newest versions of these paths by what the folder holds, if that is the newest in the outer space.
+pub(super) fn replace_by_outer(cx: &mut Context, part: &mut Space, outer: &Space, paths: Vec<RelPath>) {
+    let replacement = |path: RelPath| {
+        let node = part.tree.node(&path).filter(|_| !part.files.groups.is_inner(&path))?;
+        let here = part.file_view().content_on_disk(cx, &path).unwrap_or(Content::Deleted);
+        let newest = outer.tree.node(&part.guest_share.place()?.outside(&path)?).and_then(|it| it.winner());
+        let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
+        is_alike(newest.map_or(&Content::Deleted, |it| &it.content), &here)
+            .then(|| (FileVersion::new(path, here).as_passed_on(), Vec::from_iter(replaced)))
+    };
+    for (version, deps) in Vec::from_iter(paths.into_iter().filter_map(replacement)) {
         part.files.take_back(&version.path);
         if part.write(cx, version, deps).is_ok() {
             part.settle(cx);

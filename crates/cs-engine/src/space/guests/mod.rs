@@ -21,6 +21,7 @@
 //! | `filter` | holds back what the outer space does not have |
 //! | `apart` | keeps that private when the part leaves the outer space |
 //! | `mirror` | mends the differences between the two spaces that no file shows |
+//! | `overtaking` | leaves it to the outer space to write what another host has passed on |
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |
 //! | `purges` | purges a path in all spaces that have it |
@@ -32,6 +33,7 @@ pub(crate) mod filter;
 pub(crate) mod hosting;
 mod mirror;
 pub(crate) mod namesakes;
+pub(crate) mod overtaking;
 pub(crate) mod purges;
 pub(crate) mod records;
 pub(crate) mod share;
@@ -270,12 +272,14 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
         );
         return vec![Condition::new(ConditionKind::Guests, why)];
     }
-    let is_there = |state: &FolderState| !matches!(state, FolderState::Failed(_));
-    let Some(dir) = inner.files.dir.as_deref().filter(|_| is_there(&inner.files.state)) else {
+    if inner.files.has_failed() {
         return Vec::new();
-    };
+    }
     let problem = |outer: &Space| {
-        let path = RelPath::inside(outer.files.dir.as_deref()?, dir)?;
+        let path = match &inner.files.dir {
+            Some(dir) => RelPath::inside(outer.files.dir.as_deref()?, dir)?,
+            None => directory::last_path(cx, inner, outer)?,
+        };
         let is_gone = outer.tree.node(&path).is_some_and(|node| node.is_gone());
         let is_ready = outer.files.state == FolderState::Ready;
         (is_gone && is_ready).then(|| {

@@ -12,7 +12,7 @@ use crate::base::context::Context;
 use crate::files::gate::Instruction;
 use crate::replica::drafts::{Draft, Edit};
 use crate::space::Space;
-use crate::space::guests::records;
+use crate::space::guests::{directory, records};
 
 /// The directories with guests in a space.
 pub(crate) struct GuestDirs(Vec<RelPath>);
@@ -31,6 +31,11 @@ impl GuestDirs {
     pub(crate) fn admit(&self, cx: &mut Context, space: &mut Space, change: &LocalChange) -> bool {
         let LocalChange { path, content, .. } = change;
         if self.0.is_empty() || *content == Content::Deleted {
+            return true;
+        }
+        if *content == Content::Dir && self.0.contains(path) && space.file_view().has_lost(&change.base) {
+            // The lost version may have put another directory in the place of theirs.
+            directory::write_replaced(cx, space, path);
             return true;
         }
         if *content == Content::Dir && self.is_in_doubt(cx, space, path) {

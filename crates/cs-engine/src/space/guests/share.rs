@@ -1,8 +1,9 @@
 //! What a space knows of itself as a *part*: a directory of another space that guests get.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use cs_folder::{Content, LocalChange, Lodging, RelPath};
+use cs_folder::{Content, FileVersion, LocalChange, Lodging, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::base::context::Context;
@@ -13,6 +14,7 @@ use crate::files::{Files, TROUBLE_RETRY, View};
 use crate::replica::Replica;
 use crate::space::guests::apart::Apart;
 use crate::space::guests::filter::Filter;
+use crate::space::guests::overtaking::{self, Overtaking};
 
 /// The key prefix of [`Place`] in the store. The ID of the part follows.
 const PLACE: &[u8] = b"part/";
@@ -74,6 +76,7 @@ pub(crate) struct GuestShare {
     pub(super) has_lost_dir: bool,
     pub(super) filter: Filter,
     pub(super) apart: Option<Apart>,
+    pub(crate) overtaking: Overtaking,
     pub(super) has_guests: bool,
     /// A manager of the part that is no longer a member of the outer space.
     pub(super) stranger: Option<NodeId>,
@@ -154,6 +157,13 @@ impl GuestShare {
             (self.unmatched, self.compared) = Default::default();
         }
         std::mem::replace(&mut self.stands_by, stands_by) && !stands_by
+    }
+
+    /// Notes a new version of the part.
+    pub(crate) fn note_version(&mut self, now: Duration, author: NodeId, version: &FileVersion) {
+        if self.hosts.contains(&author) && !self.stands_by && overtaking::is_in_both(version) {
+            self.overtaking.begin(now, [author]);
+        }
     }
 
     /// Takes out of `changes` those that another host passes on. The folder notes their versions, or

@@ -82,6 +82,7 @@ impl<F: Vfs> Folder<F> {
             if is_left_over {
                 let _ = self.vfs.remove_dir(from);
             }
+            self.old.moved_inner = Some(to.clone());
             self.unsynced = true;
             self.vfs.sync().map_err(FolderError::Disk)?;
         }
