@@ -190,7 +190,7 @@ impl Wait {
     /// names their failure or their group.
     pub(super) fn is_named(self) -> bool {
         use Wait::*;
-        matches!(self, Unwritten | Scan | Endorsement | Follow | Merge | Rename | Write | Operation)
+        matches!(self, Standby | Unwritten | Scan | Endorsement | Follow | Merge | Rename | Write | Operation)
     }
 }
 

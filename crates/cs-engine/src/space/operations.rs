@@ -136,11 +136,8 @@ impl Space {
             body = body.or_else(|| self.replica.open_body(operation));
             if let Some(Body::File(version)) = &body {
                 self.moved.note_version(self.tree.selection(), version);
-                self.guest_share.note_version(
-                    cx.now,
-                    self.replica.members.device_of(&operation.author),
-                    version,
-                );
+                let author = self.replica.members.device_of(&operation.author);
+                self.guest_share.note_version(cx.now, author, operation.id(), version);
             }
             let event = event_of(cx, &self.name, || {
                 entries::operation_entry(&self.replica, operation, body.as_ref())

@@ -46,7 +46,7 @@ impl Hosting {
         }
         let is_due = |space: &&Space| space.guest_share.overtaking.timeout().is_some_and(|at| at <= cx.now);
         for id in Vec::from_iter(spaces.values().filter(is_due).map(|space| space.id)) {
-            with_others(spaces, id, |part, others| overtaking::end_wait(cx, part, others));
+            with_others(spaces, id, |part, others| overtaking::review(cx, part, others));
         }
         // A part that was moved out of its outer space stops standing by too.
         spaces.values_mut().for_each(|space| choose_host(cx, space));
@@ -271,10 +271,7 @@ fn choose_host(cx: &mut Context, space: &mut Space) {
     let has_better = part.hosts.iter().any(|host| rank(host) < rank(&cx.me) && has_folder(host));
     let is_behind = !part.hosts.is_empty() && !signer.has_caught_up();
     if space.guest_share.set_standby(has_better || is_behind || part.stranger.is_some() || part.is_in_doubt) {
-        let share = &mut space.guest_share;
-        if space.tree.count_unsettled() > 0 {
-            share.overtaking.begin(cx.now, share.hosts.iter().copied());
-        }
+        overtaking::take_over(cx, space);
         space.files.groups.doubt_waits(cx.now);
         space.files.write_again(cx);
         space.settle(cx);

@@ -137,7 +137,24 @@ pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Sp
             || directory::former_names(cx, part, outer).iter().any(has_stayed_behind)
     };
     let paths = Vec::from_iter(part.files.paths.stranded().filter(was_outside).cloned());
+    delete_absent_groups(cx, part, outer, &paths);
     replace_by_outer(cx, part, outer, paths);
+}
+
+/// Deletes the repositories and databases of these paths that neither the folder nor the outer space has.
+fn delete_absent_groups(cx: &mut Context, part: &mut Space, outer: &Space, paths: &[RelPath]) {
+    let is_absent = |anchor: &RelPath| {
+        let there = part.guest_share.place().and_then(|place| place.outside(anchor));
+        there.is_some_and(|it| !outer.tree.has(&it))
+            && part.tree.node(anchor).is_some_and(|it| it.on_disk.is_empty())
+    };
+    let groups =
+        paths.iter().filter_map(|path| part.files.groups.whole(path)).filter(|it| is_absent(&it.anchor));
+    let tops = BTreeSet::from_iter(groups.flat_map(|it| it.tops));
+    if !tops.is_empty() && part.may_sign(cx) {
+        // If this fails, `status` names the files.
+        let _ = part.delete(cx, &Vec::from_iter(tops));
+    }
 }
 
 /// Replaces the newest versions of these paths by what the folder holds, if that is the newest in the outer space.

@@ -14,7 +14,7 @@ use crate::files::{Files, TROUBLE_RETRY, View};
 use crate::replica::Replica;
 use crate::space::guests::apart::Apart;
 use crate::space::guests::filter::Filter;
-use crate::space::guests::overtaking::{self, Overtaking};
+use crate::space::guests::overtaking::Overtaking;
 
 /// The key prefix of [`Place`] in the store. The ID of the part follows.
 const PLACE: &[u8] = b"part/";
@@ -160,9 +160,9 @@ impl GuestShare {
     }
 
     /// Notes a new version of the part.
-    pub(crate) fn note_version(&mut self, now: Duration, author: NodeId, version: &FileVersion) {
-        if self.hosts.contains(&author) && !self.stands_by && overtaking::is_in_both(version) {
-            self.overtaking.begin(now, [author]);
+    pub(crate) fn note_version(&mut self, now: Duration, author: NodeId, id: OpId, version: &FileVersion) {
+        if self.hosts.contains(&author) && !self.stands_by {
+            self.overtaking.note(now, id, version);
         }
     }
 

@@ -5,6 +5,7 @@ pub(crate) mod placeholders;
 mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use crate::disk::stubs::behind_stub;
 use crate::disk::{Vfs, stubs};
@@ -180,7 +181,7 @@ impl<F: Vfs> Folder<F> {
         let dirty = core::mem::take(&mut self.dirty);
         let (scope, work) = match scope {
             Scope::All => {
-                let probes = dirty.iter().cloned().map(Work::Probe);
+                let probes = dirty.iter().cloned().map(Work::Probe).chain(self.withdrawn_deletions(None));
                 (Scope::All, probes.chain([Work::Dir(None)]).collect())
             }
             Scope::Paths(paths) => {
@@ -331,14 +332,18 @@ impl<F: Vfs> Folder<F> {
         for top in tops.iter().take(FEW).filter(|_| self.folds_names) {
             needs_lists |= !self.index.entry(top)?.is_some_and(|entry| entry.is_present());
         }
+        let again = tops.iter().flat_map(|top| self.withdrawn_deletions(Some(top)));
         Ok(match needs_lists {
-            true => {
-                // No listing shows a deletion that must be reported again.
-                let again = tops.intersection(&self.withdrawn).cloned().map(Work::Probe);
-                again.chain([Work::Toward(None, tops.iter().cloned().collect())]).collect()
-            }
-            false => tops.iter().rev().cloned().map(Work::Probe).collect(),
+            true => again.chain([Work::Toward(None, tops.iter().cloned().collect())]).collect(),
+            false => again.chain(tops.iter().rev().cloned().map(Work::Probe)).collect(),
         })
+    }
+
+    /// Returns the work that reports deletions again, at and below `top`. No listing shows them.
+    fn withdrawn_deletions(&self, top: Option<&RelPath>) -> impl Iterator<Item = Work> {
+        let from = self.withdrawn.range((top.map_or(Bound::Unbounded, Bound::Included), Bound::Unbounded));
+        let below = from.take_while(move |path| top.is_none_or(|top| top.holds(path)));
+        below.filter(|path| stubs::is_gone(&self.vfs, path)).cloned().map(Work::Probe)
     }
 
     fn probe(&mut self, scan: &mut Scan<F>, path: RelPath) -> Result<(), FolderError> {
