@@ -51,8 +51,8 @@ impl Stage {
         let is_rewound = self.world.ledger.rewound.iter().any(|path| guest_dir_of(path) == Some(path));
         let Some(id) = self.spaces.get(&GUEST_SPACE).cloned() else { return Ok(false) };
         let hosts = self.world.members().remove(&id).unwrap_or_default();
-        let asking =
-            hosts.iter().find(|(_, it)| it.problems.iter().any(|it| it.why.contains("`cosync move")));
+        let asks = |why: &str| why.contains("`cosync move") || why.contains("this is not the shared folder");
+        let asking = hosts.iter().find(|(_, it)| it.problems.iter().any(|it| asks(&it.why)));
         let Some(&(node, _)) = asking.filter(|_| self.model.may_have_lost_guest_dir || is_rewound) else {
             return Ok(false);
         };
