@@ -153,8 +153,9 @@ impl GuestShare {
 
     /// Sets whether this device stands by. Returns whether it has to take over now.
     pub(super) fn set_standby(&mut self, stands_by: bool) -> bool {
-        if !stands_by {
-            (self.unmatched, self.compared) = Default::default();
+        if stands_by != self.stands_by {
+            self.unmatched.clear();
+            self.compared = 0;
         }
         std::mem::replace(&mut self.stands_by, stands_by) && !stands_by
     }
