@@ -106,7 +106,10 @@ impl Space {
         let version = if is_rollback { version.into_rollback() } else { version };
         let version = self.merging.renamed.mark(&self.tree, self.files.groups.marked(version), &change.base);
         if change.base.is_empty() && change.content != Content::Deleted && !self.files.is_scanning() {
-            for (dir, deps) in self.merging.following.dirs.used_again(cx, &self.tree, &change.path) {
+            let has_guests = || !GuestDirs::of(self).is_empty();
+            for (dir, deps) in
+                self.merging.following.dirs.used_again(cx, self.file_view(), &change.path, has_guests)
+            {
                 self.write(cx, FileVersion::new(dir, Content::Dir), deps)?;
             }
         }

@@ -17,6 +17,7 @@ use crate::history::entries;
 use crate::replica::Body;
 use crate::replica::operations::Taken;
 use crate::space::guests::bridge;
+use crate::space::guests::overtaking;
 use crate::space::{Space, checkpoint};
 
 const REBUILD_AFTER: Duration = Duration::from_secs(1);
@@ -136,8 +137,6 @@ impl Space {
             body = body.or_else(|| self.replica.open_body(operation));
             if let Some(Body::File(version)) = &body {
                 self.moved.note_version(self.tree.selection(), version);
-                let author = self.replica.members.device_of(&operation.author);
-                self.guest_share.note_version(cx.now, author, operation.id(), version);
             }
             let event = event_of(cx, &self.name, || {
                 entries::operation_entry(&self.replica, operation, body.as_ref())
@@ -154,7 +153,11 @@ impl Space {
             // The tree takes versions only in their order.
             self.rebuild_soon(cx);
         }
+        let path = body.as_ref().filter(|_| self.guest_share.place().is_some()).map(|it| it.path().clone());
         self.apply(operation, verdict, body);
+        if let Some(path) = path {
+            overtaking::note(cx, self, &path);
+        }
         Ok(())
     }
 

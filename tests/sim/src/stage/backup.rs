@@ -98,7 +98,7 @@ impl Stage {
         let mut has_released = false;
         for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
             for path in self.let_pass(node, space, None, WithheldAction::List).private {
-                if !may_be_ignored(&path) && self.model.names(&path).len() > 1 {
+                if !may_be_ignored(&path) && path.split('/').any(|name| self.model.names(name).len() > 1) {
                     self.let_pass(node, space, Some(path), WithheldAction::Release);
                     has_released = true;
                 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Departure, FileVersion, RelPath};
+use cs_folder::{Content, Departure, FileVersion, RelPath};
 use cs_identity::OpId;
 use cs_identity::wire::{put_bytes, take_bytes};
 
@@ -117,9 +117,20 @@ impl RenamedDirs {
 
     /// Returns the deleted directories above a new file, with their deletions, if one of them was
     /// renamed long ago. The folder may have kept it for ignored files, and the user uses it again.
-    pub(crate) fn used_again(&self, cx: &Context, tree: &Tree, path: &RelPath) -> Vec<(RelPath, Vec<OpId>)> {
-        let deleted = self.above(tree, path).and_then(|(dir, _)| tree.node(&dir)?.winner());
-        if deleted.is_none_or(|deletion| cx.unix_ms() < deletion.unix_ms() + NOTICED_MS) {
+    /// If the space `has_guests`, who could get the file, it is enough that the folder has had the rename.
+    pub(crate) fn used_again(
+        &self,
+        cx: &Context,
+        view @ View { tree, .. }: View<'_>,
+        path: &RelPath,
+        has_guests: impl FnOnce() -> bool,
+    ) -> Vec<(RelPath, Vec<OpId>)> {
+        let Some(node) = self.above(tree, path).and_then(|(dir, _)| tree.node(&dir)) else {
+            return Vec::new();
+        };
+        let is_noticed =
+            node.winner().is_some_and(|deletion| cx.unix_ms() >= deletion.unix_ms() + NOTICED_MS);
+        if !is_noticed && (view.content_held(cx, node) == Some(Content::Dir) || !has_guests()) {
             return Vec::new();
         }
         let gone =

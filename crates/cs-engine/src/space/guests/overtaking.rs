@@ -4,14 +4,15 @@
 //! take that for an edit of what it has here. It would then decide a conflict that nobody has seen, or take a rename
 //! for a deletion. So the part waits until the outer space has the change, or all that its host has.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_folder::{Content, FileVersion, RelPath};
+use cs_folder::{Content, RelPath};
 use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
-use crate::files::tree::{Head, Tree};
+use crate::files::tree::{Head, PathNode, Tree};
+use crate::replica::Body;
 use crate::replica::replication::summaries::for_link;
 use crate::space::Space;
 use crate::space::guests::mirror::{self, is_alike};
@@ -20,10 +21,14 @@ use crate::space::spaces::Spaces;
 /// The time between the last such version and the next review. The summaries of that host are up to date by then.
 const REVIEW_AFTER: Duration = Duration::from_secs(20);
 
+/// The most versions of guests behind which such a change is searched.
+const SEARCHED_MAX: usize = 16;
+
 /// The versions that a part does not write for now.
 #[derive(Debug, Default)]
 pub(crate) struct Overtaking {
-    versions: BTreeSet<OpId>,
+    /// Each with the change that the outer space must bring first.
+    versions: BTreeMap<OpId, Head>,
     review_at: Option<Duration>,
 }
 
@@ -32,34 +37,56 @@ impl Overtaking {
         self.review_at
     }
 
-    /// Takes a version of another host.
-    pub(super) fn note(&mut self, now: Duration, id: OpId, version: &FileVersion) {
-        if version.is_passed_on() || version.is_merge() {
-            self.versions.insert(id);
-            self.review_at = Some(now + REVIEW_AFTER);
-        }
-    }
-
     /// Whether the folder must leave a path to the outer space.
     pub(crate) fn holds(&self, tree: &Tree, path: &RelPath) -> bool {
-        !self.versions.is_empty()
-            && tree.node(path).is_some_and(|node| {
-                node.winner().is_some_and(|it| self.versions.contains(&it.id))
-                    && !node.sides_on_disk().any(|side| node.shows(&side.content))
-            })
+        !self.versions.is_empty() && tree.node(path).is_some_and(|node| self.awaited(node).is_some())
+    }
+
+    fn awaited(&self, node: &PathNode) -> Option<&Head> {
+        let is_here = node.sides_on_disk().any(|side| node.shows(&side.content));
+        self.versions.get(&node.winner()?.id).filter(|_| !is_here)
     }
 }
 
 /// Notes the versions that have come while this host stood by, or was stopped.
 pub(super) fn take_over(cx: &Context, part: &mut Space) {
-    let Space { guest_share: share, tree, replica, .. } = part;
-    for (_, node) in tree.unsettled() {
-        if let Some(head) = node.winner().filter(|it| share.hosts.contains(&it.author))
-            && let Some(version) = replica.stored_version(cx, &head.id)
-        {
-            share.overtaking.note(cx.now, head.id, &version);
-        }
+    for path in Vec::from_iter(part.tree.unsettled().map(|(path, _)| path)) {
+        note(cx, part, &path);
     }
+}
+
+/// Notes that a path of a space has a new version.
+pub(crate) fn note(cx: &Context, part: &mut Space, path: &RelPath) {
+    if !part.guest_share.hosts.is_empty()
+        && !part.guest_share.stands_by()
+        && let Some(node) = part.tree.node(path)
+        && let Some((newest, passed)) = node.winner().zip(passed_on(cx, part, node))
+    {
+        let overtaking = &mut part.guest_share.overtaking;
+        overtaking.versions.insert(newest.id, passed);
+        overtaking.review_at = Some(cx.now + REVIEW_AFTER);
+    }
+}
+
+/// Returns the newest version if another host has passed it on. Otherwise returns such a deletion of the file in
+/// the folder: the outer space would take what a guest has saved since for an edit of that file.
+fn passed_on(cx: &Context, part: &Space, node: &PathNode) -> Option<Head> {
+    let Space { replica, guest_share, .. } = part;
+    let read = |id: &OpId| replica.stored_operation(cx, id).filter(|_| !node.on_disk.contains(id));
+    let past = std::iter::successors(read(&node.winner()?.id), |it| read(it.deps.first()?));
+    past.take(SEARCHED_MAX).enumerate().find_map(|(age, operation)| {
+        let author = replica.members.device_of(&operation.author);
+        let Body::File(version) = replica.open_body(&operation)? else { return None };
+        let is_awaited = guest_share.hosts.contains(&author)
+            && (version.is_passed_on() || version.is_merge())
+            && (age == 0 || version.content == Content::Deleted && node.has_content_here());
+        is_awaited.then(|| Head {
+            id: operation.id(),
+            author,
+            clock: operation.clock,
+            content: version.content,
+        })
+    })
 }
 
 /// Ends the waits that have no reason any more. Where the outer space shows something else, that counts.
@@ -72,18 +99,18 @@ pub(super) fn review(cx: &mut Context, part: &mut Space, others: &Spaces) {
             |host: &NodeId| outer.links.get(host).is_some_and(|it| it.is_in_sync(&for_link(summary, it)));
         // An older deletion belongs to another directory that had this name.
         let is_of_dir = |it: &&Head| it.content != Content::Deleted || it.clock > part.guest_share.dir_since;
-        let (mut versions, mut overruled) = (BTreeSet::new(), Vec::new());
-        for (path, node) in part.tree.unsettled().filter(|(path, _)| before.holds(&part.tree, path)) {
-            let Some(passed) = node.winner().filter(|it| part.guest_share.hosts.contains(&it.author)) else {
-                continue;
-            };
+        let mut versions = BTreeMap::new();
+        let mut overruled = Vec::new();
+        for (path, node) in part.tree.unsettled() {
+            let Some((winner, passed)) = node.winner().zip(before.awaited(&node)) else { continue };
             let there = place.outside(&path).and_then(|there| outer.tree.node(&there));
             let newest = there.and_then(|it| it.winner()).filter(is_of_dir);
-            if newest.is_some_and(|it| is_alike(&it.content, &passed.content)) {
+            let has_come = |head: &Head| newest.is_some_and(|it| is_alike(&it.content, &head.content));
+            if has_come(passed) || has_come(winner) || !part.guest_share.hosts.contains(&passed.author) {
                 continue;
             } else if !is_level(&passed.author) {
-                versions.insert(passed.id);
-            } else if newest.is_some() && part.files.is_open() {
+                versions.insert(winner.id, passed.clone());
+            } else if newest.is_some() && winner == passed && part.files.is_open() {
                 overruled.push(path);
             }
         }

@@ -1,9 +1,8 @@
 //! What a space knows of itself as a *part*: a directory of another space that guests get.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use cs_folder::{Content, FileVersion, LocalChange, Lodging, RelPath};
+use cs_folder::{Content, LocalChange, Lodging, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::base::context::Context;
@@ -158,13 +157,6 @@ impl GuestShare {
             self.compared = 0;
         }
         std::mem::replace(&mut self.stands_by, stands_by) && !stands_by
-    }
-
-    /// Notes a new version of the part.
-    pub(crate) fn note_version(&mut self, now: Duration, author: NodeId, id: OpId, version: &FileVersion) {
-        if self.hosts.contains(&author) && !self.stands_by {
-            self.overtaking.note(now, id, version);
-        }
     }
 
     /// Takes out of `changes` those that another host passes on. The folder notes their versions, or
