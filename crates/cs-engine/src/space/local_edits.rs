@@ -105,10 +105,10 @@ impl Space {
             !self.merging.renamed.has_arrived(change) && self.file_view().is_rollback(cx, change);
         let version = if is_rollback { version.into_rollback() } else { version };
         let version = self.merging.renamed.mark(&self.tree, self.files.groups.marked(version), &change.base);
-        if change.base.is_empty() && change.content != Content::Deleted && !self.files.is_scanning() {
+        if change.base.is_empty() && change.content != Content::Deleted {
             let has_guests = || !GuestDirs::of(self).is_empty();
-            for (dir, deps) in
-                self.merging.following.dirs.used_again(cx, self.file_view(), &change.path, has_guests)
+            let found = (&change.path, self.files.is_scanning());
+            for (dir, deps) in self.merging.following.dirs.used_again(cx, self.file_view(), found, has_guests)
             {
                 self.write(cx, FileVersion::new(dir, Content::Dir), deps)?;
             }

@@ -117,20 +117,21 @@ impl RenamedDirs {
 
     /// Returns the deleted directories above a new file, with their deletions, if one of them was
     /// renamed long ago. The folder may have kept it for ignored files, and the user uses it again.
-    /// If the space `has_guests`, who could get the file, it is enough that the folder has had the rename.
+    /// A first scan cannot tell. If the space `has_guests`, who could get the file, the folder only needs the rename.
     pub(crate) fn used_again(
         &self,
         cx: &Context,
         view @ View { tree, .. }: View<'_>,
-        path: &RelPath,
+        (path, is_first_scan): (&RelPath, bool),
         has_guests: impl FnOnce() -> bool,
     ) -> Vec<(RelPath, Vec<OpId>)> {
         let Some(node) = self.above(tree, path).and_then(|(dir, _)| tree.node(&dir)) else {
             return Vec::new();
         };
-        let is_noticed =
-            node.winner().is_some_and(|deletion| cx.unix_ms() >= deletion.unix_ms() + NOTICED_MS);
-        if !is_noticed && (view.content_held(cx, node) == Some(Content::Dir) || !has_guests()) {
+        let is_old = node.winner().is_some_and(|deletion| cx.unix_ms() >= deletion.unix_ms() + NOTICED_MS);
+        let is_new =
+            is_old && !is_first_scan || view.content_held(cx, node) != Some(Content::Dir) && has_guests();
+        if !is_new {
             return Vec::new();
         }
         let gone =

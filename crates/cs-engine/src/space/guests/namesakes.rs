@@ -88,7 +88,11 @@ impl GuestDirs {
         let Some(node) = space.tree.node(dir).filter(|node| node.is_dir() && !node.is_settled()) else {
             return false;
         };
-        !node.heads().iter().any(|head| head.author == cx.me && head.content == Content::Dir)
+        let is_restored = |id| space.replica.stored_version(cx, id).is_some_and(|it| it.is_restored());
+        !node
+            .heads()
+            .iter()
+            .any(|it| it.author == cx.me && it.content == Content::Dir && !is_restored(&it.id))
             && space.file_view().content_held(cx, node) != Some(Content::Dir)
             && !self.is_inside(dir)
             && !space.files.groups.is_inner(dir)
