@@ -86,7 +86,7 @@ impl Space {
                 let path = version.path.clone();
                 let is_safe =
                     !keeps_others || self.keep_others(cx, &path, &version.content, Naming::ById).is_ok();
-                let id = if is_safe { self.write(cx, version.as_merge(), deps.clone()).ok() } else { None };
+                let id = if is_safe { self.repeat(cx, version.as_merge(), deps.clone()).ok() } else { None };
                 self.merging.note_written(cx.now, path, deps, id);
             }
         }
