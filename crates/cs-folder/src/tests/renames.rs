@@ -154,6 +154,24 @@ fn a_directory_moves_whole_with_its_ignored_files_also_if_its_new_name_came_firs
 }
 
 #[test]
+fn a_directory_that_is_renamed_before_its_answer_is_reported_after_that() {
+    let mut peer = Peer::new(0);
+    peer.vfs.make_dir(&path("a")).expect("memory");
+    let scan = |peer: &mut Peer| {
+        let (mut paths, now_ms) = (Vec::new(), peer.now_ms);
+        let folder = peer.folder().expect("no fuse");
+        folder.scan(Scope::All, now_ms, &mut |it| paths.push(it.path.to_string())).expect("memory");
+        paths
+    };
+    assert_eq!(scan(&mut peer), ["a"]);
+    peer.vfs.rename(&path("a"), &path("b"), Rename::NoReplace).expect("memory");
+    assert_eq!(scan(&mut peer), [""; 0]);
+    let version = Version::from_bytes([1; 32]);
+    peer.folder().expect("no fuse").confirm(&path("a"), &Content::Dir, &[version]).expect("memory");
+    assert_eq!(scan(&mut peer), ["b", "a"]);
+}
+
+#[test]
 fn an_inner_folder_moves_with_its_private_directory() {
     let mut peer = with_dir();
     peer.vfs.put(&path("a/sub/.cosync/folder"), b"marker");

@@ -168,6 +168,7 @@ impl<F: Vfs> Worker<F> {
     fn note_answers(&mut self) -> Result<(), FolderError> {
         if self.unanswered == 0 && self.folder.awaiting.is_empty() {
             self.dir_news.clear(&mut self.folder.index)?;
+            self.folder.renames.reported.clear();
         }
         Ok(())
     }

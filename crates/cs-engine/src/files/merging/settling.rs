@@ -2,7 +2,7 @@
 //!
 //! People can set a rule for that: `newest` or `keep-both`. Two cases need no rule. If a directory
 //! and a file have the same name, the file is renamed. If one version changed only the time or
-//! mode, the version with new data wins.
+//! mode, the version with new bytes wins, and gets the new executable bit.
 
 use cs_folder::{Content, FileVersion, RelPath};
 

@@ -53,6 +53,15 @@ impl<F: Vfs> Folder<F> {
         Ok(false)
     }
 
+    /// Whether a directory was renamed before the core has answered its old name. A rename needs the version of
+    /// that, so the scan after the answer reports both names.
+    pub(crate) fn waits_for_old_name(&mut self, path: &RelPath, is: &Stat) -> bool {
+        let old = self.renames.reported.get(&is.inode).filter(|old| *old != path && is_gone(&self.vfs, old));
+        let waits = old.cloned().is_some_and(|old| self.waits_for_answer(&old));
+        self.dirty.extend(waits.then(|| path.clone()));
+        waits
+    }
+
     /// Returns the name under which the index has the file at `path`, if a user took that name
     /// away. The file must have the same inode, size, time and mode.
     pub(crate) fn old_name(&mut self, path: &RelPath, is: &Stat) -> Result<Option<OldName>, FolderError> {

@@ -60,6 +60,8 @@ pub(crate) struct Renames {
     carried: BTreeSet<[u8; 16]>,
     /// The directories whose place another has taken, each with whether the search for its new name has ended.
     replaced: BTreeMap<RelPath, bool>,
+    /// The directories that were reported since the core last had answered all changes.
+    pub(crate) reported: BTreeMap<u64, RelPath>,
 }
 
 #[derive(Debug)]

@@ -525,7 +525,7 @@ impl<F: Vfs> Folder<F> {
             Kind::Special => scan.note(path, Why::Special),
             Kind::Symlink if self.took_place_of_dir(&path, &stat)? => scan.note(path, Why::LinkedAway),
             Kind::Symlink if !traits.has_links => scan.note(path, Why::NoLinks),
-            Kind::Dir if self.is_left_over(&path)? => {}
+            Kind::Dir if self.is_left_over(&path)? || self.waits_for_old_name(&path, &stat) => {}
             Kind::Dir => {
                 let stat = stat_to_store(&self.vfs, &path, stat);
                 let replaced = self.index.entry(&path)?.filter(|entry| entry.is_other_dir(&stat));
@@ -644,6 +644,9 @@ impl<F: Vfs> Folder<F> {
             scan.summary.changed += 1;
         } else {
             scan.summary.deleted += 1;
+        }
+        if let Some(Stat { kind: Kind::Dir, inode: inode @ 1.., .. }) = entry.stat {
+            self.renames.reported.insert(inode, path.clone());
         }
         self.damage.note_path(path, &entry.content);
         sink(LocalChange {
