@@ -164,7 +164,8 @@ impl Stage {
     pub(super) fn move_out(&mut self, folder: FolderId, is_saved_again: bool) -> bool {
         let is_private = |mark| self.model.saves.get(mark).is_some_and(|save| save.is_private);
         let mut listing = self.model.listings.get(&folder).into_iter().flatten();
-        let Some((_, from)) = listing.find(|(mark, _)| is_private(mark)).cloned() else { return false };
+        let found = listing.find(|(mark, path)| is_private(mark) && path != MOVED_OUT);
+        let Some((_, from)) = found.cloned() else { return false };
         self.as_user(folder, &[&from, MOVED_OUT], |vfs, _| {
             // No rename is reported here, and a new inode from an ignored directory shows only in a full scan.
             if is_saved_again
