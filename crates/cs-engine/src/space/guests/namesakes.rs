@@ -88,7 +88,10 @@ impl GuestDirs {
         let Some(node) = space.tree.node(dir).filter(|node| node.is_dir() && !node.is_settled()) else {
             return false;
         };
-        let is_restored = |id| space.replica.stored_version(cx, id).is_some_and(|it| it.is_restored());
+        // A command may restore a former name of theirs, which the user has just given to another directory.
+        let is_restored = |id| {
+            !self.0.contains(dir) && space.replica.stored_version(cx, id).is_some_and(|it| it.is_restored())
+        };
         !node
             .heads()
             .iter()
