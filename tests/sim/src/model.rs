@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_folder::{IGNORE_FILE, Kind, MemVfs, RelPath};
 
 use crate::generator::{MOVED_OUT, PRIVATE_NAMES, guest_dir_of};
+use crate::stage::HEADER;
 
 /// Something that a user saved once: a word that was typed into a text, or the hash of another file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -184,8 +185,8 @@ impl Model {
 
 /// Returns the marks in the bytes of a file. Scripts put a zero byte into each file that is not a text.
 pub(crate) fn marks(bytes: &[u8]) -> Vec<Mark> {
-    if bytes.iter().all(|byte| *byte == 0) {
-        // Power cuts can leave this of any file, on several machines.
+    if bytes.len() >= HEADER && bytes.iter().all(|byte| *byte == 0) {
+        // Power cuts can leave this of any file that a script writes, on several machines.
         return Vec::new();
     } else if bytes.contains(&0) {
         return vec![Mark::File(*blake3::hash(bytes).as_bytes())];

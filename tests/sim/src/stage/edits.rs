@@ -17,7 +17,7 @@ use crate::{Change, Onto, Violation};
 pub const LINES: usize = 40;
 
 /// The first bytes of a file, which name it, and which no patch changes.
-const HEADER: usize = 40;
+pub(crate) const HEADER: usize = 40;
 
 /// Returns a text before the first change.
 #[must_use]

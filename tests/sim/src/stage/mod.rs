@@ -27,6 +27,7 @@ use members::{Newcomer, Role, Then};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+pub(crate) use edits::HEADER;
 pub use edits::{LINES, blank_text};
 pub(crate) use systems::ODD_NAMES;
 

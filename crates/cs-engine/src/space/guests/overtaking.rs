@@ -110,7 +110,11 @@ pub(super) fn review(cx: &mut Context, part: &mut Space, others: &Spaces) {
                 continue;
             } else if !is_level(&passed.author) {
                 versions.insert(winner.id, passed.clone());
-            } else if newest.is_some() && winner == passed && part.files.is_open() {
+            } else if newest.is_some()
+                && winner == passed
+                && !outlives_deletion(&node)
+                && part.files.is_open()
+            {
                 overruled.push(path);
             }
         }
@@ -120,4 +124,10 @@ pub(super) fn review(cx: &mut Context, part: &mut Space, others: &Spaces) {
     }
     part.files.doubt_waits(cx.now, &mut part.tree);
     part.settle(cx);
+}
+
+/// Whether the newest version has survived a deletion. It may be a side of a conflict that only the part had, so it
+/// must come back.
+fn outlives_deletion(node: &PathNode) -> bool {
+    node.heads().iter().any(|it| it.content == Content::Deleted)
 }
