@@ -129,5 +129,5 @@ pub(super) fn review(cx: &mut Context, part: &mut Space, others: &Spaces) {
 /// Whether the newest version has survived a deletion. It may be a side of a conflict that only the part had, so it
 /// must come back.
 fn outlives_deletion(node: &PathNode) -> bool {
-    node.heads().iter().any(|it| it.content == Content::Deleted)
+    !node.is_gone() && node.heads().iter().any(|it| it.content == Content::Deleted)
 }
