@@ -16,8 +16,7 @@ use crate::files::tree::Head;
 use crate::history::entries;
 use crate::replica::Body;
 use crate::replica::operations::Taken;
-use crate::space::guests::bridge;
-use crate::space::guests::overtaking;
+use crate::space::guests::{bridge, overtaking};
 use crate::space::{Space, checkpoint};
 
 const REBUILD_AFTER: Duration = Duration::from_secs(1);

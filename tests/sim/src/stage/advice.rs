@@ -5,8 +5,8 @@ use std::time::Duration;
 use cs_proto::api::Request;
 
 use super::{Stage, dir};
-use crate::Violation;
 use crate::generator::{GUEST_DIR, GUEST_SPACE, guest_dir_of};
+use crate::{Onto, Violation};
 
 impl Stage {
     /// Returns whether there was any advice.
@@ -40,7 +40,13 @@ impl Stage {
                 .and_then(|(_, names)| names.split([',', ' ']).next().map(|it| it.trim_end_matches('.')));
             let top = part.folder.as_deref().and_then(|folder| folder.strip_prefix(&format!("{}/", dir(0))));
             if let Some((top, name)) = top.zip(name) {
-                return self.write((node, 0), &format!("{top}/{name}"), 100);
+                // Nobody saves a repository again, so that moves out.
+                return match name.split_once("/.git") {
+                    Some((repository, _)) => {
+                        self.rename((node, 0), &format!("{top}/{repository}"), "r9", Onto::FreeName)
+                    }
+                    None => self.write((node, 0), &format!("{top}/{name}"), 100),
+                };
             }
         }
         false

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_folder::{Content, RelPath};
-use cs_identity::{NodeId, OpId};
+use cs_identity::OpId;
 
 use crate::base::context::Context;
 use crate::files::tree::{Head, PathNode, Tree};
@@ -18,7 +18,7 @@ use crate::space::Space;
 use crate::space::guests::mirror::{self, is_alike};
 use crate::space::spaces::Spaces;
 
-/// The time between the last such version and the next review. The summaries of that host are up to date by then.
+/// The time between two reviews, and the least wait. The summaries of the other host are up to date by then.
 const REVIEW_AFTER: Duration = Duration::from_secs(20);
 
 /// The most versions of guests behind which such a change is searched.
@@ -27,9 +27,15 @@ const SEARCHED_MAX: usize = 16;
 /// The versions that a part does not write for now.
 #[derive(Debug, Default)]
 pub(crate) struct Overtaking {
-    /// Each with the change that the outer space must bring first.
-    versions: BTreeMap<OpId, Head>,
+    versions: BTreeMap<OpId, Awaited>,
     review_at: Option<Duration>,
+}
+
+/// A change that the outer space must bring first.
+#[derive(Clone, Debug)]
+struct Awaited {
+    passed: Head,
+    since: Duration,
 }
 
 impl Overtaking {
@@ -42,7 +48,7 @@ impl Overtaking {
         !self.versions.is_empty() && tree.node(path).is_some_and(|node| self.awaited(node).is_some())
     }
 
-    fn awaited(&self, node: &PathNode) -> Option<&Head> {
+    fn awaited(&self, node: &PathNode) -> Option<&Awaited> {
         let is_here = node.sides_on_disk().any(|side| node.shows(&side.content));
         self.versions.get(&node.winner()?.id).filter(|_| !is_here)
     }
@@ -63,8 +69,8 @@ pub(crate) fn note(cx: &Context, part: &mut Space, path: &RelPath) {
         && let Some((newest, passed)) = node.winner().zip(passed_on(cx, part, node))
     {
         let overtaking = &mut part.guest_share.overtaking;
-        overtaking.versions.insert(newest.id, passed);
-        overtaking.review_at = Some(cx.now + REVIEW_AFTER);
+        overtaking.versions.insert(newest.id, Awaited { passed, since: cx.now });
+        overtaking.review_at.get_or_insert(cx.now + REVIEW_AFTER);
     }
 }
 
@@ -89,33 +95,19 @@ fn passed_on(cx: &Context, part: &Space, node: &PathNode) -> Option<Head> {
     })
 }
 
-/// Ends the waits that have no reason any more. Where the outer space shows something else, that counts.
+/// Ends the waits that have no reason any more.
 pub(super) fn review(cx: &mut Context, part: &mut Space, others: &Spaces) {
     let before = std::mem::take(&mut part.guest_share.overtaking);
-    let place = part.guest_share.place().filter(|_| !part.guest_share.stands_by()).cloned();
-    if let Some((place, outer)) = place.and_then(|it| others.get(&it.outer).map(|outer| (it, outer))) {
-        let summary = outer.summary();
-        let is_level =
-            |host: &NodeId| outer.links.get(host).is_some_and(|it| it.is_in_sync(&for_link(summary, it)));
-        // An older deletion belongs to another directory that had this name.
-        let is_of_dir = |it: &&Head| it.content != Content::Deleted || it.clock > part.guest_share.dir_since;
-        let mut versions = BTreeMap::new();
+    let outer = part.guest_share.place().and_then(|place| others.get(&place.outer));
+    if let Some(outer) = outer.filter(|_| !part.guest_share.stands_by()) {
         let mut overruled = Vec::new();
+        let mut versions = BTreeMap::new();
         for (path, node) in part.tree.unsettled() {
-            let Some((winner, passed)) = node.winner().zip(before.awaited(&node)) else { continue };
-            let there = place.outside(&path).and_then(|there| outer.tree.node(&there));
-            let newest = there.and_then(|it| it.winner()).filter(is_of_dir);
-            let has_come = |head: &Head| newest.is_some_and(|it| is_alike(&it.content, &head.content));
-            if has_come(passed) || has_come(winner) || !part.guest_share.hosts.contains(&passed.author) {
-                continue;
-            } else if !is_level(&passed.author) {
-                versions.insert(winner.id, passed.clone());
-            } else if newest.is_some()
-                && winner == passed
-                && !outlives_deletion(&node)
-                && part.files.is_open()
-            {
-                overruled.push(path);
+            let Some((newest, awaited)) = node.winner().zip(before.awaited(&node)) else { continue };
+            match judge(cx, (part, outer), (&path, &node), awaited) {
+                Verdict::Wait => _ = versions.insert(newest.id, awaited.clone()),
+                Verdict::Write => {}
+                Verdict::Overruled => overruled.push(path),
             }
         }
         let review_at = (!versions.is_empty()).then_some(cx.now + REVIEW_AFTER);
@@ -124,6 +116,44 @@ pub(super) fn review(cx: &mut Context, part: &mut Space, others: &Spaces) {
     }
     part.files.doubt_waits(cx.now, &mut part.tree);
     part.settle(cx);
+}
+
+/// What becomes of a version that waits.
+enum Verdict {
+    Wait,
+    Write,
+    /// The outer space has all from that host, and shows something else.
+    Overruled,
+}
+
+fn judge(
+    cx: &Context,
+    (part, outer): (&Space, &Space),
+    (path, node): (&RelPath, &PathNode),
+    Awaited { passed, since }: &Awaited,
+) -> Verdict {
+    let Some(there) = part.guest_share.place().and_then(|place| place.outside(path)) else {
+        return Verdict::Write;
+    };
+    // An older deletion belongs to another directory that had this name.
+    let is_of_dir = |it: &&Head| it.content != Content::Deleted || it.clock > part.guest_share.dir_since;
+    let outside = outer.tree.node(&there).and_then(PathNode::winner).filter(is_of_dir);
+    let has_come = |head: &Head| outside.is_some_and(|it| is_alike(&it.content, &head.content));
+    let link = outer.links.get(&passed.author);
+    let is_level = link.is_some_and(|it| it.is_in_sync(&for_link(outer.summary(), it)));
+    let is_changing = outer.tree.is_unsettled(&there) && !outer.files.leaves_out(&there);
+    if has_come(passed)
+        || node.winner().is_some_and(has_come)
+        || !part.guest_share.hosts.contains(&passed.author)
+    {
+        Verdict::Write
+    } else if !is_level || is_changing || cx.now < *since + REVIEW_AFTER || !part.files.is_open() {
+        Verdict::Wait
+    } else if outside.is_some() && node.winner() == Some(passed) && !outlives_deletion(node) {
+        Verdict::Overruled
+    } else {
+        Verdict::Write
+    }
 }
 
 /// Whether the newest version has survived a deletion. It may be a side of a conflict that only the part had, so it
