@@ -12,6 +12,7 @@ use cs_proto::api::{Condition, ConditionKind};
 use crate::base::context::Context;
 use crate::base::text::named;
 use crate::files::gate::Instruction;
+use crate::files::tree::PathNode;
 use crate::space::Space;
 use crate::space::guests::mirror::{self, is_alike};
 use crate::space::guests::{apart, directory};
@@ -234,8 +235,12 @@ fn is_shared(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
     let Some(place) = part.guest_share.place() else { return true };
     // A directory that the outer space has never had is shared by itself.
     let Some(outer) = spaces.get(&place.outer).filter(|_| is_in_outer(spaces, part)) else { return true };
-    // A file below a deleted directory may belong to a new one, whose own version has not arrived.
-    if place.dir().is_some_and(|dir| !outer.tree.has(dir)) || part.guest_share.has_lost_dir {
+    // A file below a deleted directory may belong to a new one, whose own version has not arrived. So may one below
+    // a directory whose version a salvage has lost.
+    let is_known = |node: &PathNode| !node.is_gone() && !outer.file_view().has_lost(&node.on_disk);
+    if place.dir().is_some_and(|dir| !outer.tree.node(dir).is_some_and(is_known))
+        || part.guest_share.has_lost_dir
+    {
         return false;
     }
     RelPath::under(place.dir(), path.as_bytes()).is_ok_and(|path| {
