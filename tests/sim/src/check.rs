@@ -402,17 +402,9 @@ impl World {
             // Guests see a rewind of the outer space as old versions that a program wrote, and say so. So does
             // a host that gets it through them first.
             let is_rewound = self.ledger.rewound.iter().any(|path| guest_dir_of(path).is_some());
-            // The same follows if a user decides the conflict of a repository in both spaces, for different sides.
-            let is_decided_twice = |names: &str| {
-                let decided = &self.ledger.decided;
-                let inner =
-                    decided.iter().filter_map(|it| it.strip_prefix(guest_dir_of(it)?)?.strip_prefix('/'));
-                inner.filter(|it| it.ends_with(".git")).any(|it| decided.contains(it) && names.contains(it))
-            };
             let is_about_rewind = |it: &api::PathProblem| {
                 let names = it.why.split_once("was copied into the folder: ").map(|(_, names)| names);
-                let is_of_guests = |names: &str| is_part || guest_dir_of(names).is_some();
-                names.is_some_and(|names| is_of_guests(names) && (is_rewound || is_decided_twice(names)))
+                is_rewound && names.is_some_and(|names| is_part || guest_dir_of(names).is_some())
             };
             for (node, space) in &members {
                 let mut problems = space

@@ -98,12 +98,7 @@ impl Stage {
         let mut has_released = false;
         for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
             for path in self.let_pass(node, space, None, WithheldAction::List).private {
-                let mut here = self.model.listings.get(&(node, space)).into_iter().flatten();
-                let save = here.find(|(_, at)| *at == path).and_then(|(mark, _)| self.model.saves.get(mark));
-                // The folder of guests places their files by a rename too.
-                let has_moved = save.is_some_and(|it| it.paths.len() > 1 || it.space != space)
-                    || path.split('/').any(|name| self.model.names(name).len() > 1);
-                if !may_be_ignored(&path) && has_moved {
+                if !may_be_ignored(&path) && self.model.names(&path).len() > 1 {
                     self.let_pass(node, space, Some(path), WithheldAction::Release);
                     has_released = true;
                 }
