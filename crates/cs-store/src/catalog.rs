@@ -121,11 +121,11 @@ impl Catalog {
         }
         for parent in &filing.parents {
             let key = keys::tip(space, &filing.document, parent);
-            match self.index.read(&key, |tip| tip == [HEAD])? {
-                Some(true) => self.index.remove(&key),
-                Some(false) => {}
-                None if self.contains(parent)? => {}
-                None => self.index.put(&key, &[MISSING]),
+            // The caller has usually just read the parent, while its tip is on another page.
+            if self.contains(parent)? {
+                self.index.remove(&key);
+            } else {
+                self.index.put(&key, &[MISSING]);
             }
         }
         Ok(())
