@@ -32,6 +32,10 @@ impl StoredIds for Blob {
     fn read(&self) -> Vec<Id> {
         Self::read(self).unwrap_or_default().as_chunks().0.to_vec()
     }
+
+    fn has_at(&self, position: usize, id: &Id) -> bool {
+        self.has_bytes_at(position * id.len(), id)
+    }
 }
 
 pub(crate) fn store_ids(cache: &Cache, ids: &[Id]) -> Option<Arc<dyn StoredIds>> {

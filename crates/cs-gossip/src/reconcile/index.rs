@@ -404,6 +404,11 @@ mod tests {
     thread_local!(static READS: core::cell::Cell<usize> = const { core::cell::Cell::new(0) });
 
     impl StoredIds for Vec<Id> {
+        /// Leaves half of the ids to `read`.
+        fn has_at(&self, position: usize, id: &Id) -> bool {
+            position.is_multiple_of(2) && self.get(position) == Some(id)
+        }
+
         fn read(&self) -> Self {
             READS.set(READS.get() + 1);
             self.clone()

@@ -28,6 +28,12 @@ pub trait StoredIds: Any + Send + Sync + RefUnwindSafe {
     /// Returns the ids in their original order. If they are lost, return none, and stop using the
     /// index: its answers are wrong from then on.
     fn read(&self) -> Vec<Id>;
+
+    /// Returns whether this id is at this position, if that is faster than [`Self::read`]. `false` is always allowed.
+    fn has_at(&self, position: usize, id: &Id) -> bool {
+        let _ = (position, id);
+        false
+    }
 }
 
 #[derive(Default)]
@@ -151,7 +157,10 @@ impl Leaf {
             let hashes = stored.hashes(key);
             let from = hashes.partition_point(|hash| *hash < element.hash);
             let ids = || if may_load { stored.load().into() } else { stored.ids() };
-            hashes.get(from) == Some(&element.hash) && ids().iter().skip(from).any(|id| *id == element.id)
+            let is_there =
+                || !may_load && stored.loaded.get().is_none() && stored.copy.has_at(from, &element.id);
+            hashes.get(from) == Some(&element.hash)
+                && (is_there() || ids().iter().skip(from).any(|id| *id == element.id))
         };
         self.own.elements.binary_search(element).is_ok() || self.stored.as_ref().is_some_and(is_in)
     }

@@ -159,6 +159,19 @@ impl Blob {
         bytes
     }
 
+    /// Whether a part has these bytes. Only that part is read, and damage cannot turn it into a hash that is sought.
+    pub(crate) fn has_bytes_at(&self, start: usize, hash: &[u8; 32]) -> bool {
+        let Address { offset, length, .. } = self.0.address;
+        let mut found = [0; 32];
+        if start + found.len() > length as usize {
+            return false;
+        }
+        let mut state = self.0.cache.state();
+        let is_read =
+            state.file().is_some_and(|file| file.read_at(offset + start as u64, &mut found).is_ok());
+        is_read && found == *hash
+    }
+
     /// Overwrites the beginning, so that a later run refuses the blob.
     pub(crate) fn spoil(&self) {
         let Address { offset, length, .. } = self.0.address;
@@ -242,6 +255,16 @@ pub(crate) mod tests {
     pub(crate) fn cache_on(disk: &MemDisk) -> Cache {
         let disk = disk.clone();
         Cache::new(Box::new(move || Ok(Box::new(disk.open("cache")?))), Arc::default())
+    }
+
+    #[test]
+    fn a_hash_is_found_only_at_its_place_in_its_blob() {
+        let cache = cache_on(&MemDisk::new());
+        let blob = cache.put([[1; 32], [2; 32]].as_flattened()).unwrap();
+        let _next = cache.put(&[0; 32]).unwrap();
+        let found =
+            [(0, 1), (32, 2), (32, 1), (64, 0)].map(|(start, byte)| blob.has_bytes_at(start, &[byte; 32]));
+        assert_eq!(found, [true, true, false, false]);
     }
 
     #[test]
