@@ -291,13 +291,17 @@ impl Index {
 
     /// Returns whether other devices know of anything below a directory.
     pub(crate) fn has_shared_below(&mut self, dir: &RelPath) -> Result<bool, IndexError> {
-        let mut is_found = false;
-        self.walk(&below(dir), |found, entry| {
-            let is_within = dir.holds(&found);
-            is_found = is_within && entry.is_present() && !entry.pending && !entry.versions.is_empty();
-            is_within && !is_found
-        })?;
-        Ok(is_found)
+        let (from, end) = (below(dir), [dir.key().as_slice(), &[1]].concat());
+        self.with(|tables, _| {
+            // A directory is emptied from its first path on, and this is asked again and again meanwhile.
+            for row in tables.entries.range(from.as_slice()..end.as_slice())?.rev() {
+                let entry = Entry::from_bytes(row?.1.value()).map_err(unreadable)?;
+                if entry.is_present() && !entry.pending && !entry.versions.is_empty() {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
     }
 
     /// Returns the entries for which the function is true. Reads every row.

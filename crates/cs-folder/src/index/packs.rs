@@ -86,6 +86,13 @@ impl Index {
         self.put_kept(source, kept)
     }
 
+    /// Returns a few packed old versions and bases with these bytes.
+    pub(crate) fn packed_like(&mut self, content: &Content) -> Result<Vec<(SourceId, Kept)>, IndexError> {
+        let mut found = row_of(content).map_or(Ok(Vec::new()), |row| self.kept_with(&row.id))?;
+        found.retain(|(_, it)| it.is_packed() && it.content.same_bytes(content));
+        Ok(found)
+    }
+
     /// Returns a few old versions and bases with these bytes, plain or packed.
     pub(crate) fn kept_like(&mut self, content: &Content) -> Result<Vec<(SourceId, Kept)>, IndexError> {
         let mut found = BTreeMap::new();

@@ -218,8 +218,8 @@ impl<F: Vfs> Keeping<'_, F> {
         if self.old.bases.next.is_none() && !self.old.bases.changed.contains(from) {
             self.old.bases.checked.insert(to.clone(), content.any_version());
         }
-        for (source, base) in self.index.kept_like(content)? {
-            if base.path == *from && base.is_packed() {
+        for (source, base) in self.index.packed_like(content)? {
+            if base.path == *from {
                 self.old.releases.remove(source, &base);
                 let base = Kept { path: to.clone(), ..base };
                 self.index.put_kept(source, &base)?;

@@ -71,6 +71,9 @@ pub(crate) fn controls_git(path: &RelPath) -> bool {
 /// Returns the one spelling of all names that some disk takes for the same.
 pub(crate) fn folded(name: &[u8]) -> String {
     let name = String::from_utf8_lossy(name);
+    if name.is_ascii() {
+        return name.to_ascii_lowercase();
+    }
     name.chars()
         .filter(|it| !is_skipped(*it))
         .flat_map(char::to_uppercase)
