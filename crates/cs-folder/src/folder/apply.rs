@@ -402,6 +402,9 @@ impl<F: Vfs> Folder<F> {
         versions: &[Version],
         unix_ms: u64,
     ) -> Result<Placed, FolderError> {
+        if self.programs.refuses_bit(&self.vfs, path, content) {
+            return Ok(Placed::Refused(Why::RunsProgram));
+        }
         let closes = |access: &Access| entry.stat.is_some_and(|stat| Access::of(&stat) != *access);
         let is_touched = entry.content != *content || self.expected.get(path).is_some_and(closes);
         // With a new stat, damage that nothing has read yet would pass for an edit.

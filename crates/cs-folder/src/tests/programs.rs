@@ -76,3 +76,21 @@ fn a_folder_inside_a_working_tree_knows_what_that_runs() {
         assert_eq!(Programs::default().would_run(&inner, &path(at), &path("new")), runs, "{folder}: {at}");
     }
 }
+
+#[test]
+fn another_device_cannot_make_a_hook_executable() {
+    let (mut peer, hook) = (Peer::new(0), "p/.git/hooks/pre-commit");
+    for name in [hook, "p/build"] {
+        peer.vfs.put(&path(name), b"text");
+    }
+    peer.scan().expect("no fuse");
+    let mut content = file(b"text").0;
+    if let Content::File { exec, .. } = &mut content {
+        *exec = true;
+    }
+    for (name, wanted) in [(hook, Applied::Refused(Why::RunsProgram)), ("p/build", Applied::Done)] {
+        peer.folder().expect("no fuse").programs.expect(&path(name), true);
+        assert_eq!(apply(&mut peer, name, &content, 9), wanted);
+        assert_eq!(peer.vfs.stat(&path(name)).unwrap().exec(), name != hook);
+    }
+}

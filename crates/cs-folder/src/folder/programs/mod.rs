@@ -12,7 +12,7 @@ use crate::disk::vfs::{read_whole, visit_below};
 use crate::folder::programs::config::risky_git_settings;
 use crate::values::names::{GIT_CONTROLS, folded};
 use crate::values::path::is_within;
-use crate::values::{Kind, RelPath, Stat, VfsError, is_reserved};
+use crate::values::{Content, Kind, RelPath, Stat, VfsError, is_reserved};
 
 /// The largest file of settings that is read. A larger one counts as risky.
 const CONFIG_MAX: u64 = 1 << 20;
@@ -49,6 +49,19 @@ impl Programs {
     /// Whether the file or link `new` must not take the place of `path`.
     pub(crate) fn refuses(&mut self, vfs: &impl Vfs, path: &RelPath, new: &RelPath) -> bool {
         self.untrusted.contains(path) && self.would_run(vfs, path, new)
+    }
+
+    /// Whether the file at `path` must not get the executable bit of a content with its bytes.
+    pub(crate) fn refuses_bit(&mut self, vfs: &impl Vfs, path: &RelPath, content: &Content) -> bool {
+        self.untrusted.contains(path) && self.would_switch_on(vfs, path, content)
+    }
+
+    /// Whether git could begin to run the file at `path` if that had the executable bit of a content.
+    pub(crate) fn would_switch_on(&mut self, vfs: &impl Vfs, path: &RelPath, content: &Content) -> bool {
+        matches!(content, Content::File { exec: true, .. })
+            && vfs.traits().has_modes
+            && vfs.stat(path).is_ok_and(|stat| !stat.exec())
+            && self.would_run(vfs, path, path)
     }
 
     /// Whether git could run something new if the file or link `new` were at `path`.

@@ -229,12 +229,11 @@ impl Together {
         for update in updates {
             let path = &update.path;
             may_place &= self.has_content(folder, update)?;
-            if update.is_untrusted
-                && self
-                    .parked
-                    .get(path)
-                    .is_some_and(|new| folder.programs.would_run(&folder.vfs, path, &new.tmp))
-            {
+            let mut would_run = || match self.parked.get(path) {
+                Some(new) => folder.programs.would_run(&folder.vfs, path, &new.tmp),
+                None => folder.programs.would_switch_on(&folder.vfs, path, &update.content),
+            };
+            if update.is_untrusted && would_run() {
                 tell(Event::trouble(path.clone(), Why::RunsProgram));
                 may_place = false;
                 continue;
