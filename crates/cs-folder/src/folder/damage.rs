@@ -23,6 +23,9 @@ const KEY: &str = "damage ";
 /// The file in `.cosync` with a copy of all records, which outlives the index. Each is its key, a NUL and its value.
 const COPY: &[u8] = b"damage";
 
+/// The key in the index of the mended paths that their user has not seen. A NUL ends each.
+const MENDED: &str = "mended files";
+
 /// What a folder knows of damaged files.
 #[derive(Debug, Default)]
 pub(crate) struct Damage {
@@ -32,12 +35,12 @@ pub(crate) struct Damage {
     pub(crate) suspects: BTreeSet<RelPath>,
     /// The paths that may hold the bytes of a record.
     paths: BTreeSet<RelPath>,
-    /// What was found since the folder was opened, and needs no more work.
+    /// What was found, and needs no more work.
     pub(crate) past: BTreeMap<RelPath, Concern>,
 }
 
 impl Damage {
-    pub(super) fn load(vfs: &impl Vfs, index: &mut Index) -> Result<Self, IndexError> {
+    pub(crate) fn load(vfs: &impl Vfs, index: &mut Index) -> Result<Self, IndexError> {
         let mut damage = Self::default();
         let copy = read_whole(vfs, &own(&[COPY]), u32::MAX.into()).unwrap_or_default();
         let mut rest = &copy[..];
@@ -46,6 +49,9 @@ impl Damage {
             let record = index.meta(&key)?.and_then(|value| take_record(&mut &value[..]));
             damage.records.extend(record.map(|record| (key, record)));
         }
+        let mended = index.meta(MENDED)?.unwrap_or_default();
+        let mended = mended.split(|byte| *byte == 0).filter_map(|path| RelPath::new(path).ok());
+        damage.past.extend(mended.map(|path| (path, Concern::Mended)));
         if !damage.records.is_empty() {
             damage.paths =
                 index.all(|entry| damage.of(&entry.content).is_some())?.into_iter().map(|it| it.0).collect();
@@ -106,6 +112,11 @@ impl Damage {
         // On a full disk, only the index has a new record.
         let _ = write_whole(vfs, &own(&[COPY]), &Vec::from_iter(all));
         vfs.must_last(&own(&[COPY]));
+    }
+
+    fn keep_mended(&self, index: &mut Index) -> Result<(), IndexError> {
+        let mended = self.past.iter().filter(|(_, concern)| **concern == Concern::Mended);
+        index.put_meta(MENDED, &Vec::from_iter(mended.flat_map(|(path, _)| [path.as_bytes(), &[0]].concat())))
     }
 
     /// Forgets a record, since a user wants these bytes, or no file has them.
@@ -174,6 +185,7 @@ impl<F: Vfs> Folder<F> {
         }
         self.damage.paths.remove(path);
         self.damage.past.insert(path.clone(), Concern::Mended);
+        self.damage.keep_mended(&mut self.index)?;
         if !self.damaged()?.iter().any(|(_, entry)| entry.content.same_bytes(old)) {
             self.damage.forget(&self.vfs, &mut self.index, old)?;
         }
@@ -204,7 +216,10 @@ impl<F: Vfs> Folder<F> {
 
     /// Takes the user's decision about a damaged file: its bytes are an edit, or must be replaced.
     pub(crate) fn judge_damage(&mut self, path: &RelPath, is_edit: bool) -> Result<(), FolderError> {
-        self.damage.past.remove(path);
+        if self.damage.past.remove(path).is_some() {
+            self.damage.keep_mended(&mut self.index)?;
+            self.unsynced = true;
+        }
         let Some(entry) = self.index.entry(path)? else { return Ok(()) };
         let Some((intact, _)) = self.damage.of(&entry.content).cloned() else { return Ok(()) };
         self.unsynced = true;

@@ -1,13 +1,33 @@
 //! Frees content: removes it from this device while it stays in the space. Unlike replaced and
 //! deleted files, it does not go to the old versions, unless thinned ones need its chunks.
+//!
+//! An index from a backup would take the files that were freed since for deleted. So both the index and the folder
+//! count how often files were freed. If the folder has counted more, its missing files are fetched again.
 
+use crate::disk::vfs::{read_whole, write_whole};
 use crate::disk::{Rename, Vfs};
 use crate::folder::Folder;
 use crate::folder::apply::Placed;
 use crate::folder::place::Found;
-use crate::index::SourceId;
 use crate::index::record::Entry;
-use crate::values::{Content, FolderError, RelPath, Version, kept_path};
+use crate::index::{Index, SourceId};
+use crate::values::{Content, FolderError, RelPath, Version, kept_path, own};
+
+/// The key of the count in the index, and the name of its file in `.cosync`.
+const COUNT: &str = "freed";
+
+/// Whether files were freed after this index was saved.
+pub(super) fn has_missed_any(vfs: &impl Vfs, index: &mut Index) -> Result<bool, FolderError> {
+    Ok(count_in_folder(vfs) > count(index.meta(COUNT)?))
+}
+
+fn count_in_folder(vfs: &impl Vfs) -> u64 {
+    count(read_whole(vfs, &own(&[COUNT.as_bytes()]), 8))
+}
+
+fn count(bytes: Option<Vec<u8>>) -> u64 {
+    bytes.and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
+}
 
 impl<F: Vfs> Folder<F> {
     /// Removes a file or link that other devices keep. The path held `versions`. Its room is free
@@ -24,6 +44,9 @@ impl<F: Vfs> Folder<F> {
         self.old.room.unix_ms = unix_ms;
         let is_content = |entry: &Entry| entry.is_present() && entry.content != Content::Dir;
         let Some(entry) = self.index.entry(path)?.filter(is_content) else { return Ok(Placed::Edited) };
+        if self.freed.is_empty() && !self.has_missed_freeing {
+            self.count_freeing()?;
+        }
         let placed = match self.look(path, Some(&entry), false, unix_ms)? {
             Found::AsKnown(_) => self.remove(path, &entry, versions, unix_ms)?,
             Found::Edited => Placed::Edited,
@@ -42,7 +65,21 @@ impl<F: Vfs> Folder<F> {
     /// was still writing to the file, which is now back in its place.
     pub fn finish_freeing(&mut self) -> Result<Vec<(RelPath, Placed)>, FolderError> {
         let freed = core::mem::take(&mut self.freed);
-        freed.into_iter().map(|(path, source)| Ok((path.clone(), self.delete_freed(path, source)?))).collect()
+        let delete = |(path, source): (RelPath, _)| Ok((path.clone(), self.delete_freed(path, source)?));
+        let results = freed.into_iter().map(delete).collect::<Result<Vec<_>, FolderError>>()?;
+        if !results.is_empty() && !self.has_missed_freeing {
+            let file = own(&[COUNT.as_bytes()]);
+            // The freed files have made room for it.
+            let _ = write_whole(&self.vfs, &file, &self.index.meta(COUNT)?.unwrap_or_default());
+            self.vfs.must_last(&file);
+        }
+        Ok(results)
+    }
+
+    /// Lets the count of the index be ahead of that of the folder.
+    pub(super) fn count_freeing(&mut self) -> Result<(), FolderError> {
+        self.unsynced = true;
+        Ok(self.index.put_meta(COUNT, &count_in_folder(&self.vfs).saturating_add(1).to_be_bytes())?)
     }
 
     fn delete_freed(&mut self, path: RelPath, source: Option<SourceId>) -> Result<Placed, FolderError> {

@@ -126,6 +126,16 @@ pub enum Command {
         /// The file.
         path: RelPath,
     },
+    /// Note that a folder inside this one has placed a file. So it has not come from an ignored path.
+    #[doc(hidden)]
+    PlacedInside {
+        /// The file.
+        path: RelPath,
+        /// Its length in bytes.
+        size: u64,
+        /// Its modification time.
+        mtime_ns: i64,
+    },
     /// Write chunks that arrived.
     WriteChunks {
         /// Each chunk with its sender, its name and its bytes.

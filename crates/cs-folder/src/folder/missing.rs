@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::{Vfs, stubs};
 use crate::folder::Folder;
-use crate::folder::renames::was_renamed_last;
+use crate::folder::renames::renamed_last_at;
 use crate::folder::scan::placeholders::NOT_LOCAL;
 use crate::folder::scan::{Scan, Sink};
 use crate::folder::spelling::composed;
@@ -100,7 +100,7 @@ impl<F: Vfs> Folder<F> {
             Err(error) => return Absence::Unseen(Why::Disk(error)),
         }
         let was_ignored = || self.rules.ignored_before(path, is_dir);
-        if entry.is_present() && (self.is_replaced || was_ignored()) {
+        if entry.is_present() && (self.is_replaced || self.has_missed_freeing || was_ignored()) {
             Absence::Lost
         } else {
             Absence::Deleted
@@ -136,7 +136,7 @@ impl<F: Vfs> Folder<F> {
     /// `.cosync` of an inner folder. A scan must not report it as new, unless a user has renamed it.
     pub(crate) fn is_left_over(&mut self, dir: &RelPath) -> Result<bool, FolderError> {
         let was_deleted = self.index.entry(dir)?.is_some_and(|entry| !entry.is_present());
-        Ok(was_deleted && self.is_hollow(dir) && !was_renamed_last(&self.vfs, dir))
+        Ok(was_deleted && self.is_hollow(dir) && renamed_last_at(&self.vfs, dir).is_none())
     }
 
     /// Returns whether a link that leads out of the folder is in the place of a directory above the
@@ -248,10 +248,17 @@ impl<F: Vfs> Folder<F> {
         core::mem::take(&mut self.lost).into_iter()
     }
 
+    pub(crate) fn has_lost(&self) -> bool {
+        !self.lost.is_empty()
+    }
+
     /// Notes that a full scan has ended. From now on, missing paths are judged by the present
     /// marker.
     pub(crate) fn looked_through(&mut self) -> Result<(), FolderError> {
         self.ran_until = None;
+        if std::mem::take(&mut self.has_missed_freeing) {
+            self.count_freeing()?;
+        }
         if self.is_replaced {
             self.is_replaced = false;
             crate::index::marker::remember(&self.vfs, &mut self.index)?;

@@ -3,7 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod apply;
 pub(crate) mod busy;
-mod damage;
+pub(crate) mod damage;
 pub(crate) mod download;
 pub(crate) mod freed;
 pub(crate) mod messages;
@@ -75,6 +75,8 @@ pub struct Folder<F: Vfs> {
     /// Set if the index is older than the directory: the ctime up to which the node has changed
     /// files without this index. Cleared when the first full scan ends.
     pub(crate) ran_until: Option<i64>,
+    /// Whether the index is older than the last freeing of files, until a full scan has ended.
+    has_missed_freeing: bool,
     /// Paths that are missing although nobody deleted them.
     pub(crate) lost: BTreeSet<RelPath>,
     /// Whether the disk also finds a name by another spelling: in another case or Unicode form.
@@ -158,6 +160,7 @@ impl<F: Vfs> Folder<F> {
         let mut folder = Self {
             folds_names: vfs.traits().folds_names() || folds_names(&vfs),
             placed: 0,
+            has_missed_freeing: freed::has_missed_any(&vfs, &mut index)?,
             damage: Damage::load(&vfs, &mut index)?,
             programs: Programs::default(),
             vfs,

@@ -7,7 +7,9 @@
 //! - The files that only describe a directory are removed with it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
+use crate::disk::stubs::is_gone;
 use crate::disk::{Vfs, VfsFile};
 use crate::folder::Folder;
 use crate::folder::scan::{Scan, Scope};
@@ -174,6 +176,22 @@ impl<F: Vfs> Folder<F> {
         if rules.save(vfs, index)? {
             *unsynced = true;
             self.refusals.retain_ignored(|path| rules.ignores_at_any_depth(path, true));
+        }
+        match scope {
+            Scope::Paths(tops) => tops.iter().try_for_each(|top| self.retry_vanished(Some(top))),
+            Scope::All => self.retry_vanished(None),
+        }
+    }
+
+    /// Has the core apply the ignored paths again that were synced, and are gone. Their deletion can pass now.
+    fn retry_vanished(&mut self, top: Option<&RelPath>) -> Result<(), FolderError> {
+        let from = (top.map_or(Bound::Unbounded, Bound::Included), Bound::Unbounded);
+        let refused =
+            self.refusals.ignored().range(from).take_while(|path| top.is_none_or(|it| it.holds(path)));
+        for path in Vec::from_iter(refused.cloned()) {
+            if self.index.entry(&path)?.is_some_and(|entry| entry.is_present()) && is_gone(&self.vfs, &path) {
+                self.refusals.remove(&path);
+            }
         }
         Ok(())
     }

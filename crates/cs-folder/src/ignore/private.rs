@@ -203,8 +203,7 @@ impl IgnoreRules {
         let is_private = !is_released
             && (was_named && has_news
                 || has_moved
-                || may_be_untraced
-                    && self.untraced.may_have_been_ignored(vfs, index, (path, stat), synced)?);
+                || may_be_untraced && self.is_untraced(vfs, index, (path, stat), synced)?);
         if is_private {
             self.private.paths.insert(path.clone(), 0);
             self.private.is_changed = true;
@@ -213,6 +212,22 @@ impl IgnoreRules {
             known.iter().try_for_each(|number| index.remove_ignored(*number))?;
         }
         Ok(is_private)
+    }
+
+    /// Whether a path may have been ignored under another name, although nothing has reported a rename.
+    fn is_untraced(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        found: (&RelPath, &Stat),
+        synced: Option<Entry>,
+    ) -> Result<bool, IndexError> {
+        let mut untraced = std::mem::take(&mut self.untraced);
+        let is_ignored =
+            |path: &RelPath| self.ignores_at_any_depth(path, false) || self.was_named(path, false);
+        let answer = untraced.may_have_been_ignored(vfs, index, found, synced, &is_ignored);
+        self.untraced = untraced;
+        answer
     }
 
     /// Whether the rules of the last scan, or any since then, name a path or a directory above it.

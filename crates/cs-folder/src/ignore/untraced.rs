@@ -6,7 +6,7 @@
 //!
 //! A file that was made and written in one go has no such past. It is a new file, like any copy.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::Vfs;
 use crate::disk::stubs::is_gone;
@@ -64,11 +64,15 @@ pub(crate) struct Untraced {
     /// Whether the system reports all renames at present. Only a full scan can then follow a gap.
     pub(crate) is_watched: bool,
     is_full: bool,
+    /// Whether a full scan has ended since the start.
+    has_looked: bool,
     began_ns: Option<i64>,
     now_ns: i64,
     /// When a scan last began that found an ignored path gone. The new name may be left for a later scan.
     lost_before_ns: i64,
     exits: Option<Exits>,
+    /// The files that a folder inside this one has placed since the last full scan.
+    placed: BTreeMap<RelPath, Identity>,
 }
 
 impl Untraced {
@@ -102,11 +106,22 @@ impl Untraced {
         self.lost_before_ns = self.began_ns.unwrap_or(self.now_ns);
     }
 
+    /// Notes a file that a folder inside this one has placed. That looks like a rename.
+    pub(crate) fn note_placed(&mut self, path: RelPath, size: u64, mtime_ns: i64) {
+        if !self.is_watched && self.looks.is_some() {
+            self.placed.insert(path, Identity::SizeAndTime(size, mtime_ns));
+        }
+    }
+
     /// Returns whether the index has changed in a way that must last.
     pub(crate) fn end_scan(&mut self, index: &mut Index, is_full: bool) -> Result<bool, IndexError> {
         let any_ns = self.began_ns.unwrap_or(self.now_ns);
         let before = self.looks;
         self.exits = None;
+        if is_full {
+            self.has_looked = true;
+            self.placed.clear();
+        }
         if before.is_some() || index.has_left_out()? {
             let full_ns = before.filter(|_| !is_full).map_or(any_ns, |looks| looks.full_ns);
             self.looks = Some(Looks { full_ns, any_ns });
@@ -123,19 +138,29 @@ impl Untraced {
     }
 
     /// Returns whether a path may have been ignored under another name. `synced` is what it has replaced.
+    /// The index keeps the entries of paths that were synced before they were ignored, so those do not count.
     pub(super) fn may_have_been_ignored(
         &mut self,
         vfs: &impl Vfs,
         index: &mut Index,
         (path, stat): (&RelPath, &Stat),
         synced: Option<Entry>,
+        is_ignored: &dyn Fn(&RelPath) -> bool,
     ) -> Result<bool, IndexError> {
         let replaced = synced.and_then(|entry| entry.stat);
         let is_same = |was: Stat| was.inode == stat.inode || stat.kind != Kind::Dir && was.may_be_copy(stat);
         let Some(looks) = self.looks.filter(|_| !replaced.is_some_and(is_same)) else { return Ok(false) };
-        let Some(arrival) = arrival(vfs, looks, path, stat) else { return Ok(false) };
-        if matches!(arrival, Arrival::Old { .. }) && index.path_of_inode(stat.inode)?.is_some() {
+        let follows_gap = self.is_full && (self.is_watched || !self.has_looked);
+        let Some(arrival) = arrival(vfs, (looks, follows_gap), path, stat) else { return Ok(false) };
+        if self.placed.get(path) == Some(&Identity::SizeAndTime(stat.size, stat.mtime_ns)) {
             return Ok(false);
+        }
+        if let Some(old_name) = index.path_of_inode(stat.inode)?.filter(|it| !is_ignored(it)) {
+            // A file that is newer than the last scan may only have got the number of a removed one.
+            let was = index.entry(&old_name)?.and_then(|entry| entry.stat);
+            if matches!(arrival, Arrival::Old { .. }) || was.is_some_and(|was| was.may_be_copy(stat)) {
+                return Ok(false);
+            }
         }
         let exits = match self.exits.take() {
             Some(exits) if stat.ctime_ns.min(self.now_ns) <= exits.as_of_ns => exits,
@@ -144,7 +169,9 @@ impl Untraced {
         let exits = self.exits.insert(exits);
         let mut has_exit = |since_ns| since_ns < self.lost_before_ns || exits.has_any_since(vfs, since_ns);
         Ok(match arrival {
-            Arrival::Old { since_ns } => has_exit(since_ns) && !exits.is_synced(vfs, index, path, stat)?,
+            Arrival::Old { since_ns } => {
+                has_exit(since_ns) && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
+            }
             Arrival::Renamed { at_ns } => has_exit(at_ns.saturating_sub(TICK_NS)),
             Arrival::Fresh { .. } if exits.has_lost_file && replaced.is_none() => true,
             // Listing all ignored directories would slow down each save.
@@ -154,12 +181,20 @@ impl Untraced {
 }
 
 /// Returns `None` for a path that was made where it is.
-fn arrival(vfs: &impl Vfs, looks: Looks, path: &RelPath, stat: &Stat) -> Option<Arrival> {
+fn arrival(
+    vfs: &impl Vfs,
+    (looks, follows_gap): (Looks, bool),
+    path: &RelPath,
+    stat: &Stat,
+) -> Option<Arrival> {
     let (written_ns, changed_ns) = match stat.kind {
         Kind::Dir => vfs.times_of_dir(path)?,
         _ => (stat.mtime_ns, stat.ctime_ns),
     };
-    let created_ns = vfs.created_ns(path).unwrap_or(written_ns);
+    // Without a time of creation, an edit hides the age of a file. So after a stop, it may be of any age.
+    let is_written_since = written_ns.saturating_sub(looks.any_ns) >= TICK_NS;
+    let is_ageless = follows_gap && stat.kind == Kind::File && is_written_since;
+    let created_ns = vfs.created_ns(path).unwrap_or(if is_ageless { i64::MIN } else { written_ns });
     let written_ns = written_ns.max(created_ns);
     // On a disk without inodes, a rename may change no time.
     let has_changed = changed_ns >= looks.any_ns || stat.inode == 0;
@@ -169,11 +204,9 @@ fn arrival(vfs: &impl Vfs, looks: Looks, path: &RelPath, stat: &Stat) -> Option<
     } else if created_ns < looks.full_ns && is_renamed {
         // A scan of other paths began after the rename.
         Some(Arrival::Old { since_ns: changed_ns.saturating_sub(TICK_NS) })
-    } else if stat.kind != Kind::File {
-        None
     } else if !is_renamed {
         let is_written_again = created_ns >= looks.any_ns && changed_ns.saturating_sub(created_ns) >= TICK_NS;
-        is_written_again.then_some(Arrival::Fresh { at_ns: changed_ns })
+        (is_written_again && stat.kind == Kind::File).then_some(Arrival::Fresh { at_ns: changed_ns })
     } else if changed_ns.saturating_sub(created_ns) < DRAFT_NS {
         Some(Arrival::Fresh { at_ns: changed_ns })
     } else {
@@ -229,13 +262,13 @@ impl Exits {
         &mut self,
         vfs: &impl Vfs,
         index: &mut Index,
-        path: &RelPath,
-        stat: &Stat,
+        (path, stat): (&RelPath, &Stat),
+        is_ignored: &dyn Fn(&RelPath) -> bool,
     ) -> Result<bool, IndexError> {
         if self.synced.is_none() {
             let mut synced = BTreeSet::new();
-            index.walk(&[], |_, entry| {
-                synced.extend(entry.stat.as_ref().and_then(identity));
+            index.walk(&[], |path, entry| {
+                synced.extend(entry.stat.as_ref().and_then(identity).filter(|_| !is_ignored(&path)));
                 true
             })?;
             self.synced = Some(synced);

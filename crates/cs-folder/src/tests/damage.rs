@@ -48,6 +48,9 @@ fn a_scrub_finds_damage_which_is_then_never_sent_and_becomes_an_old_version() {
     assert_eq!(after_days(&mut desk, 0), [Concern::Mended]);
     assert_eq!(desk.vfs.get(&path("clip")).unwrap(), GOOD);
     assert!(has_chunk(&mut desk, &damaged));
+    let Folder { vfs, index, .. } = &mut desk.worker.folder;
+    let after_a_restart = crate::folder::damage::Damage::load(vfs, index).unwrap();
+    assert_eq!(after_a_restart.past.get(&path("clip")), Some(&Concern::Mended));
 }
 
 #[test]

@@ -30,6 +30,25 @@ fn finish(peer: &mut Peer) -> Vec<(RelPath, Placed)> {
 }
 
 #[test]
+fn an_index_from_a_backup_takes_no_freed_file_for_deleted() {
+    let mut peer = with_file();
+    let backup = peer.index.copy();
+    assert_eq!(free(&mut peer), Placed::Done);
+    peer.flush().expect("no fuse");
+    assert_eq!(finish(&mut peer), [(path("x"), Placed::Done)]);
+    (peer.folder, peer.index) = (None, backup);
+    peer.restart();
+    assert_eq!(changes(&mut peer, Scope::All), []);
+
+    peer.vfs.put(&path("y"), b"text");
+    peer.scan().expect("no fuse");
+    peer.flush().expect("no fuse");
+    peer.restart();
+    peer.vfs.remove_all(&path("y"));
+    assert_eq!(changes(&mut peer, Scope::All).len(), 1, "later deletions count again");
+}
+
+#[test]
 fn a_freed_file_makes_room_and_can_come_back() {
     let text = b"text".repeat(20_000);
     let mut peer = with_text(&text);

@@ -361,6 +361,46 @@ fn what_leaves_an_ignored_directory_unreported_stays_private() {
 }
 
 #[test]
+fn a_new_directory_that_leaves_an_ignored_one_unreported_stays_private() {
+    let mut peer = stopped_peer();
+    peer.vfs.put(&path("diary/tax/return"), b"written meanwhile");
+    (0..3).for_each(|_| peer.tick());
+    rename_all(&peer, &[("diary/tax", "tax")]);
+    peer.vfs.put(&path("new/file"), b"new");
+    assert_eq!(private(&mut peer), ["tax"]);
+}
+
+#[test]
+fn a_file_that_was_synced_before_it_was_ignored_stays_private_when_it_leaves_unreported() {
+    let mut peer = stopped_peer();
+    peer.vfs.put(&path(IGNORE_FILE), b".env\ndiary/\nwork/");
+    peer.scan().expect("no fuse");
+    peer.vfs.put(&path("work/plan"), b"for nobody else");
+    peer.tick();
+    peer.scan().expect("no fuse");
+    peer.restart();
+    (0..3).for_each(|_| peer.tick());
+    rename_all(&peer, &[("work/plan", "plan")]);
+    assert_eq!(private(&mut peer), ["plan"]);
+}
+
+#[test]
+fn without_times_of_creation_an_edit_after_an_unreported_rename_releases_nothing() {
+    for (from, to) in [(".env", "env"), ("diary/june", "june")] {
+        let vfs = MemVfs::new();
+        vfs.put(&path(IGNORE_FILE), b".env\ndiary/");
+        let mut peer = Peer::on(0, vfs);
+        assert_sends(&mut peer, &["note"], &[".env", "diary/june"]);
+        peer.restart();
+        (0..3).for_each(|_| peer.tick());
+        rename_all(&peer, &[(from, to), ("note", "memo")]);
+        peer.tick();
+        peer.vfs.put(&path(to), b"edited after the rename");
+        assert_eq!(private(&mut peer), [to]);
+    }
+}
+
+#[test]
 fn an_ignored_file_that_is_saved_and_renamed_unreported_stays_private() {
     for is_edited in [false, true] {
         let mut peer = stopped_peer();

@@ -21,6 +21,10 @@ impl<F: Vfs> Worker<F> {
         self.transferred += PATH_BYTES;
         if let Some((to, versions)) = renamed_to {
             self.folder.handover().begin(&path, &to, &versions)?;
+            if self.folder.refusals.ignored().range(&path..).next().is_some_and(|it| path.holds(it)) {
+                // Ignored files have moved along, and their old names may wait for a deletion.
+                self.want_scan(Some(path.clone()));
+            }
         }
         self.together.release(&mut self.folder, &path);
         if let Some(access) = access {

@@ -453,6 +453,9 @@ impl<F: Vfs> Worker<F> {
                 self.folder.suspect(path)?;
                 self.scan_suspects();
             }
+            Command::PlacedInside { path, size, mtime_ns } => {
+                self.folder.rules.untraced.note_placed(path, size, mtime_ns);
+            }
             Command::Move { pairs } => self.move_paths(pairs, unix_ms, tell)?,
             Command::MoveInner { from, to } => {
                 self.folder.move_inner(&from, &to)?;

@@ -49,6 +49,10 @@ impl<F: Vfs> Worker<F> {
             self.tell_concerns(tell)?;
             self.tell_changes(changes, renames, tell);
         }
+        if self.folder.has_lost() {
+            // After a crash, nothing else would show the damage that this scan has found.
+            self.flush(unix_ms, tell)?;
+        }
         self.tell_lost(tell);
         let is_done = matches!(step, Step::Done(_));
         let is_through = |scope: &Option<RelPath>| scope.as_ref().is_some_and(|top| scan.is_through(top));

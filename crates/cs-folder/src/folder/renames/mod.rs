@@ -18,9 +18,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::Vfs;
 use crate::folder::spelling::Listing;
+use crate::ignore::IgnoreRules;
 use crate::index::Index;
 use crate::index::record::Entry;
-use crate::values::names::has_saving_ending;
+use crate::values::names::{has_saving_ending, is_reserved};
 use crate::values::{Content, FolderError, Kind, RESERVED, RelPath, Stat, Version};
 
 /// Two scans may each see one half of a rename. The first half is remembered for this long.
@@ -238,21 +239,34 @@ fn is_inner_folder(vfs: &impl Vfs, dir: &RelPath) -> bool {
 
 /// Whether another directory seems to have taken a name, on a disk with neither inodes nor times of creation.
 /// Only its entries can show that there.
-pub(crate) fn has_other_entries(vfs: &impl Vfs, dir: &RelPath, listing: &Listing) -> bool {
+pub(crate) fn has_other_entries(
+    vfs: &impl Vfs,
+    rules: &mut IgnoreRules,
+    dir: &RelPath,
+    listing: &Listing,
+) -> bool {
     let has_inodes = listing.found.values().any(|stat| stat.inode != 0);
     if has_inodes || listing.found.is_empty() || vfs.created_ns(dir).is_some() {
         return false;
     }
-    is_discontinued(listing, was_renamed_last(vfs, dir))
+    let mut is_left_out = |path: &RelPath, is_dir| {
+        is_reserved(path) || rules.ignores(path, is_dir) || rules.listed(vfs, path, is_dir).is_some()
+    };
+    let mut synced = Listing { found: listing.found.clone(), known: listing.known.clone() };
+    synced
+        .found
+        .retain(|path, is| listing.known.contains_key(path) || !is_left_out(path, is.kind == Kind::Dir));
+    is_discontinued(&synced, renamed_last_at(vfs, dir))
 }
 
-/// Whether a directory was renamed, or got other permissions, after the last change of its entries.
-pub(crate) fn was_renamed_last(vfs: &impl Vfs, dir: &RelPath) -> bool {
-    vfs.times_of_dir(dir).is_some_and(|(written_ns, changed_ns)| changed_ns > written_ns)
+/// Returns when a directory was renamed, or got other permissions, if that was after the last change of its entries.
+pub(crate) fn renamed_last_at(vfs: &impl Vfs, dir: &RelPath) -> Option<i64> {
+    let (written_ns, changed_ns) = vfs.times_of_dir(dir)?;
+    (changed_ns > written_ns).then_some(changed_ns)
 }
 
-/// Whether a directory has lost a name and kept nothing. If it was renamed last, less is enough.
-fn is_discontinued(Listing { found, known }: &Listing, is_renamed: bool) -> bool {
+/// Whether a directory has lost a name and kept nothing. If it was renamed last, any earlier change is enough.
+fn is_discontinued(Listing { found, known }: &Listing, renamed_ns: Option<i64>) -> bool {
     let known = || known.iter().filter_map(|(path, entry)| Some((path, entry.stat?)));
     let known_files = || known().map(|(_, was)| was).filter(|was| was.kind == Kind::File);
     let files = found.values().filter(|is| is.kind == Kind::File);
@@ -260,11 +274,18 @@ fn is_discontinued(Listing { found, known }: &Listing, is_renamed: bool) -> bool
     let has_kept_file = known_files().any(|was| files.contains(&(was.size, was.mtime_ns)));
     let has_kept_dir = known().any(|(path, was)| was.kind == Kind::Dir && found.contains_key(path));
     let has_lost_name = known().any(|(path, _)| !found.contains_key(path));
-    if is_renamed {
-        has_lost_name || !has_kept_file && known_files().next().is_some()
-    } else {
-        has_lost_name && !has_kept_file && !has_kept_dir
-    }
+    let Some(renamed_ns) = renamed_ns else { return has_lost_name && !has_kept_file && !has_kept_dir };
+    let was_other = |(path, was): (&RelPath, Stat)| {
+        found
+            .get(path)
+            .is_some_and(|is| is.kind == Kind::File && !was.may_be_copy(is) && is.mtime_ns < renamed_ns)
+    };
+    // All entries are new in a directory that a scan meets for the first time.
+    let has_new_name = (1..found.len()).contains(&known().count());
+    has_lost_name
+        || has_new_name
+        || known().any(was_other)
+        || !has_kept_file && known_files().next().is_some()
 }
 
 fn hash_of_names(from: &RelPath, to: &RelPath) -> [u8; 16] {
@@ -311,12 +332,14 @@ mod tests {
 
     #[test]
     fn without_inodes_and_ages_a_directory_is_known_by_its_entries() {
-        let verdicts = |known, found| [false, true].map(|it| is_discontinued(&listing(known, found), it));
+        let verdicts = |known, found| [None, Some(10)].map(|it| is_discontinued(&listing(known, found), it));
         assert_eq!(verdicts(&[("a", 1), ("b", 2)], &[("secret", 3)]), [true, true]);
         assert_eq!(verdicts(&[("a", 1), ("b", 2)], &[("renamed", 1), ("new", 3)]), [false, true]);
         assert_eq!(verdicts(&[("a", 1)], &[("a", 2)]), [false, true]);
         assert_eq!(verdicts(&[("a", 1), ("sub", 0)], &[("sub", 0)]), [false, true]);
-        assert_eq!(verdicts(&[("sub", 0)], &[("sub", 0), ("new", 3)]), [false, false]);
+        assert_eq!(verdicts(&[("sub", 0)], &[("sub", 0), ("new", 3)]), [false, true]);
+        assert_eq!(verdicts(&[("a", 1), ("b", 2)], &[("a", 1), ("b", 3)]), [false, true]);
+        assert_eq!(verdicts(&[("a", 1), ("b", 2)], &[("a", 1), ("b", 11)]), [false, false]);
         assert_eq!(verdicts(&[], &[("new", 3)]), [false, false]);
     }
 }

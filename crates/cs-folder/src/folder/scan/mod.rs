@@ -305,15 +305,16 @@ impl<F: Vfs> Folder<F> {
     /// replaced by that directory.
     fn tops(&mut self, paths: impl Iterator<Item = RelPath>) -> Result<BTreeSet<RelPath>, FolderError> {
         let mut tops: BTreeSet<RelPath> = BTreeSet::new();
+        let mut last_known: Option<RelPath> = None;
         for mut top in paths.filter(|path| !is_reserved(path)) {
             top = behind_stub(&self.vfs, top.parent().as_ref(), top.name()).unwrap_or(top);
-            let above: Vec<RelPath> = top.ancestors().collect();
-            for dir in above {
-                let known = self.index.entry(&dir)?;
-                if known.is_none_or(|entry| entry.content != Content::Dir) {
+            let is_checked = |dir: &RelPath| last_known.as_ref().is_some_and(|known| dir.holds(known));
+            for dir in Vec::from_iter(top.ancestors().filter(|dir| !is_checked(dir))) {
+                if self.index.entry(&dir)?.is_none_or(|entry| entry.content != Content::Dir) {
                     top = dir;
                     break;
                 }
+                last_known = Some(dir);
             }
             if !tops.range(..=&top).next_back().is_some_and(|last| last.holds(&top)) {
                 tops.insert(top);
@@ -432,7 +433,7 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<(), FolderError> {
         let Some(mut listing) = self.list(scan, dir)? else { return Ok(()) };
         if let Some(dir) = dir
-            && has_other_entries(&self.vfs, dir, &listing)
+            && has_other_entries(&self.vfs, &mut self.rules, dir, &listing)
         {
             self.renames.note_lost(dir);
         }
