@@ -141,6 +141,9 @@ impl Files {
 /// Whether a version was deleted only to follow a rename, and its copy under the new name is not known
 /// or not in the folder yet (NODE-54). No user has replaced it.
 fn awaits_new_name(cx: &Context, tree: &Tree, replica: &Replica, kept: &KeptVersion) -> bool {
+    if !tree.has_departure(&kept.path) {
+        return false;
+    }
     let new_name = |deletion: &Head| {
         let operation = replica.stored_operation(cx, &deletion.id)?;
         let is_of_it = operation.deps.iter().any(|dep| kept.versions.contains(dep));

@@ -31,7 +31,7 @@ use crate::space::Space;
 use crate::space::operations::{load_statements, note_marks, replay};
 
 /// Raise the first number when a saved type changes, or what an operation does to it.
-const FORMAT: &str = concat!("4 ", env!("CARGO_PKG_VERSION"));
+const FORMAT: &str = concat!("5 ", env!("CARGO_PKG_VERSION"));
 
 /// The key prefix of a [`Record`]. The space's ID follows.
 const KEY: &[u8] = b"checkpoint/";

@@ -237,6 +237,9 @@ impl Space {
                 self.files.note_version(&self.tree, &version, &replaced, &head);
                 self.keepers.note_changed(path);
                 self.tree.add(path, &replaced, head);
+                if version.departure().is_some() {
+                    self.tree.note_departure(path);
+                }
                 self.merging.following.note_version(&self.tree, path);
             }
             Body::Json { path, change } => {
@@ -324,6 +327,13 @@ pub(super) fn replay(space: &mut Space, cx: &mut Context, tail: Option<Vec<Locat
         space.signer.endorse_soon(cx, &space.replica);
     }
     space.replica.eras.dropped.iter().for_each(|(id, behind)| space.tree.pass_over(*id, behind));
+}
+
+/// Lists the stored operations anew, since some of them must go.
+pub(super) fn note_all_again(space: &mut Space, cx: &mut Context) {
+    space.replica.clear_index();
+    space.links.values_mut().for_each(|link| link.overlap = None);
+    space.note_all_stored(cx);
 }
 
 /// Notes the stored operations that the replica lacks, and calls `then` for each.

@@ -109,11 +109,15 @@ impl View<'_> {
         self.replica.stored_version(cx, version).is_some_and(|it| it.origin().is_some())
     }
 
+    /// Returns the hybrid time of what the folder holds at a path. `None` also if nothing has ever left that path.
     fn held_since(&self, cx: &Context, path: &RelPath) -> Option<u64> {
-        self.replica.latest(cx, &self.tree.node(path)?.on_disk)
+        self.replica.latest(cx, &self.tree.node(path).filter(|_| self.tree.has_departure(path))?.on_disk)
     }
 
     fn next_name(&self, cx: &Context, name: &NewName) -> Option<NewName> {
+        if !self.tree.has_departure(&name.path) {
+            return None;
+        }
         let marks = self
             .versions_after(cx, &name.path, name.since)
             .filter(|(_, it)| !self.makes_room_for(cx, it, name))

@@ -120,11 +120,21 @@ impl Tree {
         });
     }
 
+    /// Notes that a version of a path has taken a file or directory to another name.
+    pub(crate) fn note_departure(&mut self, path: &RelPath) {
+        self.nodes.edit(path, |node| node.has_departure = true);
+    }
+
+    /// Whether a path has such a version. Most have none, and a search for one must decrypt them.
+    pub(crate) fn has_departure(&self, path: &RelPath) -> bool {
+        self.node(path).is_some_and(|node| node.has_departure)
+    }
+
     /// Forgets the versions of a path, which are about to be added again. What the folder holds
     /// stays known.
     pub(crate) fn forget_versions(&mut self, path: &RelPath) {
         if self.node(path).is_some() {
-            self.change(path, |node| node.heads.clear());
+            self.change(path, |node| (node.heads, node.has_departure) = Default::default());
         }
     }
 
@@ -174,6 +184,10 @@ impl Tree {
             Some(version) => self.rollbacks.insert(path.clone(), version),
             None => self.rollbacks.remove(path),
         };
+    }
+
+    pub(crate) fn is_rollback(&self, path: &RelPath) -> bool {
+        self.rollbacks.contains_key(path)
     }
 
     /// Returns the rollbacks that belong in the folder.

@@ -36,6 +36,8 @@ impl Head {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PathNode {
     pub(super) heads: Vec<Head>,
+    /// Whether any version of the path has taken a file or directory to another name.
+    pub(super) has_departure: bool,
     /// The versions whose content the folder holds, as far as is known. Empty if it holds nothing
     /// at this path.
     pub(crate) on_disk: Vec<OpId>,

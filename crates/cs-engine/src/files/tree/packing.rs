@@ -20,6 +20,7 @@ impl Packed for PathNode {
     const OPEN_MAX: usize = 256;
 
     fn pack(&self, authors: &mut Authors, out: &mut Vec<u8>) {
+        out.push(self.has_departure.into());
         put_varint(out, self.heads.len() as u64);
         for Head { id, author, clock, content } in &self.heads {
             out.extend_from_slice(id.as_bytes());
@@ -43,6 +44,7 @@ impl Packed for PathNode {
     }
 
     fn unpack(authors: &Authors, input: &mut &[u8]) -> Option<Self> {
+        let has_departure = take_u8(input).ok()? != 0;
         let heads = take_list(input, |input| {
             Some(Head {
                 id: take_id(input)?,
@@ -51,7 +53,7 @@ impl Packed for PathNode {
                 content: take_content(input)?,
             })
         })?;
-        Some(Self { heads, ..Self::default() })
+        Some(Self { heads, has_departure, ..Self::default() })
     }
 
     fn unpack_local(&mut self, input: &mut &[u8]) -> Option<()> {
@@ -91,10 +93,17 @@ mod tests {
         let head = head.prop_map(|(id, author, clock, content)| Head { id, author, clock, content });
         let node = (
             some(head, 0..3),
+            any::<bool>(),
             some(id(), 0..3),
             select(Need::ALL.to_vec()),
             option::of(select(Wait::ALL.to_vec())),
         );
-        check_map(node.prop_map(|(heads, on_disk, need, reason)| PathNode { heads, on_disk, need, reason }));
+        check_map(node.prop_map(|(heads, has_departure, on_disk, need, reason)| PathNode {
+            heads,
+            has_departure,
+            on_disk,
+            need,
+            reason,
+        }));
     }
 }

@@ -62,7 +62,9 @@ impl Tree {
         for page in pages {
             for (path, saved) in tree.nodes.restore_page(held, page)? {
                 branched.extend((saved.heads.len() > 1).then(|| path.clone()));
-                tree.change(&path, |node| node.heads = saved.heads);
+                tree.change(&path, |node| {
+                    (node.heads, node.has_departure) = (saved.heads, saved.has_departure)
+                });
             }
         }
         Some((tree, branched))
