@@ -80,7 +80,7 @@ impl View<'_> {
         chosen: Option<Access>,
     ) -> (FileVersion, Vec<OpId>) {
         let base = self.replica.eras.dropped.behind(self.replica.drafts.resolve(base));
-        let is_here = |version: &OpId| cx.store.has(version) || self.replica.drafts.get(version).is_some();
+        let is_here = |version: &OpId| self.replica.is_known_version(version) || cx.store.has(version);
         let mut deps: Vec<OpId> = base.iter().copied().filter(is_here).collect();
         if self.has_lost(&base) {
             // The lost version came after those that this device had written.
@@ -147,6 +147,16 @@ impl View<'_> {
             && !heads.is_empty()
             && !base.is_empty()
             && base.iter().all(is_old_and_equal)
+    }
+
+    /// Whether a user has saved the content of a version again, after another version had replaced that.
+    pub(crate) fn is_saved_again(&self, cx: &Context, edit: &FileVersion, version: &OpId) -> bool {
+        let Content::File { mtime_ns, .. } = edit.content else { return false };
+        let saved_ms = u64::try_from(mtime_ns / 1_000_000).unwrap_or(0);
+        let heads = self.tree.node(&edit.path).map(PathNode::heads).unwrap_or_default();
+        !heads.is_empty()
+            && heads.iter().all(|head| head.id != *version && head.unix_ms() < saved_ms)
+            && self.replica.content_of(cx, version).is_some_and(|old| old != edit.content)
     }
 
     /// Returns a version that the folder had placed, but that its index lost in a crash. That

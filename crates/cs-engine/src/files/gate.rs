@@ -125,6 +125,10 @@ impl Instruction {
         Self(Command::Suspect { path })
     }
 
+    pub(crate) fn placed_inside(path: RelPath, size: u64, mtime_ns: i64) -> Self {
+        Self(Command::PlacedInside { path, size, mtime_ns })
+    }
+
     /// Reads a chunk for this device.
     pub(crate) fn read(me: NodeId, id: ChunkId) -> Self {
         Self(Command::read(me, id))

@@ -7,6 +7,7 @@ use crate::base::context::Context;
 use crate::files::renames::former_names;
 use crate::files::tree::{Head, Tree};
 use crate::replica::body::KIND_FILE;
+use crate::replica::drafts::Edit;
 use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
 
@@ -36,11 +37,20 @@ pub(crate) fn file_versions(cx: &Context, replica: &Replica, tree: &Tree, path: 
         Body::Json { .. } => None,
     });
     let mut versions: Vec<Head> = tree.orphans.of(replica, path).cloned().chain(opened).collect();
-    // Drafts are only in the tree.
-    let heads = tree.node(path).map(|node| node.heads().to_vec()).unwrap_or_default();
-    let drafts: Vec<Head> =
-        heads.into_iter().filter(|head| versions.iter().all(|known| known.id != head.id)).collect();
+    let drafts = replica.drafts.of(path).into_iter().filter_map(|(id, draft)| match &draft.edit {
+        Edit::File(file) => Some(Head {
+            id: *id,
+            author: replica.members.me,
+            clock: draft.clock,
+            content: file.content.clone(),
+        }),
+        _ => None,
+    });
     versions.extend(drafts);
+    // While drafts are being signed, only the tree has them.
+    let heads = tree.node(path).map(|node| node.heads().to_vec()).unwrap_or_default();
+    let others = Vec::from_iter(heads.into_iter().filter(|head| versions.iter().all(|it| it.id != head.id)));
+    versions.extend(others);
     versions
 }
 

@@ -678,6 +678,12 @@ impl Node {
     }
 
     fn tell_space(&mut self, id: SpaceId, mut event: FolderEvent) {
+        let is_of_opening =
+            matches!(event, FolderEvent::Holds { .. } | FolderEvent::Opened | FolderEvent::Failed { .. });
+        if is_of_opening && self.spaces.folder_of(&id).is_none() {
+            // The folder was closed while this was on its way.
+            return;
+        }
         filter::withhold(&mut self.cx, &mut self.spaces, id, &mut event);
         let has_program = matches!(event, FolderEvent::Trouble { why: Why::RunsProgram, .. });
         let Some(space) = self.spaces.get_mut(&id) else { return };

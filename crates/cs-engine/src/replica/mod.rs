@@ -36,7 +36,7 @@ pub(crate) mod signer;
 pub(crate) mod statements;
 pub(crate) mod typed;
 mod versions;
-mod waiting;
+pub(crate) mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 

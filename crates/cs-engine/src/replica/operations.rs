@@ -195,6 +195,10 @@ impl Replica {
         self.sealed.push(id);
     }
 
+    pub(crate) fn has_unjudged(&self) -> bool {
+        self.is_unjudged
+    }
+
     /// Forgets which operations could not be read or judged, before all are judged again.
     pub(crate) fn forget_sealed(&mut self) {
         self.sealed.clear();

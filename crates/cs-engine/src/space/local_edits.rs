@@ -101,8 +101,9 @@ impl Space {
         let (version, deps) =
             self.file_view().version_of(cx, change, (&base, has_left), self.files.paths.access(&change.path));
         // A file that gets its former name back has its former time too.
-        let is_rollback =
-            !self.merging.renamed.has_arrived(change) && self.file_view().is_rollback(cx, change);
+        let is_rollback = !self.merging.renamed.has_arrived(change)
+            && !self.guest_share.repeated.contains(&change.path)
+            && self.file_view().is_rollback(cx, change);
         let version = if is_rollback { version.into_rollback() } else { version };
         let version = self.merging.renamed.mark(&self.tree, self.files.groups.marked(version), &change.base);
         if change.base.is_empty() && change.content != Content::Deleted {

@@ -18,7 +18,8 @@ use crate::replica::operations::Taken;
 use crate::replica::replication::live::Live;
 use crate::replica::replication::names::hear_names;
 use crate::replica::replication::{Link, Summary, credentials, pulling, summaries, sync};
-use crate::space::Space;
+use crate::replica::waiting::Waiting;
+use crate::space::{Space, holes};
 
 impl Space {
     pub(crate) fn take_message(
@@ -234,7 +235,14 @@ impl Space {
                 self.fetch_again(cx);
             }
         }
-        self.delays.note_arrivals(cx, &self.replica.scope, &self.links, &self.summary());
+        let mine = self.summary();
+        self.delays.note_arrivals(cx, &self.replica.scope, &self.links, &mine);
+        let is_same = |link: &Link| link.theirs.is_some_and(|theirs| theirs.is_in_sync_with(&mine));
+        if self.replica.waiting.len() > 0 && self.links.values().all(is_same) {
+            // No peer offers these operations any more.
+            self.replica.waiting = Waiting::default();
+        }
+        holes::give_up_statements(self, cx, &mine);
         self.compare(cx, peer, self.summary());
     }
 

@@ -228,6 +228,7 @@ impl Space {
                 }
                 if !namesakes.contains(&file.path)
                     && let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps)
+                    && !self.file_view().is_saved_again(cx, file, &version)
                 {
                     return Ok(vec![version]);
                 }

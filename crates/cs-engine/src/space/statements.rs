@@ -20,6 +20,7 @@ use crate::replica::replication::live::News;
 use crate::replica::signer::spare_keys::{self, naming};
 use crate::replica::statements::Effect;
 use crate::space::Space;
+use crate::space::operations::note_all_again;
 
 impl Space {
     /// Checks and takes control statements. Returns whether any was new, and the first fault. A bad
@@ -119,9 +120,7 @@ impl Space {
         }
         let is_shortened = self.pruning.review(cx, &mut self.replica);
         if is_shortened {
-            self.replica.clear_index();
-            self.links.values_mut().for_each(|link| link.overlap = None);
-            self.note_all_stored(cx);
+            note_all_again(self, cx);
             cx.store.examine_soon();
         }
         self.keepers.review_hold(cx, &mut self.replica);

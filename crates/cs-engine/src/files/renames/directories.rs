@@ -113,7 +113,8 @@ impl View<'_> {
         }
         let mut versions = file_versions(cx, self.replica, self.tree, &name.path);
         // A draft has no stored past. It follows all others if it is the only head.
-        versions.retain(|it| heads.len() > 1 || self.replica.drafts.get(&it.id).is_none());
+        let is_side = |id: &OpId| heads.len() > 1 && heads.iter().any(|head| head.id == *id);
+        versions.retain(|it| is_side(&it.id) || self.replica.drafts.get(&it.id).is_none());
         let pasts = BTreeMap::from_iter(versions.iter().map(|it| (it.id, self.past_of(cx, it.id))));
         let follows = |one: &Head, other: &Head| pasts[&one.id].contains(&other.id);
         let apart_from =

@@ -15,7 +15,7 @@ use crate::files::gate::Instruction;
 use crate::files::tree::PathNode;
 use crate::space::Space;
 use crate::space::guests::mirror::{self, is_alike};
-use crate::space::guests::{apart, directory};
+use crate::space::guests::{apart, directory, same_files};
 use crate::space::spaces::Spaces;
 
 /// The paths of a part that wait.
@@ -34,7 +34,7 @@ pub(crate) struct Filter {
 
 /// Takes the changes that must wait out of an event of a folder.
 pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &mut Event) {
-    pass_on_damage(cx, spaces, id, event);
+    same_files::note(cx, spaces, id, event);
     if let Event::Surveyed { ticket } = event {
         spaces.values_mut().for_each(|part| note_surveyed(cx, part, id, *ticket));
     }
@@ -102,23 +102,6 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     }
     if let Event::Changed { changes, .. } = event {
         changes.iter_mut().for_each(|change| mirror::succeed_other_hosts(cx, spaces, id, change));
-    }
-}
-
-/// Has the other folders with the same files read those that one has found damaged. They would otherwise take
-/// these bytes for an edit at the next `chmod` or rename, and their members may have the only good copy.
-fn pass_on_damage(cx: &mut Context, spaces: &Spaces, id: SpaceId, event: &Event) {
-    let (Event::Concerns { paths }, Some(finder)) = (event, spaces.get(&id)) else { return };
-    let damaged = paths.iter().filter(|(_, concern)| matches!(concern, Concern::Damaged | Concern::Altered));
-    for (path, _) in damaged.filter(|(path, _)| !finder.files.is_damaged(path)) {
-        for other in spaces.values().filter(|other| other.files.is_open()) {
-            let same = match (finder.guest_share.place(), other.guest_share.place()) {
-                (Some(place), _) if place.outer == other.id => place.outside(path),
-                (_, Some(place)) if place.outer == id => place.inside(path),
-                _ => None,
-            };
-            same.into_iter().for_each(|path| other.files.send(cx, Instruction::suspect(path)));
-        }
     }
 }
 

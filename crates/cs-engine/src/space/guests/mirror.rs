@@ -29,12 +29,24 @@ pub(super) fn pass_on_deletion(
     let place = part.guest_share.place()?;
     let outer = spaces.get(&place.outer)?;
     let there = place.outside(path)?;
-    let node = part.tree.node(path).filter(|it| !it.is_gone() && !it.is_dir() && !it.in_conflict())?;
-    let content = &node.winner()?.content;
+    let node = part.tree.node(path).filter(|it| !it.is_gone() && !it.in_conflict())?;
+    let newest = node.winner()?;
+    let is_deleted_after = |there: &RelPath, since: u64| {
+        let is_it = |it: &Head| it.content == Content::Deleted && it.clock > since;
+        outer.tree.node(there).and_then(|it| it.winner()).is_some_and(is_it)
+            && lineage(cx, &outer.replica, &outer.tree, there)
+                .any(|it| is_alike(&it.content, &newest.content))
+    };
+    // A file that is deleted while its directory is renamed never gets the new name.
+    let has_ended_in = |dir: &RelPath| {
+        RelPath::under(Some(dir), path.as_bytes()).is_ok_and(|old| {
+            is_deleted_after(&old, newest.clock)
+                && outer.file_view().last_name(cx, &old, newest.clock).is_none()
+        })
+    };
     // An older deletion belongs to another directory that had this name.
-    let is_since = |it: &Head| it.content == Content::Deleted && it.clock > part.guest_share.dir_since;
-    let is_deleted = outer.tree.node(&there)?.winner().is_some_and(is_since)
-        && lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_alike(&it.content, content));
+    let is_deleted = !node.is_dir() && is_deleted_after(&there, part.guest_share.dir_since)
+        || !outer.tree.has(&there) && directory::former_names(cx, part, outer).iter().any(has_ended_in);
     let replaced = is_deleted.then(|| node.winning())?;
     spaces.get_mut(&id)?.write(cx, FileVersion::new(path.clone(), Content::Deleted), replaced).ok().map(drop)
 }

@@ -20,6 +20,7 @@
 //! | `namesakes` | tells it from a local directory that has its new name |
 //! | `filter` | holds back what the outer space does not have |
 //! | `apart` | keeps that private when the part leaves the outer space |
+//! | `same_files` | tells one space what the other knows of a file that both have |
 //! | `mirror` | mends the differences between the two spaces that no file shows |
 //! | `overtaking` | leaves it to the outer space to write what another host has passed on |
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
@@ -36,6 +37,7 @@ pub(crate) mod namesakes;
 pub(crate) mod overtaking;
 pub(crate) mod purges;
 pub(crate) mod records;
+mod same_files;
 pub(crate) mod share;
 
 use std::path::{Path, PathBuf};
