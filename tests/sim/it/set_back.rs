@@ -50,6 +50,24 @@ fn a_state_directory_from_a_backup_undoes_no_edit() {
     assert!(conflicts(&mut world, 0).is_empty());
 }
 
+#[test]
+#[cfg(feature = "long-tests")]
+fn a_state_directory_from_a_backup_undoes_no_return_to_an_earlier_content() {
+    let (mut world, _) = world_of(61, &[Access::Write]);
+    let backup = world.back_up(1);
+    for content in [b"\0off", b"\0on."] {
+        put(&mut world, 1, "f", content);
+        settled(&mut world);
+    }
+    world.kill(1);
+    world.run_for(SECOND).unwrap();
+    put(&mut world, 1, "f", b"\0off");
+    world.set_back(1, &backup, false);
+    world.start_after(1, SECOND);
+    settled(&mut world);
+    assert_eq!(file(&world, 0, "f").unwrap(), b"\0off");
+}
+
 /// What became of the losing side of a conflict in the folder of a device, after its backup.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Loser {

@@ -11,6 +11,11 @@ impl World {
     pub(crate) fn follow_advice(&mut self) -> bool {
         let mut has_chosen = false;
         for members in self.members().into_values() {
+            if let [(last, space)] = &members[..]
+                && space.problems.iter().any(|it| it.why.contains("`cosync device take-over`"))
+            {
+                has_chosen |= matches!(self.ask_now(*last, Request::TakeOver), Some(Ok(_)));
+            }
             has_chosen |= members.iter().any(|(node, space)| self.delete_missing(*node, space));
             has_chosen |=
                 members.first().is_some_and(|(node, space)| self.make_way_for_documents(*node, space));

@@ -166,6 +166,7 @@ impl Stage {
         let mut listing = self.model.listings.get(&folder).into_iter().flatten();
         let found = listing.find(|(mark, path)| is_private(mark) && path != MOVED_OUT);
         let Some((_, from)) = found.cloned() else { return false };
+        let is_stopped = self.world.machines[folder.0].process.is_none();
         self.as_user(folder, &[&from, MOVED_OUT], |vfs, _| {
             // No rename is reported here, and a new inode from an ignored directory shows only in a full scan.
             if is_saved_again
@@ -175,7 +176,14 @@ impl Stage {
                 vfs.remove_all(&path(&from));
                 save(vfs, &from, &bytes);
             }
-            vfs.rename(&path(&from), &path(MOVED_OUT), Rename::NoReplace).is_ok()
+            let is_moved = vfs.rename(&path(&from), &path(MOVED_OUT), Rename::NoReplace).is_ok();
+            // A write hides the time of the rename.
+            if let Some(bytes) =
+                vfs.get(&path(MOVED_OUT)).filter(|_| is_moved && is_stopped && !is_saved_again)
+            {
+                vfs.put(&path(MOVED_OUT), &bytes);
+            }
+            is_moved
         })
     }
 

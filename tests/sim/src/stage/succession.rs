@@ -83,6 +83,7 @@ impl Stage {
         let end = self.world.now() + LIMIT;
         for (space, Succession { root, without, .. }) in self.successors.clone() {
             let id = self.spaces[&space].clone();
+            let mut has_insisted = false;
             while let Some(node) = self.last_to_follow(&id, space, root) {
                 if self.world.now() > end {
                     return Err(Violation::Diverged(format!("n{node} cannot follow n{root}")));
@@ -90,9 +91,13 @@ impl Stage {
                 if self.successors[&space].may_be_lost && self.world.now() > end - LIMIT / 2 {
                     // After a salvage, it waits for a member, and all have stopped at the succession that it has lost.
                     self.world.ask_now(root, Request::TakeOver);
-                    self.take_over(root, (space, &id), without);
+                    has_insisted |= self.take_over(root, (space, &id), without);
                 }
                 self.world.run_for(Duration::from_secs(2))?;
+            }
+            if has_insisted {
+                // Its user has given up the era in which the others had the versions that it has lost.
+                self.world.forgive(root);
             }
             if !self.paper_keys.is_empty() {
                 self.make_paper_key(root);
@@ -104,6 +109,11 @@ impl Stage {
     fn last_to_follow(&mut self, id: &str, space: usize, root: usize) -> Option<usize> {
         let who = self.world.ask_now(root, Request::Who { space: Some(id.to_owned()) });
         let Some(Ok(Reply::Members { members })) = who else { return Some(root) };
+        let problems =
+            self.world.spaces(root).into_iter().filter(|it| it.id == id).flat_map(|it| it.problems);
+        if problems.into_iter().any(|it| it.why.contains("run `cosync succeed` again")) {
+            return Some(root);
+        }
         let mut last = (0..self.world.len())
             .find(|node| !self.world.is_up(*node) && !self.world.machines[*node].is_destroyed);
         for (node, _) in self.world.members().remove(id).unwrap_or_default() {
@@ -128,6 +138,10 @@ impl Stage {
         self.world.expel(id, who);
         // A manager loses the parts of the space with it.
         let top = dir(space) + "/";
+        let is_stopped_device = space == 0 && !self.world.is_up(who) && self.is_member(who, space);
+        if let Some(part) = self.spaces.get(&GUEST_SPACE).filter(|_| is_stopped_device) {
+            self.world.expel(part, who);
+        }
         for part in self.world.spaces(who).into_iter().filter(|it| it.access == "manage") {
             if part.folder.as_ref().is_none_or(|at| at.starts_with(&top)) {
                 self.world.expel(&part.id, who);
