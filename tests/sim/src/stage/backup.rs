@@ -4,20 +4,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::{Vfs, is_within};
+use cs_folder::is_within;
 use cs_proto::api::{
     Call, NameMoment, Obstacle, OverwritesQuery, PastQuery, PastSelection, Reply, Request, Response,
     Withheld, WithheldAction, WithheldQuery,
 };
 use cs_proto::build;
 
+use super::Stage;
 use super::members::Then;
-use super::{Stage, dir};
 use crate::Violation;
 use crate::model::may_be_ignored;
 use crate::model::{Listing, Mark, Save};
 use crate::picture::Picture;
-use crate::scene;
 
 const SECOND: Duration = Duration::from_secs(1);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -95,15 +94,11 @@ impl Stage {
     }
 
     /// Releases new files that a user has renamed while an ignored one vanished. No scan can tell them from that.
-    /// On a disk without times of creation, that holds for each file that is first seen after a restart.
     pub(super) fn release_untraced(&mut self) -> bool {
         let mut has_released = false;
         for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
             for path in self.let_pass(node, space, None, WithheldAction::List).private {
-                let vfs = self.world.directory(node, &dir(space));
-                let is_ageless = vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none())
-                    && self.world.machines[node].life > 1;
-                if !may_be_ignored(&path) && (is_ageless || self.model.names(&path).len() > 1) {
+                if !may_be_ignored(&path) && self.model.names(&path).len() > 1 {
                     self.let_pass(node, space, Some(path), WithheldAction::Release);
                     has_released = true;
                 }

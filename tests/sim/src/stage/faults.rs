@@ -49,9 +49,6 @@ impl Stage {
                 // The cut may have undone a rename of the directory of guests.
                 self.model.vacated.retain(|it| !renamed.contains(it) || is_missing(world, &it.1));
                 world.start_after(node % nodes, Duration::from_millis(down_ms));
-                // Its user may have saved files in a directory whose record the cut has taken.
-                let has_both = self.model.vacated.iter().any(|(_, old)| !is_missing(world, old));
-                self.model.may_have_lost_guest_dir |= has_both;
                 self.accept_disk(node % nodes);
             }
             Action::Stop { node, down_ms } => {
@@ -90,8 +87,6 @@ impl Stage {
             PRIVATE_NAMES.iter().for_each(|name| self.model.release(node, name));
         }
         self.model.restored.insert(node);
-        // It may have forgotten who made the directory that has the new name of the guests'.
-        self.model.may_have_lost_guest_dir |= !self.model.vacated.is_empty();
     }
 
     /// Takes what a fault has done to the folders of a machine for the work of its user.

@@ -83,7 +83,6 @@ impl Stage {
         let end = self.world.now() + LIMIT;
         for (space, Succession { root, without, .. }) in self.successors.clone() {
             let id = self.spaces[&space].clone();
-            let mut has_insisted = false;
             while let Some(node) = self.last_to_follow(&id, space, root) {
                 if self.world.now() > end {
                     return Err(Violation::Diverged(format!("n{node} cannot follow n{root}")));
@@ -91,13 +90,9 @@ impl Stage {
                 if self.successors[&space].may_be_lost && self.world.now() > end - LIMIT / 2 {
                     // After a salvage, it waits for a member, and all have stopped at the succession that it has lost.
                     self.world.ask_now(root, Request::TakeOver);
-                    has_insisted |= self.take_over(root, (space, &id), without);
+                    self.take_over(root, (space, &id), without);
                 }
                 self.world.run_for(Duration::from_secs(2))?;
-            }
-            if has_insisted {
-                // Its user has given up the era in which the others had the versions that it has lost.
-                self.world.forgive(root);
             }
             if !self.paper_keys.is_empty() {
                 self.make_paper_key(root);
