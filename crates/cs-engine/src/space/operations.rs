@@ -329,7 +329,7 @@ pub(super) fn replay(space: &mut Space, cx: &mut Context, tail: Option<Vec<Locat
     space.replica.eras.dropped.iter().for_each(|(id, behind)| space.tree.pass_over(*id, behind));
 }
 
-/// Lists the stored operations anew, since some of them must go.
+/// Rebuilds the list of stored operations. Call this after pruning, or after giving up a lost statement.
 pub(super) fn note_all_again(space: &mut Space, cx: &mut Context) {
     space.replica.clear_index();
     space.links.values_mut().for_each(|link| link.overlap = None);
