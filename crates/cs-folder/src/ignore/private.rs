@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::disk::Vfs;
 use crate::disk::stubs::is_gone;
 use crate::disk::vfs::{read_whole, write_whole};
+use crate::disk::watch::Renames;
 use crate::ignore::IgnoreRules;
 use crate::ignore::defaults::may_name;
 use crate::index::Index;
@@ -122,6 +123,9 @@ impl IgnoreRules {
     ) -> Result<bool, IndexError> {
         self.private.renamed.remove(path);
         let mut is_new = index.put_left_out(path, stat.kind == Kind::Dir)?;
+        if is_new && stat.kind == Kind::Dir {
+            self.untraced.note_new_dir(path);
+        }
         for (number, witness) in self.private.identities(vfs, path, stat) {
             self.private.unmet.remove(&number);
             let now = IgnoredInode { path: path.clone(), created_ns: vfs.created_ns(&witness) };
@@ -131,6 +135,22 @@ impl IgnoreRules {
             }
         }
         Ok(is_new)
+    }
+
+    /// Takes a report of the system. Where it lacks something, `untraced` looks for other evidence.
+    pub(crate) fn note_renames(&mut self, vfs: &impl Vfs, index: &mut Index, renames: Renames) {
+        if !renames.is_whole {
+            self.untraced.note_gap();
+        }
+        for (from, to) in renames.names {
+            match to {
+                Some(to) => self.note_rename(vfs, index, from, to),
+                None if self.ignores_at_any_depth(&from, true) || self.ignores(&from, false) => {
+                    self.untraced.note_exit();
+                }
+                None => {}
+            }
+        }
     }
 
     /// Notes a rename that the system has reported. It counts if a scan has left out the old name, or a
@@ -223,8 +243,9 @@ impl IgnoreRules {
         synced: Option<Entry>,
     ) -> Result<bool, IndexError> {
         let mut untraced = std::mem::take(&mut self.untraced);
-        let is_ignored =
-            |path: &RelPath| self.ignores_at_any_depth(path, false) || self.was_named(path, false);
+        let is_ignored = |path: &RelPath, kind: Kind| {
+            self.ignores_at_any_depth(path, kind == Kind::Dir) || self.was_named(path, kind == Kind::Dir)
+        };
         let answer = untraced.may_have_been_ignored(vfs, index, found, synced, &is_ignored);
         self.untraced = untraced;
         answer

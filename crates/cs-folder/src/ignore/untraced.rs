@@ -22,6 +22,9 @@ const KEY: &str = "times of the last scans";
 /// The times that one rename gives to a file and to its directory differ by less than this.
 const TICK_NS: i64 = 20_000_000;
 
+/// A watcher reports a changed path within this time.
+const REPORTED_NS: i64 = 1_000_000_000;
+
 /// When the last scans began, in nanoseconds since 1970.
 #[derive(Clone, Copy, Debug)]
 struct Looks {
@@ -37,10 +40,13 @@ struct Exits {
     dirs: Vec<RelPath>,
     /// When each directory at and below these has changed, once that was needed.
     changes: Option<Vec<(i64, RelPath)>>,
+    /// The last of these in a directory that an earlier scan has met.
+    last_known_ns: Option<i64>,
     /// Whether an ignored path has vanished.
     has_lost: bool,
     /// Whether an ignored file has vanished from its directory.
     has_lost_file: bool,
+    has_lost_dir: bool,
     /// The [`identity`] of each synced path, once that was needed.
     synced: Option<BTreeSet<Identity>>,
 }
@@ -55,22 +61,31 @@ enum Arrival {
     /// The same, right after its creation. Or a later write hides whether it was renamed. Most such files come
     /// from an ordinary save.
     Fresh { at_ns: i64 },
+    /// It was written while nothing looked. Without a time of creation, that hides its age.
+    Unknown,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Untraced {
     /// `None` until a scan has left out a path.
     looks: Option<Looks>,
-    /// Whether the system reports all renames at present. Only a full scan can then follow a gap.
+    /// Whether the system reports all renames at present.
     pub(crate) is_watched: bool,
-    is_full: bool,
-    /// Whether a full scan has ended since the start.
+    /// Whether a full scan has begun since the start, and since the system last lost events.
     has_looked: bool,
+    /// Whether the scan under way is that one.
+    follows_gap: bool,
+    /// Whether an ignored path has left for an unknown name, and the time until which scans may first meet that.
+    has_exit: bool,
+    exit_until_ns: i64,
+    is_full: bool,
     began_ns: Option<i64>,
     now_ns: i64,
     /// When a scan last began that found an ignored path gone. The new name may be left for a later scan.
     lost_before_ns: i64,
     exits: Option<Exits>,
+    /// The ignored directories that the scan under way is the first to meet.
+    new_dirs: BTreeSet<RelPath>,
     /// The files that a folder inside this one has placed since the last full scan.
     placed: BTreeMap<RelPath, Identity>,
 }
@@ -94,12 +109,30 @@ impl Untraced {
 
     pub(super) fn begin_scan(&mut self, is_full: bool) {
         self.is_full = is_full;
+        self.follows_gap |= is_full && !std::mem::replace(&mut self.has_looked, true);
         self.began_ns = None;
+    }
+
+    /// Notes that the system may have missed renames.
+    pub(super) fn note_gap(&mut self) {
+        self.has_looked = false;
+    }
+
+    /// Notes that the system has reported only the old name of an ignored path.
+    pub(super) fn note_exit(&mut self) {
+        self.has_exit = true;
+    }
+
+    pub(super) fn note_new_dir(&mut self, dir: &RelPath) {
+        self.new_dirs.insert(dir.clone());
     }
 
     pub(crate) fn set_time(&mut self, unix_ms: u64) {
         self.now_ns = i64::try_from(unix_ms).unwrap_or(i64::MAX).saturating_mul(1_000_000);
         self.began_ns.get_or_insert(self.now_ns);
+        if std::mem::take(&mut self.has_exit) {
+            self.exit_until_ns = self.now_ns.saturating_add(REPORTED_NS);
+        }
     }
 
     pub(super) fn note_loss(&mut self) {
@@ -118,8 +151,9 @@ impl Untraced {
         let any_ns = self.began_ns.unwrap_or(self.now_ns);
         let before = self.looks;
         self.exits = None;
+        self.new_dirs.clear();
         if is_full {
-            self.has_looked = true;
+            self.follows_gap = false;
             self.placed.clear();
         }
         if before.is_some() || index.has_left_out()? {
@@ -134,7 +168,8 @@ impl Untraced {
 
     /// Whether the scan under way may meet a rename that nothing has reported.
     pub(super) fn is_looking(&self) -> bool {
-        (self.is_full || !self.is_watched) && self.looks.is_some()
+        let has_all = self.is_watched && self.has_looked && !self.follows_gap;
+        self.looks.is_some_and(|looks| !has_all || looks.any_ns < self.exit_until_ns)
     }
 
     /// Returns whether a path may have been ignored under another name. `synced` is what it has replaced.
@@ -145,20 +180,21 @@ impl Untraced {
         index: &mut Index,
         (path, stat): (&RelPath, &Stat),
         synced: Option<Entry>,
-        is_ignored: &dyn Fn(&RelPath) -> bool,
+        is_ignored: &dyn Fn(&RelPath, Kind) -> bool,
     ) -> Result<bool, IndexError> {
         let replaced = synced.and_then(|entry| entry.stat);
         let is_same = |was: Stat| was.inode == stat.inode || stat.kind != Kind::Dir && was.may_be_copy(stat);
         let Some(looks) = self.looks.filter(|_| !replaced.is_some_and(is_same)) else { return Ok(false) };
-        let follows_gap = self.is_full && (self.is_watched || !self.has_looked);
-        let Some(arrival) = arrival(vfs, (looks, follows_gap), path, stat) else { return Ok(false) };
+        let Some(arrival) = arrival(vfs, (looks, self.follows_gap), path, stat) else { return Ok(false) };
         if self.placed.get(path) == Some(&Identity::SizeAndTime(stat.size, stat.mtime_ns)) {
             return Ok(false);
         }
-        if let Some(old_name) = index.path_of_inode(stat.inode)?.filter(|it| !is_ignored(it)) {
+        if let Some(old_name) = index.path_of_inode(stat.inode)?.filter(|it| !is_ignored(it, stat.kind)) {
             // A file that is newer than the last scan may only have got the number of a removed one.
             let was = index.entry(&old_name)?.and_then(|entry| entry.stat);
-            if matches!(arrival, Arrival::Old { .. }) || was.is_some_and(|was| was.may_be_copy(stat)) {
+            if matches!(arrival, Arrival::Old { .. } | Arrival::Unknown)
+                || was.is_some_and(|was| was.may_be_copy(stat))
+            {
                 return Ok(false);
             }
         }
@@ -171,6 +207,14 @@ impl Untraced {
         Ok(match arrival {
             Arrival::Old { since_ns } => {
                 has_exit(since_ns) && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
+            }
+            Arrival::Unknown => {
+                // Scans have recorded the inodes of ignored files, but not those inside of ignored directories.
+                let may_be_lost_file = stat.inode == 0 || index.ignored(stat.inode)?.is_some();
+                let may_have_left = exits.has_lost_dir
+                    || exits.has_lost && may_be_lost_file
+                    || exits.last_known_change(vfs, &self.new_dirs) >= looks.any_ns;
+                may_have_left && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
             }
             Arrival::Renamed { at_ns } => has_exit(at_ns.saturating_sub(TICK_NS)),
             Arrival::Fresh { .. } if exits.has_lost_file && replaced.is_none() => true,
@@ -191,10 +235,11 @@ fn arrival(
         Kind::Dir => vfs.times_of_dir(path)?,
         _ => (stat.mtime_ns, stat.ctime_ns),
     };
-    // Without a time of creation, an edit hides the age of a file. So after a stop, it may be of any age.
     let is_written_since = written_ns.saturating_sub(looks.any_ns) >= TICK_NS;
-    let is_ageless = follows_gap && stat.kind == Kind::File && is_written_since;
-    let created_ns = vfs.created_ns(path).unwrap_or(if is_ageless { i64::MIN } else { written_ns });
+    let created_ns = match vfs.created_ns(path) {
+        None if follows_gap && stat.kind == Kind::File && is_written_since => return Some(Arrival::Unknown),
+        created_ns => created_ns.unwrap_or(written_ns),
+    };
     let written_ns = written_ns.max(created_ns);
     // On a disk without inodes, a rename may change no time.
     let has_changed = changed_ns >= looks.any_ns || stat.inode == 0;
@@ -220,6 +265,7 @@ impl Exits {
         for (path, is_dir) in index.left_out(None)? {
             if is_gone(vfs, &path) && !is_draft_name(&path) {
                 exits.has_lost = true;
+                exits.has_lost_dir |= is_dir;
                 exits.has_lost_file |= !is_dir && path.parent().is_none_or(|dir| !is_gone(vfs, &dir));
             } else if is_dir {
                 exits.dirs.push(path);
@@ -239,6 +285,16 @@ impl Exits {
         let first = changes.partition_point(|(it, _)| *it < at_ns.saturating_sub(TICK_NS));
         let mut near = changes.iter().skip(first).take_while(|(it, _)| it.saturating_sub(at_ns) < TICK_NS);
         near.any(|(_, dir)| !is_for_drafts(dir))
+    }
+
+    /// Returns the time of the last change outside of the `new` directories.
+    fn last_known_change(&mut self, vfs: &impl Vfs, new: &BTreeSet<RelPath>) -> i64 {
+        if self.last_known_ns.is_none() {
+            let is_new = |dir: &RelPath| new.contains(dir) || dir.ancestors().any(|it| new.contains(&it));
+            let last = self.changes(vfs).iter().rfind(|(_, dir)| !is_new(dir));
+            self.last_known_ns = Some(last.map_or(i64::MIN, |(at_ns, _)| *at_ns));
+        }
+        self.last_known_ns.unwrap_or(i64::MIN)
     }
 
     /// Returns the oldest change first. The first call lists all ignored directories.
@@ -263,12 +319,13 @@ impl Exits {
         vfs: &impl Vfs,
         index: &mut Index,
         (path, stat): (&RelPath, &Stat),
-        is_ignored: &dyn Fn(&RelPath) -> bool,
+        is_ignored: &dyn Fn(&RelPath, Kind) -> bool,
     ) -> Result<bool, IndexError> {
         if self.synced.is_none() {
             let mut synced = BTreeSet::new();
             index.walk(&[], |path, entry| {
-                synced.extend(entry.stat.as_ref().and_then(identity).filter(|_| !is_ignored(&path)));
+                synced
+                    .extend(entry.stat.filter(|it| !is_ignored(&path, it.kind)).as_ref().and_then(identity));
                 true
             })?;
             self.synced = Some(synced);

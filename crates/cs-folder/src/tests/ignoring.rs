@@ -1,6 +1,7 @@
 //! Ignore files, the default list, and rules that come from Syncthing.
 
 use super::harness::*;
+use crate::disk::watch::Renames;
 use crate::ignore::take_over_stignore;
 use crate::*;
 
@@ -397,6 +398,59 @@ fn without_times_of_creation_an_edit_after_an_unreported_rename_releases_nothing
         peer.tick();
         peer.vfs.put(&path(to), b"edited after the rename");
         assert_eq!(private(&mut peer), [to]);
+    }
+}
+
+#[test]
+fn without_times_of_creation_a_new_file_is_sent_unless_it_may_have_left_an_ignored_directory() {
+    let vfs = MemVfs::new();
+    vfs.put(&path(IGNORE_FILE), b".env\ndiary/");
+    let mut peer = Peer::on(0, vfs);
+    assert_sends(&mut peer, &["note"], &[".env", "diary/june"]);
+    peer.restart();
+    (0..3).for_each(|_| peer.tick());
+    peer.vfs.put(&path("a/diary/july"), b"in a new ignored directory");
+    peer.vfs.put(&path("b/new"), b"new");
+    peer.vfs.remove_all(&path(".env"));
+    assert_eq!(private(&mut peer), [""; 0]);
+}
+
+#[test]
+fn a_directory_that_was_synced_before_it_was_ignored_stays_private_when_it_leaves_unreported() {
+    let mut peer = Peer::on(0, MemVfs::new());
+    assert_sends(&mut peer, &["work/plan"], &[]);
+    peer.vfs.put(&path(IGNORE_FILE), b"work/");
+    peer.scan().expect("no fuse");
+    peer.vfs.put(&path("work/secret"), b"for nobody else");
+    peer.tick();
+    peer.scan().expect("no fuse");
+    peer.restart();
+    (0..3).for_each(|_| peer.tick());
+    rename_all(&peer, &[("work", "job")]);
+    assert_eq!(private(&mut peer), ["job"]);
+}
+
+/// Passes on the renames that a watcher has reported.
+fn report(peer: &mut Peer, names: &[(&str, Option<&str>)], is_whole: bool) {
+    let names = Vec::from_iter(names.iter().map(|(from, to)| (path(from), to.map(path))));
+    let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
+    rules.untraced.is_watched = true;
+    rules.note_renames(vfs, index, Renames { names, is_whole });
+}
+
+#[test]
+fn times_decide_only_where_a_watcher_may_have_missed_a_rename() {
+    let (exit, old_name) = ([("diary/june", None)], [("note", None)]);
+    for (names, is_whole, expected) in [(&old_name, true, 0), (&old_name, false, 1), (&exit, true, 1)] {
+        let mut peer = stopped_peer();
+        peer.vfs.put(&path(".cosync/outside"), b"old");
+        (0..3).for_each(|_| peer.tick());
+        peer.scan().expect("no fuse");
+        peer.tick();
+        peer.vfs.remove_all(&path("diary/june"));
+        rename_all(&peer, &[(".cosync/outside", "inside")]);
+        report(&mut peer, names, is_whole);
+        assert_eq!(private(&mut peer).len(), expected, "{names:?} {is_whole}");
     }
 }
 

@@ -15,6 +15,7 @@ use crate::values::{MARKER, RelPath, own};
 use gathering::Gathering;
 pub(crate) use gathering::Seen;
 use pairing::Pairing;
+pub(crate) use pairing::Renames;
 use thread::Served;
 
 /// The paths to scan.
@@ -105,9 +106,9 @@ impl Watcher {
         Ok(Self { _served: served, watch, marker: own(&[MARKER]).place_in(&root), signs })
     }
 
-    /// Returns the old and new names of the renames since the last call. They wait for no pause.
-    pub(crate) fn take_renames(&self) -> Vec<(RelPath, RelPath)> {
-        std::mem::take(&mut lock(&self.watch).pairing.renames)
+    /// Returns the renames since the last call. They wait for no pause.
+    pub(crate) fn take_renames(&self) -> Renames {
+        lock(&self.watch).pairing.take()
     }
 
     /// Returns whether some directories may have no watch any more.
@@ -199,7 +200,8 @@ mod tests {
             fs::write(root.join(&file), from).expect("a disk");
             wait_for(&file);
         }
-        let renames = watcher.iter().flat_map(Watcher::take_renames).map(|(from, to)| format!("{from} {to}"));
+        let renames = watcher.iter().flat_map(|watcher| watcher.take_renames().names);
+        let renames = renames.filter_map(|(from, to)| Some(format!("{from} {}", to?)));
         assert_eq!(Vec::from_iter(renames), ["a b", "b new/c", "new/c a"]);
         fs::remove_dir_all(root.join("a")).expect("a disk");
         fs::create_dir_all(root.join("a/deep")).expect("a disk");

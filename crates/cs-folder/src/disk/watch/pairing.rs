@@ -11,27 +11,63 @@ const LEFT_MAX: usize = 64;
 /// The most renames that are kept, since the user of a watcher may never take them.
 const RENAMES_MAX: usize = 1 << 14;
 
+/// What the system has reported of renames.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Renames {
+    /// The old and the new names, the oldest rename first. A new name outside of the folder is not reported, and
+    /// neither is one in a directory that has no watch yet.
+    pub(crate) names: Vec<(RelPath, Option<RelPath>)>,
+    /// Whether none was missed since the last report.
+    pub(crate) is_whole: bool,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Pairing {
     /// The newest comes first.
     left: VecDeque<(RelPath, usize)>,
-    /// The old and the new names, the oldest rename first.
-    pub(super) renames: Vec<(RelPath, RelPath)>,
+    renames: Renames,
 }
 
 impl Pairing {
     pub(super) fn add(&mut self, seen: &Seen) {
+        let Renames { names, is_whole } = &mut self.renames;
         match seen {
-            Seen::Left(from, number) => {
+            Seen::Changed(_) => {}
+            Seen::Left(from, number) if names.len() < RENAMES_MAX => {
                 self.left.push_front((from.clone(), *number));
                 self.left.truncate(LEFT_MAX);
+                names.push((from.clone(), None));
             }
-            Seen::Came(to, number) if self.renames.len() < RENAMES_MAX => {
+            Seen::Came(to, number) if names.len() < RENAMES_MAX => {
                 let at = self.left.iter().position(|(_, other)| other == number);
-                self.renames
-                    .extend(at.and_then(|at| self.left.remove(at)).map(|(from, _)| (from, to.clone())));
+                let Some((from, _)) = at.and_then(|at| self.left.remove(at)) else { return };
+                names.pop_if(|(last, new)| *last == from && new.is_none());
+                names.push((from, Some(to.clone())));
             }
-            _ => {}
+            _ => *is_whole = false,
         }
+    }
+
+    /// The first report is not whole, since nothing was watched before.
+    pub(super) fn take(&mut self) -> Renames {
+        std::mem::replace(&mut self.renames, Renames { names: Vec::new(), is_whole: true })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_says_what_has_left_and_whether_events_were_missed() {
+        let [a, b, c] = ["a", "b", "c"].map(|name| RelPath::new(name).expect("a path"));
+        let mut pairing = Pairing::default();
+        assert!(!pairing.take().is_whole);
+        for seen in [Seen::Left(a.clone(), 1), Seen::Came(b.clone(), 1), Seen::Left(c.clone(), 2)] {
+            pairing.add(&seen);
+        }
+        assert_eq!(pairing.take(), Renames { names: vec![(a, Some(b)), (c, None)], is_whole: true });
+        pairing.add(&Seen::Lost);
+        assert_eq!([pairing.take().is_whole, pairing.take().is_whole], [false, true]);
     }
 }

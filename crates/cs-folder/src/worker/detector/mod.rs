@@ -116,8 +116,8 @@ impl Detector {
     pub fn pass_renames(&self, worker: &mut Worker<impl Vfs>) {
         let Folder { rules, vfs, index, .. } = &mut worker.folder;
         rules.untraced.is_watched = EventSource::PAIRS_RENAMES && !self.schedule.polls;
-        for (from, to) in self.watcher.iter().flat_map(Watcher::take_renames) {
-            rules.note_rename(vfs, index, from, to);
+        if let Ok(watcher) = &self.watcher {
+            rules.note_renames(vfs, index, watcher.take_renames());
         }
     }
 
