@@ -416,6 +416,29 @@ fn work_on_a_repository_and_a_database_follows_their_rename() {
 }
 
 #[test]
+fn a_new_repository_and_a_new_database_follow_the_rename_of_their_directory_whole() {
+    let mut world = devices(28, &[Access::Write]);
+    Device(&mut world, 0).put("work/note", "shared");
+    converge(&mut world);
+    let move_in = |device: &mut Device<'_>| {
+        for (at, (.., bytes)) in device.0.directory(1, "/d").unwrap().contents() {
+            if (path("p").holds(&at) || at == path("db")) && !bytes.is_empty() {
+                put(device.0, 1, &format!("work/{at}"), &bytes);
+            }
+        }
+    };
+    apart(&mut world, |device| crate::renaming::rename_at_once(device.0, "work", "job"), move_in);
+    converge(&mut world);
+    for node in 0..2 {
+        assert!(world.directory(node, "/d").unwrap().stat(&path("work")).is_err());
+        let mut device = Device(&mut world, node);
+        assert_eq!(device.conflicts(), [""; 0]);
+        assert_eq!((device.reachable("job/p/.git/refs"), device.database("job/db")), ([1].into(), (1, None)));
+        assert_eq!(device.text("job/p/file1").as_deref(), Some("of commit 1"));
+    }
+}
+
+#[test]
 fn work_follows_a_rename_and_stays_out_of_the_clone_that_has_the_old_name() {
     let mut world = devices(27, &[Access::Write]);
     let rename_and_clone = |device: &mut Device<'_>| {

@@ -51,6 +51,16 @@ pub(crate) struct Following {
     look_at: Option<Duration>,
 }
 
+/// What follows a rename next.
+pub(crate) enum Followers {
+    Files(Vec<ToWrite>),
+    /// A repository or database that the renaming device did not have. It moves whole, so that its anchor is at `to`.
+    Group {
+        anchor: RelPath,
+        to: RelPath,
+    },
+}
+
 enum Step {
     Write(ToWrite),
     /// Wait for a change of this path.
@@ -125,21 +135,32 @@ impl Following {
         }
     }
 
-    /// Examines the next path. Returns the versions to write, or `None` if no path is left.
+    /// Examines the next path. Returns what must be written, or `None` if no path is left.
     pub(crate) fn examine_next(
         &mut self,
         cx: &Context,
         view: &View<'_>,
         groups: &Groups,
-    ) -> Option<Vec<ToWrite>> {
+    ) -> Option<Followers> {
         let path = self.queue.keys().next()?.clone();
         self.queue.remove(&path);
         let mut writes = Vec::new();
-        let seal = groups.awaited_seal(&path).filter(|_| !groups.is_inner(&path));
-        // A working file stays with its repository until it is known where that goes.
-        seal.iter().for_each(|seal| _ = self.awaited.entry(seal.clone()).or_default().insert(path.clone()));
-        let steps =
-            if seal.is_some() || groups.is_inner(&path) { Vec::new() } else { self.steps(cx, view, &path) };
+        let anchor = groups.anchor_of(&path);
+        let is_anchor = anchor.as_ref() == Some(&path);
+        let new_anchor = anchor.as_ref().and_then(|anchor| self.free_name(cx, view, anchor));
+        // A working file stays with its repository until that has gone ahead.
+        let awaited = match (groups.awaited_seal(&path), new_anchor) {
+            _ if groups.is_inner(&path) && !is_anchor => None,
+            (Some(seal), _) => Some(seal),
+            (None, Some(to)) if is_anchor => return Some(Followers::Group { anchor: path, to }),
+            (None, Some(_)) => anchor,
+            (None, None) => None,
+        };
+        let stays = awaited.is_some() || groups.is_inner(&path);
+        if let Some(awaited) = awaited {
+            self.awaited.entry(awaited).or_default().insert(path.clone());
+        }
+        let steps = if stays { Vec::new() } else { self.steps(cx, view, &path) };
         if steps.is_empty() {
             self.leaving.remove(&path);
         } else if !self.leaving.contains_key(&path) {
@@ -159,7 +180,17 @@ impl Following {
                 self.awaited.entry(changing).or_default().insert(path.clone());
             }
         }
-        Some(writes)
+        Some(Followers::Files(writes))
+    }
+
+    /// Returns the name that a rename gives to the file at a path, unless another file has that.
+    fn free_name(&self, cx: &Context, view: &View<'_>, path: &RelPath) -> Option<RelPath> {
+        self.dirs.above(view.tree, path)?;
+        let head = view.tree.node(path).filter(|node| !node.is_gone())?.winner()?;
+        match view.destination(cx, &self.dirs, (path, &view.history(cx, path)), head)? {
+            Destination::Free { to, .. } if !view.tree.has(&to) => Some(to),
+            _ => None,
+        }
     }
 
     /// Plans the next round, if paths are left.
