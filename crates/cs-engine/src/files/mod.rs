@@ -189,6 +189,18 @@ impl Files {
         matches!(self.state, FolderState::Scanning | FolderState::Ready)
     }
 
+    /// Whether an event was on its way while its folder was closed. The next folder reports its edits again.
+    pub(crate) fn is_stale(&self, event: &cs_folder::Event) -> bool {
+        use cs_folder::Event::{Applied, Changed, Failed, Holds, Opened, Renamed, Replaced};
+        match event {
+            Holds { .. } | Opened | Failed { .. } => self.dir.is_none(),
+            Changed { .. } | Renamed { .. } | Replaced { .. } | Applied { .. } => {
+                matches!(self.state, FolderState::None | FolderState::Opening)
+            }
+            _ => false,
+        }
+    }
+
     /// Whether the first scan since the folder was opened has not ended.
     pub(crate) fn is_scanning(&self) -> bool {
         matches!(self.state, FolderState::Opening | FolderState::Scanning)

@@ -678,10 +678,7 @@ impl Node {
     }
 
     fn tell_space(&mut self, id: SpaceId, mut event: FolderEvent) {
-        let is_of_opening =
-            matches!(event, FolderEvent::Holds { .. } | FolderEvent::Opened | FolderEvent::Failed { .. });
-        if is_of_opening && self.spaces.folder_of(&id).is_none() {
-            // The folder was closed while this was on its way.
+        if self.spaces.get(&id).is_none_or(|space| space.files.is_stale(&event)) {
             return;
         }
         filter::withhold(&mut self.cx, &mut self.spaces, id, &mut event);
