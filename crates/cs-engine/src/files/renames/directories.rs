@@ -108,10 +108,15 @@ impl View<'_> {
     /// both are then in one.
     pub(crate) fn is_merged(&self, cx: &Context, dirs: &RenamedDirs, name: &NewName) -> bool {
         let heads = self.tree.node(&name.path).map_or(&[][..], |node| node.heads());
-        if matches!(heads, [only] if only.clock <= name.since) {
-            return false;
-        }
+        let is_unchanged = matches!(heads, [only] if only.clock <= name.since);
+        !is_unchanged && self.was_merged(cx, dirs, name, u64::MAX)
+    }
+
+    /// The same at the hybrid time `until`.
+    pub(crate) fn was_merged(&self, cx: &Context, dirs: &RenamedDirs, name: &NewName, until: u64) -> bool {
+        let heads = self.tree.node(&name.path).map_or(&[][..], |node| node.heads());
         let mut versions = file_versions(cx, self.replica, self.tree, &name.path);
+        versions.retain(|it| it.clock <= until);
         // A draft has no stored past. It follows all others if it is the only head.
         let is_side = |id: &OpId| heads.len() > 1 && heads.iter().any(|head| head.id == *id);
         versions.retain(|it| is_side(&it.id) || self.replica.drafts.get(&it.id).is_none());

@@ -197,13 +197,14 @@ pub(super) fn write_replaced(cx: &mut Context, outer: &mut Space, path: &RelPath
 pub(crate) fn replaced_by_rewind(cx: &Context, outer: &Space, until: u64, began: u64) -> Vec<RelPath> {
     let view = outer.file_view();
     let is_dir = |head: &Head| head.content == Content::Dir && head.clock <= began;
-    let was_another = |path: &RelPath| {
+    let was_another = |name @ NewName { path, .. }: &NewName| {
         outer.tree.node(path).and_then(|node| node.winner()).is_some_and(is_dir)
             && matches!(outer.past().state_at(cx, path, until), Ok(State::File(head)) if is_dir(&head))
             && (view.last_name(cx, path, until).is_some_and(|it| it.path != *path)
-                || view.has_other_dir(cx, path, until))
+                || view.has_other_dir(cx, path, until)
+                || view.was_merged(cx, &outer.merging.following.dirs, name, until))
     };
-    records::parts_in(&outer.replica).into_values().map(|it| it.path).filter(was_another).collect()
+    records::parts_in(&outer.replica).into_values().filter(was_another).map(|it| it.path).collect()
 }
 
 /// Returns the deletion that a rewind writes for a path. If that is a directory with guests, and the rewind has
