@@ -54,11 +54,16 @@ impl Replica {
 
     /// Returns what a path held in a version, which may be a draft.
     pub(crate) fn content_of(&self, cx: &Context, version: &OpId) -> Option<Content> {
+        self.version(cx, version).map(|file| file.content)
+    }
+
+    /// Returns a version of a file, whether or not it is signed.
+    pub(crate) fn version(&self, cx: &Context, version: &OpId) -> Option<FileVersion> {
         if let Some(Draft { edit: Edit::File(file), .. }) = self.drafts.get(version) {
-            return Some(file.content.clone());
+            return Some(file.clone());
         }
         // A folder that was closed while a draft was signed still names the draft.
-        self.stored_version(cx, self.drafts.resolve(&[*version]).first()?).map(|file| file.content)
+        self.stored_version(cx, self.drafts.resolve(&[*version]).first()?)
     }
 
     /// Reads a signed version of a file from the store.

@@ -223,8 +223,12 @@ pub(crate) fn deletion_by_rewind(
         return deletion;
     }
     let view = outer.file_view();
-    let is_restored =
-        |head: &Head| head.content == Content::Dir && head.author == cx.me && head.clock > began;
+    // The user may have made a new directory with that name meanwhile.
+    let is_restored = |head: &Head| {
+        head.content == Content::Dir
+            && head.clock > began
+            && outer.replica.version(cx, &head.id).is_some_and(|it| it.is_restored())
+    };
     let is_former_name = |old: &RelPath| {
         outer.tree.node(old).and_then(|node| node.winner()).is_some_and(is_restored)
             && view.last_name(cx, old, until).is_some_and(|it| it.path == *path)

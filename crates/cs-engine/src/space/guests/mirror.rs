@@ -121,8 +121,10 @@ fn earlier_outside(
     let there = place.outside(&change.path)?;
     outer.tree.node(&there).filter(|it| it.is_settled() && !it.in_conflict())?;
     let states = Vec::from_iter(lineage(cx, &outer.replica, &outer.tree, &there));
-    let earlier = states.rsplit(|it| is_alike(&it.content, &change.content)).next()?;
-    earlier.iter().find(|it| is_alike(&it.content, &passed.content)).cloned()
+    // The loser of a conflict is written again when it follows a rename, so it can be both earlier and later.
+    let last = states.iter().position(|it| is_alike(&it.content, &passed.content))?;
+    let is_earlier = states[last..].iter().all(|it| !is_alike(&it.content, &change.content));
+    is_earlier.then(|| states[last].clone())
 }
 
 /// Replaces the versions that a host has passed on, and that have lost in the outer space since, or
