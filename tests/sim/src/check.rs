@@ -5,7 +5,7 @@ use crate::generator::guest_dir_of;
 use crate::model::may_be_ignored;
 use crate::world::World;
 use crate::{Breach, Violation};
-use cs_folder::Command;
+use cs_folder::{Command, Content};
 use cs_identity::SpaceId;
 use cs_proto::api::{self, Reply, Request, SpaceState};
 use cs_proto::api::{Call, Write};
@@ -33,6 +33,8 @@ pub(crate) struct Ledger {
     /// Contents that a core confirmed to its folder. Version IDs would not do, since a draft (an
     /// unsigned edit) gets another ID when it is signed.
     confirmed: BTreeMap<(usize, SpaceId), BTreeSet<Said>>,
+    /// For each fingerprint, that of the same bytes with the other executable bit.
+    twins: BTreeMap<String, String>,
     /// Keys of documents that were written by a confirmed `put`.
     puts: Vec<Put>,
     /// Contents that only their author may have.
@@ -50,6 +52,8 @@ pub(crate) struct Ledger {
     /// Machines that were restored to an older state. Other machines know what these had confirmed,
     /// and send it again.
     pub(crate) set_back: BTreeSet<usize>,
+    /// Whether a root has taken over without the operations that damage had taken from it. Members drop those.
+    pub(crate) has_dropped_era: bool,
     /// Paths at which a user decided a conflict.
     pub(crate) decided: BTreeSet<String>,
     /// The contents of files. `None` unless folders have no room for old versions.
@@ -126,6 +130,13 @@ impl Ledger {
                 (String::from_utf8_lossy(path.as_bytes()).into_owned(), content.fingerprint())
             });
             self.confirmed.entry((node, space)).or_default().extend(said);
+            for (_, content, _) in changes {
+                let mut twin = content.clone();
+                if let Content::File { exec, .. } = &mut twin {
+                    *exec = !*exec;
+                    self.twins.insert(content.fingerprint(), twin.fingerprint());
+                }
+            }
         }
     }
 }
@@ -498,14 +509,17 @@ impl World {
             let readers = self.readers_of_all(&id, &members);
             let logs: Vec<_> = readers.iter().map(|node| self.logged(*node, &id)).collect();
             // After restores, the operation of a content may be lost everywhere. Then only the
-            // devices that still have the content list it.
-            let anywhere: BTreeSet<Said> = logs.iter().flatten().cloned().collect();
+            // devices that still have the content list it, and only once for equal bytes.
+            let twin = |(path, content): &Said| Some((path.clone(), self.ledger.twins.get(content)?.clone()));
+            let listed = || logs.iter().flatten();
+            let anywhere: BTreeSet<Said> = listed().cloned().chain(listed().filter_map(twin)).collect();
             for (node, logged) in readers.iter().zip(&logs) {
                 for ((author, space), said) in &confirmed {
                     if space.to_string() != id || self.ledger.revoked.contains(&(id.clone(), *author)) {
                         continue;
                     }
-                    let may_be_lost = self.ledger.set_back.len() > 1 && self.ledger.set_back.contains(author);
+                    let is_nowhere = self.ledger.set_back.len() > 1 || self.ledger.has_dropped_era;
+                    let may_be_lost = is_nowhere && self.ledger.set_back.contains(author);
                     if let Some((path, content)) = unknown(said, if may_be_lost { &anywhere } else { logged })
                     {
                         let what = format!("content {content} of {path}, written by n{author}");

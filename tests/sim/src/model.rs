@@ -58,6 +58,8 @@ pub(crate) struct Model {
     pub(crate) vacated: BTreeSet<(usize, String)>,
     /// Whether a user has deleted that directory, or given one of its names to another.
     pub(crate) may_have_lost_guest_dir: bool,
+    /// The machines on which a user has changed a directory that may have been ignored.
+    pub(crate) changed_private_dirs: BTreeSet<usize>,
     /// How many paths users have removed.
     pub(crate) deletions: usize,
     /// The devices that have changed a file, by its name.
@@ -99,6 +101,11 @@ impl Model {
             self.note_editor(author, path);
             let hidden_from = self.revocations.get(&folder).cloned().unwrap_or_default();
             let is_private = is_ignored(vfs, path);
+            if let Some(dir) = private_dir_of(path)
+                && before.iter().any(|(_, it)| it.starts_with(dir))
+            {
+                self.changed_private_dirs.insert(author);
+            }
             let is_of_guests = |(old, at): &(Mark, String)| {
                 at == path
                     && self.saves.get(old).is_some_and(|it| !it.is_beside_guests && it.author != author)
@@ -198,6 +205,11 @@ pub(crate) fn marks(bytes: &[u8]) -> Vec<Mark> {
 /// Returns whether an ignore file may name a path on some device. Folders may then differ in it.
 pub(crate) fn may_be_ignored(path: &str) -> bool {
     path.split('/').any(|name| name == MOVED_OUT || PRIVATE_NAMES.contains(&name))
+}
+
+/// Returns the beginning of a path, up to the slash after a directory that an ignore file may name.
+fn private_dir_of(path: &str) -> Option<&str> {
+    path.match_indices('/').map(|(at, _)| &path[..=at]).find(|dir| may_be_ignored(dir))
 }
 
 /// Returns the last part of a path. The log of a database has the name of that database.

@@ -4,19 +4,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::is_within;
+use cs_folder::{Vfs, is_within};
 use cs_proto::api::{
     Call, NameMoment, Obstacle, OverwritesQuery, PastQuery, PastSelection, Reply, Request, Response,
     Withheld, WithheldAction, WithheldQuery,
 };
 use cs_proto::build;
 
-use super::Stage;
 use super::members::Then;
-use crate::Violation;
+use super::{Stage, dir};
 use crate::model::may_be_ignored;
 use crate::model::{Listing, Mark, Save};
 use crate::picture::Picture;
+use crate::{Violation, scene};
 
 const SECOND: Duration = Duration::from_secs(1);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -93,12 +93,18 @@ impl Stage {
         !released.is_empty()
     }
 
-    /// Releases new files that a user has renamed while an ignored one vanished. No scan can tell them from that.
+    /// Releases the new files that no scan can tell from ignored ones: those that a user has renamed while an ignored
+    /// one vanished. Without times of creation, any file may have left an ignored directory during a stop.
     pub(super) fn release_untraced(&mut self) -> bool {
         let mut has_released = false;
         for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
+            let has_stopped = self.world.machines[node].life > 1 || self.done.contains("FailFolders");
             for path in self.let_pass(node, space, None, WithheldAction::List).private {
-                if !may_be_ignored(&path) && self.model.names(&path).len() > 1 {
+                let vfs = self.world.directory(node, &dir(space));
+                let may_have_left = has_stopped
+                    && self.model.changed_private_dirs.contains(&node)
+                    && vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none());
+                if !may_be_ignored(&path) && (may_have_left || self.model.names(&path).len() > 1) {
                     self.let_pass(node, space, Some(path), WithheldAction::Release);
                     has_released = true;
                 }

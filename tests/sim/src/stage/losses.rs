@@ -15,6 +15,7 @@ use cs_store::Disk;
 use super::members::Role;
 use super::{Stage, dir};
 use crate::generator::guest_dir_of;
+use crate::model::marks;
 use crate::world::World;
 use crate::{BUCKET, Breach, StoreFault, Violation};
 
@@ -196,7 +197,7 @@ impl Stage {
         let has_old = safety.old_versions_lacking == 0 && line.is_some_and(|it| it.lacking_versions == 0);
         if verifies && has_passed && has_old && safety.checked.iter().all(|it| !it.damaged && !it.incomplete)
         {
-            possessions.extend(self.recent_versions(node, &id));
+            possessions.extend(self.recent_versions(node, &id)?);
         }
         let reader = self.world.add_machine();
         self.world.store(store).fault = StoreFault::OnlyAt(reader);
@@ -283,12 +284,24 @@ impl Stage {
         all
     }
 
-    /// Returns the versions of files that each retention keeps.
-    fn recent_versions(&mut self, node: usize, id: &str) -> Vec<(String, Possession)> {
+    /// Returns the versions of files that each retention keeps. Damaged bytes are none, and stay on their device.
+    fn recent_versions(&mut self, node: usize, id: &str) -> Result<Vec<(String, Possession)>, Violation> {
         let (mut log, now_ms) = (self.world.log(node, id, None), self.world.unix_ms(node));
         log.retain(|it| it.what == "wrote" && !it.is_draft && it.unix_ms.abs_diff(now_ms) < WEEK_MS);
         log.retain(|it| !self.is_purged(&it.path) && !self.world.ledger.may_differ(&it.path));
-        log.into_iter().map(|it| (it.path, Possession::Freed(it.content))).collect()
+        let mut damage = self.model.saves.clone();
+        damage.retain(|_, save| save.is_damage && save.author == node);
+        let mut versions = Vec::new();
+        for entry in log {
+            if damage.values().any(|save| save.paths.contains(&entry.path)) {
+                let bytes = self.world.cat(node, id, &entry.path, &entry.id)?.unwrap_or_default();
+                if marks(&bytes).iter().any(|mark| damage.contains_key(mark)) {
+                    continue;
+                }
+            }
+            versions.push((entry.path, Possession::Freed(entry.content)));
+        }
+        Ok(versions)
     }
 
     /// Restores the space on a new machine, if keepers accept a key.

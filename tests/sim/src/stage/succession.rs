@@ -90,7 +90,7 @@ impl Stage {
                 if self.successors[&space].may_be_lost && self.world.now() > end - LIMIT / 2 {
                     // After a salvage, it waits for a member, and all have stopped at the succession that it has lost.
                     self.world.ask_now(root, Request::TakeOver);
-                    self.take_over(root, (space, &id), without);
+                    self.world.ledger.has_dropped_era |= self.take_over(root, (space, &id), without);
                 }
                 self.world.run_for(Duration::from_secs(2))?;
             }
