@@ -94,6 +94,9 @@ impl Files {
             for path in effects.dropped {
                 self.transfers.give_up(&self.paths, &path);
                 self.paths.cancel(&path);
+                if !tree.is_unsettled(&path) {
+                    self.paths.clear_failure(&path);
+                }
             }
             if effects.is_at_rest {
                 self.groups.active.remove(&root);

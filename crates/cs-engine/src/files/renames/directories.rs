@@ -127,7 +127,12 @@ impl View<'_> {
         if versions.iter().all(|it| apart_from(it).is_empty()) {
             return false;
         }
-        let Some(from) = self.old_name(cx, dirs, name) else { return false };
+        let Some(from) = self.old_name(cx, dirs, name) else {
+            // If damage has taken the rename, nothing shows which of two directories has come by it.
+            let is_dir = |it: &Head| it.content == Content::Dir;
+            let has_two = versions.iter().any(|one| is_dir(one) && apart_from(one).into_iter().any(is_dir));
+            return has_two && !self.has_version(cx, &name.path, name.since);
+        };
         let mut renames = file_versions(cx, self.replica, self.tree, &from);
         let leads_here =
             |id| self.replica.stored_version(cx, &id)?.departure().filter(|(_, to)| *to == name.path);

@@ -153,10 +153,15 @@ pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
         // The choice replaces the name that another host has followed.
         name_part(cx, outer, id, &NewName { since: 0, ..name.clone() });
     }
+    if outer.file_view().is_merged(cx, &outer.merging.following.dirs, &name) {
+        // The choice makes one directory of both. Other hosts take only a time after that of the rename.
+        let both = outer.tree.node(&name.path).map(|node| node.winning()).unwrap_or_default();
+        let access = outer.tree.inherited_access(&both);
+        cx.tick_past(name.since);
+        let _ = outer.write(cx, FileVersion::new(name.path.clone(), Content::Dir).with_access(access), both);
+    }
     let heads = outer.tree.node(&name.path).into_iter().flat_map(|node| node.heads());
-    // Other hosts take only a time after that of the rename.
-    let is_merged = outer.file_view().is_merged(cx, &outer.merging.following.dirs, &name);
-    let newest = heads.map(|head| head.clock).chain(is_merged.then_some(name.since + 1)).max();
+    let newest = heads.map(|head| head.clock).max();
     if let Some((part, clock)) = spaces.get_mut(&id).zip(newest) {
         part.guest_share.set_dir_since(cx, &id, clock);
     }
