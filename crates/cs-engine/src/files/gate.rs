@@ -117,6 +117,10 @@ impl Instruction {
         Self(Command::MoveInner { from, to })
     }
 
+    pub(super) fn rename(from: RelPath, to: RelPath) -> Self {
+        Self(Command::Rename { from, to })
+    }
+
     pub(super) fn mend(path: RelPath) -> Self {
         Self(Command::Mend { path })
     }

@@ -112,17 +112,6 @@ pub(crate) fn decide(
     Ok(text)
 }
 
-/// Gives the group with this anchor another name, if this device has made its last change.
-pub(super) fn rename(
-    space: &mut Space,
-    cx: &mut Context,
-    anchor: &RelPath,
-    to: &RelPath,
-) -> Result<(), Fault> {
-    let actions = space.files.groups.renaming(cx, space.file_view(), anchor, to);
-    act(space, cx, actions.unwrap_or_default())
-}
-
 /// Writes the versions of a command. Other devices get those of each group as one change.
 pub(crate) fn write_whole(space: &mut Space, cx: &mut Context, writes: Vec<Write>) -> Result<(), Fault> {
     // Earlier trouble with these paths is settled by these edits.

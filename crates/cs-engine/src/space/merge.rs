@@ -11,13 +11,12 @@ use crate::base::text::show;
 use crate::base::work::Worked;
 use crate::files::FolderState;
 use crate::files::merging::beside::{Naming, beside, other_sides};
-use crate::files::merging::following::Followers;
 use crate::files::merging::questions::patience;
 use crate::files::merging::rules::{self, Rules};
 use crate::files::merging::{Action, Outcome, Question, View, following};
 use crate::files::reasons::Intent;
 use crate::replica::replication::summaries::for_link;
-use crate::space::{Space, groups};
+use crate::space::Space;
 
 impl Space {
     /// Begins to merge new and changed conflicts, and continues the merges that are due.
@@ -59,14 +58,11 @@ impl Space {
         self.merging.following.enter_dirs(cx.now, &self.tree, is_level);
         for _ in 0..following::ROUND {
             let view = View { replica: &self.replica, tree: &self.tree };
+            let Some(writes) = self.merging.following.examine_next(cx, &view, &self.files) else {
+                break;
+            };
             // If a write fails, the version stays under the old name.
-            match self.merging.following.examine_next(cx, &view, &self.files.groups) {
-                Some(Followers::Files(writes)) => {
-                    writes.into_iter().for_each(|(version, deps)| _ = self.repeat(cx, version, deps));
-                }
-                Some(Followers::Group { anchor, to }) => _ = groups::rename(self, cx, &anchor, &to),
-                None => break,
-            }
+            writes.into_iter().for_each(|(version, deps)| _ = self.repeat(cx, version, deps));
         }
         self.merging.following.end_round(cx.now);
     }

@@ -42,6 +42,15 @@ pub enum Command {
         /// Its new name.
         to: RelPath,
     },
+    /// Rename a repository or database as a user would, so that a scan reports it. Nothing happens while a program
+    /// uses it, if the new name is taken, or if other files would be ignored there.
+    #[doc(hidden)]
+    Rename {
+        /// The old name.
+        from: RelPath,
+        /// The new name.
+        to: RelPath,
+    },
     /// Scan some paths from the start, and then answer with `Surveyed`.
     Survey {
         /// The number of the request.

@@ -318,6 +318,19 @@ impl IgnoreRules {
         self.covers(&Files { inner, outer: self.now.outer.clone() }, path, is_dir)
     }
 
+    /// Whether such a move keeps a path ignored, or keeps it synced.
+    pub(crate) fn is_alike_after_move(&self, [from, to]: [&RelPath; 2], old: &RelPath, is_dir: bool) -> bool {
+        let is_head = |dir: &[u8]| old.as_bytes() == [dir, b"/", HEAD].concat();
+        let is_judged = self.git_dirs.around(old.as_bytes()).is_none_or(is_head);
+        let is_alike =
+            |new| self.ignores_at_any_depth(old, is_dir) == self.ignores_after_move([from, to], &new, is_dir);
+        !is_judged || old.moved(from, to).is_some_and(is_alike)
+    }
+
+    pub(crate) fn is_in_git_dir(&self, path: &RelPath) -> bool {
+        self.git_dirs.around(path.as_bytes()).is_some()
+    }
+
     /// Returns whether some files name a path or a directory above it, down to its git directory.
     fn covers(&self, files: &Files, path: &RelPath, is_dir: bool) -> bool {
         let (path, is_dir) =

@@ -204,23 +204,30 @@ impl Untraced {
         };
         let exits = self.exits.insert(exits);
         let mut has_exit = |since_ns| since_ns < self.lost_before_ns || exits.has_any_since(vfs, since_ns);
-        Ok(match arrival {
+        let may_have_left = match arrival {
             Arrival::Old { since_ns } => {
                 has_exit(since_ns) && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
             }
             Arrival::Unknown => {
                 // Scans have recorded the inodes of ignored files, but not those inside of ignored directories.
                 let may_be_lost_file = stat.inode == 0 || index.ignored(stat.inode)?.is_some();
-                let may_have_left = exits.has_lost_dir
+                let has_exit = exits.has_lost_dir
                     || exits.has_lost && may_be_lost_file
                     || exits.last_known_change(vfs, &self.new_dirs) >= looks.any_ns;
-                may_have_left && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
+                has_exit && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
             }
             Arrival::Renamed { at_ns } => has_exit(at_ns.saturating_sub(TICK_NS)),
             Arrival::Fresh { .. } if exits.has_lost_file && replaced.is_none() => true,
             // Listing all ignored directories would slow down each save.
             Arrival::Fresh { at_ns } => self.is_full && exits.has_one_at(vfs, at_ns),
-        })
+        };
+        // Without a time of creation, a new entry makes an old directory look new.
+        let may_be_old_dir = stat.kind == Kind::Dir && vfs.created_ns(path).is_none();
+        let is_synced_dir = may_have_left
+            && may_be_old_dir
+            && exits.is_synced(vfs, index, (path, stat), is_ignored)?
+            && exits.has_synced_inside(vfs, path) == Some(true);
+        Ok(may_have_left && !is_synced_dir)
     }
 }
 
@@ -330,13 +337,21 @@ impl Exits {
             })?;
             self.synced = Some(synced);
         }
-        let has = |identity: &Identity| self.synced.as_ref().is_some_and(|synced| synced.contains(identity));
-        if let Some(identity) = identity(stat) {
-            return Ok(has(&identity));
-        }
+        Ok(match identity(stat) {
+            Some(identity) => self.has(&identity),
+            None => self.has_synced_inside(vfs, path).unwrap_or(true),
+        })
+    }
+
+    /// Whether a synced path has moved with a directory. `None` if nothing in it could show that.
+    fn has_synced_inside(&self, vfs: &impl Vfs, dir: &RelPath) -> Option<bool> {
         let mut inside = Vec::new();
-        visit_below(vfs, path, &mut |_, stat| inside.extend(identity(stat)));
-        Ok(inside.is_empty() || inside.iter().any(has))
+        visit_below(vfs, dir, &mut |_, stat| inside.extend(identity(stat)));
+        (!inside.is_empty()).then(|| inside.iter().any(|it| self.has(it)))
+    }
+
+    fn has(&self, identity: &Identity) -> bool {
+        self.synced.as_ref().is_some_and(|synced| synced.contains(identity))
     }
 }
 

@@ -430,6 +430,21 @@ fn a_directory_that_was_synced_before_it_was_ignored_stays_private_when_it_leave
     assert_eq!(private(&mut peer), ["job"]);
 }
 
+#[test]
+fn without_times_of_creation_a_synced_directory_is_known_after_a_new_entry_and_a_rename() {
+    let vfs = MemVfs::new();
+    vfs.put(&path(IGNORE_FILE), b"diary/");
+    let mut peer = Peer::on(0, vfs);
+    assert_sends(&mut peer, &["work/plan"], &["work/diary/june"]);
+    peer.restart();
+    peer.tick();
+    peer.vfs.put(&path("work/diary/july"), b"new");
+    peer.vfs.make_dir(&path("work/empty")).unwrap();
+    (0..3).for_each(|_| peer.tick());
+    rename_all(&peer, &[("work", "job")]);
+    assert_eq!(private(&mut peer), [""; 0]);
+}
+
 /// Passes on the renames that a watcher has reported.
 fn report(peer: &mut Peer, names: &[(&str, Option<&str>)], is_whole: bool) {
     let names = Vec::from_iter(names.iter().map(|(from, to)| (path(from), to.map(path))));

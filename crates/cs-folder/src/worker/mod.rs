@@ -457,6 +457,11 @@ impl<F: Vfs> Worker<F> {
                 self.folder.rules.untraced.note_placed(path, size, mtime_ns);
             }
             Command::Move { pairs } => self.move_paths(pairs, unix_ms, tell)?,
+            Command::Rename { from, to } => {
+                if self.folder.rename_group(&from, &to)? {
+                    [from, to].into_iter().for_each(|path| self.want_scan(Some(path)));
+                }
+            }
             Command::MoveInner { from, to } => {
                 self.folder.move_inner(&from, &to)?;
                 tell(Event::InnerMoved { to });

@@ -1,65 +1,17 @@
 //! Gives a side of a group another name: the one that the other side has renamed it to, or one of its own.
 
-use cs_folder::{Content, FileVersion, Origin, RelPath};
+use cs_folder::{Content, FileVersion, RelPath};
 
 use crate::base::context::Context;
 use crate::files::View;
 use crate::files::groups::kinds::{DOT_GIT, Kind, Role};
-use crate::files::groups::ledger::{self, Sealed};
+use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Weight, device};
-use crate::files::groups::sides::{Write, content, data, has_same_data, ids, is_of, joined};
-use crate::files::groups::{Action, Groups, Members, with_mark};
+use crate::files::groups::sides::{Write, content, data, has_same_data, ids, is_of};
+use crate::files::groups::{Members, with_mark};
 use crate::files::merging::beside::beside;
-use crate::files::merging::renamed::departed;
 use crate::files::tree::Head;
 use crate::files::versions::file_versions;
-
-impl Groups {
-    /// Returns the anchor of the group that has a path, also as a working file. Those of older nodes have no seal, and stay.
-    pub(crate) fn anchor_of(&self, path: &RelPath) -> Option<RelPath> {
-        let (root, kind, _) = self.roots.find(path)?;
-        kind.anchor(root).filter(|_| self.ledgers.get(root).is_some_and(|it| !it.tips().is_empty()))
-    }
-
-    /// Returns the actions that rename a group as a user would, so that its anchor is at `to`. Later work under
-    /// the old name follows as usual. `None` unless this device has sealed the only newest state.
-    pub(crate) fn renaming(
-        &self,
-        cx: &Context,
-        view: View<'_>,
-        anchor: &RelPath,
-        to: &RelPath,
-    ) -> Option<Vec<Action>> {
-        let old = self.members(view, self.roots.find(anchor)?.0)?;
-        let tips = old.ledger.tips();
-        if !matches!(tips[..], [only] if only.author == cx.me) {
-            return None;
-        }
-        let root = if old.kind == Kind::Git { to.parent()? } else { to.clone() };
-        let new = Members { root: &root, ledger: self.ledgers.get(&root).unwrap_or(&ledger::EMPTY), ..old };
-        let mut members = Vec::new();
-        old.visit(old.kind.inner(old.root), |path, node, _| {
-            let head = node.winner().filter(|it| it.content != Content::Deleted);
-            members.extend(head.map(|head| (path, head.clone(), node.winning())));
-        });
-        let (mut copies, mut deletions) = (Vec::new(), Vec::new());
-        for (path, head, replaced) in members {
-            let rest = path.as_bytes().strip_prefix(old.root.as_bytes())?;
-            let name = RelPath::new([root.as_bytes(), rest].concat()).ok()?;
-            let deletion = departed(view.tree, old.copied(path, None), &name, &head.content);
-            deletions.push((old.marked(deletion, Weight::Major), replaced));
-            let deps = view.tree.node(&name).map(|node| ids(node.heads())).unwrap_or_default();
-            let copy = new.copied(name, Some(&head)).with_origin(&Origin::new(vec![head.id], None));
-            copies.push((new.marked(copy, Weight::Major), deps));
-        }
-        deletions.reverse();
-        Some(
-            new.ended(copies, joined(&new.ledger.tips()))
-                .chain(old.ended(deletions, joined(&tips)))
-                .collect(),
-        )
-    }
-}
 
 impl Members<'_> {
     /// Returns the root that the group has now, if a side has renamed it.

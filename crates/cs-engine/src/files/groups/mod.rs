@@ -23,6 +23,7 @@
 //! | `sides` | finds what the sides of a conflict hold |
 //! | `reading`, `refs` | read the refs of diverged repositories, and merge them |
 //! | `copying` | moves or copies a side to another name |
+//! | `strays` | renames a new group that has stayed behind in a renamed directory |
 //! | `diverging` | ends a divergence that needs no person |
 //! | `conflicts` | lists the conflicts of groups, and takes decisions |
 //! | `lost` | takes back a state of which a part is nowhere |
@@ -43,6 +44,7 @@ mod refs;
 mod review;
 mod roots;
 mod sides;
+mod strays;
 mod whole;
 
 pub(crate) use marks::{is_seal, root_stated_by};

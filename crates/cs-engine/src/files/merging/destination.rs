@@ -7,6 +7,7 @@ use cs_folder::{Content, Departure, LocalChange, Origin, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
+use crate::files::groups::root_stated_by;
 use crate::files::merging::View;
 use crate::files::merging::history::{History, Record};
 use crate::files::merging::past::Past;
@@ -75,8 +76,11 @@ impl View<'_> {
         // A user who has seen that the file was renamed, and brings it back, wants the old name.
         let is_brought_back = earlier.values().any(|record| record.departure.is_some());
         let view = crate::files::View::new(self.tree, self.replica);
+        // A working file stays with its repository, which may be a clone that has taken the old name.
+        let root = || root_stated_by(&self.replica.stored_version(cx, &head.id)?);
         let (to, renaming) = dirs
             .resolve_replaced(cx, view, path, head)
+            .filter(|_| !root().is_some_and(|root| self.tree.has(&root)))
             .or_else(|| dirs.resolve(cx, view, path, head).filter(|_| !is_brought_back))?;
         let (there, renaming) =
             (self.history(cx, &to), self.record(&self.replica.stored_operation(cx, &renaming)?));

@@ -16,7 +16,7 @@ use cs_identity::OpId;
 
 use crate::base::context::{Context, at_the_latest};
 use crate::base::watched::Watched;
-use crate::files::groups::Groups;
+use crate::files::Files;
 use crate::files::merging::View;
 use crate::files::merging::destination::Destination;
 use crate::files::merging::history::History;
@@ -33,6 +33,10 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// How often to check whether all changes that came with the rename of a directory are here.
 const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The first and the longest pause between two attempts to rename a group. A program may have it open.
+const STRAY_PAUSE: Duration = Duration::from_secs(1);
+const STRAY_PAUSE_MAX: Duration = Duration::from_secs(15 * 60);
+
 /// A version to write, with the versions that it supersedes.
 pub(crate) type ToWrite = (FileVersion, Vec<OpId>);
 
@@ -48,17 +52,16 @@ pub(crate) struct Following {
     hold_ends: VecDeque<(Duration, RelPath)>,
     /// For each path, the paths that are examined again when it changes.
     awaited: BTreeMap<RelPath, BTreeSet<RelPath>>,
+    /// The anchors of the groups that are still in a renamed directory.
+    strays: BTreeMap<RelPath, Stray>,
     look_at: Option<Duration>,
 }
 
-/// What follows a rename next.
-pub(crate) enum Followers {
-    Files(Vec<ToWrite>),
-    /// A repository or database that the renaming device did not have. It moves whole, so that its anchor is at `to`.
-    Group {
-        anchor: RelPath,
-        to: RelPath,
-    },
+#[derive(Debug)]
+struct Stray {
+    pause: Duration,
+    /// `None` while its anchor is in the queue.
+    look_at: Option<Duration>,
 }
 
 enum Step {
@@ -69,7 +72,8 @@ enum Step {
 
 impl Following {
     pub(super) fn timeout(&self) -> Option<Duration> {
-        self.hold_ends.front().map(|(at, _)| *at).into_iter().chain(self.look_at).min()
+        let strays = self.strays.values().filter_map(|stray| stray.look_at);
+        self.hold_ends.front().map(|(at, _)| *at).into_iter().chain(self.look_at).chain(strays).min()
     }
 
     /// Whether the folder must leave a path as it is for now.
@@ -118,6 +122,11 @@ impl Following {
     /// Ends the holds whose time is over.
     pub(super) fn expire(&mut self, now: Duration) {
         self.look_at.take_if(|at| *at <= now);
+        for (anchor, stray) in &mut self.strays {
+            if stray.look_at.take_if(|at| *at <= now).is_some() {
+                self.queue.insert(anchor.clone(), ());
+            }
+        }
         while let Some((_, path)) = self.hold_ends.pop_front_if(|(at, _)| *at <= now) {
             self.leaving.get_mut(&path).into_iter().for_each(|is_held| *is_held = false);
         }
@@ -135,29 +144,28 @@ impl Following {
         }
     }
 
-    /// Examines the next path. Returns what must be written, or `None` if no path is left.
+    /// Examines the next path. Returns the versions to write, or `None` if no path is left.
     pub(crate) fn examine_next(
         &mut self,
-        cx: &Context,
+        cx: &mut Context,
         view: &View<'_>,
-        groups: &Groups,
-    ) -> Option<Followers> {
+        files: &Files,
+    ) -> Option<Vec<ToWrite>> {
         let path = self.queue.keys().next()?.clone();
         self.queue.remove(&path);
-        let mut writes = Vec::new();
-        let anchor = groups.anchor_of(&path);
-        let is_anchor = anchor.as_ref() == Some(&path);
-        let new_anchor = anchor.as_ref().and_then(|anchor| self.free_name(cx, view, anchor));
-        // A working file stays with its repository until that has gone ahead.
-        let awaited = match (groups.awaited_seal(&path), new_anchor) {
-            _ if groups.is_inner(&path) && !is_anchor => None,
-            (Some(seal), _) => Some(seal),
-            (None, Some(to)) if is_anchor => return Some(Followers::Group { anchor: path, to }),
-            (None, Some(_)) => anchor,
-            (None, None) => None,
-        };
+        let (groups, mut writes) = (&files.groups, Vec::new());
+        let last_pause = self.strays.remove(&path).map(|stray| stray.pause);
+        let stray = groups.anchor_of(&path).and_then(|it| Some((self.new_anchor(cx, view, &it)?, it)));
+        if let Some((to, anchor)) = stray.as_ref().filter(|(_, anchor)| *anchor == path) {
+            groups.renaming(&cx.me, view.tree, anchor, to).into_iter().for_each(|it| files.send(cx, it));
+            let pause = last_pause.map_or(STRAY_PAUSE, |last| STRAY_PAUSE_MAX.min(2 * last));
+            self.strays.insert(path.clone(), Stray { pause, look_at: Some(cx.now + pause) });
+        }
+        // A working file stays with its repository until it is known where that goes, and until it has gone.
+        let awaited = stray.map(|(_, anchor)| anchor).or_else(|| groups.awaited_seal(&path));
         let stays = awaited.is_some() || groups.is_inner(&path);
-        if let Some(awaited) = awaited {
+        let is_anchor = || groups.whole(&path).is_some_and(|it| it.anchor == path);
+        if let Some(awaited) = awaited.filter(|it| *it != path && (!groups.is_inner(&path) || is_anchor())) {
             self.awaited.entry(awaited).or_default().insert(path.clone());
         }
         let steps = if stays { Vec::new() } else { self.steps(cx, view, &path) };
@@ -180,15 +188,19 @@ impl Following {
                 self.awaited.entry(changing).or_default().insert(path.clone());
             }
         }
-        Some(Followers::Files(writes))
+        Some(writes)
     }
 
-    /// Returns the name that a rename gives to the file at a path, unless another file has that.
-    fn free_name(&self, cx: &Context, view: &View<'_>, path: &RelPath) -> Option<RelPath> {
-        self.dirs.above(view.tree, path)?;
-        let head = view.tree.node(path).filter(|node| !node.is_gone())?.winner()?;
-        match view.destination(cx, &self.dirs, (path, &view.history(cx, path)), head)? {
-            Destination::Free { to, .. } if !view.tree.has(&to) => Some(to),
+    /// Returns the name that the rename of a directory gives to the anchor of a group.
+    fn new_anchor(&self, cx: &Context, view: &View<'_>, anchor: &RelPath) -> Option<RelPath> {
+        let head = view.tree.node(anchor).filter(|node| !node.is_gone())?.winner()?;
+        let versions = crate::files::View::new(view.tree, view.replica);
+        if let Some((to, _)) = self.dirs.resolve_replaced(cx, versions, anchor, head) {
+            return Some(to);
+        }
+        self.dirs.above(view.tree, anchor)?;
+        match view.destination(cx, &self.dirs, (anchor, &view.history(cx, anchor)), head)? {
+            Destination::Free { to, .. } => Some(to),
             _ => None,
         }
     }

@@ -10,7 +10,6 @@ use crate::base::context::Context;
 use crate::base::pages::Sparse;
 use crate::base::pages::packing::{Authors, Packed, take_id};
 use crate::files::View;
-use crate::files::groups::root_stated_by;
 use crate::files::merging::history::MAX_NAMES;
 use crate::files::tree::{Head, Tree};
 
@@ -166,7 +165,7 @@ impl RenamedDirs {
         None
     }
 
-    /// The same if another directory has the old name now. A member of a group moves only with that.
+    /// The same if another directory has the old name now.
     pub(super) fn resolve_replaced(
         &self,
         cx: &Context,
@@ -174,9 +173,7 @@ impl RenamedDirs {
         path: &RelPath,
         head: &Head,
     ) -> Option<(RelPath, OpId)> {
-        if !self.may_be_replaced(view.tree, path, head)
-            || root_stated_by(&view.replica.stored_version(cx, &head.id)?).is_some()
-        {
+        if !self.may_be_replaced(view.tree, path, head) {
             return None;
         }
         view.outdated_dirs(cx, path, head).into_iter().find_map(|dir| {

@@ -10,6 +10,7 @@
 //! Many programs save a file by renaming: the old text to a backup, or a new text over the file.
 //! That is an edit, and no rename.
 
+mod groups;
 pub(crate) mod handover;
 pub(crate) mod inodes;
 mod moving;

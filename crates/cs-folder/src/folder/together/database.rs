@@ -43,11 +43,18 @@ pub(crate) fn is_in_transaction(vfs: &impl Vfs, path: &RelPath, file: &impl VfsF
     has_pages(stat.size) && file.has_write_lock(SHARED_BYTES.0, SHARED_BYTES.1) && !has_log()
 }
 
+/// What SQLite adds to the name of a database for its shared memory and its journals.
+const ENDINGS: [&[u8]; 3] = [b"-shm", b"-wal", b"-journal"];
+
+/// Returns whether a database has one of those files. They would not follow its rename.
+pub(crate) fn has_journal(vfs: &impl Vfs, database: &RelPath) -> bool {
+    let mut names = ENDINGS.iter().filter_map(|it| RelPath::new([database.as_bytes(), it].concat()).ok());
+    names.any(|name| vfs.stat(&name).is_ok())
+}
+
 /// Returns the database to which a journal or a shared memory belongs by its name.
 pub(crate) fn database_of(path: &RelPath) -> Option<RelPath> {
-    [&b"-shm"[..], b"-wal", b"-journal"]
-        .iter()
-        .find_map(|it| RelPath::new(path.as_bytes().strip_suffix(*it)?).ok())
+    ENDINGS.iter().find_map(|it| RelPath::new(path.as_bytes().strip_suffix(*it)?).ok())
 }
 
 impl<F: Vfs> Folder<F> {
