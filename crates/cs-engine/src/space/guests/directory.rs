@@ -66,10 +66,12 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
         return true;
     };
     let Some(outer) = others.get_mut(&place.outer) else { return true };
-    let Some(newest) = outer.tree.node(&place.path).and_then(|node| node.winner()) else { return true };
+    let Some(node) = outer.tree.node(&place.path) else { return true };
+    let Some(newest) = node.heads().iter().map(|head| head.clock).max() else { return true };
     let share = &mut part.guest_share;
-    if share.dir_since == 0 && newest.content == Content::Dir {
-        share.set_dir_since(cx, &part.id, newest.clock);
+    if share.dir_since == 0 && node.is_dir() {
+        // A rename that has lost against this directory concerns an earlier one.
+        share.set_dir_since(cx, &part.id, newest);
     }
     let view = outer.file_view();
     let dirs = &outer.merging.following.dirs;
@@ -149,11 +151,12 @@ pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
         // A deleted directory stays in the folder while it has files. If this fails, `status` asks again.
         let _ = outer.write(cx, FileVersion::new(path.clone(), Content::Dir), deletions);
     }
-    if is_renamed && chosen.as_ref() == Some(&name.path) {
+    let is_same_path = chosen.as_ref() == Some(&name.path);
+    if is_renamed && is_same_path {
         // The choice replaces the name that another host has followed.
         name_part(cx, outer, id, &NewName { since: 0, ..name.clone() });
     }
-    if outer.file_view().is_merged(cx, &outer.merging.following.dirs, &name) {
+    if is_same_path && outer.file_view().is_merged(cx, &outer.merging.following.dirs, &name) {
         // The choice makes one directory of both. Other hosts take only a time after that of the rename.
         let both = outer.tree.node(&name.path).map(|node| node.winning()).unwrap_or_default();
         let access = outer.tree.inherited_access(&both);

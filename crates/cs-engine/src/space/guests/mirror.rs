@@ -9,10 +9,10 @@ use crate::base::context::Context;
 use crate::files::paths::LeftOut;
 use crate::files::tree::Head;
 use crate::files::versions::lineage;
-use crate::space::Space;
 use crate::space::guests::directory;
 use crate::space::guests::share::GuestShare;
 use crate::space::spaces::Spaces;
+use crate::space::{Space, groups};
 
 /// Deletes a file that the outer space has deleted while the folder of the part ignored it, or moved. That folder
 /// reports only that it no longer holds the file, and would fetch it again.
@@ -174,7 +174,12 @@ fn delete_absent_groups(cx: &mut Context, part: &mut Space, outer: &Space, paths
 /// Replaces the newest versions of these paths by what the folder holds, if that is the newest in the outer space.
 pub(super) fn replace_by_outer(cx: &mut Context, part: &mut Space, outer: &Space, paths: Vec<RelPath>) {
     let replacement = |path: RelPath| {
-        let node = part.tree.node(&path).filter(|_| !part.files.groups.is_inner(&path))?;
+        // No state of a repository changes by the loss of an object that the folder does not have.
+        let groups = &part.files.groups;
+        let node = part
+            .tree
+            .node(&path)
+            .filter(|it| !groups.is_inner(&path) || groups.is_object(&path) && it.on_disk.is_empty())?;
         let here = part.file_view().content_on_disk(cx, &path).unwrap_or(Content::Deleted);
         let newest = outer.tree.node(&part.guest_share.place()?.outside(&path)?).and_then(|it| it.winner());
         let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
@@ -183,7 +188,11 @@ pub(super) fn replace_by_outer(cx: &mut Context, part: &mut Space, outer: &Space
     };
     for (version, deps) in Vec::from_iter(paths.into_iter().filter_map(replacement)) {
         part.files.take_back(&version.path);
-        if part.write(cx, version, deps).is_ok() {
+        let written = match part.files.groups.is_inner(&version.path) {
+            true => groups::write_whole(part, cx, vec![(version, deps)]),
+            false => part.write(cx, version, deps).map(drop),
+        };
+        if written.is_ok() {
             part.settle(cx);
         }
     }
