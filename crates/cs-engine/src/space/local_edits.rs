@@ -43,8 +43,10 @@ impl Space {
         }
         self.guest_share.follow(cx, (&self.replica, &mut self.tree), &mut self.files, &mut changes);
         let (view, is_first_scan) = (View::new(&self.tree, &self.replica), self.files.is_scanning());
+        // A host frees nothing in a part, whose groups are those of the outer space.
+        let is_part = self.guest_share.place().is_some();
         changes.retain(|change| {
-            let why = self.files.stray(cx, view, change, is_first_scan);
+            let why = if is_part { None } else { self.files.stray(cx, view, change, is_first_scan) };
             why.map(|why| self.files.leave_edit(cx, change.path.clone(), why)).is_none()
         });
         self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);

@@ -14,7 +14,7 @@ use crate::disk::vfs::visit_below;
 use crate::ignore::private::{DRAFT_NS, is_draft_name, is_for_drafts};
 use crate::index::Index;
 use crate::index::record::Entry;
-use crate::values::{IndexError, Kind, RelPath, Stat};
+use crate::values::{IndexError, Kind, RESERVED, RelPath, Stat};
 
 /// The key of [`Looks`] in the index.
 const KEY: &str = "times of the last scans";
@@ -211,7 +211,9 @@ impl Untraced {
             Arrival::Unknown => {
                 // Scans have recorded the inodes of ignored files, but not those inside of ignored directories.
                 let may_be_lost_file = stat.inode == 0 || index.ignored(stat.inode)?.is_some();
+                let is_renamed = stat.ctime_ns > stat.mtime_ns && replaced.is_none();
                 let has_exit = exits.has_lost_dir
+                    || exits.has_lost_file && is_renamed
                     || exits.has_lost && may_be_lost_file
                     || exits.last_known_change(vfs, &self.new_dirs) >= looks.any_ns;
                 has_exit && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
@@ -223,10 +225,12 @@ impl Untraced {
         };
         // Without a time of creation, a new entry makes an old directory look new.
         let may_be_old_dir = stat.kind == Kind::Dir && vfs.created_ns(path).is_none();
+        let has_inner_folder =
+            || RelPath::under(Some(path), RESERVED.as_bytes()).is_ok_and(|it| vfs.stat(&it).is_ok());
         let is_synced_dir = may_have_left
             && may_be_old_dir
             && exits.is_synced(vfs, index, (path, stat), is_ignored)?
-            && exits.has_synced_inside(vfs, path) == Some(true);
+            && (has_inner_folder() || exits.has_synced_inside(vfs, path) == Some(true));
         Ok(may_have_left && !is_synced_dir)
     }
 }

@@ -431,6 +431,20 @@ fn a_directory_that_was_synced_before_it_was_ignored_stays_private_when_it_leave
 }
 
 #[test]
+fn without_times_of_creation_a_save_before_an_unreported_rename_releases_nothing() {
+    let vfs = MemVfs::new();
+    vfs.put(&path(IGNORE_FILE), b".env");
+    let mut peer = Peer::on(0, vfs);
+    assert_sends(&mut peer, &["note"], &[".env"]);
+    peer.restart();
+    (0..3).for_each(|_| peer.tick());
+    peer.vfs.put(&path("draft"), b"a new inode");
+    peer.vfs.remove_all(&path(".env"));
+    rename_all(&peer, &[("draft", ".env"), (".env", "env")]);
+    assert_eq!(private(&mut peer), ["env"]);
+}
+
+#[test]
 fn without_times_of_creation_a_synced_directory_is_known_after_a_new_entry_and_a_rename() {
     let vfs = MemVfs::new();
     vfs.put(&path(IGNORE_FILE), b"diary/");

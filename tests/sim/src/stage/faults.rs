@@ -111,6 +111,12 @@ impl Stage {
         self.world.scan(node)?;
         let Some(id) = self.space_of(node, space) else { return Ok(false) };
         let Some(vfs) = self.world.directory(node, &dir(space)).cloned() else { return Ok(false) };
+        // So is one whose time is about to come, since a clock was ahead.
+        let written_ms = vfs.stat(&path(name)).map_or(0, |stat| stat.mtime_ns as u64 / 1_000_000);
+        if (0..=10_000).contains(&written_ms.wrapping_sub(self.world.unix_ms(node))) {
+            self.world.run_for(Duration::from_secs(15))?;
+            self.world.scan(node)?;
+        }
         let len = vfs.get(&path(name)).map_or(0, |bytes| bytes.len());
         if len == 0 || !vfs.damage(&path(name), at % len) {
             return Ok(false);

@@ -144,10 +144,12 @@ pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Sp
             lineage(cx, &outer.replica, &outer.tree, there).any(|it| is_alike(&it.content, &passed.content))
                 && (!is_twin || has_twin(cx, outer, there, passed) && !outer.tree.is_unsettled(there))
         };
-        // A file in a deleted directory may still follow its rename.
+        // A file in a deleted directory may still follow its rename. A group stays for as long as it is in use.
         let has_stayed_behind = |dir: &RelPath| {
-            RelPath::under(Some(dir), path.as_bytes())
-                .is_ok_and(|old| (outer.tree.has(dir) || !outer.tree.has(&old)) && has_had(&old))
+            let stays = |old: &RelPath| {
+                outer.tree.has(dir) || !outer.tree.has(old) || outer.files.groups.is_inner(old)
+            };
+            RelPath::under(Some(dir), path.as_bytes()).is_ok_and(|old| stays(&old) && has_had(&old))
         };
         RelPath::under(dir, path.as_bytes()).is_ok_and(|there| has_had(&there))
             || directory::former_names(cx, part, outer).iter().any(has_stayed_behind)
