@@ -23,8 +23,8 @@ const KEY: &str = "damage ";
 /// The file in `.cosync` with a copy of all records, which outlives the index. Each is its key, a NUL and its value.
 const COPY: &[u8] = b"damage";
 
-/// The key in the index of the mended paths that their user has not seen. A NUL ends each.
-const MENDED: &str = "mended files";
+/// The key prefix in the index of a mended path that its user has not seen. The hash of that path follows.
+const MENDED: &str = "was mended ";
 
 /// What a folder knows of damaged files.
 #[derive(Debug, Default)]
@@ -49,9 +49,10 @@ impl Damage {
             let record = index.meta(&key)?.and_then(|value| take_record(&mut &value[..]));
             damage.records.extend(record.map(|record| (key, record)));
         }
-        let mended = index.meta(MENDED)?.unwrap_or_default();
-        let mended = mended.split(|byte| *byte == 0).filter_map(|path| RelPath::new(path).ok());
-        damage.past.extend(mended.map(|path| (path, Concern::Mended)));
+        for key in index.meta_names(MENDED)? {
+            let path = index.meta(&key)?.and_then(|path| RelPath::new(path).ok());
+            damage.past.extend(path.map(|path| (path, Concern::Mended)));
+        }
         if !damage.records.is_empty() {
             damage.paths =
                 index.all(|entry| damage.of(&entry.content).is_some())?.into_iter().map(|it| it.0).collect();
@@ -112,11 +113,6 @@ impl Damage {
         // On a full disk, only the index has a new record.
         let _ = write_whole(vfs, &own(&[COPY]), &Vec::from_iter(all));
         vfs.must_last(&own(&[COPY]));
-    }
-
-    fn keep_mended(&self, index: &mut Index) -> Result<(), IndexError> {
-        let mended = self.past.iter().filter(|(_, concern)| **concern == Concern::Mended);
-        index.put_meta(MENDED, &Vec::from_iter(mended.flat_map(|(path, _)| [path.as_bytes(), &[0]].concat())))
     }
 
     /// Forgets a record, since a user wants these bytes, or no file has them.
@@ -185,7 +181,7 @@ impl<F: Vfs> Folder<F> {
         }
         self.damage.paths.remove(path);
         self.damage.past.insert(path.clone(), Concern::Mended);
-        self.damage.keep_mended(&mut self.index)?;
+        self.index.put_meta(&mended_key(path), path.as_bytes())?;
         if !self.damaged()?.iter().any(|(_, entry)| entry.content.same_bytes(old)) {
             self.damage.forget(&self.vfs, &mut self.index, old)?;
         }
@@ -217,7 +213,7 @@ impl<F: Vfs> Folder<F> {
     /// Takes the user's decision about a damaged file: its bytes are an edit, or must be replaced.
     pub(crate) fn judge_damage(&mut self, path: &RelPath, is_edit: bool) -> Result<(), FolderError> {
         if self.damage.past.remove(path).is_some() {
-            self.damage.keep_mended(&mut self.index)?;
+            self.index.take_meta(&mended_key(path))?;
             self.unsynced = true;
         }
         let Some(entry) = self.index.entry(path)? else { return Ok(()) };
@@ -253,6 +249,10 @@ fn take_key(bytes: &mut &[u8]) -> Option<String> {
 
 fn key(content: &Content) -> String {
     content.any_version().map_or_else(String::new, |id| format!("{KEY}{id}"))
+}
+
+fn mended_key(path: &RelPath) -> String {
+    format!("{MENDED}{}", blake3::hash(path.as_bytes()))
 }
 
 /// Returns a file with the bytes of another of its size.

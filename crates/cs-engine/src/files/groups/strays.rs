@@ -36,11 +36,12 @@ impl Groups {
             return None;
         }
         let new_root = if kind == Kind::Git { to.parent()? } else { to.clone() };
-        let tops = root.parent().zip(new_root.parent());
-        // A directory that has not arrived may still take the place of one of these.
-        let is_arriving = |dir: &RelPath| tree.has(dir) && tree.is_unsettled(dir);
-        match tops {
-            Some((old, new)) if is_arriving(&old) || is_arriving(&new) => None,
+        // A directory that has not arrived may still take the place of one above either name.
+        let is_arriving = |dir: RelPath| tree.has(&dir) && tree.is_unsettled(&dir);
+        if root.ancestors().chain(new_root.ancestors()).any(is_arriving) {
+            return None;
+        }
+        match root.parent().zip(new_root.parent()) {
             Some((old, new)) if root.name() == DOT_GIT && tree.has(&old) && !tree.has(&new) => {
                 Some(Instruction::rename(old, new))
             }

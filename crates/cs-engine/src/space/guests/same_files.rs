@@ -13,7 +13,11 @@ use crate::space::spaces::Spaces;
 
 /// Looks at an event of a folder, before its space does.
 pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &Event) {
+    let is_nested = |it: &Space| it.guest_share.place().is_some_and(|place| it.id == id || place.outer == id);
     let Some(space) = spaces.get(&id) else { return };
+    if !spaces.values().any(is_nested) && space.guest_share.repeated.is_empty() {
+        return;
+    }
     match event {
         Event::Concerns { paths } => {
             let is_damage = |it: &Concern| matches!(it, Concern::Damaged | Concern::Altered);
