@@ -70,6 +70,8 @@ pub(crate) struct Open {
     pub(crate) runner: Runner,
     pub(crate) dir: PathBuf,
     step_due: bool,
+    /// The names in the renames that it was asked for. No event reports those, but other watchers see them.
+    renaming: Vec<RelPath>,
     /// The driver's schedule of checks. Its times count from `opened_at`.
     schedule: Schedule,
     opened_at: Duration,
@@ -173,6 +175,7 @@ impl World {
                     runner,
                     dir,
                     step_due: false,
+                    renaming: Vec::new(),
                     schedule,
                     opened_at: now,
                     idle_since: None,
@@ -205,6 +208,9 @@ impl World {
     pub(crate) fn command_folder(&mut self, node: usize, space: SpaceId, command: Command) {
         let Some(process) = &mut self.machines[node].process else { return };
         let Some(open) = process.folders.get_mut(&space) else { return };
+        if let Command::Rename { from, to } = &command {
+            open.renaming.extend([from.clone(), to.clone()]);
+        }
         open.runner.command(&process.core, &space, command);
         self.evict(node, space, self.machines[node].unix_ms(self.now()));
         self.want_step(node, space);
@@ -239,10 +245,12 @@ impl World {
         let mut news = Vec::new();
         let more = open.step(now, unix_ms, outer, &mut news);
         let placed = news.iter().filter_map(|event| match event {
-            Event::Applied { path, .. } => Some(path.place_in(&dir)),
+            Event::Applied { path, .. } => Some(path.clone()),
             _ => None,
         });
-        self.watch(node, &placed.collect::<Vec<_>>(), Some(space));
+        let renamed = open.renaming.extract_if(.., |_| !more);
+        let changed = Vec::from_iter(placed.chain(renamed).map(|path| path.place_in(&dir)));
+        self.watch(node, &changed, Some(space));
         self.tell_core(node, space, news);
         let has_evicted = self.evict(node, space, unix_ms);
         if more || has_evicted {
