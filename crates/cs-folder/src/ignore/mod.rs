@@ -164,6 +164,9 @@ impl IgnoreRules {
             (self.former, self.has_cut_git_dirs) = (self.now.clone(), false);
         }
         self.lapsed.clear();
+        if !self.untraced.has_recent_exit() {
+            self.private.forget_renamed(vfs);
+        }
         Ok(self.private.save(vfs, index)? | std::mem::take(&mut self.is_changed))
     }
 

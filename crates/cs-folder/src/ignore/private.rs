@@ -96,10 +96,14 @@ impl Private {
         self.released.insert(path.clone());
     }
 
+    /// Forgets the reported names that are gone. Call this only when the reports of their next names have arrived.
+    pub(super) fn forget_renamed(&mut self, vfs: &impl Vfs) {
+        self.renamed.retain(|path, _| !is_gone(vfs, path));
+    }
+
     /// Stores the paths at the end of a scan. Returns whether they have changed.
     pub(super) fn save(&mut self, vfs: &impl Vfs, index: &mut Index) -> Result<bool, IndexError> {
         self.released.clear();
-        self.renamed.retain(|path, _| !is_gone(vfs, path));
         self.last_dir = None;
         if self.is_changed {
             let list =
@@ -129,7 +133,8 @@ impl IgnoreRules {
         for (number, witness) in self.private.identities(vfs, path, stat) {
             self.private.unmet.remove(&number);
             let now = IgnoredInode { path: path.clone(), created_ns: vfs.created_ns(&witness) };
-            if index.ignored(number)?.as_ref() != Some(&now) {
+            let is_in_doubt = || now.created_ns.is_none() && is_gone(vfs, &witness);
+            if index.ignored(number)?.is_none_or(|before| before != now && !is_in_doubt()) {
                 index.put_ignored(number, &now)?;
                 is_new = true;
             }
@@ -139,9 +144,7 @@ impl IgnoreRules {
 
     /// Takes a report of the system. Where it lacks something, `untraced` looks for other evidence.
     pub(crate) fn note_renames(&mut self, vfs: &impl Vfs, index: &mut Index, renames: Renames) {
-        if !renames.is_whole {
-            self.untraced.note_gap();
-        }
+        self.untraced.note_report(renames.is_whole, renames.as_of_ns);
         for (from, to) in renames.names {
             match to {
                 Some(to) => self.note_rename(vfs, index, from, to),
@@ -175,6 +178,9 @@ impl IgnoreRules {
             // No scan comes here, and a later rename is judged by itself.
             self.private.renamed.remove(&to);
         } else if was_ignored {
+            if !self.ignores(&to, false) {
+                self.untraced.note_exit();
+            }
             self.private.renamed.entry(to).or_insert(from);
         }
     }
@@ -200,8 +206,8 @@ impl IgnoreRules {
                 old_names.push(before.path);
             }
         }
-        let may_be_untraced = self.untraced.is_looking()
-            && !is_familiar
+        let may_be_untraced = !is_familiar
+            && self.untraced.is_looking(vfs, path, stat)
             && old_names.is_empty()
             && self.git_dirs.around(path.as_bytes()).is_none();
         if !was_named && !may_be_untraced && old_names.is_empty() && known.is_empty() {
@@ -228,7 +234,8 @@ impl IgnoreRules {
             self.private.paths.insert(path.clone(), 0);
             self.private.is_changed = true;
             self.note_ignored(vfs, index, path, stat)?;
-        } else {
+        } else if vfs.stat(path).is_ok_and(|is| is.inode == stat.inode) {
+            // A file that has moved on meanwhile could not be recognised, and is judged again under its next name.
             known.iter().try_for_each(|number| index.remove_ignored(*number))?;
         }
         Ok(is_private)

@@ -22,8 +22,8 @@ const KEY: &str = "times of the last scans";
 /// The times that one rename gives to a file and to its directory differ by less than this.
 const TICK_NS: i64 = 20_000_000;
 
-/// A watcher reports a changed path within this time.
-const REPORTED_NS: i64 = 1_000_000_000;
+/// A scan meets a changed path within this time.
+const REPORTED_NS: i64 = 2_000_000_000;
 
 /// When the last scans began, in nanoseconds since 1970.
 #[derive(Clone, Copy, Debug)]
@@ -75,7 +75,9 @@ pub(crate) struct Untraced {
     has_looked: bool,
     /// Whether the scan under way is that one.
     follows_gap: bool,
-    /// Whether an ignored path has left for an unknown name, and the time until which scans may first meet that.
+    /// The time until which the system's reports have arrived.
+    reported_ns: i64,
+    /// Whether an ignored path has just left, and the time until which scans may first meet that.
     has_exit: bool,
     exit_until_ns: i64,
     is_full: bool,
@@ -113,14 +115,20 @@ impl Untraced {
         self.began_ns = None;
     }
 
-    /// Notes that the system may have missed renames.
-    pub(super) fn note_gap(&mut self) {
-        self.has_looked = false;
+    /// Notes until when the system has reported renames, and whether it may have missed some.
+    pub(super) fn note_report(&mut self, is_whole: bool, as_of_ns: i64) {
+        self.has_looked &= is_whole;
+        self.reported_ns = as_of_ns;
     }
 
-    /// Notes that the system has reported only the old name of an ignored path.
+    /// Notes the report that a path has left the ignored ones. Its next names may be unknown.
     pub(super) fn note_exit(&mut self) {
         self.has_exit = true;
+    }
+
+    /// Whether the last scan began too soon after such a report to have met the new name for sure.
+    pub(super) fn has_recent_exit(&self) -> bool {
+        self.has_exit || self.looks.is_some_and(|looks| looks.any_ns < self.exit_until_ns)
     }
 
     pub(super) fn note_new_dir(&mut self, dir: &RelPath) {
@@ -166,10 +174,15 @@ impl Untraced {
         Ok(before.is_none() && self.looks.is_some())
     }
 
-    /// Whether the scan under way may meet a rename that nothing has reported.
-    pub(super) fn is_looking(&self) -> bool {
+    /// Whether a path may have come by a rename that nothing has reported, or not yet.
+    pub(super) fn is_looking(&self, vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> bool {
         let has_all = self.is_watched && self.has_looked && !self.follows_gap;
-        self.looks.is_some_and(|looks| !has_all || looks.any_ns < self.exit_until_ns)
+        let changed_ns = || match stat.kind {
+            Kind::Dir => vfs.times_of_dir(path).map_or(i64::MAX, |(_, changed_ns)| changed_ns),
+            _ => stat.ctime_ns,
+        };
+        let is_unreported = || changed_ns() > self.reported_ns.saturating_sub(TICK_NS);
+        self.looks.is_some() && (!has_all || self.has_recent_exit() || is_unreported())
     }
 
     /// Returns whether a path may have been ignored under another name. `synced` is what it has replaced.
@@ -203,7 +216,8 @@ impl Untraced {
             _ => Exits::find(vfs, index, self.now_ns)?,
         };
         let exits = self.exits.insert(exits);
-        let mut has_exit = |since_ns| since_ns < self.lost_before_ns || exits.has_any_since(vfs, since_ns);
+        let left_before_ns = self.lost_before_ns.max(self.exit_until_ns);
+        let mut has_exit = |since_ns| since_ns < left_before_ns || exits.has_any_since(vfs, since_ns);
         let may_have_left = match arrival {
             Arrival::Old { since_ns } => {
                 has_exit(since_ns) && !exits.is_synced(vfs, index, (path, stat), is_ignored)?

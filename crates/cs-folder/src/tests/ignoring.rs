@@ -460,17 +460,20 @@ fn without_times_of_creation_a_synced_directory_is_known_after_a_new_entry_and_a
 }
 
 /// Passes on the renames that a watcher has reported.
-fn report(peer: &mut Peer, names: &[(&str, Option<&str>)], is_whole: bool) {
+fn report(peer: &mut Peer, names: &[(&str, Option<&str>)], (is_whole, as_of_ns): (bool, i64)) {
     let names = Vec::from_iter(names.iter().map(|(from, to)| (path(from), to.map(path))));
     let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
     rules.untraced.is_watched = true;
-    rules.note_renames(vfs, index, Renames { names, is_whole });
+    rules.note_renames(vfs, index, Renames { names, is_whole, as_of_ns });
 }
 
 #[test]
 fn times_decide_only_where_a_watcher_may_have_missed_a_rename() {
     let (exit, old_name) = ([("diary/june", None)], [("note", None)]);
-    for (names, is_whole, expected) in [(&old_name, true, 0), (&old_name, false, 1), (&exit, true, 1)] {
+    let (all, with_gap, late) = ((true, i64::MAX), (false, i64::MAX), (true, 0));
+    for (names, reach, expected) in
+        [(&old_name, all, 0), (&old_name, with_gap, 1), (&old_name, late, 1), (&exit, all, 1)]
+    {
         let mut peer = stopped_peer();
         peer.vfs.put(&path(".cosync/outside"), b"old");
         (0..3).for_each(|_| peer.tick());
@@ -478,9 +481,34 @@ fn times_decide_only_where_a_watcher_may_have_missed_a_rename() {
         peer.tick();
         peer.vfs.remove_all(&path("diary/june"));
         rename_all(&peer, &[(".cosync/outside", "inside")]);
-        report(&mut peer, names, is_whole);
-        assert_eq!(private(&mut peer).len(), expected, "{names:?} {is_whole}");
+        report(&mut peer, names, reach);
+        assert_eq!(private(&mut peer).len(), expected, "{names:?} {reach:?}");
     }
+}
+
+#[test]
+fn an_ignored_file_stays_private_if_a_scan_comes_between_two_of_its_moves() {
+    let mut peer = stopped_peer();
+    peer.scan().expect("no fuse");
+    peer.tick();
+    rename_all(&peer, &[("diary/june", ".cosync/outside")]);
+    report(&mut peer, &[("diary/june", None)], (true, i64::MAX));
+    peer.tick();
+    peer.scan().expect("no fuse");
+    rename_all(&peer, &[(".cosync/outside", "june")]);
+    assert_eq!(private(&mut peer), ["june"]);
+}
+
+#[test]
+fn an_ignored_file_stays_private_if_the_rename_of_its_new_directory_is_reported_after_a_scan() {
+    let mut peer = stopped_peer();
+    rename_all(&peer, &[("diary/june", "work/june"), ("work", ".cosync/moving")]);
+    report(&mut peer, &[("diary/june", Some("work/june"))], (true, i64::MAX));
+    peer.tick();
+    peer.scan().expect("no fuse");
+    rename_all(&peer, &[(".cosync/moving", "job")]);
+    report(&mut peer, &[("work", Some("job"))], (true, i64::MAX));
+    assert!(private(&mut peer).iter().any(|it| it == "job/june"));
 }
 
 #[test]

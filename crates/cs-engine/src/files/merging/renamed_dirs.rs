@@ -128,8 +128,10 @@ impl RenamedDirs {
             return Vec::new();
         };
         let is_old = node.winner().is_some_and(|deletion| cx.unix_ms() >= deletion.unix_ms() + NOTICED_MS);
-        let is_new =
-            is_old && !is_first_scan || view.content_held(cx, node) != Some(Content::Dir) && has_guests();
+        // After its own rename, a folder has nothing under the old name. A scan may meet a file before its new directory.
+        let is_own = node.winner().is_some_and(|deletion| deletion.author == cx.me);
+        let has_left = view.content_held(cx, node) != Some(Content::Dir);
+        let is_new = is_old && !is_first_scan || has_left && (is_own || has_guests());
         if !is_new {
             return Vec::new();
         }

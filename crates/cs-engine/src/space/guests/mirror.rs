@@ -178,12 +178,8 @@ fn delete_absent_groups(cx: &mut Context, part: &mut Space, outer: &Space, paths
 /// Replaces the newest versions of these paths by what the folder holds, if that is the newest in the outer space.
 pub(super) fn replace_by_outer(cx: &mut Context, part: &mut Space, outer: &Space, paths: Vec<RelPath>) {
     let replacement = |path: RelPath| {
-        // No state of a repository changes by the loss of an object that the folder does not have.
-        let groups = &part.files.groups;
-        let node = part
-            .tree
-            .node(&path)
-            .filter(|it| !groups.is_inner(&path) || groups.is_object(&path) && it.on_disk.is_empty())?;
+        let may_go_alone = !part.files.groups.is_inner(&path) || is_spare_object(cx, part, &path);
+        let node = part.tree.node(&path).filter(|_| may_go_alone)?;
         let here = part.file_view().content_on_disk(cx, &path).unwrap_or(Content::Deleted);
         let newest = outer.tree.node(&part.guest_share.place()?.outside(&path)?).and_then(|it| it.winner());
         let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
@@ -200,6 +196,17 @@ pub(super) fn replace_by_outer(cx: &mut Context, part: &mut Space, outer: &Space
             part.settle(cx);
         }
     }
+}
+
+/// Whether a path is an object that the folder lacks, although it has the newest refs of that repository.
+fn is_spare_object(cx: &Context, part: &Space, path: &RelPath) -> bool {
+    let groups = &part.files.groups;
+    let Some(whole) = groups.whole(path).filter(|_| groups.is_object(path)) else { return false };
+    let held = |path: &RelPath| part.file_view().content_on_disk(cx, path).unwrap_or(Content::Deleted);
+    let mut state = part.tree.walk(&whole.root).filter(|(path, _)| groups.is_state(path));
+    held(path) == Content::Deleted
+        && held(&whole.anchor) != Content::Deleted
+        && state.all(|(path, node)| node.heads().iter().all(|head| head.content.same_data(&held(&path))))
 }
 
 /// Ends the conflicts in the outer space between successive edits of guests, which two hosts have passed on.

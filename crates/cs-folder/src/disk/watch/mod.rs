@@ -145,6 +145,7 @@ struct Watch {
 impl Watch {
     /// Takes the system's events, and reports them if that is due. Returns whether some still wait.
     fn step(&mut self) -> bool {
+        self.pairing.begin_reading();
         self.source.drain(&mut |seen| {
             self.signs.is_silent.store(false, Ordering::Relaxed);
             self.signs.has_lost.fetch_or(matches!(seen, Seen::Lost), Ordering::Relaxed);

@@ -1,6 +1,7 @@
 //! Joins the two events of each rename.
 
 use std::collections::VecDeque;
+use std::time::UNIX_EPOCH;
 
 use super::Seen;
 use crate::values::RelPath;
@@ -19,6 +20,8 @@ pub(crate) struct Renames {
     pub(crate) names: Vec<(RelPath, Option<RelPath>)>,
     /// Whether none was missed since the last report.
     pub(crate) is_whole: bool,
+    /// All events before this time were read, in nanoseconds since 1970.
+    pub(crate) as_of_ns: i64,
 }
 
 #[derive(Debug, Default)]
@@ -30,7 +33,7 @@ pub(super) struct Pairing {
 
 impl Pairing {
     pub(super) fn add(&mut self, seen: &Seen) {
-        let Renames { names, is_whole } = &mut self.renames;
+        let Renames { names, is_whole, .. } = &mut self.renames;
         match seen {
             Seen::Changed(_) => {}
             Seen::Left(from, number) if names.len() < RENAMES_MAX => {
@@ -48,9 +51,16 @@ impl Pairing {
         }
     }
 
+    /// Call this before events are read.
+    pub(super) fn begin_reading(&mut self) {
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+        self.renames.as_of_ns = i64::try_from(now.as_nanos()).unwrap_or(i64::MAX);
+    }
+
     /// The first report is not whole, since nothing was watched before.
     pub(super) fn take(&mut self) -> Renames {
-        std::mem::replace(&mut self.renames, Renames { names: Vec::new(), is_whole: true })
+        let next = Renames { names: Vec::new(), is_whole: true, ..self.renames };
+        std::mem::replace(&mut self.renames, next)
     }
 }
 
@@ -66,7 +76,10 @@ mod tests {
         for seen in [Seen::Left(a.clone(), 1), Seen::Came(b.clone(), 1), Seen::Left(c.clone(), 2)] {
             pairing.add(&seen);
         }
-        assert_eq!(pairing.take(), Renames { names: vec![(a, Some(b)), (c, None)], is_whole: true });
+        assert_eq!(
+            pairing.take(),
+            Renames { names: vec![(a, Some(b)), (c, None)], is_whole: true, as_of_ns: 0 }
+        );
         pairing.add(&Seen::Lost);
         assert_eq!([pairing.take().is_whole, pairing.take().is_whole], [false, true]);
     }

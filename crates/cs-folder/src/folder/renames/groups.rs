@@ -24,9 +24,13 @@ impl<F: Vfs> Folder<F> {
         while let Some((old, stat)) = left.pop() {
             let is_dir = stat.kind == Kind::Dir;
             let is_open = self.index.entry(&old)?.is_some_and(|entry| self.is_open_database(&old, &entry));
-            // git removes its lock by the old name.
-            let is_lock = old.name().ends_with(b".lock") && self.rules.is_in_git_dir(&old);
-            if stat.foreign || is_open || is_lock || !self.rules.is_alike_after_move([from, to], &old, is_dir)
+            // git removes its lock by the old name, and a linked worktree has the whole path of its repository.
+            let is_bound =
+                (old.name().ends_with(b".lock") || old.name() == b"gitdir") && self.rules.is_in_git_dir(&old);
+            if stat.foreign
+                || is_open
+                || is_bound
+                || !self.rules.is_alike_after_move([from, to], &old, is_dir)
             {
                 return Ok(false);
             }
