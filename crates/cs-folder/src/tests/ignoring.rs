@@ -501,14 +501,18 @@ fn an_ignored_file_stays_private_if_a_scan_comes_between_two_of_its_moves() {
 
 #[test]
 fn an_ignored_file_stays_private_if_the_rename_of_its_new_directory_is_reported_after_a_scan() {
-    let mut peer = stopped_peer();
-    rename_all(&peer, &[("diary/june", "work/june"), ("work", ".cosync/moving")]);
+    let vfs = MemVfs::new();
+    vfs.put(&path(IGNORE_FILE), b"diary/");
+    let mut peer = Peer::on(0, vfs);
+    assert_sends(&mut peer, &["note", "work/plan"], &["diary/june"]);
+    rename_all(&peer, &[("diary/june", "work/june"), ("work", "job")]);
+    peer.vfs.put(&path("job/june"), b"an edit hides the time of the rename");
     report(&mut peer, &[("diary/june", Some("work/june"))], (true, i64::MAX));
     peer.tick();
-    peer.scan().expect("no fuse");
-    rename_all(&peer, &[(".cosync/moving", "job")]);
+    let now_ms = peer.now_ms;
+    peer.folder().unwrap().scan(Scope::Paths([path("note")].into()), now_ms, &mut drop).expect("a disk");
     report(&mut peer, &[("work", Some("job"))], (true, i64::MAX));
-    assert!(private(&mut peer).iter().any(|it| it == "job/june"));
+    assert_eq!(private(&mut peer), ["job/june"]);
 }
 
 #[test]
