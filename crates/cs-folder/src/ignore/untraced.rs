@@ -1,6 +1,6 @@
 //! Finds the new paths that may have been ignored, if the system has reported no renames.
 //!
-//! Nothing reports them while cosync is stopped, and only Linux reports all. No scan enters an ignored
+//! Nothing reports them while cosync is stopped. Only Linux reports all, and a scan can overtake that. No scan enters an ignored
 //! directory, and a save can change the inode of an ignored file. So only times are left as evidence. A new path
 //! stays private if it has come from somewhere else, and something ignored has changed or vanished meanwhile.
 //!
@@ -149,7 +149,7 @@ impl Untraced {
 
     /// Notes a file that a folder inside this one has placed. That looks like a rename.
     pub(crate) fn note_placed(&mut self, path: RelPath, size: u64, mtime_ns: i64) {
-        if !self.is_watched && self.looks.is_some() {
+        if self.looks.is_some() {
             self.placed.insert(path, Identity::SizeAndTime(size, mtime_ns));
         }
     }

@@ -23,7 +23,7 @@
 //! | `sides` | finds what the sides of a conflict hold |
 //! | `reading`, `refs` | read the refs of diverged repositories, and merge them |
 //! | `copying` | moves or copies a side to another name |
-//! | `strays` | renames a new group that has stayed behind in a renamed directory |
+//! | `renaming` | renames a new group that has stayed behind in a renamed directory |
 //! | `diverging` | ends a divergence that needs no person |
 //! | `conflicts` | lists the conflicts of groups, and takes decisions |
 //! | `lost` | takes back a state of which a part is nowhere |
@@ -41,10 +41,10 @@ mod plan;
 mod progress;
 mod reading;
 mod refs;
+mod renaming;
 mod review;
 mod roots;
 mod sides;
-mod strays;
 mod whole;
 
 pub(crate) use marks::{is_seal, root_stated_by};

@@ -34,8 +34,8 @@ const PAUSE: Duration = Duration::from_millis(1);
 const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The first and the longest pause between two attempts to rename a group. A program may have it open.
-const STRAY_PAUSE: Duration = Duration::from_secs(1);
-const STRAY_PAUSE_MAX: Duration = Duration::from_secs(15 * 60);
+const RETRY_MIN: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// A version to write, with the versions that it supersedes.
 pub(crate) type ToWrite = (FileVersion, Vec<OpId>);
@@ -53,12 +53,12 @@ pub(crate) struct Following {
     /// For each path, the paths that are examined again when it changes.
     awaited: BTreeMap<RelPath, BTreeSet<RelPath>>,
     /// The anchors of the groups that are still in a renamed directory.
-    strays: BTreeMap<RelPath, Stray>,
+    retries: BTreeMap<RelPath, Retry>,
     look_at: Option<Duration>,
 }
 
 #[derive(Debug)]
-struct Stray {
+struct Retry {
     pause: Duration,
     /// `None` while its anchor is in the queue.
     look_at: Option<Duration>,
@@ -72,8 +72,8 @@ enum Step {
 
 impl Following {
     pub(super) fn timeout(&self) -> Option<Duration> {
-        let strays = self.strays.values().filter_map(|stray| stray.look_at);
-        self.hold_ends.front().map(|(at, _)| *at).into_iter().chain(self.look_at).chain(strays).min()
+        let retries = self.retries.values().filter_map(|retry| retry.look_at);
+        self.hold_ends.front().map(|(at, _)| *at).into_iter().chain(self.look_at).chain(retries).min()
     }
 
     /// Whether the folder must leave a path as it is for now.
@@ -122,8 +122,8 @@ impl Following {
     /// Ends the holds whose time is over.
     pub(super) fn expire(&mut self, now: Duration) {
         self.look_at.take_if(|at| *at <= now);
-        for (anchor, stray) in &mut self.strays {
-            if stray.look_at.take_if(|at| *at <= now).is_some() {
+        for (anchor, retry) in &mut self.retries {
+            if retry.look_at.take_if(|at| *at <= now).is_some() {
                 self.queue.insert(anchor.clone(), ());
             }
         }
@@ -153,22 +153,9 @@ impl Following {
     ) -> Option<Vec<ToWrite>> {
         let path = self.queue.keys().next()?.clone();
         self.queue.remove(&path);
-        let (groups, mut writes) = (&files.groups, Vec::new());
-        let last_pause = self.strays.remove(&path).map(|stray| stray.pause);
-        let stray = groups.anchor_of(&path).and_then(|it| Some((self.new_anchor(cx, view, &it)?, it)));
-        if let Some((to, anchor)) = stray.as_ref().filter(|(_, anchor)| *anchor == path) {
-            groups.renaming(&cx.me, view.tree, anchor, to).into_iter().for_each(|it| files.send(cx, it));
-            let pause = last_pause.map_or(STRAY_PAUSE, |last| STRAY_PAUSE_MAX.min(2 * last));
-            self.strays.insert(path.clone(), Stray { pause, look_at: Some(cx.now + pause) });
-        }
-        // A working file stays with its repository until it is known where that goes, and until it has gone.
-        let awaited = stray.map(|(_, anchor)| anchor).or_else(|| groups.awaited_seal(&path));
-        let stays = awaited.is_some() || groups.is_inner(&path);
-        let is_anchor = || groups.whole(&path).is_some_and(|it| it.anchor == path);
-        if let Some(awaited) = awaited.filter(|it| *it != path && (!groups.is_inner(&path) || is_anchor())) {
-            self.awaited.entry(awaited).or_default().insert(path.clone());
-        }
-        let steps = if stays { Vec::new() } else { self.steps(cx, view, &path) };
+        let mut writes = Vec::new();
+        let waits = self.waits_for_group(cx, view, files, &path);
+        let steps = if waits { Vec::new() } else { self.steps(cx, view, &path) };
         if steps.is_empty() {
             self.leaving.remove(&path);
         } else if !self.leaving.contains_key(&path) {
@@ -189,6 +176,34 @@ impl Following {
             }
         }
         Some(writes)
+    }
+
+    /// Returns whether a path moves only with its group. Has that renamed, if the path is its anchor.
+    fn waits_for_group(&mut self, cx: &mut Context, view: &View<'_>, files: &Files, path: &RelPath) -> bool {
+        let groups = &files.groups;
+        let last_pause = self.retries.remove(path).map(|retry| retry.pause);
+        let anchor = groups.anchor_of(path);
+        let is_anchor = groups.whole(path).is_some_and(|it| it.anchor == *path);
+        if groups.is_inner(path) && !is_anchor {
+            return true;
+        }
+        let to = anchor.as_ref().and_then(|anchor| self.new_anchor(cx, view, anchor));
+        let awaited = match to {
+            Some(to) if is_anchor => {
+                if let Some(rename) = groups.renaming(&cx.me, view.tree, path, &to) {
+                    files.send(cx, rename);
+                }
+                let pause = last_pause.map_or(RETRY_MIN, |last| RETRY_MAX.min(2 * last));
+                self.retries.insert(path.clone(), Retry { pause, look_at: Some(cx.now + pause) });
+                None
+            }
+            // A working file stays with its repository until it is known where that goes, and until it has gone.
+            Some(_) => anchor,
+            None => groups.awaited_seal(path),
+        };
+        let Some(awaited) = awaited else { return is_anchor };
+        self.awaited.entry(awaited).or_default().insert(path.clone());
+        true
     }
 
     /// Returns the name that the rename of a directory gives to the anchor of a group.
