@@ -56,6 +56,7 @@ mod logs;
 mod machines;
 mod merging;
 mod neighbours;
+mod new_groups;
 mod old_data;
 mod overwrites;
 mod own;
