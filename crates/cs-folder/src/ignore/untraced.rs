@@ -1,8 +1,9 @@
 //! Finds the new paths that may have been ignored, if the system has reported no renames.
 //!
-//! Nothing reports them while cosync is stopped. Only Linux reports all, and a scan can overtake that. No scan enters an ignored
-//! directory, and a save can change the inode of an ignored file. So only times are left as evidence. A new path
-//! stays private if it has come from somewhere else, and something ignored has changed or vanished meanwhile.
+//! Nothing reports them while cosync is stopped. Only Linux reports all, and a scan can overtake that. No scan
+//! enters an ignored directory, and a save can change the inode of an ignored file. So only times are left as
+//! evidence. A new path stays private if it has come from somewhere else, and something ignored has changed or
+//! vanished meanwhile.
 //!
 //! A file that was made and written in one go has no such past. It is a new file, like any copy.
 

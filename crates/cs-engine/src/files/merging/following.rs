@@ -182,11 +182,11 @@ impl Following {
     fn waits_for_group(&mut self, cx: &mut Context, view: &View<'_>, files: &Files, path: &RelPath) -> bool {
         let groups = &files.groups;
         let last_pause = self.retries.remove(path).map(|retry| retry.pause);
-        let anchor = groups.anchor_of(path);
         let is_anchor = groups.whole(path).is_some_and(|it| it.anchor == *path);
         if groups.is_inner(path) && !is_anchor {
             return true;
         }
+        let anchor = groups.anchor_of(path);
         let to = anchor.as_ref().and_then(|anchor| self.new_anchor(cx, view, anchor));
         let awaited = match to {
             Some(to) if is_anchor => {

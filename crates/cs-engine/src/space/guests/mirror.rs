@@ -39,11 +39,11 @@ pub(super) fn pass_on_deletion(
     };
     // A file that is deleted while its directory is renamed never gets the new name.
     let has_ended_in = |dir: &RelPath| {
-        let names = |path: &RelPath| outer.file_view().names(cx, path, newest.clock);
+        let view = outer.file_view();
         RelPath::under(Some(dir), path.as_bytes()).is_ok_and(|old| {
             is_deleted_after(&old, newest.clock)
-                && names(&old).len() == 1
-                && names(dir).iter().any(|name| name.path == place.path)
+                && view.last_name(cx, &old, newest.clock).is_none()
+                && view.names(cx, dir, newest.clock).iter().any(|name| name.path == place.path)
         })
     };
     // An older deletion belongs to another directory that had this name.

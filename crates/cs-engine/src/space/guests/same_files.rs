@@ -13,11 +13,7 @@ use crate::space::spaces::Spaces;
 
 /// Looks at an event of a folder, before its space does.
 pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &Event) {
-    let is_nested = |it: &Space| it.guest_share.place().is_some_and(|place| it.id == id || place.outer == id);
     let Some(space) = spaces.get(&id) else { return };
-    if !spaces.values().any(is_nested) && space.guest_share.repeated.is_empty() {
-        return;
-    }
     match event {
         Event::Concerns { paths } => {
             let is_damage = |it: &Concern| matches!(it, Concern::Damaged | Concern::Altered);
@@ -38,7 +34,9 @@ pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &E
             }
         }
         Event::Changed { changes, .. } => {
-            let repeated = changes.iter().filter(|change| is_repeated(spaces, space, change));
+            let is_nested = space.guest_share.place().is_some()
+                || spaces.values().any(|it| it.guest_share.place().is_some_and(|place| place.outer == id));
+            let repeated = changes.iter().filter(|change| is_nested && is_repeated(spaces, space, change));
             let repeated = BTreeSet::from_iter(repeated.map(|change| change.path.clone()));
             spaces.entry(id).and_modify(|space| space.guest_share.repeated = repeated);
         }
