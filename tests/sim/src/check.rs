@@ -5,7 +5,7 @@ use crate::generator::guest_dir_of;
 use crate::model::may_be_ignored;
 use crate::world::World;
 use crate::{Breach, Violation};
-use cs_folder::{Command, Content};
+use cs_folder::Command;
 use cs_identity::SpaceId;
 use cs_proto::api::{self, Reply, Request, SpaceState};
 use cs_proto::api::{Call, Write};
@@ -33,8 +33,6 @@ pub(crate) struct Ledger {
     /// Contents that a core confirmed to its folder. Version IDs would not do, since a draft (an
     /// unsigned edit) gets another ID when it is signed.
     confirmed: BTreeMap<(usize, SpaceId), BTreeSet<Said>>,
-    /// For each fingerprint, that of the same bytes with the other executable bit.
-    twins: BTreeMap<String, String>,
     /// Keys of documents that were written by a confirmed `put`.
     puts: Vec<Put>,
     /// Contents that only their author may have.
@@ -130,13 +128,6 @@ impl Ledger {
                 (String::from_utf8_lossy(path.as_bytes()).into_owned(), content.fingerprint())
             });
             self.confirmed.entry((node, space)).or_default().extend(said);
-            for (_, content, _) in changes {
-                let mut twin = content.clone();
-                if let Content::File { exec, .. } = &mut twin {
-                    *exec = !*exec;
-                    self.twins.insert(content.fingerprint(), twin.fingerprint());
-                }
-            }
         }
     }
 }
@@ -509,10 +500,8 @@ impl World {
             let readers = self.readers_of_all(&id, &members);
             let logs: Vec<_> = readers.iter().map(|node| self.logged(*node, &id)).collect();
             // After restores, the operation of a content may be lost everywhere. Then only the
-            // devices that still have the content list it, and only once for equal bytes.
-            let twin = |(path, content): &Said| Some((path.clone(), self.ledger.twins.get(content)?.clone()));
-            let listed = || logs.iter().flatten();
-            let anywhere: BTreeSet<Said> = listed().cloned().chain(listed().filter_map(twin)).collect();
+            // devices that still have the content list it.
+            let anywhere: BTreeSet<Said> = logs.iter().flatten().cloned().collect();
             for (node, logged) in readers.iter().zip(&logs) {
                 for ((author, space), said) in &confirmed {
                     if space.to_string() != id || self.ledger.revoked.contains(&(id.clone(), *author)) {

@@ -87,8 +87,6 @@ impl Stage {
             PRIVATE_NAMES.iter().for_each(|name| self.model.release(node, name));
         }
         self.model.restored.insert(node);
-        // Without the record of a rename, nothing shows that the directory with the new name is that of the guests.
-        self.model.may_have_lost_guest_dir |= !self.model.vacated.is_empty();
     }
 
     /// Takes what a fault has done to the folders of a machine for the work of its user.
