@@ -75,19 +75,21 @@ impl View<'_> {
     pub(crate) fn version_of(
         &self,
         cx: &Context,
+        files: &Files,
         change: &LocalChange,
         (base, has_left): (&[OpId], bool),
-        chosen: Option<Access>,
     ) -> (FileVersion, Vec<OpId>) {
         let base = self.replica.eras.dropped.behind(self.replica.drafts.resolve(base));
         let is_here = |version: &OpId| self.replica.is_known_version(version) || cx.store.has(version);
         let mut deps: Vec<OpId> = base.iter().copied().filter(is_here).collect();
-        if self.has_lost(&base) {
-            // The lost version came after those that this device had written.
-            let heads = self.tree.node(&change.path).map(PathNode::heads).unwrap_or_default();
-            deps.extend(
-                heads.iter().filter(|head| heads.len() == 1 && head.author == cx.me).map(|head| head.id),
-            );
+        // A lost version came after those that this device had written by then. One that it has written since,
+        // such as a merge, was never in the folder.
+        if self.has_lost(&base)
+            && let Some([only]) = self.tree.node(&change.path).map(PathNode::heads)
+            && only.author == cx.me
+            && only.unix_ms() < files.opened_unix_ms
+        {
+            deps.push(only.id);
         }
         if let Some(node) = self.tree.node(&change.path).filter(|node| node.on_disk.is_empty())
             && change.content != Content::Deleted
@@ -106,6 +108,7 @@ impl View<'_> {
         }
         let version = FileVersion::new(change.path.clone(), change.content.clone()).as_found();
         // The version states who may read it only if that differs from what it would inherit.
+        let chosen = files.paths.access(&change.path);
         let version = match chosen.filter(|access| *access != self.tree.inherited_access(&deps)) {
             Some(access) => version.with_access(access),
             None => version,

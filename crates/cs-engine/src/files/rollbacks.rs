@@ -42,8 +42,9 @@ impl View<'_> {
         let present = self.tree.node(&change.path).and_then(|node| time(&node.winner()?.content));
         let is_older = time(&change.content).zip(present).is_some_and(|(new, present)| new < present);
         let heads = self.tree.node(&change.path).map(PathNode::heads).unwrap_or_default();
-        // The other side of a conflict is no earlier version.
+        // The other side of a conflict is no earlier version. A lost version may have been a restore.
         is_older
+            && !self.has_lost(&change.base)
             && heads.iter().all(|head| head.content != change.content)
             && file_versions(cx, self.replica, self.tree, &change.path)
                 .iter()

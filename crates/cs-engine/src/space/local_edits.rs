@@ -100,8 +100,7 @@ impl Space {
     pub(crate) fn write_edit(&mut self, cx: &mut Context, change: &LocalChange) -> Result<OpId, Fault> {
         let base = self.merging.named_by_folder(&change.path, &change.base);
         let has_left = self.merging.renamed.has_left(change);
-        let (version, deps) =
-            self.file_view().version_of(cx, change, (&base, has_left), self.files.paths.access(&change.path));
+        let (version, deps) = self.file_view().version_of(cx, &self.files, change, (&base, has_left));
         // A file that gets its former name back has its former time too.
         let is_rollback = !self.merging.renamed.has_arrived(change)
             && !self.guest_share.repeated.contains(&change.path)

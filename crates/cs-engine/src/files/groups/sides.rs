@@ -226,9 +226,9 @@ impl Members<'_> {
             let (heads, is_settled) = (node.heads(), node.is_settled());
             let is_decision = |head: &Head| head.author == cx.me && self.ledger.is_major(&cx.me, head.clock);
             let may_differ = match role {
-                _ if node.is_elsewhere() || is_settled && heads.iter().all(|head| is_of(&side, head)) => {
-                    false
-                }
+                _ if node.is_elsewhere() => false,
+                // Of several versions, the side has its own one, and the folder may hold another.
+                _ if is_settled && matches!(heads, [only] if is_of(&side, only)) => false,
                 Role::State | Role::Note => true,
                 Role::Working if is_settled => !node.in_conflict(),
                 Role::Working => heads.iter().any(is_decision),
