@@ -753,3 +753,16 @@ fn the_same_swap_on_two_devices_happens_once() {
         &[("next/one", ADA), ("next/page", "first"), ("live/two", BEN), ("live/page", "second")],
     );
 }
+
+#[test]
+fn a_new_file_under_a_name_that_a_rename_has_freed_follows_its_directory() {
+    let mut world = world_with(70, 1, "bills/bill", ADA);
+    put(&mut world, 0, "bills/other", PAID.as_bytes());
+    rename(&mut world, 0, "bills/bill", "old");
+    meet(&mut world);
+    world.partition(|node| node == 0);
+    put(&mut world, 0, "bills/bill", BEN.as_bytes());
+    scan(&mut world);
+    rename(&mut world, 1, "bills", "invoices");
+    ends_with(&mut world, &[("invoices/bill", BEN), ("invoices/other", PAID), ("old", ADA)]);
+}

@@ -73,15 +73,19 @@ impl View<'_> {
                 Some(new) => return Some(self.arrival(&past, &it, (to, &there), Some([old, new]))),
             }
         }
-        // A user who has seen that the file was renamed, and brings it back, wants the old name.
-        let is_brought_back = earlier.values().any(|record| record.departure.is_some());
+        // A user who has seen that the file went with its directory, and brings it back, wants the old name.
+        let is_brought_back = |last_name: &RelPath| {
+            let next_name = dirs.above(self.tree, path).and_then(|(dir, it)| path.moved(&dir, &it.to));
+            let mut departures = earlier.values().filter_map(|record| record.departure.as_ref());
+            departures.any(|(_, to)| to == last_name || Some(to) == next_name.as_ref())
+        };
         let view = crate::files::View::new(self.tree, self.replica);
         // A working file stays with its repository, which may be a clone that has taken the old name.
         let root = || root_stated_by(&self.replica.stored_version(cx, &head.id)?);
         let (to, renaming) = dirs
             .resolve_replaced(cx, view, path, head)
             .filter(|_| !root().is_some_and(|root| self.tree.has(&root)))
-            .or_else(|| dirs.resolve(cx, view, path, head).filter(|_| !is_brought_back))?;
+            .or_else(|| dirs.resolve(cx, view, path, head).filter(|(to, _)| !is_brought_back(to)))?;
         let (there, renaming) =
             (self.history(cx, &to), self.record(&self.replica.stored_operation(cx, &renaming)?));
         // A file that was saved again before a scan saw the rename of its directory has no mark.

@@ -48,7 +48,7 @@ impl Subtrees {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct RenamedDir {
     deletion: OpId,
-    to: RelPath,
+    pub(super) to: RelPath,
     stays_until: u64,
 }
 
