@@ -271,6 +271,7 @@ impl Space {
         let before = self.tree.forget_all();
         // The versions that these paths wait for may no longer count.
         self.files.doubt_versions();
+        self.guest_share.doubt_versions();
         self.documents = Documents::default();
         self.projection.doubt_all();
         self.replica.forget_sealed();

@@ -204,6 +204,11 @@ impl GuestShare {
         }
     }
 
+    /// Notes that other versions may count now, without a new operation.
+    pub(crate) fn doubt_versions(&mut self) {
+        self.compared = 0;
+    }
+
     /// Has the folder report the changes again whose versions have arrived since.
     pub(super) fn look_again(&mut self, cx: &mut Context, replica: &Replica, tree: &mut Tree, files: &Files) {
         let count = replica.operations.len();
