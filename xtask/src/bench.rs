@@ -30,7 +30,7 @@ const BENCHES: &[Bench] = &[
     Bench {
         name: "product",
         home: Home::Tests,
-        about: "real nodes on real folders, compared with Syncthing and restic if installed",
+        about: "real nodes on real folders, compared with Syncthing, rsync and restic if installed",
     },
     Bench {
         name: "fleet",

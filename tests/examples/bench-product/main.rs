@@ -1,4 +1,4 @@
-//! Measures real nodes with real folders from outside, and Syncthing and restic if installed.
+//! Measures real nodes with real folders from outside, and Syncthing, rsync and restic if installed.
 //!
 //! Prints one JSON object for each row on standard output, and progress on standard error.
 //! Everything runs on loopback or in network namespaces. Files are in a directory on a real disk,
@@ -13,6 +13,7 @@ mod hub;
 mod inputs;
 mod keepers;
 mod pair;
+mod rsync;
 mod scale;
 mod sources;
 mod steps;
@@ -53,7 +54,7 @@ fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
         eprintln!("usage: bench-product [--quick] [--alone] [--runs N] [--size N] [--only NAME]");
         eprintln!("  --quick   small folders; their rows have no goal");
-        eprintln!("  --alone   without Syncthing and restic");
+        eprintln!("  --alone   without Syncthing, rsync and restic");
         eprintln!("  --runs    how often each transfer is repeated");
         eprintln!("  --size    the files, edits, repositories, MiB or spaces of the last five cases");
         eprintln!("  --only    one of: {}", CASES.map(|(name, _)| name).join(", "));

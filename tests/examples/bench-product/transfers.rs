@@ -1,4 +1,4 @@
-//! Syncs the same files with cosync and Syncthing over links with delay, loss and a rate limit.
+//! Syncs the same files with cosync, Syncthing and rsync over links with delay, loss and a rate limit.
 //!
 //! Two devices are connected and idle. The files are then moved into the folder of the first one.
 //! The devices run in two network namespaces, with an MTU of 1500. That needs root.
@@ -16,6 +16,7 @@ use crate::cosync::Cosync;
 use crate::inputs::{Input, files_below};
 use crate::keepers::{room, size};
 use crate::pair::{Pair, Site, System, connect, edit};
+use crate::rsync::{self, Copied};
 
 /// A sync that takes longer counts as failed.
 const SYNC_LIMIT: Duration = Duration::from_secs(900);
@@ -74,6 +75,7 @@ fn random_bytes(bench: &Bench, row: &'static str, link: Link, mib: u64) -> Resul
     runs.print_worst("time, worst against the peer's median", |run| run.elapsed, Goal::Peer(1.0));
     runs.print_worst("an edit meanwhile, worst against the peer's median", |run| run.edit, Goal::Below(1.0));
     runs.print("CPU of both", "s", |run| run.cpu, Goal::Peer(1.0));
+    runs.print_beside_rsync(None);
     Ok(())
 }
 
@@ -84,7 +86,7 @@ pub(crate) fn log(bench: &Bench) -> Result<(), Failure> {
         return Ok(());
     };
     runs.print("on the wire", "MB", |run| run.wire, Goal::Peer(0.8));
-    runs.print_costs(Goal::None);
+    runs.print_costs(Goal::None, None);
     Ok(())
 }
 
@@ -92,14 +94,15 @@ pub(crate) fn log(bench: &Bench) -> Result<(), Failure> {
 pub(crate) fn large(bench: &Bench) -> Result<(), Failure> {
     let input = Input::Random(bench.pick(1 << 30, 1 << 26));
     Runs::measure(bench, "one large file; LAN", input, None, 3)?
-        .inspect(|it| it.print_costs(Goal::Peer(0.7)));
+        .inspect(|it| it.print_costs(Goal::Peer(0.7), None));
     Ok(())
 }
 
 /// Ten thousand files of 4 KiB on a LAN.
 pub(crate) fn small(bench: &Bench) -> Result<(), Failure> {
     let input = Input::Small { files: bench.pick(10_000, 1_000), bytes: 4096 };
-    Runs::measure(bench, "small files; LAN", input, None, 3)?.inspect(|it| it.print_costs(Goal::Peer(1.0)));
+    Runs::measure(bench, "small files; LAN", input, None, 3)?
+        .inspect(|it| it.print_costs(Goal::Peer(1.0), None));
     Ok(())
 }
 
@@ -109,7 +112,7 @@ pub(crate) fn crates(bench: &Bench) -> Result<(), Failure> {
     let Some(runs) = Runs::measure(bench, "source code; LAN", input, None, 1)? else { return Ok(()) };
     runs.print("on the wire", "MB", |run| run.wire, Goal::Peer(0.7));
     runs.print("disk beside the content", "MB", |run| run.disk, Goal::Below(runs.content / 3.0));
-    runs.print_costs(Goal::None);
+    runs.print_costs(Goal::None, Some(2.0));
     Ok(())
 }
 
@@ -130,6 +133,8 @@ struct Runs<'a> {
     ours: Vec<Run>,
     /// The runs of each installed Syncthing.
     theirs: Vec<(&'a str, Vec<Run>)>,
+    /// Empty unless it is installed.
+    rsync: Vec<Copied>,
 }
 
 impl<'a> Runs<'a> {
@@ -148,11 +153,12 @@ impl<'a> Runs<'a> {
         let (from, files) = input.write(bench)?;
         let content = size(&from)? as f64 / 1e6;
         eprintln!("  {row}: {files} files, {content:.0} MB");
+        let addresses = if line.is_some() { Line::ENDS } else { hosts.each_ref().map(|host| host.v4()[0]) };
         let once = |system: &dyn System| {
             let mut sites = Site::pair_in(&bench.fresh("work")?)?;
-            for ((site, host), end) in sites.iter_mut().zip(&hosts).zip(Line::ENDS) {
+            for ((site, host), address) in sites.iter_mut().zip(&hosts).zip(addresses) {
                 site.namespace = Some(host.netns().name().to_owned());
-                site.address = if line.is_some() { end } else { host.v4()[0] };
+                site.address = address;
             }
             let run = transfer(system, &sites, &from, line.is_some())?;
             let Run { elapsed, cpu, wire, edit, .. } = run;
@@ -160,21 +166,44 @@ impl<'a> Runs<'a> {
             Ok::<_, Failure>(run)
         };
         let theirs = bench.peers.iter().map(|peer| (peer.name(), Vec::new())).collect();
-        let mut runs = Self { bench, row, content, ours: Vec::new(), theirs };
+        let mut runs = Self { bench, row, content, ours: Vec::new(), theirs, rsync: Vec::new() };
         for round in 0..bench.runs.unwrap_or(bench.pick(count, 1)) {
             runs.ours.push(once(&Cosync)?);
-            // Only the median of the peer counts, which needs fewer runs.
-            for (peer, (_, theirs)) in bench.peers.iter().zip(&mut runs.theirs).filter(|_| round % 2 == 0) {
+            // Only the median of a peer counts, which needs fewer runs.
+            if round % 2 == 1 {
+                continue;
+            }
+            for (peer, (_, theirs)) in bench.peers.iter().zip(&mut runs.theirs) {
                 theirs.push(once(peer)?);
+            }
+            if !bench.is_alone && rsync::is_installed() {
+                let ends = hosts.each_ref().map(|host| host.netns());
+                runs.rsync.push(rsync::copy(ends, addresses[1], &from, &bench.fresh("work")?)?);
             }
         }
         Ok(Some(runs))
     }
 
-    fn print_costs(&self, goal_cpu: Goal) {
+    fn print_costs(&self, goal_cpu: Goal, times_rsync: Option<f64>) {
         self.print("CPU of both", "s", |run| run.cpu, goal_cpu);
         self.print("time", "s", |run| run.elapsed, Goal::None);
         self.print("peak RSS", "MiB", |run| run.peak, Goal::Below(64.0));
+        self.print_beside_rsync(times_rsync);
+    }
+
+    /// Prints our medians next to those of rsync. The goal for the CPU is a multiple of its time.
+    fn print_beside_rsync(&self, goal_cpu: Option<f64>) {
+        if self.rsync.is_empty() {
+            return;
+        }
+        let print = |metric, ours: fn(&Run) -> f64, theirs: fn(&Copied) -> f64, times: Option<f64>| {
+            let theirs = cs_tests::bench::median(self.rsync.iter().map(theirs));
+            let goal = times.and_then(|times| self.bench.goal(times * theirs));
+            Metric { row: self.row, metric, unit: "s", goal }
+                .print(median(&self.ours, ours), Some(("rsync", theirs)));
+        };
+        print("CPU of both, against rsync", |run| run.cpu, |copy| copy.cpu, goal_cpu);
+        print("time, against rsync", |run| run.elapsed, |copy| copy.elapsed, None);
     }
 
     /// Prints our median.
