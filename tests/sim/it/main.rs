@@ -64,6 +64,7 @@ mod parts;
 mod pausing;
 mod plants;
 mod presence;
+mod progress;
 mod purging;
 mod rate_limits;
 mod reading;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use cs_folder::{MemVfs, Rename, Vfs};
-use cs_proto::api::Access;
+use cs_proto::api::{Access, ConditionKind};
 use cs_sim::World;
-use cs_sim::scene::{file, path, put};
+use cs_sim::scene::{conditions, file, path, put};
 
 use crate::groups::{Device, apart, converge, devices};
 
@@ -34,6 +34,14 @@ fn rename_work(device: &mut Device<'_>) {
 fn copies_in(world: &mut World, dir: &str) -> [[bool; 3]; 2] {
     let names = ["p/.git/HEAD", "p/file1", "db"];
     [0, 1].map(|node| names.map(|name| file(world, node, &format!("{dir}/{name}")).is_some()))
+}
+
+/// Returns the paths that the second device names as left in a renamed directory.
+fn named_as_left(world: &mut World) -> Vec<String> {
+    let all = conditions(world, 1).conditions.into_iter();
+    all.filter(|it| it.kind == ConditionKind::NotMoved)
+        .filter_map(|it| it.path().map(str::to_owned))
+        .collect()
 }
 
 #[test]
@@ -69,8 +77,10 @@ fn a_new_database_follows_a_rename_only_when_it_is_closed() {
         assert!(device.0.directory(1, "/d").unwrap().hold_open(&path("work/db"), true));
     });
     assert_eq!(copies_in(&mut world, "job"), [[true, true, false]; 2]);
+    assert_eq!(named_as_left(&mut world), ["work/db"]);
     world.directory(1, "/d").unwrap().clear_faults();
     world.run_for(Duration::from_secs(300)).unwrap();
+    assert_eq!(named_as_left(&mut world), [""; 0]);
     assert_eq!(["job", "work"].map(|dir| copies_in(&mut world, dir)), [[[true; 3]; 2], [[false; 3]; 2]]);
 }
 
@@ -87,5 +97,6 @@ fn new_groups_stay_whole_if_their_new_names_are_taken_or_ignored() {
         };
         apart(&mut world, rename_and_block, |device| copy_into(device, "work"));
         assert_eq!(copies_in(&mut world, "work"), [[true; 3]; 2], "{is_taken}");
+        assert_eq!(named_as_left(&mut world), ["work/db", "work/p/.git/HEAD"], "{is_taken}");
     }
 }

@@ -80,6 +80,14 @@ pub fn conflicts(world: &mut World, node: usize) -> Vec<cs_proto::api::Conflict>
     conflicts
 }
 
+/// Returns the status of a node, with its conditions.
+pub fn conditions(world: &mut World, node: usize) -> cs_proto::api::Conditions {
+    match world.call_now(node, cs_proto::api::Call::Conditions) {
+        Some(Ok(cs_proto::api::Response::Conditions(report))) => report,
+        other => panic!("n{node} lists no conditions: {other:?}"),
+    }
+}
+
 /// Returns the value of the document `doc`, and its version.
 pub fn read(world: &mut World, node: usize) -> (Value, String) {
     match world.ask_now(node, Request::Read { space: None, path: "doc".into() }) {

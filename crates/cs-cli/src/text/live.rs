@@ -166,10 +166,12 @@ impl Live {
         self.repeat_progress(status, conditions, now);
     }
 
-    /// Prints the progress of a long transfer now and then, if the output is not a terminal.
+    /// Prints the progress of long work now and then, if the output is not a terminal.
     fn repeat_progress(&mut self, status: &Status, conditions: &[Condition], now: Instant) {
-        let receiving = || status.spaces.iter().filter(|s| s.bytes_wanted > 0);
-        if self.bar.is_some() || receiving().next().is_none() {
+        let is_working =
+            |space: &&Space| space.bytes_wanted > 0 || show::progress(space, conditions).is_some();
+        let working = || status.spaces.iter().filter(is_working);
+        if self.bar.is_some() || working().next().is_none() {
             self.progress_said_at = None;
             return;
         }
@@ -178,7 +180,7 @@ impl Live {
             return;
         }
         self.progress_said_at = Some(now);
-        for space in receiving() {
+        for space in working() {
             if let Some(meter) = self.meters.get(&space.id) {
                 self.out.progress(&meter.line(space, conditions));
             }
@@ -199,6 +201,7 @@ impl Live {
 fn quiet_line(space: &Space, conditions: &[Condition]) -> String {
     let state = match space.state {
         SpaceState::Syncing if space.files_wanted > 0 => "receiving".to_owned(),
+        SpaceState::Scanning | SpaceState::Syncing => show::state(space, &[]),
         _ => show::state(space, conditions),
     };
     format!("{}: {state}{}{}", safe(&space.name), company(space, ", "), attention(space, conditions))

@@ -19,7 +19,7 @@ pub(super) fn covers(old: &Condition, new: &Condition) -> bool {
 pub(super) fn event(condition: &Condition, spaces: &[Space], unix_ms: u64) -> Option<Event> {
     let is_stopped = spaces.iter().any(|space| condition.is_in(space) && space.state == SpaceState::Stopped);
     let name = match condition.kind {
-        Kind::Merging => return None,
+        Kind::Merging | Kind::FindingChanges | Kind::ApplyingChanges => return None,
         Kind::Conflicts => "conflict",
         Kind::HeldDeletions => "held-deletions",
         Kind::MassOverwrite => "mass-overwrite",

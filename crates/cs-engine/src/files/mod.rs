@@ -132,6 +132,8 @@ pub(crate) struct Files {
     pub(crate) overwrites: Overwrites,
     /// The changed files that the last scan has not read.
     pub(crate) put_off: Vec<RelPath>,
+    /// How many changes the scan under way has reported.
+    pub(crate) found: usize,
     /// Whether a writer could endorse forked versions when the parked paths were last woken.
     may_be_endorsed: bool,
     audit: Audit,
@@ -167,6 +169,7 @@ impl Files {
             old_versions: OldVersions::default(),
             overwrites: Overwrites::default(),
             put_off: Vec::new(),
+            found: 0,
             may_be_endorsed: false,
             audit: Audit::default(),
             noted_failure: None,
@@ -306,6 +309,7 @@ impl Files {
     /// Notes that a scan has reported all edits.
     pub(crate) fn scanned(&mut self, cx: &mut Context) {
         self.paths.edit_flagged(Flag::Edited, |state| state.is_edited = false);
+        self.found = 0;
         self.noted_failure = None;
         cx.healed(Trouble::Folder, Of::Space(self.space));
     }

@@ -71,7 +71,10 @@ impl Space {
                 self.take_renames(cx, renames);
                 return Ok(());
             }
-            Event::Changed { changes, .. } => self.take_local_changes(cx, changes)?,
+            Event::Changed { changes, .. } => {
+                self.files.found += changes.len();
+                self.take_local_changes(cx, changes)?;
+            }
             Event::Applied { path, versions } => {
                 let is_merge = self.announce_merge(cx, &path, &versions);
                 self.applied(cx, &path, versions);

@@ -52,6 +52,7 @@ impl Space {
             tree,
             documents,
             files,
+            following: &self.merging.following,
             keepers,
             signer,
             projection,

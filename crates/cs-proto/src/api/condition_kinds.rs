@@ -64,6 +64,11 @@ kinds! {
     ContentAway: Notice, LISTED, "The content of some files is on no connected device.";
     ContentLost: Fault, LISTED, "Some files are on no device that is left.";
     OldVersionsAtRisk: Action, LISTED, "There is too little disk space for old versions.";
+    NotMoved: Notice, APART, "A repository or database has stayed in a directory that another device renamed.";
+    /// Its count is that of the changes so far.
+    FindingChanges: Notice, APART, "A scan finds many changes in the folder.";
+    /// Its count is that of the paths that are left.
+    ApplyingChanges: Notice, APART, "Many changes of others are being written to the folder.";
 
     // Decisions
     Conflicts: Action, APART, "Files were changed on two devices at once.";

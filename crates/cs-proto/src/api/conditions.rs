@@ -33,7 +33,7 @@ pub struct Condition {
     pub name: String,
     /// The path or device that it is about.
     pub subject: Subject,
-    /// The number of conflicts or deletions that it stands for. Otherwise 1.
+    /// The number of conflicts, deletions or changes that it stands for. Otherwise 1.
     pub count: u64,
     /// What it is, for people. If there is a `remedy`, this text names no command.
     pub text: String,

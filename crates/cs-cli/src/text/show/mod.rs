@@ -77,6 +77,9 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
 
 /// Returns the state of a space in a word or two.
 pub(crate) fn state(space: &Space, conditions: &[Condition]) -> String {
+    if let Some(progress) = progress(space, conditions) {
+        return progress;
+    }
     match space.state {
         SpaceState::Scanning => "scanning the folder".to_owned(),
         SpaceState::Syncing if space.files_wanted > 0 => {
@@ -89,6 +92,17 @@ pub(crate) fn state(space: &Space, conditions: &[Condition]) -> String {
         SpaceState::Paused => "paused".to_owned(),
         SpaceState::Stopped => "stopped".to_owned(),
     }
+}
+
+/// Says how far long work on a folder is, unless content is being received.
+pub(crate) fn progress(space: &Space, conditions: &[Condition]) -> Option<String> {
+    conditions.iter().filter(|it| it.is_in(space)).find_map(|it| match it.kind {
+        ConditionKind::FindingChanges => Some(format!("scanning, {} changes so far", it.count)),
+        ConditionKind::ApplyingChanges if space.bytes_wanted == 0 => {
+            Some(format!("applying {} changes", it.count))
+        }
+        _ => None,
+    })
 }
 
 /// Returns the description of a side of a conflict. Only the values of documents can be very long.

@@ -160,6 +160,8 @@ fn worries(space: &Space, conditions: &[Condition], is_one: bool, now_ms: u64) -
             Kind::NewMember if new_members > LINES_MAX => {}
             // The notes have these, with their times.
             Kind::MassOverwrite => {}
+            // The table has these.
+            Kind::FindingChanges | Kind::ApplyingChanges => {}
             _ => others.push(condition),
         }
     }

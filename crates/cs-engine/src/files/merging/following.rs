@@ -13,8 +13,10 @@ use std::time::Duration;
 
 use cs_folder::{Content, Departure, FileVersion, Origin, RelPath};
 use cs_identity::OpId;
+use cs_proto::api::{Condition, ConditionKind, Subject};
 
 use crate::base::context::{Context, at_the_latest};
+use crate::base::text::show;
 use crate::base::watched::Watched;
 use crate::files::Files;
 use crate::files::merging::View;
@@ -36,6 +38,9 @@ const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 /// The first and the longest pause between two attempts to rename a group. A program may have it open.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// Once the pause is this long, `status` names the group.
+const RETRY_SHOWN: Duration = Duration::from_secs(30);
 
 /// A version to write, with the versions that it supersedes.
 pub(crate) type ToWrite = (FileVersion, Vec<OpId>);
@@ -59,6 +64,8 @@ pub(crate) struct Following {
 
 #[derive(Debug)]
 struct Retry {
+    /// Where the anchor belongs.
+    to: RelPath,
     pause: Duration,
     /// `None` while its anchor is in the queue.
     look_at: Option<Duration>,
@@ -86,6 +93,19 @@ impl Following {
         self.queue.contains_key(path) || self.leaving.contains_key(path)
     }
 
+    /// Names the groups that have not been able to follow the rename of their directory.
+    pub(crate) fn stuck_notices(&self) -> impl Iterator<Item = Condition> {
+        let stuck = self.retries.iter().filter(|(_, retry)| retry.pause >= RETRY_SHOWN);
+        stuck.map(|(anchor, Retry { to, .. })| {
+            let text = format!("its directory was renamed, and it has not become `{}`.", show(to));
+            let remedy = "That name may be taken, or a program may use the repository or database. It syncs \
+                          where it is, and you can move it yourself.";
+            Condition::new(ConditionKind::NotMoved, text)
+                .with_remedy(remedy)
+                .about(Subject::Path(show(anchor)))
+        })
+    }
+
     pub(crate) fn take_claimed(&mut self) -> impl Iterator<Item = RelPath> + use<> {
         self.queue.take_changed().into_iter().chain(self.leaving.take_changed())
     }
@@ -94,6 +114,7 @@ impl Following {
     pub(crate) fn note_version(&mut self, tree: &Tree, path: &RelPath) {
         self.note_change(path);
         let Some(node) = tree.node(path).filter(|node| !node.is_gone()) else {
+            self.retries.remove(path);
             // A replay meets each file of a renamed directory before its deletion.
             if !self.leaving.contains_key(path) {
                 self.queue.remove(path);
@@ -194,7 +215,7 @@ impl Following {
                     files.send(cx, rename);
                 }
                 let pause = last_pause.map_or(RETRY_MIN, |last| RETRY_MAX.min(2 * last));
-                self.retries.insert(path.clone(), Retry { pause, look_at: Some(cx.now + pause) });
+                self.retries.insert(path.clone(), Retry { to, pause, look_at: Some(cx.now + pause) });
                 None
             }
             // A working file stays with its repository until it is known where that goes, and until it has gone.

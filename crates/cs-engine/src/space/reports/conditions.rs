@@ -11,7 +11,7 @@ use crate::base::text::{counted, named, show};
 use crate::files::{self, FolderState};
 use crate::replica::members::room;
 use crate::replica::replication::summaries::{FOLDER_FAILED, FULL_DISK, HOLDS_DELETIONS};
-use crate::space::reports::Report;
+use crate::space::reports::{MANY_CHANGES, Report};
 
 /// The most paths that are named as failing.
 const PATHS_MAX: usize = 100;
@@ -53,14 +53,27 @@ impl Report<'_> {
             self.left_behind(cx),
             self.tight_old_versions(),
             Condition::held_deletions(self.count_held()),
+            self.progress(),
         ];
         let mut all = Vec::from_iter(of_whole.into_iter().flatten());
         all.extend(self.files.concern_notices());
+        all.extend(self.following.stuck_notices());
         all.extend(self.replica.members.latecomer_notices(cx));
         all.extend(self.of_backups(cx));
         all.extend(self.of_paths(cx));
         all.extend(self.replica.members.other_devices().filter_map(|device| self.of_device(cx, &device)));
         all
+    }
+
+    /// Counts the changes of long work on the folder. A rename or a deletion has no bytes to count.
+    fn progress(&self) -> Option<Condition> {
+        if self.paused || !self.files.is_open() {
+            return None;
+        }
+        let work =
+            [(Kind::FindingChanges, self.files.found), (Kind::ApplyingChanges, self.count_unwritten())];
+        let (kind, count) = work.into_iter().find(|(_, count)| *count >= MANY_CHANGES)?;
+        Some(build!(Condition { count: count as u64, ..Condition::new(kind, kind.summary()) }))
     }
 
     fn of_backups(&self, cx: &Context) -> Vec<Condition> {

@@ -14,6 +14,7 @@ use crate::backup::Keepers;
 use crate::base::context::Context;
 use crate::documents::Documents;
 use crate::documents::projection::{Places, Projection};
+use crate::files::merging::following::Following;
 use crate::files::tree::Tree;
 use crate::files::{self, Files, FolderState};
 use crate::history::purging::Purging;
@@ -58,6 +59,9 @@ const FORGOTTEN: [&str; 2] = [
      share` again.",
 ];
 
+/// From this many changes on, the work on a folder is long enough to show its progress.
+const MANY_CHANGES: usize = 1000;
+
 /// The parts of a space that have something to tell its user.
 pub(crate) struct Report<'a> {
     pub(crate) replica: &'a Replica,
@@ -65,6 +69,7 @@ pub(crate) struct Report<'a> {
     pub(crate) tree: &'a Tree,
     pub(crate) documents: &'a Documents,
     pub(crate) files: &'a Files,
+    pub(crate) following: &'a Following,
     pub(crate) keepers: &'a Keepers,
     pub(crate) signer: &'a Signer,
     pub(crate) projection: &'a Projection,
@@ -114,15 +119,18 @@ impl Report<'_> {
         self.files.groups.count_undecided(files::View::new(self.tree, self.replica))
     }
 
+    /// Counts the paths that are still to be written to the folder, and that no person holds up.
+    fn count_unwritten(&self) -> usize {
+        let (undecided, _) = self.count_undecided();
+        let left_out = self.files.left_out(self.tree).paths;
+        let held = self.files.deletions.count_held(self.tree);
+        self.tree.count_unsettled().saturating_sub(held + undecided + left_out)
+    }
+
     /// Whether changes are still to be written to the folder.
     fn is_unsettled(&self) -> bool {
-        let is_changing = || {
-            let (undecided, _) = self.count_undecided();
-            let left_out = self.files.left_out(self.tree).paths;
-            self.tree.count_unsettled() > self.files.deletions.count_held(self.tree) + undecided + left_out
-                || self.projection.is_busy(self.files)
-        };
-        self.files.state != FolderState::None && is_changing()
+        self.files.state != FolderState::None
+            && (self.count_unwritten() > 0 || self.projection.is_busy(self.files))
     }
 
     /// Returns why this device has no access, with advice. `None` if it has access. A keeper needs
@@ -161,6 +169,7 @@ impl Report<'_> {
                 SpaceState::Stopped
             }
             _ if self.files.is_scanning() || stores.any(|store| store.is_opening) => SpaceState::Scanning,
+            _ if self.files.found >= MANY_CHANGES => SpaceState::Scanning,
             _ if self.is_unsettled() || catching_up => SpaceState::Syncing,
             _ if self.links.members().next().is_none() && !self.keepers.disks.have_history() => {
                 SpaceState::Alone
