@@ -103,6 +103,7 @@ impl Stage {
             let odd = self.world.entries(node, space.as_deref().unwrap_or_default()).into_iter();
             for path in odd.map(|entry| entry.path).filter(|path| is_odd(path)) {
                 self.world.ledger.decided.insert(path.clone());
+                self.world.ledger.stamps.iter_mut().for_each(|stamps| stamps.decided(&path));
                 self.world.ask_now(node, Request::Delete { space: space.clone(), paths: vec![path] });
             }
         }
