@@ -144,3 +144,24 @@ fn freed_files_stay_if_their_directory_is_deleted_and_another_one_is_made() {
     world.run_for(60 * SECOND).unwrap();
     assert_eq!(["album/away", "trip/away"].map(|name| has(&world, 0, name).is_some()), [true, false]);
 }
+
+/// NODE-24.
+#[test]
+fn kept_and_freed_directories_stay_so_after_a_swap_and_when_a_name_is_used_again() {
+    let (mut world, _) = world_of(62, &[Access::Write]);
+    for dir in ["u", "v", "x", "y"] {
+        put(&mut world, 0, &format!("{dir}/same"), dir.as_bytes());
+        put(&mut world, 0, &format!("{dir}/of-{dir}"), format!("only {dir}").as_bytes());
+    }
+    world.run_for(20 * SECOND).unwrap();
+    ask(&mut world, 1, Request::Free { space: None, paths: paths(&["u", "x"]), copies: 1 });
+    world.edit(0, "/d", &["old", "u", "v", "x", "y"], |vfs| {
+        vfs.rename(&path("x"), &path("y"), Rename::Exchange).unwrap();
+        vfs.rename(&path("u"), &path("old"), Rename::NoReplace).unwrap();
+        vfs.rename(&path("v"), &path("u"), Rename::NoReplace).unwrap();
+    });
+    world.run_for(60 * SECOND).unwrap();
+    let kept = ["u/same", "u/of-v", "x/same", "x/of-y"].map(|name| has(&world, 1, name));
+    assert_eq!(kept, ["v", "only v", "y", "only y"].map(|text| Some(text.to_owned())));
+    assert_eq!(["old/same", "old/of-u", "y/of-x"].map(|name| has(&world, 1, name)), [None, None, None]);
+}

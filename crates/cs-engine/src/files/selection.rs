@@ -16,6 +16,13 @@ const MAX_BYTES: usize = 512 << 10;
 #[cbor(transparent)]
 pub(crate) struct Selection(#[n(0)] BTreeMap<ByteVec, bool>);
 
+/// Whether a path is kept, and the prefixes below it, each without that path.
+#[derive(Debug)]
+pub(crate) struct Part {
+    pub(crate) is_kept: bool,
+    inner: Vec<(Vec<u8>, bool)>,
+}
+
 impl Selection {
     /// Keeps no path except the ignore files.
     pub(crate) fn nothing() -> Self {
@@ -47,13 +54,29 @@ impl Selection {
         self.rule(path) == (path.as_bytes(), true)
     }
 
-    /// Gives the new name of a path the same prefixes, unless it is kept already.
-    pub(crate) fn follow(&mut self, from: &RelPath, to: &RelPath) {
-        let moved = |(part, is_kept)| Some((RelPath::new(part).ok()?.moved(from, to)?, is_kept));
-        let inner = Vec::from_iter(self.below(from.as_bytes()).filter_map(moved));
-        if !self.rule(to).1 {
-            self.set(to, true);
-            inner.iter().for_each(|(part, is_kept)| self.set(part, *is_kept));
+    /// Whether a path is left out by a prefix of its own.
+    pub(crate) fn is_gap(&self, path: &RelPath) -> bool {
+        self.rule(path) == (path.as_bytes(), false)
+    }
+
+    /// Whether `path` lies below the prefix that decides about `other`.
+    pub(crate) fn is_in_part_of(&self, path: &RelPath, other: &RelPath) -> bool {
+        is_within(path.as_bytes(), self.rule(other).0)
+    }
+
+    pub(crate) fn part(&self, path: &RelPath) -> Part {
+        let top = path.as_bytes();
+        let inner = self.below(top).map(|(prefix, is_kept)| (prefix[top.len() + 1..].to_vec(), is_kept));
+        Part { is_kept: self.rule(path).1, inner: inner.collect() }
+    }
+
+    /// Gives a path the prefixes that another one has had.
+    pub(crate) fn put(&mut self, path: &RelPath, part: &Part) {
+        self.set(path, part.is_kept);
+        for (rest, is_kept) in &part.inner {
+            if let Ok(inner) = RelPath::new([path.as_bytes(), b"/", rest].concat()) {
+                self.set(&inner, *is_kept);
+            }
         }
     }
 

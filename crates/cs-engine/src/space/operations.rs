@@ -135,7 +135,8 @@ impl Space {
         if verdict == Verdict::Valid {
             body = body.or_else(|| self.replica.open_body(operation));
             if let Some(Body::File(version)) = &body {
-                self.moved.note_version(self.tree.selection(), version);
+                let is_own = self.replica.members.is_own(&operation.author);
+                self.moved.parts.note(self.tree.selection(), version, operation.clock, is_own);
             }
             let event = event_of(cx, &self.name, || {
                 entries::operation_entry(&self.replica, operation, body.as_ref())

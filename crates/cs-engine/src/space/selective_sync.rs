@@ -206,9 +206,9 @@ impl Space {
     }
 }
 
-/// Keeps the parts that were just renamed under their new names too.
+/// Lets the parts follow the renames that have just arrived.
 pub(super) fn follow_kept_parts(space: &mut Space, cx: &mut Context) {
-    if let Some((parts, names)) = space.moved.take_followed(space.tree.selection()) {
+    if let Some((parts, names)) = space.moved.parts.take() {
         set_parts(space, parts);
         space.keep_settings(cx);
         space.widen(cx, Vec::from_iter(names.iter().map(|name| space.replica.prefix_of(name))));

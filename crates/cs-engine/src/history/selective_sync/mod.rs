@@ -11,7 +11,7 @@
 //! - `leases` is the other side: it proves what this device has, and keeps it for a while.
 //! - `evidence` finds who may have a file, and explains why it cannot be freed.
 //! - `moved` keeps a renamed file from being fetched. `following` renames absent files with their
-//!   directory.
+//!   directory. `renamed_parts` lets the parts follow the renames of others.
 //!
 //! A file that a user writes where content is absent conflicts with the existing version. Files
 //! that are already in the folder stay in sync, even at paths that are not kept.
@@ -24,6 +24,7 @@ pub(crate) mod leases;
 mod moved;
 pub(crate) mod pass;
 mod read_back;
+mod renamed_parts;
 
 pub(crate) use crate::history::selective_sync::freeing::Freeing;
 pub(crate) use crate::history::selective_sync::leases::Leases;

@@ -5,13 +5,11 @@
 //! its content exists under another name that is not kept here. If the old name is deleted, the
 //! file was renamed, and the new name is not kept either. If the old name still exists after a
 //! while, the new file is a copy, and is fetched.
-//!
-//! A part that this device keeps by name is kept under its new name too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{ChunkId, Departure, FileVersion, RelPath};
+use cs_folder::{ChunkId, RelPath};
 use minicbor::bytes::ByteVec;
 
 use crate::base::context::Context;
@@ -21,6 +19,7 @@ use crate::files::renames::{former_names, guesses};
 use crate::files::selection::Selection;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::history::selective_sync::following::Deleted;
+use crate::history::selective_sync::renamed_parts::RenamedParts;
 use crate::replica::Replica;
 
 /// How often the old names are checked.
@@ -43,8 +42,7 @@ pub(crate) struct Moved {
     copies: BTreeSet<RelPath>,
     /// Paths that the user asked for, until all files at and below them are here.
     wanted: BTreeSet<RelPath>,
-    /// The old and new names of the kept parts that were just renamed.
-    kept: Vec<(RelPath, RelPath)>,
+    pub(crate) parts: RenamedParts,
     look_at: Option<Duration>,
     pub(super) deleted: Deleted,
 }
@@ -57,24 +55,6 @@ impl Moved {
     /// Returns the paths for which [`Self::holds`] may have changed since the last call.
     pub(crate) fn take_claimed(&mut self) -> BTreeSet<RelPath> {
         self.waiting.take_changed()
-    }
-
-    /// Notes a new version, which may rename a part that this device keeps.
-    pub(crate) fn note_version(&mut self, parts: &Selection, version: &FileVersion) {
-        let is_named = parts.names(&version.path) || self.kept.iter().any(|(_, to)| *to == version.path);
-        if let Some((Departure::File { .. } | Departure::Dir { .. }, to)) =
-            version.departure().filter(|_| is_named)
-        {
-            self.kept.push((version.path.clone(), to));
-        }
-    }
-
-    /// Returns the parts to keep after these renames, and the new names.
-    pub(crate) fn take_followed(&mut self, parts: &Selection) -> Option<(Selection, Vec<RelPath>)> {
-        let (mut parts, renames) =
-            (self.kept.first().map(|_| parts.clone())?, std::mem::take(&mut self.kept));
-        renames.iter().for_each(|(from, to)| parts.follow(from, to));
-        parts.fits().then(|| (parts, renames.into_iter().map(|(_, to)| to).collect()))
     }
 
     /// Whether a file is fetched even if it looks renamed.
