@@ -131,7 +131,8 @@ impl View<'_> {
             // If damage has taken the rename, nothing shows which of two directories has come by it.
             let is_dir = |it: &Head| it.content == Content::Dir;
             let has_two = versions.iter().any(|one| is_dir(one) && apart_from(one).into_iter().any(is_dir));
-            return has_two && !self.has_version(cx, &name.path, name.since);
+            let is_renamed = name.since > 0;
+            return has_two && is_renamed && !self.has_version(cx, &name.path, name.since);
         };
         let mut renames = file_versions(cx, self.replica, self.tree, &from);
         let leads_here =

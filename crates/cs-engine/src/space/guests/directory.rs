@@ -29,14 +29,17 @@ pub(super) fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Spac
     let Some(here) = here else { return part.guest_share.set_place(cx, &part.id, None) };
     part.guest_share.renamed_to = None;
     let chosen = NewName { path: here, since: 0 };
+    // If damage has taken the statement with the present path, the last one that is left is out of date.
+    let has_statement = records::names_of(&outer.replica, &part.id).any(|it| it.path == place.path);
+    let is_unmoved = chosen.path == place.path && has_statement;
     let NewName { path, since } = match records::parts_in(&outer.replica).remove(&part.id) {
         Some(named) if named.path == chosen.path => named,
         // The statement can overtake its rename, and the path has another directory until then.
-        Some(named) if chosen.path == place.path && named.since > 0 && part.guest_share.dir_since > 0 => {
+        Some(named) if is_unmoved && named.since > 0 && part.guest_share.dir_since > 0 => {
             part.guest_share.renamed_to = Some(named);
             return;
         }
-        Some(named) if chosen.path == place.path => {
+        Some(named) if is_unmoved => {
             close_folder(cx, part);
             named
         }

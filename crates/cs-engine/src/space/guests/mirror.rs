@@ -164,7 +164,7 @@ fn delete_absent_groups(cx: &mut Context, part: &mut Space, outer: &Space, paths
     let is_absent = |anchor: &RelPath| {
         let there = part.guest_share.place().and_then(|place| place.outside(anchor));
         there.is_some_and(|it| !outer.tree.has(&it))
-            && part.tree.node(anchor).is_some_and(|it| it.on_disk.is_empty())
+            && part.file_view().content_on_disk(cx, anchor).is_none_or(|it| it == Content::Deleted)
     };
     let groups =
         paths.iter().filter_map(|path| part.files.groups.whole(path)).filter(|it| is_absent(&it.anchor));
