@@ -163,6 +163,23 @@ fn conflicts_and_purged_and_unkept_paths_are_skipped() {
 }
 
 #[test]
+fn no_half_of_a_swap_is_undone_if_the_other_is_not_kept() {
+    let (mut world, _) = world_of(4, &[Access::Write]);
+    ["freed", "kept"].into_iter().for_each(|name| put(&mut world, 1, name, name.as_bytes()));
+    let at = rest(&mut world);
+    world.ask(0, Request::Free { space: None, paths: vec!["freed".into()], copies: 1 }).unwrap().unwrap();
+    world.edit(1, "/d", &["freed", "kept"], |vfs| {
+        vfs.rename(&path("freed"), &path("kept"), Rename::Exchange).unwrap();
+    });
+    rest(&mut world);
+    world.ask(0, Request::Free { space: None, paths: vec!["kept".into()], copies: 1 }).unwrap().unwrap();
+    let skipped = [("freed".into(), Obstacle::MayBeRenamed), ("kept".into(), Obstacle::NotKept)];
+    assert_eq!(rewind(&mut world, 0, at), skipped);
+    rest(&mut world);
+    assert_eq!(["freed", "kept"].map(|name| file(&world, 1, name).unwrap()), [&b"kept"[..], b"freed"]);
+}
+
+#[test]
 fn a_reader_and_a_time_before_the_space_are_refused() {
     let (mut world, _) = world_of(5, &[Access::Read]);
     let at = rest(&mut world);

@@ -13,8 +13,7 @@ use cs_proto::api::Obstacle;
 
 use crate::base::context::Context;
 use crate::documents::State;
-use crate::files::renames::former_names;
-use crate::files::renames::renamed_from;
+use crate::files::renames::{RENAMES_MAX, former_names, renamed_from};
 use crate::files::tree::{Head, PathNode, winner};
 use crate::history::restore::Past;
 use crate::replica::Body;
@@ -115,6 +114,21 @@ impl Past<'_> {
         let is_kept = self.tree.selection().keeps(path)
             || self.tree.node(path).is_some_and(|it| !it.on_disk.is_empty());
         (is_file && !is_kept).then_some(Obstacle::NotKept)
+    }
+
+    /// Whether a file had another name at a hybrid time, which a rewind must leave as it is. If the rewind replaced
+    /// the file, as one half of a swap, it would be in no folder.
+    pub(crate) fn cannot_return(&self, cx: &Context, path: &RelPath, until: u64) -> bool {
+        let came_from = |path: &RelPath| {
+            let now = self.state_at(cx, path, u64::MAX).ok().filter(|it| it.kind() == Some("file"))?;
+            let had_it =
+                |name: &RelPath| self.state_at(cx, name, until).is_ok_and(|then| then.same_data(&now));
+            let mut names = former_names(cx, self.replica, path).map(|(name, _)| name);
+            names.find(|name| name != path && had_it(name)).map(|name| (name, now))
+        };
+        // That name may itself have a file that cannot return.
+        let chain = std::iter::successors(came_from(path), |(name, _)| came_from(name));
+        chain.take(RENAMES_MAX).any(|(name, then)| self.obstacle(&name, &then).is_some())
     }
 
     pub(crate) fn exists(&self, path: &RelPath) -> bool {

@@ -91,9 +91,14 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
                 page.has_history |= !matches!(then, Ok(State::Unused));
                 let stays =
                     then.as_ref().is_ok_and(|it| it.kind().is_none()) && past.outlives(cx, &path, until);
-                selected(cx, &past, &path, select, then, |state| describe(state, state.origin()))
-                    .filter(|_| !stays)
-                    .map(|entry| with_past_of(entry, &path, &name))
+                let mut entry =
+                    selected(cx, &past, &path, select, then, |state| describe(state, state.origin()));
+                if select == PastSelection::Changed
+                    && let Some(entry) = entry.as_mut().filter(|entry| entry.obstacle.is_none())
+                {
+                    entry.obstacle = past.cannot_return(cx, &path, until).then_some(Obstacle::MayBeRenamed);
+                }
+                entry.filter(|_| !stays).map(|entry| with_past_of(entry, &path, &name))
             }
         };
         if let Some(mut entry) = entry {
