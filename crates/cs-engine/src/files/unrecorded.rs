@@ -12,6 +12,7 @@ use crate::files::tree::Tree;
 use crate::files::{Files, FolderState, View};
 use crate::replica::Replica;
 use crate::replica::body::KIND_FILE;
+use crate::replica::eras::shut_out;
 use crate::replica::keys::document_id;
 
 impl Files {
@@ -34,7 +35,8 @@ impl Files {
 
     /// Leaves the paths as they are that have a version which names a lost statement.
     pub(crate) fn hold_unjudged(&mut self, cx: &Context, view: View<'_>) {
-        for (path, _) in view.tree.unsettled().filter(|(path, _)| view.is_unjudged(cx, path)) {
+        let is_held = |path: &RelPath| view.is_unjudged(cx, path) || view.holds_own_dropped(cx, path);
+        for (path, _) in view.tree.unsettled().filter(|(path, _)| is_held(path)) {
             self.paths.edit(&path, |state| state.is_unrecorded = true);
         }
     }
@@ -69,6 +71,16 @@ impl View<'_> {
         self.tree
             .node(path)
             .is_some_and(|node| node.on_disk.iter().any(|id| self.replica.eras.dropped.contains(id)))
+    }
+
+    /// Whether that version is an edit of this device. A change of the era signs those again, so damage has taken
+    /// the era, and also the record of following it.
+    fn holds_own_dropped(&self, cx: &Context, path: &RelPath) -> bool {
+        let Replica { eras, members, .. } = self.replica;
+        let is_own = |id: &OpId| cx.store.operation(id).is_some_and(|it| members.is_own(&it.author));
+        let mut held = self.tree.node(path).into_iter().flat_map(|node| node.on_disk.iter());
+        held.any(|id| eras.dropped.contains(id) && is_own(id))
+            && shut_out(&members.graph).all(|it| *it != cx.me)
     }
 
     /// Whether a version of a path names a lost statement. It cannot count until a peer returns that.

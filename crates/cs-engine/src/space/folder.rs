@@ -127,7 +127,7 @@ impl Space {
     }
 
     fn folder_opened(&mut self, cx: &mut Context) {
-        if self.holes.were_found || self.replica.eras.awaited(&self.replica.members.graph).is_some() {
+        if self.holes.were_found || self.replica.eras.dropped.iter().next().is_some() {
             self.files.hold_unjudged(cx, View::new(&self.tree, &self.replica));
         }
         self.files.uploads.refuse_unread(&mut self.links);

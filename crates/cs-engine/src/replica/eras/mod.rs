@@ -59,7 +59,13 @@ impl Eras {
         // Only successions that were followed are stored. So damage cannot lead back to the thief.
         let last = || Choice { followed: last_in(&statements).map(key_of), ..Choice::default() };
         self.choice = stored.unwrap_or_else(last);
-        let graph = ControlGraph::in_era(space, self.followed(), statements);
+        let mut graph = ControlGraph::in_era(space, self.followed(), statements);
+        if !graph.is_succession_complete() {
+            // Damage has taken the lists by which the operations of the former root count. So all of it is awaited.
+            let successions = Vec::from_iter(graph.eras().skip(1).map(Signed::id));
+            let before = successions.iter().rev().nth(1).copied();
+            graph = ControlGraph::in_era(space, before, cx.store.statements(&space));
+        }
         if self.choice.followed.is_some() {
             self.set_dropped(cx, space, Dropped::find(cx, &graph));
         }
