@@ -89,8 +89,11 @@ impl Stage {
             let (node, space) = (members[0].0, Some(id));
             let log = Request::Log { space: space.clone(), path: None, limit: usize::MAX };
             let Some(Ok(Reply::Log { entries })) = self.world.ask_now(node, log) else { continue };
-            // A file may follow the rename of its directory, and a user may decide or delete.
-            let is_checked = |path: &String| !path.contains('/') && !self.world.ledger.decided.contains(path);
+            // A file may follow the rename of its directory, and a user may decide, delete or rewind.
+            let ledger = &self.world.ledger;
+            let is_checked = |path: &String| {
+                !path.contains('/') && !ledger.decided.contains(path) && !ledger.rewound.contains(path)
+            };
             for entry in entries.into_iter().filter(|entry| is_checked(&entry.path)) {
                 let wrote = |node: &usize| self.world.id(*node).to_string() == entry.author;
                 let Some(author) = (0..self.world.len()).find(wrote) else { continue };
