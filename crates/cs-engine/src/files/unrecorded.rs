@@ -73,8 +73,8 @@ impl View<'_> {
             .is_some_and(|node| node.on_disk.iter().any(|id| self.replica.eras.dropped.contains(id)))
     }
 
-    /// Whether that version is an edit of this device. A change of the era signs those again, so damage has taken
-    /// the era, and also the record of following it.
+    /// Whether the folder has an edit of this device from another era. A change of the era signs those again. So
+    /// damage has taken that era, and also the record of following it.
     fn holds_own_dropped(&self, cx: &Context, path: &RelPath) -> bool {
         let Replica { eras, members, .. } = self.replica;
         let is_own = |id: &OpId| cx.store.operation(id).is_some_and(|it| members.is_own(&it.author));

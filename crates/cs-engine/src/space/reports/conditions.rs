@@ -2,7 +2,7 @@
 
 use cs_folder::RelPath;
 use cs_identity::{NodeId, Rights};
-use cs_proto::api::{Condition, ConditionKind as Kind, DeviceHolding, Severity, Subject};
+use cs_proto::api::{Condition, ConditionKind as Kind, DeviceHolding, Severity, SpaceState, Subject};
 use cs_proto::build;
 
 use crate::backup::{outdated_problems, recoverable};
@@ -53,7 +53,7 @@ impl Report<'_> {
             self.left_behind(cx),
             self.tight_old_versions(),
             Condition::held_deletions(self.count_held()),
-            self.progress(),
+            self.progress(cx),
         ];
         let mut all = Vec::from_iter(of_whole.into_iter().flatten());
         all.extend(self.files.concern_notices());
@@ -66,14 +66,13 @@ impl Report<'_> {
     }
 
     /// Counts the changes of long work on the folder. A rename or a deletion has no bytes to count.
-    fn progress(&self) -> Option<Condition> {
-        if self.paused || !self.files.is_open() {
-            return None;
-        }
+    fn progress(&self, cx: &Context) -> Option<Condition> {
         let work =
             [(Kind::FindingChanges, self.files.found), (Kind::ApplyingChanges, self.count_unwritten())];
         let (kind, count) = work.into_iter().find(|(_, count)| *count >= MANY_CHANGES)?;
-        Some(build!(Condition { count: count as u64, ..Condition::new(kind, kind.summary()) }))
+        let is_working =
+            self.files.is_open() && matches!(self.state_now(cx), SpaceState::Scanning | SpaceState::Syncing);
+        is_working.then(|| build!(Condition { count: count as u64, ..Condition::new(kind, kind.summary()) }))
     }
 
     fn of_backups(&self, cx: &Context) -> Vec<Condition> {
