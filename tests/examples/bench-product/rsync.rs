@@ -36,10 +36,10 @@ pub(crate) fn copy(
 ) -> Result<Copied, Failure> {
     let config = work.join("rsyncd.conf");
     let settings = "use chroot = no\nreverse lookup = no\nuid = 0\ngid = 0\nread only = no";
-    fs::write(&config, format!("{settings}\n[work]\npath = {}\n", work.display()))?;
+    fs::write(&config, format!("{settings}\n[target]\npath = {}\n", work.display()))?;
     let listener = far.enter(|| TcpListener::bind((address, 0)))?;
     listener.set_nonblocking(true)?;
-    let target = format!("rsync://{}/work/copy", listener.local_addr()?);
+    let target = format!("rsync://{}/target/copy", listener.local_addr()?);
 
     let cpu_before = ended_children()?;
     let begun = Instant::now();

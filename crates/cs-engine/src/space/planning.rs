@@ -18,7 +18,7 @@ use crate::replica::Replica;
 use crate::replica::replication::Links;
 use crate::space::Space;
 use crate::space::guests::overtaking::Overtaking;
-use crate::space::selective_sync::follow_kept_parts;
+use crate::space::selective_sync::follow_renamed_parts;
 
 /// The parts of a space around its folder.
 pub(super) struct Around<'a> {
@@ -117,7 +117,7 @@ impl Space {
 
     /// Asks the folder to apply the next versions that it lacks.
     pub(super) fn apply_unsettled(&mut self, cx: &mut Context) {
-        follow_kept_parts(self, cx);
+        follow_renamed_parts(self, cx);
         if !self.allows(cx, Intent::Remote) {
             return;
         }

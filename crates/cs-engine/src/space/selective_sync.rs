@@ -207,7 +207,7 @@ impl Space {
 }
 
 /// Lets the parts follow the renames that have just arrived.
-pub(super) fn follow_kept_parts(space: &mut Space, cx: &mut Context) {
+pub(super) fn follow_renamed_parts(space: &mut Space, cx: &mut Context) {
     if let Some((parts, names)) = space.moved.parts.take() {
         set_parts(space, parts);
         space.keep_settings(cx);

@@ -73,7 +73,7 @@ impl View<'_> {
                 Some(new) => return Some(self.arrival(&past, &it, (to, &there), Some([old, new]))),
             }
         }
-        // A user who has seen that the file went with its directory, and brings it back, wants the old name.
+        // The file stays if it has moved with its directory before, and a user has put it back.
         let is_brought_back = |last_name: &RelPath| {
             let next_name = dirs.above(self.tree, path).and_then(|(dir, it)| path.moved(&dir, &it.to));
             let mut departures = earlier.values().filter_map(|record| record.departure.as_ref());

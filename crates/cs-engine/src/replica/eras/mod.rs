@@ -61,7 +61,7 @@ impl Eras {
         self.choice = stored.unwrap_or_else(last);
         let mut graph = ControlGraph::in_era(space, self.followed(), statements);
         if !graph.is_succession_complete() {
-            // Damage has taken the lists by which the operations of the former root count. So all of it is awaited.
+            // Without its lost parts, no operation of the former root would count. So the era before it stays.
             let successions = Vec::from_iter(graph.eras().skip(1).map(Signed::id));
             let before = successions.iter().rev().nth(1).copied();
             graph = ControlGraph::in_era(space, before, cx.store.statements(&space));

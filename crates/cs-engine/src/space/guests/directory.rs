@@ -30,9 +30,11 @@ pub(super) fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Spac
     part.guest_share.renamed_to = None;
     let chosen = NewName { path: here, since: 0 };
     // If damage has taken the statement with the present path, the last one that is left is out of date.
-    let has_statement = records::names_of(&outer.replica, &part.id).any(|it| it.path == place.path);
-    let is_unmoved = chosen.path == place.path && has_statement;
-    let NewName { path, since } = match records::parts_in(&outer.replica).remove(&part.id) {
+    let has_statement = || records::names_of(&outer.replica, &part.id).any(|it| it.path == place.path);
+    let last = records::parts_in(&outer.replica).remove(&part.id);
+    let is_named_elsewhere = last.as_ref().is_some_and(|it| it.path != chosen.path);
+    let is_unmoved = is_named_elsewhere && chosen.path == place.path && has_statement();
+    let NewName { path, since } = match last {
         Some(named) if named.path == chosen.path => named,
         // The statement can overtake its rename, and the path has another directory until then.
         Some(named) if is_unmoved && named.since > 0 && part.guest_share.dir_since > 0 => {
