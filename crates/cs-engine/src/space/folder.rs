@@ -23,6 +23,7 @@ use crate::history::pruning;
 use crate::history::retention::Schedule;
 use crate::replica::replication::summaries;
 use crate::space::guests::directory;
+use crate::space::selective_sync::follow_renamed_parts;
 use crate::space::{Space, groups};
 
 /// After this many applied paths, the core looks for more paths to apply. So the folder gets
@@ -262,7 +263,8 @@ impl Space {
             self.tree.take_settled(|_| false);
         }
         if self.paused {
-            return;
+            // These parts must not wait, or they would replace what the user chooses during the pause.
+            return follow_renamed_parts(self, cx);
         }
         self.apply_unsettled(cx);
         self.ask_for_chunks(cx);
