@@ -19,6 +19,8 @@ use crate::matrix;
 const PORT: u16 = 4242;
 /// Time after which a datagram counts as dropped.
 const PATIENCE: Duration = Duration::from_millis(300);
+/// The lifetime of mappings that must be renewed. The router has half of it to answer, also on a busy machine.
+const LIFETIME: Duration = Duration::from_secs(12);
 
 /// Runs asynchronous work in a host's network.
 fn within<T: Send>(host: &Host, work: impl AsyncFnOnce() -> T + Send) -> T {
@@ -104,7 +106,6 @@ fn a_port_is_mapped_by_pcp_nat_pmp_and_upnp_and_given_back() {
 
 #[test]
 fn a_firewall_lets_ipv6_in_while_that_is_wanted() {
-    const LIFETIME: Duration = Duration::from_secs(4);
     let Some(internet) = Internet::new() else { return };
     let Some(home) = internet.home(Kind::UpnpDual, 1) else { return };
     let (host, stranger) = (&home.hosts()[0], Stranger(internet.public("stranger", 1)));
@@ -144,7 +145,6 @@ fn strangers_reach_a_device_at_the_address_of_ipv6_that_it_announces() {
 
 #[test]
 fn a_mapping_outlives_its_lifetime_while_it_is_wanted() {
-    const LIFETIME: Duration = Duration::from_secs(4);
     let Some(internet) = Internet::new() else { return };
     let Some((home, stranger, socket)) = scene(&internet, Kind::Upnp) else { return };
     for first in [Method::Pcp, Method::NatPmp] {
@@ -160,7 +160,7 @@ fn a_mapping_outlives_its_lifetime_while_it_is_wanted() {
                 tokio::time::sleep(LIFETIME / 8).await;
                 assert!((0..5).any(|_| stranger.reaches(&socket, external)), "{first:?} lapsed");
             }
-            assert!(events.try_recv().is_err(), "nothing changed, and nothing is told");
+            assert_eq!(events.try_recv().ok(), None, "nothing changed since {first:?} mapped it");
             mapping.close().await;
         });
     }

@@ -10,7 +10,7 @@
 //!
 //! The first request is for an outside port equal to the inside one. Later requests are for the
 //! port that the gateway gave. The mapping is renewed after half of its lifetime. If the gateway is
-//! silent, the mapping stays until its lifetime ends.
+//! silent, the mapping stays until its lifetime ends. An answer that comes late renews it too.
 //!
 //! A gateway that lost its mappings starts its epoch at 0 again (RFC 6887 section 8.5). The mapping
 //! is then renewed at once. It is also renewed after a change of network or a sleep, and a silent
@@ -419,12 +419,17 @@ impl Mapper {
         matches!(self.stage, Stage::Asking { method, .. } if method == wanted)
     }
 
+    /// Whether a mapping that the gateway grants by this protocol is of use now.
+    fn takes_by(&self, method: Method) -> bool {
+        self.asks_by(method) || self.mapping.is_some_and(|mapping| mapping.method == method)
+    }
+
     fn on_pcp(&mut self, response: PcpResponse) {
         match response {
             PcpResponse::Announce { epoch_s } => self.read_epoch(epoch_s),
             PcpResponse::Map { result, lifetime_s, epoch_s, map } => {
                 let is_ours = map.nonce == self.nonce && map.internal_port == self.config.internal_port;
-                if !is_ours || !self.asks_by(Method::Pcp) {
+                if !is_ours || !self.takes_by(Method::Pcp) {
                     return;
                 }
                 match result {
@@ -432,6 +437,7 @@ impl Mapper {
                         self.note_epoch(epoch_s);
                         self.hold(Method::Pcp, SocketAddr::new(map.external, map.external_port), lifetime_s);
                     }
+                    _ if !self.asks_by(Method::Pcp) => {}
                     PcpResult::UNSUPPORTED_VERSION => self.on_no_pcp(),
                     result => {
                         let useless = Duration::from_secs(lifetime_s.into());
@@ -476,7 +482,7 @@ impl Mapper {
                 }
             }
             PmpResponse::Map { epoch_s, internal_port, external_port, lifetime_s }
-                if internal_port == self.config.internal_port && self.asks_by(Method::NatPmp) =>
+                if internal_port == self.config.internal_port && self.takes_by(Method::NatPmp) =>
             {
                 // The address was requested just before. If that answer is lost, it comes with the
                 // next renewal.

@@ -85,6 +85,28 @@ fn tp_42_a_mapping_is_renewed_at_half_its_life_for_the_same_port() {
 }
 
 #[test]
+fn tp_42_a_gateway_that_answers_late_keeps_the_mapping() {
+    let IpAddr::V4(address) = OUTSIDE else { unreachable!() };
+    let map = PmpResponse::Map { epoch_s: 100, internal_port: PORT, external_port: 5050, lifetime_s: 3600 };
+    let by_pmp = vec![pmp(PmpResponse::ExternalAddress { epoch_s: 100, address }), pmp(map)];
+    let by_pcp = vec![pcp(PcpResult::SUCCESS, 3600, 100, OUTSIDE)];
+    for (method, answers) in [(Method::Pcp, by_pcp), (Method::NatPmp, by_pmp)] {
+        let mut mapper = mapper();
+        answers.iter().for_each(|answer| hear(&mut mapper, START, answer));
+        assert_eq!(events(&mut mapper), [mapped(method)]);
+        let mut now = START + HALF;
+        mapper.handle_timeout(now);
+        while mapper.asks_by(method) {
+            now = mapper.poll_timeout().expect("it asks");
+            mapper.handle_timeout(now);
+        }
+        hear(&mut mapper, now, answers.last().expect("the mapping"));
+        assert_eq!(mapper.poll_timeout(), Some(now + HALF), "{method:?}");
+        assert_eq!(events(&mut mapper), []);
+    }
+}
+
+#[test]
 fn tp_42_the_mapping_is_deleted_at_the_end() {
     let mut mapper = holding();
     mapper.close(START + HALF);
