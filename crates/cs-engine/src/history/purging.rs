@@ -254,8 +254,8 @@ impl Purging {
                 let winner = node.winner();
                 is_gone &=
                     node.is_settled() && winner.is_none_or(|last| node.is_gone() || last.clock > order.until);
-                // The only copy of a later save may be among the old versions, until its conflict is decided.
-                is_gone &= node.losers().all(|side| side.clock <= order.until || side.author != cx.me);
+                // The manager has not seen a side of a conflict, whose only copy may be among the old versions.
+                is_gone &= node.losers().all(|side| side.author != cx.me);
                 if !node.is_settled() && winner.is_some_and(|last| last.content == Content::Deleted) {
                     // A manager has decided, so such a deletion is not held back.
                     actions.push(Action::AcceptDeletion(below.clone()));
