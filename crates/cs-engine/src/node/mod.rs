@@ -92,8 +92,8 @@ use crate::space::{Space, checkpoint, settings};
 /// The wait before a commit that failed is tried again.
 pub(crate) const COMMIT_RETRY: Duration = Duration::from_secs(1);
 
-/// The most rounds of discovery in one call of `handle_timeout`. A round can create work for the
-/// next one.
+/// The most rounds in one call of `handle_timeout`. A round can make more work due at once, such as dialling a
+/// peer that was found.
 const MAX_ROUNDS: usize = 4;
 
 /// The state of a node.
@@ -375,6 +375,16 @@ impl Node {
 
     pub(crate) fn handle_timeout(&mut self, now: Duration) {
         self.cx.now = self.cx.now.max(now);
+        for _ in 0..MAX_ROUNDS {
+            self.run_due();
+            self.after();
+            if self.poll_timeout().is_none_or(|at| at > self.cx.now) {
+                break;
+            }
+        }
+    }
+
+    fn run_due(&mut self) {
         let now = self.cx.now;
         self.on_recovery_timeout();
         self.on_spaces_timeout();
@@ -403,16 +413,7 @@ impl Node {
         if self.leave_until.is_some_and(|at| at <= now) {
             self.end_leaving();
         }
-        // A round may make more work due at once: a peer that was found must be dialled, for
-        // example.
-        for _ in 0..MAX_ROUNDS {
-            self.on_discovery_timeout();
-            self.after();
-            if self.poll_timeout().is_none_or(|at| at > now) {
-                break;
-            }
-            self.on_spaces_timeout();
-        }
+        self.on_discovery_timeout();
     }
 
     fn on_spaces_timeout(&mut self) {
