@@ -14,9 +14,14 @@ use crate::files::paths::Paths;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 
-/// For the changes that the folder reports next: their content as it was found, and completed.
+/// What is known of the changes that the folder reports next.
 #[derive(Debug, Default)]
-pub(crate) struct Carried(BTreeMap<RelPath, (Content, Content)>);
+pub(crate) struct Carried {
+    /// Their content as it was found, and completed.
+    contents: BTreeMap<RelPath, (Content, Content)>,
+    /// The versions that other spaces have of the same files.
+    pub(crate) of_other_spaces: BTreeMap<RelPath, Vec<Content>>,
+}
 
 impl Carried {
     /// Completes the contents in an event of the folder. `is_first_scan` is true while the folder
@@ -31,14 +36,15 @@ impl Carried {
     ) {
         match event {
             Event::Incomplete { traits, changes } => {
-                self.0.clear();
+                self.contents.clear();
                 for (change, former) in std::mem::take(changes) {
-                    let found = Found { view, traits: *traits, change: &change, former: &former };
+                    let beside = &self.of_other_spaces.remove(&change.path).unwrap_or_default();
+                    let found = Found { view, traits: *traits, change: &change, former: &former, beside };
                     if let Some(access) = found.access() {
                         paths.set_access(&change.path, Some(access));
                     }
                     if let Some(content) = found.content(cx, is_first_scan) {
-                        self.0.insert(change.path, (change.content, content));
+                        self.contents.insert(change.path, (change.content, content));
                     }
                 }
             }
@@ -47,14 +53,14 @@ impl Carried {
             }
             Event::Changed { changes, .. } => {
                 changes.iter_mut().for_each(|it| self.replace(&it.path, &mut it.content));
-                self.0.clear();
+                self.contents.clear();
             }
             _ => {}
         }
     }
 
     fn replace(&self, path: &RelPath, content: &mut Content) {
-        if let Some((_, completed)) = self.0.get(path).filter(|(found, _)| found == content) {
+        if let Some((_, completed)) = self.contents.get(path).filter(|(found, _)| found == content) {
             content.clone_from(completed);
         }
     }
@@ -67,6 +73,8 @@ struct Found<'a> {
     change: &'a LocalChange,
     /// The versions that its file held before, under any name.
     former: &'a [OpId],
+    /// The versions that other spaces have of its file. Their chunks have other names.
+    beside: &'a [Content],
 }
 
 impl Found<'_> {
@@ -89,6 +97,11 @@ impl Found<'_> {
             known.find(|it| it.same_bytes(found) && self.traits.stored(it) == self.traits.stored(found))
         {
             return Some(placed);
+        }
+        let is_placed = |it: &&Content| matches!(self.traits.stored(it), Content::File { size: a, mtime_ns: b, .. } if (a, b) == (size, mtime_ns));
+        if let Some(&Content::File { exec: bit, mtime_ns, .. }) = self.beside.iter().find(is_placed) {
+            let exec = if self.traits.has_modes { exec } else { bit };
+            return Some(Content::File { size, exec, mtime_ns, chunks });
         }
         if self.traits.has_modes {
             return None;

@@ -402,7 +402,7 @@ impl<F: Vfs> Folder<F> {
         versions: &[Version],
         unix_ms: u64,
     ) -> Result<Placed, FolderError> {
-        if self.programs.refuses_bit(&self.vfs, path, content) {
+        if self.programs.refuses_bit(&self.vfs, path, [&entry.content, content]) {
             return Ok(Placed::Refused(Why::RunsProgram));
         }
         let closes = |access: &Access| entry.stat.is_some_and(|stat| Access::of(&stat) != *access);

@@ -79,18 +79,21 @@ fn a_folder_inside_a_working_tree_knows_what_that_runs() {
 
 #[test]
 fn another_device_cannot_make_a_hook_executable() {
-    let (mut peer, hook) = (Peer::new(0), "p/.git/hooks/pre-commit");
-    for name in [hook, "p/build"] {
-        peer.vfs.put(&path(name), b"text");
-    }
-    peer.scan().expect("no fuse");
+    let hook = "p/.git/hooks/pre-commit";
     let mut content = file(b"text").0;
     if let Content::File { exec, .. } = &mut content {
         *exec = true;
     }
-    for (name, wanted) in [(hook, Applied::Refused(Why::RunsProgram)), ("p/build", Applied::Done)] {
-        peer.folder().expect("no fuse").programs.expect(&path(name), true);
-        assert_eq!(apply(&mut peer, name, &content, 9), wanted);
-        assert_eq!(peer.vfs.stat(&path(name)).unwrap().exec(), name != hook);
+    for traits in [Traits::LINUX, Traits::WINDOWS] {
+        let mut peer = Peer::on(0, MemVfs::with_traits(traits));
+        for name in [hook, "p/build"] {
+            peer.vfs.put(&path(name), b"text");
+        }
+        peer.scan().expect("no fuse");
+        for (name, wanted) in [(hook, Applied::Refused(Why::RunsProgram)), ("p/build", Applied::Done)] {
+            peer.folder().expect("no fuse").programs.expect(&path(name), true);
+            assert_eq!(apply(&mut peer, name, &content, 9), wanted, "{traits:?}");
+            assert_eq!(peer.vfs.stat(&path(name)).unwrap().exec(), traits.has_modes && name != hook);
+        }
     }
 }

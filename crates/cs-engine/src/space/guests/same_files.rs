@@ -2,18 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Concern, Content, Event, LocalChange, RelPath};
-use cs_identity::SpaceId;
+use cs_folder::{Concern, Content, Event, FileVersion, LocalChange, RelPath};
+use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
-use crate::space::Space;
 use crate::space::guests::mirror::is_alike;
 use crate::space::spaces::Spaces;
+use crate::space::{Space, groups};
 
 /// Looks at an event of a folder, before its space does.
 pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &Event) {
     let Some(space) = spaces.get(&id) else { return };
+    let is_nested = || {
+        space.guest_share.place().is_some()
+            || spaces.values().any(|it| it.guest_share.place().is_some_and(|place| place.outer == id))
+    };
     match event {
         Event::Concerns { paths } => {
             let is_damage = |it: &Concern| matches!(it, Concern::Damaged | Concern::Altered);
@@ -24,24 +28,61 @@ pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &E
                 other.files.send(cx, Instruction::suspect(there));
             }
         }
-        Event::Applied { path, versions } if space.guest_share.place().is_some() => {
+        Event::Applied { path, versions } if is_nested() => {
             let heads = space.tree.node(path).into_iter().flat_map(|node| node.heads());
             let mut placed = heads.filter(|head| versions.contains(&head.id)).map(|head| &head.content);
-            if let Some(&Content::File { size, mtime_ns, .. }) = placed.find(|it| **it != Content::Deleted) {
-                for (other, there) in others_with(spaces, space, path) {
+            let Some(placed @ &Content::File { size, mtime_ns, .. }) =
+                placed.find(|it| **it != Content::Deleted)
+            else {
+                return;
+            };
+            let mut writes = Vec::new();
+            for (other, there) in others_with(spaces, space, path) {
+                if !space.guest_share.stands_by() {
+                    writes.extend(with_bit_of(placed, other, &there).map(|write| (other.id, write)));
+                }
+                if space.guest_share.place().is_some() {
                     other.files.send(cx, Instruction::placed_inside(there, size, mtime_ns));
                 }
             }
+            for (other, write) in writes {
+                // If this fails, the next edit of the file passes the bit on.
+                let _ = spaces.get_mut(&other).map(|other| groups::write_whole(other, cx, vec![write]));
+            }
+        }
+        Event::Incomplete { changes, .. } if is_nested() => {
+            let versions = |(other, there): (&Space, RelPath)| {
+                let newest = other.tree.node(&there).and_then(|node| node.winner());
+                newest
+                    .map(|it| it.content.clone())
+                    .into_iter()
+                    .chain(other.file_view().content_on_disk(cx, &there))
+            };
+            let beside =
+                |path| (RelPath::clone(path), others_with(spaces, space, path).flat_map(versions).collect());
+            let beside = changes.iter().map(|(change, _)| beside(&change.path)).collect();
+            spaces.entry(id).and_modify(|space| space.files.carried.of_other_spaces = beside);
         }
         Event::Changed { changes, .. } => {
-            let is_nested = space.guest_share.place().is_some()
-                || spaces.values().any(|it| it.guest_share.place().is_some_and(|place| place.outer == id));
+            let is_nested = is_nested();
             let repeated = changes.iter().filter(|change| is_nested && is_repeated(spaces, space, change));
             let repeated = BTreeSet::from_iter(repeated.map(|change| change.path.clone()));
             spaces.entry(id).and_modify(|space| space.guest_share.repeated = repeated);
         }
         _ => {}
     }
+}
+
+/// Returns the version by which a space follows a change of only the executable bit. Not every disk shows one.
+fn with_bit_of(placed: &Content, space: &Space, path: &RelPath) -> Option<(FileVersion, Vec<OpId>)> {
+    let node = space.tree.node(path).filter(|node| node.is_settled() && !space.guest_share.stands_by())?;
+    let mut content = node.winner().filter(|it| is_alike(&it.content, placed))?.content.clone();
+    match (&mut content, placed) {
+        (Content::File { exec, .. }, Content::File { exec: bit, .. }) if exec != bit => *exec = *bit,
+        _ => return None,
+    }
+    let version = FileVersion::new(path.clone(), content);
+    Some((if space.guest_share.place().is_some() { version.as_passed_on() } else { version }, node.winning()))
 }
 
 /// Whether a change only repeats an ordinary version of another space.

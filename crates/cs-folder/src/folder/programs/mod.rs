@@ -51,17 +51,16 @@ impl Programs {
         self.untrusted.contains(path) && self.would_run(vfs, path, new)
     }
 
-    /// Whether the file at `path` must not get the executable bit of a content with its bytes.
-    pub(crate) fn refuses_bit(&mut self, vfs: &impl Vfs, path: &RelPath, content: &Content) -> bool {
-        self.untrusted.contains(path) && self.would_switch_on(vfs, path, content)
+    /// Whether the file at `path` must not get the executable bit when it changes from one content to another.
+    pub(crate) fn refuses_bit(&mut self, vfs: &impl Vfs, path: &RelPath, change: [&Content; 2]) -> bool {
+        self.untrusted.contains(path) && self.would_switch_on(vfs, path, change)
     }
 
-    /// Whether git could begin to run the file at `path` if that had the executable bit of a content.
-    pub(crate) fn would_switch_on(&mut self, vfs: &impl Vfs, path: &RelPath, content: &Content) -> bool {
-        matches!(content, Content::File { exec: true, .. })
-            && vfs.traits().has_modes
-            && vfs.stat(path).is_ok_and(|stat| !stat.exec())
-            && self.would_run(vfs, path, path)
+    /// Whether git could begin to run the file at `path` by such a change. A disk without the bit passes it on.
+    pub(crate) fn would_switch_on(&mut self, vfs: &impl Vfs, path: &RelPath, change: [&Content; 2]) -> bool {
+        let [was_on, is_on] = change.map(|it| matches!(it, Content::File { exec: true, .. }));
+        let is_off = |stat: Stat| if vfs.traits().has_modes { !stat.exec() } else { !was_on };
+        is_on && vfs.stat(path).is_ok_and(is_off) && self.would_run(vfs, path, path)
     }
 
     /// Whether git could run something new if the file or link `new` were at `path`.

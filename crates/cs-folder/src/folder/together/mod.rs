@@ -229,9 +229,10 @@ impl Together {
         for update in updates {
             let path = &update.path;
             may_place &= self.has_content(folder, update)?;
+            let held = folder.index.entry(path)?.map_or(Content::Deleted, |entry| entry.content);
             let mut would_run = || match self.parked.get(path) {
                 Some(new) => folder.programs.would_run(&folder.vfs, path, &new.tmp),
-                None => folder.programs.would_switch_on(&folder.vfs, path, &update.content),
+                None => folder.programs.would_switch_on(&folder.vfs, path, [&held, &update.content]),
             };
             if update.is_untrusted && would_run() {
                 tell(Event::trouble(path.clone(), Why::RunsProgram));
