@@ -177,36 +177,49 @@ fn delete_absent_groups(cx: &mut Context, part: &mut Space, outer: &Space, paths
 
 /// Replaces the newest versions of these paths by what the folder holds, if that is the newest in the outer space.
 pub(super) fn replace_by_outer(cx: &mut Context, part: &mut Space, outer: &Space, paths: Vec<RelPath>) {
-    let replacement = |path: RelPath| {
-        let may_go_alone = !part.files.groups.is_inner(&path) || is_spare_object(cx, part, &path);
-        let node = part.tree.node(&path).filter(|_| may_go_alone)?;
-        let here = part.file_view().content_on_disk(cx, &path).unwrap_or(Content::Deleted);
-        let newest = outer.tree.node(&part.guest_share.place()?.outside(&path)?).and_then(|it| it.winner());
-        let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
-        is_alike(newest.map_or(&Content::Deleted, |it| &it.content), &here)
-            .then(|| (FileVersion::new(path, here).as_passed_on(), Vec::from_iter(replaced)))
-    };
-    for (version, deps) in Vec::from_iter(paths.into_iter().filter_map(replacement)) {
-        part.files.take_back(&version.path);
-        let written = match part.files.groups.is_inner(&version.path) {
-            true => groups::write_whole(part, cx, vec![(version, deps)]),
-            false => part.write(cx, version, deps).map(drop),
-        };
-        if written.is_ok() {
+    for path in paths {
+        let together =
+            if part.files.groups.is_inner(&path) { overruled_with(part, path) } else { vec![path] };
+        let writes = together.into_iter().map(|path| replacement(cx, part, outer, path));
+        let Some(writes) = writes.collect::<Option<Vec<_>>>().filter(|it| !it.is_empty()) else { continue };
+        writes.iter().for_each(|(version, _)| part.files.take_back(&version.path));
+        if groups::write_whole(part, cx, writes).is_ok() {
             part.settle(cx);
         }
     }
 }
 
-/// Whether a path is an object that the folder lacks, although it has the newest refs of that repository.
-fn is_spare_object(cx: &Context, part: &Space, path: &RelPath) -> bool {
+fn replacement(cx: &Context, part: &Space, outer: &Space, path: RelPath) -> Option<(FileVersion, Vec<OpId>)> {
+    let node = part.tree.node(&path)?;
+    let here = part.file_view().content_on_disk(cx, &path).unwrap_or(Content::Deleted);
+    let newest = outer.tree.node(&part.guest_share.place()?.outside(&path)?).and_then(|it| it.winner());
+    let replaced = BTreeSet::from_iter(node.winning().into_iter().chain(node.on_disk.iter().copied()));
+    is_alike(newest.map_or(&Content::Deleted, |it| &it.content), &here)
+        .then(|| (FileVersion::new(path, here).as_passed_on(), Vec::from_iter(replaced)))
+}
+
+/// Returns the members that must be replaced together with an object that the folder lacks, since refs may lead to
+/// it. Returns none if those may lead to new commits of guests too.
+fn overruled_with(part: &Space, object: RelPath) -> Vec<RelPath> {
     let groups = &part.files.groups;
-    let Some(whole) = groups.whole(path).filter(|_| groups.is_object(path)) else { return false };
-    let held = |path: &RelPath| part.file_view().content_on_disk(cx, path).unwrap_or(Content::Deleted);
-    let mut state = part.tree.walk(&whole.root).filter(|(path, _)| groups.is_state(path));
-    held(path) == Content::Deleted
-        && held(&whole.anchor) != Content::Deleted
-        && state.all(|(path, node)| node.heads().iter().all(|head| head.content.same_data(&held(&path))))
+    let is_lacking = groups.is_object(&object) && part.tree.is_unsettled(&object);
+    let Some(whole) = groups.whole(&object).filter(|it| is_lacking && part.tree.has(&it.anchor)) else {
+        return Vec::new();
+    };
+    let lacking =
+        || part.tree.walk(&whole.root).filter(|(_, node)| node.needs_change() || node.in_conflict());
+    let is_of_guest = |head: &Head| {
+        head.author != part.replica.members.me && !part.guest_share.hosts.contains(&head.author)
+    };
+    if !lacking().any(|(path, _)| groups.is_state(&path)) {
+        vec![object]
+    } else if groups.conflict_at(&object).is_some()
+        || lacking().any(|(path, node)| groups.is_object(&path) && node.heads().iter().any(is_of_guest))
+    {
+        Vec::new()
+    } else {
+        lacking().map(|(path, _)| path).collect()
+    }
 }
 
 /// Ends the conflicts in the outer space between successive edits of guests, which two hosts have passed on.
