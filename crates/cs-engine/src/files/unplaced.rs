@@ -57,7 +57,17 @@ impl Unplaced {
         self.contents.insert(path.clone(), fingerprint);
     }
 
-    /// Notes that the folder has changed at a path.
+    /// Notes that the folder has changed at a path. A version that has only lost a conflict may still win.
+    pub(crate) fn note_change(&mut self, cx: &mut Context, view: View<'_>, path: &RelPath) {
+        let Some(unplaced) = self.contents.get(path) else { return };
+        let is_it = |content: &Content| content.fingerprint() == *unplaced;
+        let is_side =
+            view.tree.node(path).is_some_and(|node| node.heads().iter().any(|it| is_it(&it.content)));
+        if !is_side || view.content_on_disk(cx, path).as_ref().is_some_and(is_it) {
+            self.forget(cx, &view.replica.id, path);
+        }
+    }
+
     pub(crate) fn forget(&mut self, cx: &mut Context, space: &SpaceId, path: &RelPath) {
         if self.contents.remove(path).is_some() {
             cx.store.remove_local(&key(space, path));

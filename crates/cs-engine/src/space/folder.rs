@@ -174,12 +174,12 @@ impl Space {
             // The file is gone with its edit, which no scan will report again.
             self.files.paths.clear_unwritten(path);
         }
-        self.files.unplaced.forget(cx, &self.id, path);
         self.arrivals.note_applied(path);
         for kept in pruning::kept_if_replaced(cx, &self.replica, &self.tree, path) {
             orphans::identify(cx, &mut self.tree, &self.replica, &kept);
         }
         self.tree.set_on_disk(path, versions);
+        self.files.unplaced.note_change(cx, View::new(&self.tree, &self.replica), path);
         if self.tree.lacking().files == 0 {
             self.changed(cx.now);
         } else {

@@ -83,11 +83,8 @@ impl Space {
             let LocalChange { path, content, .. } = change;
             self.files.paths.clear_failure(&path);
             self.files.paths.set_access(&path, None);
-            // After a crash, the folder reports the losing side of a conflict again.
-            if self.tree.node(&path).is_none_or(|node| node.shows(&content)) {
-                self.files.unplaced.forget(cx, &self.id, &path);
-            }
             self.tree.set_on_disk(&path, versions.clone());
+            self.files.unplaced.note_change(cx, View::new(&self.tree, &self.replica), &path);
             self.files.heed_ignore_file(cx.now, &path);
             confirmed.push((path, content, versions));
         }
