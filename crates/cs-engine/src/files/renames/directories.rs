@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Content, Departure, FileVersion, RelPath};
-use cs_identity::OpId;
+use cs_identity::{NodeId, OpId};
 
 use super::{NewName, RENAMES_MAX};
 use crate::base::context::Context;
@@ -38,7 +38,35 @@ impl View<'_> {
 
     /// Returns the outdated directories above a version, the innermost first.
     pub(crate) fn outdated_dirs(&self, cx: &Context, path: &RelPath, version: &Head) -> Vec<OutdatedDir> {
-        let mut outdated = Vec::new();
+        // A scan may report a file before the rename of its directory.
+        let is_by_others = |(dir, author): &(OutdatedDir, NodeId)| {
+            self.tree.node(&dir.path).is_some_and(|node| node.heads().iter().all(|it| it.author != *author))
+        };
+        self.changed_dirs(cx, path, version).into_iter().filter(is_by_others).map(|(dir, _)| dir).collect()
+    }
+
+    /// Whether the folder has a file from a deleted directory, whose name `dir` another one had got meanwhile.
+    pub(crate) fn is_from_deleted_namesake(&self, cx: &Context, dir: &RelPath, path: &RelPath) -> bool {
+        let heads = self.tree.node(dir).map_or(&[][..], |node| node.heads());
+        let (ended, living): (Vec<&Head>, Vec<&Head>) =
+            heads.iter().partition(|it| it.content == Content::Deleted);
+        let Some(node) = self.tree.node(path).filter(|_| !ended.is_empty() && !living.is_empty()) else {
+            return false;
+        };
+        let past =
+            |heads: Vec<&Head>| BTreeSet::from_iter(heads.iter().flat_map(|it| self.past_of(cx, it.id)));
+        let only_ended = &past(ended) - &past(living);
+        let mut namesakes = file_versions(cx, self.replica, self.tree, dir);
+        namesakes.retain(|it| it.content == Content::Dir && only_ended.contains(&it.id));
+        let versions = file_versions(cx, self.replica, self.tree, path);
+        let held = versions.iter().filter(|it| node.on_disk.contains(&it.id));
+        held.flat_map(|version| self.changed_dirs(cx, path, version))
+            .any(|(it, _)| it.path == *dir && namesakes.iter().any(|other| other.clock == it.seen))
+    }
+
+    /// Returns the directories above a version that have changed since, each with the author of its entry.
+    fn changed_dirs(&self, cx: &Context, path: &RelPath, version: &Head) -> Vec<(OutdatedDir, NodeId)> {
+        let mut changed = Vec::new();
         let mut entry = version.clone();
         for path in std::iter::successors(path.parent(), RelPath::parent) {
             let seen = self.replica.stored_version(cx, &entry.id).and_then(|it| it.directory_clock());
@@ -49,14 +77,11 @@ impl View<'_> {
             }
             let held =
                 file_versions(cx, self.replica, self.tree, &path).into_iter().find(|it| it.clock >= seen);
-            // A scan may report a file before the rename of its directory.
-            if dir.heads().iter().all(|it| it.author != entry.author) {
-                outdated.push(OutdatedDir { path, seen, entry: entry.clock });
-            }
+            changed.push((OutdatedDir { path, seen, entry: entry.clock }, entry.author));
             let Some(held) = held else { break };
             entry = held;
         }
-        outdated
+        changed
     }
 
     /// Whether the name of a directory belongs to another one now.

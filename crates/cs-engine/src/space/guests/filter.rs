@@ -264,6 +264,9 @@ fn is_saved_elsewhere(cx: &Context, spaces: &Spaces, part: &Space, path: &RelPat
     let Some((outer, dir)) = spaces.get(&place.outer).zip(place.dir()) else { return false };
     let Some(there) = place.outside(path) else { return false };
     let view = outer.file_view();
+    if view.is_from_deleted_namesake(cx, dir, &there) {
+        return true;
+    }
     // A rename writes the new name and its inner directories before it ends the old name.
     let named_at = outer.tree.node(dir).and_then(|node| node.heads().iter().map(|head| head.clock).max());
     let since = part.guest_share.dir_since.min(named_at.unwrap_or(u64::MAX));
