@@ -7,6 +7,7 @@ use cs_proto::api::Request;
 use cs_store::Disk;
 
 use super::{Stage, dir};
+use crate::generator::GUEST_DIR;
 use crate::generator::{GUEST_SPACE, PRIVATE_NAMES, guest_dir_of};
 use crate::model::{FolderId, marks};
 use crate::scene::path;
@@ -43,11 +44,14 @@ impl Stage {
                 let is_missing = |world: &World, name: &str| {
                     world.directory(node % nodes, &dir(0)).is_some_and(|vfs| vfs.stat(&path(name)).is_err())
                 };
-                let mut renamed = self.model.vacated.clone();
-                renamed.retain(|(at, name)| *at == node % nodes && is_missing(world, name));
+                let own = self.model.vacated.iter().filter(|(at, _)| *at == node % nodes).cloned();
+                let (renamed, made): (Vec<_>, Vec<_>) = own.partition(|(_, name)| is_missing(world, name));
                 world.cut_power(node % nodes);
-                // The cut may have undone a rename of the directory of guests.
-                self.model.vacated.retain(|it| !renamed.contains(it) || is_missing(world, &it.1));
+                // The cut may have undone a rename of the directory of guests, or another directory of its new name.
+                self.model.vacated.retain(|it| match is_missing(world, &it.1) {
+                    true => !made.contains(it) || it.1 == GUEST_DIR,
+                    false => !renamed.contains(it),
+                });
                 world.start_after(node % nodes, Duration::from_millis(down_ms));
                 self.accept_disk(node % nodes);
             }
