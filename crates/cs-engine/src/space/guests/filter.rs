@@ -29,7 +29,7 @@ pub(crate) struct Filter {
     /// Those at which it has just looked, until the folder of the part has read them again.
     surveyed: BTreeSet<RelPath>,
     /// Some counts of both spaces at the last comparison. It is repeated when one changes.
-    compared: Option<[usize; 9]>,
+    compared: Option<[usize; 10]>,
 }
 
 /// Takes the changes that must wait out of an event of a folder.
@@ -182,6 +182,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         part.files.paths.stranded().count(),
         part.guest_share.stands_by().into(),
         outer.files.is_open().into(),
+        outer.merging.following.dirs.has_new().into(),
     ];
     if part.guest_share.filter.compared.replace(changes) == Some(changes) {
         return;

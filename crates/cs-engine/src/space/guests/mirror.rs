@@ -146,8 +146,11 @@ pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Sp
         };
         // A file in a deleted directory may still follow its rename. A group stays for as long as it is in use.
         let has_stayed_behind = |dir: &RelPath| {
+            let following = &outer.merging.following;
             let stays = |old: &RelPath| {
-                outer.tree.has(dir) || !outer.tree.has(old) || outer.files.groups.is_inner(old)
+                let may_follow =
+                    outer.tree.has(old) && (following.may_leave(old) || following.dirs.has_new());
+                outer.tree.has(dir) || !may_follow || outer.files.groups.is_inner(old)
             };
             RelPath::under(Some(dir), path.as_bytes()).is_ok_and(|old| stays(&old) && has_had(&old))
         };

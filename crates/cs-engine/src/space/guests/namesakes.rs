@@ -42,6 +42,7 @@ impl GuestDirs {
             let Some(old) = space.merging.renamed.old_name_of_dir(path) else {
                 // The folder may have made it just before a crash. Only its entries tell.
                 space.files.send(cx, Instruction::withdraw(path.clone()));
+                space.guest_share.found_dirs.insert(path.clone());
                 return false;
             };
             if !space.file_view().has_got_name(cx, &old, path) {
@@ -49,7 +50,10 @@ impl GuestDirs {
             }
             return true;
         }
-        let above = Vec::from_iter(path.ancestors().filter(|dir| self.is_in_doubt(cx, space, dir)));
+        // No scan reports a directory that the folder has made for a file that came first.
+        let is_found = |dir: &RelPath| space.guest_share.found_dirs.contains(dir);
+        let above =
+            Vec::from_iter(path.ancestors().filter(|dir| is_found(dir) && self.is_in_doubt(cx, space, dir)));
         if !above.is_empty() && space.file_view().known_as(cx, &space.files, change).is_none() {
             above.iter().for_each(|dir| write_namesake(cx, space, dir));
         }
@@ -103,6 +107,7 @@ impl GuestDirs {
 }
 
 fn write_namesake(cx: &mut Context, space: &mut Space, dir: &RelPath) {
+    space.guest_share.found_dirs.remove(dir);
     let theirs = space.tree.node(dir).map(|node| node.winning()).unwrap_or_default();
     let version = FileVersion::new(dir.clone(), Content::Dir);
     // A device that cannot write this cannot share the files in it either.

@@ -74,6 +74,8 @@ pub(crate) struct GuestShare {
     /// Whether another directory has got the name of its own, after a deletion or at the same time.
     pub(super) has_lost_dir: bool,
     pub(super) filter: Filter,
+    /// The directories that a scan has found under names that other devices have given.
+    pub(super) found_dirs: BTreeSet<RelPath>,
     /// The paths among the last changes of the folder that another space with the same files has had first.
     pub(crate) repeated: BTreeSet<RelPath>,
     pub(super) apart: Option<Apart>,
