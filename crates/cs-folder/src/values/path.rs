@@ -81,12 +81,17 @@ impl RelPath {
         self.components().next_back().unwrap_or_default()
     }
 
-    /// Returns the path with a label before its extension: `notes/plan (label).md`.
+    /// Returns the path with a label before its extension: `notes/plan (label).md`. A name that has no room for
+    /// it is shortened.
     pub fn labelled(&self, label: &str) -> Result<Self, DecodeError> {
-        let name = self.name();
-        let dot = name.iter().rposition(|byte| *byte == b'.').filter(|at| *at > 0).unwrap_or(name.len());
-        let (stem, ending) = name.split_at(dot);
-        Self::under(self.parent().as_ref(), &[stem, format!(" ({label})").as_bytes(), ending].concat())
+        let (name, label) = (self.name(), format!(" ({label})"));
+        let room = Self::MAX_COMPONENT.saturating_sub(label.len());
+        let dot = name.iter().rposition(|byte| *byte == b'.').filter(|at| *at > 0 && name.len() - at < room);
+        let (stem, ending) = name.split_at(dot.unwrap_or(name.len()));
+        let is_boundary = |at: &usize| stem.get(*at).is_none_or(|byte| byte & 0xc0 != 0x80);
+        let end = (0..=stem.len().min(room - ending.len())).rfind(is_boundary).unwrap_or(0);
+        let stem = stem.get(..end).unwrap_or_default();
+        Self::under(self.parent().as_ref(), &[stem, label.as_bytes(), ending].concat())
     }
 
     /// Returns all directories above the path, the outermost first. The root is left out.

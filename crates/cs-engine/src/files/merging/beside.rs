@@ -83,4 +83,15 @@ mod tests {
             ]
         );
     }
+
+    proptest::proptest! {
+        #[test]
+        fn each_name_has_room_for_its_label(name in "[aé語.]{1,120}", padding in 0_usize..255) {
+            let Ok(path) = RelPath::new("x".repeat(padding) + &name) else { return Ok(()) };
+            let version = OpId::from_bytes([7; 32]);
+            let beside = beside(&path, &version).expect("it is shortened");
+            let text = std::str::from_utf8(beside.as_bytes()).expect("no character is cut");
+            proptest::prop_assert!(text.contains(&version.short().to_string()));
+        }
+    }
 }
