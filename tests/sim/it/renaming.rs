@@ -5,7 +5,7 @@ use crate::merging::{change, text, world_with};
 use cs_folder::{Kind, Rename, Vfs, VfsFile};
 use cs_proto::api::{Reply, Request, SpaceState};
 use cs_proto::wire::Message;
-use cs_sim::scene::{conflicts, path, put};
+use cs_sim::scene::{conflicts, file, path, put};
 use cs_sim::{Chance, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -765,4 +765,30 @@ fn a_new_file_under_a_name_that_a_rename_has_freed_follows_its_directory() {
     scan(&mut world);
     rename(&mut world, 1, "bills", "invoices");
     ends_with(&mut world, &[("invoices/bill", BEN), ("invoices/other", PAID), ("old", ADA)]);
+}
+
+#[test]
+fn each_side_of_a_renamed_conflict_stays_with_its_author() {
+    for (renamer, decider) in [(0, 0), (0, 1), (1, 0)] {
+        let mut world = world_with(31, 1, "old", "\0base");
+        let settle = |world: &mut World| world.run_for(30 * SECOND).unwrap();
+        world.partition(|node| node == 0);
+        for node in [0, 1] {
+            put(&mut world, node, "old", &[0, node as u8]);
+            settle(&mut world);
+        }
+        world.heal();
+        settle(&mut world);
+        let [old, new] = ["old", "new"].map(path);
+        world.edit(renamer, "/d", &["old", "new"], |vfs| vfs.rename(&old, &new, Rename::NoReplace).unwrap());
+        settle(&mut world);
+        let sides = conflicts(&mut world, decider).remove(0).versions;
+        assert_eq!(sides.iter().filter(|side| side.mine).count(), 1, "{sides:?}");
+        world
+            .ask(decider, Request::Resolve { space: None, path: "new".into(), keep: "mine".into() })
+            .unwrap()
+            .unwrap();
+        settle(&mut world);
+        assert_eq!(file(&world, 0, "new"), Some(vec![0, decider as u8]));
+    }
 }

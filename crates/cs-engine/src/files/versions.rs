@@ -1,10 +1,11 @@
 //! Lists and describes the versions of a file.
 
 use cs_folder::{Content, RelPath};
+use cs_identity::OpId;
 use cs_proto::api;
 
 use crate::base::context::Context;
-use crate::files::renames::former_names;
+use crate::files::renames::{RENAMES_MAX, former_names};
 use crate::files::tree::{Head, Tree};
 use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::Edit;
@@ -52,6 +53,21 @@ pub(crate) fn file_versions(cx: &Context, replica: &Replica, tree: &Tree, path: 
     let others = Vec::from_iter(heads.into_iter().filter(|head| versions.iter().all(|it| it.id != head.id)));
     versions.extend(others);
     versions
+}
+
+/// Returns the version with which a content was saved. Devices may have renamed it since.
+pub(crate) fn first_saved(cx: &Context, replica: &Replica, version: &Head) -> OpId {
+    let source = |id: &OpId| {
+        let parents = replica.stored_version(cx, id)?.origin()?.parents;
+        parents.into_iter().find(|it| replica.content_of(cx, it).as_ref() == Some(&version.content))
+    };
+    std::iter::successors(source(&version.id), source).take(RENAMES_MAX).last().unwrap_or(version.id)
+}
+
+/// Returns a side of a conflict with the author of [`first_saved`].
+pub(crate) fn as_saved(cx: &Context, replica: &Replica, side: &Head) -> Head {
+    let first = replica.stored_operation(cx, &first_saved(cx, replica, side));
+    Head { author: first.map_or(side.author, |it| replica.members.device_of(&it.author)), ..side.clone() }
 }
 
 pub(crate) fn version(cx: &Context, head: &Head) -> api::Version {

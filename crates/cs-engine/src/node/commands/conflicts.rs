@@ -13,6 +13,7 @@ use crate::files::merging::beside::Naming;
 use crate::files::merging::rules;
 use crate::files::merging::{Question, Rule, View, compared, single_version};
 use crate::files::tree::Head;
+use crate::files::versions::as_saved;
 use crate::space::groups;
 use crate::space::spaces::Spaces;
 
@@ -170,11 +171,12 @@ pub(crate) fn resolve(
     }
     let in_conflict = space.tree.node(&path).filter(|node| node.in_conflict());
     let node = in_conflict.ok_or_else(|| not_in_conflict(&path))?;
+    let sides = Vec::from_iter(node.heads().iter().map(|head| as_saved(cx, &space.replica, head)));
     let chosen = match keep {
-        "mine" => node.heads().iter().filter(|h| h.author == me).max_by_key(|h| (h.clock, h.id)),
+        "mine" => sides.iter().filter(|h| h.author == me).max_by_key(|h| (h.clock, h.id)),
         // After an edit of a file in conflict, this device may have written both versions.
         "theirs" => {
-            let others = || node.heads().iter().filter(|h| h.author != me);
+            let others = || sides.iter().filter(|h| h.author != me);
             others().max_by_key(|h| (h.clock, h.id)).or_else(|| node.losers().next())
         }
         "newest" => node.edited_last(),
@@ -184,7 +186,7 @@ pub(crate) fn resolve(
     };
     let chosen = chosen.ok_or_else(|| no_such_side(&path, keep))?;
     let (content, kept) = (chosen.content.clone(), chosen.id);
-    let device = cx.called(&space.replica.members.device_of(&chosen.author));
+    let device = cx.called(&space.replica.members.device_of(&as_saved(cx, &space.replica, chosen).author));
     let mut deps = decided(node.heads(), seen);
     if !deps.contains(&kept) {
         deps.push(kept);

@@ -10,7 +10,7 @@ use crate::documents::Documents;
 use crate::documents::list::Entry;
 use crate::files::selection::Selection;
 use crate::files::tree::{PathNode, Tree};
-use crate::files::versions::version;
+use crate::files::versions::{as_saved, version};
 use crate::files::{Files, FolderState, View};
 use crate::replica::Replica;
 use crate::replica::replication::summaries::{
@@ -92,8 +92,9 @@ impl Listing<'_> {
         let conflict = |path: &RelPath| {
             let node = self.tree.node(path)?;
             let winner = node.winner()?;
-            let versions = std::iter::once(winner).chain(node.losers());
-            Some(api::Conflict { path: show(path), versions: versions.map(|h| version(cx, h)).collect() })
+            let versions =
+                std::iter::once(winner).chain(node.losers()).map(|it| as_saved(cx, self.replica, it));
+            Some(api::Conflict { path: show(path), versions: versions.map(|h| version(cx, &h)).collect() })
         };
         let documents = self.documents.in_conflict.iter().filter(wanted).map(|path| api::Conflict {
             path: show(path),
