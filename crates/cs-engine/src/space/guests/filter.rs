@@ -172,6 +172,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         part.files.paths.left_to_outer = None;
         return;
     };
+    let is_stranded = part.files.paths.stranded().next().is_some();
     let changes = [
         outer.replica.operations.len(),
         outer.replica.drafts.len(),
@@ -182,7 +183,11 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         part.files.paths.stranded().count(),
         part.guest_share.stands_by().into(),
         outer.files.is_open().into(),
-        outer.merging.following.dirs.has_new().into(),
+        part.guest_share
+            .hosts
+            .iter()
+            .filter(|host| is_stranded && mirror::is_level_with(part, outer, host))
+            .count(),
     ];
     if part.guest_share.filter.compared.replace(changes) == Some(changes) {
         return;

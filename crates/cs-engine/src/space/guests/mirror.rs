@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use cs_folder::{Content, Event, FileVersion, LocalChange, RelPath};
-use cs_identity::{OpId, SpaceId};
+use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::paths::LeftOut;
 use crate::files::tree::Head;
-use crate::files::versions::lineage;
+use crate::files::versions::{first_saved, lineage};
+use crate::replica::replication::summaries::for_link;
 use crate::space::guests::directory;
 use crate::space::guests::share::GuestShare;
 use crate::space::spaces::Spaces;
@@ -129,37 +130,34 @@ fn earlier_outside(
     is_earlier.then(|| states[last].clone())
 }
 
-/// Replaces the versions that a host has passed on, and that have lost in the outer space since, or
-/// were in another directory. The part cannot get their content from that space.
+/// Replaces the versions that a host has passed on, and whose content no member of the part has any more. The part
+/// cannot get that from the outer space.
 pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Space) {
-    let dir = part.guest_share.place().and_then(|place| place.dir());
     let is_of_host = |it: &&Head| it.author == cx.me || part.guest_share.hosts.contains(&it.author);
-    let was_outside = |path: &&RelPath| {
+    let is_overruled = |path: &&RelPath| {
         let Some(passed) = part.tree.node(path).and_then(|node| node.winner()).filter(is_of_host) else {
             return false;
         };
         // The outer space may have only the version from before an edit that kept the size and the time.
-        let is_twin = has_twin(cx, part, path, passed);
-        let has_had = |there: &RelPath| {
-            lineage(cx, &outer.replica, &outer.tree, there).any(|it| is_alike(&it.content, &passed.content))
-                && (!is_twin || has_twin(cx, outer, there, passed) && !outer.tree.is_unsettled(there))
+        let has_had = |there: RelPath| {
+            lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_alike(&it.content, &passed.content))
+                && (!has_twin(cx, part, path, passed)
+                    || has_twin(cx, outer, &there, passed) && !outer.tree.is_unsettled(&there))
         };
-        // A file in a deleted directory may still follow its rename. A group stays for as long as it is in use.
-        let has_stayed_behind = |dir: &RelPath| {
-            let following = &outer.merging.following;
-            let stays = |old: &RelPath| {
-                let may_follow =
-                    outer.tree.has(old) && (following.may_leave(old) || following.dirs.has_new());
-                outer.tree.has(dir) || !may_follow || outer.files.groups.is_inner(old)
-            };
-            RelPath::under(Some(dir), path.as_bytes()).is_ok_and(|old| stays(&old) && has_had(&old))
-        };
-        RelPath::under(dir, path.as_bytes()).is_ok_and(|there| has_had(&there))
-            || directory::former_names(cx, part, outer).iter().any(has_stayed_behind)
+        let saved = part.replica.stored_version(cx, &first_saved(cx, &part.replica, passed));
+        let has_all_of_host = saved.is_some_and(|it| it.is_passed_on())
+            && (passed.author == cx.me || is_level_with(part, outer, &passed.author));
+        has_all_of_host || part.guest_share.place().and_then(|place| place.outside(path)).is_some_and(has_had)
     };
-    let paths = Vec::from_iter(part.files.paths.stranded().filter(was_outside).cloned());
+    let paths = Vec::from_iter(part.files.paths.stranded().filter(is_overruled).cloned());
     delete_absent_groups(cx, part, outer, &paths);
     replace_by_outer(cx, part, outer, paths);
+}
+
+/// Whether a host is connected in a part, and the outer space has all its versions.
+pub(super) fn is_level_with(part: &Space, outer: &Space, host: &NodeId) -> bool {
+    part.links.contains_key(host)
+        && outer.links.get(host).is_some_and(|link| link.is_in_sync(&for_link(outer.summary(), link)))
 }
 
 /// Deletes the repositories and databases of these paths that neither the folder nor the outer space has.
