@@ -1,5 +1,6 @@
 //! Files that two devices changed are merged if possible (NODE-25).
 
+use cs_folder::{Vfs, VfsFile};
 use cs_proto::api::{Access, ProblemCode, Reply, Request, Version};
 use cs_sim::scene::{conflicts, file, join_all, path, put, world_of};
 use cs_sim::{Chance, LINES, Weather, World, blank_text};
@@ -507,4 +508,30 @@ fn a_merge_by_hand_does_not_replace_a_version_that_came_while_the_editor_was_ope
     world.ask(0, settle).unwrap().unwrap();
     world.converge(LIMIT).unwrap();
     assert!(conflicts(&mut world, 1).iter().flat_map(|it| &it.versions).any(|version| version.id == later));
+}
+
+#[test]
+fn a_chmod_holds_against_a_change_that_arrives_at_the_same_time() {
+    fn chmod(world: &mut World, node: usize, mode: u32) {
+        world.edit(node, "/d", &["key"], |vfs| {
+            let mtime_ns = vfs.stat(&path("key")).unwrap().mtime_ns;
+            vfs.open(&path("key")).unwrap().set_meta(mode, mtime_ns).unwrap();
+        });
+    }
+    // Without a first mode, the first device edits the file.
+    let modes = [(None, 0o600, 0o600), (Some(0o755), 0o600, 0o700), (Some(0o700), 0o755, 0o700)];
+    for (delay_ms, (first, second, wanted)) in
+        [0, 100, 200].into_iter().flat_map(|ms| modes.map(|it| (ms, it)))
+    {
+        let mut world = world_with(53, 1, "key", "first");
+        match first {
+            Some(mode) => chmod(&mut world, 0, mode),
+            None => put(&mut world, 0, "key", b"second"),
+        }
+        world.run_for(Duration::from_millis(delay_ms)).unwrap();
+        chmod(&mut world, 1, second);
+        world.run_for(30 * SECOND).unwrap();
+        let mode = |node| world.directory(node, "/d").unwrap().stat(&path("key")).unwrap().mode & 0o777;
+        assert_eq!([0, 1].map(mode), [wanted; 2], "{delay_ms} ms");
+    }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_folder::{IGNORE_FILE, Kind, MemVfs, RelPath};
+use cs_folder::{IGNORE_FILE, Kind, MemVfs, RelPath, Vfs};
 
 use crate::generator::{MOVED_OUT, PRIVATE_NAMES, guest_dir_of};
 use crate::stage::HEADER;
@@ -38,6 +38,8 @@ pub(crate) struct Save {
     pub(crate) is_scanned: bool,
     /// Whether it is in another directory that has a name of that of the guests.
     pub(crate) is_beside_guests: bool,
+    /// Whether only its owner could read it when it was saved, and no user has changed its mode since.
+    pub(crate) is_for_owner: bool,
     /// Whether a failing disk made it.
     pub(crate) is_damage: bool,
     /// The devices that its author had revoked before.
@@ -119,6 +121,7 @@ impl Model {
                 path: path.clone(),
                 is_private,
                 is_beside_guests,
+                is_for_owner: matches!(mark, Mark::File(_)) && is_for_owner(vfs, path) == Some(true),
                 hidden_from,
                 ..Save::default()
             };
@@ -146,6 +149,16 @@ impl Model {
         let is_named = |save: &Save| save.paths.iter().any(|path| path.split('/').any(|it| it == released));
         let saves = self.saves.values_mut().filter(|save| save.author == node && is_named(save));
         saves.for_each(|save| save.is_private = false);
+    }
+
+    /// Notes that a user has changed the mode of a file.
+    pub(crate) fn note_chmod(&mut self, path: &str) {
+        let marks = Vec::from_iter(
+            self.saves.iter().filter(|(_, it)| self.concerns(path, it)).map(|(it, _)| it.clone()),
+        );
+        marks
+            .into_iter()
+            .for_each(|mark| _ = self.saves.entry(mark).and_modify(|it| it.is_for_owner = false));
     }
 
     /// Stores the listing of a folder. Returns the marks that have left it.
@@ -215,6 +228,12 @@ fn private_dir_of(path: &str) -> Option<&str> {
 /// Returns the last part of a path. The log of a database has the name of that database.
 fn name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path).trim_end_matches("-wal")
+}
+
+/// Returns whether only its owner can read a file. `None` on a disk without modes.
+pub(crate) fn is_for_owner(vfs: &MemVfs, path: &str) -> Option<bool> {
+    let stat = vfs.stat(&RelPath::new(path).ok()?).ok().filter(|_| vfs.traits().has_modes)?;
+    Some(stat.mode & 0o044 == 0)
 }
 
 fn listing(vfs: &MemVfs) -> Listing {

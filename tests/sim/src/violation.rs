@@ -136,6 +136,8 @@ pub enum Breach {
     GroupTorn,
     #[error("an ignored file has left its device")]
     IgnoredShared,
+    #[error("a file that was saved for its owner alone has more readers")]
+    MoreReaders,
     #[error("a guest has a file that is not for it")]
     GuestGotMore,
     #[error("a revoked device has a new file")]

@@ -20,7 +20,7 @@ pub(crate) struct Carried {
     /// Their content as it was found, and completed.
     contents: BTreeMap<RelPath, (Content, Content)>,
     /// The versions that other spaces have of the same files.
-    pub(crate) of_other_spaces: BTreeMap<RelPath, Vec<Content>>,
+    pub(crate) of_other_spaces: BTreeMap<RelPath, Vec<(Content, Access)>>,
 }
 
 impl Carried {
@@ -74,14 +74,25 @@ struct Found<'a> {
     /// The versions that its file held before, under any name.
     former: &'a [OpId],
     /// The versions that other spaces have of its file. Their chunks have other names.
-    beside: &'a [Content],
+    beside: &'a [(Content, Access)],
 }
 
 impl Found<'_> {
-    /// Returns who may read the file, if it was more private under its former name.
+    fn placed_by_other_space(&self) -> Option<&(Content, Access)> {
+        let stat = |content: &Content| match content {
+            Content::File { size, mtime_ns, .. } => Some((*size, *mtime_ns)),
+            _ => None,
+        };
+        let found = stat(&self.change.content)?;
+        self.beside.iter().find(|(theirs, _)| stat(&self.traits.stored(theirs)) == Some(found))
+    }
+
+    /// Returns who may read the file, if it was more private under its former name, or is so in another space.
     fn access(&self) -> Option<Access> {
         let of = |versions| self.view.tree.inherited_access(&self.view.replica.drafts.resolve(versions));
-        Some(of(self.former)).filter(|former| *former > of(&self.change.base))
+        let beside =
+            self.placed_by_other_space().filter(|_| !self.traits.has_modes).map(|(_, access)| *access);
+        Some(of(self.former)).max(beside).filter(|access| *access > of(&self.change.base))
     }
 
     /// Returns the content of a file as a disk without limits would have it.
@@ -98,8 +109,7 @@ impl Found<'_> {
         {
             return Some(placed);
         }
-        let is_placed = |it: &&Content| matches!(self.traits.stored(it), Content::File { size: a, mtime_ns: b, .. } if (a, b) == (size, mtime_ns));
-        if let Some(&Content::File { exec: bit, mtime_ns, .. }) = self.beside.iter().find(is_placed) {
+        if let Some(&(Content::File { exec: bit, mtime_ns, .. }, _)) = self.placed_by_other_space() {
             let exec = if self.traits.has_modes { exec } else { bit };
             return Some(Content::File { size, exec, mtime_ns, chunks });
         }

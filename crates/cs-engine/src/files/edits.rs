@@ -108,12 +108,10 @@ impl View<'_> {
         }
         let version = FileVersion::new(change.path.clone(), change.content.clone()).as_found();
         // The version states who may read it only if that differs from what it would inherit.
-        let chosen = files.paths.access(&change.path);
-        let version = match chosen.filter(|access| *access != self.tree.inherited_access(&deps)) {
-            Some(access) => version.with_access(access),
-            None => version,
-        };
-        (version, deps)
+        let inherited = self.tree.inherited_access(&deps);
+        let access =
+            files.paths.access(&change.path).unwrap_or(self.tree.inherited_access(&base).max(inherited));
+        (if access == inherited { version } else { version.with_access(access) }, deps)
     }
 
     /// Whether an edit changes only the time or the [`Access`] of the newest version. That is an
@@ -127,6 +125,29 @@ impl View<'_> {
         let is_newest = !change.base.is_empty() && node.winning().iter().all(|id| change.base.contains(id));
         let is_other = chosen.is_some_and(|access| access != self.tree.access(&winner.id));
         is_newest && (is_other || winner.content != change.content)
+    }
+
+    /// Returns the version that joins a `chmod` with a newer version which the folder did not have yet. The
+    /// file gets the fewer readers of both.
+    pub(crate) fn overtaken_chmod(
+        &self,
+        files: &Files,
+        change: &LocalChange,
+    ) -> Option<(FileVersion, Vec<OpId>)> {
+        let node = self
+            .tree
+            .node(&change.path)
+            .filter(|it| !it.in_conflict() && !files.groups.is_inner(&change.path))?;
+        let newest = node.winner().filter(|it| matches!(it.content, Content::File { .. }))?;
+        let base = self.replica.drafts.resolve(&change.base);
+        let (before, theirs) = (self.tree.inherited_access(&base), self.tree.access(&newest.id));
+        let chosen = files.paths.access(&change.path).unwrap_or(before);
+        let is_stricter = chosen > theirs && chosen > before;
+        // Otherwise no later change of the file would end the difference.
+        let stays_open = chosen < theirs && node.shows(&change.content);
+        let version = FileVersion::new(change.path.clone(), newest.content.clone());
+        (!base.is_empty() && (is_stricter || stays_open))
+            .then(|| (version.with_access(chosen.max(theirs)).as_merge(), node.winning()))
     }
 
     /// Whether a file still has the data of the versions `base`, which other devices have since

@@ -51,6 +51,7 @@ impl Space {
         });
         self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
+        let mut chmods = Vec::new();
         let guest_dirs = GuestDirs::of(self);
         let new_dirs = self.file_view().new_dirs(cx, &self.files, &changes, !guest_dirs.is_empty());
         for mut change in changes {
@@ -70,6 +71,9 @@ impl Space {
                     || self.tree.conflicts().contains(&change.path));
             let is_edit = is_edit || new_dirs.contains(&change.path);
             let known = self.file_view().known_as(cx, &self.files, &change).filter(|_| !is_edit);
+            if known.is_some() && !is_first_scan {
+                chmods.extend(self.file_view().overtaken_chmod(&self.files, &change));
+            }
             if known.is_none() && is_stranded {
                 merging::View { replica: &self.replica, tree: &self.tree }.part_from_renamed(cx, &mut change);
             }
@@ -91,6 +95,8 @@ impl Space {
         if !confirmed.is_empty() {
             self.tell_folder(cx, Instruction::confirm(confirmed));
         }
+        // A device that may only read keeps its own permissions.
+        chmods.into_iter().for_each(|(version, deps)| _ = self.repeat(cx, version, deps));
         Ok(())
     }
 

@@ -15,6 +15,7 @@ use crate::files::merging::questions::patience;
 use crate::files::merging::rules::{self, Rules};
 use crate::files::merging::{Action, Outcome, Question, View, following};
 use crate::files::reasons::Intent;
+use crate::files::versions::lineage;
 use crate::replica::replication::summaries::for_link;
 use crate::space::Space;
 
@@ -168,6 +169,7 @@ impl Space {
     }
 
     /// Writes a version for a content from another place. It is taken back if that content is nowhere.
+    /// The content gets no more readers than it had.
     pub(crate) fn repeat(
         &mut self,
         cx: &mut Context,
@@ -177,6 +179,15 @@ impl Space {
         if self.tree.selection().keeps(&version.path) {
             self.files.unplaced.note(cx, &self.id, &version);
         }
+        let had =
+            || lineage(cx, &self.replica, &self.tree, &version.path).find(|it| it.content == version.content);
+        let may_be_private =
+            self.tree.has_private() && version.access().is_none() && version.content.size() > 0;
+        let access = may_be_private.then(had).flatten().map(|it| self.tree.access(&it.id));
+        let version = match access.filter(|access| *access > self.tree.inherited_access(&deps)) {
+            Some(access) => version.with_access(access),
+            None => version,
+        };
         self.write(cx, version, deps)
     }
 
@@ -196,7 +207,7 @@ impl Space {
                 is_unused(self, it) || self.tree.node(it).is_some_and(|it| it.shows(&other.content))
             };
             match naming.readable(cx, path, (&device, other.unix_ms()), is_free) {
-                Some(readable) => keep_at(self, cx, readable, other.content),
+                Some(readable) => keep_at(self, cx, path, readable, other.content),
                 None => self.keep_beside(cx, path, &other.id, other.content),
             }
         });
@@ -212,7 +223,7 @@ impl Space {
         version: &OpId,
         content: Content,
     ) -> Result<RelPath, Fault> {
-        keep_at(self, cx, beside(path, version)?, content)
+        keep_at(self, cx, path, beside(path, version)?, content)
     }
 
     /// Edits the document with the merge rules and the named moments. Returns `false` if nothing changed.
@@ -257,11 +268,20 @@ pub(super) fn is_unused(space: &Space, path: &RelPath) -> bool {
     space.tree.node(path).is_none() && space.documents.entry(path).is_none()
 }
 
-fn keep_at(space: &mut Space, cx: &mut Context, beside: RelPath, content: Content) -> Result<RelPath, Fault> {
+/// Writes a side of `path` to a file beside it, which is as private as the most private side.
+fn keep_at(
+    space: &mut Space,
+    cx: &mut Context,
+    path: &RelPath,
+    beside: RelPath,
+    content: Content,
+) -> Result<RelPath, Fault> {
+    let sides = space.tree.node(path).into_iter().flat_map(|node| node.heads());
+    let access = sides.map(|side| space.tree.access(&side.id)).max().unwrap_or_default();
     let node = space.tree.node(&beside);
     let deps = node.map(|node| node.winning()).unwrap_or_default();
     if !node.is_some_and(|node| node.shows(&content)) {
-        space.repeat(cx, FileVersion::new(beside.clone(), content), deps)?;
+        space.repeat(cx, FileVersion::new(beside.clone(), content).with_access(access), deps)?;
     }
     Ok(beside)
 }

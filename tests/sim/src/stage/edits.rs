@@ -68,6 +68,9 @@ impl Stage {
     }
 
     pub(super) fn edit(&mut self, folder: FolderId, name: &str, change: Change) -> bool {
+        if matches!(change, Change::Chmod { .. }) {
+            self.model.note_chmod(name);
+        }
         // After a power cut, the draft of the last save may be a synced file.
         let draft = format!("{name}.tmp");
         let paths = if matches!(change, Change::SaveByRename { .. }) { &[name, &draft][..] } else { &[name] };

@@ -47,6 +47,10 @@ impl Stage {
                 let own = self.model.vacated.iter().filter(|(at, _)| *at == node % nodes).cloned();
                 let (renamed, made): (Vec<_>, Vec<_>) = own.partition(|(_, name)| is_missing(world, name));
                 world.cut_power(node % nodes);
+                // The cut may keep the bytes of a save, and undo the `chmod` before it.
+                let saves =
+                    self.model.saves.values_mut().filter(|it| it.author == node % nodes && !it.is_scanned);
+                saves.for_each(|save| save.is_for_owner = false);
                 // The cut may have undone a rename of the directory of guests, or another directory of its new name.
                 self.model.vacated.retain(|it| match is_missing(world, &it.1) {
                     true => !made.contains(it) || it.1 == GUEST_DIR,

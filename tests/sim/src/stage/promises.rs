@@ -8,7 +8,7 @@ use cs_proto::api::{Reply, Request};
 
 use super::{Stage, dir};
 use crate::generator::{GUEST_SPACE, guest_dir_of};
-use crate::model::{FolderId, Mark, Save, marks, may_be_ignored};
+use crate::model::{FolderId, Mark, Save, is_for_owner, marks, may_be_ignored};
 use crate::{Breach, Violation, programs};
 
 /// After this time in sync, a device counts as idle. Its costs are then counted for as long.
@@ -83,12 +83,24 @@ impl Stage {
             if let Some(path) = self.world.directory(node, &dir(space)).and_then(programs::first_broken) {
                 return Err(Breach::GroupTorn.at(node, &path));
             }
+            self.check_readers((node, space))?;
             if space != GUEST_SPACE {
                 self.check_present((node, space), &id)?;
                 self.check_questions(node, &id)?;
             }
         }
         Ok(())
+    }
+
+    /// Checks that no copy, merge or restore has opened a private content to other users of a machine.
+    fn check_readers(&self, (node, space): FolderId) -> Result<(), Violation> {
+        let Some(vfs) = self.world.directory(node, &dir(space)) else { return Ok(()) };
+        let is_opened = |(mark, path): &&(Mark, String)| {
+            self.model.saves.get(mark).is_some_and(|it| it.is_for_owner)
+                && is_for_owner(vfs, path) == Some(false)
+        };
+        let opened = self.model.listings[&(node, space)].iter().find(is_opened);
+        opened.map_or(Ok(()), |(_, path)| Err(Breach::MoreReaders.at(node, path)))
     }
 
     /// Checks that each save which no user has replaced is in a folder, or is a side of a conflict.

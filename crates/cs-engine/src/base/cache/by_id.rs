@@ -25,6 +25,10 @@ impl<V: Copy + Encode<()> + for<'a> Decode<'a, ()>> ById<V> {
         self.0.entry(part).or_default().edit().insert(key, value);
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&ByteArray<16>, &V)> {
         self.0.values().flat_map(Cached::get)
     }

@@ -153,6 +153,11 @@ impl Tree {
         before.iter().map(|dep| self.access(dep)).max().unwrap_or_default()
     }
 
+    /// Whether any version is not for all readers.
+    pub(crate) fn has_private(&self) -> bool {
+        !self.private.is_empty()
+    }
+
     /// Returns who may read a version.
     pub(crate) fn access(&self, id: &OpId) -> Access {
         self.private

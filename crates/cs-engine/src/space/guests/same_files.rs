@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Concern, Content, Event, FileVersion, LocalChange, RelPath};
+use cs_folder::{Access, Concern, Content, Event, FileVersion, LocalChange, RelPath};
 use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
+use crate::files::tree::Head;
 use crate::space::guests::mirror::is_alike;
 use crate::space::spaces::Spaces;
 use crate::space::{Space, groups};
@@ -30,33 +31,31 @@ pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &E
         }
         Event::Applied { path, versions } if is_nested() => {
             let heads = space.tree.node(path).into_iter().flat_map(|node| node.heads());
-            let mut placed = heads.filter(|head| versions.contains(&head.id)).map(|head| &head.content);
-            let Some(placed @ &Content::File { size, mtime_ns, .. }) =
-                placed.find(|it| **it != Content::Deleted)
-            else {
-                return;
-            };
+            let mut placed = heads.filter(|head| versions.contains(&head.id));
+            let Some(placed) = placed.find(|it| it.content != Content::Deleted) else { return };
+            let Content::File { size, mtime_ns, .. } = placed.content else { return };
             let mut writes = Vec::new();
             for (other, there) in others_with(spaces, space, path) {
                 if !space.guest_share.stands_by() {
-                    writes.extend(with_bit_of(placed, other, &there).map(|write| (other.id, write)));
+                    let write = with_mode_of((placed, space.tree.access(&placed.id)), other, &there);
+                    writes.extend(write.map(|write| (other.id, write)));
                 }
                 if space.guest_share.place().is_some() {
                     other.files.send(cx, Instruction::placed_inside(there, size, mtime_ns));
                 }
             }
             for (other, write) in writes {
-                // If this fails, the next edit of the file passes the bit on.
+                // If this fails, the next edit of the file passes the mode on.
                 let _ = spaces.get_mut(&other).map(|other| groups::write_whole(other, cx, vec![write]));
             }
         }
         Event::Incomplete { changes, .. } if is_nested() => {
             let versions = |(other, there): (&Space, RelPath)| {
-                let newest = other.tree.node(&there).and_then(|node| node.winner());
-                newest
-                    .map(|it| it.content.clone())
-                    .into_iter()
-                    .chain(other.file_view().content_on_disk(cx, &there))
+                let node = other.tree.node(&there);
+                let ids = node.into_iter().flat_map(|it| it.winning().into_iter().chain(it.on_disk.clone()));
+                Vec::from_iter(
+                    ids.filter_map(|id| Some((other.replica.content_of(cx, &id)?, other.tree.access(&id)))),
+                )
             };
             let beside =
                 |path| (RelPath::clone(path), others_with(spaces, space, path).flat_map(versions).collect());
@@ -73,15 +72,22 @@ pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &E
     }
 }
 
-/// Returns the version by which a space follows a change of only the executable bit. Not every disk shows one.
-fn with_bit_of(placed: &Content, space: &Space, path: &RelPath) -> Option<(FileVersion, Vec<OpId>)> {
+/// Returns the version by which a space follows a `chmod` in another one. Not every disk shows that.
+fn with_mode_of(
+    (placed, access): (&Head, Access),
+    space: &Space,
+    path: &RelPath,
+) -> Option<(FileVersion, Vec<OpId>)> {
     let node = space.tree.node(path).filter(|node| node.is_settled() && !space.guest_share.stands_by())?;
-    let mut content = node.winner().filter(|it| is_alike(&it.content, placed))?.content.clone();
-    match (&mut content, placed) {
-        (Content::File { exec, .. }, Content::File { exec: bit, .. }) if exec != bit => *exec = *bit,
-        _ => return None,
+    let own = node.winner().filter(|it| it.clock < placed.clock && is_alike(&it.content, &placed.content))?;
+    let mut content = own.content.clone();
+    if let (Content::File { exec, .. }, Content::File { exec: bit, .. }) = (&mut content, &placed.content) {
+        *exec = *bit;
     }
-    let version = FileVersion::new(path.clone(), content);
+    if content == own.content && access == space.tree.access(&own.id) {
+        return None;
+    }
+    let version = FileVersion::new(path.clone(), content).with_access(access);
     Some((if space.guest_share.place().is_some() { version.as_passed_on() } else { version }, node.winning()))
 }
 
