@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use cs_folder::{Rename, Vfs};
 use cs_proto::api::{Access, ProblemCode, Purge, Reply, Request};
 use cs_sim::World;
-use cs_sim::scene::{file, put, world_of};
+use cs_sim::scene::{conditions, file, path, put, world_of};
 use cs_store::DiskFile;
 
 use crate::keeping::{content, keep, until_kept, world_with};
@@ -239,4 +240,48 @@ fn a_half_empty_segment_does_not_replace_the_one_that_was_repacked_from_it() {
         world.run_for(Duration::from_secs(120)).unwrap();
     }
     assert!((200_000..300_000).contains(&used(&world, 2)), "{}", used(&world, 2));
+}
+
+fn ignore(world: &mut World, name: &str) {
+    put(world, 0, ".cosyncignore", name.as_bytes());
+    world.run_for(10 * SECOND).unwrap();
+}
+
+#[test]
+fn a_purge_removes_a_file_that_was_ignored_first_unless_it_has_changed_since() {
+    let (mut world, _) = world_of(708, &[Access::Write; 2]);
+    put(&mut world, 0, "secret", b"old key");
+    world.run_for(10 * SECOND).unwrap();
+    ignore(&mut world, "secret");
+    put(&mut world, 2, "secret", b"new key");
+    purges(world.ask(0, purge("secret")).unwrap());
+    until(&mut world, 0, &["confirmed"; 3]);
+    let left = [0, 1, 2].map(|node| (file(&world, node, "secret"), kept(&world, node)));
+    assert_eq!(left, [(None, 0), (None, 0), (Some(b"new key".to_vec()), 0)]);
+}
+
+#[test]
+fn files_that_an_absent_device_has_changed_or_renamed_are_named_after_a_purge() {
+    let (mut world, _) = world_of(709, &[Access::Write]);
+    ["dir/edited", "dir/renamed"].into_iter().for_each(|name| put(&mut world, 0, name, name.as_bytes()));
+    world.run_for(10 * SECOND).unwrap();
+    world.partition(|node| node == 0);
+    put(&mut world, 1, "dir/edited", b"more");
+    world.edit(1, "/d", &["dir/renamed", "out"], |vfs| {
+        vfs.rename(&path("dir/renamed"), &path("out"), Rename::NoReplace).unwrap();
+    });
+    world.run_for(10 * SECOND).unwrap();
+    purges(world.ask(0, purge("dir")).unwrap());
+    world.heal();
+    world.run_for(60 * SECOND).unwrap();
+    let waits = |world: &mut World| format!("{:?}", conditions(world, 1)).contains("PurgeWaits");
+    assert!(waits(&mut world));
+    assert_eq!(
+        purges(world.ask(0, Request::Purges { space: None }).unwrap())[0].also_at,
+        ["dir/edited", "out"]
+    );
+
+    purges(world.ask(0, purge("dir")).unwrap());
+    until(&mut world, 0, &["confirmed"; 2]);
+    assert_eq!((file(&world, 1, "dir/edited"), waits(&mut world)), (None, false));
 }

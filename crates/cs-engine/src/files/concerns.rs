@@ -111,6 +111,13 @@ impl Files {
         tree.dispute(path.clone());
     }
 
+    /// Asks the folder again about a path that it has left as it is, since that is ignored.
+    pub(crate) fn retry_ignored(&mut self, path: &RelPath) {
+        if self.paths.get(path).is_ignored() {
+            self.paths.clear_failure(path);
+        }
+    }
+
     /// Whether the user has allowed all present versions of a path.
     pub(crate) fn is_allowed(&self, tree: &Tree, path: &RelPath) -> bool {
         let allowed = &self.paths.get(path).allowed;

@@ -45,6 +45,7 @@ pub(crate) struct Details {
     pub(crate) replaces: Vec<OpId>,
     pub(crate) renamed_to: Option<(RelPath, Vec<OpId>)>,
     pub(crate) is_untrusted: bool,
+    pub(crate) is_purged: bool,
 }
 
 impl Files {
@@ -167,8 +168,8 @@ impl Instruction {
     pub(crate) fn with_details(mut self, details: impl Fn(&RelPath) -> Details) -> Self {
         if let Command::Apply { updates } | Command::Stage { updates, .. } = &mut self.0 {
             for update in updates {
-                let Details { access, replaces, renamed_to, is_untrusted } = details(&update.path);
-                update.is_untrusted = is_untrusted;
+                let Details { access, replaces, renamed_to, is_untrusted, is_purged } = details(&update.path);
+                (update.is_untrusted, update.is_purged) = (is_untrusted, is_purged);
                 (update.access, update.replaces, update.renamed_to) = (access, replaces, renamed_to);
             }
         }

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use cs_folder::{Content, RelPath};
 use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed, SpaceId};
+use cs_proto::api::{Condition, ConditionKind};
 use cs_proto::wire::{ABILITY_PURGING, MAX_NOTES, Message, PurgeNote, PurgeSays};
 use cs_proto::{api, build};
 use cs_store::Operation;
@@ -25,15 +26,18 @@ use minicbor::bytes::ByteVec;
 use crate::backup::{Order, purged_segments};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::base::text::show;
+use crate::base::text::{named, show};
 use crate::files::FolderState;
-use crate::files::tree::Tree;
+use crate::files::tree::{Head, PathNode, Tree};
 use crate::replica::replication::link::{Links, Summary};
 use crate::replica::{Body, Replica};
 
 /// The key prefix of notes (orders and confirmations) in the store. The IDs of the space and the
 /// note follow.
 const NOTE: &[u8] = b"purge/note/";
+
+/// The most other paths that are named for a purge.
+pub(crate) const NAMED_MAX: usize = 20;
 
 /// How often a device checks whether it can carry out an order.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -44,6 +48,8 @@ pub(crate) struct Purging {
     notes: BTreeMap<OpId, Signed<PurgeNote>>,
     /// The paths whose old versions the folder is removing, with their orders.
     removing: BTreeMap<RelPath, BTreeSet<OpId>>,
+    /// The files with a version that the manager had not seen, and for which an order waits.
+    changed: BTreeSet<RelPath>,
     look_at: Option<Duration>,
 }
 
@@ -95,6 +101,23 @@ impl Purging {
     /// Whether a version of a path was purged.
     pub(crate) fn covers(&self, path: &BlindPath, clock: u64) -> bool {
         self.orders().any(|order| order.covers(path, clock))
+    }
+
+    /// Whether the newest version of a path is a deletion, up to which it was purged.
+    pub(crate) fn has_deleted(&self, replica: &Replica, tree: &Tree, path: &RelPath) -> bool {
+        let is_purged =
+            |it: &Head| it.content == Content::Deleted && self.covers(&replica.prefix_of(path), it.clock);
+        !self.notes.is_empty() && tree.node(path).and_then(PathNode::winner).is_some_and(is_purged)
+    }
+
+    /// Names the files for which a purge waits on this device.
+    pub(crate) fn notice(&self) -> Option<Condition> {
+        let paths = Vec::from_iter(&self.changed);
+        let text =
+            format!("A purge waits, since a device that did not know of it has changed {}.", named(&paths));
+        let remedy = "`cosync purge PATH` on a managing device removes that too. To keep it, save it again, or \
+                      decide its conflict.";
+        (!paths.is_empty()).then(|| Condition::new(ConditionKind::PurgeWaits, text).with_remedy(remedy))
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {
@@ -235,6 +258,7 @@ impl Purging {
         device: &Device<'_>,
     ) -> Vec<Action> {
         self.look_at = None;
+        self.changed.clear();
         let is_open = |order: &Order| !self.is_done(&cx.me, &order.id);
         let open: Vec<Order> = self.orders().filter(is_open).collect();
         if open.is_empty() || view.replica.keys.is_empty() || device.is_keeper {
@@ -252,10 +276,11 @@ impl Purging {
             let mut is_gone = true;
             for (below, node) in path.iter().flat_map(|path| view.tree.below(path)) {
                 let winner = node.winner();
-                is_gone &=
-                    node.is_settled() && winner.is_none_or(|last| node.is_gone() || last.clock > order.until);
-                // The manager has not seen a side of a conflict, whose only copy may be among the old versions.
-                is_gone &= node.losers().all(|side| side.author != cx.me);
+                // The only copy of a losing side may be among the old versions.
+                let is_changed = winner.is_some_and(|last| !node.is_gone() && last.clock <= order.until)
+                    || node.losers().any(|side| side.author == cx.me);
+                is_gone &= node.is_settled() && !is_changed;
+                self.changed.extend((is_changed && is_level).then(|| below.clone()));
                 if !node.is_settled() && winner.is_some_and(|last| last.content == Content::Deleted) {
                     // A manager has decided, so such a deletion is not held back.
                     actions.push(Action::AcceptDeletion(below.clone()));
@@ -319,11 +344,13 @@ impl Purging {
                 !recovery_keys.contains(node) && (rights.contains(Rights::READ) || order.by == cx.me)
             };
             let members = view.replica.members.members_without_spare_keys().filter(is_listed);
+            let path = view.path_of(&order.path);
+            let survivors = path.iter().flat_map(|top| view.survivors(cx, order, top));
             build!(api::Purge {
-                path: view.path_of(&order.path).map_or_else(String::new, |path| show(&path)),
+                path: path.as_ref().map_or_else(String::new, show),
                 unix_ms: order.unix_ms(),
                 members: members.map(member).collect(),
-                also_at: Vec::new(),
+                also_at: survivors.take(NAMED_MAX).map(|it| show(&it)).collect(),
             })
         };
         let mut orders: Vec<Order> = self.orders().collect();
@@ -343,6 +370,23 @@ impl View<'_> {
                 &Message::Purging { space: self.replica.id.into(), notes },
             );
         }
+    }
+
+    /// Returns the files that have outlived a purge of `top`: those that a device has changed meanwhile, and those
+    /// with a purged content under any name.
+    fn survivors(&self, cx: &Context, order: &Order, top: &RelPath) -> Vec<RelPath> {
+        let chunks = |operation: Signed<Operation>| match self.replica.open_body(&operation)? {
+            Body::File(file) if file.content.size() > 0 => Some(file.content.refs().to_vec()),
+            _ => None,
+        };
+        let versions = cx.store.operations_under(&self.replica.id, &order.path);
+        let purged = BTreeSet::from_iter(versions.filter(|it| it.clock <= order.until).filter_map(chunks));
+        let is_purge = |it: &Head| it.content == Content::Deleted && it.clock <= order.until;
+        let survives = |path: &RelPath, node: &PathNode| {
+            top.holds(path) && !node.is_gone() && !node.is_dir() && node.heads().iter().any(is_purge)
+                || node.heads().iter().any(|it| purged.contains(it.content.refs()))
+        };
+        self.tree.iter().filter(|(path, node)| survives(path, node)).map(|(path, _)| path).collect()
     }
 
     /// Returns the plain form of a blinded path, if this device knows any file there.

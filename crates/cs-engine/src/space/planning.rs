@@ -178,6 +178,7 @@ impl Space {
             replaces: replaced(path),
             renamed_to: view.new_name_of_held(cx, path),
             is_untrusted: !cx.is_reader && !self.files.is_allowed(&self.tree, path),
+            is_purged: self.purging.has_deleted(&self.replica, &self.tree, path),
         });
         self.files.send(cx, instruction);
     }

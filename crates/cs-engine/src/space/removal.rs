@@ -50,6 +50,7 @@ impl Space {
             match action {
                 Action::AcceptDeletion(path) => {
                     self.files.deletions.accept(&path);
+                    self.files.retry_ignored(&path);
                 }
                 // If the planner refuses, the next check of the order asks again.
                 Action::Purge(path) => _ = self.change_path(cx, Intent::Purge, &path),

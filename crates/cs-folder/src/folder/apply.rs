@@ -158,6 +158,29 @@ impl<F: Vfs> Folder<F> {
         Ok(placed.into())
     }
 
+    /// Applies a deletion to a path that was synced before it was ignored. Returns whether that is done. What the
+    /// user has saved there since stays.
+    pub(crate) fn remove_ignored(
+        &mut self,
+        path: &RelPath,
+        versions: &[Version],
+        unix_ms: u64,
+    ) -> Result<bool, FolderError> {
+        let is_ignored = |it: &Entry| self.rules.ignores_at_any_depth(path, it.content == Content::Dir);
+        let entry = self.index.entry(path)?.filter(|it| it.is_present() && is_ignored(it));
+        let Some((entry, stat)) = entry.zip(self.vfs.stat(path).ok()) else { return Ok(false) };
+        let entry = Entry { stat: Some(stat), ..entry };
+        let placed =
+            if stat.kind == Kind::File && !entry.pending && self.reads_the_same(path, &entry, unix_ms)? {
+                self.remove(path, &entry, versions, unix_ms)?
+            } else {
+                self.keeping().forget_source(&entry)?;
+                self.record(path, Entry::tombstone(versions.to_vec()))?
+            };
+        self.note(path, placed);
+        Ok(placed == Placed::Done)
+    }
+
     /// Allows the version that is being applied to replace a local change that the core refused.
     /// That change then counts as known, so it will be moved to `kept/`. Returns the entry of the
     /// path in the index.

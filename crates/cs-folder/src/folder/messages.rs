@@ -204,6 +204,8 @@ pub struct Update {
     pub renamed_to: Option<(RelPath, Vec<OpId>)>,
     /// Whether the folder refuses a content that would make git run a program.
     pub is_untrusted: bool,
+    /// Whether this is the deletion of a purge. It also removes a file that was ignored later, and has not changed.
+    pub is_purged: bool,
 }
 
 impl Update {
@@ -216,6 +218,7 @@ impl Update {
             replaces: Vec::new(),
             renamed_to: None,
             is_untrusted: false,
+            is_purged: false,
         }
     }
 }

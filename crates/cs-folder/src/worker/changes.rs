@@ -16,7 +16,8 @@ impl<F: Vfs> Worker<F> {
         unix_ms: u64,
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
-        let Update { path, content, versions, access, replaces, renamed_to, is_untrusted } = update;
+        let Update { path, content, versions, access, replaces, renamed_to, is_untrusted, is_purged } =
+            update;
         self.folder.programs.expect(&path, is_untrusted);
         self.transferred += PATH_BYTES;
         if let Some((to, versions)) = renamed_to {
@@ -31,6 +32,10 @@ impl<F: Vfs> Worker<F> {
             self.folder.expect_access(&path, access);
         }
         self.folder.old.releases.expect_replaced(&path, replaces);
+        if is_purged && self.folder.remove_ignored(&path, &versions, unix_ms)? {
+            tell(Event::Applied { path, versions });
+            return Ok(());
+        }
         match self.folder.apply(&path, &content, &versions, unix_ms)? {
             Applied::Done => tell(Event::Applied { path, versions }),
             Applied::Staged => self.staged += 1,

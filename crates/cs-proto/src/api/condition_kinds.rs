@@ -78,6 +78,7 @@ kinds! {
     RolledBack: Action, LISTED, "Earlier versions have replaced files on all devices.";
     JoinQuestion: Action, LISTED, "A join asks what to do with files that differ.";
     ChangesUncounted: Action, LISTED, "Changes of a revoked or restored device do not count.";
+    PurgeWaits: Action, APART, "A purge waits, since a device has changed the file meanwhile.";
     Offer: Action, APART, "Another device offers a space.";
 
     // Members

@@ -338,8 +338,8 @@ pub(crate) enum Command {
     /// Remove a path with its history from all devices and keepers, permanently
     ///
     /// Only devices with the right to manage the space can do this. Devices that are offline remove
-    /// the path when they connect again. Without a path, this lists earlier purges, and the devices
-    /// that have confirmed them.
+    /// the path when they connect again, unless they have changed or renamed it. Without a path, this
+    /// lists earlier purges, with such files and the devices that have confirmed them.
     ///
     /// The signed history still has the path's encrypted name and its size. It also shows which
     /// device changed the path, and when. Devices can still read the name. Copies outside of

@@ -5,6 +5,7 @@ use cs_proto::api::{Problem, ProblemCode, Reply};
 use crate::base::answer::{Answer, not_found, rel_path};
 use crate::base::context::Context;
 use crate::base::text::show;
+use crate::history::purging::NAMED_MAX;
 use crate::space::guests;
 use crate::space::spaces::Spaces;
 
@@ -37,7 +38,7 @@ pub(crate) fn purge(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, 
     if let Some(purge) = purges.iter_mut().find(|purge| purge.path == show(&path)) {
         purge.unreached = unreached;
         let (purging, view) = space.purging();
-        purge.also_at = purging.other_places(cx, &view, &path).iter().take(20).map(show).collect();
+        purge.also_at = purging.other_places(cx, &view, &path).iter().take(NAMED_MAX).map(show).collect();
     }
     Ok(Reply::Purges { purges })
 }

@@ -51,6 +51,7 @@ impl Report<'_> {
             files::View::new(self.tree, self.replica).rollback_notice(cx),
             self.files.overwrites.no_room_notice(&self.files.paths),
             self.left_behind(cx),
+            self.purging.notice(),
             self.tight_old_versions(),
             Condition::held_deletions(self.count_held()),
             self.progress(cx),

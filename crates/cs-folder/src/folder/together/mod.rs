@@ -315,7 +315,7 @@ impl Together {
         for (update, handles) in updates.iter().zip(reserved) {
             // The folder would take its own handles for those of a program.
             drop(handles);
-            let Update { path, content, versions, access, replaces, renamed_to, is_untrusted } =
+            let Update { path, content, versions, access, replaces, renamed_to, is_untrusted, .. } =
                 update.clone();
             folder.programs.expect(&path, is_untrusted);
             if let Some((to, versions)) = renamed_to {
