@@ -176,7 +176,6 @@ impl<'a> User<'a> {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
             other => other?,
         }
-        self.world.ledger().renamed(path, to);
         self.note(&format!("renamed {} to", path.display()), to);
         Ok(())
     }
@@ -228,8 +227,12 @@ impl<'a> User<'a> {
         // If two sides have the same size, it is not known which was kept.
         let others = conflict.versions.iter().filter(|version| version.id != kept.id);
         let dropped: Vec<&str> = others.map(|version| version.what.as_str()).collect();
-        let is_dropped = |size| dropped.contains(&&*format!("file, {size} bytes"));
-        self.world.ledger().decided_against(Path::new(&path), is_dropped);
+        for written in self.world.ledger().files.values_mut() {
+            let what = format!("file, {} bytes", written.size);
+            if dropped.contains(&&*what) && written.paths.contains(Path::new(&path)) {
+                written.given_up.get_or_insert("a user decided a conflict against it");
+            }
+        }
         Ok(())
     }
 

@@ -6,7 +6,6 @@
 //! true if a whole machine is restored and no other machine had the file.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -43,8 +42,6 @@ pub(crate) struct Ledger {
     pub(crate) files: BTreeMap<Hash, Written>,
     /// The changes by key. No two changes have the same key.
     pub(crate) notes: BTreeMap<String, Noted>,
-    /// The old and the new name of each renamed file, without their directories.
-    renames: BTreeSet<(OsString, OsString)>,
 }
 
 impl Ledger {
@@ -65,26 +62,6 @@ impl Ledger {
     pub(crate) fn give_up(&mut self, content: &Hash, why: &'static str) {
         if let Some(written) = self.files.get_mut(content) {
             written.given_up.get_or_insert(why);
-        }
-    }
-
-    pub(crate) fn renamed(&mut self, from: &Path, to: &Path) {
-        self.renames.insert((name(from), name(to)));
-    }
-
-    /// Removes the sides of a conflict that a user has decided against, which are known by their sizes. A side
-    /// may have followed renames there without being in any folder.
-    pub(crate) fn decided_against(&mut self, path: &Path, is_dropped: impl Fn(u64) -> bool) {
-        let (mut names, mut next) = (BTreeSet::new(), vec![name(path)]);
-        while let Some(name) = next.pop() {
-            let former = self.renames.iter().filter(|(from, to)| *to == name && !names.contains(from));
-            next.extend(former.map(|(from, _)| from.clone()));
-            names.insert(name);
-        }
-        for written in self.files.values_mut() {
-            if is_dropped(written.size) && written.paths.iter().any(|path| names.contains(&name(path))) {
-                written.given_up.get_or_insert("a user decided a conflict against it");
-            }
         }
     }
 
@@ -110,10 +87,6 @@ impl Ledger {
         }
         self.notes.retain(|_, noted| !noted.known.is_empty());
     }
-}
-
-fn name(path: &Path) -> OsString {
-    path.file_name().unwrap_or_default().to_owned()
 }
 
 pub(crate) fn hash(bytes: &[u8]) -> Hash {
