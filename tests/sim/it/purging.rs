@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use cs_folder::{Rename, Vfs};
+use cs_folder::{Fault, Rename, Vfs};
 use cs_proto::api::{Access, ProblemCode, Purge, Reply, Request};
 use cs_sim::World;
 use cs_sim::scene::{conditions, file, path, put, world_of};
 use cs_store::DiskFile;
 
+use crate::groups::{Device, devices};
 use crate::keeping::{content, keep, until_kept, world_with};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -284,4 +285,47 @@ fn files_that_an_absent_device_has_changed_or_renamed_are_named_after_a_purge() 
     purges(world.ask(0, purge("dir")).unwrap());
     until(&mut world, 0, &["confirmed"; 2]);
     assert_eq!((file(&world, 1, "dir/edited"), waits(&mut world)), (None, false));
+}
+
+#[test]
+fn an_ignored_database_or_repository_is_purged_as_a_whole_or_stays_as_a_whole() {
+    let mut world = devices(710, &[Access::Write; 3]);
+    Device(&mut world, 0).log(1);
+    world.run_for(10 * SECOND).unwrap();
+    ignore(&mut world, "db*\np");
+    Device(&mut world, 2).log(2);
+    Device(&mut world, 2).commit(2);
+    // This changes no file that the space knows.
+    Device(&mut world, 3).branch("stash", 3);
+    for name in ["db", "p"] {
+        purges(world.ask(0, purge(name)).unwrap());
+        until(&mut world, 0, &["confirmed"; 4]);
+    }
+    for node in [0, 1] {
+        let left = world.directory(node, "/d").unwrap().list(None).unwrap();
+        let names = Vec::from_iter(left.iter().map(|(name, _)| String::from_utf8_lossy(name)));
+        assert_eq!(names, [".cosync", ".cosyncignore", "a"]);
+    }
+    assert_eq!(Device(&mut world, 2).database("db"), (1, Some(2)));
+    assert_eq!(Device(&mut world, 2).reachable("p/.git/refs"), [1, 2].into());
+    assert_eq!(Device(&mut world, 3).reachable("p/.git/refs"), [1, 3].into());
+    assert_eq!(file(&world, 3, "db"), None);
+    world.converge(300 * SECOND).unwrap();
+}
+
+#[test]
+fn a_device_confirms_no_purge_while_it_cannot_read_its_ignored_copy() {
+    let (mut world, _) = world_of(711, &[Access::Write]);
+    put(&mut world, 0, "secret", b"key");
+    world.run_for(10 * SECOND).unwrap();
+    ignore(&mut world, "secret");
+    put(&mut world, 1, "secret", b"key");
+    world.directory(1, "/d").unwrap().inject(Fault::Unreadable(path("secret")));
+    purges(world.ask(0, purge("secret")).unwrap());
+    world.run_for(60 * SECOND).unwrap();
+    assert_ne!(states(&mut world, 0)[1], "confirmed");
+
+    world.directory(1, "/d").unwrap().clear_faults();
+    until(&mut world, 0, &["confirmed"; 2]);
+    assert_eq!(file(&world, 1, "secret"), None);
 }

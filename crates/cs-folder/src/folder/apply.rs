@@ -4,6 +4,7 @@ use crate::disk::stubs::is_gone;
 use crate::disk::{Rename, Vfs};
 use crate::folder::Folder;
 use crate::folder::download::{Fetch, tmp_path};
+use crate::folder::messages::Event;
 use crate::folder::place::{Found, Staged, why};
 use crate::folder::renames::handover::Handover;
 use crate::folder::renames::stat_to_store;
@@ -49,6 +50,17 @@ pub enum Placed {
     /// This is not possible now. The reason is in [`Folder::problems`]. Later flushes try again,
     /// until other content is applied to the path or the download is cancelled.
     Refused(Why),
+}
+
+impl Placed {
+    /// Returns the event that tells the core of this result.
+    pub(crate) fn event(self, path: RelPath, versions: Vec<Version>) -> Event {
+        match self {
+            Self::Done => Event::Applied { path, versions },
+            Self::Edited => Event::Edited { path },
+            Self::Refused(why) => Event::trouble(path, why),
+        }
+    }
 }
 
 impl From<Placed> for Applied {
@@ -156,29 +168,6 @@ impl<F: Vfs> Folder<F> {
             Content::File { .. } => return self.place_file(path, content, versions),
         };
         Ok(placed.into())
-    }
-
-    /// Applies a deletion to a path that was synced before it was ignored. Returns whether that is done. What the
-    /// user has saved there since stays.
-    pub(crate) fn remove_ignored(
-        &mut self,
-        path: &RelPath,
-        versions: &[Version],
-        unix_ms: u64,
-    ) -> Result<bool, FolderError> {
-        let is_ignored = |it: &Entry| self.rules.ignores_at_any_depth(path, it.content == Content::Dir);
-        let entry = self.index.entry(path)?.filter(|it| it.is_present() && is_ignored(it));
-        let Some((entry, stat)) = entry.zip(self.vfs.stat(path).ok()) else { return Ok(false) };
-        let entry = Entry { stat: Some(stat), ..entry };
-        let placed =
-            if stat.kind == Kind::File && !entry.pending && self.reads_the_same(path, &entry, unix_ms)? {
-                self.remove(path, &entry, versions, unix_ms)?
-            } else {
-                self.keeping().forget_source(&entry)?;
-                self.record(path, Entry::tombstone(versions.to_vec()))?
-            };
-        self.note(path, placed);
-        Ok(placed == Placed::Done)
     }
 
     /// Allows the version that is being applied to replace a local change that the core refused.

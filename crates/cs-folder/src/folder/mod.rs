@@ -12,6 +12,7 @@ pub(crate) mod old_versions;
 pub(crate) mod pacing;
 pub(crate) mod place;
 pub(crate) mod programs;
+mod purged;
 pub(crate) mod recent;
 mod refusals;
 pub(crate) mod renames;

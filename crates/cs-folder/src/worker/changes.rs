@@ -16,8 +16,10 @@ impl<F: Vfs> Worker<F> {
         unix_ms: u64,
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
-        let Update { path, content, versions, access, replaces, renamed_to, is_untrusted, is_purged } =
-            update;
+        if let Some(entry) = self.folder.ignored_and_purged(&update)? {
+            return self.folder.remove_purged(&[(update, entry)], unix_ms, tell).map(drop);
+        }
+        let Update { path, content, versions, access, replaces, renamed_to, is_untrusted, .. } = update;
         self.folder.programs.expect(&path, is_untrusted);
         self.transferred += PATH_BYTES;
         if let Some((to, versions)) = renamed_to {
@@ -32,10 +34,6 @@ impl<F: Vfs> Worker<F> {
             self.folder.expect_access(&path, access);
         }
         self.folder.old.releases.expect_replaced(&path, replaces);
-        if is_purged && self.folder.remove_ignored(&path, &versions, unix_ms)? {
-            tell(Event::Applied { path, versions });
-            return Ok(());
-        }
         match self.folder.apply(&path, &content, &versions, unix_ms)? {
             Applied::Done => tell(Event::Applied { path, versions }),
             Applied::Staged => self.staged += 1,

@@ -7,8 +7,7 @@ use cs_proto::api::Request;
 use cs_store::Disk;
 
 use super::{Stage, dir};
-use crate::generator::GUEST_DIR;
-use crate::generator::{GUEST_SPACE, PRIVATE_NAMES, guest_dir_of};
+use crate::generator::{GUEST_DIR, GUEST_SPACE, PRIVATE_NAMES, guest_dir_of};
 use crate::model::{FolderId, marks};
 use crate::scene::path;
 use crate::{Action, Violation, World};

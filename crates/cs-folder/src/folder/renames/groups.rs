@@ -2,7 +2,7 @@
 
 use crate::disk::{Rename, Vfs};
 use crate::folder::Folder;
-use crate::folder::together::database::has_journal;
+use crate::folder::together::database::journals;
 use crate::values::{FolderError, Kind, RelPath};
 
 impl<F: Vfs> Folder<F> {
@@ -10,7 +10,7 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn rename_group(&mut self, from: &RelPath, to: &RelPath) -> Result<bool, FolderError> {
         self.check_root()?;
         self.rules.refresh_above(&self.vfs, &mut self.index, to);
-        let is_renamed = !has_journal(&self.vfs, from)
+        let is_renamed = journals(&self.vfs, from).is_empty()
             && self.is_free_to_rename(from, to)?
             && self.vfs.rename(from, to, Rename::NoReplace).is_ok();
         self.unsynced |= is_renamed;

@@ -46,10 +46,10 @@ pub(crate) fn is_in_transaction(vfs: &impl Vfs, path: &RelPath, file: &impl VfsF
 /// What SQLite adds to the name of a database for its shared memory and its journals.
 const ENDINGS: [&[u8]; 3] = [b"-shm", b"-wal", b"-journal"];
 
-/// Returns whether a database has one of those files. They would not follow its rename.
-pub(crate) fn has_journal(vfs: &impl Vfs, database: &RelPath) -> bool {
-    let mut names = ENDINGS.iter().filter_map(|it| RelPath::new([database.as_bytes(), it].concat()).ok());
-    names.any(|name| vfs.stat(&name).is_ok())
+/// Returns those of these files that a database has. They would not follow its rename.
+pub(crate) fn journals(vfs: &impl Vfs, database: &RelPath) -> Vec<RelPath> {
+    let names = ENDINGS.iter().filter_map(|it| RelPath::new([database.as_bytes(), it].concat()).ok());
+    names.filter(|name| vfs.stat(name).is_ok()).collect()
 }
 
 /// Returns the database to which a journal or a shared memory belongs by its name.

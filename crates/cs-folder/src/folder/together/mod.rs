@@ -195,7 +195,7 @@ impl Together {
         unix_ms: u64,
         tell: Tell<'_>,
     ) -> Result<Event, FolderError> {
-        let Some(group) = self.groups.remove(root) else {
+        let Some(mut group) = self.groups.remove(root) else {
             return Ok(Event::Placed { ticket, is_complete: false });
         };
         group.updates.iter().for_each(|it| folder.rules.expect(&it.path, &it.content));
@@ -208,6 +208,7 @@ impl Together {
             return Ok(Event::Unsaved { ticket, paths });
         }
         let is_complete = !is_in_use
+            && remove_purged(folder, &mut group.updates, unix_ms, tell)?
             && self.may_place(folder, &group.updates, unix_ms, tell)?
             && self.rescue(folder, (root, terms), &group.updates, tell)
             && self.place_all(folder, &group.updates, unix_ms, tell)?;
@@ -332,11 +333,7 @@ impl Together {
                 Applied::Staged => place_now(folder, &path, unix_ms)?,
                 Applied::Edited | Applied::Needs(_) => Placed::Edited,
             };
-            tell(match placed {
-                Placed::Done => Event::Applied { path, versions },
-                Placed::Edited => Event::Edited { path },
-                Placed::Refused(why) => Event::trouble(path, why),
-            });
+            tell(placed.event(path, versions));
             if placed != Placed::Done {
                 folder.cancel(&update.path)?;
                 folder.dirty.insert(update.path.clone());
@@ -345,6 +342,23 @@ impl Together {
         }
         Ok(true)
     }
+}
+
+/// Applies the purges of ignored members, and takes them out of `updates`. Returns whether it could.
+fn remove_purged<F: Vfs>(
+    folder: &mut Folder<F>,
+    updates: &mut Vec<Update>,
+    unix_ms: u64,
+    tell: Tell<'_>,
+) -> Result<bool, FolderError> {
+    let mut purged = Vec::new();
+    for update in updates.iter() {
+        purged.extend(folder.ignored_and_purged(update)?.map(|entry| (update.clone(), entry)));
+    }
+    let is_done = folder.remove_purged(&purged, unix_ms, tell)?;
+    let done = BTreeSet::from_iter(purged.iter().filter(|_| is_done).map(|(update, _)| &update.path));
+    updates.retain(|update| !done.contains(&update.path));
+    Ok(is_done)
 }
 
 fn is_file(update: &Update) -> bool {
