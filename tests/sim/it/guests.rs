@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use cs_folder::{Rename, Vfs};
-use cs_proto::api::{Access, InviteWith, Invited, ProblemCode, Reply, Request, SpaceState};
+use cs_proto::api::{Access, Call, InviteWith, Invited, ProblemCode, Reply, Request, SpaceState};
+use cs_proto::api::{WithheldAction, WithheldQuery};
+use cs_proto::build;
 use cs_sim::scene::{file, path, put, world_of};
 use cs_sim::{Chance, World};
 
@@ -469,4 +471,21 @@ fn run_while_the_secret_holds(world: &mut World) {
         world.run_for(SECOND / 100).unwrap();
         assert_eq!(read(world, GUEST, "secret"), None);
     }
+}
+
+#[test]
+fn a_hook_of_a_guest_is_allowed_by_its_path_in_the_outer_space() {
+    let (mut world, _) = world_with_guest(340, Access::Write);
+    write(&mut world, GUEST, "r/.git/HEAD", b"ref: refs/heads/main\n");
+    write(&mut world, GUEST, "r/.git/hooks/pre-commit", b"run");
+    let mut allow = |path: String| {
+        world.run_for(10 * SECOND).unwrap();
+        let (space, path) = (Some("d".into()), Some(path));
+        let query = build!(WithheldQuery { space, path, action: WithheldAction::Allow });
+        world.call(0, Call::Withheld(query)).unwrap().unwrap();
+        world.run_for(10 * SECOND).unwrap();
+        read(&world, 0, "r/.git/hooks/pre-commit")
+    };
+    assert_eq!(allow(inside("other")), None);
+    assert_eq!(allow(inside("r")).as_deref(), Some("run"));
 }

@@ -9,6 +9,8 @@ use crate::base::context::Context;
 use crate::base::text::show;
 use crate::files::gate::Instruction;
 use crate::node::people::devices::own_devices;
+use crate::space::Space;
+use crate::space::guests::with_parts;
 use crate::space::spaces::Spaces;
 
 pub(crate) fn answer(
@@ -28,7 +30,6 @@ pub(crate) fn answer(
     };
     let private = chosen(space.files.concerned(&[Concern::Private]));
     let altered = chosen(space.files.concerned(&[Concern::Damaged, Concern::Altered]));
-    let programs = chosen(space.files.programs().collect());
     match query.action {
         WithheldAction::Release => {
             private.iter().for_each(|path| space.files.send(cx, Instruction::report(path.clone())))
@@ -38,19 +39,43 @@ pub(crate) fn answer(
             for path in altered.iter().filter(|path| top.as_ref() == Some(path)) {
                 space.files.send(cx, Instruction::report(path.clone()));
             }
-            for path in &programs {
-                if query.action == WithheldAction::AllowDevice {
-                    space.file_view().trust_authors(cx, path);
-                }
-                space.files.allow_program(cx.now, &mut space.tree, path);
-            }
-            allow_trusted(cx, spaces, id);
         }
         _ => {}
+    }
+    let mut programs = Vec::new();
+    for (id, dir) in spaces_at(spaces, id, top.as_ref()) {
+        let outside = |path: &RelPath| RelPath::under(dir.as_ref(), path.as_bytes()).ok();
+        let is_chosen =
+            |path: &RelPath| top.as_ref().is_none_or(|top| outside(path).is_some_and(|it| top.holds(&it)));
+        let paths = Vec::from_iter(spaces[&id].files.programs().filter(|it| is_chosen(it)).cloned());
+        if matches!(query.action, WithheldAction::Allow | WithheldAction::AllowDevice) {
+            allow(cx, spaces, id, &paths, query.action);
+        }
+        programs.extend(paths.iter().filter_map(outside));
     }
     let [private, altered, programs] =
         [private, altered, programs].map(|paths| paths.iter().map(show).collect());
     Ok(build!(Withheld { private, altered, programs }))
+}
+
+/// Returns a space, and those of the guests that get a path of it, each with its directory.
+fn spaces_at(spaces: &Spaces, id: SpaceId, path: Option<&RelPath>) -> Vec<(SpaceId, Option<RelPath>)> {
+    let part = |part: &Space| {
+        let dir = RelPath::inside(spaces.folder_of(&id)?, part.files.dir.as_deref()?)?;
+        dir.holds(path?).then_some((part.id, Some(dir)))
+    };
+    std::iter::once((id, None)).chain(with_parts(spaces, id).into_iter().skip(1).filter_map(part)).collect()
+}
+
+fn allow(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, programs: &[RelPath], action: WithheldAction) {
+    let Some(space) = spaces.get_mut(&id) else { return };
+    for path in programs {
+        if action == WithheldAction::AllowDevice {
+            space.file_view().trust_authors(cx, path);
+        }
+        space.files.allow_program(cx.now, &mut space.tree, path);
+    }
+    allow_trusted(cx, spaces, id);
 }
 
 /// Allows the programs that come from the user's own devices, and from those that the user trusts.
