@@ -3,6 +3,7 @@
 //! Each edit knows exactly which content it removes. The old file is first moved out of the folder
 //! in one step and read there, because a node may have replaced it a moment before.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -194,7 +195,7 @@ impl<'a> User<'a> {
     }
 
     /// Resolves a conflict by keeping one version, and removes the other versions from the ledger.
-    /// It finds them there by their sizes.
+    /// It finds them there by their sizes, and by the names that the file has had.
     fn settle(&mut self) -> io::Result<()> {
         let setup = &self.world.machines[self.at].setup;
         let Ok(Reply::Conflicts { conflicts }) = setup.ask(&Request::Conflicts { space: None, path: None })
@@ -206,6 +207,10 @@ impl<'a> User<'a> {
         };
         let kept = &conflict.versions[self.rng.random_range(0..conflict.versions.len())];
         let path = conflict.path.clone();
+        // A losing side follows a rename without being in any folder under the new name.
+        let log = Request::Log { space: None, path: Some(path.clone()), limit: usize::MAX };
+        let Ok(Reply::Log { entries }) = setup.ask(&log) else { return Ok(()) };
+        let names = BTreeSet::from_iter(entries.into_iter().map(|entry| PathBuf::from(entry.path)));
         let seen = conflict.versions.iter().map(|version| version.id.clone()).collect();
         let how = match setup.ask(&Request::Decide {
             space: None,
@@ -229,7 +234,7 @@ impl<'a> User<'a> {
         let dropped: Vec<&str> = others.map(|version| version.what.as_str()).collect();
         for written in self.world.ledger().files.values_mut() {
             let what = format!("file, {} bytes", written.size);
-            if dropped.contains(&&*what) && written.paths.contains(Path::new(&path)) {
+            if dropped.contains(&&*what) && !written.paths.is_disjoint(&names) {
                 written.given_up.get_or_insert("a user decided a conflict against it");
             }
         }
