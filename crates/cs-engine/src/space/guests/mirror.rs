@@ -7,8 +7,8 @@ use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::paths::LeftOut;
-use crate::files::tree::Head;
-use crate::files::versions::{first_saved, lineage};
+use crate::files::tree::{Head, PathNode};
+use crate::files::versions::{file_versions, first_saved, lineage};
 use crate::replica::replication::summaries::for_link;
 use crate::space::guests::directory;
 use crate::space::guests::share::GuestShare;
@@ -180,7 +180,7 @@ fn delete_absent_groups(cx: &mut Context, part: &mut Space, outer: &Space, paths
 pub(super) fn replace_by_outer(cx: &mut Context, part: &mut Space, outer: &Space, paths: Vec<RelPath>) {
     for path in paths {
         let together =
-            if part.files.groups.is_inner(&path) { overruled_with(part, path) } else { vec![path] };
+            if part.files.groups.is_inner(&path) { overruled_with(cx, part, path) } else { vec![path] };
         let writes = together.into_iter().map(|path| replacement(cx, part, outer, path));
         let Some(writes) = writes.collect::<Option<Vec<_>>>().filter(|it| !it.is_empty()) else { continue };
         writes.iter().for_each(|(version, _)| part.files.take_back(&version.path));
@@ -200,8 +200,8 @@ fn replacement(cx: &Context, part: &Space, outer: &Space, path: RelPath) -> Opti
 }
 
 /// Returns the members that must be replaced together with an object that the folder lacks, since refs may lead to
-/// it. Returns none if those may lead to new commits of guests too.
-fn overruled_with(part: &Space, object: RelPath) -> Vec<RelPath> {
+/// it. The commits of guests stay.
+fn overruled_with(cx: &Context, part: &Space, object: RelPath) -> Vec<RelPath> {
     let groups = &part.files.groups;
     let is_lacking = groups.is_object(&object) && part.tree.is_unsettled(&object);
     let Some(whole) = groups.whole(&object).filter(|it| is_lacking && part.tree.has(&it.anchor)) else {
@@ -214,10 +214,17 @@ fn overruled_with(part: &Space, object: RelPath) -> Vec<RelPath> {
     };
     if !lacking().any(|(path, _)| groups.is_state(&path)) {
         vec![object]
-    } else if groups.conflict_at(&object).is_some()
-        || lacking().any(|(path, node)| groups.is_object(&path) && node.heads().iter().any(is_of_guest))
-    {
+    } else if groups.conflict_at(&object).is_some() {
         Vec::new()
+    } else if lacking().any(|(path, node)| groups.is_object(&path) && node.heads().iter().any(is_of_guest)) {
+        // Nobody else has had the object. So only the refs that its author wrote can lead to it.
+        let author = part.tree.node(&object).and_then(PathNode::winner).map(|it| it.author);
+        let states = Vec::from_iter(lacking().filter(|(path, _)| groups.is_state(path)));
+        let versions = states.iter().flat_map(|(path, _)| file_versions(cx, &part.replica, &part.tree, path));
+        let theirs = Vec::from_iter(versions.filter(|it| Some(it.author) == author && it.content.size() > 0));
+        let is_theirs = |head: &Head| theirs.iter().any(|it| it.content.same_bytes(&head.content));
+        let refs = states.iter().filter(|(_, node)| node.winner().is_some_and(is_theirs));
+        refs.map(|(path, _)| path.clone()).chain([object]).collect()
     } else {
         lacking().map(|(path, _)| path).collect()
     }
