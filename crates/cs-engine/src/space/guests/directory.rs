@@ -28,7 +28,9 @@ pub(super) fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Spac
     };
     let Some(here) = here else { return part.guest_share.set_place(cx, &part.id, None) };
     part.guest_share.renamed_to = None;
-    let chosen = NewName { path: here, since: 0 };
+    // A succession or damage can take a statement. To repeat that is no choice of a user.
+    let chosen =
+        NewName { since: if here == place.path { part.guest_share.dir_since } else { 0 }, path: here };
     // If damage has taken the statement with the present path, the last one that is left is out of date.
     let has_statement = || records::names_of(&outer.replica, &part.id).any(|it| it.path == place.path);
     let last = records::parts_in(&outer.replica).remove(&part.id);
