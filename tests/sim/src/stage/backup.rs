@@ -1,7 +1,7 @@
 //! Actions that remove and restore content. A rewind to a moment within the retention, or to one that
 //! has a name, must give the folder of that moment.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::{Vfs, is_within};
@@ -33,6 +33,8 @@ pub(super) struct Moment {
     departures: usize,
     has_name: bool,
     listing: Listing,
+    /// The ID of the newest version of each path.
+    versions: BTreeMap<String, String>,
 }
 
 impl Stage {
@@ -185,7 +187,9 @@ impl Stage {
         self.world.advance_clocks(BEYOND_SKEW);
         let (unix_ms, picture) = (self.world.unix_ms(node), self.world.picture(node, &id));
         self.world.advance_clocks(BEYOND_SKEW);
+        let versions = self.world.log(node, &id, None).into_iter().rev().map(|it| (it.path, it.id)).collect();
         self.moments.push(Moment {
+            versions,
             space,
             unix_ms,
             picture,
@@ -204,7 +208,7 @@ impl Stage {
             return Ok(false);
         };
         let before = self.world.entries(node, &id);
-        let contested = self.contested_by_guests(&id);
+        let contested = [self.contested_by_guests(&id), self.lost_by_restores(node, &id, at)].concat();
         let Some(skipped) = self.world.rewind(node, &preview) else { return Ok(false) };
         self.rest()?;
         let Moment { picture, departures, listing, .. } = &self.moments[at];
@@ -232,6 +236,16 @@ impl Stage {
                 Ok(true)
             }
         }
+    }
+
+    /// Returns the paths whose versions of a moment no device knows any more, since several were restored.
+    fn lost_by_restores(&mut self, node: usize, id: &str, moment: usize) -> Vec<String> {
+        if self.world.ledger.set_back.len() < 2 {
+            return Vec::new();
+        }
+        let known = BTreeSet::from_iter(self.world.log(node, id, None).into_iter().map(|it| it.id));
+        let lost = self.moments[moment].versions.iter().filter(|(_, version)| !known.contains(*version));
+        lost.map(|(path, _)| path.clone()).collect()
     }
 
     /// Whether users have overwritten a file in each folder that had it, and there is no backup.
