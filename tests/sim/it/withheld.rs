@@ -43,3 +43,15 @@ fn programs_wait_until_they_are_allowed_once_or_for_their_device_and_commits_go_
     assert_eq!(decide(&mut world, WithheldAction::List), [""; 0]);
     assert_eq!(file(&world, 0, HOOK).unwrap(), b"3");
 }
+
+#[test]
+fn in_a_new_bare_repository_the_hook_waits_and_the_commits_arrive() {
+    let (mut world, _) = world_of(9, &[Access::Write]);
+    let [hook, head] = ["b.git/hooks/post-receive", "b.git/HEAD"];
+    put(&mut world, 1, hook, b"run");
+    put(&mut world, 1, head, b"ref: refs/heads/main\n");
+    put(&mut world, 1, "b.git/refs/heads/main", b"1");
+    put(&mut world, 1, "b.git/objects/1", b"1");
+    assert_eq!(decide(&mut world, WithheldAction::List), [hook]);
+    assert_eq!([hook, head].map(|name| file(&world, 0, name).is_some()), [false, true]);
+}

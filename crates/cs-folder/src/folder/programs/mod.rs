@@ -28,6 +28,8 @@ pub(crate) struct Programs {
     named: BTreeMap<Option<RelPath>, Vec<String>>,
     /// The directories of hooks that any repository of the folder names, once that was needed.
     hook_dirs: Option<Vec<String>>,
+    /// The git directory whose files are being placed together. Its `HEAD` may not be there yet.
+    pub(crate) placing: Option<RelPath>,
 }
 
 impl Programs {
@@ -77,7 +79,9 @@ impl Programs {
                 });
         }
         let is_control = |it: &RelPath| {
-            GIT_CONTROLS.contains(&&*folded(it.name())) && is_git_dir(vfs, it.parent().as_ref())
+            let dir = it.parent();
+            GIT_CONTROLS.contains(&&*folded(it.name()))
+                && (dir.is_some() && dir == self.placing || is_git_dir(vfs, dir.as_ref()))
         };
         let adds_risk = |control: RelPath| {
             let known = if new == path { Vec::new() } else { risks(vfs, &control, path, path) };

@@ -199,6 +199,7 @@ impl Together {
             return Ok(Event::Placed { ticket, is_complete: false });
         };
         group.updates.iter().for_each(|it| folder.rules.expect(&it.path, &it.content));
+        folder.programs.placing = Some(root.clone());
         let is_in_use = changes_data(folder, &group.updates)?
             && (terms.unless_present.iter().any(|path| folder.vfs.stat(path).is_ok())
                 || terms.unless_open.iter().any(|path| folder.vfs.is_in_use(path)));
