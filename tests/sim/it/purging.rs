@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cs_folder::{Fault, Rename, Vfs};
-use cs_proto::api::{Access, ProblemCode, Purge, Reply, Request};
+use cs_proto::api::{Access, ProblemCode, Purge, Reply, Request, SpaceState};
 use cs_sim::World;
 use cs_sim::scene::{conditions, file, path, put, world_of};
 use cs_store::DiskFile;
@@ -292,7 +292,7 @@ fn an_ignored_database_or_repository_is_purged_as_a_whole_or_stays_as_a_whole() 
     let mut world = devices(710, &[Access::Write; 3]);
     Device(&mut world, 0).log(1);
     world.run_for(10 * SECOND).unwrap();
-    ignore(&mut world, "db*\np");
+    ignore(&mut world, "db\np");
     Device(&mut world, 2).log(2);
     Device(&mut world, 2).commit(2);
     // This changes no file that the space knows.
@@ -310,7 +310,7 @@ fn an_ignored_database_or_repository_is_purged_as_a_whole_or_stays_as_a_whole() 
     assert_eq!(Device(&mut world, 2).reachable("p/.git/refs"), [1, 2].into());
     assert_eq!(Device(&mut world, 3).reachable("p/.git/refs"), [1, 3].into());
     assert_eq!(file(&world, 3, "db"), None);
-    world.converge(300 * SECOND).unwrap();
+    assert!((0..4).all(|node| world.spaces(node)[0].state == SpaceState::UpToDate));
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::disk::stubs::is_gone;
 use crate::disk::{Vfs, VfsFile};
 use crate::folder::Folder;
 use crate::folder::scan::{Scan, Scope};
+use crate::folder::together::database::journals;
 use crate::ignore::Listed;
 use crate::index::record::Entry;
 use crate::values::{FolderError, Kind, RelPath, Stat, VfsError, Why};
@@ -203,7 +204,7 @@ impl<F: Vfs> Folder<F> {
         }
         let released = self.rules.release_by_edits(&self.vfs, scan.unix_ms);
         let has_any = !released.is_empty();
-        released.into_iter().for_each(|path| scan.revisit(path));
+        self.with_journals(released).into_iter().for_each(|path| scan.revisit(path));
         has_any
     }
 
@@ -214,7 +215,12 @@ impl<F: Vfs> Folder<F> {
 
     /// Lets the next scan report the [private paths](Self::private_paths) at and below `top`.
     pub fn release_private(&mut self, top: &RelPath) {
-        self.dirty.extend(self.rules.release(top));
+        let released = self.rules.release(top);
+        self.dirty.extend(self.with_journals(released));
+    }
+
+    fn with_journals(&self, paths: Vec<RelPath>) -> Vec<RelPath> {
+        paths.into_iter().flat_map(|path| journals(&self.vfs, &path).into_iter().chain([path])).collect()
     }
 
     /// Adds a missing file to the scan if it has a new path that the list keeps out. Otherwise its

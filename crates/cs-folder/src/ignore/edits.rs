@@ -69,9 +69,12 @@ impl IgnoreRules {
                 })
             };
             let paths = Vec::from_iter(self.private.below(top.as_ref()).into_iter().filter(is_taken_out));
-            if !paths.is_empty()
-                && (is_reserved(&path) || !self.has_other_writer(vfs, &path) && !is_checked_out(vfs, &path))
-            {
+            let may_be_foreign = || {
+                stat.is_some_and(is_brought_back)
+                    || self.has_other_writer(vfs, &path)
+                    || is_checked_out(vfs, &path, edit.before.read_from)
+            };
+            if !paths.is_empty() && (is_reserved(&path) || !may_be_foreign()) {
                 released.extend(paths);
             }
         }
@@ -88,6 +91,11 @@ impl IgnoreRules {
             || path.ancestors().any(is_shared)
             || own_files.any(|(name, _)| Lodging::at(&own(&[&name])).is_some())
     }
+}
+
+/// Whether a file got its place long after it was written: by a rename, or from a backup.
+fn is_brought_back(stat: Stat) -> bool {
+    stat.ctime_ns > stat.mtime_ns && stat.ctime_ns.abs_diff(stat.mtime_ns) > COARSE_NS
 }
 
 /// Records an ignore file that cosync is about to write. The index is committed before the file is placed.

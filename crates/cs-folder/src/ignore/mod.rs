@@ -9,7 +9,7 @@
 //!   there.
 //!
 //! No rule applies inside a git directory. That is ignored as a whole if the rules name it or its
-//! `HEAD`, as `.git/*` does.
+//! `HEAD`, as `.git/*` does. The journals of an ignored database are ignored too.
 //!
 //! The list in `defaults` is weaker: it only keeps new paths out of the space. A path that the
 //! space has is synced like any other. So older nodes, which lack the list, still agree with this
@@ -44,6 +44,7 @@ pub(crate) use tracked::{index_of, visit_index};
 
 use crate::disk::{DirVfs, Vfs, stubs};
 use crate::index::Index;
+use crate::values::names::database_of;
 use crate::values::{Content, IndexError, Kind, RelPath, VfsError};
 use edits::{Edit, is_placed};
 use file::{Fault, File, OF_DEVICE, read, text_of};
@@ -97,6 +98,8 @@ pub(crate) struct IgnoreRules {
     edits: BTreeMap<Vec<u8>, Edit>,
     /// Whether the last scan was one of an older version, whose rules applied inside git directories.
     has_cut_git_dirs: bool,
+    /// Whether there was a last scan.
+    was_scanned: bool,
 }
 
 /// All ignore files of a folder.
@@ -140,6 +143,7 @@ impl IgnoreRules {
             rules.is_changed = true;
             rules.save(vfs, index)?;
         }
+        rules.was_scanned = !index.page(&[], 1)?.is_empty();
         Ok(rules)
     }
 
@@ -164,6 +168,7 @@ impl IgnoreRules {
             (self.former, self.has_cut_git_dirs) = (self.now.clone(), false);
         }
         self.lapsed.clear();
+        self.was_scanned = true;
         if !self.untraced.has_recent_exit() {
             self.private.forget_renamed(vfs);
         }
@@ -296,7 +301,9 @@ impl IgnoreRules {
 
     /// Returns whether an ignore file names a path. Does not check the directories above it.
     pub(crate) fn ignores(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.git_dirs.around(path.as_bytes()).is_none() && self.names(&self.now, path.as_bytes(), is_dir)
+        let path = path.as_bytes();
+        self.private.has(path, is_dir)
+            || self.git_dirs.around(path).is_none() && self.names(&self.now, path, is_dir)
     }
 
     /// Returns whether an ignore file names a path, or a directory above it.
@@ -334,18 +341,19 @@ impl IgnoreRules {
         self.git_dirs.around(path.as_bytes()).is_some()
     }
 
-    /// Returns whether some files name a path or a directory above it, down to its git directory.
+    /// Returns whether a path or a directory above it is private, or named by some files.
     fn covers(&self, files: &Files, path: &RelPath, is_dir: bool) -> bool {
-        let (path, is_dir) =
-            self.git_dirs.around(path.as_bytes()).map_or((path.as_bytes(), is_dir), |dir| (dir, true));
-        steps(path, is_dir).any(|(path, is_dir)| self.names(files, path, is_dir))
+        let path = path.as_bytes();
+        let (named, is_named_dir) = self.git_dirs.around(path).map_or((path, is_dir), |dir| (dir, true));
+        steps(path, is_dir).any(|(path, is_dir)| self.private.has(path, is_dir))
+            || steps(named, is_named_dir).any(|(path, is_dir)| self.names(files, path, is_dir))
     }
 
-    /// Returns whether some files name a path, or the `HEAD` of a git directory at that path.
+    /// Returns whether some files name a path, the `HEAD` of a git directory there, or the database of a journal.
     fn names(&self, files: &Files, path: &[u8], is_dir: bool) -> bool {
         files.ignores(path, is_dir)
-            || self.private.has(path)
             || is_dir && self.git_dirs.has(path) && files.ignores(&[path, b"/", HEAD].concat(), false)
+            || !is_dir && database_of(path).is_some_and(|it| files.ignores(it.as_bytes(), false))
     }
 
     /// Returns why the default list names a path or a directory above it. `None` also if a

@@ -1,6 +1,6 @@
 //! Keeps a file that was ignored private, until somebody on this device releases it.
 //!
-//! A scan asks about each new or changed path that no rule names. That path becomes *private* if a rule
+//! A scan asks about each new or changed path that no rule names. That path becomes *private* if a rule or the default list
 //! has named it since the last scan, if one of its identities was ignored at another path, or if the system
 //! has reported its rename from one. `untraced` adds the renames that nothing has reported. A private path is
 //! ignored like any other.
@@ -14,10 +14,11 @@ use crate::disk::vfs::{read_whole, write_whole};
 use crate::disk::watch::Renames;
 use crate::ignore::IgnoreRules;
 use crate::ignore::defaults::may_name;
+use crate::ignore::patterns::steps;
 use crate::index::Index;
 use crate::index::ignored::IgnoredInode;
 use crate::index::record::Entry;
-use crate::values::names::has_saving_ending;
+use crate::values::names::{database_of, has_saving_ending};
 use crate::values::{IndexError, Kind, RelPath, Stat, own};
 
 /// The key of the private paths in the index. Each is a letter, its bytes, and a NUL.
@@ -57,8 +58,11 @@ impl Private {
         Ok(Self { paths, is_changed: lists[0] != lists[1], ..Self::default() })
     }
 
-    pub(super) fn has(&self, path: &[u8]) -> bool {
-        !self.paths.is_empty() && RelPath::new(path).is_ok_and(|path| self.paths.contains_key(&path))
+    /// Whether a path is private, or a journal of a private database.
+    pub(super) fn has(&self, path: &[u8], is_dir: bool) -> bool {
+        let has = |path: RelPath| self.paths.contains_key(&path);
+        !self.paths.is_empty()
+            && (RelPath::new(path).is_ok_and(has) || !is_dir && database_of(path).is_some_and(has))
     }
 
     /// Returns the paths at and below `top`. `None` is the whole folder.
@@ -194,7 +198,14 @@ impl IgnoreRules {
         (path, stat): (&RelPath, &Stat),
         is_familiar: bool,
     ) -> Result<bool, IndexError> {
-        let was_named = self.is_changed && self.was_named(path, stat.kind == Kind::Dir);
+        let is_dir = stat.kind == Kind::Dir;
+        // The scan has listed a journal before it met its database.
+        if self.private.has(path.as_bytes(), is_dir) {
+            return Ok(true);
+        }
+        let was_named = self.is_changed
+            && (self.was_named(path, is_dir)
+                || self.was_listed(path, is_dir) && index.entry(path)?.is_none_or(|it| !it.is_present()));
         let mut known = Vec::new();
         let mut old_names = Vec::from_iter(self.private.renamed.remove(path));
         for (number, witness) in self.private.identities(vfs, path, stat) {
@@ -224,8 +235,8 @@ impl IgnoreRules {
         // A file with an ignored inode is no copy of the synced one, whatever its size and time.
         let is_replaced = |entry: &Entry| entry.stat.is_some_and(|was| was.inode != stat.inode);
         let synced = synced.filter(|entry| !(known.contains(&stat.inode) && is_replaced(entry)));
-        let is_released =
-            path.ancestors().chain([path.clone()]).any(|it| self.private.released.contains(&it));
+        let mut owners = path.ancestors().chain([path.clone()]).chain(database_of(path.as_bytes()));
+        let is_released = owners.any(|it| self.private.released.contains(&it));
         let is_private = !is_released
             && (was_named && has_news
                 || has_moved
@@ -261,6 +272,16 @@ impl IgnoreRules {
     /// Whether the rules of the last scan, or any since then, name a path or a directory above it.
     fn was_named(&self, path: &RelPath, is_dir: bool) -> bool {
         self.lapsed.iter().chain([&self.former]).any(|files| self.covers(files, path, is_dir))
+    }
+
+    /// Whether the default list has kept a path out, until a `!pattern` named it since the last scan.
+    fn was_listed(&self, path: &RelPath, is_dir: bool) -> bool {
+        let has_new_exception = |(step, is_dir)| {
+            may_name(step, is_dir)
+                && self.former.verdict(step, is_dir).is_none()
+                && self.now.verdict(step, is_dir).is_some()
+        };
+        self.was_scanned && !self.is_in_git_dir(path) && steps(path.as_bytes(), is_dir).any(has_new_exception)
     }
 
     /// Returns the private paths that exist, and that no rule names.

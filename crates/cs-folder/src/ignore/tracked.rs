@@ -144,12 +144,17 @@ pub(crate) fn visit_index(
     Some(false)
 }
 
-/// Whether git may have written a small file: it is at work, or has since noted these bytes in its index.
-pub(super) fn is_checked_out(vfs: &impl Vfs, path: &RelPath) -> bool {
+/// Whether git may have written a small file, which had the stat `before`: it is at work, or has since noted these
+/// bytes in its index. `git restore` and `git apply` note nothing, but make a new file with bytes that git has.
+pub(super) fn is_checked_out(vfs: &impl Vfs, path: &RelPath, before: Option<Stat>) -> bool {
     let Some(bytes) = read_whole(vfs, path, INDEX_MAX) else { return true };
     let blob = [format!("blob {}\0", bytes.len()).as_bytes(), &bytes].concat();
     let names = [Sha1::digest(&blob).to_vec(), Sha256::digest(&blob).to_vec()];
     let changed_ns = |file: &RelPath| vfs.stat(file).ok().map(|stat| stat.mtime_ns);
+    let is_same_file = before.is_some_and(|was| {
+        vfs.stat(path).is_ok_and(|is| is.inode == was.inode)
+            && vfs.created_ns(path).is_some_and(|at| at <= was.ctime_ns)
+    });
     path.ancestors().map(Some).chain([None]).any(|top| {
         let Some(index) = index_of(vfs, top.as_ref()) else { return false };
         let is_locked =
@@ -159,6 +164,29 @@ pub(super) fn is_checked_out(vfs: &impl Vfs, path: &RelPath) -> bool {
             is_noted |= names.iter().any(|name| name == object)
                 && RelPath::under(top.as_ref(), inner).as_ref() == Ok(path);
         });
-        is_locked || is_noted && changed_ns(&index) >= changed_ns(path)
+        is_locked
+            || is_noted && changed_ns(&index) >= changed_ns(path)
+            || !is_same_file && has_object(vfs, &index, &names)
     })
+}
+
+/// Whether the repository of an index may have an object with one of these names (gitrepository-layout(5)).
+fn has_object(vfs: &impl Vfs, index: &RelPath, names: &[Vec<u8>]) -> bool {
+    let is_loose = |objects: &RelPath, name: &[u8]| {
+        let file = format!("{}/{}", HEXLOWER.encode(&name[..1]), HEXLOWER.encode(&name[1..]));
+        RelPath::under(Some(objects), file.as_bytes()).is_ok_and(|it| vfs.stat(&it).is_ok())
+    };
+    let is_packed = |objects: &RelPath| {
+        let Ok(dir) = RelPath::under(Some(objects), b"pack") else { return false };
+        let files = vfs.list(Some(&dir)).into_iter().flatten().map(|(name, _)| name);
+        let lists =
+            files.filter(|it| it.ends_with(b".idx")).filter_map(|it| RelPath::under(Some(&dir), &it).ok());
+        let has_name = |list: Vec<u8>| names.iter().any(|name| list.windows(name.len()).any(|it| it == name));
+        lists.map(|list| read_whole(vfs, &list, INDEX_MAX)).any(|list| list.is_none_or(has_name))
+    };
+    // The index of a linked working tree is two levels below the git directory.
+    let git_dirs = std::iter::successors(index.parent(), |dir| dir.parent()?.parent()).take(2);
+    git_dirs
+        .filter_map(|dir| RelPath::under(Some(&dir), b"objects").ok())
+        .any(|objects| names.iter().any(|name| is_loose(&objects, name)) || is_packed(&objects))
 }

@@ -5,7 +5,7 @@ use crate::disk::watch::Renames;
 use crate::ignore::take_over_stignore;
 use crate::*;
 
-fn with_files(files: &[(&str, &[u8])]) -> Peer {
+pub(super) fn with_files(files: &[(&str, &[u8])]) -> Peer {
     let vfs = MemVfs::new();
     files.iter().for_each(|(name, bytes)| assert!(vfs.put(&path(name), bytes)));
     Peer::on(0, vfs)
@@ -18,7 +18,7 @@ fn sent<'a>(peer: &mut Peer, names: &[&'a str]) -> Vec<&'a str> {
     names.iter().copied().filter(|name| peer.log.values().any(|op| op.path == path(name))).collect()
 }
 
-fn assert_sends(peer: &mut Peer, synced: &[&str], left_out: &[&str]) {
+pub(super) fn assert_sends(peer: &mut Peer, synced: &[&str], left_out: &[&str]) {
     assert_eq!(sent(peer, &[synced, left_out].concat()), synced);
 }
 
@@ -213,7 +213,7 @@ fn the_ignore_files_of_an_outer_folder_apply_inside_too() {
     assert_sends(&mut peer, &["b.raw"], &["own"]);
 }
 
-fn private(peer: &mut Peer) -> Vec<String> {
+pub(super) fn private(peer: &mut Peer) -> Vec<String> {
     peer.scan().unwrap();
     peer.folder().unwrap().private_paths().map(RelPath::to_string).collect()
 }
@@ -339,7 +339,7 @@ fn stopped_peer() -> Peer {
     peer
 }
 
-fn rename_all(peer: &Peer, renames: &[(&str, &str)]) {
+pub(super) fn rename_all(peer: &Peer, renames: &[(&str, &str)]) {
     for (from, to) in renames {
         peer.vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
     }

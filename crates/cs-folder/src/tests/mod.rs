@@ -15,6 +15,7 @@ mod old_versions;
 mod pacing;
 mod packs;
 mod placeholders;
+mod private;
 mod programs;
 mod real;
 mod releases;

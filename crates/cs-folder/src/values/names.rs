@@ -59,6 +59,14 @@ pub(crate) fn has_saving_ending(path: &RelPath) -> bool {
     SAVING_ENDINGS.iter().any(|ending| name.ends_with(ending.as_bytes()))
 }
 
+/// What SQLite adds to the name of a database for its shared memory and its journals.
+pub(crate) const JOURNAL_ENDINGS: [&[u8]; 3] = [b"-shm", b"-wal", b"-journal"];
+
+/// Returns the database to which a journal or a shared memory belongs by its name.
+pub(crate) fn database_of(path: &[u8]) -> Option<RelPath> {
+    JOURNAL_ENDINGS.iter().find_map(|it| RelPath::new(path.strip_suffix(*it)?).ok())
+}
+
 /// The entries of a git directory that can name programs (gitrepository-layout(5), git-rebase(1)).
 pub(crate) const GIT_CONTROLS: [&str; 5] =
     ["config", "config.worktree", "commondir", "hooks", "rebase-merge"];

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::{Rename, Vfs, VfsFile};
-use crate::folder::together::database::database_of;
 use crate::ignore::IgnoreRules;
 use crate::index::{Index, SourceId};
 use crate::values::access::inherited_mode;
+use crate::values::names::database_of;
 use crate::values::{Access, Content, FolderError, Kind, RelPath, Stat, Version, VfsError, kept_path};
 
 /// The renamed files whose names are being updated.
@@ -120,7 +120,7 @@ impl<F: Vfs> Handover<'_, F> {
                 || self.rules.listed(self.vfs, &new, is_dir).is_some()
             {
                 // Without their common files, the programs that have a database open overwrite each other's commits.
-                let database = database_of(&old).filter(|it| self.vfs.stat(it).is_ok());
+                let database = database_of(old.as_bytes()).filter(|it| self.vfs.stat(it).is_ok());
                 if !self.is_synced(&old, is_dir)?
                     && !database.map_or(Ok(false), |it| self.is_synced(&it, false))?
                 {

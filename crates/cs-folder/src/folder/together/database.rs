@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use crate::disk::{Vfs, VfsFile};
 use crate::folder::Folder;
 use crate::index::record::Entry;
+use crate::values::names::JOURNAL_ENDINGS;
 use crate::values::{Content, RelPath, Stat, VfsError, Why};
 
 /// The first bytes of a database that is not encrypted.
@@ -43,18 +44,10 @@ pub(crate) fn is_in_transaction(vfs: &impl Vfs, path: &RelPath, file: &impl VfsF
     has_pages(stat.size) && file.has_write_lock(SHARED_BYTES.0, SHARED_BYTES.1) && !has_log()
 }
 
-/// What SQLite adds to the name of a database for its shared memory and its journals.
-const ENDINGS: [&[u8]; 3] = [b"-shm", b"-wal", b"-journal"];
-
-/// Returns those of these files that a database has. They would not follow its rename.
+/// Returns the journals and the shared memory of a database. They would not follow its rename.
 pub(crate) fn journals(vfs: &impl Vfs, database: &RelPath) -> Vec<RelPath> {
-    let names = ENDINGS.iter().filter_map(|it| RelPath::new([database.as_bytes(), it].concat()).ok());
+    let names = JOURNAL_ENDINGS.iter().filter_map(|it| RelPath::new([database.as_bytes(), it].concat()).ok());
     names.filter(|name| vfs.stat(name).is_ok()).collect()
-}
-
-/// Returns the database to which a journal or a shared memory belongs by its name.
-pub(crate) fn database_of(path: &RelPath) -> Option<RelPath> {
-    ENDINGS.iter().find_map(|it| RelPath::new(path.as_bytes().strip_suffix(*it)?).ok())
 }
 
 impl<F: Vfs> Folder<F> {

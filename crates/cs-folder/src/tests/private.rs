@@ -1,0 +1,86 @@
+//! What belongs to an ignored file stays here with it, and only a user's own edit releases it.
+
+use data_encoding::HEXLOWER;
+use sha1::{Digest, Sha1};
+
+use super::harness::*;
+use super::ignoring::{assert_sends, private, rename_all, with_files};
+use crate::*;
+
+fn wait(peer: &mut Peer) {
+    (0..3).for_each(|_| peer.tick());
+}
+
+#[test]
+fn the_journals_of_a_database_are_ignored_private_and_released_with_it() {
+    let mut peer = with_files(&[(IGNORE_FILE, b"*.db")]);
+    assert_sends(&mut peer, &["open", "open-wal"], &["a.db", "a.db-wal", "a.db-journal", "b.db"]);
+    rename_all(&peer, &[("b.db", "b")]);
+    assert_sends(&mut peer, &[], &["b-wal"]);
+    assert_eq!(private(&mut peer), ["b"]);
+    peer.folder().unwrap().release_private(&path("b"));
+    assert_sends(&mut peer, &["b", "b-wal"], &[]);
+
+    peer.vfs.put(&path(IGNORE_FILE), b"");
+    wait(&mut peer);
+    assert_sends(&mut peer, &["a.db", "a.db-wal"], &[]);
+}
+
+#[test]
+fn an_ignored_file_stays_private_in_a_git_directory() {
+    let mut peer = with_files(&[(IGNORE_FILE, b"*.env")]);
+    assert_sends(&mut peer, &["r/.git/HEAD"], &["a.env"]);
+    rename_all(&peer, &[("a.env", "r/.git/a.env")]);
+    for _ in 0..2 {
+        assert_eq!(private(&mut peer), ["r/.git/a.env"]);
+        assert_sends(&mut peer, &[], &["r/.git/a.env"]);
+        peer.restart();
+    }
+}
+
+#[test]
+fn an_exception_from_the_default_list_releases_files_only_on_its_device() {
+    let (mut a, mut b) = (with_files(&[("d/.cosyncignore", b"!*~")]), Peer::new(1));
+    assert_sends(&mut a, &["d/first~"], &[]);
+    sync(&mut a, &mut b);
+    assert_sends(&mut a, &[], &["a~"]);
+    assert_sends(&mut b, &[], &[".Trash-1000/diary", ".env~"]);
+    a.vfs.put(&path(IGNORE_FILE), b"!*~\n!.Trash-*/");
+    assert_sends(&mut a, &["a~"], &[]);
+    sync(&mut a, &mut b);
+    wait(&mut b);
+    assert_eq!(private(&mut b), [".Trash-1000", ".env~"]);
+    assert_sends(&mut b, &["later~"], &[".Trash-1000/diary", ".env~"]);
+}
+
+#[test]
+fn an_ignore_file_that_a_rename_or_git_brings_back_releases_nothing() {
+    let name = Sha1::digest(b"blob 3\0old");
+    let loose = format!(".git/objects/{}/{}", HEXLOWER.encode(&name[..1]), HEXLOWER.encode(&name[1..]));
+    let private_after = |object: &str, change: &dyn Fn(&Peer)| {
+        let mut peer = Peer::on(0, MemVfs::with_traits(Traits::LINUX));
+        peer.vfs.put(&path(IGNORE_FILE), b".env");
+        peer.vfs.put(&path("rules"), b"old");
+        peer.vfs.put(&path(object), &[&b"before"[..], &name, b"after"].concat());
+        assert_sends(&mut peer, &[], &[".env"]);
+        wait(&mut peer);
+        change(&peer);
+        private(&mut peer);
+        wait(&mut peer);
+        private(&mut peer).len()
+    };
+    let edit = |peer: &Peer| assert!(peer.vfs.put(&path(IGNORE_FILE), b"old"));
+    let write_anew = |peer: &Peer| {
+        peer.vfs.remove_all(&path(IGNORE_FILE));
+        edit(peer);
+    };
+    let rename = |peer: &Peer| {
+        peer.vfs.remove_all(&path(IGNORE_FILE));
+        rename_all(peer, &[("rules", IGNORE_FILE)]);
+    };
+    for (object, is_of_git) in [(&*loose, true), (".git/objects/pack/a.idx", true), (".git/other", false)] {
+        assert_eq!(private_after(object, &edit), 0, "{object}");
+        assert_eq!(private_after(object, &write_anew), usize::from(is_of_git), "{object}");
+        assert_eq!(private_after(object, &rename), 1, "{object}");
+    }
+}
