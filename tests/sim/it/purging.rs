@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cs_folder::{Fault, Rename, Vfs};
-use cs_proto::api::{Access, ProblemCode, Purge, Reply, Request, SpaceState};
+use cs_proto::api::{Access, ProblemCode, Purge, Reply, Request};
 use cs_sim::World;
 use cs_sim::scene::{conditions, file, path, put, world_of};
 use cs_store::DiskFile;
@@ -297,9 +297,10 @@ fn an_ignored_database_or_repository_is_purged_as_a_whole_or_stays_as_a_whole() 
     Device(&mut world, 2).commit(2);
     // This changes no file that the space knows.
     Device(&mut world, 3).branch("stash", 3);
-    for name in ["db", "p"] {
+    for (name, last) in [("db", "confirmed"), ("p", "waiting")] {
         purges(world.ask(0, purge(name)).unwrap());
-        until(&mut world, 0, &["confirmed"; 4]);
+        world.run_for(60 * SECOND).unwrap();
+        assert_eq!(states(&mut world, 0), ["confirmed", "confirmed", "waiting", last]);
     }
     for node in [0, 1] {
         let left = world.directory(node, "/d").unwrap().list(None).unwrap();
@@ -309,8 +310,12 @@ fn an_ignored_database_or_repository_is_purged_as_a_whole_or_stays_as_a_whole() 
     assert_eq!(Device(&mut world, 2).database("db"), (1, Some(2)));
     assert_eq!(Device(&mut world, 2).reachable("p/.git/refs"), [1, 2].into());
     assert_eq!(Device(&mut world, 3).reachable("p/.git/refs"), [1, 3].into());
-    assert_eq!(file(&world, 3, "db"), None);
-    assert!((0..4).all(|node| world.spaces(node)[0].state == SpaceState::UpToDate));
+    assert!(format!("{:?}", conditions(&mut world, 3)).contains("and the purge ends"));
+
+    ["db", "db-wal", "p"].into_iter().for_each(|name| Device(&mut world, 2).remove(name));
+    Device(&mut world, 3).remove("p");
+    until(&mut world, 0, &["confirmed"; 4]);
+    world.converge(300 * SECOND).unwrap();
 }
 
 #[test]

@@ -12,6 +12,8 @@ use crate::values::{Content, FolderError, Kind, RelPath, VfsError, Why};
 enum Since {
     /// The file is as this entry describes it.
     Unchanged(Entry),
+    /// Only a read can show whether it still has the content of this entry.
+    Touched(Entry),
     /// It is missing, or a directory with nothing new.
     Empty,
     Changed,
@@ -19,7 +21,7 @@ enum Since {
 }
 
 impl<F: Vfs> Folder<F> {
-    /// Returns the entry of a path that only [`Folder::remove_purged`] can delete.
+    /// Returns the entry of a path that is ignored, and that this update purges.
     pub(crate) fn ignored_and_purged(&mut self, update: &Update) -> Result<Option<Entry>, FolderError> {
         if !update.is_purged {
             return Ok(None);
@@ -29,43 +31,69 @@ impl<F: Vfs> Folder<F> {
         Ok(self.index.entry(&update.path)?.filter(|it| it.is_present() && is_ignored(it)))
     }
 
-    /// Removes files that belong together, and returns whether their deletions are applied. If the user has changed
-    /// one of them, all stay as files of this device alone.
+    /// Removes a file, or an empty directory. What the user has saved there since stays, as a file of this device.
     pub(crate) fn remove_purged(
         &mut self,
-        purged: &[(Update, Entry)],
+        (update, entry): &(Update, Entry),
+        unix_ms: u64,
+        tell: &mut dyn FnMut(Event),
+    ) -> Result<bool, FolderError> {
+        let since = match self.since_synced(&update.path, entry, unix_ms)? {
+            Since::Touched(now) if self.reads_the_same(&update.path, &now, unix_ms)? => Since::Unchanged(now),
+            since => since,
+        };
+        self.end_purged((update, entry), since, unix_ms, tell)
+    }
+
+    /// Removes a database or a repository, and returns whether it is gone. If any member has changed, it still has
+    /// the purged content, but also new work. So all stay, and the purge waits for the user.
+    pub(crate) fn remove_purged_group(
+        &mut self,
+        members: &[(Update, Entry)],
         unix_ms: u64,
         tell: &mut dyn FnMut(Event),
     ) -> Result<bool, FolderError> {
         let mut found = Vec::new();
-        for (Update { path, .. }, entry) in purged {
-            let since = self.since_synced(path, entry, unix_ms)?;
-            if let Since::Unreadable(error) = since {
-                tell(Event::trouble(path.clone(), Why::Disk(error)));
-                return Ok(false);
-            }
-            found.push(since);
-        }
-        let stay = found.iter().any(|since| matches!(since, Since::Changed));
-        for ((Update { path, versions, replaces, .. }, entry), since) in purged.iter().zip(found) {
-            self.old.releases.expect_replaced(path, replaces.clone());
-            let placed = match since {
-                Since::Unchanged(entry) if !stay => self.remove(path, &entry, versions, unix_ms)?,
-                _ => {
-                    self.keeping().forget_source(entry)?;
-                    self.record(path, Entry::tombstone(versions.clone()))?
+        for (Update { path, .. }, entry) in members {
+            let why = match self.since_synced(path, entry, unix_ms)? {
+                Since::Touched(_) | Since::Changed => Why::OutlivesPurge,
+                Since::Unreadable(error) => Why::Disk(error),
+                since => {
+                    found.push(since);
+                    continue;
                 }
             };
-            self.note(path, placed);
-            tell(placed.event(path.clone(), versions.clone()));
-            if placed != Placed::Done {
+            tell(Event::trouble(path.clone(), why));
+            return Ok(false);
+        }
+        for ((update, entry), since) in members.iter().zip(found) {
+            if !self.end_purged((update, entry), since, unix_ms, tell)? {
                 return Ok(false);
-            }
-            if !stay {
-                self.remove_emptied(path)?;
             }
         }
         Ok(true)
+    }
+
+    fn end_purged(
+        &mut self,
+        (Update { path, versions, replaces, .. }, entry): (&Update, &Entry),
+        since: Since,
+        unix_ms: u64,
+        tell: &mut dyn FnMut(Event),
+    ) -> Result<bool, FolderError> {
+        self.old.releases.expect_replaced(path, replaces.clone());
+        let placed = match since {
+            Since::Unchanged(entry) => self.remove(path, &entry, versions, unix_ms)?,
+            Since::Unreadable(error) => Placed::Refused(Why::Disk(error)),
+            Since::Touched(_) | Since::Empty | Since::Changed => {
+                self.keeping().forget_source(entry)?;
+                self.record(path, Entry::tombstone(versions.clone()))?
+            }
+        };
+        self.note(path, placed);
+        tell(placed.event(path.clone(), versions.clone()));
+        self.remove_emptied(path)?;
+        Ok(placed == Placed::Done)
     }
 
     fn since_synced(&mut self, path: &RelPath, entry: &Entry, unix_ms: u64) -> Result<Since, FolderError> {
@@ -95,8 +123,10 @@ impl<F: Vfs> Folder<F> {
             _ if entry.still_has(&stat) && !entry.racy => Since::Unchanged(now),
             Kind::File => match self.vfs.open(path) {
                 Err(error) => Since::Unreadable(error),
-                Ok(_) if self.reads_the_same(path, &now, unix_ms)? => Since::Unchanged(now),
-                Ok(_) => Since::Changed,
+                Ok(_) if entry.still_has(&stat) && self.reads_the_same(path, &now, unix_ms)? => {
+                    Since::Unchanged(now)
+                }
+                Ok(_) => Since::Touched(now),
             },
             _ => Since::Changed,
         })

@@ -16,6 +16,9 @@ use crate::values::{Content, IndexError, RESERVED, RelPath, Stat, is_ignore_file
 /// An ignore file counts as saved when it has not changed for this many milliseconds.
 const SAVED_MS: u64 = 1_000;
 
+/// An editor makes its new file within this many nanoseconds of its rename.
+const SAVING_NS: u64 = 200_000_000;
+
 /// Some disks round times to this many nanoseconds.
 const COARSE_NS: u64 = 2_000_000_000;
 
@@ -72,7 +75,7 @@ impl IgnoreRules {
             let may_be_foreign = || {
                 stat.is_some_and(is_brought_back)
                     || self.has_other_writer(vfs, &path)
-                    || is_checked_out(vfs, &path, edit.before.read_from)
+                    || is_checked_out(vfs, &path, self.is_by_editor(vfs, &path, &edit))
             };
             if !paths.is_empty() && (is_reserved(&path) || !may_be_foreign()) {
                 released.extend(paths);
@@ -80,6 +83,13 @@ impl IgnoreRules {
         }
         released.iter().for_each(|path| self.private.release(path));
         released
+    }
+
+    /// Whether a file was written in place, or saved by a rename. git deletes a file, and makes a new one.
+    fn is_by_editor(&self, vfs: &impl Vfs, path: &RelPath, edit: &Edit) -> bool {
+        let Some((is, created_ns)) = vfs.stat(path).ok().zip(vfs.created_ns(path)) else { return false };
+        edit.before.read_from.is_some_and(|was| was.inode == is.inode && created_ns <= was.ctime_ns)
+            || created_ns.abs_diff(self.saved_ns) <= SAVING_NS
     }
 
     /// Whether a file also belongs to another shared folder, such as that of guests.

@@ -33,6 +33,9 @@ const LAYOUT: [&str; 16] = [
     "worktrees",
 ];
 
+/// The digits of SHA-1, without the two that name the directory of a loose object.
+const LOOSE_NAME_MIN: usize = 38;
+
 /// The bare repositories that the folder has met since it was opened.
 #[derive(Debug, Default)]
 pub(super) struct GitDirs(BTreeSet<Vec<u8>>);
@@ -86,6 +89,13 @@ pub(super) fn above(path: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 pub(super) fn name_of(path: &[u8]) -> &[u8] {
     path.rsplit(|byte| *byte == b'/').next().unwrap_or_default()
+}
+
+/// Whether a path in a git directory has the name of a loose object, or of a pack and its lists.
+pub(super) fn is_object(path: &RelPath) -> bool {
+    let name = path.name().strip_prefix(b"pack-").unwrap_or(path.name());
+    let digits = name.iter().take_while(|it| it.is_ascii_hexdigit()).count();
+    digits >= LOOSE_NAME_MIN && path.components().any(|it| it == b"objects")
 }
 
 /// Returns the path of `HEAD`, if a directory has the name of a bare repository.

@@ -96,6 +96,8 @@ pub(crate) struct IgnoreRules {
     lapsed: Vec<Files>,
     /// By the keys of [`Files::inner`].
     edits: BTreeMap<Vec<u8>, Edit>,
+    /// See [`Renames::rules_saved_ns`](crate::disk::watch::Renames::rules_saved_ns).
+    saved_ns: i64,
     /// Whether the last scan was one of an older version, whose rules applied inside git directories.
     has_cut_git_dirs: bool,
     /// Whether there was a last scan.
@@ -370,7 +372,7 @@ impl IgnoreRules {
                 false => defaults::names(vfs, step, is_dir),
             };
             listed
-                .filter(|_| self.now.verdict(step, is_dir).is_none())
+                .filter(|_| self.now.verdict(step, is_dir).or(self.now.outer_verdict(step, is_dir)).is_none())
                 .filter(|_| is_inside(step) || !self.tracked.has(vfs, owner))
         })
     }
@@ -419,14 +421,17 @@ impl IgnoreRules {
     }
 }
 
+fn verdict_from_outside((place, file): &(RelPath, File), path: &[u8], is_dir: bool) -> Option<bool> {
+    let place = place.as_bytes().strip_prefix(OF_DEVICE).unwrap_or(place.as_bytes());
+    file.patterns.verdict(&[place, b"/", path].concat(), is_dir)
+}
+
 impl Files {
     fn ignores(&self, path: &[u8], is_dir: bool) -> bool {
-        let outer = |(place, file): &(RelPath, File)| {
-            let place = place.as_bytes().strip_prefix(OF_DEVICE).unwrap_or(place.as_bytes());
-            file.patterns.verdict(&[place, b"/", path].concat(), is_dir)
+        let shared = self.outer_verdict(path, is_dir);
+        let is_local = |file: &(RelPath, File)| {
+            is_reserved(&file.0) && verdict_from_outside(file, path, is_dir) == Some(true)
         };
-        let shared = self.outer.iter().filter(|(place, _)| !is_reserved(place)).find_map(outer);
-        let is_local = |file: &(RelPath, File)| is_reserved(&file.0) && outer(file) == Some(true);
         // A rule of this device, such as `*`, must not keep out the rules of the space.
         let local = self.local().filter(|_| !path.ends_with(IGNORE_FILE.as_bytes()));
         let local = local.and_then(|file| file.patterns.verdict(path, is_dir));
@@ -436,6 +441,12 @@ impl Files {
     /// Returns the verdict of the nearest `.cosyncignore` in the folder that has one.
     fn verdict(&self, path: &[u8], is_dir: bool) -> Option<bool> {
         self.above(path).find_map(|(file, rest)| file.patterns.verdict(rest, is_dir))
+    }
+
+    /// The same for those above the folder.
+    fn outer_verdict(&self, path: &[u8], is_dir: bool) -> Option<bool> {
+        let mut shared = self.outer.iter().filter(|(place, _)| !is_reserved(place));
+        shared.find_map(|file| verdict_from_outside(file, path, is_dir))
     }
 
     /// Returns each `.cosyncignore` above a path, the nearest first, with the path from there.

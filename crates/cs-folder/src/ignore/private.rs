@@ -14,6 +14,7 @@ use crate::disk::vfs::{read_whole, write_whole};
 use crate::disk::watch::Renames;
 use crate::ignore::IgnoreRules;
 use crate::ignore::defaults::may_name;
+use crate::ignore::git_dirs::is_object;
 use crate::ignore::patterns::steps;
 use crate::index::Index;
 use crate::index::ignored::IgnoredInode;
@@ -149,6 +150,7 @@ impl IgnoreRules {
     /// Takes a report of the system. Where it lacks something, `untraced` looks for other evidence.
     pub(crate) fn note_renames(&mut self, vfs: &impl Vfs, index: &mut Index, renames: Renames) {
         self.untraced.note_report(renames.is_whole, renames.as_of_ns);
+        self.saved_ns = renames.rules_saved_ns;
         for (from, to) in renames.names {
             match to {
                 Some(to) => self.note_rename(vfs, index, from, to),
@@ -202,6 +204,10 @@ impl IgnoreRules {
         // The scan has listed a journal before it met its database.
         if self.private.has(path.as_bytes(), is_dir) {
             return Ok(true);
+        }
+        // The refs lead to an object, from wherever git has linked or moved it here.
+        if self.is_in_git_dir(path) && is_object(path) {
+            return Ok(false);
         }
         let was_named = self.is_changed
             && (self.was_named(path, is_dir)

@@ -144,17 +144,13 @@ pub(crate) fn visit_index(
     Some(false)
 }
 
-/// Whether git may have written a small file, which had the stat `before`: it is at work, or has since noted these
-/// bytes in its index. `git restore` and `git apply` note nothing, but make a new file with bytes that git has.
-pub(super) fn is_checked_out(vfs: &impl Vfs, path: &RelPath, before: Option<Stat>) -> bool {
+/// Whether git may have written a small file: it is at work, or has since noted these bytes in its index.
+/// `git restore` and `git apply` note nothing. So any bytes that git has count, unless an editor has saved them.
+pub(super) fn is_checked_out(vfs: &impl Vfs, path: &RelPath, is_by_editor: bool) -> bool {
     let Some(bytes) = read_whole(vfs, path, INDEX_MAX) else { return true };
     let blob = [format!("blob {}\0", bytes.len()).as_bytes(), &bytes].concat();
     let names = [Sha1::digest(&blob).to_vec(), Sha256::digest(&blob).to_vec()];
     let changed_ns = |file: &RelPath| vfs.stat(file).ok().map(|stat| stat.mtime_ns);
-    let is_same_file = before.is_some_and(|was| {
-        vfs.stat(path).is_ok_and(|is| is.inode == was.inode)
-            && vfs.created_ns(path).is_some_and(|at| at <= was.ctime_ns)
-    });
     path.ancestors().map(Some).chain([None]).any(|top| {
         let Some(index) = index_of(vfs, top.as_ref()) else { return false };
         let is_locked =
@@ -166,7 +162,7 @@ pub(super) fn is_checked_out(vfs: &impl Vfs, path: &RelPath, before: Option<Stat
         });
         is_locked
             || is_noted && changed_ns(&index) >= changed_ns(path)
-            || !is_same_file && has_object(vfs, &index, &names)
+            || !is_by_editor && has_object(vfs, &index, &names)
     })
 }
 

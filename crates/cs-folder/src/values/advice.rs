@@ -78,6 +78,10 @@ impl Why {
                 "its new version can make git run a program, so it waits; read it with `cosync cat PATH`, and accept it \
                  with `cosync conflicts allow PATH`"
             }
+            Self::OutlivesPurge => {
+                "its database or repository was purged, but is ignored and has changed here; delete that or move it out \
+                 of the folder, and the purge ends"
+            }
             Self::Special => "it is a device, socket or pipe, which cannot be synced",
             Self::NoLinks => "it is a link, and this disk does not sync links; other devices keep theirs",
             Self::OtherFileSystem => "another disk is mounted there; share it separately",

@@ -240,6 +240,8 @@ pub enum Why {
     TemporaryName,
     /// Its new version would make git run a program, and the user has not allowed that.
     RunsProgram,
+    /// A purge has deleted its database or repository, which is ignored and has changed here.
+    OutlivesPurge,
 }
 
 /// The first bytes of a version whose file shows a document. No operation ID begins like this,

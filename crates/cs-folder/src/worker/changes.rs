@@ -17,7 +17,7 @@ impl<F: Vfs> Worker<F> {
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
         if let Some(entry) = self.folder.ignored_and_purged(&update)? {
-            return self.folder.remove_purged(&[(update, entry)], unix_ms, tell).map(drop);
+            return self.folder.remove_purged(&(update, entry), unix_ms, tell).map(drop);
         }
         let Update { path, content, versions, access, replaces, renamed_to, is_untrusted, .. } = update;
         self.folder.programs.expect(&path, is_untrusted);

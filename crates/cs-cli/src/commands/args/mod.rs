@@ -343,7 +343,7 @@ pub(crate) enum Command {
     ///
     /// The signed history still has the path's encrypted name and its size. It also shows which
     /// device changed the path, and when. Devices can still read the name. Copies outside of
-    /// cosync, such as backups, stay.
+    /// cosync, such as backups, stay. So does an ignored file that has changed since it was synced.
     Purge {
         #[command(flatten)]
         space: InSpace,

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::UNIX_EPOCH;
 
 use super::Seen;
-use crate::values::RelPath;
+use crate::values::{RelPath, is_ignore_file};
 
 /// The most old names that wait. Only the renames of other processors can come between the events of one.
 const LEFT_MAX: usize = 64;
@@ -22,6 +22,8 @@ pub(crate) struct Renames {
     pub(crate) is_whole: bool,
     /// All events before this time were read, in nanoseconds since 1970.
     pub(crate) as_of_ns: i64,
+    /// When a rename last gave or took the name of an ignore file. Editors save like that, and git does not.
+    pub(crate) rules_saved_ns: i64,
 }
 
 #[derive(Debug, Default)]
@@ -33,7 +35,10 @@ pub(super) struct Pairing {
 
 impl Pairing {
     pub(super) fn add(&mut self, seen: &Seen) {
-        let Renames { names, is_whole, .. } = &mut self.renames;
+        let Renames { names, is_whole, as_of_ns, rules_saved_ns } = &mut self.renames;
+        if matches!(seen, Seen::Left(path, _) | Seen::Came(path, _) if is_ignore_file(path)) {
+            *rules_saved_ns = *as_of_ns;
+        }
         match seen {
             Seen::Changed(_) => {}
             Seen::Left(from, number) if names.len() < RENAMES_MAX => {
@@ -78,7 +83,7 @@ mod tests {
         }
         assert_eq!(
             pairing.take(),
-            Renames { names: vec![(a, Some(b)), (c, None)], is_whole: true, as_of_ns: 0 }
+            Renames { names: vec![(a, Some(b)), (c, None)], is_whole: true, ..Renames::default() }
         );
         pairing.add(&Seen::Lost);
         assert_eq!([pairing.take().is_whole, pairing.take().is_whole], [false, true]);

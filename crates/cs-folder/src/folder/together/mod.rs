@@ -356,7 +356,7 @@ fn remove_purged<F: Vfs>(
     for update in updates.iter() {
         purged.extend(folder.ignored_and_purged(update)?.map(|entry| (update.clone(), entry)));
     }
-    let is_done = folder.remove_purged(&purged, unix_ms, tell)?;
+    let is_done = folder.remove_purged_group(&purged, unix_ms, tell)?;
     let done = BTreeSet::from_iter(purged.iter().filter(|_| is_done).map(|(update, _)| &update.path));
     updates.retain(|update| !done.contains(&update.path));
     Ok(is_done)
