@@ -89,7 +89,7 @@ impl IgnoreRules {
     fn is_by_editor(&self, vfs: &impl Vfs, path: &RelPath, edit: &Edit) -> bool {
         let Some((is, created_ns)) = vfs.stat(path).ok().zip(vfs.created_ns(path)) else { return false };
         edit.before.read_from.is_some_and(|was| was.inode == is.inode && created_ns <= was.ctime_ns)
-            || created_ns.abs_diff(self.saved_ns) <= SAVING_NS
+            || self.saved_ns.get(path).is_some_and(|at| at.abs_diff(created_ns) <= SAVING_NS)
     }
 
     /// Whether a file also belongs to another shared folder, such as that of guests.

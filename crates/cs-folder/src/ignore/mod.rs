@@ -97,7 +97,7 @@ pub(crate) struct IgnoreRules {
     /// By the keys of [`Files::inner`].
     edits: BTreeMap<Vec<u8>, Edit>,
     /// See [`Renames::rules_saved_ns`](crate::disk::watch::Renames::rules_saved_ns).
-    saved_ns: i64,
+    saved_ns: BTreeMap<RelPath, i64>,
     /// Whether the last scan was one of an older version, whose rules applied inside git directories.
     has_cut_git_dirs: bool,
     /// Whether there was a last scan.

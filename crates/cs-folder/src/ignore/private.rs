@@ -150,7 +150,8 @@ impl IgnoreRules {
     /// Takes a report of the system. Where it lacks something, `untraced` looks for other evidence.
     pub(crate) fn note_renames(&mut self, vfs: &impl Vfs, index: &mut Index, renames: Renames) {
         self.untraced.note_report(renames.is_whole, renames.as_of_ns);
-        self.saved_ns = renames.rules_saved_ns;
+        self.saved_ns.retain(|path, _| !is_gone(vfs, path));
+        self.saved_ns.extend(renames.rules_saved_ns);
         for (from, to) in renames.names {
             match to {
                 Some(to) => self.note_rename(vfs, index, from, to),

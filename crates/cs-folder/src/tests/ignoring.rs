@@ -464,7 +464,7 @@ fn report(peer: &mut Peer, names: &[(&str, Option<&str>)], (is_whole, as_of_ns):
     let names = Vec::from_iter(names.iter().map(|(from, to)| (path(from), to.map(path))));
     let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
     rules.untraced.is_watched = true;
-    rules.note_renames(vfs, index, Renames { names, is_whole, as_of_ns, rules_saved_ns: 0 });
+    rules.note_renames(vfs, index, Renames { names, is_whole, as_of_ns, ..Renames::default() });
 }
 
 #[test]

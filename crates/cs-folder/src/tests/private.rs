@@ -93,11 +93,13 @@ fn an_ignore_file_that_a_rename_or_git_brings_back_releases_nothing() {
         peer.vfs.remove_all(&path(IGNORE_FILE));
         edit(peer);
     };
-    let save_by_rename = |peer: &mut Peer| {
-        write_anew(peer);
-        let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
-        let rules_saved_ns = vfs.created_ns(&path(IGNORE_FILE)).unwrap();
-        rules.note_renames(vfs, index, Renames { rules_saved_ns, ..Renames::default() });
+    let with_rename_of = |name: &'static str| {
+        move |peer: &mut Peer| {
+            write_anew(peer);
+            let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
+            let rules_saved_ns = [(path(name), vfs.created_ns(&path(IGNORE_FILE)).unwrap())].into();
+            rules.note_renames(vfs, index, Renames { rules_saved_ns, ..Renames::default() });
+        }
     };
     let rename = |peer: &mut Peer| {
         peer.vfs.remove_all(&path(IGNORE_FILE));
@@ -105,7 +107,12 @@ fn an_ignore_file_that_a_rename_or_git_brings_back_releases_nothing() {
     };
     for (object, is_of_git) in [(&*loose, true), (".git/objects/pack/a.idx", true), (".git/other", false)] {
         assert_eq!(private_after(object, &edit), 0, "{object}");
-        assert_eq!(private_after(object, &save_by_rename), 0, "{object}");
+        assert_eq!(private_after(object, &with_rename_of(IGNORE_FILE)), 0, "{object}");
+        assert_eq!(
+            private_after(object, &with_rename_of("d/.cosyncignore")),
+            usize::from(is_of_git),
+            "{object}"
+        );
         assert_eq!(private_after(object, &write_anew), usize::from(is_of_git), "{object}");
         assert_eq!(private_after(object, &rename), 1, "{object}");
     }

@@ -1,6 +1,6 @@
 //! Joins the two events of each rename.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::UNIX_EPOCH;
 
 use super::Seen;
@@ -22,8 +22,8 @@ pub(crate) struct Renames {
     pub(crate) is_whole: bool,
     /// All events before this time were read, in nanoseconds since 1970.
     pub(crate) as_of_ns: i64,
-    /// When a rename last gave or took the name of an ignore file. Editors save like that, and git does not.
-    pub(crate) rules_saved_ns: i64,
+    /// When a rename last gave or took the name of each ignore file. Editors save like that, and git does not.
+    pub(crate) rules_saved_ns: BTreeMap<RelPath, i64>,
 }
 
 #[derive(Debug, Default)]
@@ -36,8 +36,11 @@ pub(super) struct Pairing {
 impl Pairing {
     pub(super) fn add(&mut self, seen: &Seen) {
         let Renames { names, is_whole, as_of_ns, rules_saved_ns } = &mut self.renames;
-        if matches!(seen, Seen::Left(path, _) | Seen::Came(path, _) if is_ignore_file(path)) {
-            *rules_saved_ns = *as_of_ns;
+        if let Seen::Left(path, _) | Seen::Came(path, _) = seen
+            && is_ignore_file(path)
+            && names.len() < RENAMES_MAX
+        {
+            rules_saved_ns.insert(path.clone(), *as_of_ns);
         }
         match seen {
             Seen::Changed(_) => {}
@@ -64,7 +67,7 @@ impl Pairing {
 
     /// The first report is not whole, since nothing was watched before.
     pub(super) fn take(&mut self) -> Renames {
-        let next = Renames { names: Vec::new(), is_whole: true, ..self.renames };
+        let next = Renames { is_whole: true, as_of_ns: self.renames.as_of_ns, ..Renames::default() };
         std::mem::replace(&mut self.renames, next)
     }
 }
