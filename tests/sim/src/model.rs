@@ -94,6 +94,14 @@ impl Model {
         self.may_have_lost_guest_dir = true;
     }
 
+    /// Notes that a clock is set back. Its directories then seem to have changed after the next scans.
+    pub(crate) fn note_earlier_clock(&mut self, node: usize) {
+        let mut files = self.listings.iter().filter(|((of, _), _)| *of == node).flat_map(|(_, it)| it);
+        if files.any(|(_, path)| private_dir_of(path).is_some()) {
+            self.changed_private_dirs.insert(node);
+        }
+    }
+
     /// Looks at a folder. All changes since the last look are those of its user.
     pub(crate) fn note_edit(&mut self, folder: FolderId, vfs: &MemVfs) {
         let (author, space) = folder;

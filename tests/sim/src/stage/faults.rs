@@ -70,7 +70,7 @@ impl Stage {
             Action::Sleep { node, asleep: true } => world.sleep(node % nodes),
             Action::Sleep { node, asleep: false } => world.wake(node % nodes),
             Action::FillDisk { node, full } => world.fill_disk(node % nodes, full),
-            Action::Skew { node, skew_ms } => world.skew_clock(node % nodes, skew_ms),
+            Action::Skew { node, skew_ms } => self.skew_clock(node % nodes, skew_ms),
             Action::FailFolders { node } => world.fail_folders(node % nodes),
             Action::DropSession { a, b } => _ = world.drop_session(a % nodes, b % nodes),
             Action::Cut { from, to } => world.cut(from % nodes, to % nodes),
@@ -79,6 +79,13 @@ impl Stage {
             Action::Heal => world.heal(),
             _ => unreachable!("nothing carries out {action:?}"),
         }
+    }
+
+    pub(super) fn skew_clock(&mut self, node: usize, skew_ms: i64) {
+        if skew_ms < self.world.machines[node].skew_ms {
+            self.model.note_earlier_clock(node);
+        }
+        self.world.skew_clock(node, skew_ms);
     }
 
     fn set_back(&mut self, node: usize, age: usize, is_whole: bool, down_ms: u64) {

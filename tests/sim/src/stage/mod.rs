@@ -283,7 +283,7 @@ impl Stage {
         self.world.heal_everything();
         self.world.run_for(Duration::from_secs(2))?;
         for node in 0..self.world.len() {
-            self.world.skew_clock(node, 0);
+            self.skew_clock(node, 0);
             self.close_files(node);
         }
         self.observe()?;
