@@ -109,8 +109,12 @@ impl View<'_> {
         let version = FileVersion::new(change.path.clone(), change.content.clone()).as_found();
         // The version states who may read it only if that differs from what it would inherit.
         let inherited = self.tree.inherited_access(&deps);
-        let access =
-            files.paths.access(&change.path).unwrap_or(self.tree.inherited_access(&base).max(inherited));
+        // A `chmod` of this very file may be in a version that the folder does not have yet.
+        let heads = self.tree.node(&change.path).map(PathNode::heads).unwrap_or_default();
+        let sides = heads.iter().filter(|it| it.content.size() > 0 && change.content.size() > 0);
+        let strictest =
+            sides.map(|it| self.tree.access(&it.id)).fold(self.tree.inherited_access(&base), Ord::max);
+        let access = files.paths.access(&change.path).unwrap_or(strictest.max(inherited));
         (if access == inherited { version } else { version.with_access(access) }, deps)
     }
 

@@ -118,6 +118,7 @@ impl Space {
                 };
                 let deps = self.replica.drafts.resolve(&draft.deps);
                 self.tree.set_noticed(id, file);
+                self.tree.set_access_of_draft(id, &deps, file.access());
                 self.files.note_version(&self.tree, file, &deps, &head);
                 self.keepers.note_changed(&file.path);
                 self.tree.add(&file.path, &deps, head);

@@ -78,6 +78,8 @@ pub(crate) struct Tree {
     forked: BTreeSet<OpId>,
     /// Versions that not all users of a machine may read, and whether their group may.
     private: ById<bool>,
+    /// The same for drafts, which no checkpoint has.
+    private_drafts: BTreeMap<OpId, Access>,
     /// The newest version of a path, if it is a rollback (see `rollbacks`).
     rollbacks: BTreeMap<RelPath, OpId>,
     /// When versions were found whose operations have the earlier time of the edit, as hybrid times.
@@ -147,6 +149,12 @@ impl Tree {
         }
     }
 
+    /// The same for a draft.
+    pub(crate) fn set_access_of_draft(&mut self, id: OpId, deps: &[OpId], said: Option<Access>) {
+        let access = said.unwrap_or_else(|| self.inherited_access(deps));
+        self.private_drafts.extend((access != Access::default()).then_some((id, access)));
+    }
+
     /// Returns who may read a version that names `deps` and does not set its readers.
     pub(crate) fn inherited_access(&self, deps: &[OpId]) -> Access {
         let before = resolve(&self.transparent, deps);
@@ -163,6 +171,7 @@ impl Tree {
         self.private
             .get(id)
             .map(|has_group| if has_group { Access::Group } else { Access::Owner })
+            .or_else(|| self.private_drafts.get(id).copied())
             .unwrap_or_default()
     }
 
