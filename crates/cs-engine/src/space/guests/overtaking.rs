@@ -75,17 +75,21 @@ pub(crate) fn note(cx: &Context, part: &mut Space, path: &RelPath) {
 }
 
 /// Returns the newest version if another host has passed it on. Otherwise returns such a deletion of the file in
-/// the folder: the outer space would take what a guest has saved since for an edit of that file.
+/// the folder: the outer space would take what a guest has saved since, or the other side of a conflict, for an edit
+/// of that file.
 fn passed_on(cx: &Context, part: &Space, node: &PathNode) -> Option<Head> {
     let Space { replica, guest_share, .. } = part;
     let read = |id: &OpId| replica.stored_operation(cx, id).filter(|_| !node.on_disk.contains(id));
     let past = std::iter::successors(read(&node.winner()?.id), |it| read(it.deps.first()?));
-    past.take(SEARCHED_MAX).enumerate().find_map(|(age, operation)| {
+    let deletions =
+        node.heads().iter().filter(|it| it.content == Content::Deleted).filter_map(|it| read(&it.id));
+    let newest = node.winner()?.id;
+    past.take(SEARCHED_MAX).chain(deletions).find_map(|operation| {
         let author = replica.members.device_of(&operation.author);
         let Body::File(version) = replica.open_body(&operation)? else { return None };
         let is_awaited = guest_share.hosts.contains(&author)
             && (version.is_passed_on() || version.is_merge())
-            && (age == 0 || version.content == Content::Deleted && node.has_content_here());
+            && (operation.id() == newest || version.content == Content::Deleted && node.has_content_here());
         is_awaited.then(|| Head {
             id: operation.id(),
             author,
