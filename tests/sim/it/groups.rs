@@ -721,6 +721,21 @@ fn the_log_of_a_device_that_may_only_read_leaves_with_its_database() {
 }
 
 #[test]
+fn a_database_is_not_replaced_beside_its_ignored_log() {
+    let mut world = devices(61, &[Access::Write]);
+    put(&mut world, 0, ".cosyncignore", b"*-wal");
+    converge(&mut world);
+    Device(&mut world, 1).log(2);
+    Device(&mut world, 0).checkpoint(3);
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(Device(&mut world, 1).database("db"), (1, Some(2)));
+
+    Device(&mut world, 1).checkpoint(2);
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(Device(&mut world, 0).conflicts(), ["db"]);
+}
+
+#[test]
 fn a_driver_with_the_frozen_messages_syncs_a_repository_file_by_file() {
     let mut world = World::new(14, 2, Weather::default());
     world.use_first_driver();

@@ -227,7 +227,8 @@ impl IgnoreRules {
         let may_be_untraced = !is_familiar
             && self.untraced.is_looking(vfs, path, stat)
             && old_names.is_empty()
-            && self.git_dirs.around(path.as_bytes()).is_none();
+            && self.git_dirs.around(path.as_bytes()).is_none()
+            && !is_journal_of_synced(index, path)?;
         if !was_named && !may_be_untraced && old_names.is_empty() && known.is_empty() {
             return Ok(false);
         }
@@ -358,6 +359,12 @@ impl IgnoreRules {
         *long_unmet = std::mem::replace(unmet, index.ignored_inodes()?);
         Ok(())
     }
+}
+
+/// Whether a file belongs to a synced database, which would be torn without it.
+fn is_journal_of_synced(index: &mut Index, path: &RelPath) -> Result<bool, IndexError> {
+    let Some(database) = database_of(path.as_bytes()) else { return Ok(false) };
+    Ok(index.entry(&database)?.is_some_and(|entry| entry.content.size() > 0))
 }
 
 /// Whether an ignored inode is at `path` now.

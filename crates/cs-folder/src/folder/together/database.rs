@@ -51,6 +51,15 @@ pub(crate) fn journals(vfs: &impl Vfs, database: &RelPath) -> Vec<RelPath> {
 }
 
 impl<F: Vfs> Folder<F> {
+    /// Returns whether a synced database has a write-ahead log that is ignored. SQLite would apply that to any other
+    /// state of the database too.
+    pub(crate) fn has_ignored_log(&self, path: &RelPath) -> bool {
+        let Ok(log) = RelPath::new([path.as_bytes(), b"-wal"].concat()) else { return false };
+        self.vfs.stat(&log).is_ok_and(|stat| stat.size > 0)
+            && self.rules.ignores(&log, false)
+            && !self.rules.ignores_at_any_depth(path, false)
+    }
+
     /// Returns whether a program has a file open that may be a database. The program would go on
     /// with the old file after a replacement. An encrypted database has no sign but its random pages.
     pub(crate) fn is_open_database(&self, path: &RelPath, entry: &Entry) -> bool {

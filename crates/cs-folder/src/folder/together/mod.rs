@@ -202,7 +202,10 @@ impl Together {
         folder.programs.placing = Some(root.clone());
         let is_in_use = changes_data(folder, &group.updates)?
             && (terms.unless_present.iter().any(|path| folder.vfs.stat(path).is_ok())
-                || terms.unless_open.iter().any(|path| folder.vfs.is_in_use(path)));
+                || terms
+                    .unless_open
+                    .iter()
+                    .any(|path| folder.vfs.is_in_use(path) || folder.has_ignored_log(path)));
         let paths = if is_in_use { Vec::new() } else { unsaved::unsaved(folder, terms)? };
         if !paths.is_empty() {
             self.groups.insert(root.clone(), group);
