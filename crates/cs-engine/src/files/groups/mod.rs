@@ -254,6 +254,12 @@ impl Groups {
         self.roots.find(path).is_some_and(|(.., (role, _))| role != Role::Working)
     }
 
+    /// Whether a path belongs to a group in which a device has not sealed its change yet.
+    pub(crate) fn is_open_by(&self, author: &NodeId, path: &RelPath) -> bool {
+        let ledger = self.roots.find(path).and_then(|(root, ..)| self.ledgers.get(root));
+        ledger.is_some_and(|it| it.open_by(author).is_some())
+    }
+
     /// Returns how often a review has looked at a group.
     pub(crate) fn looks(&self) -> u64 {
         self.ticket

@@ -195,11 +195,13 @@ impl GuestShare {
                 confirmed.push((path.clone(), change.content.clone(), vec![version]));
                 return false;
             }
-            if self.stands_by {
+            // No other host can end a change that this one has begun.
+            let is_left = self.stands_by && !files.groups.is_open_by(&cx.me, path);
+            if is_left {
                 files.read_again(cx, path, TROUBLE_RETRY);
                 self.unmatched.insert(path.clone(), change.content.clone());
             }
-            !self.stands_by
+            !is_left
         });
         if !confirmed.is_empty() {
             files.send(cx, Instruction::confirm(confirmed));
