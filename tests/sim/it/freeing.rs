@@ -158,6 +158,21 @@ fn a_renamed_freed_file_stays_freed_and_a_copy_of_it_is_fetched() {
     assert_eq!(all, [1, 1, 1, 2, 2]);
 }
 
+/// NODE-24.
+#[test]
+#[cfg(feature = "long-tests")]
+fn a_new_file_is_fetched_although_an_earlier_one_with_its_name_came_from_a_freed_directory() {
+    let (mut world, _) = with_film(142, 1);
+    rename(&mut world, 0, "films/one", "plan");
+    free(&mut world, 1, "films", 1);
+    world.edit(0, "/d", &["plan"], |vfs| vfs.remove_file(&path("plan")).unwrap());
+    world.run_for(40 * SECOND).unwrap();
+    assert_eq!(holders(&world, "plan"), [0; 0]);
+    put(&mut world, 0, "plan", b"new");
+    world.run_for(40 * SECOND).unwrap();
+    assert_eq!(holders(&world, "plan"), [0, 1]);
+}
+
 /// Returns the version of a file, as the log names it.
 fn version(world: &mut World, node: usize, name: &str) -> Key32 {
     let log = Request::Log { space: None, path: Some(name.into()), limit: 1 };

@@ -176,7 +176,7 @@ impl Space {
         if self.moved.timeout().is_none_or(|at| at > cx.now) {
             return;
         }
-        let Some(parts) = self.moved.check(cx, &self.tree) else { return self.settle(cx) };
+        let Some(parts) = self.moved.check(cx, &self.files, &self.tree) else { return self.settle(cx) };
         self.select(cx, parts);
         self.keep_settings(cx);
     }

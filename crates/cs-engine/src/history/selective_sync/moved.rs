@@ -9,15 +9,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{ChunkId, RelPath};
+use cs_folder::{ChunkId, Content, RelPath};
 use minicbor::bytes::ByteVec;
 
 use crate::base::context::Context;
 use crate::base::watched::Watched;
+use crate::files::Files;
 use crate::files::plan::Permit;
 use crate::files::renames::{former_names, guesses};
 use crate::files::selection::Selection;
 use crate::files::tree::{Head, PathNode, Tree};
+use crate::files::versions::file_versions;
 use crate::history::selective_sync::following::Deleted;
 use crate::history::selective_sync::renamed_parts::RenamedParts;
 use crate::replica::Replica;
@@ -122,7 +124,7 @@ impl Moved {
             let mut names = former_names(cx, replica, path).map(|(name, _)| name);
             let from =
                 names.find(|name| !parts.keeps(name) && parts.has_gap(path, name) && is_absent(name))?;
-            Some((path.clone(), from))
+            was_renamed(cx, replica, tree, path).then(|| (path.clone(), from))
         };
         let mut former = BTreeMap::from_iter(new.values().flatten().filter_map(marked));
         if new
@@ -142,9 +144,14 @@ impl Moved {
     }
 
     /// Checks the old names. Returns the parts to keep from now on, if renames have changed them.
-    pub(crate) fn check(&mut self, cx: &Context, tree: &Tree) -> Option<Selection> {
+    pub(crate) fn check(&mut self, cx: &Context, files: &Files, tree: &Tree) -> Option<Selection> {
         let mut parts = tree.selection().clone();
         self.waiting.retain(|path, (from, until)| {
+            // It is in the folder, so its rename is older than the gap.
+            if files.is_damaged(path) {
+                self.copies.insert(path.clone());
+                return false;
+            }
             let is_gone = tree.node(from).is_none_or(PathNode::is_gone);
             if is_gone {
                 parts.set(&new_part(tree, path, from), false);
@@ -156,6 +163,13 @@ impl Moved {
         self.look_at = (!self.waiting.is_empty()).then_some(cx.now + LOOK_EVERY);
         (parts != *tree.selection() && parts.fits()).then_some(parts)
     }
+}
+
+/// Whether the present file has got its name by a rename, and not a deleted one that had this name.
+fn was_renamed(cx: &Context, replica: &Replica, tree: &Tree, path: &RelPath) -> bool {
+    let versions = file_versions(cx, replica, tree, path).into_iter().rev();
+    let mut present = versions.take_while(|it| it.content != Content::Deleted);
+    present.any(|head| replica.stored_version(cx, &head.id).is_some_and(|it| it.origin().is_some()))
 }
 
 /// Returns the path that is no longer kept after `from` was renamed to `path`. It is the whole
