@@ -271,6 +271,8 @@ pub(super) fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
             Some(there) if there.is_dir() && node.is_gone() => {
                 part.tree.walk(&path).any(|(_, it)| !it.is_gone())
             }
+            // The active host may keep it for its ignored files, and then finds no deletion.
+            Some(there) if there.is_gone() && node.is_dir() => true,
             Some(there) => there.winner().is_some_and(|it| is_alike(&it.content, &newest.content)),
             None => node.is_gone(),
         };
