@@ -63,13 +63,15 @@ impl World {
     }
 
     /// Renames files that have the name of a document. A restored machine shares the text of a
-    /// document as a file if nobody has told it of the document in time.
+    /// document as a file if nobody has told it of the document in time. So does a machine whose user
+    /// renames and edits that text before a scan.
     fn make_way_for_documents(&mut self, node: usize, space: &Space) -> bool {
-        let Some(dir) = space.folder.as_ref().filter(|_| !self.ledger.set_back.is_empty()) else {
-            return false;
-        };
+        let Some(dir) = &space.folder else { return false };
         let mut has_renamed = false;
         for problem in space.problems.iter().filter(|it| it.why.starts_with("a document and a file")) {
+            if self.ledger.set_back.is_empty() && self.ledger.arrived.get(&problem.path) != Some(&true) {
+                continue;
+            }
             let names = [problem.path.as_str(), &format!("{} as a file", problem.path)];
             let [Ok(from), Ok(to)] = names.map(RelPath::new) else { continue };
             self.edit(node, dir, &names, |vfs| {

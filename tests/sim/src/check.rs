@@ -60,6 +60,8 @@ pub(crate) struct Ledger {
     pub(crate) held: BTreeSet<String>,
     /// The old paths of renames.
     renamed: BTreeSet<String>,
+    /// The new paths of renames, each with whether a user has since edited it as the file of a document.
+    pub(crate) arrived: BTreeMap<String, bool>,
     /// Whether a script has written an ignore file.
     pub(crate) has_ignore_files: bool,
     /// Whether a script runs. Unlike a scenario, it makes no edit in secret, and expects no conflict.

@@ -140,6 +140,7 @@ impl Stage {
             }
             self.model.deletions += usize::from(onto == Onto::Another);
             self.world.ledger.note_renamed(from);
+            self.world.ledger.arrived.entry(to.to_owned()).or_default();
         }
         is_renamed
     }
@@ -198,6 +199,7 @@ impl Stage {
     }
 
     pub(super) fn edit_document(&mut self, folder: FolderId, name: &str) -> bool {
+        self.world.ledger.arrived.entry(name.to_owned()).and_modify(|is_edited| *is_edited = true);
         self.as_user(folder, &[name], |vfs, stamp| {
             let Some(Ok(Value::Object(mut keys))) = text(vfs, name).map(|text| text.parse()) else {
                 return false;
