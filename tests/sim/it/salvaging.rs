@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cs_proto::api::Access;
-use cs_sim::scene::{invite, join, path, put, world_of};
+use cs_sim::scene::{file, invite, join, path, put, world_of};
 
 const LOG: &str = "log-00000000";
 const REST: Duration = Duration::from_secs(30);
@@ -33,5 +33,34 @@ fn no_file_goes_back_if_the_damage_hits_the_admission_of_a_device() {
         assert!(disk.flip_bit(LOG, 8 * damaged));
         world.run_for(4 * REST).unwrap();
         assert_eq!(world.directory(0, "/d").unwrap().contents(), files, "{eighth}");
+    }
+}
+
+#[test]
+fn the_file_of_a_document_keeps_and_shares_the_changes_that_the_log_has_lost() {
+    for (eighth, is_new) in (1..8).flat_map(|eighth| [(eighth, false), (eighth, true)]) {
+        let (mut world, space) = world_of(1, &[Access::Write]);
+        assert!(is_new || world.put_key(0, &space, "doc", "first"));
+        world.run_for(REST).unwrap();
+        world.kill(1);
+        let disk = world.disk(0);
+        let end = || disk.content(LOG).unwrap().iter().rposition(|byte| *byte != 0).unwrap() as u64;
+        let before = end();
+        assert!(world.put_key(0, &space, "doc", "second"));
+        world.run_for(REST).unwrap();
+        let damaged = before + (end() - before) * eighth / 8;
+        put(&mut world, 0, "later", b"follows the damage in the log");
+        world.run_for(REST).unwrap();
+
+        let text = file(&world, 0, "doc");
+        world.restart_with_salvage(0);
+        assert!(disk.flip_bit(LOG, 8 * damaged));
+        world.start_after(1, REST);
+        world.run_for(4 * REST).unwrap();
+        assert_eq!(
+            [file(&world, 0, "doc"), file(&world, 1, "doc")],
+            [text.clone(), text],
+            "{eighth} {is_new}"
+        );
     }
 }

@@ -143,6 +143,10 @@ impl Space {
             Action::Withdraw(change, fault) => self.files.withdraw(cx, change.path, &change.content, fault),
             Action::Leave(path, why) => self.files.leave_edit(cx, path, why),
             Action::ReadAgain(path) => self.read_again(cx, &path),
+            Action::Report(path) => {
+                self.files.edited(&path);
+                self.files.send(cx, Instruction::report(path));
+            }
             Action::Edited(path) => {
                 self.files.take_back(&path);
                 self.files.paths.clear_unwritten(&path);

@@ -38,6 +38,8 @@ pub(crate) enum Action {
     Leave(RelPath, String),
     /// Reads an edited file again later, because it changed while it was read.
     ReadAgain(RelPath),
+    /// Has the folder report a file as an edit, although it has not changed.
+    Report(RelPath),
     /// Cancels other work on a file that the user has edited.
     Edited(RelPath),
     /// Clears the failures of a path whose file is in place now.

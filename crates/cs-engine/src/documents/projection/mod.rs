@@ -98,7 +98,7 @@ pub(crate) struct Projection {
     due: BTreeSet<RelPath>,
     /// Documents whose file must be compared with their value, even if their version is the same.
     doubted: BTreeSet<RelPath>,
-    /// Due documents whose file has an edit or a failure. They wait until that changes.
+    /// Due documents whose file has an edit, a failure or an unknown text. They wait until that changes.
     parked: BTreeSet<RelPath>,
     jobs: Watched<Job>,
     /// No job is late before this time.
@@ -149,8 +149,7 @@ impl View<'_> {
         is_last.then_some(value)
     }
 
-    /// Whether the folder holds a text whose row is lost, as after a restore. Its document
-    /// replaces it.
+    /// Whether the folder holds a text whose row or changes are lost, as after a salvage or a restore.
     fn has_unknown_text(&self, path: &RelPath) -> bool {
         self.tree.node(path).is_some_and(|node| shows_document(&node.on_disk))
     }
@@ -382,6 +381,7 @@ impl Projection {
     pub(crate) fn render_all(&mut self, documents: &Documents) {
         let documents = documents.list.present().map(|(path, _)| path);
         self.due.extend(documents.chain(self.shown.paths()));
+        self.due.append(&mut self.parked);
     }
 
     /// Checks the files of documents of which no change counts any more, as after a revocation.
@@ -422,8 +422,14 @@ impl Projection {
         let entry = view.documents.entry(path).filter(|_| is_kept && has_room);
         let (Some(_), Some(shown)) = (entry, shown) else {
             let is_deleted = view.documents.entry_ever(path).is_some_and(Entry::is_gone);
+            let may_have_news = view.has_unknown_text(path)
+                && !is_deleted
+                && view.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
             match (entry, shown) {
                 (Some(_), _) if is_early => {}
+                (_, None) if may_have_news && !view.places().has_file(path) => {
+                    self.take_unknown_text(view, round, path);
+                }
                 (Some(_), _) => return self.make_text(cx, view, path, None),
                 // If an ordinary file has this name, it replaces the document's file, and nothing
                 // must be removed.
@@ -441,6 +447,16 @@ impl Projection {
             self.read_text(cx, view, path, content, None);
         }
         None
+    }
+
+    /// Has the folder report a text as an edit, once no peer can send the changes that it shows.
+    fn take_unknown_text(&mut self, view: &View<'_>, round: &Round, path: &RelPath) {
+        if round.is_caught_up {
+            self.forget_unknown_text(view, path);
+            self.act(Action::Report(path.clone()));
+        } else {
+            self.parked.insert(path.clone());
+        }
     }
 
     fn remove_text(&mut self, cx: &Context, path: &RelPath) {

@@ -14,6 +14,7 @@ use minicbor::{Decode, Encode};
 use crate::base::context::Context;
 use crate::documents::projection::{Action, Job, Projection, View, is_void};
 use crate::documents::version::Version;
+use crate::files;
 
 /// The key prefix of the rows. The space's ID, a hash of the path, and the ID of the text follow.
 const SHOWN: &[u8] = b"shown/";
@@ -164,7 +165,7 @@ impl Projection {
         }
     }
 
-    fn forget_unknown_text(&mut self, view: &View<'_>, path: &RelPath) {
+    pub(super) fn forget_unknown_text(&mut self, view: &View<'_>, path: &RelPath) {
         if view.has_unknown_text(path) {
             self.act(Action::ClearOnDisk(path.clone()));
         }
@@ -182,7 +183,9 @@ impl Projection {
         let row = cx.store.local(&[key(&view.replica.id, path).as_slice(), id.as_bytes()].concat());
         let shown = row.and_then(|row| Shown::from_row(*id, &row));
         let shown = shown.filter(|shown| {
-            view.documents.entry_ever(path).is_some() || is_void(cx, view.replica, view.tree, shown)
+            view.documents.entry_ever(path).is_some()
+                && !files::View::new(view.tree, view.replica).has_lost(shown.seen())
+                || is_void(cx, view.replica, view.tree, shown)
         });
         shown.map(|shown| self.shown.replace(path, Some(shown))).is_some()
     }
