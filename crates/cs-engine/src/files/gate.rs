@@ -114,6 +114,10 @@ impl Instruction {
         Self(Command::Report { path })
     }
 
+    pub(super) fn report_access(path: RelPath) -> Self {
+        Self(Command::ReportAccess { path })
+    }
+
     pub(super) fn move_inner(from: RelPath, to: RelPath) -> Self {
         Self(Command::MoveInner { from, to })
     }

@@ -41,6 +41,13 @@ impl Files {
         }
     }
 
+    /// Has the folder say who may read these files. Their next versions have nothing to inherit that from.
+    pub(crate) fn ask_for_readers(&self, cx: &mut Context) {
+        for path in self.paths.flagged(Flag::Unrecorded) {
+            self.send(cx, Instruction::report_access(path.clone()));
+        }
+    }
+
     pub(crate) fn has_unrecorded(&self) -> bool {
         self.state == FolderState::Ready && !self.paths.flagged(Flag::Unrecorded).is_empty()
     }

@@ -135,6 +135,7 @@ impl Space {
         self.serve(cx);
         self.replica.forget_signed_drafts(cx);
         self.files.opened(cx, &mut self.tree);
+        self.files.ask_for_readers(cx);
         self.files.unplaced.load(cx, &self.id);
         self.resume_questions(cx);
         if !self.waits_to_look(cx) {

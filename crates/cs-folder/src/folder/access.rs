@@ -2,6 +2,7 @@
 
 use crate::disk::Vfs;
 use crate::folder::Folder;
+use crate::index::record::Entry;
 use crate::values::{Access, FolderError, Kind, LocalChange, RelPath, TMP, own};
 
 impl<F: Vfs> Folder<F> {
@@ -18,6 +19,12 @@ impl<F: Vfs> Folder<F> {
         let stat =
             entry.and_then(|entry| entry.stat).filter(|stat| matches!(stat.kind, Kind::File | Kind::Dir));
         Ok(stat.map(|stat| Access::of(&stat)))
+    }
+
+    /// Takes the present access of a path for one that a user has chosen, until its next change is confirmed.
+    pub(crate) fn choose_access(&mut self, path: &RelPath) -> Result<(), FolderError> {
+        let Some(entry) = self.index.entry(path)?.filter(Entry::is_present) else { return Ok(()) };
+        Ok(self.index.put_entry(path, &Entry { is_chosen: true, ..entry })?)
     }
 
     /// Returns the permission bits that a new file at this path would get.

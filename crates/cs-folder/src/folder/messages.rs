@@ -125,6 +125,11 @@ pub enum Command {
         /// A file, or a private directory.
         path: RelPath,
     },
+    /// Report who may read a path with its next edit, since the version that says so is lost.
+    ReportAccess {
+        /// A file or directory.
+        path: RelPath,
+    },
     /// Take the bytes of a [`Concern::Altered`] for damage, or end the notice of earlier damage.
     Mend {
         /// The path of the concern.

@@ -448,6 +448,7 @@ impl<F: Vfs> Worker<F> {
             }
             Command::Report { path } => self.report(path, tell)?,
             Command::KeepPrivate { path } => self.keep_private(path),
+            Command::ReportAccess { path } => self.folder.choose_access(&path)?,
             Command::Mend { path } => self.mend(path)?,
             Command::Suspect { path } => {
                 self.folder.suspect(path)?;

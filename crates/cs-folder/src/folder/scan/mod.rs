@@ -571,7 +571,8 @@ impl<F: Vfs> Folder<F> {
         let (racy, mut left) = (is_racy(&stat, scan.unix_ms), None);
         let mut entry = self.index.entry(path)?.unwrap_or_else(|| Entry::tombstone(Vec::new()));
         keep_meta(&mut content, &entry, &stat);
-        let is_chosen = entry.is_chosen_by(&stat);
+        let has_new_readers = entry.is_chosen_by(&stat);
+        let is_chosen = has_new_readers || entry.is_chosen;
         if entry.content == Content::Dir && content != Content::Dir {
             scan.missing.add(path.clone());
         }
@@ -582,7 +583,7 @@ impl<F: Vfs> Folder<F> {
             let intact = self.damage.intact(entry.content);
             entry.content = self.with_damage(path, &content, &intact);
         }
-        if entry.content == content && !is_chosen {
+        if entry.content == content && !has_new_readers {
             let is_confirmed = entry.stat == Some(stat) && is_from_future(&stat, scan.unix_ms);
             entry = Entry { stat: Some(stat), racy: racy && !is_confirmed, ..entry };
         } else if self.waits_for_answer(path) {
