@@ -77,8 +77,6 @@ pub(crate) enum Then {
     ConfirmEdit(Arc<Json>),
     /// Confirms that a file which is new to its document has this value.
     ConfirmImport(Arc<Json>),
-    /// Replaces the file with the text of the document.
-    Replace,
     /// Confirms a renamed file with this value, and takes the change at its old path.
     DeleteOld(LocalChange, Arc<Json>),
     EndDeletion,

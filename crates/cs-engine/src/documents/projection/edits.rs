@@ -276,7 +276,10 @@ impl Projection {
         match result {
             // A directory or link in the file's place is confirmed with its own version.
             _ if change.content != Content::Deleted => {}
-            Ok(()) => self.replace_text(change),
+            Ok(()) => {
+                self.act(Action::Confirm(change.path.clone(), Content::Deleted, Vec::new()));
+                self.due.insert(change.path);
+            }
             Err(fault) => self.act(Action::Withdraw(change, fault)),
         }
     }
@@ -308,7 +311,6 @@ impl Projection {
             (Then::ConfirmEdit(value) | Then::ConfirmImport(value), Ok(())) => {
                 self.confirm_text(cx, view, &change.path, change.content, &value);
             }
-            (Then::Replace, Ok(())) => self.replace_text(change),
             (Then::ConfirmEdit(_), Err(Fault::Limit(limit))) => self.act(past_limit(change.path, limit)),
             (_, Err(fault)) => self.act(Action::Withdraw(change, fault)),
         }

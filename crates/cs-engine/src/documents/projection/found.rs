@@ -20,7 +20,7 @@ impl Projection {
     /// joined the space.
     pub(crate) fn take_found_text(
         &mut self,
-        cx: &Context,
+        cx: &mut Context,
         view: &mut View<'_>,
         change: LocalChange,
         value: Option<Json>,
@@ -41,29 +41,25 @@ impl Projection {
         let is_chosen = now.is_none() || now == value || ours == Ours::Mine;
         let with_news = |value: &Json| with_news(cx, view, &change.path, now.as_ref()?, value);
         let both = value.as_ref().filter(|_| !is_chosen && ours == Ours::Keep).and_then(with_news);
-        let update = match (value, both) {
-            (Some(value), _) if is_chosen => return self.import(change, value),
+        let update = match (&value, both) {
+            (Some(value), _) if is_chosen => return self.import(change, value.clone()),
             (_, Some(both)) => Update::Put(Arc::new(both)),
             (None, _) if now.is_none() => return self.act(Action::TakeAsFiles(vec![change])),
-            (Some(_), _) if ours == Ours::Theirs => return self.replace_text(change),
+            (Some(value), _) if ours == Ours::Theirs => {
+                return self.confirm_text(cx, view, &change.path, change.content, value);
+            }
             _ => {
                 let name = change.content.refs().first().map_or([0; 32], |chunk| chunk.id);
                 Update::KeepBeside(OpId::from_bytes(name), change.content.clone())
             }
         };
-        self.update(update, change, Then::Replace);
+        self.update(update, change, Then::ConfirmImport(Arc::new(value.unwrap_or_default())));
     }
 
     /// Makes the value of a file that of its document.
     pub(super) fn import(&mut self, change: LocalChange, value: Json) {
         let value = Arc::new(value);
         self.update(Update::Put(Arc::clone(&value)), change, Then::ConfirmImport(value));
-    }
-
-    /// Lets the document replace what the folder has reported at its path.
-    pub(super) fn replace_text(&mut self, LocalChange { path, content, .. }: LocalChange) {
-        self.act(Action::Confirm(path.clone(), content, Vec::new()));
-        self.due.insert(path);
     }
 }
 
