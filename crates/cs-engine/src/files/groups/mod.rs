@@ -134,6 +134,8 @@ impl Groups {
         if let Some((root, seal)) = Seal::of(version) {
             self.add(root.clone(), seal.kind);
             self.ledgers.entry(root.clone()).or_default().note_seal(Sealed { id, author, clock, seal });
+            // It decides which working files belong to the change.
+            self.parked.regrouped.extend(self.roots.whole(&root));
             return self.wake(root);
         }
         let path = &version.path;
