@@ -258,7 +258,7 @@ impl<F: Vfs> Keeping<'_, F> {
         {
             files += 1;
             let Some(kept) = self.index.kept(waiting.source)? else { continue };
-            let Some(is_shared) = self.may_pack(waiting, &kept, unix_ms)? else { continue };
+            let Some(is_due) = self.may_pack(waiting, &kept, unix_ms)? else { continue };
             let row = Kept::packed(
                 kept.path.clone(),
                 kept.content.clone(),
@@ -266,12 +266,12 @@ impl<F: Vfs> Keeping<'_, F> {
                 kept.kept_unix_ms,
             );
             if matches!(kept.content, Content::File { chunks: ChunkList::Indirect(_), .. }) {
-                if is_shared && !self.begin_filling(row, Some((waiting, kept.clone())))? {
+                if is_due && !self.begin_filling(row, Some((waiting, kept.clone())))? {
                     self.old.bases.queue.back_off(waiting, &kept, unix_ms);
                 }
                 break;
             }
-            let saves_room = |start: &[u8]| is_shared || is_text(start) || shrinks(start);
+            let saves_room = |start: &[u8]| is_due || is_text(start) || shrinks(start);
             let file = kept_path(waiting.source);
             let Some(read) = read_if(self.vfs, self.key, (&file, &kept.content), saves_room) else {
                 continue;
@@ -319,21 +319,23 @@ impl<F: Vfs> Keeping<'_, F> {
         Ok(true)
     }
 
-    /// Returns whether other versions share half of a plain one. `None` if it may not be packed now.
+    /// Returns whether a plain version must be packed: other versions share half of it, or a user could change it
+    /// through a hard link. `None` if it may not be packed now.
     ///
     /// A deleted file stays plain, since a rename may need it. So does an edit that never became a
     /// version: only its file gives access to it.
     fn may_pack(&mut self, waiting: Waiting, kept: &Kept, unix_ms: u64) -> Result<Option<bool>, FolderError> {
-        let Some(now) = self.index.entry(&kept.path)?.filter(Entry::is_present) else { return Ok(None) };
         if kept.is_packed() || kept.becomes.is_some() || kept.versions.is_empty() || !can_hold(&kept.content)
         {
             return Ok(None);
         }
-        let file = kept_path(waiting.source);
-        if !self.vfs.stat(&file).is_ok_and(|stat| stat.may_be_copy(&kept.stat)) {
-            // A program has written to it, so `expire` brings it back into the folder.
-            return Ok(None);
+        // If a program has written to it, `expire` brings it back into the folder.
+        let stat = self.vfs.stat(&kept_path(waiting.source)).ok();
+        let Some(stat) = stat.filter(|it| it.may_be_copy(&kept.stat)) else { return Ok(None) };
+        if self.vfs.has_other_names(&stat) {
+            return Ok(Some(true));
         }
+        let Some(now) = self.index.entry(&kept.path)?.filter(Entry::is_present) else { return Ok(None) };
         // The chunks that the path still has are likely to be in its next old version too.
         let present = BTreeSet::from_iter(self.index.full_list(&now.content)?.unwrap_or_default().list);
         let mut shared = 0;

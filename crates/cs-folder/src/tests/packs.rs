@@ -89,6 +89,29 @@ fn an_old_version_costs_about_what_changed_here_and_on_other_devices() {
 }
 
 #[test]
+fn an_old_version_does_not_change_through_a_hard_link() {
+    for (is_deleted, len) in [(true, 20_000), (false, 20_000), (true, 9 << 20)] {
+        let (mut peer, bytes) = (packing(), noise(1, len));
+        replace(&mut peer, "film", &bytes, 1);
+        assert!(peer.vfs.link(&path("film"), &path(".cosync/outside")));
+        peer.scan().expect("no fuse");
+        if is_deleted {
+            apply(&mut peer, "film", &Content::Deleted, 2);
+            peer.now_ms += 2_000;
+        } else {
+            replace(&mut peer, "film", b"\0other", 2);
+        }
+        idle(&mut peer);
+        peer.vfs.open_or_create(&path(".cosync/outside")).unwrap().write_at(0, b"edit").unwrap();
+        let kept = folder(&mut peer).kept().expect("memory");
+        assert!(kept.iter().any(|it| it.content.same_bytes(&file(&bytes).0)));
+        for (id, chunk) in file(&bytes).1 {
+            assert!(folder(&mut peer).read_chunk(&id).expect("memory") == Some(chunk), "{is_deleted} {len}");
+        }
+    }
+}
+
+#[test]
 fn the_bases_of_many_small_texts_take_less_than_a_third_of_their_size() {
     let mut peer = packing();
     for n in 0..600 {
