@@ -1,6 +1,6 @@
 //! `cosync free`, `cosync fetch` and `cosync ls --tree`: which content is on this device.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_proto::api::{
     Arrival, DeviceHolding, Entry, Problem, ProblemCode, Reply, Request, SpaceState, Status,
@@ -18,6 +18,7 @@ pub(crate) async fn free(
     copies: u32,
     paths: Vec<String>,
 ) -> Result<(), Problem> {
+    let paths = spelled_out(client, &space, paths).await?;
     let request = Request::Free { space, paths, copies };
     let mut before = None;
     let text = |status: &Status| {
@@ -44,6 +45,7 @@ pub(crate) async fn free(
 }
 
 pub(crate) async fn fetch(client: &Client, space: Option<String>, paths: Vec<String>) -> Result<(), Problem> {
+    let paths = spelled_out(client, &space, paths).await?;
     client.ask(Request::Want { space: space.clone(), paths: paths.clone() }).await?;
     let mut all = Arrival::default();
     for path in &paths {
@@ -63,6 +65,24 @@ pub(crate) async fn fetch(client: &Client, space: Option<String>, paths: Vec<Str
         return client.out.reply(&Reply::Arrival(all));
     }
     client.out.text(&format!("Here: {}, {}.\n", count(all.files, "file", "files"), size(all.bytes)))
+}
+
+/// Replaces the top of the folder, which is no path, by its entries.
+async fn spelled_out(
+    client: &Client,
+    space: &Option<String>,
+    paths: Vec<String>,
+) -> Result<Vec<String>, Problem> {
+    if !paths.iter().any(String::is_empty) {
+        return Ok(paths);
+    }
+    let mut tops = BTreeSet::new();
+    let note = |entries: Vec<Entry>| {
+        tops.extend(entries.iter().filter_map(|it| it.path.split('/').next()).map(str::to_owned));
+        Ok(())
+    };
+    listing::each_page(client, space.clone(), None, note).await?;
+    Ok(tops.into_iter().collect())
 }
 
 /// The most devices that a problem names. Those that have everything come last in a status, and are kept.

@@ -72,6 +72,10 @@ fn content_is_freed_here_and_fetched_again_and_the_last_copy_stays() {
     assert_eq!(b.run(&["fetch", "films"]).out, "Here: 1 file, 3.0 MB.\n");
     assert_eq!(fs::read(copy.join("films/film.mp4")).unwrap(), film());
 
+    let whole = copy.to_str().unwrap();
+    assert_eq!((b.json(&["free", whole])["files"].clone(), elsewhere(&b).len()), (2.into(), 2));
+    assert_eq!(b.json(&["fetch", whole])["files"], 2);
+
     assert_eq!(b.json(&["free", "films"])["files"], 1);
     assert_eq!(a.run(&["down"]).code, 0);
     until("it is away", || (b.space()["connected"] == 0).then_some(()));
