@@ -71,6 +71,10 @@ impl Space {
                     || self.tree.conflicts().contains(&change.path));
             let is_edit = is_edit || new_dirs.contains(&change.path);
             let known = self.file_view().known_as(cx, &self.files, &change).filter(|_| !is_edit);
+            // The folder has only the empty directories of such a group, which git needs on the other devices.
+            let is_shell = change.content == Content::Deleted
+                && self.files.groups.is_in_absent(&self.tree, &change.path);
+            let known = known.or(is_shell.then(Vec::new));
             if known.is_some() && !is_first_scan {
                 chmods.extend(self.file_view().overtaken_chmod(&self.files, &change));
             }

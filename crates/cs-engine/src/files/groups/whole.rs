@@ -94,6 +94,12 @@ impl Groups {
         self.roots.find(path).is_some_and(|(.., (role, _))| role == Role::Object)
     }
 
+    /// Whether a path is inside a group whose files are only on other devices.
+    pub(crate) fn is_in_absent(&self, tree: &Tree, path: &RelPath) -> bool {
+        let anchor = self.whole(path).filter(|it| it.root != *path).and_then(|it| tree.node(&it.anchor));
+        anchor.is_some_and(|node| node.is_elsewhere() && !node.is_gone())
+    }
+
     /// Returns the actions that write the versions of a command, as one change of each group among them.
     pub(crate) fn together(&self, view: View<'_>, writes: Vec<Write>) -> Vec<Action> {
         let mut roots = BTreeSet::new();

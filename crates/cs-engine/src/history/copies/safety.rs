@@ -192,10 +192,14 @@ impl View<'_> {
     /// keeps only some paths removes a file that leaves them, even if it has the last copy.
     pub(crate) fn survives_rename(&self, cx: &Context, path: &RelPath) -> bool {
         let account = Account::without(cx, self, None);
-        let keeps_all = |device: &NodeId| {
+        let summary_of_whole = |device: &NodeId| {
             let summary = self.seen.of(device).map(|seen| seen.summary());
-            summary.is_some_and(|it| it.lacking() == 0 && it.holding.is_none_or(|it| it.trouble == 0))
+            summary.filter(|it| it.holding.is_none_or(|it| it.trouble == 0))
         };
+        if self.replica.members.other_devices().all(|device| summary_of_whole(&device).is_some()) {
+            return true;
+        }
+        let keeps_all = |device: &NodeId| summary_of_whole(device).is_some_and(|it| it.lacking() == 0);
         let whole: Vec<_> = account.devices.iter().filter(|device| keeps_all(&device.id)).collect();
         let absent = self.tree.below(path).filter(|(_, node)| node.on_disk.is_empty());
         absent.filter_map(|(path, node)| Item::of(self.replica, path.clone(), node)).all(|item| {
