@@ -1,5 +1,7 @@
 //! Gives a side of a group another name: the one that the other side has renamed it to, or one of its own.
 
+use std::collections::BTreeMap;
+
 use cs_folder::{Content, FileVersion, RelPath};
 
 use crate::base::context::Context;
@@ -86,6 +88,22 @@ impl Members<'_> {
             }
         });
         is_same.then_some(writes)
+    }
+
+    /// Returns the deletions of the objects that follow a rename. Another repository may have the old name.
+    pub(super) fn without_objects_of(
+        &self,
+        changed: &Sealed,
+        renamed: &Sealed,
+    ) -> BTreeMap<RelPath, Content> {
+        let is_its_own = |it: &Head| it.content.size() > 0 && is_of(changed, it) && !is_of(renamed, it);
+        let mut deletions = BTreeMap::new();
+        self.visit(self.kind.inner(self.root), |path, node, role| {
+            if role == Role::Object && !node.is_gone() && node.heads().iter().all(is_its_own) {
+                deletions.insert(path, Content::Deleted);
+            }
+        });
+        deletions
     }
 
     /// Returns the versions that take this device's minor changes, such as a fetch, to the name that `tip` has

@@ -161,7 +161,8 @@ impl Review<'_, '_> {
         if !is_turn {
             return Some(Verdict::Ends(Vec::new()));
         }
-        let removed = members.combined(cx, sides, Some(renamed), Default::default());
+        let removed =
+            members.combined(cx, sides, Some(renamed), members.without_objects_of(changed, sides[renamed]));
         let actions =
             target.ended(moved, joined(&target.ledger.tips())).chain(members.ended(removed, joined(sides)));
         Some(Verdict::Ends(actions.collect()))
