@@ -385,6 +385,49 @@ fn a_repository_moves_with_its_directory_and_work_in_it_goes_on() {
 }
 
 #[test]
+fn a_repository_and_a_database_get_back_a_state_from_before_their_rename() {
+    let mut world = devices(28, &[Access::Write]);
+    Device(&mut world, 0).log(2);
+    converge(&mut world);
+    Device(&mut world, 0).commit(2);
+    Device(&mut world, 0).checkpoint(3);
+    converge(&mut world);
+    rename(&mut Device(&mut world, 0));
+    converge(&mut world);
+    for name in ["q/.git", "base"] {
+        world.ask(1, Request::Restore { space: None, path: name.into(), version: None }).unwrap().unwrap();
+    }
+    converge(&mut world);
+    for node in 0..2 {
+        let device = Device(&mut world, node);
+        assert_eq!((device.reachable("q/.git/refs"), device.database("base")), ([1].into(), (1, Some(2))));
+    }
+}
+
+#[test]
+fn a_freed_repository_stays_whole_on_the_other_device_if_its_directory_is_renamed_or_deleted() {
+    for is_renamed in [true, false] {
+        let mut world = devices(29, &[Access::Write]);
+        let tags = |top: &str| path(&format!("{top}/.git/refs/tags"));
+        world.edit(0, "/d", &["p/.git/refs/tags"], |vfs| vfs.make_dir(&tags("p")).unwrap());
+        // The first device lacks a side of this conflict.
+        apart(&mut world, |device| device.checkpoint(2), |device| device.checkpoint(3));
+        crate::freeing::free(&mut world, 1, "p/.git", 1);
+        let mut device = Device(&mut world, 1);
+        if is_renamed {
+            let rename = |vfs: &MemVfs| vfs.rename(&path("p"), &path("q"), Rename::NoReplace).unwrap();
+            device.0.edit(1, "/d", &["p", "q"], rename);
+        } else {
+            device.remove("p");
+        }
+        world.run_for(90 * SECOND).unwrap();
+        let top = if is_renamed { "q" } else { "p" };
+        assert!(world.directory(0, "/d").unwrap().stat(&tags(top)).is_ok(), "{top}");
+        assert_eq!(Device(&mut world, 0).reachable(&format!("{top}/.git/refs")), [1].into());
+    }
+}
+
+#[test]
 fn a_fetch_follows_the_rename_of_its_repository() {
     let mut world = devices(26, &[Access::Write]);
     apart(&mut world, rename, |device| {
@@ -437,6 +480,7 @@ fn work_follows_a_rename_and_stays_out_of_the_clone_that_has_the_old_name() {
             [[1, 2].into(), [1].into()]
         );
         assert_eq!(["q/file2", "p/file2"].map(|it| device.text(it).is_some()), [true, false]);
+        assert_eq!(device.text(&format!("p/.git/objects/{:040}", 2)), None, "the clone has got the commit");
         assert_eq!(["base", "db"].map(|it| device.database(it)), [(1, Some(2)), (7, None)]);
     }
 }

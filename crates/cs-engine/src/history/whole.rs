@@ -12,6 +12,7 @@ use crate::base::context::Context;
 use crate::documents::State;
 use crate::files::View;
 use crate::files::groups::{Cut, States, Whole, Write};
+use crate::files::renames::{NewName, former_names};
 use crate::files::tree::PathNode;
 use crate::files::versions::file_versions;
 use crate::history::restore::Past;
@@ -27,6 +28,32 @@ const UNSEALED: u64 = 1000 << 16;
 pub(crate) struct Cuts(RefCell<BTreeMap<(RelPath, u64), SharedCut>>);
 
 type SharedCut = Rc<Option<Cut>>;
+
+/// A complete state that a group has had, perhaps under a former name.
+pub(crate) struct Earlier {
+    pub(crate) whole: Whole,
+    /// The group under its name of that time.
+    then: Whole,
+    /// The hybrid time.
+    until: u64,
+}
+
+impl Earlier {
+    pub(crate) fn at(whole: &Whole, until: u64) -> Self {
+        Self { whole: whole.clone(), then: whole.clone(), until }
+    }
+
+    fn name_then(&self, member: &RelPath) -> RelPath {
+        with_root(member, &self.whole, &self.then)
+    }
+}
+
+/// Returns the name that a member of one group has in another. A journal begins with the name of its database.
+fn with_root(member: &RelPath, from: &Whole, to: &Whole) -> RelPath {
+    let rest = member.as_bytes().strip_prefix(from.root.as_bytes());
+    rest.and_then(|rest| RelPath::new([to.root.as_bytes(), rest].concat()).ok())
+        .unwrap_or_else(|| member.clone())
+}
 
 impl Past<'_> {
     /// Returns the test whether a version of a path, by its author and time, counts at a hybrid time.
@@ -50,29 +77,44 @@ impl Past<'_> {
         self.groups.is_object(path) && self.groups.whole(path).is_some_and(had_repository)
     }
 
-    /// Returns the versions that put a group back to a hybrid time, at the paths that `may_change`.
+    /// Returns what a member held in an earlier state.
+    pub(crate) fn member_at(
+        &self,
+        cx: &Context,
+        earlier: &Earlier,
+        path: &RelPath,
+    ) -> Result<State, Obstacle> {
+        self.state_at(cx, &earlier.name_then(path), earlier.until)
+    }
+
+    /// Returns the present names of all members that a group has had, now or under its former name.
+    pub(crate) fn members_ever(&self, Earlier { whole, then, .. }: &Earlier) -> BTreeSet<RelPath> {
+        let former = self.members(then).map(|(path, _)| with_root(path, then, whole));
+        self.members(whole).map(|(path, _)| path.clone()).chain(former).collect()
+    }
+
+    /// Returns the versions that put a group back to an earlier state, at the paths that `may_change`.
     pub(crate) fn group_at(
         &self,
         cx: &Context,
-        whole: &Whole,
-        until: u64,
+        earlier: &Earlier,
         may_change: impl Fn(&RelPath) -> bool,
     ) -> Result<Vec<Write>, Obstacle> {
         let (mut writes, mut deletions) = (Vec::new(), Vec::new());
-        for (path, node) in self.members(whole) {
-            let (then, deps) =
-                (self.state_at(cx, path, until)?, node.heads().iter().map(|it| it.id).collect::<Vec<_>>());
-            match &then {
-                _ if !may_change(path) => {}
-                State::File(head) if node.heads().iter().any(|it| !it.content.same_data(&head.content)) => {
+        for path in self.members_ever(earlier) {
+            let heads = self.tree.node(&path).map(PathNode::heads).unwrap_or_default();
+            let deps = Vec::from_iter(heads.iter().map(|it| it.id));
+            let lacks =
+                |then: &Content| heads.is_empty() || heads.iter().any(|it| !it.content.same_data(then));
+            let outlives = || self.outlives(cx, &earlier.name_then(&path), earlier.until);
+            match self.member_at(cx, earlier, &path)? {
+                _ if !may_change(&path) => {}
+                State::File(head) if lacks(&head.content) => {
                     let access = self.tree.access(&head.id).max(self.tree.inherited_access(&deps));
-                    writes.push((
-                        FileVersion::new(path.clone(), head.content.clone()).with_access(access),
-                        deps,
-                    ));
+                    writes.push((FileVersion::new(path, head.content).with_access(access), deps));
                 }
-                State::Unused | State::Deleted if !node.is_gone() && !self.outlives(cx, path, until) => {
-                    deletions.push((FileVersion::new(path.clone(), Content::Deleted), deps));
+                State::Unused | State::Deleted if self.tree.has(&path) && !outlives() => {
+                    deletions.push((FileVersion::new(path, Content::Deleted), deps));
                 }
                 _ => {}
             }
@@ -80,18 +122,21 @@ impl Past<'_> {
         Ok(writes.into_iter().chain(deletions.into_iter().rev()).collect())
     }
 
-    /// Returns the groups that `restore` puts back, each with the hybrid time of its state.
+    /// Returns the states to which `restore` puts groups back.
     pub(crate) fn groups_to_restore(
         &self,
         cx: &Context,
         path: &RelPath,
         version: Option<&str>,
-    ) -> Vec<(Whole, u64)> {
+    ) -> Vec<Earlier> {
         if let Some(whole) = self.groups.whole(path) {
-            let undone =
-                (version.is_none() && *path == whole.root).then(|| self.before_last_change(cx, &whole));
-            let until = undone.flatten().or_else(|| self.end_of_version(cx, &whole, path, version));
-            return Vec::from_iter(until.map(|until| (whole, until)));
+            let undoes = version.is_none() && *path == whole.root;
+            let found = self.names_of(cx, &whole).find_map(|last| {
+                let undone = undoes.then(|| self.before_last_change(cx, &last)).flatten();
+                let until = undone.or_else(|| self.end_of_version(cx, &last, path, version))?;
+                Some(Earlier { until, ..last })
+            });
+            return Vec::from_iter(found);
         }
         let deleted = if version.is_none() { self.deleted_below(path) } else { Vec::new() };
         let mut roots = BTreeSet::new();
@@ -99,8 +144,22 @@ impl Past<'_> {
             .iter()
             .filter_map(|path| self.groups.whole(path))
             .filter(|it| roots.insert(it.root.clone()));
-        let until = |it: &Whole| self.before_last_change(cx, it).or_else(|| self.before_deletion_of(it));
-        groups.filter_map(|whole| until(&whole).map(|until| (whole, until))).collect()
+        let earlier = |whole: Whole| {
+            let undone = self.before_last_change(cx, &Earlier::at(&whole, u64::MAX));
+            Some(Earlier::at(&whole, undone.or_else(|| self.before_deletion_of(&whole))?))
+        };
+        groups.filter_map(earlier).collect()
+    }
+
+    /// Returns the last state of a group under each of its names, the present one first.
+    fn names_of(&self, cx: &Context, whole: &Whole) -> impl Iterator<Item = Earlier> {
+        let view = View::new(self.tree, self.replica);
+        let last = move |(anchor, since): (RelPath, u64)| {
+            let until = view.next_name(cx, &NewName { path: anchor.clone(), since })?.since - 1;
+            Some(Earlier { whole: whole.clone(), then: self.groups.whole(&anchor)?, until })
+        };
+        let former = former_names(cx, self.replica, &whole.anchor).map_while(last);
+        std::iter::once(Earlier::at(whole, u64::MAX)).chain(former)
     }
 
     /// Returns the versions that `restore` writes for groups, and one that comes back. Settings stay:
@@ -113,10 +172,10 @@ impl Past<'_> {
     ) -> (Option<OpId>, Vec<Write>) {
         let may_change = |path: &RelPath| self.groups.whole(path).is_some();
         let (mut restored, mut writes) = (None, Vec::new());
-        for (whole, until) in self.groups_to_restore(cx, path, version) {
-            let named = if self.groups.is_state(path) { path } else { &whole.anchor };
+        for earlier in self.groups_to_restore(cx, path, version) {
+            let named = if self.groups.is_state(path) { path } else { &earlier.whole.anchor };
             if let (Ok(State::File(head)), Ok(more)) =
-                (self.state_at(cx, named, until), self.group_at(cx, &whole, until, may_change))
+                (self.member_at(cx, &earlier, named), self.group_at(cx, &earlier, may_change))
             {
                 restored.get_or_insert(head.id);
                 writes.extend(more);
@@ -125,23 +184,22 @@ impl Past<'_> {
         (restored, writes)
     }
 
-    /// Returns the time of the newest state that has the group, and differs from the present one.
-    fn before_last_change(&self, cx: &Context, whole: &Whole) -> Option<u64> {
+    /// Returns the time of the newest state up to `last` that has the group, and differs from the present one.
+    fn before_last_change(&self, cx: &Context, last: &Earlier) -> Option<u64> {
         let data = |content: &Content| (content.size() > 0).then(|| content.refs().to_vec());
-        let differs = |until: u64, (path, node): (&RelPath, &PathNode)| {
-            let then = if let Ok(State::File(head)) = self.state_at(cx, path, until) {
-                data(&head.content)
-            } else {
-                None
+        let differs = |until: u64, path: &RelPath| {
+            let then = match self.state_at(cx, &last.name_then(path), until) {
+                Ok(State::File(head)) => data(&head.content),
+                _ => None,
             };
-            then != node.winner().and_then(|head| data(&head.content))
+            then != self.tree.node(path).and_then(PathNode::winner).and_then(|head| data(&head.content))
         };
-        self.states(cx, &whole.root).ends().take(SEARCHED).find(|until| {
-            matches!(self.state_at(cx, &whole.anchor, *until), Ok(State::File(_)))
-                && self
-                    .members(whole)
-                    .filter(|(path, _)| self.groups.is_state(path))
-                    .any(|it| differs(*until, it))
+        let mut members = self.members_ever(last);
+        members.retain(|path| self.groups.is_state(path));
+        let states = self.states(cx, &last.then.root);
+        states.ends().filter(|until| *until <= last.until).take(SEARCHED).find(|until| {
+            matches!(self.state_at(cx, &last.then.anchor, *until), Ok(State::File(_)))
+                && members.iter().any(|path| differs(*until, path))
         })
     }
 
@@ -154,16 +212,17 @@ impl Past<'_> {
     fn end_of_version(
         &self,
         cx: &Context,
-        whole: &Whole,
+        last: &Earlier,
         path: &RelPath,
         version: Option<&str>,
     ) -> Option<u64> {
-        let (id, _) = self.of_file(cx, path, (path, u64::MAX), version).ok()??;
-        let all = file_versions(cx, self.replica, self.tree, path);
+        let name = last.name_then(path);
+        let (id, _) = self.of_file(cx, path, (&name, last.until), version).ok()??;
+        let all = file_versions(cx, self.replica, self.tree, &name);
         let head = all.iter().find(|head| head.id == id)?;
         let next = all.iter().map(|it| it.clock).filter(|clock| *clock > head.clock).min();
         let unsealed = (head.clock + UNSEALED).min(next.map_or(u64::MAX, |next| next - 1));
-        Some(self.states(cx, &whole.root).end_of(&head.author, head.clock).unwrap_or(unsealed))
+        Some(self.states(cx, &last.then.root).end_of(&head.author, head.clock).unwrap_or(unsealed))
     }
 
     pub(crate) fn members(&self, whole: &Whole) -> impl Iterator<Item = (&RelPath, &PathNode)> {

@@ -114,7 +114,8 @@ impl View<'_> {
         self.replica.latest(cx, &self.tree.node(path).filter(|_| self.tree.has_departure(path))?.on_disk)
     }
 
-    fn next_name(&self, cx: &Context, name: &NewName) -> Option<NewName> {
+    /// Returns the name that a path got next.
+    pub(crate) fn next_name(&self, cx: &Context, name: &NewName) -> Option<NewName> {
         if !self.tree.has_departure(&name.path) {
             return None;
         }

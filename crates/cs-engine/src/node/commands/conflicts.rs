@@ -221,8 +221,8 @@ pub(crate) fn restore(
     }
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
     let groups = space.past().groups_to_restore(cx, &path, version);
-    if let Some((whole, _)) = groups.iter().find(|(whole, _)| space.files.groups.has_diverged(&whole.root)) {
-        let what = format!("`{}` has changed on two devices.", show(&whole.root));
+    if let Some(it) = groups.iter().find(|it| space.files.groups.has_diverged(&it.whole.root)) {
+        let what = format!("`{}` has changed on two devices.", show(&it.whole.root));
         return Err(Problem::new(ProblemCode::NeedsDecision, what, "Decide that first: `cosync conflicts`."));
     }
     match space.restore(cx, &path, version)? {

@@ -22,6 +22,7 @@ use crate::files::groups::{Whole, Write};
 use crate::files::overwrites::Mass;
 use crate::files::tree::{Head, PathNode};
 use crate::history::restore::{Past, Restoration};
+use crate::history::whole::Earlier;
 use crate::node::commands::absent::layout_of;
 use crate::node::commands::left_behind;
 use crate::node::people::devices::own_devices;
@@ -155,9 +156,9 @@ fn restored(
 ) -> Result<PastPage, Problem> {
     let (past, version, top) = (space.past(), query.version.as_deref(), top.ok_or_else(malformed)?);
     let groups = past.groups_to_restore(cx, top, version);
-    let tops = Vec::from_iter(BTreeSet::from_iter(groups.iter().flat_map(|(whole, _)| whole.tops.clone())));
-    let single = past.paths_to_restore(top, version).into_iter().filter(|path| Some(path) > after);
-    let paths = BTreeSet::from_iter(single.chain(past.paths_in(&tops, after, PAGE_PATHS)));
+    let members = groups.iter().flat_map(|earlier| past.members_ever(earlier));
+    let paths = past.paths_to_restore(top, version).into_iter().chain(members);
+    let paths = BTreeSet::from_iter(paths.filter(|path| Some(path) > after));
     let entry = |path: &RelPath| {
         let describe = |state: &State| describe(&past, &space.projection, path, state, state.origin());
         let Some(Whole { root, .. }) = past.groups.whole(path) else {
@@ -166,9 +167,9 @@ fn restored(
             };
             return Some(describe(&State::File(Head { id, author: cx.me, clock: 0, content })));
         };
-        let (_, until) = groups.iter().find(|(whole, _)| whole.root == root)?;
+        let earlier = groups.iter().find(|it| it.whole.root == root)?;
         let entry =
-            selected(cx, &past, path, PastSelection::Changed, past.state_at(cx, path, *until), describe)?;
+            selected(cx, &past, path, PastSelection::Changed, past.member_at(cx, earlier, path), describe)?;
         Some(build!(PastEntry { group: Some(show(&root)), ..entry }))
     };
     Ok(build!(PastPage {
@@ -240,7 +241,7 @@ fn group(cx: &Context, past: &Past<'_>, whole: &Whole, asked: &Rewind) -> Result
     if past.members(whole).any(is_newer) {
         return Err(Obstacle::Changed);
     }
-    let writes = past.group_at(cx, whole, end_of(asked.at_unix_ms), |_| true)?;
+    let writes = past.group_at(cx, &Earlier::at(whole, end_of(asked.at_unix_ms)), |_| true)?;
     let then = past.state_at(cx, &whole.anchor, end_of(asked.at_unix_ms))?;
     let occupied = (then.kind().is_some() && past.is_below_file(&whole.root)).then_some(Obstacle::Occupied);
     past.obstacle(&whole.anchor, &then).or(occupied).map_or(Ok(writes), Err)
