@@ -20,6 +20,10 @@ impl View<'_> {
         let Some(node) = self.tree.node(&change.path).filter(|node| !node.heads().is_empty()) else {
             return (change.content == Content::Deleted).then(Vec::new);
         };
+        // The user has removed a file that never became a version. The shared one was not in this folder.
+        if change.content == Content::Deleted && change.base.is_empty() && !node.is_gone() {
+            return Some(Vec::new());
+        }
         // An edit of the losing side decides the conflict, even if it now equals the other side.
         // With the time of the other side too, it is no edit: the folder of guests has written that version.
         let is_winner = node.winner().is_some_and(|it| it.content.size() > 0 && it.content == change.content);

@@ -16,6 +16,7 @@ use crate::files::groups::review::Action;
 use crate::files::groups::sides::{Write, joined};
 use crate::files::groups::{Groups, Members};
 use crate::files::tree::{Head, PathNode, Tree};
+use crate::files::versions::file_versions;
 use crate::files::{Files, View};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
@@ -169,14 +170,13 @@ impl Files {
     ) -> Option<String> {
         let (root, kind, (role, _)) =
             self.groups.roots.find(&change.path).filter(|_| change.content > Content::Dir)?;
-        let absent = |path: &RelPath| {
-            let node =
-                view.tree.node(path).filter(|node| node.on_disk.is_empty() && !self.is_damaged(path))?;
-            node.winner().filter(|head| head.content.size() > 0)
+        let is_absent = |path: &RelPath| {
+            let node = view.tree.node(path).filter(|node| node.on_disk.is_empty() && !self.is_damaged(path));
+            node.and_then(PathNode::winner).is_some_and(|head| head.content.size() > 0)
         };
-        let missing =
-            absent(&kind.anchor(root)?).or_else(|| absent(&change.path).filter(|_| role == Role::State));
-        let (missing, root) = (missing.filter(|_| role != Role::Working)?, root.clone());
+        let needed = [kind.anchor(root), (role == Role::State).then(|| change.path.clone())];
+        let missing = needed.into_iter().flatten().find(is_absent).filter(|_| role != Role::Working)?;
+        let root = root.clone();
         // The folder has placed it before a crash, an outer folder has, or the user has copied the database back.
         let is_known = view.tree.node(&change.path).and_then(|node| node.winner()).is_some_and(|it| {
             let is_placed = is_first_scan || it.content == change.content;
@@ -184,7 +184,10 @@ impl Files {
                 && (change.path == root || is_placed && view.tree.selection().keeps(&root))
         });
         let here = self.groups.progress.or_default(&root).load(cx, &view.replica.id, &root);
-        (!is_known && missing.clock <= here.versions.of(device(&missing.author))).then(|| {
+        // Other devices may have changed the group since it was freed.
+        let versions = file_versions(cx, view.replica, view.tree, &missing);
+        let last_here = versions.iter().rfind(|it| it.clock <= here.versions.of(device(&it.author)));
+        (!is_known && last_here.is_some_and(|it| it.content.size() > 0)).then(|| {
             let (noun, root) = (kind.noun(), show(&root));
             format!("it is not synced, since it does not continue the shared {noun} at `{root}`; rename or remove this one")
         })
