@@ -162,8 +162,9 @@ impl Ledger {
         self.0.get(author).is_some_and(|writer| writer.major.contains(&clock))
     }
 
-    pub(super) fn has_major_after(&self, author: &NodeId, clock: u64) -> bool {
-        self.0.get(author).and_then(|writer| writer.major.last()).is_some_and(|last| *last > clock)
+    /// Returns the first version of a major change of `author` after a time.
+    pub(super) fn major_after(&self, author: &NodeId, clock: u64) -> Option<u64> {
+        self.0.get(author)?.major.range(clock.checked_add(1)?..).next().copied()
     }
 
     /// Whether a version came with a change of the state, as the files of a checkout do.

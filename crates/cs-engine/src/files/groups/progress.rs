@@ -265,7 +265,14 @@ impl Files {
         let Some((root, _, (Role::Working, _))) = self.groups.roots.find(path) else { return };
         if view.tree.node(path).is_some_and(|node| !node.on_disk.is_empty()) {
             let progress = self.groups.progress.or_default(root);
-            progress.load(cx, &self.space, root).versions.raise(device(&head.author), head.clock);
+            let (here, author) = (progress.load(cx, &self.space, root), device(&head.author));
+            // A rename can take a working file away before the rest. The folder does not hold that change yet.
+            let ledger = self.groups.ledgers.get(root);
+            let lacking = ledger.and_then(|it| it.major_after(&head.author, here.changes.of(author)));
+            if lacking.is_some_and(|first| first <= head.clock) {
+                return;
+            }
+            here.versions.raise(author, head.clock);
             progress.is_unsaved = true;
             self.groups.wake(root.clone());
         }

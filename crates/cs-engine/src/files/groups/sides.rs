@@ -191,7 +191,7 @@ impl Members<'_> {
         for (_, node, _) in self.unsettled() {
             for Head { author, clock, .. } in node.heads() {
                 let is_new = *clock > here.versions.of(device(author));
-                if is_new && self.ledger.has_major_after(author, here.changes.of(device(author))) {
+                if is_new && self.ledger.major_after(author, here.changes.of(device(author))).is_some() {
                     first_lacking
                         .entry(*author)
                         .and_modify(|first| *first = (*first).min(*clock))

@@ -15,6 +15,7 @@ use crate::files::groups::marks::{Seal, Vector, Weight, device};
 use crate::files::groups::review::Action;
 use crate::files::groups::sides::{Write, joined};
 use crate::files::groups::{Groups, Members};
+use crate::files::paths::Flag;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::versions::file_versions;
 use crate::files::{Files, View};
@@ -174,8 +175,14 @@ impl Files {
             let node = view.tree.node(path).filter(|node| node.on_disk.is_empty() && !self.is_damaged(path));
             node.and_then(PathNode::winner).is_some_and(|head| head.content.size() > 0)
         };
-        let needed = [kind.anchor(root), (role == Role::State).then(|| change.path.clone())];
-        let missing = needed.into_iter().flatten().find(is_absent).filter(|_| role != Role::Working)?;
+        let anchor = kind.anchor(root).filter(|_| role != Role::Working)?;
+        let missing = if is_absent(&anchor) && !self.continues_group(cx, view, &change.path) {
+            anchor
+        } else if role == Role::State && is_absent(&change.path) {
+            change.path.clone()
+        } else {
+            return None;
+        };
         let root = root.clone();
         // The folder has placed it before a crash, an outer folder has, or the user has copied the database back.
         let is_known = view.tree.node(&change.path).and_then(|node| node.winner()).is_some_and(|it| {
@@ -191,6 +198,16 @@ impl Files {
             let (noun, root) = (kind.noun(), show(&root));
             format!("it is not synced, since it does not continue the shared {noun} at `{root}`; rename or remove this one")
         })
+    }
+
+    /// Whether an edit belongs to a group that a program has used while it was being freed. A part of its state
+    /// has stayed then, and the rest comes back.
+    fn continues_group(&self, cx: &Context, view: View<'_>, path: &RelPath) -> bool {
+        let Some(Whole { tops, anchor, .. }) = self.groups.whole(path) else { return false };
+        let has_new_anchor = *path == anchor || self.paths.flagged(Flag::Unwritten).contains(&anchor);
+        let is_here = |part: &RelPath| view.content_on_disk(cx, part).is_some_and(|it| it.size() > 0);
+        let mut parts = tops.iter().flat_map(|top| view.tree.below(top)).map(|(part, _)| part);
+        !has_new_anchor && parts.any(|part| self.groups.is_state(part) && is_here(part))
     }
 }
 
