@@ -441,7 +441,8 @@ impl Tree {
         let before = resolve(&self.transparent, &node.on_disk);
         node.on_disk.iter().any(is_forked)
             && node.on_disk.iter().all(|version| is_forked(version) || is_beaten(version))
-            && node.heads.iter().all(|head| before.contains(&head.id))
+            // After a salvage, a version does not name those before it.
+            && (before.is_empty() || node.heads.iter().all(|head| before.contains(&head.id)))
     }
 
     /// Returns the paths in conflict, in path order.
