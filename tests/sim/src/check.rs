@@ -45,6 +45,8 @@ pub(crate) struct Ledger {
     pub(crate) late: BTreeSet<(String, usize)>,
     /// Machines on which a user has asked to free content.
     pub(crate) freeing: BTreeSet<usize>,
+    /// The paths that they have named.
+    pub(crate) freed: BTreeSet<(usize, String)>,
     /// Paths that a user has put back as they were.
     pub(crate) rewound: BTreeSet<String>,
     /// Machines that were restored to an older state. Other machines know what these had confirmed,
@@ -58,8 +60,8 @@ pub(crate) struct Ledger {
     pub(crate) stamps: Option<Stamps>,
     /// The spaces in which deletions were held back.
     pub(crate) held: BTreeSet<String>,
-    /// The old paths of renames.
-    renamed: BTreeSet<String>,
+    /// The paths that users have deleted, purged or renamed.
+    vacated: BTreeSet<String>,
     /// The new paths of renames, each with whether a user has since edited it as the file of a document.
     pub(crate) arrived: BTreeMap<String, bool>,
     /// Whether a script has written an ignore file.
@@ -96,10 +98,10 @@ impl Ledger {
         self.rewound.insert(path.to_owned());
     }
 
-    /// Notes that a user renamed a path. The keys of a document need not stay there.
-    pub(crate) fn note_renamed(&mut self, path: &str) {
+    /// Notes that a user deleted, purged or renamed a path. The keys of a document need not stay there.
+    pub(crate) fn note_vacated(&mut self, path: &str) {
         self.puts.retain(|put| put.path != path);
-        self.renamed.insert(path.to_owned());
+        self.vacated.insert(path.to_owned());
     }
 
     /// Returns whether folders may differ at a path for good.
@@ -237,7 +239,7 @@ impl World {
             _ => Request::Put { space: named, path: path.clone(), value: value.into() }.into(),
         };
         let done = matches!(self.call_now(node, put), Some(Ok(_)));
-        if done && !self.ledger.renamed.contains(&path) {
+        if done && !self.ledger.vacated.contains(&path) {
             self.ledger.puts.push(Put { node, space: space.to_owned(), path, key: key.to_owned() });
         }
         done

@@ -35,9 +35,12 @@ impl World {
             if entry.kind == "document" {
                 picture.documents.insert(entry.path.clone(), self.document(node, id, &entry.path));
             }
+            // A document outside of the kept parts has no file.
+            let may_lack_file =
+                entry.kind == "document" && self.ledger.freed.contains(&(node, entry.path.clone()));
             let places = Path::new(&entry.path)
                 .ancestors()
-                .filter(|_| entry.elsewhere || self.ledger.may_differ(&entry.path));
+                .filter(|_| entry.elsewhere || may_lack_file || self.ledger.may_differ(&entry.path));
             picture.elsewhere.extend(places.map(|place| place.display().to_string()));
         }
         picture.files = space.folder.and_then(|dir| self.directory(node, &dir)).map(|vfs| {

@@ -88,6 +88,9 @@ pub enum Feature {
     Rests,
     /// Users run `cosync move`.
     Moves,
+    /// A world keeps only a few of its other features, and nearly all steps name one file, text, document,
+    /// repository or database. It is only on by choice.
+    CloseUps,
 }
 
 /// The features, by the share of worlds that have them: one in this many. A new feature goes last, so
@@ -136,9 +139,14 @@ const UNLESS: [(Feature, &[Feature]); 6] = [
 const SWARM: &[Feature] = &[Renames, Texts, Documents, Decisions, Members, Network, Crashes];
 const BACKUPS: &[Feature] = &[Keepers, Guests, LateDevices, Parts, Purges, Rewinds, Moments, Losses];
 const RESTORES: &[Feature] = &[Restores, NoRoom, Decisions, Network, Crashes];
+#[rustfmt::skip]
+const FOLDER: &[Feature] = &[
+    Programs, Renames, Replacements, Texts, Documents, Groups, Ignores, Decisions, Rewinds, Moments, Parts, Purges,
+    Guests, GuestRenames, Network, Crashes, DamagedDevices, LostEvents, RareScans, SmallLimits, Bursts, Rests,
+];
 
 /// Named sets of features. Each name is an option of `cargo xtask sim`.
-pub const PRESETS: [(&str, &[&[Feature]]); 11] = [
+pub const PRESETS: [(&str, &[&[Feature]]); 12] = [
     ("swarm", &[SWARM, &[Spaces]]),
     ("rewinds", &[SWARM, &[Rewinds]]),
     ("systems", &[SWARM, &[Systems]]),
@@ -150,6 +158,7 @@ pub const PRESETS: [(&str, &[&[Feature]]); 11] = [
     ("backups", &[SWARM, BACKUPS]),
     ("losses", &[SWARM, BACKUPS, &[DamagedBackups]]),
     ("stores", &[SWARM, BACKUPS, &[DamagedBackups, Stores]]),
+    ("close-ups", &[FOLDER, &[CloseUps]]),
 ];
 
 impl Feature {
@@ -158,6 +167,12 @@ impl Feature {
     pub fn preset(name: &str) -> Option<Vec<Self>> {
         PRESETS.iter().find(|(known, _)| *known == name).map(|(_, features)| features.concat())
     }
+}
+
+/// Returns the features that a world has of those that were chosen.
+pub(super) fn of_chosen(chance: &mut Chance, chosen: &[Feature]) -> Vec<Feature> {
+    let has_all = !chosen.contains(&CloseUps);
+    chosen.iter().copied().filter(|it| has_all || *it == CloseUps || chance.one_in(3)).collect()
 }
 
 pub(super) fn draw(chance: &mut Chance) -> Vec<Feature> {

@@ -9,9 +9,9 @@ mod tree;
 
 use crate::{Action, BUCKET, Chance, DISK, Means, Script, Step, System};
 pub use features::{Feature, PRESETS};
-use steps::STEPS;
-use tree::Tree;
+use steps::{Make, STEPS};
 pub(crate) use tree::{GUEST_DIR, MOVED_OUT, PRIVATE_NAMES, guest_dir_of};
+use tree::{SUBJECTS, Tree};
 
 /// The most spaces in a world, without that of the guests.
 const SPACES_MAX: usize = 3;
@@ -34,7 +34,11 @@ impl Generator {
     /// Returns the features of a seed's world.
     #[must_use]
     pub fn features(&self, seed: u64) -> Vec<Feature> {
-        self.features.clone().unwrap_or_else(|| features::draw(&mut Chance::new(seed, "features")))
+        let mut chance = Chance::new(seed, "features");
+        match &self.features {
+            Some(chosen) => features::of_chosen(&mut chance, chosen),
+            None => features::draw(&mut chance),
+        }
     }
 
     /// Returns the script of a seed.
@@ -44,12 +48,13 @@ impl Generator {
         let mut steps =
             Vec::from_iter(draw.settings().into_iter().map(|action| Step { after_ms: 0, action }));
         steps.extend(draw.opening().into_iter().map(|action| Step { after_ms: 1_500, action }));
-        let mut urn: Vec<fn(&mut Draw) -> Action> = Vec::new();
-        for (feature, weight, make) in STEPS {
-            if draw.has(*feature) {
-                urn.extend(std::iter::repeat_n(*make, weight * draw.chance.pick(&[1, 2, 4, 8])));
-            }
-        }
+        let urn = if draw.has(Feature::CloseUps) {
+            let first = [steps::edit_subject(&mut draw), Action::Rest];
+            steps.extend(first.map(|action| Step { after_ms: 0, action }));
+            draw.few_kinds()
+        } else {
+            draw.all_kinds()
+        };
         let longest_ms = draw.chance.pick(&[2_000, 6_000, 30_000]);
         for _ in 0..self.steps {
             let most_ms = if draw.chance.one_in(3) { longest_ms } else { 250 };
@@ -114,13 +119,34 @@ impl Draw {
         roles.resize(nodes.unwrap_or(roles.len() + further), Role::Device);
         let spaces = if has(Feature::Spaces) { roles.len().div_ceil(4).min(SPACES_MAX) } else { 1 };
         let stores = chance.pick(&[&[DISK][..], &[BUCKET], &[DISK, BUCKET], &[DISK, BUCKET]]);
-        let tree = Tree::new(Chance::new(seed, "tree"), has(Feature::Guests));
+        let subject = has(Feature::CloseUps).then(|| chance.pick(&SUBJECTS));
+        let tree = Tree::new(Chance::new(seed, "tree"), has(Feature::Guests), subject);
         let turn = chance.pick(&[1, 2, 6]);
         Self { chance, features, roles, spaces, stores, tree, turn, node: 0, space: 0 }
     }
 
     fn has(&self, feature: Feature) -> bool {
         feature == Feature::Files || self.features.contains(&feature)
+    }
+
+    /// Returns the kinds of steps of all features, each as often as it weighs in this world.
+    fn all_kinds(&mut self) -> Vec<Make> {
+        let mut urn = Vec::new();
+        for (feature, weight, make) in STEPS {
+            if self.has(*feature) {
+                urn.extend(std::iter::repeat_n(*make, weight * self.chance.pick(&[1, 2, 4, 8])));
+            }
+        }
+        urn
+    }
+
+    /// The same for a close-up.
+    fn few_kinds(&mut self) -> Vec<Make> {
+        let all = Vec::from_iter(STEPS.iter().filter(|it| self.has(it.0)).map(|it| it.2));
+        let mut urn = Vec::from_iter((0..5).map(|_| self.chance.pick(&all)));
+        urn.extend([steps::edit_subject as Make; 4]);
+        urn.extend((0..3).map(|_| self.chance.pick(&steps::AT_SUBJECT)));
+        urn
     }
 
     /// Returns the actions that must come before any folder is opened.

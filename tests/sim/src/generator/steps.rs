@@ -6,8 +6,11 @@ use super::{Draw, Feature, Feature::*, GUEST_SPACE, PRIVATE_NAMES, Role};
 use crate::stage::{LINES, ODD_NAMES};
 use crate::{Action, Action::*, Change, Onto, StoreFault};
 
-/// The feature that a step needs, its usual weight, and the function that draws it.
-type Row = (Feature, usize, fn(&mut Draw) -> Action);
+/// A function that draws one kind of step.
+pub(super) type Make = fn(&mut Draw) -> Action;
+
+/// The feature that a step needs, its usual weight, and its kind.
+type Row = (Feature, usize, Make);
 
 #[rustfmt::skip]
 pub(super) const STEPS: &[Row] = &[
@@ -142,6 +145,33 @@ pub(super) const STEPS: &[Row] = &[
     (Moves, 2, |d| MoveFolder { node: d.node, space: d.space }),
     (Rests, 4, |d| if d.chance.one_in(20) { Idle } else { Rest }),
 ];
+
+/// The further kinds of steps of which each close-up has some.
+#[rustfmt::skip]
+pub(super) const AT_SUBJECT: [Make; 8] = [
+    |d| rename(d, &[File, Dir], Onto::FreeName),
+    |d| rename(d, &[File, Dir], Onto::Exchange),
+    |d| Delete { node: d.node, space: d.space, path: d.tree.path(&[File, Dir]) },
+    |d| Restore { node: d.node, space: d.space, path: d.tree.path(&[File, Dir]) },
+    |d| Free { node: d.node, space: d.space, path: d.tree.path(&[File, Dir]) },
+    |d| Rewind { node: d.node, space: d.space, ago_ms: d.chance.below(10_000) },
+    |d| Partition { sides: 1 << (d.node % 64) },
+    |_| Rest,
+];
+
+/// Returns an ordinary change of what a close-up is about.
+pub(super) fn edit_subject(draw: &mut Draw) -> Action {
+    let subject = draw.tree.subject.unwrap_or(File);
+    let (node, space, path) = (draw.node, draw.space, draw.tree.path(&[subject]));
+    match subject {
+        Dir | File => Write { node, space, path, len: draw.len() },
+        Text => Type { node, space, path, line: draw.chance.index(LINES) },
+        Document if draw.chance.one_in(3) => EditDocument { node, space, path },
+        Document => Put { node, space, path },
+        Repository => Commit { node, space, path },
+        Database => Transact { node, space, path, closes: draw.chance.one_in(2) },
+    }
+}
 
 fn edit(draw: &mut Draw, change: fn(usize) -> Change) -> Action {
     Edit { node: draw.node, space: draw.space, path: draw.tree.path(&[File]), change: change(draw.number()) }

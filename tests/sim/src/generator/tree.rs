@@ -33,8 +33,14 @@ pub(super) enum Kind {
     Database,
 }
 
+/// What a close-up can be about.
+pub(super) const SUBJECTS: [Kind; 5] =
+    [Kind::File, Kind::Text, Kind::Document, Kind::Repository, Kind::Database];
+
 pub(super) struct Tree {
     chance: Chance,
+    /// In a close-up, the steps that could name a directory name this kind too, and no other.
+    pub(super) subject: Option<Kind>,
     /// Each kind has this many names.
     names: usize,
     /// The names that the directory of guests has had.
@@ -44,10 +50,10 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    pub(super) fn new(mut chance: Chance, has_guests: bool) -> Self {
-        let names = chance.pick(&[2, 5, 12]);
+    pub(super) fn new(mut chance: Chance, has_guests: bool, subject: Option<Kind>) -> Self {
+        let names = if subject.is_some() { 1 } else { chance.pick(&[2, 5, 12]) };
         let guest_dirs = Vec::from_iter(has_guests.then(|| GUEST_DIR.to_owned()));
-        let mut tree = Self { chance, names, guest_dirs, paths: Vec::new() };
+        let mut tree = Self { chance, subject, names, guest_dirs, paths: Vec::new() };
         for kind in [Kind::Dir; 2].into_iter().chain(std::iter::repeat_n(Kind::File, names)) {
             let path = tree.any_path(kind);
             tree.note(kind, &path);
@@ -66,9 +72,16 @@ impl Tree {
         self.paths.iter().filter(|it| it.0 == kind).map(|it| it.1.clone()).collect()
     }
 
+    fn kind(&mut self, kinds: &[Kind]) -> Kind {
+        match self.subject.filter(|_| kinds.len() > 1 && kinds.contains(&Kind::Dir)) {
+            Some(subject) => self.chance.pick(&[subject, subject, Kind::Dir]),
+            None => self.chance.pick(kinds),
+        }
+    }
+
     /// Returns a path of one of these kinds: often the last one, and sometimes a new one.
     pub(super) fn path(&mut self, kinds: &[Kind]) -> String {
-        let kind = self.chance.pick(kinds);
+        let kind = self.kind(kinds);
         let known = self.of(kind);
         let path = match (known.last(), self.chance.below(8)) {
             (None, _) | (_, 0) => self.any_path(kind),
@@ -81,7 +94,7 @@ impl Tree {
 
     /// Returns the old and the new path of a rename.
     pub(super) fn rename(&mut self, kinds: &[Kind], is_over_another: bool) -> (String, String) {
-        let kind = self.chance.pick(kinds);
+        let kind = self.kind(kinds);
         let from = self.path(&[kind]);
         let known = self.of(kind);
         let to = if is_over_another { self.chance.pick(&known) } else { self.any_path(kind) };

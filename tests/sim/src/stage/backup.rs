@@ -53,6 +53,7 @@ impl Stage {
 
     pub(super) fn free(&mut self, node: usize, space: usize, path: &str) -> bool {
         self.world.ledger.freeing.insert(node);
+        self.world.ledger.freed.insert((node, path.to_owned()));
         self.begin(node, space, |space| Request::Free { space, paths: vec![path.to_owned()], copies: 1 })
     }
 
@@ -62,6 +63,7 @@ impl Stage {
 
     pub(super) fn purge(&mut self, node: usize, space: usize, path: &str) -> bool {
         let is_asked = self.begin(node, space, |space| Request::Purge { space, path: path.to_owned() });
+        self.world.ledger.note_vacated(path);
         self.purged.extend(is_asked.then(|| path.to_owned()));
         is_asked
     }
@@ -74,6 +76,7 @@ impl Stage {
 
     pub(super) fn remove(&mut self, node: usize, space: usize, path: &str) -> bool {
         self.world.ledger.decided.insert(path.to_owned());
+        self.world.ledger.note_vacated(path);
         self.begin(node, space, |space| Request::Delete { space, paths: vec![path.to_owned()] })
     }
 

@@ -107,6 +107,9 @@ impl Stage {
             self.model.vacated.insert((folder.0, name.to_owned()));
             self.model.may_have_lost_guest_dir = true;
         }
+        removed.iter().for_each(|path| self.world.ledger.note_vacated(&path.to_string()));
+        // A freed log goes with its database.
+        self.world.ledger.decided.extend(name.ends_with(".db").then(|| format!("{name}-wal")));
         self.model.deletions += removed.len();
         !removed.is_empty()
     }
@@ -139,7 +142,10 @@ impl Stage {
                 self.model.note_beside_guests(folder, to);
             }
             self.model.deletions += usize::from(onto == Onto::Another);
-            self.world.ledger.note_renamed(from);
+            self.world.ledger.note_vacated(from);
+            if onto == Onto::Exchange {
+                self.world.ledger.note_vacated(to);
+            }
             self.world.ledger.arrived.entry(to.to_owned()).or_default();
         }
         is_renamed
