@@ -35,7 +35,11 @@ impl View<'_> {
             return (!is_edit).then(|| node.winning());
         }
         let base = self.replica.drafts.resolve(&change.base);
-        if self.only_touches_old(cx, &change.path, &change.content, &base) {
+        // No later version can take over a `chmod` of a deleted file, and the next edit must know it.
+        let is_closed = files.paths.access(&change.path) > Some(self.tree.inherited_access(&base));
+        let is_edit =
+            is_closed && node.is_gone() && self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
+        if !is_edit && self.only_touches_old(cx, &change.path, &change.content, &base) {
             return Some(base);
         }
         // Only a folder that was just opened can have forgotten a version.
