@@ -129,7 +129,7 @@ impl Model {
                 path: path.clone(),
                 is_private,
                 is_beside_guests,
-                is_for_owner: matches!(mark, Mark::File(_)) && is_for_owner(vfs, path) == Some(true),
+                is_for_owner: is_for_owner(vfs, path) == Some(true),
                 hidden_from,
                 ..Save::default()
             };

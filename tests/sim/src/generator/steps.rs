@@ -148,7 +148,11 @@ pub(super) const STEPS: &[Row] = &[
 
 /// The further kinds of steps of which each close-up has some.
 #[rustfmt::skip]
-pub(super) const AT_SUBJECT: [Make; 8] = [
+pub(super) const AT_SUBJECT: [Make; 9] = [
+    |d| {
+        let path = d.tree.path(&[d.tree.subject.unwrap_or(File)]);
+        Edit { node: d.node, space: d.space, path, change: Change::Chmod { mode: 0o600 } }
+    },
     |d| rename(d, &[File, Dir], Onto::FreeName),
     |d| rename(d, &[File, Dir], Onto::Exchange),
     |d| Delete { node: d.node, space: d.space, path: d.tree.path(&[File, Dir]) },

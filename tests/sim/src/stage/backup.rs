@@ -226,6 +226,10 @@ impl Stage {
             Obstacle::NoHistory => !self.world.ledger.set_back.is_empty(),
             Obstacle::NotKept => self.world.ledger.freeing.contains(&node),
             Obstacle::MayBeRenamed => true,
+            // That part must have its own justification.
+            Obstacle::Incomplete => skipped
+                .iter()
+                .any(|(part, why)| *why != Obstacle::Incomplete && group_of(part) == group_of(path)),
             _ => false,
         };
         let unjustified =
@@ -304,4 +308,9 @@ impl Stage {
         let preview = self.world.check_past(node, query)?.filter(|it| !it.entries.is_empty());
         Ok(preview.is_some_and(|preview| self.world.rewind(node, &preview).is_some()))
     }
+}
+
+/// Returns the repository or database that a path is a part of.
+fn group_of(path: &str) -> &str {
+    path.split_once("/.git/").map_or(path.trim_end_matches("-wal"), |(repository, _)| repository)
 }
