@@ -220,6 +220,8 @@ impl Stage {
             Obstacle::Conflict => before.iter().any(|entry| entry.path == *path && entry.conflict),
             Obstacle::Unavailable => {
                 listing.iter().any(|(mark, there)| there == path && self.has_no_copy(mark, space))
+                    // The model has no marks for the files of git.
+                    || path.contains("/.git/") && self.has_one_copy(space)
                     || self.departures() > *departures
                     || !self.world.ledger.set_back.is_empty()
             }
@@ -266,6 +268,13 @@ impl Stage {
         self.paper_keys.is_empty()
             && matches!(mark, Mark::File(_))
             && self.model.saves.get(mark).is_some_and(|save| save.is_replaced && !is_kept(save))
+    }
+
+    /// Whether a space has no backup, and at most one device that keeps all its files.
+    fn has_one_copy(&self, space: usize) -> bool {
+        let keeps_all =
+            |node: &usize| self.is_member(*node, space) && !self.world.ledger.freeing.contains(node);
+        self.paper_keys.is_empty() && (0..self.world.len()).filter(keeps_all).count() < 2
     }
 
     /// Returns the paths of a space that are in conflict in the space of its guests. If a rewind
