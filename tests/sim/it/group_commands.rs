@@ -261,3 +261,26 @@ fn each_request_that_takes_a_path_is_listed() {
         listed.chain([HARMLESS, TESTED_ELSEWHERE].into_iter().flat_map(str::split_whitespace)).collect()
     );
 }
+
+#[test]
+fn a_group_that_has_just_changed_is_freed_whole_or_not_at_all() {
+    let uses: [(&Kind, fn(&mut Device<'_>)); 3] = [
+        (&KINDS[0], |device| device.log(9)),
+        (&KINDS[1], |device| device.commit(9)),
+        (&KINDS[1], |device| put(device.0, device.1, "p/.git/index.lock", b"")),
+    ];
+    for (seed, (kind, used)) in (40..).zip(uses) {
+        for delay_ms in [0, 200, 400] {
+            let mut scene = Scene::new(seed, kind);
+            used(&mut Device(&mut scene.world, 1));
+            scene.world.run_for(Duration::from_millis(delay_ms)).unwrap();
+            let top = kind.root.trim_end_matches("/.git");
+            let free = Request::Free { space: None, paths: vec![top.into()], copies: 1 };
+            let Ok(Reply::Freed(freed)) = scene.world.ask(1, free).unwrap() else { panic!("no answer") };
+            let left = scene.world.directory(1, "/d").unwrap().contents().into_iter();
+            let left = left
+                .filter(|(name, (it, ..))| *it == cs_folder::Kind::File && name.to_string().starts_with(top));
+            assert!(freed.files == 0 || left.count() == 0, "{seed} {delay_ms}: {freed:?}");
+        }
+    }
+}

@@ -4,14 +4,15 @@
 //! An index from a backup would take the files that were freed since for deleted. So both the index and the folder
 //! count how often files were freed. If the folder has counted more, its missing files are fetched again.
 
-use crate::disk::vfs::{read_whole, write_whole};
+use crate::disk::vfs::{read_whole, visit_below, write_whole};
 use crate::disk::{Rename, Vfs};
 use crate::folder::Folder;
 use crate::folder::apply::Placed;
 use crate::folder::place::Found;
+use crate::folder::together::database;
 use crate::index::record::Entry;
 use crate::index::{Index, SourceId};
-use crate::values::{Content, FolderError, RelPath, Version, kept_path, own};
+use crate::values::{Content, FolderError, Kind, RelPath, Version, Why, kept_path, own};
 
 /// The key of the count in the index, and the name of its file in `.cosync`.
 const COUNT: &str = "freed";
@@ -48,7 +49,10 @@ impl<F: Vfs> Folder<F> {
             self.count_freeing()?;
         }
         let placed = match self.look(path, Some(&entry), false, unix_ms)? {
-            Found::AsKnown(_) => self.remove(path, &entry, versions, unix_ms)?,
+            Found::AsKnown(_) => match self.obstacle_in_group(path, unix_ms)? {
+                None => self.remove(path, &entry, versions, unix_ms)?,
+                Some(obstacle) => obstacle,
+            },
             Found::Edited => Placed::Edited,
             Found::Refused(why) => Placed::Refused(why),
         };
@@ -58,6 +62,30 @@ impl<F: Vfs> Folder<F> {
             Placed::Refused(_) => {}
         }
         Ok(placed)
+    }
+
+    /// Returns why a database, or the `HEAD` of a repository, must stay for the sake of the files that need it.
+    fn obstacle_in_group(&mut self, path: &RelPath, unix_ms: u64) -> Result<Option<Placed>, FolderError> {
+        let has_objects =
+            |dir: &RelPath| RelPath::under(Some(dir), b"objects").is_ok_and(|it| self.vfs.stat(&it).is_ok());
+        let mut others = database::journals(&self.vfs, path);
+        if let Some(git_dir) = path.parent().filter(|dir| path.name() == b"HEAD" && has_objects(dir)) {
+            visit_below(&self.vfs, &git_dir, &mut |it, stat| {
+                others.extend((stat.kind != Kind::Dir).then(|| it.clone()));
+            });
+        }
+        if self.has_ignored_log(path) || others.iter().any(|it| it.name().ends_with(b".lock")) {
+            return Ok(Some(Placed::Refused(database::OPEN)));
+        }
+        for other in others {
+            let entry = self.index.entry(&other)?;
+            match self.look(&other, entry.as_ref(), false, unix_ms)? {
+                Found::AsKnown(_) | Found::Refused(Why::Ignored) => {}
+                Found::Edited => return Ok(Some(Placed::Edited)),
+                Found::Refused(why) => return Ok(Some(Placed::Refused(why))),
+            }
+        }
+        Ok(None)
     }
 
     /// Deletes the files that were freed before the last [`Folder::flush`], and returns their

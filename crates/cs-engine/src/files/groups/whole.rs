@@ -48,6 +48,11 @@ impl Groups {
         Some(Whole { root: root.clone(), tops, anchor, noun: kind.noun() })
     }
 
+    /// Returns the anchor of the group that a path belongs to, also as a working file or setting.
+    pub(crate) fn anchor_above(&self, path: &RelPath) -> Option<RelPath> {
+        self.roots.find(path).and_then(|(root, kind, _)| kind.anchor(root))
+    }
+
     /// Replaces each path by all paths of its group.
     pub(crate) fn widened(&self, paths: &[RelPath]) -> Vec<RelPath> {
         let all =

@@ -30,8 +30,28 @@ pub(crate) struct View<'a> {
 
 impl View<'_> {
     /// Returns the version that the folder holds at a path if it can be freed, or the reason why it
-    /// cannot.
-    pub(super) fn freeable(&self, path: &RelPath) -> Result<Option<(OpId, Content)>, &'static str> {
+    /// cannot. The anchor of a group goes only if all its members can follow.
+    pub(super) fn freeable(
+        &self,
+        cx: &Context,
+        path: &RelPath,
+    ) -> Result<Option<(OpId, Content)>, &'static str> {
+        let group = self.files.groups.whole(path).filter(|it| it.anchor == *path);
+        let members = group.iter().flat_map(|it| &it.tops).flat_map(|top| self.tree.below(top));
+        for (member, node) in members.filter(|(member, _)| *member != path) {
+            let is_own = node.winner().is_some_and(|it| it.author == cx.me && it.content.size() > 0);
+            if self.freeable_alone(member)?.is_some()
+                && is_own
+                && !self.copies.is_backed(cx, member, |_| true)
+                && !self.copies.is_kept(cx, member)
+            {
+                return Err("no other device has the last change of its database or repository yet");
+            }
+        }
+        self.freeable_alone(path)
+    }
+
+    fn freeable_alone(&self, path: &RelPath) -> Result<Option<(OpId, Content)>, &'static str> {
         let node = self.tree.node(path).filter(|node| !node.on_disk.is_empty() && !node.is_gone());
         let Some(node) = node else { return Ok(None) };
         match self.files.foresee(self.tree, Intent::Free, path) {

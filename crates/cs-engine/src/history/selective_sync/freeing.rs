@@ -379,7 +379,7 @@ impl Freeing {
 
     fn remove_freed(&mut self, cx: &Context, view: &View<'_>, version: OpId, asked: Asked) {
         let Some(path) = self.files.get(&version).map(|file| file.path.clone()) else { return };
-        let is_same = matches!(view.freeable(&path), Ok(Some((now, _))) if now == version);
+        let is_same = matches!(view.freeable(cx, &path), Ok(Some((now, _))) if now == version);
         if !is_same || asked.at + REMOVE_WITHIN <= cx.now {
             return self.stays(version, CHANGED);
         }

@@ -141,7 +141,7 @@ impl Freeing {
         }
         if let Some(job) = self.jobs.0.front_mut() {
             let mut paths = Vec::from_iter(paths);
-            paths.sort_by_cached_key(|path| (is_ignore_file(path), anchor_of(view, path).is_some()));
+            paths.sort_by_cached_key(|path| (is_ignore_file(path), anchor_of(view, &after, path).is_some()));
             (job.parts, job.left) = (Some((before, after)), paths.into());
         }
         true
@@ -157,9 +157,11 @@ impl Freeing {
             }
             let is_last = self.files.is_empty();
             let Some(job) = self.jobs.0.front_mut() else { return goes_on };
-            let stays = |anchor: &RelPath| view.tree.node(anchor).is_some_and(PathNode::has_content_here);
-            let waits =
-                |path: &RelPath| is_ignore_file(path) || anchor_of(view, path).is_some_and(|it| stays(&it));
+            let has_anchor = |path: &RelPath| {
+                let anchor = anchor_of(view, view.tree.selection(), path);
+                anchor.is_some_and(|it| view.tree.node(&it).is_some_and(PathNode::has_content_here))
+            };
+            let waits = |path: &RelPath| is_ignore_file(path) || has_anchor(path);
             let Some(path) = job.left.pop_front_if(|path| is_last || !waits(path)) else {
                 return goes_on;
             };
@@ -169,16 +171,11 @@ impl Freeing {
                 self.jobs.note_stays(&path, "without it, ignored files would be shared".to_owned(), false);
                 continue;
             }
-            if anchor_of(view, &path).is_some_and(|anchor| stays(&anchor)) {
+            if has_anchor(&path) {
                 self.jobs.note_stays(&path, "the rest of its database or repository stays".to_owned(), false);
                 continue;
             }
-            let group = view.files.groups.whole(&path).filter(|it| it.anchor == path);
-            let members = group.iter().flat_map(|it| &it.tops).flat_map(|top| view.tree.below(top));
-            let changing = members
-                .filter(|(_, node)| node.has_content_here())
-                .find_map(|(it, _)| view.freeable(it).err());
-            match changing.map_or_else(|| view.freeable(&path), Err) {
+            match view.freeable(cx, &path) {
                 Ok(None) => {}
                 Ok(Some((version, content))) => {
                     let copies = self.jobs.copies(&content);
@@ -212,7 +209,11 @@ impl Freeing {
     }
 }
 
-/// Returns the file that must be gone before a part of its group is freed. So no program sees a part of a group.
-fn anchor_of(view: &View<'_>, path: &RelPath) -> Option<RelPath> {
-    Some(view.files.groups.whole(path)?.anchor).filter(|anchor| anchor != path)
+/// Returns the file that must be gone before a member of its group is freed, unless that file is kept. So no
+/// program sees a part of a group, and git misses no working files.
+fn anchor_of(view: &View<'_>, kept: &Selection, path: &RelPath) -> Option<RelPath> {
+    let groups = &view.files.groups;
+    groups
+        .anchor_above(path)
+        .filter(|anchor| anchor != path && (groups.whole(path).is_some() || !kept.keeps(anchor)))
 }
