@@ -327,6 +327,15 @@ impl Members<'_> {
         all.filter_map(|(path, node)| self.part(&path).map(|part| (path, node, part)))
     }
 
+    /// Whether the state has an edit that is not signed yet.
+    fn has_draft(&self) -> bool {
+        let mut has_any = false;
+        self.visit(self.kind.inner(self.root), |path, _, role| {
+            has_any |= role == Role::State && self.view.replica.drafts.last_of(&path).is_some();
+        });
+        has_any
+    }
+
     fn marked(&self, version: FileVersion, weight: Weight) -> FileVersion {
         with_mark(version, self.root, self.kind, weight)
     }

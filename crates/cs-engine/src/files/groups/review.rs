@@ -282,8 +282,9 @@ impl Review<'_, '_> {
     fn apply(&mut self, cx: &Context, tip: Option<&Sealed>, is_calm: bool, may_write: bool) -> bool {
         let is_here =
             |tip: &Sealed| self.progress.here().is_some_and(|it| it.changes.includes(&tip.state().changes));
-        if tip.is_some_and(|tip| tip.author != cx.me && !is_here(tip))
+        if let Some(tip) = tip.filter(|tip| !is_here(tip))
             && self.reader.read(cx, Fact::HasDrafts)
+            && (tip.author != cx.me || self.members.has_draft())
         {
             // The ledger does not know drafts. One that wins at its path would pass for this state.
             self.wait(cx, GroupWait::OwnChange);
