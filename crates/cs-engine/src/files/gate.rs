@@ -42,6 +42,7 @@ pub(crate) type ToPlace = (RelPath, Vec<(ChunkRef, Vec<u8>)>);
 /// What the folder must know of an update beside its content. See [`cs_folder::Update`].
 pub(crate) struct Details {
     pub(crate) access: Option<Access>,
+    pub(crate) private_dirs: Vec<(RelPath, Access)>,
     pub(crate) replaces: Vec<OpId>,
     pub(crate) renamed_to: Option<(RelPath, Vec<OpId>)>,
     pub(crate) is_untrusted: bool,
@@ -172,10 +173,16 @@ impl Instruction {
     pub(crate) fn with_details(mut self, details: impl Fn(&RelPath) -> Details) -> Self {
         if let Command::Apply { updates } | Command::Stage { updates, .. } = &mut self.0 {
             for update in updates {
-                let Details { access, replaces, renamed_to, is_untrusted, is_purged } = details(&update.path);
+                let Details { access, private_dirs, replaces, renamed_to, is_untrusted, is_purged } =
+                    details(&update.path);
                 (update.is_untrusted, update.is_purged) = (is_untrusted, is_purged);
-                (update.access, update.replaces, update.renamed_to) = (access, replaces, renamed_to);
+                (update.access, update.private_dirs) = (access, private_dirs);
+                (update.replaces, update.renamed_to) = (replaces, renamed_to);
             }
+        } else if let Command::Move { pairs } = &mut self.0
+            && let Some([_, top]) = pairs.first_mut()
+        {
+            top.private_dirs = details(&top.path).private_dirs;
         }
         self
     }

@@ -136,7 +136,7 @@ impl Space {
             self.carry_out(cx, permits);
         }
         // These come last, since the permits may make the directories that they move into.
-        self.files.moves.take_begun().into_iter().for_each(|instruction| self.files.send(cx, instruction));
+        self.files.moves.take_begun().into_iter().for_each(|instruction| self.tell_folder(cx, instruction));
     }
 
     /// Asks the folder to change a path, if the planner permits that. Returns whether it does.
@@ -175,6 +175,7 @@ impl Space {
         let view = self.file_view();
         let instruction = instruction.with_details(|path| Details {
             access: self.access_of(path),
+            private_dirs: self.tree.private_dirs_above(path),
             replaces: replaced(path),
             renamed_to: view.new_name_of_held(cx, path),
             is_untrusted: !cx.is_reader && !self.files.is_allowed(&self.tree, path),

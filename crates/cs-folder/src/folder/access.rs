@@ -2,6 +2,7 @@
 
 use crate::disk::Vfs;
 use crate::folder::Folder;
+use crate::folder::messages::Update;
 use crate::index::record::Entry;
 use crate::values::{Access, FolderError, Kind, LocalChange, RelPath, TMP, own};
 
@@ -9,6 +10,12 @@ impl<F: Vfs> Folder<F> {
     /// Sets the access for the next content that is applied to this path.
     pub fn expect_access(&mut self, path: &RelPath, access: Access) {
         self.expected.insert(path.clone(), access);
+    }
+
+    /// Sets the access for the content of an update, and for the directories above it.
+    pub(crate) fn expect_access_of(&mut self, update: &Update) {
+        self.expected.extend(update.private_dirs.iter().cloned());
+        self.expected.extend(update.access.map(|access| (update.path.clone(), access)));
     }
 
     /// Returns the access of a local change, if a user chose it. Call this before the change is

@@ -201,6 +201,8 @@ pub struct Update {
     pub versions: Vec<OpId>,
     /// Who may read it. `None` leaves that as it is.
     pub access: Option<Access>,
+    /// Who may read the private directories above it that the folder may have to make for it.
+    pub private_dirs: Vec<(RelPath, Access)>,
     /// The versions at the path that a user replaced. Only these may leave the path if the disk is
     /// too full to note them in the list of old versions.
     pub replaces: Vec<OpId>,
@@ -220,6 +222,7 @@ impl Update {
             content,
             versions,
             access: None,
+            private_dirs: Vec::new(),
             replaces: Vec::new(),
             renamed_to: None,
             is_untrusted: false,

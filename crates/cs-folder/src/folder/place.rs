@@ -212,6 +212,7 @@ impl<F: Vfs> Folder<F> {
             if !exists && let Err(error) = self.vfs.make_dir(&dir) {
                 return Ok(Err(why(error)));
             }
+            self.set_dir_access(&dir);
             let stat = self.vfs.stat(&dir).ok();
             let entry = Entry { stat, content: Content::Dir, ..Entry::tombstone(Vec::new()) };
             self.unsynced = true;

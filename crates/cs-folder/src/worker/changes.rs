@@ -19,7 +19,9 @@ impl<F: Vfs> Worker<F> {
         if let Some(entry) = self.folder.ignored_and_purged(&update)? {
             return self.folder.remove_purged(&(update, entry), unix_ms, tell).map(drop);
         }
-        let Update { path, content, versions, access, replaces, renamed_to, is_untrusted, .. } = update;
+        self.together.release(&mut self.folder, &update.path);
+        self.folder.expect_access_of(&update);
+        let Update { path, content, versions, replaces, renamed_to, is_untrusted, .. } = update;
         self.folder.programs.expect(&path, is_untrusted);
         self.transferred += PATH_BYTES;
         if let Some((to, versions)) = renamed_to {
@@ -28,10 +30,6 @@ impl<F: Vfs> Worker<F> {
                 // Ignored files have moved along, and their old names may wait for a deletion.
                 self.want_scan(Some(path.clone()));
             }
-        }
-        self.together.release(&mut self.folder, &path);
-        if let Some(access) = access {
-            self.folder.expect_access(&path, access);
         }
         self.folder.old.releases.expect_replaced(&path, replaces);
         match self.folder.apply(&path, &content, &versions, unix_ms)? {
@@ -175,6 +173,7 @@ impl<F: Vfs> Worker<F> {
     ) -> Result<(), FolderError> {
         let Some(to) = pairs.first().map(|[_, new]| new.path.clone()) else { return Ok(()) };
         self.transferred += PATH_BYTES * pairs.len() as u64;
+        self.folder.expect_access_of(&pairs[0][1]);
         let is_done = self.folder.move_paths(&pairs, unix_ms)?;
         for Update { path, versions, .. } in pairs.into_iter().flatten().filter(|_| is_done) {
             self.together.release(&mut self.folder, &path);

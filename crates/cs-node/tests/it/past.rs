@@ -1,6 +1,7 @@
 //! The commands about an earlier time, on real disks.
 
 use std::fs;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 
 use cs_node::api::Rewind;
 
@@ -68,4 +69,23 @@ fn a_copy_of_the_past_has_no_hook_that_was_never_allowed() {
     until_file(&lab.path("other").join(config), "[core]");
     until("the hook is gone", || (!is_waiting()).then_some(()));
     assert_eq!(copied(&b, "foreign"), [false, true]);
+}
+
+#[test]
+fn a_private_directory_stays_private_if_a_file_brings_it_back() {
+    let lab = Lab::new();
+    let [a, b] = ["a", "b"].map(|name| lab.node(name));
+    let (work, other) = (lab.folder("work", &[("text", "good")]), lab.path("other"));
+    fs::DirBuilder::new().mode(0o700).create(work.join("own")).unwrap();
+    fs::write(work.join("own/key"), "secret").unwrap();
+    b.join(&a.share(&work, &[])["invitation"], &other);
+    until_file(&other.join("own/key"), "secret");
+    fs::remove_dir_all(work.join("own")).unwrap();
+    until("the directory is deleted", || (!other.join("own").exists()).then_some(()));
+
+    b.json(&["restore", "own/key"]);
+    for folder in [work, other] {
+        until_file(&folder.join("own/key"), "secret");
+        assert_eq!(fs::metadata(folder.join("own")).unwrap().mode() & 0o777, 0o700);
+    }
 }

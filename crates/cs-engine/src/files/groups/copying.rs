@@ -12,7 +12,7 @@ use crate::files::groups::marks::{Weight, device};
 use crate::files::groups::sides::{Write, content, data, has_same_data, ids, is_of};
 use crate::files::groups::{Members, with_mark};
 use crate::files::merging::beside::beside;
-use crate::files::tree::Head;
+use crate::files::tree::{Head, PathNode};
 use crate::files::versions::file_versions;
 
 impl Members<'_> {
@@ -140,6 +140,16 @@ impl Members<'_> {
             self.root.parent().filter(|_| self.root.name() == DOT_GIT).unwrap_or_else(|| self.root.clone());
         let to = beside(&from, &side.id).ok().filter(|_| self.exists_on(cx, side))?;
         let (root, mut writes) = (self.root.moved(&from, &to)?, Vec::new());
+        // The top of a working tree is no member.
+        if let Some(top) =
+            self.view.tree.node(&from).and_then(PathNode::winner).filter(|_| from != *self.root)
+        {
+            let deps = self.view.tree.node(&to).map(|node| ids(node.heads())).unwrap_or_default();
+            writes.push((
+                FileVersion::new(to.clone(), Content::Dir).with_access(self.view.tree.access(&top.id)),
+                deps,
+            ));
+        }
         self.visit(self.below(&from), |path, node, _| {
             let is_needed = |it: &Head| {
                 data(&it.content).is_some() || self.kind == Kind::Git && it.content != Content::Deleted

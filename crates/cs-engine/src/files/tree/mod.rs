@@ -175,6 +175,19 @@ impl Tree {
             .unwrap_or_default()
     }
 
+    /// Returns the private directories above a file that are deleted, or not yet in the folder.
+    pub(crate) fn private_dirs_above(&self, path: &RelPath) -> Vec<(RelPath, Access)> {
+        if !self.has_private() || !self.has(path) {
+            return Vec::new();
+        }
+        let with_access = |dir: RelPath| {
+            let node = self.node(&dir).filter(|it| it.is_gone() || !it.is_settled())?;
+            let access = self.access(&node.winner()?.id);
+            (access != Access::default()).then_some((dir, access))
+        };
+        path.ancestors().filter_map(with_access).collect()
+    }
+
     /// Notes when a version was found, if that was later than its time says (NODE-55).
     pub(crate) fn set_noticed(&mut self, id: OpId, version: &FileVersion) {
         if let Some(unix_ms) = version.noticed_unix_ms() {

@@ -320,8 +320,7 @@ impl Together {
         for (update, handles) in updates.iter().zip(reserved) {
             // The folder would take its own handles for those of a program.
             drop(handles);
-            let Update { path, content, versions, access, replaces, renamed_to, is_untrusted, .. } =
-                update.clone();
+            let Update { path, content, versions, replaces, renamed_to, is_untrusted, .. } = update.clone();
             folder.programs.expect(&path, is_untrusted);
             if let Some((to, versions)) = renamed_to {
                 folder.handover().begin(&path, &to, &versions)?;
@@ -329,7 +328,7 @@ impl Together {
             if is_file(update) {
                 self.release(folder, &path);
             }
-            access.into_iter().for_each(|access| folder.expect_access(&path, access));
+            folder.expect_access_of(update);
             folder.old.releases.expect_replaced(&path, replaces);
             let placed = match folder.apply(&path, &content, &versions, unix_ms)? {
                 Applied::Done => Placed::Done,
