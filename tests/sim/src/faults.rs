@@ -187,7 +187,11 @@ impl World {
     /// Spreads the events that have waited for a machine over the next second. Returns since when it slept.
     fn end_sleep(&mut self, node: usize) -> Option<Duration> {
         for (due_at, what) in std::mem::take(&mut self.machines[node].postponed) {
-            self.plan(due_at + Duration::from_secs((self.now() - due_at).as_secs() + 1), node, what);
+            let at = due_at + Duration::from_secs((self.now() - due_at).as_secs() + 1);
+            match what {
+                Happening::News { life, space, event } => self.plan_news(at, node, (life, space), event),
+                other => self.plan(at, node, other),
+            }
         }
         self.machines[node].asleep_since.take()
     }

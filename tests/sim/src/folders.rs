@@ -295,13 +295,23 @@ impl World {
         let (now, life) = (self.now(), self.machines[node].life);
         for event in news {
             let later = self.chance.span(Duration::from_millis(1));
-            let mut at = now + later;
-            if let Some(open) = self.folder(node, &space) {
-                at = at.max(open.news_at);
-                open.news_at = at;
-            }
-            self.plan(at, node, Happening::News { life, space, event });
+            self.plan_news(now + later, node, (life, space), event);
         }
+    }
+
+    /// Plans the arrival of an event, which overtakes no earlier one of its folder.
+    pub(crate) fn plan_news(
+        &mut self,
+        mut at: Duration,
+        node: usize,
+        (life, space): (u32, SpaceId),
+        event: Event,
+    ) {
+        if let Some(open) = self.folder(node, &space) {
+            at = at.max(open.news_at);
+            open.news_at = at;
+        }
+        self.plan(at, node, Happening::News { life, space, event });
     }
 
     /// Passes news to the core when they arrive.

@@ -67,10 +67,11 @@ impl World {
 }
 
 impl Picture {
-    /// Leaves out the objects of git that an earlier picture lacks. A rewind keeps those.
+    /// Leaves out the objects and rescued refs of git that an earlier picture lacks. A rewind keeps those.
     pub(crate) fn without_objects_since(mut self, earlier: &Self) -> Self {
         if let Some((now, then)) = self.files.as_mut().zip(earlier.files.as_ref()) {
-            now.retain(|path, _| !path.contains(".git/objects/") || then.contains_key(path));
+            let is_kept = |path: &str| path.contains(".git/objects/") || path.contains(".git/refs/cosync");
+            now.retain(|path, _| !is_kept(path) || then.contains_key(path));
         }
         self
     }

@@ -98,9 +98,13 @@ impl Stage {
 
     pub(super) fn delete(&mut self, folder: FolderId, name: &str) -> bool {
         let mut removed = Vec::new();
-        self.as_user(folder, &[name], |vfs, _| {
-            removed.extend(vfs.contents().into_keys().filter(|it| path(name).holds(it)));
-            vfs.remove_all(&path(name));
+        // SQLite forbids to delete a database without its log.
+        let log = format!("{name}-wal");
+        self.as_user(folder, &[name, &log], |vfs, _| {
+            for top in [path(name), path(&log)] {
+                removed.extend(vfs.contents().into_keys().filter(|it| top.holds(it)));
+                vfs.remove_all(&top);
+            }
             !removed.is_empty()
         });
         if !removed.is_empty() && guest_dir_of(name) == Some(name) {
@@ -109,7 +113,7 @@ impl Stage {
         }
         removed.iter().for_each(|path| self.world.ledger.note_vacated(&path.to_string()));
         // A freed log goes with its database.
-        self.world.ledger.decided.extend(name.ends_with(".db").then(|| format!("{name}-wal")));
+        self.world.ledger.decided.extend(name.ends_with(".db").then_some(log));
         self.model.deletions += removed.len();
         !removed.is_empty()
     }
