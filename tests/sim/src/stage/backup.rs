@@ -219,9 +219,13 @@ impl Stage {
             Obstacle::Purged => self.is_purged(path),
             Obstacle::Conflict => before.iter().any(|entry| entry.path == *path && entry.conflict),
             Obstacle::Unavailable => {
-                listing.iter().any(|(mark, there)| there == path && self.has_no_copy(mark, space))
+                let is_purged = |mark| {
+                    let save = self.model.saves.get(mark);
+                    save.is_some_and(|save| self.purged.iter().any(|it| self.model.concerns(it, save)))
+                };
+                listing.iter().any(|(mark, there)| there == path && (self.has_no_copy(mark, space) || is_purged(mark)))
                     // The model has no marks for the files of git.
-                    || path.contains("/.git/") && self.has_one_copy(space)
+                    || path.contains("/.git/") && self.may_have_no_copy_of_group(path, space)
                     || self.departures() > *departures
                     || !self.world.ledger.set_back.is_empty()
             }
@@ -270,11 +274,13 @@ impl Stage {
             && self.model.saves.get(mark).is_some_and(|save| save.is_replaced && !is_kept(save))
     }
 
-    /// Whether a space has no backup, and at most one device that keeps all its files.
-    fn has_one_copy(&self, space: usize) -> bool {
-        let keeps_all =
-            |node: &usize| self.is_member(*node, space) && !self.world.ledger.freeing.contains(node);
-        self.paper_keys.is_empty() && (0..self.world.len()).filter(keeps_all).count() < 2
+    /// Whether all devices that had a state of a repository may have overwritten it: there is only one, or they
+    /// have done so in a conflict.
+    fn may_have_no_copy_of_group(&self, path: &str, space: usize) -> bool {
+        let ledger = &self.world.ledger;
+        let keeps_all = |node: &usize| self.is_member(*node, space) && !ledger.freeing.contains(node);
+        let had_conflict = ledger.decided.contains(&format!("{}/.git", group_of(path)));
+        self.paper_keys.is_empty() && (had_conflict || (0..self.world.len()).filter(keeps_all).count() < 2)
     }
 
     /// Returns the paths of a space that are in conflict in the space of its guests. If a rewind
