@@ -264,7 +264,8 @@ fn each_request_that_takes_a_path_is_listed() {
 
 #[test]
 fn a_group_that_has_just_changed_is_freed_whole_or_not_at_all() {
-    let uses: [(&Kind, fn(&mut Device<'_>)); 3] = [
+    type Use = fn(&mut Device<'_>);
+    let uses: [(&Kind, Use); 3] = [
         (&KINDS[0], |device| device.log(9)),
         (&KINDS[1], |device| device.commit(9)),
         (&KINDS[1], |device| put(device.0, device.1, "p/.git/index.lock", b"")),
