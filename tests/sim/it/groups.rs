@@ -857,3 +857,26 @@ fn three_devices_stay_whole_through_random_work_and_faults() {
         assert_eq!(Device(&mut world, 2).reachable("p/.git/refs"), commits, "seed {seed}");
     }
 }
+
+#[test]
+fn a_repository_that_is_kept_against_its_rename_keeps_its_working_files() {
+    let mut world = devices(28, &[Access::Write]);
+    let commit_and_rename = |device: &mut Device<'_>| {
+        device.commit(3);
+        rename(device);
+    };
+    apart(&mut world, commit_and_rename, |device| device.commit(2));
+    world.run_for(60 * SECOND).unwrap();
+    let keep = Request::Resolve { space: None, path: "p/.git".to_owned(), keep: "mine".to_owned() };
+    world.ask(1, keep).unwrap().unwrap();
+    converge(&mut world);
+    for node in 0..2 {
+        let device = Device(&mut world, node);
+        assert_eq!(
+            ["p/.git/refs", "q/.git/refs"].map(|it| device.reachable(it)),
+            [[1, 2].into(), [1, 3].into()]
+        );
+        let files = ["p/file1", "p/file2", "q/file2", "q/file3"].map(|it| device.text(it).is_some());
+        assert_eq!(files, [true, true, false, true]);
+    }
+}

@@ -220,7 +220,11 @@ impl Following {
             }
             // A working file stays with its repository until it is known where that goes, and until it has gone.
             Some(_) => anchor,
-            None => groups.awaited_seal(path),
+            None => {
+                let stays_behind =
+                    |it: &RelPath| view.tree.has(it) && self.dirs.above(view.tree, it).is_some();
+                groups.awaited_seal(path).or(anchor.filter(|it| !is_anchor && stays_behind(it)))
+            }
         };
         let Some(awaited) = awaited else { return is_anchor };
         self.awaited.entry(awaited).or_default().insert(path.clone());
