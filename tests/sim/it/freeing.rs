@@ -168,6 +168,8 @@ fn a_new_file_is_fetched_although_an_earlier_one_with_its_name_came_from_a_freed
     world.edit(0, "/d", &["plan"], |vfs| vfs.remove_file(&path("plan")).unwrap());
     world.run_for(40 * SECOND).unwrap();
     assert_eq!(holders(&world, "plan"), [0; 0]);
+    world.kill(1);
+    world.start_after(1, SECOND);
     put(&mut world, 0, "plan", b"new");
     world.run_for(40 * SECOND).unwrap();
     assert_eq!(holders(&world, "plan"), [0, 1]);

@@ -112,8 +112,6 @@ impl Stage {
             self.model.may_have_lost_guest_dir = true;
         }
         removed.iter().for_each(|path| self.world.ledger.note_vacated(&path.to_string()));
-        // A freed log goes with its database.
-        self.world.ledger.decided.extend(name.ends_with(".db").then_some(log));
         self.model.deletions += removed.len();
         !removed.is_empty()
     }

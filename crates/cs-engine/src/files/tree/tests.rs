@@ -79,6 +79,16 @@ fn a_forked_version_that_beat_a_deletion_stays_until_it_is_endorsed() {
 }
 
 #[test]
+fn a_forked_version_that_names_no_earlier_one_stays_until_it_is_endorsed() {
+    let (mut tree, at) = (Tree::default(), path("a"));
+    tree.add(&at, &[], head(1, 1, file(1)));
+    tree.pass_over(id(2), &[]);
+    tree.note_forked(id(2));
+    tree.set_on_disk(&at, vec![id(2)]);
+    assert!(tree.awaits_endorsement(tree.node(&at).expect("it is on disk")));
+}
+
+#[test]
 fn all_paths_below_a_directory_are_skipped_in_one_step() {
     let (mut tree, longest) = (Tree::default(), "l".repeat(RelPath::MAX_COMPONENT));
     let all = ["a", "a/b", "a/b/c", "a\x01", "a-b", &longest, &format!("{longest}/x"), "m"];
