@@ -140,6 +140,8 @@ impl<F: Vfs> Folder<F> {
             {
                 None
             }
+            // No scan would report this directory, which is deleted already.
+            Found::Edited if *content == Content::Deleted && is_unknown && self.is_left_over(path)? => None,
             Found::Edited => return Ok(Applied::Edited),
             // The file on disk is a different path with a colliding name. So this path is missing
             // already.

@@ -626,3 +626,15 @@ fn a_scan_of_one_path_reads_that_path_and_new_directories_above_it() {
     let scope = Scope::Paths(BTreeSet::from([path("old")]));
     assert_eq!(found(changes(&mut a, scope)), [path("old")], "what was in it waits for its confirmation");
 }
+
+#[test]
+fn a_directory_that_stays_for_an_inner_folder_takes_a_second_deletion() {
+    let mut peer = Peer::new(0);
+    assert!(matches!(apply(&mut peer, "g", &Content::Dir, 1), Applied::Done));
+    assert!(peer.vfs.put(&path("g/.cosync/marker"), b"inner"));
+    for version in [2, 3] {
+        let applied = apply(&mut peer, "g", &Content::Deleted, version);
+        assert!(matches!(applied, Applied::Done), "{version}: {applied:?}");
+    }
+    assert!(peer.vfs.stat(&path("g/.cosync/marker")).is_ok());
+}
