@@ -98,13 +98,9 @@ impl Stage {
 
     pub(super) fn delete(&mut self, folder: FolderId, name: &str) -> bool {
         let mut removed = Vec::new();
-        // SQLite forbids to delete a database without its log.
-        let log = format!("{name}-wal");
-        self.as_user(folder, &[name, &log], |vfs, _| {
-            for top in [path(name), path(&log)] {
-                removed.extend(vfs.contents().into_keys().filter(|it| top.holds(it)));
-                vfs.remove_all(&top);
-            }
+        self.as_user(folder, &[name], |vfs, _| {
+            removed.extend(vfs.contents().into_keys().filter(|it| path(name).holds(it)));
+            vfs.remove_all(&path(name));
             !removed.is_empty()
         });
         if !removed.is_empty() && guest_dir_of(name) == Some(name) {
