@@ -32,7 +32,10 @@ impl Groups {
         let ledger = self.ledgers.get(root)?;
         let is_mine =
             ledger.tips().iter().all(|tip| tip.author == *me) && ledger.open().all(|(by, _)| by == me);
-        if !is_mine || tree.has(to) {
+        // A database would take a journal that is left under its new name for its own.
+        let is_taken =
+            tree.has(to) || kind == Kind::Sqlite && kind.inner(to).iter().flatten().any(|it| tree.has(it));
+        if !is_mine || is_taken {
             return None;
         }
         let new_root = if kind == Kind::Git { to.parent()? } else { to.clone() };
