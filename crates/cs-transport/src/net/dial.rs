@@ -69,6 +69,12 @@ pub(crate) fn again(shared: &Arc<Shared>, link: &Link) {
     start(shared, peer, link.ways.remotes(), shared.reach.vias(&peer));
 }
 
+/// Dials an address for which a session has no place. The new session replaces it (TP-30).
+pub(crate) fn instead(shared: &Arc<Shared>, link: &Link, addr: SocketAddr) {
+    shared.peers().stranded(link);
+    start(shared, link.peer.node, vec![addr], Vec::new());
+}
+
 /// Dials a peer from which nothing is heard, and sends it candidates. Usually the peer is gone. If
 /// this machine is cut off or overloaded, all peers are silent at once. So only some are dialled at
 /// a time. The other peers may dial this node, or their sessions time out.
@@ -179,7 +185,8 @@ async fn race(
     let (all, mut taken) = (addrs.clone(), detours(&addrs));
     let mut attempts = addrs
         .into_iter()
-        .filter(|address| !is_route(*address) && seen.insert(*address))
+        .filter(|address| !is_route(*address) || shared.reach.how(&peer, *address).is_some())
+        .filter(|address| seen.insert(*address))
         .take(ADDRESSES_MAX)
         .chain(taken.clone())
         .zip(0u32..)

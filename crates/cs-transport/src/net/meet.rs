@@ -45,8 +45,8 @@ const HOSTS_MAX: usize = MAX_CANDIDATES - 8;
 const PERMITS_MAX: usize = 8;
 /// Attempts to open a path. The peer may first have to send connection IDs.
 const OPENS: u32 = 10;
-/// The same for the first direct one, which may have to wait until the peer has forgotten a closed path.
-const OPENS_DIRECT: u32 = 100;
+/// The same for the first direct one, which may have to wait until the peer has closed another path.
+const OPENS_DIRECT: u32 = 30;
 const OPEN_AGAIN: Duration = Duration::from_millis(100);
 /// Interval at which a relayed session looks for a direct path: the first one, and the longest. One
 /// that carries little looks twice, and then waits for the longest time.
@@ -317,21 +317,22 @@ async fn open_path(shared: Arc<Shared>, link: Arc<Link>, addr: SocketAddr) {
     };
     let four = FourTuple::from_remote(mapped(addr));
     let is_relayed = shared.reach.how(&peer, addr) == Some(How::Relayed);
-    let mut may_displace = link.ways.is_relayed() && !is_relayed;
+    let is_first_direct = || !is_relayed && link.ways.is_relayed();
+    let mut may_displace = is_first_direct();
     for _ in 0..if may_displace { OPENS_DIRECT } else { OPENS } {
-        let opening = link.connection.open_path_ensure(four, PathStatus::Backup);
-        if let Some(path) = opening.path_id().filter(|_| is_relayed) {
-            link.ways.note_tried(&link.connection, path);
-        }
-        match timeout(SIGNAL, opening).await {
+        match timeout(SIGNAL, link.connection.open_path_ensure(four, PathStatus::Backup)).await {
             Ok(Err(PathError::MaxPathIdReached)) if may_displace => {
-                may_displace = false;
-                link.ways.make_room(&link.connection);
+                may_displace = !link.ways.close_spare(&link.connection);
             }
-            Ok(Err(PathError::RemoteCidsExhausted | PathError::MaxPathIdReached)) => sleep(OPEN_AGAIN).await,
+            Ok(Err(PathError::RemoteCidsExhausted | PathError::MaxPathIdReached)) => {}
             Ok(Ok(path)) => return note(Outcome::Open { rtt: path.stats().rtt }),
             _ => return note(Outcome::NoAnswer { sent: 1 }),
         }
+        sleep(OPEN_AGAIN).await;
+    }
+    // noq never gets the place of a path back if the peer has not seen that path.
+    if is_first_direct() {
+        dial::instead(&shared, &link, addr);
     }
 }
 

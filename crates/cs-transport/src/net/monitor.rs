@@ -53,8 +53,6 @@ pub(crate) struct Ways(Mutex<Known>);
 struct Known {
     open: Few<u32, Way>,
     in_use: Option<u32>,
-    /// The relayed paths that this side has begun to open.
-    tried: Vec<PathId>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,27 +86,14 @@ impl Ways {
         self.lock().open.iter().map(|(_, way)| way.addr).filter(|addr| !is_route(*addr)).collect()
     }
 
-    /// Notes a relayed path that is being opened. It holds its place even if it never answers.
-    pub(crate) fn note_tried(&self, connection: &Connection, path: PathId) {
-        let mut tried = core::mem::take(&mut self.lock().tried);
-        tried.retain(|earlier| *earlier != path && connection.path(*earlier).is_some());
-        self.lock().tried.extend(tried.into_iter().chain([path]));
-    }
-
-    /// Closes the relayed paths that have not answered, or else one that stands by.
-    pub(crate) fn make_room(&self, connection: &Connection) {
-        let mut known = self.lock();
-        let mut silent = core::mem::take(&mut known.tried);
-        silent.retain(|path| known.open.get(path_number(*path)).is_none());
+    /// Closes a relayed path that stands by. Returns `false` if there is none.
+    pub(crate) fn close_spare(&self, connection: &Connection) -> bool {
+        let known = self.lock();
         let is_spare =
             |(path, way): &(u32, &Way)| way.kind != PathKind::Direct && known.in_use != Some(*path);
         let spare = known.open.iter().filter(is_spare).map(|(path, _)| PathId::from(path)).max();
         drop(known);
-        let close = |path: &PathId| connection.path(*path).is_some_and(|path| path.close().is_ok());
-        let closed = silent.into_iter().filter(close).count();
-        if let Some(spare) = spare.filter(|_| closed == 0) {
-            close(&spare);
-        }
+        spare.and_then(|path| connection.path(path)).is_some_and(|path| path.close().is_ok())
     }
 
     /// Returns the path that data takes.

@@ -15,6 +15,8 @@ use cs_transport::net::{
 };
 use cs_transport::stun::{AttributeKind, Builder, Class, Message, Method};
 use cs_transport::turn::ServerConfig;
+use cs_transport::wire::{Candidate, CandidateSource, Connect};
+use futures::future::try_join_all;
 use tokio::net::UdpSocket;
 
 use crate::scenarios::{Node, PATIENCE};
@@ -420,6 +422,35 @@ async fn tp_38_a_direct_path_replaces_the_relay_until_it_dies() {
     println!("all that was under way arrived after {:?}", closed.elapsed());
     four.endpoint.send(there, Lane::Urgent, Bytes::from_static(b"back")).expect("it is up");
     assert_eq!(six.next_message().await, "back");
+}
+
+#[tokio::test]
+async fn tp_30_a_direct_path_is_taken_after_silent_ones_have_used_up_all_places() {
+    let Some(Apart { hub, mut six, mut four }) = Apart::new(92, RelayTransport::Udp).await else { return };
+    six.endpoint.dial(four.id, vec![], vec![Via { node: hub.id, addrs: vec![] }]);
+    six.up_with(four.id).await;
+    four.up_with(six.id).await;
+    let silent = try_join_all(["[::1]:0"; 3].map(UdpSocket::bind)).await.expect("the loopback");
+    let relayed = |socket: &UdpSocket| Candidate {
+        source: CandidateSource::Relayed,
+        addr: socket.local_addr().expect("bound"),
+    };
+    let mine = six.endpoint.candidates(&[]).await.expect("randomness");
+    let theirs = Connect { candidates: silent.iter().map(relayed).collect(), ..mine.clone() };
+    six.endpoint.punch(four.id, &mine, &theirs);
+    let tried = try_join_all(silent.iter().map(UdpSocket::peek_sender));
+    tokio::time::timeout(PATIENCE, tried).await.expect("in time").expect("a datagram");
+
+    let road = Road::between("[::1]:0", four.addr).await;
+    four.endpoint.set_mapped(vec![road.addr]);
+    six.endpoint.network_changed();
+    let session = six.up_with(four.id).await;
+    let paths = six.endpoint.paths(session);
+    assert_eq!((paths[0].addr, paths[0].kind), (road.addr, PathKind::Direct));
+    four.up_with(six.id).await;
+    six.endpoint.send(session, Lane::Normal, Bytes::from_static(b"direct")).expect("it is up");
+    let message = |event| if let Event::Message { bytes, .. } = event { Some(bytes) } else { None };
+    assert_eq!(four.until(message).await, "direct");
 }
 
 #[tokio::test(start_paused = true)]
