@@ -12,7 +12,7 @@ use crate::folder::place::Found;
 use crate::folder::together::database;
 use crate::index::record::Entry;
 use crate::index::{Index, SourceId};
-use crate::values::{Content, FolderError, Kind, RelPath, Version, Why, kept_path, own};
+use crate::values::{Content, FolderError, Kind, RelPath, Version, kept_path, own};
 
 /// The key of the count in the index, and the name of its file in `.cosync`.
 const COUNT: &str = "freed";
@@ -77,15 +77,7 @@ impl<F: Vfs> Folder<F> {
         if self.has_ignored_log(path) || others.iter().any(|it| it.name().ends_with(b".lock")) {
             return Ok(Some(Placed::Refused(database::OPEN)));
         }
-        for other in others {
-            let entry = self.index.entry(&other)?;
-            match self.look(&other, entry.as_ref(), false, unix_ms)? {
-                Found::AsKnown(_) | Found::Refused(Why::Ignored) => {}
-                Found::Edited => return Ok(Some(Placed::Edited)),
-                Found::Refused(why) => return Ok(Some(Placed::Refused(why))),
-            }
-        }
-        Ok(None)
+        Ok(self.first_unknown(others, unix_ms)?.map(|(_, obstacle)| obstacle))
     }
 
     /// Deletes the files that were freed before the last [`Folder::flush`], and returns their

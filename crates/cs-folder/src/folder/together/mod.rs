@@ -214,6 +214,7 @@ impl Together {
         let is_complete = !is_in_use
             && remove_purged(folder, &mut group.updates, unix_ms, tell)?
             && self.may_place(folder, &group.updates, unix_ms, tell)?
+            && knows_journals(folder, terms, &group.updates, unix_ms, tell)?
             && self.rescue(folder, (root, terms), &group.updates, tell)
             && self.place_all(folder, &group.updates, unix_ms, tell)?;
         if !is_complete {
@@ -345,6 +346,41 @@ impl Together {
         }
         Ok(true)
     }
+}
+
+impl<F: Vfs> Folder<F> {
+    /// Returns the first of these files that is not as the core knows it, and why. Ignored ones do not count.
+    pub(super) fn first_unknown(
+        &mut self,
+        paths: Vec<RelPath>,
+        unix_ms: u64,
+    ) -> Result<Option<(RelPath, Placed)>, FolderError> {
+        for path in paths {
+            let entry = self.index.entry(&path)?;
+            match self.look(&path, entry.as_ref(), false, unix_ms)? {
+                Found::AsKnown(_) | Found::Refused(Why::Ignored) => {}
+                Found::Edited => return Ok(Some((path, Placed::Edited))),
+                Found::Refused(why) => return Ok(Some((path, Placed::Refused(why)))),
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Checks the journals that stay. One that a program has written since the last scan fits only the present database.
+fn knows_journals<F: Vfs>(
+    folder: &mut Folder<F>,
+    terms: &Terms,
+    updates: &[Update],
+    unix_ms: u64,
+    tell: Tell<'_>,
+) -> Result<bool, FolderError> {
+    let journals = terms.unless_open.iter().flat_map(|path| database::journals(&folder.vfs, path));
+    let staying = journals.filter(|path| updates.iter().all(|update| update.path != *path)).collect();
+    let Some((path, obstacle)) = folder.first_unknown(staying, unix_ms)? else { return Ok(true) };
+    folder.dirty.insert(path.clone());
+    tell(obstacle.event(path, Vec::new()));
+    Ok(false)
 }
 
 /// Applies the purges of ignored members, and takes them out of `updates`. Returns whether it could.
