@@ -243,6 +243,7 @@ impl<F: Vfs> Folder<F> {
                 results.push((path, placed));
             }
         }
+        self.keeping().pack_linked(unix_ms)?;
         if self.old.is_over_limit() {
             self.keeping().hold_limit(unix_ms)?;
         }

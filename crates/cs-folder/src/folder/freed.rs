@@ -57,7 +57,10 @@ impl<F: Vfs> Folder<F> {
             Found::Refused(why) => Placed::Refused(why),
         };
         match placed {
-            Placed::Done => self.freed.push((path.clone(), entry.source)),
+            Placed::Done => {
+                self.old.bases.queue.linked.retain(|source| Some(*source) != entry.source);
+                self.freed.push((path.clone(), entry.source));
+            }
             Placed::Edited => drop(self.dirty.insert(path.clone())),
             Placed::Refused(_) => {}
         }

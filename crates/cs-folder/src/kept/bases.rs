@@ -139,6 +139,19 @@ impl<F: Vfs> Keeping<'_, F> {
                 || unless_disk_fails(self.packing().tidy())? == Some(true)))
     }
 
+    /// Packs the old versions that have another hard link, however busy the folder is.
+    pub(crate) fn pack_linked(&mut self, unix_ms: u64) -> Result<(), FolderError> {
+        while !self.old.bases.queue.linked.is_empty() {
+            if self.old.bases.filling.is_none() {
+                self.pack_some(unix_ms)?;
+            }
+            while let Some(filling) = self.old.bases.filling.take() {
+                self.fill(filling)?;
+            }
+        }
+        Ok(())
+    }
+
     fn copy_some(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
         if self.old.bases.is_complete() {
             return Ok(false);
@@ -387,7 +400,9 @@ impl<F: Vfs> Keeping<'_, F> {
         }
         // The index still has the file as it was in the folder.
         let before = self.index.entry(&old.path)?.and_then(|entry| entry.stat).unwrap_or(old.stat);
-        self.old.bases.queue.add(source, old, before.ctime_ns.max(before.mtime_ns));
+        let queue = &mut self.old.bases.queue;
+        queue.add(source, old, before.ctime_ns.max(before.mtime_ns));
+        queue.linked.extend((self.vfs.has_other_names(&old.stat) && !queue.has_outer).then_some(source));
         for (other, kept) in self.index.kept_like(&old.content)? {
             if kept.path == old.path && other != source && kept.becomes.is_none() && !kept.is_remainder() {
                 self.forget_kept(other, &kept)?;

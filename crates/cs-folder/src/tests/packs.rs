@@ -97,11 +97,10 @@ fn an_old_version_does_not_change_through_a_hard_link() {
         peer.scan().expect("no fuse");
         if is_deleted {
             apply(&mut peer, "film", &Content::Deleted, 2);
-            peer.now_ms += 2_000;
+            peer.flush().expect("no fuse");
         } else {
             replace(&mut peer, "film", b"\0other", 2);
         }
-        idle(&mut peer);
         peer.vfs.open_or_create(&path(".cosync/outside")).unwrap().write_at(0, b"edit").unwrap();
         let kept = folder(&mut peer).kept().expect("memory");
         assert!(kept.iter().any(|it| it.content.same_bytes(&file(&bytes).0)));
