@@ -33,6 +33,13 @@ impl Overwrite {
     pub(super) fn matters_at(&self, clock: u64) -> bool {
         (self.written < clock && clock <= self.clock) || self.written + ticks(STEP) <= self.clock
     }
+
+    /// Whether each commit does this: git replaces its index, refs and logs, but never an object.
+    fn is_upkeep(&self) -> bool {
+        let mut inside =
+            self.path.components().skip_while(|name| !name.ends_with(b".git")).skip(1).peekable();
+        inside.peek().is_some() && inside.all(|name| name != b"objects")
+    }
 }
 
 /// Converts a time to units of the hybrid clock.
@@ -46,7 +53,7 @@ pub(super) fn masses<'a>(
     all: impl Iterator<Item = &'a Overwrite>,
     present: Amount,
 ) -> Vec<RangeInclusive<u64>> {
-    let lost: Vec<&Overwrite> = all.filter(|it| !it.has_copy).collect();
+    let lost: Vec<&Overwrite> = all.filter(|it| !it.has_copy && !it.is_upkeep()).collect();
     let mut spans: Vec<RangeInclusive<u64>> = Vec::new();
     // For each path in the window, the number of its overwrites and its size.
     let mut window: BTreeMap<&RelPath, (usize, u64)> = BTreeMap::new();
@@ -127,6 +134,17 @@ mod tests {
         assert_eq!(seconds(&overwrites((0..100).map(|n| (n % 7, n))), 20), [], "7 files, again and again");
         let twice = overwrites((0..6).map(|n| (n % 3, n / 3 * 3600 + n)));
         assert_eq!(seconds(&twice, 3), [(0, 2), (3603, 3605)]);
+    }
+
+    #[test]
+    fn commits_are_no_mass_but_overwritten_objects_are() {
+        let in_each = |name: &str| {
+            let mut all = overwrites((0..20).map(|n| (n, n)));
+            all.iter_mut().for_each(|it| it.path = RelPath::new(format!("{}/{name}", it.path)).unwrap());
+            seconds(&all, 20)
+        };
+        assert_eq!([in_each(".git/index"), in_each(".git/refs/heads/main")], [[], []]);
+        assert_eq!([in_each(".git/objects/ab/cd"), in_each("source")], [[(0, 19)], [(0, 19)]]);
     }
 
     #[test]
