@@ -104,8 +104,10 @@ impl Past<'_> {
         for path in self.members_ever(earlier) {
             let heads = self.tree.node(&path).map(PathNode::heads).unwrap_or_default();
             let deps = Vec::from_iter(heads.iter().map(|it| it.id));
-            let lacks =
-                |then: &Content| heads.is_empty() || heads.iter().any(|it| !it.content.same_data(then));
+            let is_in_flux = self.tree.node(&path).is_some_and(|node| self.groups.is_in_flux(&path, node));
+            let lacks = |then: &Content| {
+                is_in_flux || heads.is_empty() || heads.iter().any(|it| !it.content.same_data(then))
+            };
             let outlives = || self.outlives(cx, &earlier.name_then(&path), earlier.until);
             match self.member_at(cx, earlier, &path)? {
                 _ if !may_change(&path) => {}
@@ -113,7 +115,7 @@ impl Past<'_> {
                     let access = self.tree.access(&head.id).max(self.tree.inherited_access(&deps));
                     writes.push((FileVersion::new(path, head.content).with_access(access), deps));
                 }
-                State::Unused | State::Deleted if self.tree.has(&path) && !outlives() => {
+                State::Unused | State::Deleted if (is_in_flux || self.tree.has(&path)) && !outlives() => {
                     deletions.push((FileVersion::new(path, Content::Deleted), deps));
                 }
                 _ => {}

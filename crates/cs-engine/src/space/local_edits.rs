@@ -314,7 +314,8 @@ impl Space {
     /// The fault that stopped the deletion. Everything that was deleted before stays deleted.
     pub(crate) fn delete(&mut self, cx: &mut Context, named: &[RelPath]) -> Result<(u64, bool), Fault> {
         let whole = Amount::of(&self.tree);
-        let below = named.iter().flat_map(|top| self.tree.below(top)).filter(|(_, node)| !node.is_gone());
+        let below = named.iter().flat_map(|top| self.tree.below(top));
+        let below = below.filter(|(path, node)| !node.is_gone() || self.files.groups.is_in_flux(path, node));
         let heads: BTreeMap<&RelPath, Vec<OpId>> =
             below.map(|(path, node)| (path, node.heads().iter().map(|head| head.id).collect())).collect();
         // In reverse, so that a directory is deleted after its content.

@@ -91,6 +91,17 @@ impl Groups {
             .is_some_and(|ledger| ledger.tips().len() > 1)
     }
 
+    /// Whether a part of a group is in a change of which this device has not all. The seal of a command does not
+    /// follow such a change as it is here. So the command must write the path, even if it is as wanted.
+    pub(crate) fn is_in_flux(&self, path: &RelPath, node: &PathNode) -> bool {
+        let Some(ledger) = self.whole(path).and_then(|it| self.ledgers.get(&it.root)) else { return false };
+        let is_unsealed = |Head { author, clock, .. }: &Head| {
+            ledger.is_major(author, *clock) && ledger.last_seal(author).is_none_or(|seal| seal.clock < *clock)
+        };
+        node.heads().iter().any(is_unsealed)
+            || self.is_behind && ledger.incomplete(&|_| true).next().is_some()
+    }
+
     /// Whether a path is a database, a journal, or holds refs.
     pub(crate) fn is_state(&self, path: &RelPath) -> bool {
         self.roots.find(path).is_some_and(|(.., (role, _))| role == Role::State)

@@ -66,6 +66,13 @@ pub(crate) fn relocate(
         let what = format!("There is a conflict in `{}`.", show(&from));
         return refused(ProblemCode::NeedsDecision, what, "Decide it first: `cosync conflicts`.");
     }
+    let tops = space.files.groups.widened(std::slice::from_ref(&from));
+    let is_in_flux =
+        |top| space.tree.below(top).any(|(path, node)| space.files.groups.is_in_flux(path, node));
+    if tops.iter().any(is_in_flux) {
+        let what = format!("Only a part of a change in `{}` has arrived.", show(&from));
+        return refused(ProblemCode::Failed, what, "Connect the device that made it, and try again.");
+    }
     if !space.copies().survives_rename(cx, &from) {
         let what = format!("No device is known to keep `{}` under a new name.", show(&from));
         return refused(ProblemCode::Failed, what, "Run `cosync fetch` first, and rename it in the folder.");
