@@ -37,6 +37,34 @@ fn no_file_goes_back_if_the_damage_hits_the_admission_of_a_device() {
 }
 
 #[test]
+fn a_document_syncs_again_after_all_logs_have_lost_one_of_its_changes() {
+    for (eighth, others) in (1..8).flat_map(|eighth| [(eighth, 0), (eighth, 1)]) {
+        let (mut world, space) = world_of(1, &[Access::Write][..others]);
+        assert!(world.put_key(0, &space, "doc", "first"));
+        world.run_for(REST).unwrap();
+        (1..=others).for_each(|other| world.kill(other));
+        let disk = world.disk(0);
+        let end = || disk.content(LOG).unwrap().iter().rposition(|byte| *byte != 0).unwrap() as u64;
+        let before = end();
+        assert!(world.put_key(0, &space, "doc", "second"));
+        world.run_for(REST).unwrap();
+        let damaged = before + (end() - before) * eighth / 8;
+        assert!(world.put_key(0, &space, "doc", "third"));
+        world.run_for(REST).unwrap();
+
+        world.restart_with_salvage(0);
+        assert!(disk.flip_bit(LOG, 8 * damaged));
+        (1..=others).for_each(|other| world.start_after(other, REST));
+        world.run_for(4 * REST).unwrap();
+        assert!(world.put_key(0, &space, "doc", "fourth"), "{eighth} {others}");
+        world.run_for(REST).unwrap();
+        let text = String::from_utf8(file(&world, others, "doc").unwrap()).unwrap();
+        let keys = ["first", "second", "third", "fourth"];
+        assert!(keys.iter().all(|key| text.contains(key)), "{eighth} {others}: {text}");
+    }
+}
+
+#[test]
 fn the_file_of_a_document_keeps_and_shares_the_changes_that_the_log_has_lost() {
     for (eighth, is_new) in (1..8).flat_map(|eighth| [(eighth, false), (eighth, true)]) {
         let (mut world, space) = world_of(1, &[Access::Write]);

@@ -371,7 +371,7 @@ impl Space {
 }
 
 /// Writes a value that was at another path, or at this one before. Another device may do so at the same time.
-fn put_copy(
+pub(super) fn put_copy(
     space: &mut Space,
     cx: &mut Context,
     path: &RelPath,

@@ -131,6 +131,7 @@ impl Space {
         if self.holes.were_found || self.replica.eras.dropped.iter().next().is_some() {
             self.files.hold_unjudged(cx, View::new(&self.tree, &self.replica));
         }
+        self.holes.documents().into_iter().for_each(|path| self.projection.doubt_text(&mut self.tree, path));
         self.files.uploads.refuse_unread(&mut self.links);
         self.serve(cx);
         self.replica.forget_signed_drafts(cx);

@@ -182,7 +182,9 @@ impl Space {
             control,
             operations,
             // A change that does not count yet is not in the folder either.
-            pending: self.files.lacking(&self.tree) + self.replica.early.len() as u64,
+            pending: self.files.lacking(&self.tree)
+                + self.replica.early.len() as u64
+                + self.holes.documents().len() as u64,
             scanning: self.files.is_scanning() || self.keepers.is_behind(),
             holding: Some(self.listing().holding()),
         }
@@ -197,6 +199,7 @@ impl Space {
 
     /// Sends the summaries that are due, gives up what takes too long, and begins reconciliations.
     pub(super) fn on_sync_timeout(&mut self, cx: &mut Context) {
+        holes::give_up_changes(self, cx);
         let is_due = self.summaries.timeout() <= cx.now;
         if is_due {
             self.count_altered(cx.now);
@@ -260,6 +263,7 @@ impl Space {
     /// Notes that this device has all operations that a peer has in their common interest.
     fn caught_up_with(&mut self, cx: &mut Context, peer: &NodeId) {
         self.files.moves.halves.expect_no_more(cx.now, *peer);
+        self.holes.exhausted.extend(Some(*peer).filter(|_| self.holes.were_found));
         if self.files.joining.ours().is_some() && self.may_be_joining(cx, peer) {
             return;
         }

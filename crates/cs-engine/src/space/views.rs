@@ -64,6 +64,7 @@ impl Space {
             copies: self.copies(),
             lag: &self.lag,
             purging: &self.purging,
+            holes: &self.holes,
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::base::context::Context;
 use crate::documents::projection::{Action, Job, Projection, View, is_void};
 use crate::documents::version::Version;
 use crate::files;
+use crate::files::tree::Tree;
 
 /// The key prefix of the rows. The space's ID, a hash of the path, and the ID of the text follow.
 const SHOWN: &[u8] = b"shown/";
@@ -168,6 +169,14 @@ impl Projection {
     pub(super) fn forget_unknown_text(&mut self, view: &View<'_>, path: &RelPath) {
         if view.has_unknown_text(path) {
             self.act(Action::ClearOnDisk(path.clone()));
+        }
+    }
+
+    /// Makes an unknown text of a file, since the log has lost a change that it may show.
+    pub(crate) fn doubt_text(&mut self, tree: &mut Tree, path: &RelPath) {
+        if let Some(shown) = self.shown.replace(path, None) {
+            tree.set_on_disk(path, vec![shown.id]);
+            self.due.insert(path.clone());
         }
     }
 

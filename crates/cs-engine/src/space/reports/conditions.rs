@@ -38,6 +38,7 @@ impl Report<'_> {
             folder,
             self.keepers.stop_notice().map(of(Kind::KeeperStopped)),
             cx.store.damage_notice(),
+            self.holes.notice(),
             self.files.notice.clone().map(of(Kind::FolderSetup)),
             self.files.paths.cloud_notice().map(of(Kind::LeftOut)),
             self.early_changes(),

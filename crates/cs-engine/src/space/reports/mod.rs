@@ -25,6 +25,7 @@ use crate::replica::replication::Links;
 use crate::replica::replication::link::Link;
 use crate::replica::replication::summaries::for_link;
 use crate::replica::signer::Signer;
+use crate::space::holes::Holes;
 
 /// Shown for a space in which this device has no rights, with advice.
 const REVOKED: [&str; 2] = [
@@ -81,6 +82,7 @@ pub(crate) struct Report<'a> {
     pub(crate) copies: copies::View<'a>,
     pub(crate) lag: &'a copies::LagCache,
     pub(crate) purging: &'a Purging,
+    pub(crate) holes: &'a Holes,
 }
 
 impl Report<'_> {
@@ -170,7 +172,9 @@ impl Report<'_> {
             }
             _ if self.files.is_scanning() || stores.any(|store| store.is_opening) => SpaceState::Scanning,
             _ if self.files.found >= MANY_CHANGES => SpaceState::Scanning,
-            _ if self.is_unsettled() || catching_up => SpaceState::Syncing,
+            _ if self.is_unsettled() || catching_up || !self.holes.documents().is_empty() => {
+                SpaceState::Syncing
+            }
             _ if self.links.members().next().is_none() && !self.keepers.disks.have_history() => {
                 SpaceState::Alone
             }
