@@ -165,3 +165,21 @@ fn kept_and_freed_directories_stay_so_after_a_swap_and_when_a_name_is_used_again
     assert_eq!(kept, ["v", "only v", "y", "only y"].map(|text| Some(text.to_owned())));
     assert_eq!(["old/same", "old/of-u", "y/of-x"].map(|name| has(&world, 1, name)), [None, None, None]);
 }
+
+/// NODE-24.
+#[test]
+fn a_new_file_is_fetched_under_the_name_that_a_freed_one_has_left() {
+    for pause in [Duration::ZERO, 20 * SECOND] {
+        let (mut world, _) = world_of(62, &[Access::Write]);
+        put(&mut world, 0, "film", b"freed");
+        world.run_for(20 * SECOND).unwrap();
+        ask(&mut world, 1, Request::Free { space: None, paths: paths(&["film"]), copies: 1 });
+        world.edit(0, "/d", &["film", "seen"], |vfs| {
+            vfs.rename(&path("film"), &path("seen"), Rename::NoReplace).unwrap();
+        });
+        world.run_for(pause).unwrap();
+        put(&mut world, 0, "film", b"new");
+        world.run_for(60 * SECOND).unwrap();
+        assert_eq!([has(&world, 1, "film"), has(&world, 1, "seen")], [Some("new".to_owned()), None]);
+    }
+}

@@ -2,6 +2,7 @@
 //!
 //! What this device keeps by name is kept under its new name too. A *gap*, a prefix that is not kept, belongs to its
 //! content and not to its name. So it goes where that content goes, and ends when kept content takes its name.
+//! The gap of a single file ends as soon as that file has left.
 //!
 //! The renames of a swap arrive one by one, in any order. [`Name`] remembers what the first has done to the second.
 
@@ -33,7 +34,9 @@ enum Name {
 impl RenamedParts {
     /// Notes a new version. After a rename by this device, `following` moves the absent files.
     pub(crate) fn note(&mut self, parts: &Selection, version: &FileVersion, clock: u64, is_own: bool) {
-        let Some((Departure::File { .. } | Departure::Dir { .. }, to)) = version.departure() else { return };
+        let Some((what @ (Departure::File { .. } | Departure::Dir { .. }), to)) = version.departure() else {
+            return;
+        };
         let from = &version.path;
         let present = self.next.as_ref().map_or(parts, |(next, _)| next);
         let moves_gap =
@@ -49,7 +52,11 @@ impl RenamedParts {
             Some((at, Name::Taken(part))) if is_former(at) => part,
             _ => {
                 self.names.extend(moves_gap.then(|| (from.clone(), (clock, Name::Vacated))));
-                parts.part(from)
+                let part = parts.part(from);
+                if moves_gap && parts.is_gap(from) && matches!(what, Departure::File { .. }) {
+                    parts.set(from, true);
+                }
+                part
             }
         };
         match self.names.remove(&to) {
