@@ -109,6 +109,11 @@ impl Stage {
         }
         removed.iter().for_each(|path| self.world.ledger.note_vacated(&path.to_string()));
         self.model.deletions += removed.len();
+        // A log without its database is of no use. SQLite deletes it with the next database of that name.
+        let logs = Vec::from_iter(removed.iter().map(|path| format!("{path}-wal")));
+        for save in self.model.saves.values_mut().filter(|save| save.space == folder.1) {
+            save.is_replaced |= logs.iter().any(|log| save.paths.contains(log));
+        }
         !removed.is_empty()
     }
 

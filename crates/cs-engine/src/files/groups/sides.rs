@@ -8,7 +8,7 @@ use cs_identity::{NodeId, OpId};
 use cs_merge::git::Sides;
 
 use crate::base::context::Context;
-use crate::files::groups::kinds::{Part, Role, Step};
+use crate::files::groups::kinds::{Kind, Part, Role, Step};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Seal, State, Vector, Weight, device};
 use crate::files::groups::{Members, is_here};
@@ -226,13 +226,16 @@ impl Members<'_> {
             let (heads, is_settled) = (node.heads(), node.is_settled());
             let is_decision = |head: &Head| head.author == cx.me && self.ledger.is_major(&cx.me, head.clock);
             let may_differ = match role {
-                _ if node.is_elsewhere() => false,
+                // The journal of a freed database does not fit one that the folder has.
+                _ if node.is_elsewhere() => {
+                    self.kind == Kind::Sqlite && is_here(self.view.tree, self.root, self.kind)
+                }
                 // Of several versions, the side has its own one, and the folder may hold another.
                 _ if is_settled && matches!(heads, [only] if is_of(&side, only)) => false,
                 Role::State | Role::Note => true,
                 Role::Working if is_settled => !node.in_conflict(),
                 Role::Working => heads.iter().any(is_decision),
-                Role::Object => node.is_gone() && (is_settled || heads.iter().any(is_decision)),
+                Role::Object => node.is_gone(),
                 Role::Setting => false,
             };
             if !may_differ || files.is_damaged(&path) {
