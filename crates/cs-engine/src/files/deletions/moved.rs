@@ -26,10 +26,15 @@ impl Moved {
 
 /// Returns the name of a directory after its renames. `None` if it was deleted.
 pub(super) fn present_name(cx: &Context, view: View<'_>, dir: &RelPath) -> Option<RelPath> {
-    match winner(view.tree, dir).filter(|it| it.content == Content::Deleted) {
-        Some(deletion) => view.present_name(cx, dir, deletion.clock.saturating_sub(1)),
-        None => Some(dir.clone()),
-    }
+    let Some(deletion) = winner(view.tree, dir).filter(|it| it.content == Content::Deleted) else {
+        return Some(dir.clone());
+    };
+    // A repository has no mark of its own if a scan has reported its deletion before it found the new name.
+    let with_parent = || {
+        let (old, new) = dir.parent().and_then(|old| Some((old.clone(), present_name(cx, view, &old)?)))?;
+        dir.moved(&old, &new).filter(|it| winner(view.tree, it).is_some_and(|it| it.content == Content::Dir))
+    };
+    view.present_name(cx, dir, deletion.clock.saturating_sub(1)).or_else(with_parent)
 }
 
 /// Opens no page of the tree, since one decision may ask for all paths.
