@@ -65,7 +65,9 @@ impl Past<'_> {
             }
         };
         let is_purged = |(clock, _)| self.purging.covers(&self.replica.prefix_of(path), clock);
-        if state.origin().is_some_and(is_purged) { Err(Obstacle::Purged) } else { Ok(state) }
+        // A file that the purging device did not know is still there.
+        let has_survived = matches!(&state, State::File(head) if self.heads(path).contains(head));
+        if state.origin().is_some_and(is_purged) && !has_survived { Err(Obstacle::Purged) } else { Ok(state) }
     }
 
     /// Returns what a deleted path held last. Several devices may have deleted it.
