@@ -183,6 +183,13 @@ impl Deletions {
         self.held(tree, None).map(|(path, deletion, _)| (path, deletion.totals()))
     }
 
+    /// Returns the files whose deletion may still be held back.
+    pub(crate) fn undecided(&self, tree: &Tree) -> impl Iterator<Item = RelPath> {
+        let is_file = |path: &RelPath| self.pending.get(path).is_none_or(|it| it.kind == Kind::File);
+        let waiting = tree.unsettled().filter(|(_, node)| node.parked() == Some(Wait::Guard));
+        waiting.map(|(path, _)| path).filter(is_file)
+    }
+
     /// Loads the state of the last run.
     pub(crate) fn load(&mut self, cx: &Context, space: &SpaceId) {
         let stored = cx.store.local(&[GUARD, space.as_bytes()].concat()).unwrap_or_default();

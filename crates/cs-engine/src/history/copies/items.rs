@@ -87,6 +87,7 @@ impl View<'_> {
         // Other members have deleted these files.
         let held = self.files.deletions.held_contents(self.tree).filter(|(_, size)| size.files > 0);
         let held = held.map(|(path, size)| Item::unshared(path, size.bytes));
+        let held = held.chain(self.files.deletions.undecided(self.tree).map(|path| Item::unshared(path, 0)));
         own.into_iter().chain(held.chain(files).chain(self.document_items()).filter(is_asked))
     }
 
