@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_folder::{IGNORE_FILE, Kind, MemVfs, RelPath, Vfs};
 
 use crate::generator::{MOVED_OUT, PRIVATE_NAMES, guest_dir_of};
+use crate::rewind::Preview;
 use crate::stage::HEADER;
 
 /// Something that a user saved once: a word that was typed into a text, or the hash of another file.
@@ -144,6 +145,11 @@ impl Model {
         self.update(folder, now);
     }
 
+    /// A rewind can give the directory of guests an old name back.
+    pub(crate) fn note_rewind(&mut self, preview: &Preview) {
+        self.vacated.retain(|(_, dir)| preview.entries.iter().all(|entry| entry.path != *dir));
+    }
+
     pub(crate) fn note_editor(&mut self, node: usize, path: &str) {
         self.editors.entry(name(path).to_owned()).or_default().insert(node);
     }
@@ -257,11 +263,15 @@ fn listing(vfs: &MemVfs) -> Listing {
 
 /// Returns whether a line of an ignore file above a path is a name in it. Scripts write no other patterns.
 fn is_ignored(vfs: &MemVfs, path: &str) -> bool {
-    let inner =
-        path.match_indices('/').map(|(at, _)| (format!("{}/{IGNORE_FILE}", &path[..at]), &path[at..]));
-    let mut files = inner.chain([IGNORE_FILE, ".cosync/ignore"].map(|file| (file.to_owned(), path)));
-    files.any(|(file, rest)| {
-        let text = RelPath::new(file).ok().and_then(|file| vfs.get(&file)).unwrap_or_default();
-        String::from_utf8_lossy(&text).lines().any(|line| rest.split('/').any(|name| name == line))
+    let verdict = |file: String, name: &str| {
+        let text = RelPath::new(file).ok().and_then(|file| vfs.get(&file))?;
+        let text = String::from_utf8_lossy(&text);
+        text.lines().rfind(|line| line.trim_start_matches('!') == name).map(|line| line == name)
+    };
+    let names = Vec::from_iter(path.split('/'));
+    (0..names.len()).any(|at| {
+        let mut nearest = (0..=at).rev().map(|depth| [&names[..depth], &[IGNORE_FILE]].concat().join("/"));
+        nearest.find_map(|file| verdict(file, names[at])) == Some(true)
+            || verdict(".cosync/ignore".to_owned(), names[at]) == Some(true)
     })
 }

@@ -3,6 +3,8 @@
 //! Much else changes an ignore file: cosync itself, a checkout, a backup, or an editor that empties it
 //! while it saves. In any doubt the files stay private, and a command releases them.
 
+use std::collections::BTreeSet;
+
 use crate::disk::{Lodging, Vfs};
 use crate::ignore::file::File;
 use crate::ignore::git_dirs::HEAD;
@@ -28,6 +30,8 @@ pub(super) struct Edit {
     pub(super) before: File,
     /// When it is judged, in Unix milliseconds, if the file still has this stat.
     pub(super) due: Option<(u64, Option<Stat>)>,
+    /// The private paths that a rename has brought since. The ignore file may have come with them.
+    pub(super) arrived: BTreeSet<RelPath>,
 }
 
 impl IgnoreRules {
@@ -71,7 +75,8 @@ impl IgnoreRules {
                     matches!(verdicts, [Some(true), None] | [Some(true) | None, Some(false)])
                 })
             };
-            let paths = Vec::from_iter(self.private.below(top.as_ref()).into_iter().filter(is_taken_out));
+            let mut paths = self.private.below(top.as_ref());
+            paths.retain(|private| is_taken_out(private) && !edit.arrived.contains(private));
             let may_be_foreign = || {
                 stat.is_some_and(is_brought_back)
                     || self.has_other_writer(vfs, &path)

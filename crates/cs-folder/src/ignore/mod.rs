@@ -244,7 +244,7 @@ impl IgnoreRules {
         if file_in(dir).zip(read_from).is_some_and(|(path, stat)| is_placed(index, &path, &stat)) {
             self.edits.remove(dir);
         } else {
-            self.edits.entry(dir.to_vec()).or_insert(Edit { before, due: None });
+            self.edits.entry(dir.to_vec()).or_insert(Edit { before, due: None, arrived: BTreeSet::new() });
         }
         true
     }

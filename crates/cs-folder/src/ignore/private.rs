@@ -249,6 +249,9 @@ impl IgnoreRules {
             && (was_named && has_news
                 || has_moved
                 || may_be_untraced && self.is_untraced(vfs, index, (path, stat), synced)?);
+        if is_private && (has_moved || !was_named) {
+            self.edits.values_mut().for_each(|edit| _ = edit.arrived.insert(path.clone()));
+        }
         if is_private {
             self.private.paths.insert(path.clone(), 0);
             self.private.is_changed = true;

@@ -117,3 +117,22 @@ fn an_ignore_file_that_a_rename_or_git_brings_back_releases_nothing() {
         assert_eq!(private_after(object, &rename), 1, "{object}");
     }
 }
+
+#[test]
+fn an_exception_that_moves_with_its_directory_releases_nothing() {
+    for restarts in [false, true] {
+        let (mut a, mut b) = (with_files(&[(IGNORE_FILE, b"*.key"), ("d/f", b"f")]), Peer::new(1));
+        sync(&mut a, &mut b);
+        assert_sends(&mut b, &[], &["d/b.key"]);
+        a.vfs.put(&path("d/.cosyncignore"), b"!*.key");
+        sync(&mut a, &mut b);
+        assert_eq!(private(&mut b), ["d/b.key"]);
+        if restarts {
+            b.restart();
+        }
+        rename_all(&b, &[("d", "e")]);
+        private(&mut b);
+        wait(&mut b);
+        assert_eq!(private(&mut b), ["e/b.key"]);
+    }
+}

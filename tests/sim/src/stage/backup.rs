@@ -212,6 +212,7 @@ impl Stage {
         };
         let before = self.world.entries(node, &id);
         let contested = [self.contested_by_guests(&id), self.lost_by_restores(node, &id, at)].concat();
+        self.model.note_rewind(&preview);
         let Some(skipped) = self.world.rewind(node, &preview) else { return Ok(false) };
         self.rest()?;
         let Moment { picture, departures, listing, .. } = &self.moments[at];

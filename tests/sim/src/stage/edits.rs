@@ -163,9 +163,14 @@ impl Stage {
     pub(super) fn ignore(&mut self, folder: FolderId, file: &str, name: &str, is_listed: bool) -> bool {
         let is_changed = self.as_user(folder, &[file], |vfs, _| {
             let old = text(vfs, file).unwrap_or_default();
-            let lines = old.lines().filter(|line| *line != name).chain(is_listed.then_some(name));
-            let new: String = lines.flat_map(|line| [line, "\n"]).collect();
-            old.contains(name) != is_listed && save(vfs, file, new.as_bytes())
+            let exception = format!("!{name}");
+            // In a directory, a name that is not listed is taken out of the rules above.
+            let is_exception = !old.contains(name) && file.ends_with("/.cosyncignore");
+            let added = if is_listed { Some(name) } else { is_exception.then_some(&*exception) };
+            let lines = old.lines().filter(|line| *line != name && (*line != exception || !is_listed));
+            let new: String = lines.chain(added).flat_map(|line| [line, "\n"]).collect();
+            let was_listed = old.lines().any(|line| line == name);
+            (was_listed != is_listed || is_exception) && save(vfs, file, new.as_bytes())
         });
         if is_changed && !is_listed {
             self.model.release(folder.0, name);

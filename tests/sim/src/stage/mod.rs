@@ -260,9 +260,7 @@ impl Stage {
     fn rewind(&mut self, node: usize, space: usize, ago_ms: u64) -> Result<bool, Violation> {
         let Some(id) = self.spaces.get(&space).cloned() else { return Ok(false) };
         let preview = self.world.preview(node, Some(id), self.world.unix_ms(node) - ago_ms)?;
-        // A rewind can give the directory of guests an old name back.
-        let restored = Vec::from_iter(preview.iter().flat_map(|it| &it.entries).map(|entry| &entry.path));
-        self.model.vacated.retain(|(_, dir)| !restored.contains(&dir));
+        preview.iter().for_each(|preview| self.model.note_rewind(preview));
         Ok(preview.is_some_and(|preview| self.world.rewind(node, &preview).is_some()))
     }
 
