@@ -342,11 +342,16 @@ impl<F: Vfs> Keeping<'_, F> {
         {
             return Ok(None);
         }
-        // If a program has written to it, `expire` brings it back into the folder.
-        let stat = self.vfs.stat(&kept_path(waiting.source)).ok();
-        let Some(stat) = stat.filter(|it| it.may_be_copy(&kept.stat)) else { return Ok(None) };
-        if self.vfs.has_other_names(&stat) {
+        let Ok(stat) = self.vfs.stat(&kept_path(waiting.source)) else { return Ok(None) };
+        let is_unchanged = stat.may_be_copy(&kept.stat);
+        if is_unchanged && self.vfs.has_other_names(&stat) {
             return Ok(Some(true));
+        }
+        if self.old.bases.queue.is_open(self.vfs, waiting, unix_ms) {
+            return self.pack_copy(waiting.source, kept).map(|()| None);
+        }
+        if !is_unchanged {
+            return self.rescue_late_write(waiting.source, kept).map(|()| None);
         }
         let Some(now) = self.index.entry(&kept.path)?.filter(Entry::is_present) else { return Ok(None) };
         // The chunks that the path still has are likely to be in its next old version too.
@@ -361,7 +366,45 @@ impl<F: Vfs> Keeping<'_, F> {
         if !self.is_base(kept)? && !self.old.bases.queue.is_closed(self.vfs, waiting, unix_ms) {
             return Ok(None);
         }
+        if self.has_copy(kept)? && !self.is_base(kept)? {
+            return self.forget_kept(waiting.source, kept).map(|()| None);
+        }
         Ok(Some(shared >= kept.stat.size.div_ceil(2)))
+    }
+
+    /// Packs an old version, and leaves its file to the program that may still write to it.
+    pub(super) fn pack_copy(&mut self, source: u64, kept: &Kept) -> Result<(), FolderError> {
+        if !self.old.bases.is_on
+            || kept.versions.is_empty()
+            || !can_hold(&kept.content)
+            || self.has_copy(kept)?
+        {
+            return Ok(());
+        }
+        let row =
+            Kept::packed(kept.path.clone(), kept.content.clone(), kept.versions.clone(), kept.kept_unix_ms);
+        if matches!(kept.content, Content::File { chunks: ChunkList::Indirect(_), .. }) {
+            return if self.old.bases.filling.is_none() {
+                self.begin_filling(row, None).map(drop)
+            } else {
+                Ok(())
+            };
+        }
+        let read = read_if(self.vfs, self.key, (&kept_path(source), &kept.content), |_| true);
+        let Some(copy) = read.map(|bytes| (row, bytes)) else { return Ok(()) };
+        if unless_disk_fails(self.write_packs([&copy].into_iter()))?.is_some() {
+            let source = self.index.new_source()?;
+            self.index.put_packed(source, &copy.0, &[])?;
+            self.old.releases.add(source);
+            // The line is added later if the disk is full.
+            let _ = self.list_kept(source, &copy.0);
+        }
+        Ok(())
+    }
+
+    fn has_copy(&mut self, kept: &Kept) -> Result<bool, FolderError> {
+        let copies = self.index.packed_like(&kept.content)?;
+        Ok(copies.iter().any(|(_, copy)| copy.path == kept.path && copy.versions == kept.versions))
     }
 
     /// Returns whether a kept file is a base: a copy of the content that its path still holds.

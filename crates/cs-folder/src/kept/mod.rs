@@ -196,6 +196,8 @@ impl<F: Vfs> Keeping<'_, F> {
         if !is_written || self.vfs.has_other_names(&now) || self.has_content(&file, &now, &kept.content)? {
             return Ok(());
         }
+        // Lines that were only appended have left the old content intact.
+        self.pack_copy(source, kept)?;
         let Ok(near) = kept.path.labelled(&format!("still open {source}")) else { return Ok(()) };
         // If its former directory is gone, the file goes to the top of the folder.
         let mut places = [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten();

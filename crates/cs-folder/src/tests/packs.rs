@@ -294,8 +294,9 @@ fn a_replaced_file_stays_plain_while_a_program_has_it_open() {
     [("open", 2), ("closed", 3), ("closed", 4)].into_iter().for_each(|(name, n)| put(&mut folder, name, n));
     while folder.copy_bases(2 * DAY_MS).expect("a disk") {}
     assert!(!temp.path().join(".cosync/kept/0000000000000003").exists(), "the closed file is packed");
-    open.write_all(b"late").expect("a disk");
+    open.set_len(0).and_then(|()| open.write_all(b"late")).expect("a disk");
     folder.expire(2 * DAY_MS).expect("a disk");
-    let rescued = std::fs::read(temp.path().join("open (still open 1)")).expect("it is back");
-    assert!(rescued.ends_with(b"late"));
+    assert_eq!(std::fs::read(temp.path().join("open (still open 1)")).expect("it is back"), b"late");
+    let (id, bytes) = file(&text(1, 5)).1.remove(0);
+    assert_eq!(folder.read_chunk(&id), Ok(Some(bytes)), "the old version is intact");
 }

@@ -99,17 +99,26 @@ impl Queue {
         Some(file)
     }
 
-    /// Whether no program can still write to the file that [`Self::next`] returned. Otherwise the
+    /// Whether no hidden program can still write to the file that [`Self::next`] returned. Otherwise the
     /// file is queued again.
     pub(crate) fn is_closed(&mut self, vfs: &impl Vfs, file: Waiting, unix_ms: u64) -> bool {
-        let (_, open) = self.open.get_or_insert_with(|| (unix_ms, vfs.open_names(&own(&[KEPT]))));
-        if open.names.contains(kept_path(file.source).name()) {
-            self.put_off(file, unix_ms);
-        } else if !open.is_complete && unix_ms < file.trusted_ms {
+        let may_hide = !self.open_names(vfs, unix_ms).is_complete && unix_ms < file.trusted_ms;
+        if may_hide {
             self.add_after(file.trusted_ms, file);
-        } else {
-            return true;
         }
-        false
+        !may_hide
+    }
+
+    /// Whether a program is seen to have that file open. It is then queued again.
+    pub(crate) fn is_open(&mut self, vfs: &impl Vfs, file: Waiting, unix_ms: u64) -> bool {
+        let is_open = self.open_names(vfs, unix_ms).names.contains(kept_path(file.source).name());
+        if is_open {
+            self.put_off(file, unix_ms);
+        }
+        is_open
+    }
+
+    fn open_names(&mut self, vfs: &impl Vfs, unix_ms: u64) -> &OpenNames {
+        &self.open.get_or_insert_with(|| (unix_ms, vfs.open_names(&own(&[KEPT])))).1
     }
 }
