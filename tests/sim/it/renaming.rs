@@ -3,6 +3,7 @@
 use crate::keeping::content;
 use crate::merging::{change, text, world_with};
 use cs_folder::{Kind, Rename, Vfs, VfsFile};
+use cs_proto::api::ConditionKind::RolledBack;
 use cs_proto::api::{Reply, Request, SpaceState};
 use cs_proto::wire::Message;
 use cs_sim::scene::{conflicts, file, path, put};
@@ -790,5 +791,43 @@ fn each_side_of_a_renamed_conflict_stays_with_its_author() {
             .unwrap();
         settle(&mut world);
         assert_eq!(file(&world, 0, "new"), Some(vec![0, decider as u8]));
+    }
+}
+
+#[test]
+fn a_file_that_only_an_exception_in_its_directory_shares_leaves_the_old_name() {
+    for is_whole in [true, false] {
+        let mut world = world_with(3, 1, ".cosyncignore", "*.key");
+        put(&mut world, 0, "d/.cosyncignore", b"!*.key");
+        put(&mut world, 0, "d/k.key", b"key");
+        meet(&mut world);
+        if !is_whole {
+            put(&mut world, 1, "d/.lock", b"keeps the directory from moving whole");
+            put(&mut world, 1, ".cosync/ignore", b".lock");
+            scan(&mut world);
+        }
+        rename(&mut world, 0, "d", "e");
+        world.run_for(60 * SECOND).unwrap();
+        assert_eq!([file(&world, 1, "d/k.key"), file(&world, 1, "e/k.key")], [None, Some(b"key".to_vec())]);
+    }
+}
+
+#[test]
+fn equal_files_that_swap_back_and_forth_are_no_rollback() {
+    let mut world = world_with(3, 1, "live/one", "same");
+    for name in ["live/two", "next/one", "next/two"] {
+        put(&mut world, 0, name, b"same");
+        scan(&mut world);
+    }
+    for _ in 0..4 {
+        swap(&mut world, 0);
+        assert_eq!(
+            cs_sim::scene::conditions(&mut world, 0)
+                .conditions
+                .iter()
+                .filter(|it| it.kind == RolledBack)
+                .count(),
+            0
+        );
     }
 }

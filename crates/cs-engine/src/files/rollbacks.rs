@@ -45,7 +45,7 @@ impl View<'_> {
         // The other side of a conflict is no earlier version. A lost version may have been a restore.
         is_older
             && !self.has_lost(&change.base)
-            && heads.iter().all(|head| head.content != change.content)
+            && heads.iter().all(|head| !head.content.same_bytes(&change.content))
             && file_versions(cx, self.replica, self.tree, &change.path)
                 .iter()
                 .any(|old| old.content == change.content)

@@ -72,7 +72,9 @@ impl Files {
                         self.park(cx.now, tree, &path, Wait::Move)
                     }
                     Plan::Permit(_)
-                        if node.is_gone() && self.stays_for_new_name(cx, View::new(tree, replica), &path) =>
+                        if node.is_gone()
+                            && (self.stays_for_new_name(cx, View::new(tree, replica), &path)
+                                || self.stays_for_neighbours(tree, &path)) =>
                     {
                         self.park(cx.now, tree, &path, Wait::Move)
                     }

@@ -14,7 +14,7 @@ mod pairs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::{Content, FileVersion, RelPath};
+use cs_folder::{Content, FileVersion, RelPath, is_ignore_file};
 
 use crate::base::context::{Context, at_the_latest};
 use crate::files::deletions::guard::{PATIENCE, QUIET};
@@ -207,6 +207,9 @@ impl Files {
                 // A group moves only with a directory around it.
                 break;
             }
+            if names == file && is_last_to_leave(tree, &file.from) {
+                break;
+            }
             if self.moves.is_claimed(&names.to, false) || self.begin_move(cx, tree, around, &names) {
                 break;
             }
@@ -243,6 +246,20 @@ impl Files {
             self.moves.awaited.entry(to).or_default().push(path.clone());
         }
         stays
+    }
+
+    /// Keeps the ignore file of a deleted directory while other files must leave that. Returns whether it does.
+    pub(super) fn stays_for_neighbours(&mut self, tree: &Tree, path: &RelPath) -> bool {
+        let Some(dir) = path.parent().filter(|_| is_last_to_leave(tree, path)) else { return false };
+        let is_leaving = |(other, node): &(RelPath, PathNode)| {
+            let is_file = tree.walk(other).nth(1).is_none() && !is_ignore_file(other);
+            node.is_gone() && is_file && self.paths.failure(other).is_none()
+        };
+        let mut inside = tree.unsettled_from(Some(dir.clone())).take_while(|(other, _)| dir.holds(other));
+        let Some((other, _)) = inside.find(is_leaving) else { return false };
+        self.moves.staying.insert(path.clone());
+        self.moves.awaited.entry(other).or_default().push(path.clone());
+        true
     }
 
     /// Tries the moves again whose versions may be complete, and gives up those that are overdue.
@@ -333,4 +350,10 @@ impl Files {
             *look_at = Some(now + LOOK_INTERVAL);
         }
     }
+}
+
+/// Whether a path is the ignore file of a deleted directory. Without its exceptions, the folder would ignore other
+/// files there, and so keep them.
+fn is_last_to_leave(tree: &Tree, path: &RelPath) -> bool {
+    is_ignore_file(path) && path.parent().is_some_and(|dir| !tree.has(&dir))
 }

@@ -13,7 +13,7 @@ use crate::folder::messages::Update;
 use crate::folder::place::Found;
 use crate::index::marker;
 use crate::index::record::Entry;
-use crate::values::{Content, FolderError, Kind, RESERVED, RelPath, Stat, is_reserved};
+use crate::values::{Content, FolderError, Kind, RESERVED, RelPath, Stat, Why, is_reserved};
 
 impl<F: Vfs> Folder<F> {
     /// Carries out a [`Command::Move`](crate::Command::Move). Returns whether it could.
@@ -33,6 +33,9 @@ impl<F: Vfs> Folder<F> {
             match self.look(&new.path, there.as_ref(), is_dir, unix_ms)? {
                 Found::AsKnown(None) => {}
                 Found::AsKnown(Some(_)) if is_early => early.push(new),
+                // The exception for it comes with the directory.
+                Found::Refused(Why::Ignored)
+                    if !self.rules.ignores_after_move([from, to], &new.path, is_dir) => {}
                 _ => return Ok(false),
             }
             if is_dir && !self.may_take_along([from, to], [&old.path, &new.path], &known)? {
