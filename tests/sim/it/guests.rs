@@ -489,3 +489,18 @@ fn a_hook_of_a_guest_is_allowed_by_its_path_in_the_outer_space() {
     assert_eq!(allow(inside("other")), None);
     assert_eq!(allow(inside("r")).as_deref(), Some("run"));
 }
+
+#[test]
+fn a_new_guest_gets_the_intact_content_of_a_file_whose_damage_nothing_had_read() {
+    let (mut world, outer) = world_of(5, &[Access::Write]);
+    put(&mut world, 0, &inside("a"), b"intact");
+    world.run_for(90 * SECOND).unwrap();
+    assert!(world.directory(0, "/d").unwrap().damage(&path(&inside("a")), 0));
+    assert_eq!(world.add_machine(), GUEST);
+    world.run_for(3 * SECOND).unwrap();
+    let choices = InviteWith { space: Some(outer), path: Some(PART.into()), ..InviteWith::default() };
+    let ticket = invite(&mut world, choices).invitation;
+    world.ask(GUEST, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap().unwrap();
+    world.run_for(30 * SECOND).unwrap();
+    assert_eq!(everywhere(&world, "a"), same("intact"));
+}
