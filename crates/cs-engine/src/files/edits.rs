@@ -145,6 +145,7 @@ impl View<'_> {
         &self,
         files: &Files,
         change: &LocalChange,
+        chosen: Option<Access>,
     ) -> Option<(FileVersion, Vec<OpId>)> {
         let node = self
             .tree
@@ -153,7 +154,7 @@ impl View<'_> {
         let newest = node.winner().filter(|it| matches!(it.content, Content::File { .. }))?;
         let base = self.replica.drafts.resolve(&change.base);
         let (before, theirs) = (self.tree.inherited_access(&base), self.tree.access(&newest.id));
-        let chosen = files.paths.access(&change.path).unwrap_or(before);
+        let chosen = chosen.unwrap_or(before);
         let is_stricter = chosen > theirs && chosen > before;
         // Otherwise no later change of the file would end the difference.
         let stays_open = chosen < theirs && node.shows(&change.content);

@@ -76,7 +76,8 @@ impl Space {
                 && self.files.groups.is_in_absent(&self.tree, &change.path);
             let known = known.or(is_shell.then(Vec::new));
             if known.is_some() && !is_first_scan {
-                chmods.extend(self.file_view().overtaken_chmod(&self.files, &change));
+                let chosen = self.files.paths.access(&change.path);
+                chmods.extend(self.file_view().overtaken_chmod(&self.files, &change, chosen));
             }
             if known.is_none() && is_stranded {
                 merging::View { replica: &self.replica, tree: &self.tree }.part_from_renamed(cx, &mut change);

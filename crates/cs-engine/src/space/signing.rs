@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Content, FileVersion, LocalChange, RelPath};
+use cs_folder::{Access, Content, FileVersion, LocalChange, RelPath};
 use cs_identity::OpId;
 
 use crate::base::changes::event_of;
@@ -55,6 +55,10 @@ impl Space {
         clock: u64,
     ) -> Result<OpId, Fault> {
         if !self.may_sign(cx) {
+            // A draft that it would inherit its readers from may never be signed.
+            let readers = self.tree.inherited_access(&self.replica.drafts.resolve(&deps));
+            let is_stated = file.access().is_some() || readers == Access::default();
+            let file = if is_stated { file } else { file.with_access(readers) };
             return self.draft(cx, Edit::File(file), deps, clock);
         }
         self.sign_at(cx, Body::File(file), deps, clock)
@@ -225,7 +229,14 @@ impl Space {
                     .filter(|dep| cx.store.has(dep))
                     .collect();
                 if self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
-                    return Ok(deps);
+                    let change =
+                        LocalChange { path: file.path.clone(), base: deps, content: file.content.clone() };
+                    if let Some((joined, newest)) =
+                        self.file_view().overtaken_chmod(&self.files, &change, file.access())
+                    {
+                        self.repeat(cx, joined, newest)?;
+                    }
+                    return Ok(change.base);
                 }
                 if !namesakes.contains(&file.path)
                     && let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps)
