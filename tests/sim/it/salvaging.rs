@@ -51,6 +51,9 @@ fn a_document_syncs_again_after_all_logs_have_lost_one_of_its_changes() {
         let damaged = before + (end() - before) * eighth / 8;
         assert!(world.put_key(0, &space, "doc", "third"));
         world.run_for(REST).unwrap();
+        let changed = String::from_utf8(file(&world, 0, "doc").unwrap()).unwrap().replacen(": 0", ": 7", 1);
+        put(&mut world, 0, "doc", changed.as_bytes());
+        world.run_for(REST).unwrap();
 
         world.restart_with_salvage(0);
         assert!(disk.flip_bit(LOG, 8 * damaged));
@@ -59,7 +62,7 @@ fn a_document_syncs_again_after_all_logs_have_lost_one_of_its_changes() {
         assert!(world.put_key(0, &space, "doc", "fourth"), "{eighth} {others}");
         world.run_for(REST).unwrap();
         let text = String::from_utf8(file(&world, others, "doc").unwrap()).unwrap();
-        let keys = ["first", "second", "third", "fourth"];
+        let keys = ["first\": 7", "second", "third", "fourth"];
         assert!(keys.iter().all(|key| text.contains(key)), "{eighth} {others}: {text}");
     }
 }

@@ -41,6 +41,19 @@ impl Space {
         write(self, cx, path, (typed, value), |_| Ok(()))
     }
 
+    /// Writes a value that the log has lost. Another device may do so at the same time.
+    pub(super) fn put_again(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        value: &Json,
+    ) -> Result<bool, Fault> {
+        if self.documents.value(cx, &self.replica, path)?.as_ref() == Some(value) {
+            return Ok(false);
+        }
+        write(self, cx, path, (None, value), |tx| tx.mark_as_copy())
+    }
+
     /// Applies an edit of an earlier version, given as the old value and the new one. It is concurrent with
     /// all changes that the old value lacks. Returns `false` if it changes nothing.
     pub(crate) fn put_since(
@@ -371,7 +384,7 @@ impl Space {
 }
 
 /// Writes a value that was at another path, or at this one before. Another device may do so at the same time.
-pub(super) fn put_copy(
+fn put_copy(
     space: &mut Space,
     cx: &mut Context,
     path: &RelPath,

@@ -67,6 +67,7 @@ impl Space {
             return;
         }
         let mut round = Round::new(self.signer.is_caught_up(cx, &self.replica), self.freeing.is_leaving());
+        round.incomplete.extend(self.holes.documents().into_iter().cloned());
         while let Some(path) = self.project(cx, |it, cx, view| it.render_next(cx, view, &mut round)) {
             self.documents.forget_first(&path);
             self.documents.trim_documents(cx, &self.replica);
@@ -171,6 +172,7 @@ impl Space {
                 let kinds = self.projection.kinds_for(cx.now, &value);
                 self.put_as(cx, path, kinds.as_ref(), &value).map(drop)
             }
+            Update::PutCopy(value) => self.put_again(cx, path, &value).map(drop),
             Update::PutSince { since, base, value } => {
                 self.put_since(cx, path, &since, (None, &base, &value)).map(drop)
             }

@@ -58,6 +58,8 @@ pub(crate) enum Action {
 #[derive(Debug)]
 pub(crate) enum Update {
     Put(Arc<Json>),
+    /// The same for a value that another device may be writing too.
+    PutCopy(Json),
     /// The user changed `base` into `value`, and had seen only the changes up to `since`.
     PutSince {
         since: BTreeSet<OpId>,

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use cs_crdt::{Json, Value};
-use cs_folder::{LocalChange, RelPath};
+use cs_folder::{Content, LocalChange, RelPath, shows_document};
 use cs_identity::OpId;
 use cs_proto::api::Ours;
 
@@ -39,11 +39,12 @@ impl Projection {
             return self.act(Action::AskUser(change, value));
         }
         let is_chosen = now.is_none() || now == value || ours == Ours::Mine;
-        let with_news = |value: &Json| with_news(cx, view, &change.path, now.as_ref()?, value);
+        let is_newer = is_newer(view, &change);
+        let with_news = |value: &Json| with_news(cx, view, &change.path, (now.as_ref()?, value), is_newer);
         let both = value.as_ref().filter(|_| !is_chosen && ours == Ours::Keep).and_then(with_news);
         let update = match (&value, both) {
             (Some(value), _) if is_chosen => return self.import(change, value.clone()),
-            (_, Some(both)) => Update::Put(Arc::new(both)),
+            (_, Some(both)) => Update::PutCopy(both),
             (None, _) if now.is_none() => return self.act(Action::TakeAsFiles(vec![change])),
             (Some(value), _) if ours == Ours::Theirs => {
                 return self.confirm_text(cx, view, &change.path, change.content, value);
@@ -61,6 +62,13 @@ impl Projection {
         let value = Arc::new(value);
         self.update(Update::Put(Arc::clone(&value)), change, Then::ConfirmImport(value));
     }
+}
+
+/// Whether the folder has had a text from after the last change of its document, whose log has lost the rest.
+fn is_newer(view: &View<'_>, change: &LocalChange) -> bool {
+    let Content::File { mtime_ns, .. } = change.content else { return false };
+    shows_document(&change.base)
+        && view.documents.entry(&change.path).is_some_and(|it| it.mtime_ns() < mtime_ns)
 }
 
 /// Lists the leaves of a value, with their places. A leaf is an empty object, or anything that is
@@ -82,11 +90,11 @@ fn part_at<'a>(value: &'a Value, place: &[&str]) -> Option<&'a Value> {
     place.iter().try_fold(value, |value, key| value.member(key))
 }
 
-/// Adds a leaf at a place that is still free. Returns `None` if something else is there.
-fn add(value: &mut Value, place: &[&str], part: &Value) -> Option<()> {
+/// Adds a leaf at a place. Returns `None` if something else is there, unless it `may_replace` that.
+fn add(value: &mut Value, place: &[&str], part: &Value, may_replace: bool) -> Option<()> {
     let (Value::Object(members), Some((key, below))) = (value, place.split_first()) else { return None };
-    match members.get_mut(*key) {
-        Some(member) => add(member, below, part),
+    match members.get_mut(*key).filter(|_| !(may_replace && below.is_empty())) {
+        Some(member) => add(member, below, part, may_replace),
         None => {
             let outward = below.iter().rev();
             let member =
@@ -98,8 +106,14 @@ fn add(value: &mut Value, place: &[&str], part: &Value) -> Option<()> {
 }
 
 /// Returns the present value of a document, plus the values in `text` that the document never
-/// had. Returns `None` if such a new value would replace an existing one.
-fn with_news(cx: &Context, view: &View<'_>, path: &RelPath, now: &Json, text: &Json) -> Option<Json> {
+/// had. Returns `None` if such a new value would replace an existing one, unless the text `is_newer`.
+fn with_news(
+    cx: &Context,
+    view: &View<'_>,
+    path: &RelPath,
+    (now, text): (&Json, &Json),
+    is_newer: bool,
+) -> Option<Json> {
     let (text, mut new) = (text.to_value().ok()?, Vec::new());
     parts(&text, &mut Vec::new(), &mut new);
     for then in view.documents.recent_values(cx, view.replica, path).ok()? {
@@ -107,7 +121,7 @@ fn with_news(cx: &Context, view: &View<'_>, path: &RelPath, now: &Json, text: &J
         new.retain(|(place, part)| part_at(&then, place) != Some(*part));
     }
     let mut both = now.to_value().ok()?;
-    new.into_iter().try_for_each(|(place, part)| add(&mut both, &place, part))?;
+    new.into_iter().try_for_each(|(place, part)| add(&mut both, &place, part, is_newer))?;
     Some(Json::from(&both))
 }
 
@@ -125,7 +139,7 @@ mod tests {
         let text = value(r#"{"b": {"d": {"e": 2}}, "f": {}}"#);
         let mut found = Vec::new();
         parts(&text, &mut Vec::new(), &mut found);
-        assert!(found.iter().all(|(place, part)| add(&mut now, place, part).is_some()));
+        assert!(found.iter().all(|(place, part)| add(&mut now, place, part, false).is_some()));
         assert_eq!(now, value(r#"{"a": 1, "b": {"c": [1], "d": {"e": 2}}, "f": {}}"#));
         assert_eq!(part_at(&now, &["b", "d", "e"]), Some(&value("2")));
     }
@@ -133,9 +147,9 @@ mod tests {
     #[test]
     fn another_value_in_the_same_place_is_not_an_addition() {
         let mut now = value(r#"{"a": 1, "b": {"c": 1}}"#);
-        assert_eq!(add(&mut now, &["a"], &value("2")), None);
-        assert_eq!(add(&mut now, &["a", "x"], &value("2")), None);
-        assert_eq!(add(&mut now, &["b"], &value("2")), None);
+        assert_eq!(add(&mut now, &["a"], &value("2"), false), None);
+        assert_eq!(add(&mut now, &["a", "x"], &value("2"), false), None);
+        assert_eq!(add(&mut now, &["b"], &value("2"), false), None);
         assert_eq!(now, value(r#"{"a": 1, "b": {"c": 1}}"#));
     }
 }

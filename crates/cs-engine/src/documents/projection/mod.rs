@@ -165,6 +165,8 @@ pub(crate) struct Round {
     /// Whether this device has caught up with another member since its start.
     is_caught_up: bool,
     is_leaving: bool,
+    /// The documents of which a peer may still return a lost change.
+    pub(crate) incomplete: Vec<RelPath>,
     /// The documents that must wait for a later round.
     skipped: Vec<RelPath>,
     texts: Vec<ToPlace>,
@@ -451,7 +453,7 @@ impl Projection {
 
     /// Has the folder report a text as an edit, once no peer can send the changes that it shows.
     fn take_unknown_text(&mut self, view: &View<'_>, round: &Round, path: &RelPath) {
-        if round.is_caught_up {
+        if round.is_caught_up && !round.incomplete.contains(path) {
             self.forget_unknown_text(view, path);
             self.act(Action::Report(path.clone()));
         } else {
