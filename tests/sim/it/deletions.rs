@@ -272,6 +272,10 @@ fn a_held_directory_shares_no_ignored_file_when_its_ignore_file_goes() {
     put(&mut world, 1, "p/key", b"secret");
     remove(&mut world, 0, "p");
     world.run_for(LIMIT).unwrap();
+    assert!(file(&world, 1, "p/.cosyncignore").is_some(), "it stays with the files that are held");
+    world.ask(1, Request::Deletions { space: None, accept: true }).unwrap().unwrap();
+    world.run_for(LIMIT).unwrap();
+    assert_eq!(file(&world, 1, "p/.cosyncignore"), None);
     assert!(world.spaces(1)[0].problems.iter().any(|it| it.why.contains("any more: p/key.")));
     assert_eq!(file(&world, 0, "p/key"), None);
 }
