@@ -38,7 +38,9 @@ pub(super) fn review(space: &mut Space, cx: &mut Context) {
         let mut in_sync = links.iter().filter(|(_, link)| link.is_in_sync(&mine));
         *author == replica.members.me || in_sync.any(|(peer, _)| peer == author || *cannot_count)
     };
-    let outside = Outside { replica, is_behind, may_sign, is_freeing, has_all_from: &has_all_from };
+    let can_count = &|| !*cannot_count;
+    let outside =
+        Outside { replica, is_behind, may_sign, is_freeing, can_count, has_all_from: &has_all_from };
     let actions = files.review_groups(cx, tree, &around, &outside);
     // A group whose version cannot be written is tried again later.
     let _ = act(space, cx, actions);

@@ -129,6 +129,12 @@ impl Ledger {
         counts
     }
 
+    /// Whether an author's last seal counts more of its own versions than are here.
+    pub(super) fn lacks_own(&self, author: &NodeId) -> bool {
+        let Some(Writer { marked, last_seal: Some(last), .. }) = self.0.get(author) else { return false };
+        last.seal.counts.of(device(author)) > marked.len() as u64
+    }
+
     /// Returns the authors of seals that count versions which have not arrived. Devices that may
     /// no longer write are left out, since some of their versions may have ceased to count.
     pub(super) fn incomplete(&self, may_write: &dyn Fn(&NodeId) -> bool) -> impl Iterator<Item = &NodeId> {

@@ -28,6 +28,8 @@ pub(super) enum Fact {
     HasDrafts,
     /// A command is removing content from this device.
     IsFreeing,
+    /// No version was pruned or is left out here.
+    CanCount,
     MayWrite(NodeId),
     HasAllFrom(NodeId),
 }
@@ -38,6 +40,7 @@ pub(crate) struct Outside<'a> {
     pub(crate) is_behind: bool,
     pub(crate) may_sign: bool,
     pub(crate) is_freeing: bool,
+    pub(crate) can_count: &'a dyn Fn() -> bool,
     /// Whether no more of the operations that a device had will come.
     pub(crate) has_all_from: &'a dyn Fn(&NodeId) -> bool,
 }
@@ -48,6 +51,7 @@ impl Outside<'_> {
             Fact::IsBehind => self.is_behind,
             Fact::MaySign => self.may_sign,
             Fact::IsFreeing => self.is_freeing,
+            Fact::CanCount => (self.can_count)(),
             Fact::HasDrafts => self.replica.drafts.len() > 0,
             Fact::MayWrite(device) => self.replica.members.rights_of(cx, &device).contains(Rights::WRITE),
             Fact::HasAllFrom(device) => (self.has_all_from)(&device),
