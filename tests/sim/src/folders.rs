@@ -70,8 +70,9 @@ pub(crate) struct Open {
     pub(crate) runner: Runner,
     pub(crate) dir: PathBuf,
     step_due: bool,
-    /// The names in the renames that it was asked for. No event reports those, but other watchers see them.
-    renaming: Vec<RelPath>,
+    /// The paths of the renames and rescued refs that it was asked for. No event reports those, but other watchers
+    /// see them.
+    unreported: Vec<RelPath>,
     /// The driver's schedule of checks. Its times count from `opened_at`.
     schedule: Schedule,
     opened_at: Duration,
@@ -175,7 +176,7 @@ impl World {
                     runner,
                     dir,
                     step_due: false,
-                    renaming: Vec::new(),
+                    unreported: Vec::new(),
                     schedule,
                     opened_at: now,
                     idle_since: None,
@@ -208,8 +209,12 @@ impl World {
     pub(crate) fn command_folder(&mut self, node: usize, space: SpaceId, command: Command) {
         let Some(process) = &mut self.machines[node].process else { return };
         let Some(open) = process.folders.get_mut(&space) else { return };
-        if let Command::Rename { from, to } = &command {
-            open.renaming.extend([from.clone(), to.clone()]);
+        match &command {
+            Command::Rename { from, to } => open.unreported.extend([from.clone(), to.clone()]),
+            Command::Place { root, terms, .. } if terms.rescue.is_some() => {
+                open.unreported.push(root.clone())
+            }
+            _ => {}
         }
         open.runner.command(&process.core, &space, command);
         self.evict(node, space, self.machines[node].unix_ms(self.now()));
@@ -248,8 +253,8 @@ impl World {
             Event::Applied { path, .. } => Some(path.clone()),
             _ => None,
         });
-        let renamed = open.renaming.extract_if(.., |_| !more);
-        let changed = Vec::from_iter(placed.chain(renamed).map(|path| path.place_in(&dir)));
+        let unreported = open.unreported.extract_if(.., |_| !more);
+        let changed = Vec::from_iter(placed.chain(unreported).map(|path| path.place_in(&dir)));
         self.watch(node, &changed, Some(space));
         self.tell_core(node, space, news);
         let has_evicted = self.evict(node, space, unix_ms);
