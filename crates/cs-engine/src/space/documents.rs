@@ -41,19 +41,6 @@ impl Space {
         write(self, cx, path, (typed, value), |_| Ok(()))
     }
 
-    /// Writes a value that the log has lost. Another device may do so at the same time.
-    pub(super) fn put_again(
-        &mut self,
-        cx: &mut Context,
-        path: &RelPath,
-        value: &Json,
-    ) -> Result<bool, Fault> {
-        if self.documents.value(cx, &self.replica, path)?.as_ref() == Some(value) {
-            return Ok(false);
-        }
-        write(self, cx, path, (None, value), |tx| tx.mark_as_copy())
-    }
-
     /// Applies an edit of an earlier version, given as the old value and the new one. It is concurrent with
     /// all changes that the old value lacks. Returns `false` if it changes nothing.
     pub(crate) fn put_since(
@@ -381,6 +368,19 @@ impl Space {
         put_copy(self, cx, to, ((!kinds.rules.is_empty()).then(|| Typed::new(&kinds)).as_ref(), &value))?;
         self.delete_document(cx, from).map(drop)
     }
+}
+
+/// Writes a value that the log has lost. Another device may do so at the same time.
+pub(super) fn put_again(
+    space: &mut Space,
+    cx: &mut Context,
+    path: &RelPath,
+    value: &Json,
+) -> Result<bool, Fault> {
+    if space.documents.value(cx, &space.replica, path)?.as_ref() == Some(value) {
+        return Ok(false);
+    }
+    write(space, cx, path, (None, value), |tx| tx.mark_as_copy())
 }
 
 /// Writes a value that was at another path, or at this one before. Another device may do so at the same time.

@@ -21,6 +21,7 @@ use crate::replica::keys::document_id;
 use crate::replica::replication::{Link, Summary};
 use crate::replica::{Body, Replica};
 use crate::space::Space;
+use crate::space::documents::put_again;
 use crate::space::operations::note_all_again;
 
 #[derive(Debug, Default)]
@@ -139,7 +140,7 @@ pub(super) fn give_up_changes(space: &mut Space, cx: &mut Context) {
     paths.iter().for_each(|path| space.projection.doubt_text(&mut space.tree, path));
     for (value, path) in values {
         // A device that may only read gets the value from one that may write.
-        let _ = space.put_again(cx, path, &value);
+        let _ = put_again(space, cx, path, &value);
     }
     space.render_all();
     space.settle(cx);

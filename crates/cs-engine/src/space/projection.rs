@@ -172,7 +172,7 @@ impl Space {
                 let kinds = self.projection.kinds_for(cx.now, &value);
                 self.put_as(cx, path, kinds.as_ref(), &value).map(drop)
             }
-            Update::PutCopy(value) => self.put_again(cx, path, &value).map(drop),
+            Update::PutCopy(value) => super::documents::put_again(self, cx, path, &value).map(drop),
             Update::PutSince { since, base, value } => {
                 self.put_since(cx, path, &since, (None, &base, &value)).map(drop)
             }
