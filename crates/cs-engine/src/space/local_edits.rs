@@ -71,9 +71,9 @@ impl Space {
                     || self.tree.conflicts().contains(&change.path));
             let is_edit = is_edit || new_dirs.contains(&change.path);
             let known = self.file_view().known_as(cx, &self.files, &change).filter(|_| !is_edit);
-            // The folder has only the empty directories of such a group, which git needs on the other devices.
-            let is_shell = change.content == Content::Deleted
-                && self.files.groups.is_in_absent(&self.tree, &change.path);
+            // The other devices need what is left of such a group here.
+            let is_shell =
+                change.content == Content::Deleted && self.files.is_in_absent_group(&self.tree, &change.path);
             let known = known.or(is_shell.then(Vec::new));
             if known.is_some() && !is_first_scan {
                 let chosen = self.files.paths.access(&change.path);

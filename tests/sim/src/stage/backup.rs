@@ -328,5 +328,5 @@ impl Stage {
 
 /// Returns the repository or database that a path is a part of.
 fn group_of(path: &str) -> &str {
-    path.split_once("/.git/").map_or(path.trim_end_matches("-wal"), |(repository, _)| repository)
+    path.split_once("/.git").map_or(path.trim_end_matches("-wal"), |(repository, _)| repository)
 }

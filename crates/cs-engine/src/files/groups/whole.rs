@@ -112,12 +112,6 @@ impl Groups {
         self.roots.find(path).is_some_and(|(.., (role, _))| role == Role::Object)
     }
 
-    /// Whether a path is inside a group whose files are only on other devices.
-    pub(crate) fn is_in_absent(&self, tree: &Tree, path: &RelPath) -> bool {
-        let anchor = self.whole(path).filter(|it| it.root != *path).and_then(|it| tree.node(&it.anchor));
-        anchor.is_some_and(|node| node.is_elsewhere() && !node.is_gone())
-    }
-
     /// Returns the actions that write the versions of a command, as one change of each group among them.
     pub(crate) fn together(&self, view: View<'_>, writes: Vec<Write>) -> Vec<Action> {
         let mut roots = BTreeSet::new();
@@ -176,6 +170,17 @@ impl Groups {
 }
 
 impl Files {
+    /// Whether a path is inside a group that is only on other devices. The folder then has at most its empty
+    /// directories, or a log that was about to be freed. SQLite deletes that when it makes a new database.
+    pub(crate) fn is_in_absent_group(&self, tree: &Tree, path: &RelPath) -> bool {
+        let Some(Whole { root, anchor, .. }) = self.groups.whole(path).filter(|it| it.root != *path) else {
+            return false;
+        };
+        let is_returning =
+            |node: &PathNode| anchor == root && node.on_disk.is_empty() && !self.is_damaged(&anchor);
+        tree.node(&anchor).is_some_and(|node| !node.is_gone() && (node.is_elsewhere() || is_returning(node)))
+    }
+
     /// Returns why an edit must stay in the folder, if a program has made a new group in the place of one that
     /// this device does not have. Its seal would follow a state that the folder never held.
     pub(crate) fn stray(
