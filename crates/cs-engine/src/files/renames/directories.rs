@@ -162,7 +162,12 @@ impl View<'_> {
         let mut renames = file_versions(cx, self.replica, self.tree, &from);
         let leads_here =
             |id| self.replica.stored_version(cx, &id)?.departure().filter(|(_, to)| *to == name.path);
-        renames.retain(|it| leads_here(it.id).is_some());
+        // An earlier rename to this name may have been taken back.
+        let last = renames.iter().find(|it| it.clock == name.since);
+        let earlier = last.map(|it| self.past_of(cx, it.id)).unwrap_or_default();
+        renames.retain(|it| {
+            leads_here(it.id).is_some() && (it.clock == name.since || !earlier.contains(&it.id))
+        });
         let is_by_renamer =
             |one: &&Head| renames.iter().any(|it| it.clock == name.since && it.author == one.author);
         let arrivals = versions.iter().filter(|it| it.content == Content::Dir).filter(is_by_renamer);
