@@ -184,7 +184,9 @@ impl Stage {
             .listings
             .iter()
             .filter(|((other, of), _)| *other != node && *of == space && self.is_member(*other, space));
-        others.any(|(_, listing)| listing.iter().any(|(_, there)| there == path))
+        // The damaged file may have been renamed over the one that the others have there.
+        let is_current = |mark| self.model.saves.get(mark).is_none_or(|save| !save.is_replaced);
+        others.any(|(_, listing)| listing.iter().any(|(mark, there)| there == path && is_current(mark)))
     }
 
     /// Flips a bit in the log of a machine, and starts it as `cosync up --salvage` does.
