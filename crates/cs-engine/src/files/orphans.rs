@@ -8,7 +8,7 @@
 //! A version that was removed from the history (NODE-44) is listed while the folder would keep it
 //! anyway: for 30 days after it left its path, and while that path is deleted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{KeptVersion, RelPath, shows_document};
 use cs_identity::{OpId, SpaceId};
@@ -24,11 +24,15 @@ const HAS_ORPHANS: &[u8] = b"has-orphans/";
 
 /// The versions whose operations are lost, by path, the oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Orphans(BTreeMap<RelPath, Vec<Head>>);
+pub(crate) struct Orphans {
+    by_path: BTreeMap<RelPath, Vec<Head>>,
+    /// Those that are damaged bytes, and never had an operation.
+    damaged: BTreeSet<OpId>,
+}
 
 impl Orphans {
     pub(crate) fn paths(&self) -> impl Iterator<Item = &RelPath> {
-        self.0.keys()
+        self.by_path.keys()
     }
 
     /// Returns the orphans of a path. Those whose operations came back since are left out.
@@ -37,8 +41,13 @@ impl Orphans {
         replica: &'a Replica,
         path: &RelPath,
     ) -> impl Iterator<Item = &'a Head> + use<'a> {
-        let of_path = self.0.get(path).into_iter().flatten();
+        let of_path = self.by_path.get(path).into_iter().flatten();
         of_path.filter(|orphan| !replica.operations.contains(orphan.id.as_bytes()))
+    }
+
+    /// Whether the history of a path lacks a version.
+    pub(crate) fn show_gap(&self, replica: &Replica, path: &RelPath) -> bool {
+        self.of(replica, path).any(|orphan| !self.damaged.contains(&orphan.id))
     }
 }
 
@@ -69,7 +78,8 @@ pub(crate) fn identify(
     if equal.is_empty() {
         let id = content.any_version().filter(|_| unknown.len() > 1).unwrap_or(first);
         cx.store.put_local(&[HAS_ORPHANS, replica.id.as_bytes()].concat(), &[]);
-        let of_path = tree.orphans.0.entry(path.clone()).or_default();
+        tree.orphans.damaged.extend(content.any_version().filter(|own| *own == first));
+        let of_path = tree.orphans.by_path.entry(path.clone()).or_default();
         of_path.push(Head { id, author: cx.me, clock: kept_unix_ms << 16, content: content.clone() });
         of_path.sort_by_key(|orphan| orphan.clock);
     }

@@ -195,7 +195,7 @@ impl Past<'_> {
                 });
             }
         }
-        if heads.is_empty() && self.tree.orphans.of(replica, path).next().is_some() {
+        if heads.is_empty() && self.tree.orphans.show_gap(replica, path) {
             return Err(Obstacle::NoHistory);
         }
         Ok(lead(&heads))
