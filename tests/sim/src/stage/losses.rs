@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use cs_folder::Content;
 use cs_proto::api::{
     Call, CheckQuery, CopiesQuery, RecoverWith, Reply, Request, Response, Safety, Space, SpaceState,
 };
@@ -384,6 +385,11 @@ fn has_version(
     wanted: &Possession,
 ) -> Result<bool, Violation> {
     for version in world.log(node, id, Some(path)) {
+        // A link has no chunks to print.
+        let link = |target: &[u8]| Content::Symlink { target: target.into() }.fingerprint();
+        if matches!(wanted, Possession::Bytes(target) if link(target) == version.content) {
+            return Ok(true);
+        }
         if matches!(wanted, Possession::Freed(content) if *content != version.content) {
             continue;
         }
