@@ -384,11 +384,12 @@ impl<F: Vfs> Keeping<'_, F> {
         let row =
             Kept::packed(kept.path.clone(), kept.content.clone(), kept.versions.clone(), kept.kept_unix_ms);
         if matches!(kept.content, Content::File { chunks: ChunkList::Indirect(_), .. }) {
-            return if self.old.bases.filling.is_none() {
-                self.begin_filling(row, None).map(drop)
-            } else {
-                Ok(())
-            };
+            // The end of this work counts as the completion of the path's thinned versions.
+            let Bases { filling, thinned, .. } = &self.old.bases;
+            if filling.is_none() && !thinned.files.contains_key(&kept.path) {
+                self.begin_filling(row, None)?;
+            }
+            return Ok(());
         }
         let read = read_if(self.vfs, self.key, (&kept_path(source), &kept.content), |_| true);
         let Some(copy) = read.map(|bytes| (row, bytes)) else { return Ok(()) };
@@ -404,7 +405,8 @@ impl<F: Vfs> Keeping<'_, F> {
 
     fn has_copy(&mut self, kept: &Kept) -> Result<bool, FolderError> {
         let copies = self.index.packed_like(&kept.content)?;
-        Ok(copies.iter().any(|(_, copy)| copy.path == kept.path && copy.versions == kept.versions))
+        let is_it = |copy: &Kept| copy.path == kept.path && copy.versions == kept.versions;
+        Ok(copies.iter().any(|(_, copy)| is_it(copy) && !copy.is_remainder()))
     }
 
     /// Returns whether a kept file is a base: a copy of the content that its path still holds.

@@ -2,7 +2,8 @@
 //!
 //! The folder or this device may have been restored from a backup, or the file was there before the
 //! folder joined the space. So a missing JSON key does not count as removed, and an old value is
-//! not an edit. Only values that the document never had are new ([`with_news`]).
+//! not an edit. Only values that the document never had are new ([`with_news`]). They replace others only
+//! if the text is newer than the whole document.
 
 use std::sync::Arc;
 
