@@ -261,7 +261,7 @@ fn listing(vfs: &MemVfs) -> Listing {
     listing
 }
 
-/// Returns whether a line of an ignore file above a path is a name in it. Scripts write no other patterns.
+/// Returns whether the ignore files above a path name a part of it. Scripts write only `name` and `!name`.
 fn is_ignored(vfs: &MemVfs, path: &str) -> bool {
     let verdict = |file: String, name: &str| {
         let text = RelPath::new(file).ok().and_then(|file| vfs.get(&file))?;

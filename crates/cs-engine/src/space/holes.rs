@@ -127,11 +127,10 @@ pub(super) fn give_up_statements(space: &mut Space, cx: &mut Context, mine: &Sum
 /// documents is written again, and their files count as edits.
 pub(super) fn give_up_changes(space: &mut Space, cx: &mut Context) {
     let Space { holes, replica, documents, .. } = space;
-    let mut others = replica.members.other_devices().chain(replica.members.all_keepers());
-    if holes.changes.is_empty() || !others.all(|device| holes.exhausted.contains(&device)) {
+    let others = || replica.members.other_devices().chain(replica.members.all_keepers());
+    if holes.changes.is_empty() || !others().all(|device| holes.exhausted.contains(&device)) {
         return;
     }
-    drop(others);
     let paths = BTreeSet::from_iter(std::mem::take(&mut holes.changes).into_values());
     let readable = |path| Some((documents.value(cx, replica, path).ok()??, path));
     let values = Vec::from_iter(paths.iter().filter_map(readable));

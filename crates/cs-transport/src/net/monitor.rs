@@ -86,7 +86,7 @@ impl Ways {
         self.lock().open.iter().map(|(_, way)| way.addr).filter(|addr| !is_route(*addr)).collect()
     }
 
-    /// Closes a relayed path that stands by. Returns `false` if there is none.
+    /// Closes one relayed path that carries no data. Returns whether it has closed one.
     pub(crate) fn close_spare(&self, connection: &Connection) -> bool {
         let known = self.lock();
         let is_spare =

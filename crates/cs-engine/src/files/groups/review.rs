@@ -211,8 +211,7 @@ impl Review<'_, '_> {
             self.seal(cx, weight, is_calm);
             return false;
         }
-        // Damage has taken a part of this device's change. Unless a peer returns it, only the folder has that state.
-        if ledger.lacks_own(&cx.me) && (facts.may_write)(&cx.me) && reader.read(cx, Fact::CanCount) {
+        if self.has_lost_own(cx) && (facts.may_write)(&cx.me) {
             match is_sealable && !(facts.is_behind)() {
                 true => self.seal(cx, Weight::Minor, is_calm),
                 false => self.wait(cx, GroupWait::Rest),
@@ -241,6 +240,12 @@ impl Review<'_, '_> {
         false
     }
 
+    /// Whether damage has taken a part of this device's change. Unless a peer returns it, only the folder has that
+    /// state.
+    fn has_lost_own(&self, cx: &Context) -> bool {
+        self.members.ledger.lacks_own(&cx.me) && self.reader.read(cx, Fact::CanCount)
+    }
+
     pub(super) fn wait(&mut self, cx: &Context, hold: GroupWait) {
         self.progress.wait(cx.now, hold);
         if let GroupWait::Member(_) = hold {
@@ -257,10 +262,7 @@ impl Review<'_, '_> {
             return self.survey(cx, if is_major { self.members.whole() } else { kind.inner(root) });
         }
         let mut state = self.progress.here().cloned().unwrap_or_default();
-        if is_major
-            || ledger.lacks_own(&cx.me) && self.reader.read(cx, Fact::CanCount)
-            || self.progress.is_contested && ledger.tips().len() > 1
-        {
+        if is_major || self.has_lost_own(cx) || self.progress.is_contested && ledger.tips().len() > 1 {
             let mut held = state.clone();
             held.versions.join(&self.members.versions_here(cx, &state));
             let corrections = self.members.corrections(cx, self.planner.files, &held);

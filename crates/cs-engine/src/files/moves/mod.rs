@@ -51,11 +51,12 @@ pub(crate) struct Moves {
     claims: BTreeMap<RelPath, Claim>,
     /// The new names for each old name that is claimed.
     leaving: BTreeMap<RelPath, BTreeSet<RelPath>>,
-    /// The old names of files that were also edited. Each stays until its new name has the content.
+    /// Deleted paths that wait for another path: the old name of an edited file for its new name, and an ignore file
+    /// for the files next to it.
     staying: BTreeSet<RelPath>,
-    /// These old names, by new name.
+    /// These paths, by the one that they wait for.
     awaited: BTreeMap<RelPath, Vec<RelPath>>,
-    /// The new names among them that have changed.
+    /// The awaited paths that have changed.
     changed: Vec<RelPath>,
     /// The claims that are tried again.
     due: BTreeSet<RelPath>,
@@ -167,6 +168,12 @@ impl Moves {
         Some(stage)
     }
 
+    /// Keeps a deleted path until the state of another one changes.
+    fn stay(&mut self, path: &RelPath, awaited: RelPath) {
+        self.staying.insert(path.clone());
+        self.awaited.entry(awaited).or_default().push(path.clone());
+    }
+
     fn part(&mut self, now: Duration, to: RelPath) {
         self.parted.insert(to);
         at_the_latest(&mut self.look_at, now + LOOK_INTERVAL);
@@ -242,8 +249,7 @@ impl Files {
             && !path.holds(&to)
             && !to.holds(path);
         if stays {
-            self.moves.staying.insert(path.clone());
-            self.moves.awaited.entry(to).or_default().push(path.clone());
+            self.moves.stay(path, to);
         }
         stays
     }
@@ -257,8 +263,7 @@ impl Files {
         };
         let mut inside = tree.unsettled_from(Some(dir.clone())).take_while(|(other, _)| dir.holds(other));
         let Some((other, _)) = inside.find(is_leaving) else { return false };
-        self.moves.staying.insert(path.clone());
-        self.moves.awaited.entry(other).or_default().push(path.clone());
+        self.moves.stay(path, other);
         true
     }
 
