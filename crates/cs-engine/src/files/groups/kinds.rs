@@ -216,10 +216,24 @@ pub(super) fn possible_roots(path: &RelPath) -> impl Iterator<Item = RelPath> {
     [Some(path.clone()), database_of_journal(path)].into_iter().chain(above).flatten()
 }
 
+/// Whether git replaces a path in its ordinary work, as it does with refs, logs and the index. A directory with a name
+/// such as `site.git` may be a working tree, so only the paths of the table count there.
+pub(crate) fn is_upkeep(path: &RelPath) -> bool {
+    path.ancestors().filter(|root| root.name().ends_with(DOT_GIT)).any(|root| {
+        let inner = &path.as_bytes()[root.as_bytes().len() + 1..];
+        let part = if root.name() == DOT_GIT { Some(git_part(inner)) } else { listed_part(inner) };
+        matches!(part, Some((State | Note, _)))
+    })
+}
+
 /// Returns the part of a path inside a git directory.
 fn git_part(inner: &[u8]) -> Part {
+    listed_part(inner).unwrap_or((Note, Step::Notes))
+}
+
+fn listed_part(inner: &[u8]) -> Option<Part> {
     let (_, rest) = cs_merge::git::locate(inner);
-    GIT.iter().find(|(pattern, _)| fits(pattern, rest)).map_or((Note, Step::Notes), |(_, part)| *part)
+    GIT.iter().find(|(pattern, _)| fits(pattern, rest)).map(|(_, part)| *part)
 }
 
 fn fits(pattern: &str, inner: &[u8]) -> bool {

@@ -47,6 +47,7 @@ mod roots;
 mod sides;
 mod whole;
 
+pub(crate) use kinds::is_upkeep;
 pub(crate) use marks::{is_seal, root_stated_by};
 pub(crate) use parking::Outside;
 pub(crate) use plan::GroupWait;

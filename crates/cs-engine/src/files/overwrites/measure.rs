@@ -8,6 +8,7 @@ use cs_folder::RelPath;
 use cs_identity::OpId;
 
 use crate::files::deletions::guard::{Amount, QUIET, STEP, WINDOW};
+use crate::files::groups::is_upkeep;
 
 /// A version of a file that replaced other bytes.
 #[derive(Clone, Debug)]
@@ -33,13 +34,6 @@ impl Overwrite {
     pub(super) fn matters_at(&self, clock: u64) -> bool {
         (self.written < clock && clock <= self.clock) || self.written + ticks(STEP) <= self.clock
     }
-
-    /// Whether each commit does this: git replaces its index, refs and logs, but never an object.
-    fn is_upkeep(&self) -> bool {
-        let mut inside =
-            self.path.components().skip_while(|name| !name.ends_with(b".git")).skip(1).peekable();
-        inside.peek().is_some() && inside.all(|name| name != b"objects")
-    }
 }
 
 /// Converts a time to units of the hybrid clock.
@@ -53,7 +47,7 @@ pub(super) fn masses<'a>(
     all: impl Iterator<Item = &'a Overwrite>,
     present: Amount,
 ) -> Vec<RangeInclusive<u64>> {
-    let lost: Vec<&Overwrite> = all.filter(|it| !it.has_copy && !it.is_upkeep()).collect();
+    let lost: Vec<&Overwrite> = all.filter(|it| !it.has_copy && !is_upkeep(&it.path)).collect();
     let mut spans: Vec<RangeInclusive<u64>> = Vec::new();
     // For each path in the window, the number of its overwrites and its size.
     let mut window: BTreeMap<&RelPath, (usize, u64)> = BTreeMap::new();
@@ -137,14 +131,21 @@ mod tests {
     }
 
     #[test]
-    fn commits_are_no_mass_but_overwritten_objects_are() {
+    fn commits_are_no_mass_but_other_overwrites_in_repositories_are() {
         let in_each = |name: &str| {
             let mut all = overwrites((0..20).map(|n| (n, n)));
             all.iter_mut().for_each(|it| it.path = RelPath::new(format!("{}/{name}", it.path)).unwrap());
             seconds(&all, 20)
         };
-        assert_eq!([in_each(".git/index"), in_each(".git/refs/heads/main")], [[], []]);
-        assert_eq!([in_each(".git/objects/ab/cd"), in_each("source")], [[(0, 19)], [(0, 19)]]);
+        for name in
+            [".git/index", ".git/refs/heads/objects", "bare.git/refs/heads/main", "site.git/.git/index"]
+        {
+            assert_eq!(in_each(name), [], "{name}");
+        }
+        for name in [".git/objects/ab/cd", ".git/config", ".git/hooks/pre-push", "source", "site.git/source"]
+        {
+            assert_eq!(in_each(name), [(0, 19)], "{name}");
+        }
     }
 
     #[test]
