@@ -243,7 +243,6 @@ impl<F: Vfs> Folder<F> {
                 results.push((path, placed));
             }
         }
-        self.keeping().pack_linked(unix_ms)?;
         if self.old.is_over_limit() {
             self.keeping().hold_limit(unix_ms)?;
         }
@@ -306,6 +305,7 @@ impl<F: Vfs> Folder<F> {
                 Err(error) => return Ok(Placed::Refused(why(error))),
             },
             Content::File { .. } | Content::Symlink { .. } => {
+                self.pack_if_exposed(path, entry, unix_ms)?;
                 if let Err(placed) = self.keep(path, path, entry, unix_ms)? {
                     return Ok(placed);
                 }
@@ -363,6 +363,7 @@ impl<F: Vfs> Folder<F> {
             if let Err(why) = self.make_parents(path)? {
                 return Ok(Placed::Refused(why));
             }
+            self.pack_if_exposed(path, entry, unix_ms)?;
             if stat.is_some()
                 && let Err(placed) = self.keep(path, path, entry, unix_ms)?
             {

@@ -50,17 +50,17 @@ impl<F: Vfs> Folder<F> {
         }
         let placed = match self.look(path, Some(&entry), false, unix_ms)? {
             Found::AsKnown(_) => match self.obstacle_in_group(path, unix_ms)? {
-                None => self.remove(path, &entry, versions, unix_ms)?,
+                None => match self.keep(path, path, &entry, unix_ms)? {
+                    Ok(()) => self.record(path, Entry::tombstone(versions.to_vec()))?,
+                    Err(placed) => placed,
+                },
                 Some(obstacle) => obstacle,
             },
             Found::Edited => Placed::Edited,
             Found::Refused(why) => Placed::Refused(why),
         };
         match placed {
-            Placed::Done => {
-                self.old.bases.queue.linked.retain(|source| Some(*source) != entry.source);
-                self.freed.push((path.clone(), entry.source));
-            }
+            Placed::Done => self.freed.push((path.clone(), entry.source)),
             Placed::Edited => drop(self.dirty.insert(path.clone())),
             Placed::Refused(_) => {}
         }

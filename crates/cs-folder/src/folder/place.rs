@@ -245,6 +245,7 @@ impl<F: Vfs> Folder<F> {
             } else if self.is_open_database(path, entry) {
                 return Ok(Err(Placed::Refused(database::OPEN)));
             } else {
+                self.pack_if_exposed(path, entry, unix_ms)?;
                 match self.vfs.rename(tmp, path, Rename::Exchange) {
                     Ok(()) => return self.put_away(tmp, path, entry, unix_ms),
                     Err(VfsError::Unsupported) => {
@@ -327,6 +328,23 @@ impl<F: Vfs> Folder<F> {
         back.map_err(FolderError::Disk)
     }
 
+    /// Call this before a file leaves its path for the old versions.
+    pub(crate) fn pack_if_exposed(
+        &mut self,
+        path: &RelPath,
+        entry: &Entry,
+        unix_ms: u64,
+    ) -> Result<(), FolderError> {
+        let Some((source, stat)) = entry.source.zip(entry.stat) else { return Ok(()) };
+        let kept = self.old_version(path, entry, stat, unix_ms);
+        self.keeping().pack_if_exposed(source, &kept)
+    }
+
+    fn old_version(&self, path: &RelPath, entry: &Entry, stat: Stat, kept_unix_ms: u64) -> Kept {
+        let (content, versions) = (entry.content.clone(), self.damage.versions_of(entry));
+        Kept { path: path.clone(), content, versions, kept_unix_ms, stat, becomes: None }
+    }
+
     /// Moves the file at `from`, which belongs to `path`, to `kept/`. A link is removed instead.
     pub(crate) fn keep(
         &mut self,
@@ -342,14 +360,7 @@ impl<F: Vfs> Folder<F> {
         if from == path && self.is_open_database(path, entry) {
             return Ok(Err(Placed::Refused(database::OPEN)));
         }
-        let mut kept = Kept {
-            path: path.clone(),
-            content: entry.content.clone(),
-            versions: self.damage.versions_of(entry),
-            kept_unix_ms: unix_ms,
-            stat: known,
-            becomes: None,
-        };
+        let mut kept = self.old_version(path, entry, known, unix_ms);
         let to = kept_path(source);
         if self.vfs.stat(&to).is_ok() {
             // The index was restored, and does not know that file yet. Its line must stay.

@@ -55,6 +55,8 @@ pub(crate) struct Bases {
     pub(crate) queue: Queue,
     pub(super) filling: Option<Filling>,
     pub(crate) thinned: Thinned,
+    /// The exposed file that is leaving its path.
+    pub(super) exposed: Option<u64>,
     /// The starts of the IDs of recent chunks that no text begins with. Their files need not be
     /// read again.
     binary: BTreeSet<[u8; 8]>,
@@ -137,19 +139,6 @@ impl<F: Vfs> Keeping<'_, F> {
                 || self.pack_some(unix_ms)?
                 || self.complete_thinned()?
                 || unless_disk_fails(self.packing().tidy())? == Some(true)))
-    }
-
-    /// Packs the old versions that have another hard link, however busy the folder is.
-    pub(crate) fn pack_linked(&mut self, unix_ms: u64) -> Result<(), FolderError> {
-        while !self.old.bases.queue.linked.is_empty() {
-            if self.old.bases.filling.is_none() {
-                self.pack_some(unix_ms)?;
-            }
-            while let Some(filling) = self.old.bases.filling.take() {
-                self.fill(filling)?;
-            }
-        }
-        Ok(())
     }
 
     fn copy_some(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
@@ -344,11 +333,16 @@ impl<F: Vfs> Keeping<'_, F> {
         }
         let Ok(stat) = self.vfs.stat(&kept_path(waiting.source)) else { return Ok(None) };
         let is_unchanged = stat.may_be_copy(&kept.stat);
-        if is_unchanged && self.vfs.has_other_names(&stat) {
+        let is_linked = self.vfs.has_other_names(&stat);
+        let has_copy = self.has_copy(kept)? && !self.is_base(kept)?;
+        if is_linked && has_copy {
+            return self.forget_kept(waiting.source, kept).map(|()| None);
+        }
+        if is_linked && is_unchanged {
             return Ok(Some(true));
         }
         if self.old.bases.queue.is_open(self.vfs, waiting, unix_ms) {
-            return self.pack_copy(waiting.source, kept).map(|()| None);
+            return self.pack_copy(&kept_path(waiting.source), kept).map(|()| None);
         }
         if !is_unchanged {
             return self.rescue_late_write(waiting.source, kept).map(|()| None);
@@ -366,47 +360,10 @@ impl<F: Vfs> Keeping<'_, F> {
         if !self.is_base(kept)? && !self.old.bases.queue.is_closed(self.vfs, waiting, unix_ms) {
             return Ok(None);
         }
-        if self.has_copy(kept)? && !self.is_base(kept)? {
+        if has_copy {
             return self.forget_kept(waiting.source, kept).map(|()| None);
         }
         Ok(Some(shared >= kept.stat.size.div_ceil(2)))
-    }
-
-    /// Packs an old version, and leaves its file to the program that may still write to it.
-    pub(super) fn pack_copy(&mut self, source: u64, kept: &Kept) -> Result<(), FolderError> {
-        if !self.old.bases.is_on
-            || kept.versions.is_empty()
-            || !can_hold(&kept.content)
-            || self.has_copy(kept)?
-        {
-            return Ok(());
-        }
-        let row =
-            Kept::packed(kept.path.clone(), kept.content.clone(), kept.versions.clone(), kept.kept_unix_ms);
-        if matches!(kept.content, Content::File { chunks: ChunkList::Indirect(_), .. }) {
-            // The end of this work counts as the completion of the path's thinned versions.
-            let Bases { filling, thinned, .. } = &self.old.bases;
-            if filling.is_none() && !thinned.files.contains_key(&kept.path) {
-                self.begin_filling(row, None)?;
-            }
-            return Ok(());
-        }
-        let read = read_if(self.vfs, self.key, (&kept_path(source), &kept.content), |_| true);
-        let Some(copy) = read.map(|bytes| (row, bytes)) else { return Ok(()) };
-        if unless_disk_fails(self.write_packs([&copy].into_iter()))?.is_some() {
-            let source = self.index.new_source()?;
-            self.index.put_packed(source, &copy.0, &[])?;
-            self.old.releases.add(source);
-            // The line is added later if the disk is full.
-            let _ = self.list_kept(source, &copy.0);
-        }
-        Ok(())
-    }
-
-    fn has_copy(&mut self, kept: &Kept) -> Result<bool, FolderError> {
-        let copies = self.index.packed_like(&kept.content)?;
-        let is_it = |copy: &Kept| copy.path == kept.path && copy.versions == kept.versions;
-        Ok(copies.iter().any(|(_, copy)| is_it(copy) && !copy.is_remainder()))
     }
 
     /// Returns whether a kept file is a base: a copy of the content that its path still holds.
@@ -427,29 +384,38 @@ impl<F: Vfs> Keeping<'_, F> {
     pub(crate) fn retire_base(&mut self, content: &Content) -> Result<(), FolderError> {
         let kept_unix_ms = self.old.room.unix_ms;
         let copies = if self.old.bases.is_on { self.index.kept_like(content)? } else { Vec::new() };
-        for (source, kept) in copies.into_iter().filter(|(_, kept)| kept.kept_unix_ms <= kept_unix_ms) {
-            self.old.releases.remove(source, &kept);
-            self.old.releases.add(source);
-            let kept = Kept { kept_unix_ms, ..kept };
-            self.index.put_kept(source, &kept)?;
-            // The line is added later if the disk is full.
-            let _ = self.list_kept(source, &kept);
-        }
+        let mut earlier = copies.into_iter().filter(|(_, kept)| kept.kept_unix_ms <= kept_unix_ms);
+        earlier.try_for_each(|(source, kept)| self.retire(source, kept))
+    }
+
+    fn retire(&mut self, source: u64, kept: Kept) -> Result<(), FolderError> {
+        self.old.releases.remove(source, &kept);
+        self.old.releases.add(source);
+        let kept = Kept { kept_unix_ms: self.old.room.unix_ms, ..kept };
+        self.index.put_kept(source, &kept)?;
+        // The line is added later if the disk is full.
+        let _ = self.list_kept(source, &kept);
         Ok(())
     }
 
-    /// Removes the copies of a file that was itself moved to the old versions, and plans to pack it.
+    /// Removes the copies of a file that was itself moved to the old versions, and plans to pack it. The copy of an
+    /// exposed file stays.
     pub(crate) fn drop_copies(&mut self, source: u64, old: &Kept) -> Result<(), FolderError> {
         if !self.old.bases.is_on {
             return Ok(());
         }
         // The index still has the file as it was in the folder.
         let before = self.index.entry(&old.path)?.and_then(|entry| entry.stat).unwrap_or(old.stat);
-        let queue = &mut self.old.bases.queue;
-        queue.add(source, old, before.ctime_ns.max(before.mtime_ns));
-        queue.linked.extend((self.vfs.has_other_names(&old.stat) && !queue.has_outer).then_some(source));
+        self.old.bases.queue.add(source, old, before.ctime_ns.max(before.mtime_ns));
+        let is_exposed = self.old.bases.exposed.take() == Some(source);
         for (other, kept) in self.index.kept_like(&old.content)? {
-            if kept.path == old.path && other != source && kept.becomes.is_none() && !kept.is_remainder() {
+            if is_exposed && kept.is_copy_of(old) {
+                self.retire(other, kept)?;
+            } else if kept.path == old.path
+                && other != source
+                && kept.becomes.is_none()
+                && !kept.is_remainder()
+            {
                 self.forget_kept(other, &kept)?;
             }
         }
@@ -458,7 +424,7 @@ impl<F: Vfs> Keeping<'_, F> {
 }
 
 /// Returns the bytes of a file if it has this content, and `is_wanted` accepts its first 4 KiB.
-fn read_if(
+pub(super) fn read_if(
     vfs: &impl Vfs,
     key: &ChunkKey,
     (path, content): (&RelPath, &Content),

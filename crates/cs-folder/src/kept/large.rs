@@ -47,6 +47,17 @@ impl<F: Vfs> Keeping<'_, F> {
         Ok(fits)
     }
 
+    /// Packs all of a row, ahead of the file that is under way.
+    pub(super) fn fill_at_once(&mut self, row: Kept) -> Result<(), FolderError> {
+        let paused = (self.old.bases.filling.take(), std::mem::take(&mut self.old.packs.unfinished));
+        self.begin_filling(row, None)?;
+        while let Some(filling) = self.old.bases.filling.take() {
+            self.fill(filling)?;
+        }
+        (self.old.bases.filling, self.old.packs.unfinished) = paused;
+        Ok(())
+    }
+
     /// Packs the next chunks, or writes the row after the last. After a failure, the plain file stays.
     pub(super) fn fill(&mut self, mut filling: Filling) -> Result<(), FolderError> {
         let is_wanted = match &filling.plain {
@@ -89,9 +100,11 @@ impl<F: Vfs> Keeping<'_, F> {
         }
         self.vfs.sync().map_err(FolderError::Disk)?;
         let Some((waiting, kept)) = plain else {
-            let source = self.index.new_source()?;
-            self.index.put_packed(source, row, &full.blobs)?;
-            return self.note_completed(&row.path).map(|()| true);
+            self.add_copy(row, &full.blobs)?;
+            if row.is_remainder() {
+                self.note_completed(&row.path)?;
+            }
+            return Ok(true);
         };
         self.replace_plain(waiting.source, kept, row)
     }

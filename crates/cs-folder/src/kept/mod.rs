@@ -3,6 +3,7 @@
 
 pub(crate) mod bases;
 pub(crate) mod dormancy;
+mod exposed;
 pub(crate) mod inner;
 mod large;
 pub(crate) mod list;
@@ -197,7 +198,7 @@ impl<F: Vfs> Keeping<'_, F> {
             return Ok(());
         }
         // Lines that were only appended have left the old content intact.
-        self.pack_copy(source, kept)?;
+        self.pack_copy(&file, kept)?;
         let Ok(near) = kept.path.labelled(&format!("still open {source}")) else { return Ok(()) };
         // If its former directory is gone, the file goes to the top of the folder.
         let mut places = [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten();

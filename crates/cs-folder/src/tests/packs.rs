@@ -97,7 +97,6 @@ fn an_old_version_does_not_change_through_a_hard_link() {
         peer.scan().expect("no fuse");
         if is_deleted {
             apply(&mut peer, "film", &Content::Deleted, 2);
-            peer.flush().expect("no fuse");
         } else {
             replace(&mut peer, "film", b"\0other", 2);
         }
@@ -107,6 +106,9 @@ fn an_old_version_does_not_change_through_a_hard_link() {
         for (id, chunk) in file(&bytes).1 {
             assert!(folder(&mut peer).read_chunk(&id).expect("memory") == Some(chunk), "{is_deleted} {len}");
         }
+        peer.now_ms += 2_000;
+        idle(&mut peer);
+        assert_eq!(folder(&mut peer).kept().expect("memory").len(), 1, "only the copy stays");
     }
 }
 
@@ -299,4 +301,34 @@ fn a_replaced_file_stays_plain_while_a_program_has_it_open() {
     assert_eq!(std::fs::read(temp.path().join("open (still open 1)")).expect("it is back"), b"late");
     let (id, bytes) = file(&text(1, 5)).1.remove(0);
     assert_eq!(folder.read_chunk(&id), Ok(Some(bytes)), "the old version is intact");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn an_old_version_does_not_change_through_a_file_that_a_program_has_open() {
+    use std::io::Write;
+
+    simulation::set_small_limits(true);
+    for (is_deleted, len) in [(true, 20_000), (false, 20_000), (true, 2 << 20), (false, 2 << 20)] {
+        let temp = tempfile::tempdir().expect("a temporary directory");
+        let (vfs, index) = (DirVfs::open(temp.path()).expect("a disk"), Index::in_memory().expect("memory"));
+        let mut folder = Folder::open(vfs, index, options()).expect("a disk");
+        folder.keep_bases().expect("memory");
+        let (log, (content, chunks)) = (path("log"), file(&noise(1, len + 1)));
+        std::fs::write(temp.path().join("log"), noise(1, len + 1)).expect("a disk");
+        folder.scan(Scope::All, 0, &mut drop).expect("a disk");
+        folder.confirm(&log, &content, &[version(1)]).expect("memory");
+        let mut open = std::fs::File::options().write(true).open(temp.path().join("log")).expect("it exists");
+
+        let (new, new_chunks) = if is_deleted { (Content::Deleted, Vec::new()) } else { file(b"new") };
+        folder.apply(&log, &new, &[version(2)], 0).expect("a disk");
+        for (id, bytes) in new_chunks {
+            folder.write_chunk(&id, &bytes).expect("a disk");
+            assert_eq!(folder.flush(0), Ok(vec![(log.clone(), Placed::Done)]));
+        }
+        open.write_all(b"overwritten at once").expect("a disk");
+        for (id, chunk) in chunks {
+            assert!(folder.read_chunk(&id) == Ok(Some(chunk)), "{is_deleted} {len}");
+        }
+    }
 }

@@ -28,8 +28,6 @@ const HIDDEN_MS: u64 = 24 * 3600 * 1000;
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     due: BTreeSet<(u64, Waiting)>,
-    /// Files that a user could change through another hard link. They wait for nothing.
-    pub(crate) linked: BTreeSet<SourceId>,
     /// The open files in `kept/`, and when they were listed.
     open: Option<(u64, OpenNames)>,
     /// When the driver last woke the folder. Earlier times need no timer.
@@ -89,9 +87,6 @@ impl Queue {
 
     /// Takes the next file whose time has come.
     pub(crate) fn next(&mut self, unix_ms: u64) -> Option<Waiting> {
-        if let Some(source) = self.linked.pop_first() {
-            return Some(Waiting { source, trusted_ms: 0 });
-        }
         let (due_ms, file) = self.first().filter(|(due_ms, _)| *due_ms <= unix_ms)?;
         self.due.pop_first();
         // No program opens a file in `kept/`, so a list holds for all files that were there before.
