@@ -146,12 +146,16 @@ impl<F: Vfs> Folder<F> {
         let _ = packs::unpack_foreign(&vfs, &options.chunk_key);
         let is_replaced = marker::is_replaced(&vfs, &mut index)?;
         let ran_until = marker::ran_until(&vfs, &mut index)?;
+        let worked_until_ns = marker::worked_until(&vfs);
         let note = Note::take(&vfs, &mut index)?.filter(|_| !is_replaced && ran_until.is_none());
         if note.is_none() {
             recover::recover(&vfs, &mut index)?;
         }
         index.commit()?;
-        let rules = IgnoreRules::open(&vfs, &mut index)?;
+        let mut rules = IgnoreRules::open(&vfs, &mut index)?;
+        if ran_until.is_some() {
+            rules.note_older_index(worked_until_ns);
+        }
         // A scan finds edits again, but not removals, since no directory lists them.
         let is_removal = |entry: &Entry| entry.pending && !entry.is_present();
         let open_ends = index.all(|entry| is_removal(entry) || entry.is_only_parent())?.into_iter();
@@ -430,7 +434,7 @@ fn folds_names(vfs: &impl Vfs) -> bool {
 /// an unmounted disk would look like an empty folder.
 pub fn replace_index(vfs: &impl Vfs, index: &std::path::Path) -> Result<(), FolderError> {
     let marker = marker::read(vfs)?.ok_or(FolderError::MarkerMissing)?;
-    Ok(Index::replace(index, &marker)?)
+    Ok(Index::replace(index, &[("marker", marker), marker::note_of_older_index(vfs)?])?)
 }
 
 impl From<Entry> for Materialised {

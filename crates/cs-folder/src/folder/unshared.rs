@@ -152,7 +152,7 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<bool, FolderError> {
         // After a restore of the folder or the index, their times and inodes do not match.
         let is_familiar = self.is_replaced
-            || self.ran_until.is_some()
+            || self.ran_until.is_some() && !self.rules.untraced.is_after_forgotten(&self.vfs, path, stat)
             || self.renames.has_left(stat.inode)
             || scan.dirty.contains(path)
             || self.scan_problems.contains_key(path);

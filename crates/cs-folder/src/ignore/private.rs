@@ -25,7 +25,8 @@ use crate::values::{IndexError, Kind, RelPath, Stat, own};
 /// The key of the private paths in the index. Each is a letter, its bytes, and a NUL.
 const KEY: &str = "stranded ignored files";
 
-/// The file in `.cosync` with a copy of that value, which outlives the index.
+/// The file in `.cosync` with a copy of that value, which outlives the index. It exists once a scan has left out a
+/// path.
 const COPY: &[u8] = b"private";
 
 /// A private path is forgotten when this many full scans have missed it. A save removes it only briefly.
@@ -39,6 +40,7 @@ pub(super) struct Private {
     /// Each path, with the number of scans that have missed it.
     paths: BTreeMap<RelPath, u8>,
     is_changed: bool,
+    has_copy: bool,
     /// The paths that were released since the last scan ended.
     released: BTreeSet<RelPath>,
     /// The ignored inodes that no scan has met since the last full one ended.
@@ -56,7 +58,7 @@ impl Private {
         let lists = [index.meta(KEY)?, read_whole(vfs, &own(&[COPY]), u32::MAX.into())];
         let entries = lists.iter().flatten().flat_map(|list| list.split(|byte| *byte == 0));
         let paths = entries.filter_map(|entry| Some((RelPath::new(entry.get(1..)?).ok()?, 0))).collect();
-        Ok(Self { paths, is_changed: lists[0] != lists[1], ..Self::default() })
+        Ok(Self { paths, is_changed: lists[0] != lists[1], has_copy: lists[1].is_some(), ..Self::default() })
     }
 
     /// Whether a path is private, or a journal of a private database.
@@ -116,6 +118,7 @@ impl Private {
             index.put_meta(KEY, &list)?;
             // On a full disk, the next start writes the copy.
             let _ = write_whole(vfs, &own(&[COPY]), &list);
+            self.has_copy = true;
         }
         Ok(std::mem::take(&mut self.is_changed))
     }
@@ -131,6 +134,7 @@ impl IgnoreRules {
         stat: &Stat,
     ) -> Result<bool, IndexError> {
         self.private.renamed.remove(path);
+        self.private.is_changed |= !self.private.has_copy;
         let mut is_new = index.put_left_out(path, stat.kind == Kind::Dir)?;
         if is_new && stat.kind == Kind::Dir {
             self.untraced.note_new_dir(path);
@@ -145,6 +149,13 @@ impl IgnoreRules {
             }
         }
         Ok(is_new)
+    }
+
+    /// Notes that the index is an older copy, and that the folder has worked without it until this time.
+    pub(crate) fn note_older_index(&mut self, worked_until_ns: i64) {
+        if self.private.has_copy {
+            self.untraced.forget_until(worked_until_ns);
+        }
     }
 
     /// Takes a report of the system. Where it lacks something, `untraced` looks for other evidence.

@@ -87,6 +87,8 @@ pub(crate) struct Untraced {
     /// When a scan last began that found an ignored path gone. The new name may be left for a later scan.
     lost_before_ns: i64,
     exits: Option<Exits>,
+    /// The index does not know what was ignored up to this time, since it is an older copy. A full scan ends that.
+    forgotten_until_ns: Option<i64>,
     /// The ignored directories that the scan under way is the first to meet.
     new_dirs: BTreeSet<RelPath>,
     /// The files that a folder inside this one has placed since the last full scan.
@@ -102,6 +104,17 @@ impl Untraced {
             _ => None,
         };
         Ok(Self { looks, ..Self::default() })
+    }
+
+    /// Notes that scans have run until this time without the present index. Any ignored path may have left since then.
+    pub(super) fn forget_until(&mut self, at_ns: i64) {
+        self.looks = Some(Looks { full_ns: at_ns, any_ns: at_ns });
+        self.forgotten_until_ns = Some(at_ns);
+    }
+
+    /// Whether a path has changed since the last scan of which the index knows nothing.
+    pub(crate) fn is_after_forgotten(&self, vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> bool {
+        self.forgotten_until_ns.is_some_and(|at_ns| changed_ns(vfs, path, stat) > at_ns)
     }
 
     /// Returns the value that the index must get when it is closed.
@@ -163,6 +176,7 @@ impl Untraced {
         self.new_dirs.clear();
         if is_full {
             self.follows_gap = false;
+            self.forgotten_until_ns = None;
             self.placed.clear();
         }
         if before.is_some() || index.has_left_out()? {
@@ -178,11 +192,7 @@ impl Untraced {
     /// Whether a path may have come by a rename that nothing has reported, or not yet.
     pub(super) fn is_looking(&self, vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> bool {
         let has_all = self.is_watched && self.has_looked && !self.follows_gap;
-        let changed_ns = || match stat.kind {
-            Kind::Dir => vfs.times_of_dir(path).map_or(i64::MAX, |(_, changed_ns)| changed_ns),
-            _ => stat.ctime_ns,
-        };
-        let is_unreported = || changed_ns() > self.reported_ns.saturating_sub(TICK_NS);
+        let is_unreported = || changed_ns(vfs, path, stat) > self.reported_ns.saturating_sub(TICK_NS);
         self.looks.is_some() && (!has_all || self.has_recent_exit() || is_unreported())
     }
 
@@ -214,6 +224,7 @@ impl Untraced {
         }
         let exits = match self.exits.take() {
             Some(exits) if stat.ctime_ns.min(self.now_ns) <= exits.as_of_ns => exits,
+            _ if self.forgotten_until_ns.is_some() => Exits::all(self.now_ns),
             _ => Exits::find(vfs, index, self.now_ns)?,
         };
         let exits = self.exits.insert(exits);
@@ -247,6 +258,13 @@ impl Untraced {
             && exits.is_synced(vfs, index, (path, stat), is_ignored)?
             && (has_inner_folder() || exits.has_synced_inside(vfs, path) == Some(true));
         Ok(may_have_left && !is_synced_dir)
+    }
+}
+
+fn changed_ns(vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> i64 {
+    match stat.kind {
+        Kind::Dir => vfs.times_of_dir(path).map_or(i64::MAX, |(_, changed_ns)| changed_ns),
+        _ => stat.ctime_ns,
     }
 }
 
@@ -286,6 +304,10 @@ fn arrival(
 }
 
 impl Exits {
+    fn all(as_of_ns: i64) -> Self {
+        Self { as_of_ns, has_lost: true, has_lost_file: true, has_lost_dir: true, ..Self::default() }
+    }
+
     fn find(vfs: &impl Vfs, index: &mut Index, now_ns: i64) -> Result<Self, IndexError> {
         let mut exits = Self { as_of_ns: now_ns, ..Self::default() };
         for (path, is_dir) in index.left_out(None)? {

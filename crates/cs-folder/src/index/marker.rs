@@ -8,7 +8,7 @@ use crate::disk::chunker::Chunker;
 use crate::disk::{ChunkKey, Vfs, VfsFile, make_dir_if_missing};
 use crate::index::Index;
 use crate::index::record::Entry;
-use crate::values::{Content, FolderError, Kind, MARKER, RelPath, Stat, VfsError, own};
+use crate::values::{Content, FolderError, Kind, MARKER, RelPath, Stat, TMP, VfsError, own};
 
 /// The key in the index for the stat of the marker.
 const SEEN: &str = "marker file";
@@ -62,6 +62,12 @@ pub(crate) fn remember(vfs: &impl Vfs, index: &mut Index) -> Result<(), FolderEr
     Ok(index.put_meta(SEEN, &identity(&stat))?)
 }
 
+/// Returns the note that lets the successor of a damaged index count as an older copy. See [`ran_until`].
+pub(crate) fn note_of_older_index(vfs: &impl Vfs) -> Result<(&'static str, Vec<u8>), FolderError> {
+    let stat = vfs.stat(&own(&[MARKER])).map_err(FolderError::Disk)?;
+    Ok((SEEN, identity(&Stat { mtime_ns: 0, ..stat })))
+}
+
 /// Gives the marker the present time, and saves that time in the index. A copy of the directory
 /// from before this call is then recognised as older. If writing fails, the marker keeps its time.
 pub(crate) fn renew(vfs: &impl Vfs, index: &mut Index, marker: &[u8]) -> Result<(), FolderError> {
@@ -85,6 +91,12 @@ pub(crate) fn ran_until(vfs: &impl Vfs, index: &mut Index) -> Result<Option<i64>
     let stat = vfs.stat(&own(&[MARKER])).map_err(FolderError::Disk)?;
     let is_behind = stat.mtime_ns.saturating_sub(i64::from_be_bytes(*written)) > BEHIND_NS;
     Ok(is_behind.then(|| stat.mtime_ns.saturating_add(BEHIND_NS)))
+}
+
+/// Returns the last time at which the folder is known to have worked, with any index. It places each file from `tmp/`.
+pub(crate) fn worked_until(vfs: &impl Vfs) -> i64 {
+    let marked_ns = vfs.stat(&own(&[MARKER])).map_or(0, |stat| stat.mtime_ns);
+    vfs.times_of_dir(&own(&[TMP])).map_or(marked_ns, |(placed_ns, _)| placed_ns.max(marked_ns))
 }
 
 /// Returns whether the directory is not the one that [`remember`] saw last. Either it is a copy, or

@@ -606,3 +606,21 @@ fn a_folder_with_an_unusable_stignore_does_not_open() {
         }
     }
 }
+
+#[test]
+fn an_index_from_before_a_file_was_ignored_does_not_release_it_under_a_new_name() {
+    let mut peer = Peer::on(0, MemVfs::with_traits(Traits::LINUX));
+    assert_sends(&mut peer, &["note"], &[]);
+    let backup = peer.index.copy();
+    (0..10).for_each(|_| peer.tick());
+    peer.vfs.put(&path(IGNORE_FILE), b".env\ndiary/\nold/");
+    peer.scan().expect("no fuse");
+    (0..10).for_each(|_| peer.tick());
+    assert_sends(&mut peer, &["plan"], &[".env", "diary/june", "old/letter"]);
+    (0..3).for_each(|_| peer.tick());
+    rename_all(&peer, &[(".env", "env"), ("diary/june", "june"), ("old", "letters"), ("note", "memo")]);
+    peer.vfs.put(&path("new"), b"written in one go");
+    peer.index = backup;
+    peer.restart();
+    assert_eq!(private(&mut peer), ["env", "june", "letters"]);
+}

@@ -100,6 +100,7 @@ impl Stage {
 
     /// Releases the new files that no scan can tell from ignored ones: those that a user has renamed while an ignored
     /// one vanished. Without times of creation, any file may have left an ignored directory during a stop.
+    /// A restored index has forgotten what was ignored.
     pub(super) fn release_untraced(&mut self) -> bool {
         let mut has_released = false;
         for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
@@ -109,7 +110,9 @@ impl Stage {
                 let may_have_left = has_stopped
                     && self.model.changed_private_dirs.contains(&node)
                     && vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none());
-                if !may_be_ignored(&path) && (may_have_left || self.model.names(&path).len() > 1) {
+                let is_in_doubt =
+                    may_have_left || self.model.restored.contains(&node) || self.model.names(&path).len() > 1;
+                if !may_be_ignored(&path) && is_in_doubt {
                     self.let_pass(node, space, Some(path), WithheldAction::Release);
                     has_released = true;
                 }
