@@ -20,7 +20,6 @@ mod upgrade;
 use crate::disk::{Disk, DiskFile};
 use crate::keys;
 use crate::options::OpenOptions;
-use core::ops::Bound;
 use layer::{Entry, Layer};
 use run::Run;
 use runs::Runs;
@@ -96,7 +95,8 @@ impl Index {
 
     /// Returns the result of `read` for the value of a key.
     pub(crate) fn read<T>(&self, key: &[u8], read: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, IndexFault> {
-        if let Some(entry) = self.staged.get(key).or_else(|| self.pending.get(key)) {
+        let sought = Entry::new(key, None);
+        if let Some(entry) = self.staged.get(&sought).or_else(|| self.pending.get(&sought)) {
             return Ok(entry.value().map(read));
         }
         Ok(self.runs()?.find(key)?.and_then(|cursor| cursor.value().map(read)))
@@ -119,7 +119,7 @@ impl Index {
     fn scan_runs(&self, from: &[u8], to: Vec<u8>, stem: Option<&[u8]>) -> Result<Scan<'_>, IndexFault> {
         let runs = self.runs()?.seek(from, stem).map(|cursor| cursor.map(|it| Source::Run(it.into())));
         let layers = [&self.pending, &self.staged].map(|layer| {
-            let mut entries = layer.range::<[u8], _>((Bound::Included(from), Bound::Unbounded));
+            let mut entries = layer.range(Entry::new(from, None)..);
             Ok(Source::Layer(entries.next(), entries))
         });
         Ok(Scan { union: Union::new(runs.chain(layers).collect::<Result<_, _>>()?), to })
@@ -131,7 +131,7 @@ impl Index {
             // Most removed entries are newer than the last checkpoint, so the index file has no
             // entry to hide.
             let replaced = if entry.value().is_none() && self.is_certainly_unstored(entry.key()) {
-                self.pending.take(entry.key())
+                self.pending.take(&entry)
             } else {
                 self.pending_bytes += entry.weight();
                 self.pending.replace(entry)

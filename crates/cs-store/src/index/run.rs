@@ -23,9 +23,9 @@ const BYTES_PER_LOOK_UP: u64 = 256 << 10;
 type Section = (u128, Box<[u8]>, Box<[u8]>);
 
 /// Returns the first bytes of a key as a number of the same order. A search by these follows few pointers.
-fn head(key: &[u8]) -> u128 {
-    let mut bytes = [0; 16];
-    bytes.iter_mut().zip(key).for_each(|(byte, of_key)| *byte = *of_key);
+pub(super) fn head(key: &[u8]) -> u128 {
+    let (mut bytes, len) = ([0; 16], key.len().min(16));
+    bytes[..len].copy_from_slice(&key[..len]);
     u128::from_be_bytes(bytes)
 }
 
