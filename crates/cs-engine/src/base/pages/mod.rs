@@ -38,6 +38,8 @@ pub(crate) struct Pages<V> {
     /// For each mark, the entries of `starts` whose pages have values with it.
     marked: [BTreeMap<Arc<RelPath>, usize>; MARKS],
     opened: RefCell<Vec<usize>>,
+    /// The two pages that were found last. Work goes through paths in order, and a rename through two places.
+    found: Cell<[usize; 2]>,
     authors: Authors,
     len: usize,
     reads: Cell<u64>,
@@ -48,6 +50,8 @@ pub(crate) struct Pages<V> {
 
 #[derive(Debug)]
 struct Page<V> {
+    /// Its key in `starts`.
+    start: Option<Arc<RelPath>>,
     packed: Bytes,
     /// The local parts of the values.
     local: Bytes,
@@ -63,6 +67,7 @@ struct Page<V> {
 impl<V> Page<V> {
     fn of(entries: Vec<Entry<V>>, next: u32) -> Self {
         Self {
+            start: None,
             packed: Bytes::Here(Box::default()),
             local: Bytes::Here(Box::default()),
             is_changed: true,
@@ -80,6 +85,7 @@ impl<V> Default for Pages<V> {
             starts: BTreeMap::new(),
             marked: Default::default(),
             opened: vec![0].into(),
+            found: Cell::default(),
             authors: Authors::default(),
             len: 0,
             reads: Cell::new(0),
@@ -208,7 +214,20 @@ impl<V: Packed> Pages<V> {
     }
 
     fn page_of(&self, path: &RelPath) -> usize {
-        self.starts.range::<RelPath, _>(..=path).next_back().map_or(0, |(_, page)| *page)
+        let [last, before] = self.found.get();
+        if self.covers(last, path) {
+            return last;
+        }
+        let search = || self.starts.range::<RelPath, _>(..=path).next_back().map_or(0, |(_, page)| *page);
+        let page = if self.covers(before, path) { before } else { search() };
+        self.found.set([page, last]);
+        page
+    }
+
+    fn covers(&self, number: usize, path: &RelPath) -> bool {
+        let Page { start, next, .. } = &self.pages[number];
+        start.as_deref().is_none_or(|start| start <= path)
+            && self.pages[*next as usize].start.as_deref().is_none_or(|end| path < end)
     }
 
     fn page_at(&self, from: Bound<&RelPath>) -> usize {
@@ -225,8 +244,9 @@ impl<V: Packed> Pages<V> {
     fn add_page(&mut self, before: usize, entries: Vec<Entry<V>>) {
         let number = self.pages.len();
         let next = std::mem::replace(&mut self.pages[before].next, number as u32);
-        self.starts.insert(entries[0].0.clone().into(), number);
-        self.pages.push(Page::of(entries, next));
+        let start = Arc::new(entries[0].0.clone());
+        self.starts.insert(start.clone(), number);
+        self.pages.push(Page { start: Some(start), ..Page::of(entries, next) });
         self.unsaved += 1;
         self.opened.get_mut().push(number);
         self.remark(number);
@@ -236,15 +256,11 @@ impl<V: Packed> Pages<V> {
     fn remark(&mut self, number: usize) {
         let page = &mut self.pages[number];
         let entries = page.open.get().expect("a changed page is open");
-        // Every page but the first begins with the path that it has in `starts`.
-        let (start, _) = &entries[0];
         for (mark, pages) in self.marked.iter_mut().enumerate() {
             let is_marked = entries.iter().any(|(_, value)| value.marks()[mark]);
-            match (std::mem::replace(&mut page.marked[mark], is_marked), is_marked) {
-                (false, true) => {
-                    pages.extend(self.starts.get_key_value(start).map(|(it, _)| (it.clone(), number)))
-                }
-                (true, false) => drop(pages.remove(start)),
+            match (std::mem::replace(&mut page.marked[mark], is_marked), is_marked, &page.start) {
+                (false, true, Some(start)) => drop(pages.insert(start.clone(), number)),
+                (true, false, Some(start)) => drop(pages.remove(start)),
                 _ => {}
             }
         }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cs_folder::Content;
+use cs_folder::{Content, FileVersion};
 
 use crate::base::context::Context;
 use crate::files::View;
@@ -11,6 +11,7 @@ use crate::files::deletions::guard::WINDOW;
 use crate::files::deletions::pending_deletions::{Pending, PendingDeletion};
 use crate::files::deletions::sorting::Hashes;
 use crate::files::tree::{Head, PathNode};
+use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 
@@ -54,7 +55,9 @@ pub(super) fn created_ms(cx: &Context, view: View<'_>, node: &PathNode, deletion
     let (mut versions, mut created_ms) = (node.on_disk.clone(), None);
     while let Some(version) = versions.pop() {
         let operation = view.replica.stored_operation(cx, &version)?;
-        let content = view.replica.content_of(cx, &version)?;
+        let Body::File(FileVersion { content, .. }) = view.replica.open_body(&operation)? else {
+            return None;
+        };
         if content == Content::Deleted {
             continue;
         }
