@@ -218,13 +218,11 @@ impl<F: Vfs> Folder<F> {
         mut paths: BTreeSet<RelPath>,
     ) -> Result<Option<BTreeSet<RelPath>>, FolderError> {
         const WIDENED_MAX: usize = 16;
-        if self.has_unreported_rename(&paths)? {
+        if scan.widened == WIDENED_MAX && !scan.has_only_large() || self.has_unreported_rename(&paths)? {
             return Ok(Some(paths));
         } else if scan.has_only_large() {
             paths.extend(self.dirty.iter().cloned());
             scan.dirty.append(&mut self.dirty);
-        } else if scan.widened == WIDENED_MAX {
-            return Ok(Some(paths));
         } else {
             scan.widened += 1;
         }
