@@ -141,6 +141,10 @@ impl Vfs for DirVfs {
         self.root().is_ok_and(|root| search.finds(root, &self.real(path)))
     }
 
+    fn may_be_in_use(&self, stat: &Stat) -> bool {
+        self.search.lock().unwrap_or_else(PoisonError::into_inner).may_find(stat.inode)
+    }
+
     fn reserve(&self, path: &RelPath) -> Result<Option<DirFile>, VfsError> {
         let path = self.real(path).into_owned();
         Ok(self.root()?.reserve(&path)?.map(|file| DirFile {

@@ -101,6 +101,12 @@ pub trait Vfs {
         false
     }
 
+    /// Returns false if [`Self::is_in_use`] need not be asked. This is cheap enough for each file that is replaced,
+    /// and may miss a program that has just opened it.
+    fn may_be_in_use(&self, _stat: &Stat) -> bool {
+        true
+    }
+
     /// Checks that a file can be renamed or removed. While the returned handle lives, no program can
     /// prevent that. Returns no handle by default, for systems on which programs never can.
     fn reserve(&self, _path: &RelPath) -> Result<Option<Self::File>, VfsError> {

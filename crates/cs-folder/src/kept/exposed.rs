@@ -13,7 +13,8 @@ use crate::values::{ChunkList, ChunkRef, Content, FolderError, RelPath};
 impl<F: Vfs> Keeping<'_, F> {
     /// Packs a file that is about to become this old version, if it is exposed.
     pub(crate) fn pack_if_exposed(&mut self, source: u64, kept: &Kept) -> Result<(), FolderError> {
-        if self.old.bases.is_on && (self.vfs.has_other_names(&kept.stat) || self.vfs.is_in_use(&kept.path)) {
+        let is_open = || self.vfs.may_be_in_use(&kept.stat) && self.vfs.is_in_use(&kept.path);
+        if self.old.bases.is_on && (self.vfs.has_other_names(&kept.stat) || is_open()) {
             self.old.bases.exposed = Some(source);
             self.pack_copy(&kept.path, kept)?;
         }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::{Root, is_remote, own};
 use crate::disk::OpenNames;
@@ -20,6 +20,9 @@ use crate::values::RelPath;
 /// A list is used for this many times as long as it took to make. That bounds the cost of checking
 /// many files.
 const REUSE_FACTOR: u32 = 4;
+
+/// The same for [`Search::may_find`], which is asked for far more files.
+const ROUGH_REUSE_FACTOR: u32 = 40;
 
 /// The numbers that identify a file.
 #[derive(Clone, Copy, Debug)]
@@ -56,22 +59,28 @@ impl<'a> OpenFiles<'a> {
     }
 }
 
-/// The search for programs that use a file. It keeps its list for a short time.
+/// The search for programs that use a file. It keeps its list for a short time, with when
+/// that was made and how long it took.
 #[derive(Debug, Default)]
-pub(crate) struct Search(Option<(List, Instant)>);
+pub(crate) struct Search(Option<(List, Instant, Duration)>);
 
 impl Search {
     /// Returns whether a program has a file open or locked.
     pub(crate) fn finds(&mut self, root: &Root, path: &RelPath) -> bool {
         let Some(id) = root.file_id(path) else { return false };
         // The lock is checked again, since making the list takes long.
-        root.is_locked(path) || self.list().has(id, path.name()) || root.is_locked(path)
+        root.is_locked(path) || self.list(REUSE_FACTOR).has(id, path.name()) || root.is_locked(path)
     }
 
-    fn list(&mut self) -> &List {
+    /// Returns false if a recent list has no file with this inode.
+    pub(crate) fn may_find(&mut self, inode: u64) -> bool {
+        !cfg!(target_os = "linux") || inode == 0 || self.list(ROUGH_REUSE_FACTOR).inodes.contains_key(&inode)
+    }
+
+    fn list(&mut self, reuse_factor: u32) -> &List {
         let began_at = Instant::now();
-        self.0.take_if(|(_, stale_at)| *stale_at <= began_at);
-        &self.0.get_or_insert_with(|| (List::now(), Instant::now() + began_at.elapsed() * REUSE_FACTOR)).0
+        self.0.take_if(|(_, made_at, took)| *made_at + *took * reuse_factor <= began_at);
+        &self.0.get_or_insert_with(|| (List::now(), Instant::now(), began_at.elapsed())).0
     }
 }
 

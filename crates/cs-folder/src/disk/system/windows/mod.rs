@@ -77,6 +77,10 @@ impl Search {
     pub(crate) fn finds(&mut self, root: &Root, path: &RelPath) -> bool {
         root.is_locked(path)
     }
+
+    pub(crate) fn may_find(&mut self, _inode: u64) -> bool {
+        true
+    }
 }
 
 /// Returns that the open files of a directory are not known. Windows answers only for single files.
