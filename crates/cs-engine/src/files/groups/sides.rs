@@ -235,7 +235,11 @@ impl Members<'_> {
                 Role::State | Role::Note => true,
                 Role::Working if is_settled => !node.in_conflict(),
                 Role::Working => heads.iter().any(is_decision),
-                Role::Object => node.is_gone(),
+                // A version of another side may follow this one's deletion of an object that the folder still has.
+                Role::Object => {
+                    node.is_gone()
+                        || self.view.content_on_disk(cx, &path).is_some_and(|it| it != Content::Deleted)
+                }
                 Role::Setting => false,
             };
             if !may_differ || files.is_damaged(&path) {
