@@ -115,6 +115,10 @@ impl Instruction {
         Self(Command::Report { path })
     }
 
+    pub(crate) fn allow(path: RelPath) -> Self {
+        Self(Command::Allow { path })
+    }
+
     pub(super) fn report_access(path: RelPath) -> Self {
         Self(Command::ReportAccess { path })
     }

@@ -59,7 +59,9 @@ impl Files {
                 continue;
             }
             self.paths.edit(&path, |state| state.is_unrecorded = false);
-            if view.is_unrecorded(&path) || view.holds_dropped(&path) {
+            // A damaged file holds no version, and without one nothing would be fetched.
+            let is_stray = self.is_damaged(&path) && !view.tree.has(&path);
+            if view.is_unrecorded(&path) || view.holds_dropped(&path) || is_stray {
                 self.edited(&path);
                 self.send(cx, Instruction::report(path));
             }

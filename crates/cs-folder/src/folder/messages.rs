@@ -120,9 +120,14 @@ pub enum Command {
         /// A file or directory.
         path: RelPath,
     },
-    /// Report what a path holds as an edit: its version is lost, or a user has answered its [`Concern`] so.
+    /// Report what a path holds as an edit, since its version is lost. Private files and damage stay here.
     Report {
-        /// A file, or a private directory.
+        /// A file or directory.
+        path: RelPath,
+    },
+    /// Share a private path or damaged bytes, since a user has answered that [`Concern`] so.
+    Allow {
+        /// The path of the concern.
         path: RelPath,
     },
     /// Report who may read a path with its next edit, since the version that says so is lost.

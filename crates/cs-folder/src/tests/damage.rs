@@ -77,10 +77,23 @@ fn a_file_that_a_program_has_open_waits_for_its_user() {
         assert!(!has_chunk(&mut desk, GOOD));
         assert_eq!(after_days(&mut desk, 0), [Concern::Altered]);
         let path = path("film");
-        desk.worker.command(if is_edit { Command::Report { path } } else { Command::Mend { path } });
+        desk.worker.command(if is_edit { Command::Allow { path } } else { Command::Mend { path } });
         assert_eq!(after_days(&mut desk, 0), Vec::from_iter((!is_edit).then_some(Concern::Damaged)));
         assert_eq!(desk.sent.iter().any(|sent| !sent.same_bytes(&file(GOOD).0)), is_edit);
     }
+}
+
+#[test]
+fn a_lost_version_shares_neither_damage_nor_a_private_file() {
+    let mut desk = with_damaged_film();
+    desk.vfs.hold_open(&path("film"), true);
+    assert!(!has_chunk(&mut desk, GOOD));
+    desk.worker.command(Command::KeepPrivate { path: path("secret") });
+    desk.save("secret", b"for nobody");
+    assert_eq!(after_days(&mut desk, 0), [Concern::Altered, Concern::Private]);
+    ["film", "secret"].into_iter().for_each(|name| desk.worker.command(Command::Report { path: path(name) }));
+    assert_eq!(after_days(&mut desk, 0), [Concern::Altered, Concern::Private]);
+    assert!(desk.sent.iter().all(|sent| sent.same_bytes(&file(GOOD).0)));
 }
 
 #[test]

@@ -49,8 +49,8 @@ impl<F: Vfs> Worker<F> {
         Ok(())
     }
 
-    /// Carries out a [`Command::Report`](crate::Command::Report).
-    pub(super) fn report(&mut self, path: RelPath, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {
+    /// Carries out a [`Command::Allow`](crate::Command::Allow).
+    pub(super) fn allow(&mut self, path: RelPath, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {
         match self.concerns.get(&path) {
             Some(Concern::Private) => self.folder.release_private(&path),
             Some(Concern::Damaged | Concern::Altered) => {
@@ -60,7 +60,7 @@ impl<F: Vfs> Worker<F> {
                 self.folder.cancel(&path)?;
                 self.folder.judge_damage(&path, true)?;
             }
-            _ => self.folder.report_again(&path)?,
+            _ => return Ok(()),
         }
         self.want_scan(Some(path));
         Ok(())

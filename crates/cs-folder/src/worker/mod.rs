@@ -147,9 +147,9 @@ impl<F: Vfs> Worker<F> {
             // Leaves out deleted paths, although the index has versions for them. After a restore
             // of the state directory, these may be versions with content, which the folder does not
             // have.
-            let is_there = |m: &Materialised| {
-                m.pending || m.content != Content::Deleted && !self.folder.damage.is_lost(&m.content)
-            };
+            let is_there = |m: &Materialised| m.pending || m.content != Content::Deleted;
+            let damaged = page.iter().filter(|(_, m)| !m.pending && self.folder.damage.is_lost(&m.content));
+            self.folder.lost.extend(damaged.map(|(path, _)| path.clone()));
             let holds = page.into_iter().filter(|(_, m)| is_there(m) && !m.versions.is_empty());
             tell(Event::Holds { paths: holds.map(|(path, m)| (path, m.versions)).collect() });
         }
@@ -446,7 +446,11 @@ impl<F: Vfs> Worker<F> {
             Command::Apply { updates } => {
                 updates.into_iter().try_for_each(|update| self.apply(update, unix_ms, tell))?;
             }
-            Command::Report { path } => self.report(path, tell)?,
+            Command::Report { path } => {
+                self.folder.report_again(&path)?;
+                self.want_scan(Some(path));
+            }
+            Command::Allow { path } => self.allow(path, tell)?,
             Command::KeepPrivate { path } => self.keep_private(path),
             Command::ReportAccess { path } => self.folder.choose_access(&path)?,
             Command::Mend { path } => self.mend(path)?,

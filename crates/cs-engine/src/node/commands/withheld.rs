@@ -32,12 +32,12 @@ pub(crate) fn answer(
     let altered = chosen(space.files.concerned(&[Concern::Damaged, Concern::Altered]));
     match query.action {
         WithheldAction::Release => {
-            private.iter().for_each(|path| space.files.send(cx, Instruction::report(path.clone())))
+            private.iter().for_each(|path| space.files.send(cx, Instruction::allow(path.clone())))
         }
         WithheldAction::Allow | WithheldAction::AllowDevice => {
             // Allowing the hooks of a directory must not share a damaged file next to them.
             for path in altered.iter().filter(|path| top.as_ref() == Some(path)) {
-                space.files.send(cx, Instruction::report(path.clone()));
+                space.files.send(cx, Instruction::allow(path.clone()));
             }
         }
         _ => {}

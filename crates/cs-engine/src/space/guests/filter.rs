@@ -199,7 +199,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
     part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| mirror::done_by_outer(part, outer));
     for path in part.files.concerned(&[Concern::Private]) {
         if is_in_outer(others, part) && is_shared(others, part, path) {
-            part.files.send(cx, Instruction::report(path.clone()));
+            part.files.send(cx, Instruction::allow(path.clone()));
         }
     }
     for path in std::mem::take(&mut part.guest_share.filter.withheld) {
