@@ -256,7 +256,7 @@ impl Untraced {
         let is_synced_dir = may_have_left
             && may_be_old_dir
             && exits.is_synced(vfs, index, (path, stat), is_ignored)?
-            && (has_inner_folder() || exits.has_synced_inside(vfs, path) == Some(true));
+            && (has_inner_folder() || exits.has_synced_inside(vfs, path) != Some(false));
         Ok(may_have_left && !is_synced_dir)
     }
 }
