@@ -114,8 +114,11 @@ impl Stage {
         let done =
             matches!(self.world.ask_now(node, Request::Revoke { space: named, node: member }), Some(Ok(_)));
         if done {
+            // Only the revocation of a reader ends invitations (NODE-154).
+            if self.roles[&(who, space)] != Role::Keeper {
+                self.team.note_revoked(who);
+            }
             self.note_gone(&id, space, who);
-            self.team.note_revoked(who);
             self.model.revocations.entry((node, space)).or_default().insert(who);
             // This machine's backup lacks the revocation, so it must not be restored.
             self.backups.remove(&node);

@@ -317,6 +317,7 @@ impl Stage {
                     || self.take_over_for_guests()?
                     || self.mend_folders()?
                     || self.world.follow_advice()
+                    || self.shut_out_the_lost()?
                     || self.has_odd_names)
             {
                 self.remove_odd_names()?;
@@ -327,7 +328,10 @@ impl Stage {
         self.observe_offers()?;
         self.observe_hubs()?;
         let took = converged?;
-        self.model.saves.values_mut().for_each(|save| save.is_scanned = true);
+        self.model
+            .saves
+            .values_mut()
+            .for_each(|save| (save.is_scanned, save.is_just_renamed) = (true, false));
         self.check_at_rest().map(|()| took)
     }
 

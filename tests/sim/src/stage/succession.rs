@@ -53,6 +53,23 @@ impl Stage {
         Ok(false)
     }
 
+    /// Lets the last device of a space shut out a destroyed one. Until then, it waits for what that one may have.
+    pub(super) fn shut_out_the_lost(&mut self) -> Result<bool, Violation> {
+        let Some(id) = self.spaces.get(&0).cloned() else { return Ok(false) };
+        let [(last, _)] = self.world.members().remove(&id).unwrap_or_default()[..] else { return Ok(false) };
+        // A machine that has recovered the space must manage without that.
+        if !self.paper_keys.is_empty() {
+            return Ok(false);
+        }
+        let mut has_shut_out = false;
+        for lost in Vec::from_iter((0..self.world.len()).filter(|it| self.world.machines[*it].is_destroyed)) {
+            let revoke = Request::Revoke { space: Some(id.clone()), node: self.world.id(lost).to_string() };
+            has_shut_out |= matches!(self.world.ask_now(last, revoke), Some(Ok(_)))
+                || self.take_over(last, (0, &id), Some(lost));
+        }
+        self.follow_everywhere().map(|()| has_shut_out)
+    }
+
     fn take_over(&mut self, node: usize, (space, id): (usize, &str), without: Option<usize>) -> bool {
         let named = without.map(|who| self.world.id(who).to_string());
         let asked =
