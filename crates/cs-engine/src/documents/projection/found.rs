@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use cs_crdt::{Json, Value};
-use cs_folder::{Content, LocalChange, RelPath, shows_document};
+use cs_folder::{Content, LocalChange, shows_document};
 use cs_identity::OpId;
 use cs_proto::api::Ours;
 
@@ -41,7 +41,17 @@ impl Projection {
         }
         let is_chosen = now.is_none() || now == value || ours == Ours::Mine;
         let is_newer = is_newer(view, &change);
-        let with_news = |value: &Json| with_news(cx, view, &change.path, (now.as_ref()?, value), is_newer);
+        // A document that was renamed to this path is no old copy, whatever the path has had before.
+        let is_renamed =
+            self.left.iter().any(|left| left.until > cx.now && left.content.same_bytes(&change.content));
+        let with_news = |value: &Json| {
+            let now = now.as_ref()?;
+            let past = view.documents.recent_values(cx, view.replica, &change.path).ok()?;
+            match is_renamed {
+                true => with_news(std::iter::once(now.clone()), (now, value), is_newer),
+                false => with_news(past, (now, value), is_newer),
+            }
+        };
         let both = value.as_ref().filter(|_| !is_chosen && ours == Ours::Keep).and_then(with_news);
         let update = match (&value, both) {
             (Some(value), _) if is_chosen => return self.import(change, value.clone()),
@@ -106,18 +116,12 @@ fn add(value: &mut Value, place: &[&str], part: &Value, may_replace: bool) -> Op
     }
 }
 
-/// Returns the present value of a document, plus the values in `text` that the document never
-/// had. Returns `None` if such a new value would replace an existing one, unless the text `is_newer`.
-fn with_news(
-    cx: &Context,
-    view: &View<'_>,
-    path: &RelPath,
-    (now, text): (&Json, &Json),
-    is_newer: bool,
-) -> Option<Json> {
+/// Returns the present value of a document, plus the values in `text` that none of the `known` ones
+/// has. Returns `None` if such a new value would replace an existing one, unless the text `is_newer`.
+fn with_news(known: impl Iterator<Item = Json>, (now, text): (&Json, &Json), is_newer: bool) -> Option<Json> {
     let (text, mut new) = (text.to_value().ok()?, Vec::new());
     parts(&text, &mut Vec::new(), &mut new);
-    for then in view.documents.recent_values(cx, view.replica, path).ok()? {
+    for then in known {
         let then = then.to_value().ok()?;
         new.retain(|(place, part)| part_at(&then, place) != Some(*part));
     }
