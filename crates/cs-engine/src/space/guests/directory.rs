@@ -96,7 +96,11 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
     };
     let named = share.renamed_to.clone().filter(|named| !leads_here(named));
     let is_at_end = last.path == place.path || share.has_lost_dir;
-    if let Some(named) = named.clone().filter(|named| is_at_end && view.has_arrived(cx, dirs, named)) {
+    // Until the rest of a rename is here, the new name may still have another directory.
+    let is_whole = !dirs.has_new();
+    if let Some(named) =
+        named.clone().filter(|named| is_at_end && is_whole && view.has_arrived(cx, dirs, named))
+    {
         // Devices that were apart have done different things to the directory. The last statement decides.
         close_folder(cx, part);
         part.guest_share.set_place(cx, &part.id, Some(Place { path: named.path, ..place }));
@@ -110,8 +114,7 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
     close_folder(cx, part);
     let has_followed = last.path != place.path
         && !part.guest_share.has_lost_dir
-        // Until the rest of the rename is here, the new name may still have another directory.
-        && !outer.merging.following.dirs.has_new()
+        && is_whole
         && outer.signer.is_caught_up(cx, &outer.replica)
         && outer.files.move_inner(cx, &outer.tree, &place.path, &last.path)
         && name_part(cx, outer, part.id, &last);
