@@ -452,7 +452,10 @@ impl Review<'_, '_> {
             self.effects.accepted.extend(is_upkeep.then(|| path.clone()));
             match planner.plan_node(intent, &path, &node) {
                 path_plan::Plan::Permit(permit) => {
-                    if head.author != cx.me && self.reader.read(cx, Fact::HasDrafts) {
+                    // The ledger does not know drafts, so a signed member may belong to an earlier state.
+                    let is_outdated =
+                        || members.view.replica.drafts.get(&head.id).is_none() && members.has_draft();
+                    if self.reader.read(cx, Fact::HasDrafts) && (head.author != cx.me || is_outdated()) {
                         (hold, self.effects.awaited) = (Some(GroupWait::OwnChange), Some(path));
                     }
                     has_inner = true;
