@@ -154,6 +154,7 @@ impl<F: Vfs> Worker<F> {
             tell(Event::Holds { paths: holds.map(|(path, m)| (path, m.versions)).collect() });
         }
         tell(Event::Opened);
+        self.tell_lost(tell);
         let unconfirmed = self.folder.unconfirmed()?;
         self.unanswered = unconfirmed.len();
         self.dir_news = Unanswered::load(&mut self.folder.index)?;
