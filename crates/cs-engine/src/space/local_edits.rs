@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cs_folder::{Content, FileVersion, LocalChange, RelPath, Renamed};
-use cs_identity::OpId;
+use cs_identity::{OpId, Rights};
 use cs_proto::api::{Comparison, Ours};
 
 use crate::base::context::Context;
@@ -64,12 +64,7 @@ impl Space {
             self.files.take_back(&change.path);
             self.files.paths.clear_refused(&change.path);
             self.files.paths.clear_unwritten(&change.path);
-            // A rename is an edit, even onto an equal version: that may have followed an earlier rename and be
-            // deleted next, or the rename has overwritten the other side of its conflict.
-            let is_edit = self.merging.renamed.has_arrived(&change)
-                && (self.merging.following.may_leave(&change.path)
-                    || self.tree.conflicts().contains(&change.path));
-            let is_edit = is_edit || new_dirs.contains(&change.path);
+            let is_edit = is_own_rename(cx, self, &change) || new_dirs.contains(&change.path);
             let known = self.file_view().known_as(cx, &self.files, &change).filter(|_| !is_edit);
             // The other devices need what is left of such a group here.
             let is_shell =
@@ -337,4 +332,19 @@ impl Space {
         let gone = Amount { files: whole.files - left.files, bytes: whole.bytes - left.bytes };
         Ok((gone.files + documents, gone.is_mass_of(whole)))
     }
+}
+
+/// Whether a change is the new name of a file, and needs a version although it may equal a known one. That one could
+/// be deleted next, and the file would have no name left. Only the same rename by another device needs none.
+fn is_own_rename(cx: &Context, space: &Space, change: &LocalChange) -> bool {
+    let Some(node) = space.tree.node(&change.path).filter(|_| space.merging.renamed.has_arrived(change))
+    else {
+        return false;
+    };
+    let was_made_there = node.shows(&change.content)
+        && node.winner().is_some_and(|it| !space.file_view().is_arrival(cx, &it.id))
+        && space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
+    was_made_there
+        || space.merging.following.may_leave(&change.path)
+        || space.tree.conflicts().contains(&change.path)
 }
