@@ -67,6 +67,9 @@ pub(crate) struct Model {
     pub(crate) changed_private_dirs: BTreeSet<usize>,
     /// How many paths users have removed.
     pub(crate) deletions: usize,
+    /// The machines whose folders were restored, each with the life before its next start. What is missing then comes
+    /// back, so a rename counts as a copy.
+    pub(crate) unscanned_copies: BTreeSet<(usize, u32)>,
     /// The devices that have changed a file, by its name.
     editors: BTreeMap<String, BTreeSet<usize>>,
     /// Pairs of names that one file has had, in both orders.

@@ -137,7 +137,8 @@ impl Stage {
         });
         if is_renamed {
             self.model.note_rename(from, to);
-            if guest_dir_of(from) == Some(from) {
+            let life = self.world.machines[folder.0].life;
+            if guest_dir_of(from) == Some(from) && !self.model.unscanned_copies.contains(&(folder.0, life)) {
                 let is_second = self.model.vacated.iter().any(|(node, dir)| *node != folder.0 && dir == from);
                 self.model.vacated.insert((folder.0, from.to_owned()));
                 self.model.may_have_lost_guest_dir |= looks_deleted || is_second;

@@ -99,6 +99,7 @@ impl Stage {
                 self.world.renumber(node);
             }
             PRIVATE_NAMES.iter().for_each(|name| self.model.release(node, name));
+            self.model.unscanned_copies.insert((node, self.world.machines[node].life));
         }
         self.model.restored.insert(node);
     }
