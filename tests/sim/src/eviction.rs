@@ -14,7 +14,7 @@ use crate::world::World;
 /// Longer than any warning before a removal, in milliseconds.
 const AFTER_NOTICE_MS: u64 = 2 * 24 * 3600 * 1000;
 
-/// The first line of a file that a script wrote. No two contents have the same.
+/// The first line of a file that a script wrote. Only a patch gives two contents the same.
 type Stamp = String;
 
 /// The contents that scripts wrote, and what users did to them.
@@ -33,9 +33,11 @@ pub(crate) struct Stamps {
 impl Stamps {
     /// Runs an edit of a user, and notes the contents that it takes from their paths.
     pub(crate) fn watch(&mut self, vfs: &MemVfs, edit: impl FnOnce(&MemVfs)) {
-        let before = in_folder(vfs);
+        let (before, contents) = (in_folder(vfs), vfs.contents());
         edit(vfs);
         let after = in_folder(vfs);
+        let is_patched = |(path, _): &&(RelPath, Stamp)| vfs.get(path).as_ref() != Some(&contents[path].2);
+        self.replaced.extend(before.intersection(&after).filter(is_patched).map(|(_, stamp)| stamp.clone()));
         self.replaced.extend(before.difference(&after).map(|(_, stamp)| stamp.clone()));
         for (to, stamp) in after.difference(&before) {
             let old = before.difference(&after).filter(|(_, left)| left == stamp);

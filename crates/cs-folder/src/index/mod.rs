@@ -71,9 +71,9 @@ impl Index {
         std::panic::catch_unwind(open).unwrap_or(Err(IndexError::Corrupt))
     }
 
-    /// Replaces a damaged index, or one with another layout, by one that has only these notes. The next scan
-    /// fills it.
-    pub(crate) fn replace(path: &Path, notes: &[(&str, Vec<u8>)]) -> Result<(), IndexError> {
+    /// Replaces a damaged index, or one with another layout, by an empty one. It belongs to the
+    /// folder with this marker. The next scan fills it.
+    pub(crate) fn replace(path: &Path, marker: &[u8]) -> Result<(), IndexError> {
         // Writes the new index under another name first. A crash must not leave an index without a
         // marker, which would accept any directory as its folder.
         let fresh = path.with_extension("new");
@@ -83,7 +83,7 @@ impl Index {
             _ => {}
         }
         let mut index = Self::open(&fresh)?;
-        notes.iter().try_for_each(|(key, value)| index.put_meta(key, value))?;
+        index.put_meta("marker", marker)?;
         index.commit()?;
         drop(index);
         std::fs::rename(&fresh, path).map_err(io)

@@ -100,7 +100,7 @@ impl Stage {
 
     /// Releases the new files that no scan can tell from ignored ones: those that a user has renamed while an ignored
     /// one vanished. Without times of creation, any file may have left an ignored directory during a stop.
-    /// A restored index has forgotten what was ignored.
+    /// A restored index does not know all synced files.
     pub(super) fn release_untraced(&mut self) -> bool {
         let mut has_released = false;
         for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
@@ -110,8 +110,15 @@ impl Stage {
                 let may_have_left = has_stopped
                     && self.model.changed_private_dirs.contains(&node)
                     && vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none());
-                let is_in_doubt =
-                    may_have_left || self.model.restored.contains(&node) || self.model.names(&path).len() > 1;
+                // A change that keeps the time leaves the traces of a rename.
+                let looks_renamed = self.model.editors(&path).contains(&node)
+                    && vfs.is_some_and(|vfs| {
+                        vfs.stat(&scene::path(&path)).is_ok_and(|it| it.ctime_ns > it.mtime_ns)
+                    });
+                let is_in_doubt = may_have_left
+                    || looks_renamed
+                    || self.model.restored.contains(&node)
+                    || self.model.names(&path).len() > 1;
                 if !may_be_ignored(&path) && is_in_doubt {
                     self.let_pass(node, space, Some(path), WithheldAction::Release);
                     has_released = true;
@@ -227,8 +234,10 @@ impl Stage {
                     let save = self.model.saves.get(mark);
                     save.is_some_and(|save| self.purged.iter().any(|it| self.model.concerns(it, save)))
                 };
+                let is_in_renamed = |dir| path.split('/').any(|name| self.model.names(dir).contains(name));
                 listing.iter().any(|(mark, there)| there == path && (self.has_no_copy(mark, space) || is_purged(mark)))
-                    // The model has no marks for the files of git.
+                    // The model has no marks for ignore files, and for the files of git.
+                    || path.ends_with(".cosyncignore") && self.purged.iter().any(|it| is_in_renamed(it))
                     || path.contains("/.git/") && self.may_have_no_copy_of_group(path, space)
                     || self.departures() > *departures
                     || !self.world.ledger.set_back.is_empty()
