@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cs_folder::{Content, FileVersion, LocalChange, RelPath, Renamed};
-use cs_identity::{OpId, Rights};
+use cs_identity::OpId;
 use cs_proto::api::{Comparison, Ours};
 
 use crate::base::context::Context;
@@ -64,8 +64,9 @@ impl Space {
             self.files.take_back(&change.path);
             self.files.paths.clear_refused(&change.path);
             self.files.paths.clear_unwritten(&change.path);
-            let is_edit = is_own_rename(cx, self, &change) || new_dirs.contains(&change.path);
-            let known = self.file_view().known_as(cx, &self.files, &change).filter(|_| !is_edit);
+            let is_edit =
+                |known: &[OpId]| is_own_rename(cx, self, &change, known) || new_dirs.contains(&change.path);
+            let known = self.file_view().known_as(cx, &self.files, &change).filter(|it| !is_edit(it));
             // The other devices need what is left of such a group here.
             let is_shell =
                 change.content == Content::Deleted && self.files.is_in_absent_group(&self.tree, &change.path);
@@ -105,7 +106,7 @@ impl Space {
         let has_left = self.merging.renamed.has_left(change);
         let (version, deps) = self.file_view().version_of(cx, &self.files, change, (&base, has_left));
         // A file that gets its former name back has its former time too.
-        let is_rollback = !self.merging.renamed.has_arrived(change)
+        let is_rollback = self.merging.renamed.source_of(change).is_none()
             && !self.guest_share.repeated.contains(&change.path)
             && self.file_view().is_rollback(cx, change);
         let version = if is_rollback { version.into_rollback() } else { version };
@@ -334,17 +335,12 @@ impl Space {
     }
 }
 
-/// Whether a change is the new name of a file, and needs a version although it may equal a known one. That one could
-/// be deleted next, and the file would have no name left. Only the same rename by another device needs none.
-fn is_own_rename(cx: &Context, space: &Space, change: &LocalChange) -> bool {
-    let Some(node) = space.tree.node(&change.path).filter(|_| space.merging.renamed.has_arrived(change))
-    else {
-        return false;
-    };
-    let was_made_there = node.shows(&change.content)
-        && node.winner().is_some_and(|it| !space.file_view().is_arrival(cx, &it.id))
-        && space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
-    was_made_there
+/// Whether a change is the new name of a file, and needs a version although it equals the `known` ones. Those may be
+/// from before the file left that name, or be about to leave it. Or the rename has overwritten a side of a conflict.
+fn is_own_rename(cx: &Context, space: &Space, change: &LocalChange, known: &[OpId]) -> bool {
+    let Some(source) = space.merging.renamed.source_of(change) else { return false };
+    let clocks = space.replica.latest(cx, known).zip(space.replica.latest(cx, &[source]));
+    clocks.is_some_and(|(known, source)| known < source)
         || space.merging.following.may_leave(&change.path)
         || space.tree.conflicts().contains(&change.path)
 }

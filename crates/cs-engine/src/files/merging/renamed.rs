@@ -58,9 +58,12 @@ impl OwnRenames {
         self.by_old_name.get(&change.path).is_some_and(|it| it.versions == change.base)
     }
 
-    /// Whether a change brings a file from another name.
-    pub(crate) fn has_arrived(&self, change: &LocalChange) -> bool {
-        self.by_new_name.get(&change.path).is_some_and(|(content, _)| *content == change.content)
+    /// Returns the version that a change brings from another name.
+    pub(crate) fn source_of(&self, change: &LocalChange) -> Option<OpId> {
+        self.by_new_name
+            .get(&change.path)
+            .filter(|(content, _)| *content == change.content)
+            .map(|(_, old)| *old)
     }
 
     /// Returns the old name of a directory. The rename of a large one is known only after those of its files.
