@@ -153,9 +153,7 @@ impl<F: Vfs> Folder<F> {
         }
         index.commit()?;
         let mut rules = IgnoreRules::open(&vfs, &mut index)?;
-        if ran_until.is_some() {
-            rules.note_older_index(worked_until_ns);
-        }
+        rules.recall(&vfs, &mut index, worked_until_ns, ran_until.is_some())?;
         // A scan finds edits again, but not removals, since no directory lists them.
         let is_removal = |entry: &Entry| entry.pending && !entry.is_present();
         let open_ends = index.all(|entry| is_removal(entry) || entry.is_only_parent())?.into_iter();
@@ -434,7 +432,7 @@ fn folds_names(vfs: &impl Vfs) -> bool {
 /// an unmounted disk would look like an empty folder.
 pub fn replace_index(vfs: &impl Vfs, index: &std::path::Path) -> Result<(), FolderError> {
     let marker = marker::read(vfs)?.ok_or(FolderError::MarkerMissing)?;
-    Ok(Index::replace(index, &[("marker", marker), marker::note_of_older_index(vfs)?])?)
+    Ok(Index::replace(index, &marker)?)
 }
 
 impl From<Entry> for Materialised {

@@ -96,7 +96,16 @@ impl<F: Vfs> Folder<F> {
 
     /// Lends the old versions the parts of the folder that they work on.
     pub(crate) fn keeping(&mut self) -> Keeping<'_, F> {
-        let Self { old, vfs, index, options, unsynced, dirty, .. } = self;
-        Keeping { old, vfs, index, key: &options.chunk_key, retention: options.retention, unsynced, dirty }
+        let Self { old, vfs, index, rules, options, unsynced, dirty, .. } = self;
+        Keeping {
+            old,
+            vfs,
+            index,
+            rules,
+            key: &options.chunk_key,
+            retention: options.retention,
+            unsynced,
+            dirty,
+        }
     }
 }

@@ -150,9 +150,8 @@ impl<F: Vfs> Folder<F> {
         path: &RelPath,
         stat: &Stat,
     ) -> Result<bool, FolderError> {
-        // After a restore of the folder or the index, their times and inodes do not match.
+        // After a restore of the folder, its times and inodes do not match the index.
         let is_familiar = self.is_replaced
-            || self.ran_until.is_some() && !self.rules.untraced.is_after_forgotten(&self.vfs, path, stat)
             || self.renames.has_left(stat.inode)
             || scan.dirty.contains(path)
             || self.scan_problems.contains_key(path);
@@ -174,7 +173,9 @@ impl<F: Vfs> Folder<F> {
             }
         }
         *unsynced |= rules.untraced.end_scan(index, *scope == Scope::All)?;
-        if rules.save(vfs, index)? {
+        let has_changed = rules.save(vfs, index)?;
+        *unsynced |= rules.save_copy(vfs, index, has_changed || *scope == Scope::All)?;
+        if has_changed {
             *unsynced = true;
             self.refusals.retain_ignored(|path| rules.ignores_at_any_depth(path, true));
         }

@@ -19,6 +19,7 @@
 //!
 //! If an ignore file cannot be used, no change in its directory is sent.
 
+mod copy;
 mod defaults;
 pub(crate) mod edits;
 mod file;
@@ -91,6 +92,7 @@ pub(crate) struct IgnoreRules {
     git_dirs: GitDirs,
     tracked: Tracked,
     private: Private,
+    copy: copy::IgnoredCopy,
     pub(crate) untraced: Untraced,
     /// Other rules that have applied since the last scan.
     lapsed: Vec<Files>,

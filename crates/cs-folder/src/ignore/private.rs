@@ -13,6 +13,7 @@ use crate::disk::stubs::is_gone;
 use crate::disk::vfs::{read_whole, write_whole};
 use crate::disk::watch::Renames;
 use crate::ignore::IgnoreRules;
+use crate::ignore::copy::Row;
 use crate::ignore::defaults::may_name;
 use crate::ignore::git_dirs::is_object;
 use crate::ignore::patterns::steps;
@@ -25,8 +26,7 @@ use crate::values::{IndexError, Kind, RelPath, Stat, own};
 /// The key of the private paths in the index. Each is a letter, its bytes, and a NUL.
 const KEY: &str = "stranded ignored files";
 
-/// The file in `.cosync` with a copy of that value, which outlives the index. It exists once a scan has left out a
-/// path.
+/// The file in `.cosync` with a copy of that value, which outlives the index.
 const COPY: &[u8] = b"private";
 
 /// A private path is forgotten when this many full scans have missed it. A save removes it only briefly.
@@ -40,7 +40,6 @@ pub(super) struct Private {
     /// Each path, with the number of scans that have missed it.
     paths: BTreeMap<RelPath, u8>,
     is_changed: bool,
-    has_copy: bool,
     /// The paths that were released since the last scan ended.
     released: BTreeSet<RelPath>,
     /// The ignored inodes that no scan has met since the last full one ended.
@@ -58,7 +57,7 @@ impl Private {
         let lists = [index.meta(KEY)?, read_whole(vfs, &own(&[COPY]), u32::MAX.into())];
         let entries = lists.iter().flatten().flat_map(|list| list.split(|byte| *byte == 0));
         let paths = entries.filter_map(|entry| Some((RelPath::new(entry.get(1..)?).ok()?, 0))).collect();
-        Ok(Self { paths, is_changed: lists[0] != lists[1], has_copy: lists[1].is_some(), ..Self::default() })
+        Ok(Self { paths, is_changed: lists[0] != lists[1], ..Self::default() })
     }
 
     /// Whether a path is private, or a journal of a private database.
@@ -113,14 +112,16 @@ impl Private {
         self.released.clear();
         self.last_dir = None;
         if self.is_changed {
-            let list =
-                Vec::from_iter(self.paths.keys().flat_map(|path| [b"p", path.as_bytes(), b"\0"].concat()));
-            index.put_meta(KEY, &list)?;
-            // On a full disk, the next start writes the copy.
-            let _ = write_whole(vfs, &own(&[COPY]), &list);
-            self.has_copy = true;
+            self.write(vfs, index)?;
         }
         Ok(std::mem::take(&mut self.is_changed))
+    }
+
+    fn write(&self, vfs: &impl Vfs, index: &mut Index) -> Result<(), IndexError> {
+        let list = Vec::from_iter(self.paths.keys().flat_map(|path| [b"p", path.as_bytes(), b"\0"].concat()));
+        // On a full disk, the next start writes the copy.
+        let _ = write_whole(vfs, &own(&[COPY]), &list);
+        index.put_meta(KEY, &list)
     }
 }
 
@@ -134,8 +135,10 @@ impl IgnoreRules {
         stat: &Stat,
     ) -> Result<bool, IndexError> {
         self.private.renamed.remove(path);
-        self.private.is_changed |= !self.private.has_copy;
         let mut is_new = index.put_left_out(path, stat.kind == Kind::Dir)?;
+        if is_new {
+            self.copy.add(&Row::LeftOut(path.clone(), stat.kind == Kind::Dir));
+        }
         if is_new && stat.kind == Kind::Dir {
             self.untraced.note_new_dir(path);
         }
@@ -145,17 +148,52 @@ impl IgnoreRules {
             let is_in_doubt = || now.created_ns.is_none() && is_gone(vfs, &witness);
             if index.ignored(number)?.is_none_or(|before| before != now && !is_in_doubt()) {
                 index.put_ignored(number, &now)?;
+                self.copy.add(&Row::Identity(number, now));
                 is_new = true;
             }
         }
         Ok(is_new)
     }
 
-    /// Notes that the index is an older copy, and that the folder has worked without it until this time.
-    pub(crate) fn note_older_index(&mut self, worked_until_ns: i64) {
-        if self.private.has_copy {
-            self.untraced.forget_until(worked_until_ns);
+    /// Gives a lost or restored index back what was ignored. Those paths are private until a rule names them again.
+    /// The folder has worked until `worked_until_ns`, and without this index if that `is_older`.
+    pub(crate) fn recall(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        worked_until_ns: i64,
+        is_older: bool,
+    ) -> Result<(), IndexError> {
+        self.copy.restore(vfs, index)?.into_iter().for_each(|path| self.keep_private(path));
+        if index.has_left_out()? {
+            self.untraced.resume(worked_until_ns, is_older);
         }
+        Ok(())
+    }
+
+    /// Brings the copy of the ignored paths up to date. Returns whether the index has changed.
+    pub(crate) fn save_copy(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        is_whole: bool,
+    ) -> Result<bool, IndexError> {
+        self.copy.save(vfs, index, is_whole)
+    }
+
+    /// Makes a path private before it gets the content of an ignored one.
+    pub(crate) fn pass_on(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        from: &RelPath,
+        to: &RelPath,
+    ) -> Result<(), IndexError> {
+        if self.ignores_at_any_depth(from, false) {
+            self.keep_private(to.clone());
+            self.private.write(vfs, index)?;
+        }
+        Ok(())
     }
 
     /// Takes a report of the system. Where it lacks something, `untraced` looks for other evidence.

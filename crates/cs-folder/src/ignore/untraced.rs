@@ -87,7 +87,7 @@ pub(crate) struct Untraced {
     /// When a scan last began that found an ignored path gone. The new name may be left for a later scan.
     lost_before_ns: i64,
     exits: Option<Exits>,
-    /// The index does not know what was ignored up to this time, since it is an older copy. A full scan ends that.
+    /// Scans have judged the paths up to this time, although the index does not know them. A full scan ends that.
     forgotten_until_ns: Option<i64>,
     /// The ignored directories that the scan under way is the first to meet.
     new_dirs: BTreeSet<RelPath>,
@@ -106,15 +106,12 @@ impl Untraced {
         Ok(Self { looks, ..Self::default() })
     }
 
-    /// Notes that scans have run until this time without the present index. Any ignored path may have left since then.
-    pub(super) fn forget_until(&mut self, at_ns: i64) {
-        self.looks = Some(Looks { full_ns: at_ns, any_ns: at_ns });
-        self.forgotten_until_ns = Some(at_ns);
-    }
-
-    /// Whether a path has changed since the last scan of which the index knows nothing.
-    pub(crate) fn is_after_forgotten(&self, vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> bool {
-        self.forgotten_until_ns.is_some_and(|at_ns| changed_ns(vfs, path, stat) > at_ns)
+    /// Goes on from the last time at which the folder has worked, if the index does not know its last scans.
+    pub(super) fn resume(&mut self, worked_until_ns: i64, is_older_index: bool) {
+        if is_older_index || self.looks.is_none() {
+            self.looks = Some(Looks { full_ns: worked_until_ns, any_ns: worked_until_ns });
+            self.forgotten_until_ns = Some(worked_until_ns);
+        }
     }
 
     /// Returns the value that the index must get when it is closed.
@@ -193,7 +190,10 @@ impl Untraced {
     pub(super) fn is_looking(&self, vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> bool {
         let has_all = self.is_watched && self.has_looked && !self.follows_gap;
         let is_unreported = || changed_ns(vfs, path, stat) > self.reported_ns.saturating_sub(TICK_NS);
-        self.looks.is_some() && (!has_all || self.has_recent_exit() || is_unreported())
+        let is_judged = |until_ns| changed_ns(vfs, path, stat) <= until_ns;
+        self.looks.is_some()
+            && (!has_all || self.has_recent_exit() || is_unreported())
+            && !self.forgotten_until_ns.is_some_and(is_judged)
     }
 
     /// Returns whether a path may have been ignored under another name. `synced` is what it has replaced.
@@ -224,7 +224,6 @@ impl Untraced {
         }
         let exits = match self.exits.take() {
             Some(exits) if stat.ctime_ns.min(self.now_ns) <= exits.as_of_ns => exits,
-            _ if self.forgotten_until_ns.is_some() => Exits::all(self.now_ns),
             _ => Exits::find(vfs, index, self.now_ns)?,
         };
         let exits = self.exits.insert(exits);
@@ -304,10 +303,6 @@ fn arrival(
 }
 
 impl Exits {
-    fn all(as_of_ns: i64) -> Self {
-        Self { as_of_ns, has_lost: true, has_lost_file: true, has_lost_dir: true, ..Self::default() }
-    }
-
     fn find(vfs: &impl Vfs, index: &mut Index, now_ns: i64) -> Result<Self, IndexError> {
         let mut exits = Self { as_of_ns: now_ns, ..Self::default() };
         for (path, is_dir) in index.left_out(None)? {

@@ -62,12 +62,6 @@ pub(crate) fn remember(vfs: &impl Vfs, index: &mut Index) -> Result<(), FolderEr
     Ok(index.put_meta(SEEN, &identity(&stat))?)
 }
 
-/// Returns the note that lets the successor of a damaged index count as an older copy. See [`ran_until`].
-pub(crate) fn note_of_older_index(vfs: &impl Vfs) -> Result<(&'static str, Vec<u8>), FolderError> {
-    let stat = vfs.stat(&own(&[MARKER])).map_err(FolderError::Disk)?;
-    Ok((SEEN, identity(&Stat { mtime_ns: 0, ..stat })))
-}
-
 /// Gives the marker the present time, and saves that time in the index. A copy of the directory
 /// from before this call is then recognised as older. If writing fails, the marker keeps its time.
 pub(crate) fn renew(vfs: &impl Vfs, index: &mut Index, marker: &[u8]) -> Result<(), FolderError> {

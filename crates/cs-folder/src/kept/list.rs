@@ -158,7 +158,11 @@ impl<F: Vfs> Keeping<'_, F> {
         let mut files = KeptFiles::read(self.vfs).map_err(FolderError::Disk)?;
         let mut walk = KeptWalk::plain();
         while let Some((source, kept)) = walk.next(self.index)? {
-            if files.take_if(source, |stat| stat.may_be_copy(&kept.stat)).is_none() {
+            // A program that has the file open may have written to it.
+            let is_it = |stat: &Stat| {
+                stat.may_be_copy(&kept.stat) || stat.inode != 0 && stat.inode == kept.stat.inode
+            };
+            if files.take_if(source, is_it).is_none() {
                 self.forget_row(source, &kept)?;
             }
         }

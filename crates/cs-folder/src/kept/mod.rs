@@ -17,6 +17,7 @@ pub(crate) mod walk;
 use std::collections::BTreeSet;
 
 use crate::disk::{ChunkKey, Rename, Vfs};
+use crate::ignore::IgnoreRules;
 use crate::index::packs::row_of;
 use crate::index::record::{Entry, Kept, Place};
 use crate::index::{Index, SourceId};
@@ -72,6 +73,7 @@ pub(crate) struct Keeping<'a, F> {
     pub(crate) old: &'a mut OldVersions,
     pub(crate) vfs: &'a F,
     pub(crate) index: &'a mut Index,
+    pub(crate) rules: &'a mut IgnoreRules,
     pub(crate) key: &'a ChunkKey,
     pub(crate) retention: Retention,
     /// Set after each change, so that the folder flushes.
@@ -201,11 +203,13 @@ impl<F: Vfs> Keeping<'_, F> {
         self.pack_copy(&file, kept)?;
         let Ok(near) = kept.path.labelled(&format!("still open {source}")) else { return Ok(()) };
         // If its former directory is gone, the file goes to the top of the folder.
-        let mut places = [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten();
-        if let Some(place) = places.find(|to| self.vfs.rename(&file, to, Rename::NoReplace).is_ok()) {
-            *self.unsynced = true;
-            self.forget_row(source, kept)?;
-            self.dirty.insert(place);
+        for place in [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten() {
+            self.rules.pass_on(self.vfs, self.index, &kept.path, &place)?;
+            if self.vfs.rename(&file, &place, Rename::NoReplace).is_ok() {
+                *self.unsynced = true;
+                self.dirty.insert(place);
+                return self.forget_row(source, kept);
+            }
         }
         Ok(())
     }

@@ -608,19 +608,25 @@ fn a_folder_with_an_unusable_stignore_does_not_open() {
 }
 
 #[test]
-fn an_index_from_before_a_file_was_ignored_does_not_release_it_under_a_new_name() {
-    let mut peer = Peer::on(0, MemVfs::with_traits(Traits::LINUX));
-    assert_sends(&mut peer, &["note"], &[]);
-    let backup = peer.index.copy();
-    (0..10).for_each(|_| peer.tick());
-    peer.vfs.put(&path(IGNORE_FILE), b".env\ndiary/\nold/");
-    peer.scan().expect("no fuse");
-    (0..10).for_each(|_| peer.tick());
-    assert_sends(&mut peer, &["plan"], &[".env", "diary/june", "old/letter"]);
-    (0..3).for_each(|_| peer.tick());
-    rename_all(&peer, &[(".env", "env"), ("diary/june", "june"), ("old", "letters"), ("note", "memo")]);
-    peer.vfs.put(&path("new"), b"written in one go");
-    peer.index = backup;
-    peer.restart();
-    assert_eq!(private(&mut peer), ["env", "june", "letters"]);
+fn a_lost_or_restored_index_releases_no_ignored_file() {
+    for is_restored in [true, false] {
+        let mut peer = Peer::on(0, MemVfs::with_traits(Traits::LINUX));
+        assert_sends(&mut peer, &["app/main", "note", "work/plan"], &[]);
+        let backup = if is_restored { peer.index.copy() } else { MemIndexFile::new() };
+        (0..10).for_each(|_| peer.tick());
+        peer.vfs.put(&path(IGNORE_FILE), b".env\ndiary/\nold/\n/work/key");
+        peer.vfs.put(&path("app/.cosyncignore"), b"token");
+        peer.scan().expect("no fuse");
+        (0..10).for_each(|_| peer.tick());
+        assert_sends(&mut peer, &["plan"], &[".env", "diary/june", "old/letter", "work/key", "app/token"]);
+        (0..3).for_each(|_| peer.tick());
+        rename_all(&peer, &[(".env", "env"), ("diary/june", "june"), ("old", "letters"), ("work", "job")]);
+        peer.vfs.remove_all(&path("app/.cosyncignore"));
+        peer.vfs.put(&path("new"), b"written in one go");
+        peer.index = backup;
+        peer.restart();
+        // An empty index does not know that the directories were synced.
+        let [app, job] = if is_restored { ["app/token", "job/key"] } else { ["app", "job"] };
+        assert_eq!(private(&mut peer), [app, "env", job, "june", "letters"]);
+    }
 }

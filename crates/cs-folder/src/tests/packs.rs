@@ -332,3 +332,23 @@ fn an_old_version_does_not_change_through_a_file_that_a_program_has_open() {
         }
     }
 }
+
+#[test]
+fn a_late_write_comes_back_after_a_restart_and_is_private_if_its_file_is_ignored() {
+    for is_ignored in [false, true] {
+        let mut peer = packing();
+        replace(&mut peer, "token", b"old", 1);
+        replace(&mut peer, "token", b"new", 2);
+        peer.vfs.put(&path(IGNORE_FILE), if is_ignored { b"/token" } else { b"/other" });
+        peer.scan().expect("no fuse");
+        peer.tick();
+        peer.vfs.put(&values::kept_path(1), b"written late");
+        peer.restart();
+        let now = peer.now_ms;
+        folder(&mut peer).expire(now).expect("memory");
+        peer.scan().expect("no fuse");
+        let copy = path("token (still open 1)");
+        assert_eq!(peer.vfs.get(&copy).as_deref(), Some(&b"written late"[..]));
+        assert_eq!(peer.log.values().any(|op| op.path == copy), !is_ignored);
+    }
+}
