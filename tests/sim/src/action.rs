@@ -125,6 +125,8 @@ pub enum Action {
     DamageFile { node: usize, space: usize, path: String, at: usize },
     /// A bit of a machine's log flips, and its user salvages the rest.
     DamageLog { node: usize, before_end: u64 },
+    /// A machine is killed, and the indexes of its folders are lost.
+    LoseIndex { node: usize, down_ms: u64 },
     /// The watchers of a machine report nothing, or work again.
     LoseEvents { node: usize, loses: bool },
     /// A program adds a key to a JSON document.

@@ -322,6 +322,13 @@ impl World {
         self.input(node, Input::NetworkChanged { addrs });
     }
 
+    /// Kills a machine, and deletes the indexes of its folders.
+    pub fn lose_indexes(&mut self, node: usize) {
+        self.kill(node);
+        self.machines[node].places.values_mut().for_each(Place::forget_index);
+        self.ledger.damages += 1;
+    }
+
     /// Kills a machine, and starts it a second later as `cosync up --salvage` does.
     pub fn restart_with_salvage(&mut self, node: usize) {
         self.kill(node);

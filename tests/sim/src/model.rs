@@ -67,6 +67,8 @@ pub(crate) struct Model {
     pub(crate) changed_private_dirs: BTreeSet<usize>,
     /// How many paths users have removed.
     pub(crate) deletions: usize,
+    /// The machines whose folders have lost their indexes.
+    pub(crate) without_index: BTreeSet<usize>,
     /// The machines whose folders were restored, each with the life before its next start. What is missing then comes
     /// back, so a rename counts as a copy.
     pub(crate) unscanned_copies: BTreeSet<(usize, u32)>,

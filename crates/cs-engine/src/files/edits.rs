@@ -186,6 +186,14 @@ impl View<'_> {
             && base.iter().all(is_old_and_equal)
     }
 
+    /// Whether a file that the index does not know has the size and the time of the newest version, and other bytes.
+    pub(crate) fn may_be_damage(&self, change: &LocalChange) -> bool {
+        let newest = self.tree.node(&change.path).and_then(PathNode::winner);
+        let is_damage_of =
+            |it: &Head| is_alike(&it.content, &change.content) && !it.content.same_bytes(&change.content);
+        change.base.is_empty() && change.content.size() > 0 && newest.is_some_and(is_damage_of)
+    }
+
     /// Whether a user has saved the content of a version again, after another version had replaced that.
     pub(crate) fn is_saved_again(&self, cx: &Context, edit: &FileVersion, version: &OpId) -> bool {
         let Content::File { mtime_ns, .. } = edit.content else { return false };
@@ -229,5 +237,15 @@ impl View<'_> {
     pub(crate) fn content_held(&self, cx: &Context, node: &PathNode) -> Option<Content> {
         let held = node.on_disk.iter().filter_map(|version| self.replica.content_of(cx, version));
         held.min_by_key(|content| *content == Content::Deleted)
+    }
+}
+
+/// Compares contents of two spaces, whose chunks have different names.
+pub(crate) fn is_alike(a: &Content, b: &Content) -> bool {
+    match (a, b) {
+        (Content::File { mtime_ns: x, .. }, Content::File { mtime_ns: y, .. }) => {
+            (x, a.size()) == (y, b.size())
+        }
+        _ => a == b,
     }
 }

@@ -53,6 +53,8 @@ mod unrecorded;
 mod updates;
 pub(crate) mod versions;
 
+pub(crate) use edits::is_alike;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;

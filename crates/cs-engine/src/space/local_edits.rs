@@ -78,7 +78,15 @@ impl Space {
             if known.is_none() && is_stranded {
                 merging::View { replica: &self.replica, tree: &self.tree }.part_from_renamed(cx, &mut change);
             }
-            let versions = match known.map_or_else(|| self.write_edit(cx, &change).map(|id| vec![id]), Ok) {
+            let versions = match known {
+                Some(versions) => Ok(versions),
+                // It becomes a conflict, in which all folders keep the shared file.
+                None if self.file_view().may_be_damage(&change) => {
+                    self.write_other_side(cx, Ours::Keep, &change)
+                }
+                None => self.write_edit(cx, &change).map(|id| vec![id]),
+            };
+            let versions = match versions {
                 Ok(versions) => versions,
                 Err(fault) => {
                     self.files.withdraw(cx, change.path, &change.content, fault);
@@ -184,6 +192,7 @@ impl Space {
         let Some(node) = self.tree.node(&change.path) else { return Ok(Vec::new()) };
         let (winning, winner) = (node.winning(), node.winner().cloned());
         let file = FileVersion::new(change.path.clone(), change.content.clone());
+        let file = self.files.paths.access(&change.path).into_iter().fold(file, FileVersion::with_access);
         let file = if ours == Ours::Keep { self.files.groups.marked(file) } else { file };
         match ours {
             // The folder moves its file to the old versions when the space's file arrives. A

@@ -132,6 +132,7 @@ pub(super) const STEPS: &[Row] = &[
     }),
     (DamagedDevices, 3, |d| DamageFile { node: d.node, space: d.space, path: d.tree.path(&[File]), at: d.number() }),
     (DamagedDevices, 2, |d| DamageLog { node: d.node, before_end: d.chance.below(8_000) }),
+    (DamagedDevices, 1, |d| LoseIndex { node: d.node, down_ms: d.chance.below(8_000) }),
     (DamagedDevices, 1, |d| AllowDamage { node: d.node, space: d.space, path: d.tree.path(&[File]) }),
     (LostEvents, 4, |d| LoseEvents { node: d.node, loses: d.chance.one_in(2) }),
 

@@ -100,7 +100,7 @@ impl Stage {
 
     /// Releases the new files that no scan can tell from ignored ones: those that a user has renamed while an ignored
     /// one vanished. Without times of creation, any file may have left an ignored directory during a stop.
-    /// A restored index does not know all synced files.
+    /// A lost or restored index does not know all synced files.
     pub(super) fn release_untraced(&mut self) -> bool {
         let mut has_released = false;
         for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
@@ -118,6 +118,7 @@ impl Stage {
                 let is_in_doubt = may_have_left
                     || looks_renamed
                     || self.model.restored.contains(&node)
+                    || self.model.without_index.contains(&node)
                     || self.model.names(&path).len() > 1;
                 if !may_be_ignored(&path) && is_in_doubt {
                     self.let_pass(node, space, Some(path), WithheldAction::Release);

@@ -104,6 +104,16 @@ impl Stage {
         self.model.restored.insert(node);
     }
 
+    pub(super) fn lose_index(&mut self, node: usize, down_ms: u64) -> bool {
+        let may_lose = self.world.is_up(node) && !self.world.machines[node].disk_is_full;
+        if may_lose {
+            self.world.lose_indexes(node);
+            self.world.start_after(node, Duration::from_millis(down_ms));
+            self.model.without_index.insert(node);
+        }
+        may_lose
+    }
+
     /// Takes what a fault has done to the folders of a machine for the work of its user.
     fn accept_disk(&mut self, node: usize) {
         for &space in self.spaces.keys() {

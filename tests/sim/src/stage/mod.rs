@@ -167,6 +167,7 @@ impl Stage {
             Action::Restore { node, space, ref path } => self.restore(node % nodes, space, path),
             Action::Drill { node, ref store, lost } => self.drill(node % nodes, store, lost)?,
             Action::DamageLog { node, before_end } => self.damage_log(node % nodes, before_end),
+            Action::LoseIndex { node, down_ms } => self.lose_index(node % nodes, down_ms),
             Action::Release { node, space } => self.release(node % nodes, space),
             Action::Remove { node, space, ref path } => self.remove(node % nodes, space, path),
             Action::RejectDeletions { node, space } => self.reject_deletions(node % nodes, space),

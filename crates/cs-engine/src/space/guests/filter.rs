@@ -12,9 +12,10 @@ use cs_proto::api::{Condition, ConditionKind};
 use crate::base::context::Context;
 use crate::base::text::named;
 use crate::files::gate::Instruction;
+use crate::files::is_alike;
 use crate::files::tree::PathNode;
 use crate::space::Space;
-use crate::space::guests::mirror::{self, is_alike};
+use crate::space::guests::mirror;
 use crate::space::guests::{apart, directory, same_files};
 use crate::space::spaces::Spaces;
 

@@ -6,6 +6,7 @@ use cs_folder::{Content, Event, FileVersion, LocalChange, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::base::context::Context;
+use crate::files::is_alike;
 use crate::files::paths::LeftOut;
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::{file_versions, first_saved, lineage};
@@ -290,14 +291,4 @@ fn has_twin(cx: &Context, space: &Space, path: &RelPath, head: &Head) -> bool {
         lineage(cx, &space.replica, &space.tree, path).filter(|it| is_alike(&it.content, &head.content));
     let Some(first) = alike.next().filter(|it| it.content.size() > 0) else { return false };
     alike.any(|it| !it.content.same_bytes(&first.content))
-}
-
-/// Compares contents of two spaces, whose chunks have different names.
-pub(super) fn is_alike(a: &Content, b: &Content) -> bool {
-    match (a, b) {
-        (Content::File { mtime_ns: x, .. }, Content::File { mtime_ns: y, .. }) => {
-            (x, a.size()) == (y, b.size())
-        }
-        _ => a == b,
-    }
 }

@@ -11,11 +11,12 @@ use cs_folder::{Content, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
+use crate::files::is_alike;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::replica::Body;
 use crate::replica::replication::summaries::for_link;
 use crate::space::Space;
-use crate::space::guests::mirror::{self, is_alike};
+use crate::space::guests::mirror;
 use crate::space::spaces::Spaces;
 
 /// The time between two reviews, and the least wait. The summaries of the other host are up to date by then.

@@ -7,8 +7,8 @@ use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
+use crate::files::is_alike;
 use crate::files::tree::Head;
-use crate::space::guests::mirror::is_alike;
 use crate::space::spaces::Spaces;
 use crate::space::{Space, groups};
 
