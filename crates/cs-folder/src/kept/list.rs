@@ -45,6 +45,8 @@ pub(crate) struct Strays {
     reading: Option<(SourceId, Stat, Chunker)>,
     /// What the list says about them. It is read once, since there may be thousands.
     lines: BTreeMap<SourceId, Line>,
+    /// The packed versions in the list.
+    packed: BTreeMap<Name, u64>,
 }
 
 impl Strays {
@@ -169,6 +171,7 @@ impl<F: Vfs> Keeping<'_, F> {
         let strays: BTreeMap<SourceId, Stat> = files.rest().collect();
         self.old.strays.left = strays.keys().copied().collect();
         if !strays.is_empty() {
+            self.old.strays.packed = packed_lines(self.vfs);
             self.old.strays.lines = read_list(self.vfs);
             self.old.strays.lines.retain(|source, _| strays.contains_key(source));
         }
@@ -204,7 +207,10 @@ impl<F: Vfs> Keeping<'_, F> {
     /// See [`Folder::adopt_kept`](crate::Folder::adopt_kept).
     pub(crate) fn adopt_kept(&mut self) -> Result<bool, FolderError> {
         let Some((source, stat, mut chunker)) = self.old.strays.reading.take() else {
-            let Some(source) = self.old.strays.left.pop_first() else { return Ok(false) };
+            let Some(source) = self.old.strays.left.pop_first() else {
+                self.old.strays.packed.clear();
+                return Ok(false);
+            };
             let stat = self.vfs.stat(&kept_path(source));
             self.old.strays.reading = stat.ok().map(|stat| (source, stat, Chunker::new(stat.size)));
             return Ok(true);
@@ -257,6 +263,12 @@ impl<F: Vfs> Keeping<'_, F> {
             (since, Vec::new(), kept_path(former))
         });
         let mut kept = Kept { path, content, versions, kept_unix_ms, stat, becomes: None };
+        // An open file was packed before it was kept. If it differs from that copy, a program has written to it since.
+        let is_later = u64::try_from(stat.mtime_ns / 1_000_000).is_ok_and(|at| at > kept_unix_ms);
+        let was_packed = self.old.strays.packed.contains_key(&Name::of(&kept));
+        if is_later && was_packed && !self.has_copy(&kept)? && self.bring_back(former, &kept.path)? {
+            return Ok(());
+        }
         let mut source = former;
         if self.index.has_source(former)? {
             // The index uses this number for another file.
@@ -287,7 +299,7 @@ pub fn count_old_files(vfs: &impl Vfs) -> usize {
 }
 
 /// The path and the versions of an old version.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name(RelPath, Vec<Version>);
 
 impl Name {

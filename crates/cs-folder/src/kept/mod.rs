@@ -201,17 +201,25 @@ impl<F: Vfs> Keeping<'_, F> {
         }
         // Lines that were only appended have left the old content intact.
         self.pack_copy(&file, kept)?;
-        let Ok(near) = kept.path.labelled(&format!("still open {source}")) else { return Ok(()) };
-        // If its former directory is gone, the file goes to the top of the folder.
-        for place in [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten() {
-            self.rules.pass_on(self.vfs, self.index, &kept.path, &place)?;
-            if self.vfs.rename(&file, &place, Rename::NoReplace).is_ok() {
-                *self.unsynced = true;
-                self.dirty.insert(place);
-                return self.forget_row(source, kept);
-            }
+        if self.bring_back(source, &kept.path)? {
+            self.forget_row(source, kept)?;
         }
         Ok(())
+    }
+
+    /// Moves a kept file next to its former path. Returns whether it could.
+    fn bring_back(&mut self, source: SourceId, path: &RelPath) -> Result<bool, FolderError> {
+        let Ok(near) = path.labelled(&format!("still open {source}")) else { return Ok(false) };
+        // If its former directory is gone, the file goes to the top of the folder.
+        for place in [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten() {
+            self.rules.pass_on(self.vfs, self.index, path, &place)?;
+            if self.vfs.rename(&kept_path(source), &place, Rename::NoReplace).is_ok() {
+                *self.unsynced = true;
+                self.dirty.insert(place);
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns whether a file has exactly this content. Reads all of it.

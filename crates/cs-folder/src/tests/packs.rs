@@ -352,3 +352,19 @@ fn a_late_write_comes_back_after_a_restart_and_is_private_if_its_file_is_ignored
         assert_eq!(peer.log.values().any(|op| op.path == copy), !is_ignored);
     }
 }
+
+#[test]
+fn a_late_write_comes_back_without_the_index() {
+    let mut peer = packing();
+    replace(&mut peer, "log", b"old", 1);
+    assert!(peer.vfs.link(&path("log"), &path(".cosync/handle")));
+    peer.scan().expect("no fuse");
+    replace(&mut peer, "log", b"new", 2);
+    peer.vfs.put(&path(".cosync/handle"), b"written late");
+    peer.vfs.remove_all(&path(".cosync/handle"));
+    peer.index = MemIndexFile::new();
+    peer.restart();
+    idle(&mut peer);
+    assert_eq!(peer.vfs.get(&path("log (still open 1)")).as_deref(), Some(&b"written late"[..]));
+    assert_eq!(old(&mut peer), [b"old"]);
+}
