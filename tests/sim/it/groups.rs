@@ -908,3 +908,16 @@ fn a_folder_that_has_lost_its_index_is_only_behind() {
         );
     }
 }
+
+#[test]
+fn work_in_a_folder_that_has_lost_its_index_is_synced() {
+    let mut world = devices(32, &[Access::Write]);
+    world.lose_indexes(0);
+    Device(&mut world, 0).commit(2);
+    Device(&mut world, 0).checkpoint(2);
+    world.start_after(0, Duration::ZERO);
+    world.run_for(60 * SECOND).unwrap();
+    let mut device = Device(&mut world, 1);
+    assert_eq!((device.reachable("p/.git/refs"), device.database("db")), ([1, 2].into(), (2, None)));
+    assert_eq!(device.conflicts(), [""; 0]);
+}

@@ -134,6 +134,8 @@ pub(crate) struct Files {
     pub(crate) overwrites: Overwrites,
     /// The changed files that the last scan has not read.
     pub(crate) put_off: Vec<RelPath>,
+    /// Whether the folder knew of no path when it opened.
+    has_empty_index: bool,
     /// How many changes the scan under way has reported.
     pub(crate) found: usize,
     /// Whether a writer could endorse forked versions when the parked paths were last woken.
@@ -171,6 +173,7 @@ impl Files {
             old_versions: OldVersions::default(),
             overwrites: Overwrites::default(),
             put_off: Vec::new(),
+            has_empty_index: true,
             found: 0,
             may_be_endorsed: false,
             audit: Audit::default(),
@@ -270,7 +273,7 @@ impl Files {
     /// again now.
     pub(crate) fn begin_opening(&mut self, tree: &mut Tree) {
         if matches!(self.state, FolderState::Failed(_)) {
-            self.state = FolderState::Opening;
+            (self.state, self.has_empty_index) = (FolderState::Opening, true);
             tree.forget_disk();
         }
     }

@@ -24,6 +24,7 @@ impl Files {
         paths: Vec<(RelPath, Vec<OpId>)>,
     ) {
         self.begin_opening(tree);
+        self.has_empty_index &= paths.is_empty();
         for (path, versions) in paths {
             replica.drafts.note_held(&versions);
             tree.set_on_disk(&path, versions);

@@ -205,12 +205,14 @@ impl Files {
             return None;
         };
         let root = root.clone();
+        // A folder without its index cannot say what it has held.
+        if is_first_scan && self.has_empty_index && view.tree.selection().keeps(&root) {
+            return None;
+        }
         // The folder has placed it before a crash, an outer folder has, or the user has copied the database back.
         let is_known = view.tree.node(&change.path).and_then(|node| node.winner()).is_some_and(|it| {
             let is_placed = is_first_scan || it.content == change.content;
-            // Without its index, the folder reports old versions too.
-            (it.content.same_data(&change.content)
-                || is_first_scan && view.known_as(cx, self, change).is_some())
+            it.content.same_data(&change.content)
                 && (change.path == root || is_placed && view.tree.selection().keeps(&root))
         });
         let here = self.groups.progress.or_default(&root).load(cx, &view.replica.id, &root);
