@@ -204,3 +204,29 @@ fn files_stay_safe_while_a_paper_key_is_made() {
         world.run_for(Duration::from_millis(10)).unwrap();
     }
 }
+
+#[test]
+fn a_synced_file_that_is_ignored_and_then_changed_is_no_copy() {
+    let (mut world, _) = world_of(136, &[Access::Write]);
+    ["photos/june", "plan", "same"].iter().for_each(|name| put(&mut world, 0, name, name.as_bytes()));
+    world.run_for(WHILE).unwrap();
+    let is_safe = |world: &mut World| {
+        world.run_for(WHILE).unwrap();
+        matches!(world.ask_now(0, Request::Safe { space: None, path: None }), Some(Ok(Reply::Safe(it))) if it.is_safe())
+    };
+    for name in ["photos/june", "plan"] {
+        put(&mut world, 1, ".cosync/ignore", b"/photos/\n/plan\n/same\n");
+        assert!(is_safe(&mut world));
+        if name == "plan" {
+            put(&mut world, 1, name, b"edited")
+        } else {
+            remove(&mut world, 1, name)
+        }
+        assert!(!is_safe(&mut world), "{name}");
+        put(&mut world, 1, ".cosync/ignore", b"");
+        assert!(is_safe(&mut world), "{name}");
+        world.run_for(2 * WHILE).unwrap();
+    }
+    assert_eq!((file(&world, 0, "plan").unwrap(), world.spaces(0)[0].conflicts), (b"edited".into(), 0));
+    assert_eq!(file(&world, 1, "photos/june").unwrap(), b"photos/june");
+}

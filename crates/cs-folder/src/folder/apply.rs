@@ -581,6 +581,7 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn record(&mut self, path: &RelPath, entry: Entry) -> Result<Placed, FolderError> {
         self.unsynced = true;
         self.expected.remove(path);
+        self.disowned.remove(path);
         self.programs.expect(path, false);
         self.damage.forget(&self.vfs, &mut self.index, &entry.content)?;
         self.old.releases.expect_replaced(path, Vec::new());

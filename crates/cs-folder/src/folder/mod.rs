@@ -80,6 +80,8 @@ pub struct Folder<F: Vfs> {
     has_missed_freeing: bool,
     /// Paths that are missing although nobody deleted them.
     pub(crate) lost: BTreeSet<RelPath>,
+    /// Ignored files that were reported as lost, since they no longer have their versions.
+    pub(crate) disowned: BTreeSet<RelPath>,
     /// Whether the disk also finds a name by another spelling: in another case or Unicode form.
     pub(crate) folds_names: bool,
     /// How many versions from other devices were placed since the folder was opened.
@@ -153,6 +155,7 @@ impl<F: Vfs> Folder<F> {
         }
         index.commit()?;
         let mut rules = IgnoreRules::open(&vfs, &mut index)?;
+        rules.untraced.is_copy = is_replaced;
         rules.recall(&vfs, &mut index, worked_until_ns, ran_until.is_some())?;
         // A scan finds edits again, but not removals, since no directory lists them.
         let is_removal = |entry: &Entry| entry.pending && !entry.is_present();
@@ -176,6 +179,7 @@ impl<F: Vfs> Folder<F> {
             is_replaced,
             ran_until,
             lost: BTreeSet::new(),
+            disowned: BTreeSet::new(),
             linked: BTreeMap::new(),
             busy: Busy::default(),
             pacing: Pacing::default(),

@@ -150,12 +150,29 @@ impl<F: Vfs> Folder<F> {
         path: &RelPath,
         stat: &Stat,
     ) -> Result<bool, FolderError> {
-        // After a restore of the folder, its times and inodes do not match the index.
-        let is_familiar = self.is_replaced
-            || self.renames.has_left(stat.inode)
+        let is_familiar = self.renames.has_left(stat.inode)
             || scan.dirty.contains(path)
             || self.scan_problems.contains_key(path);
         Ok(self.rules.stays_private(&self.vfs, &mut self.index, (path, stat), is_familiar)?)
+    }
+
+    /// Finds the synced files at and below ignored paths that are changed or gone. The core must not count them as
+    /// copies. Their entries stay, as the base of an edit that is released later.
+    pub(crate) fn disown_changed(&mut self, tops: Vec<RelPath>) -> Result<(), FolderError> {
+        let Self { vfs, index, disowned, lost, .. } = self;
+        for top in tops {
+            index.walk(&top.key(), |path, entry| {
+                let is_changed = |was: Stat| !vfs.stat(&path).is_ok_and(|is| is.may_be_copy(&was));
+                let is_inside = top.holds(&path);
+                let is_file = entry.source.is_some() && !entry.pending && !disowned.contains(&path);
+                if is_inside && is_file && entry.stat.is_some_and(is_changed) {
+                    disowned.insert(path.clone());
+                    lost.insert(path);
+                }
+                is_inside
+            })?;
+        }
+        Ok(())
     }
 
     /// Stores what is ignored at the end of a scan.

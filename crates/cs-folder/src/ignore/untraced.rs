@@ -89,6 +89,8 @@ pub(crate) struct Untraced {
     exits: Option<Exits>,
     /// Scans have judged the paths up to this time, although the index does not know them. A full scan ends that.
     forgotten_until_ns: Option<i64>,
+    /// Whether the folder is a copy, whose inodes and ctimes show nothing. A full scan ends that.
+    pub(crate) is_copy: bool,
     /// The ignored directories that the scan under way is the first to meet.
     new_dirs: BTreeSet<RelPath>,
     /// The files that a folder inside this one has placed since the last full scan.
@@ -173,7 +175,7 @@ impl Untraced {
         self.new_dirs.clear();
         if is_full {
             self.follows_gap = false;
-            self.forgotten_until_ns = None;
+            (self.forgotten_until_ns, self.is_copy) = (None, false);
             self.placed.clear();
         }
         if before.is_some() || index.has_left_out()? {
@@ -206,6 +208,13 @@ impl Untraced {
         synced: Option<Entry>,
         is_ignored: &dyn Fn(&RelPath, Kind) -> bool,
     ) -> Result<bool, IndexError> {
+        if let Some(looks) = self.looks.filter(|_| self.is_copy) {
+            // Any new name may be that of an ignored path which has left.
+            let mut exits = self.exits.take().map_or_else(|| Exits::find(vfs, index, self.now_ns), Ok)?;
+            let may_have_left = synced.is_none() && exits.has_any_since(vfs, looks.any_ns);
+            self.exits = Some(exits);
+            return Ok(may_have_left);
+        }
         let replaced = synced.and_then(|entry| entry.stat);
         let is_same = |was: Stat| was.inode == stat.inode || stat.kind != Kind::Dir && was.may_be_copy(stat);
         let Some(looks) = self.looks.filter(|_| !replaced.is_some_and(is_same)) else { return Ok(false) };

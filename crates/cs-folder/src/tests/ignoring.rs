@@ -630,3 +630,13 @@ fn a_lost_or_restored_index_releases_no_ignored_file() {
         assert_eq!(private(&mut peer), [app, "env", job, "june", "letters"]);
     }
 }
+
+#[test]
+fn a_copy_of_the_folder_releases_no_file_that_was_renamed_meanwhile() {
+    let mut peer = stopped_peer();
+    rename_all(&peer, &[(".env", "env"), ("diary/june", "june")]);
+    peer.vfs.put(&path("note"), b"edited");
+    peer.vfs.renumber(1000);
+    peer.restart();
+    assert_eq!(private(&mut peer), ["env", "june"]);
+}

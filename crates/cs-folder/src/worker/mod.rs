@@ -192,7 +192,11 @@ impl<F: Vfs> Worker<F> {
         renames: Vec<Renamed>,
         tell: &mut dyn FnMut(Event),
     ) {
-        let Folder { vfs, index, .. } = &mut self.folder;
+        let Folder { vfs, index, disowned, .. } = &mut self.folder;
+        for LocalChange { path, base, .. } in changes.iter().filter(|it| disowned.remove(&it.path)) {
+            // The edit replaces the version that the file had.
+            tell(Event::Applied { path: path.clone(), versions: base.clone() });
+        }
         if !vfs.traits().stores_all() && !changes.is_empty() {
             let with_former =
                 |it: &LocalChange| (it.clone(), former::versions(vfs, index, &it.path).unwrap_or_default());

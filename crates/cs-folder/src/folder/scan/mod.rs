@@ -359,6 +359,7 @@ impl<F: Vfs> Folder<F> {
                 if path.parent().is_none_or(|dir| !self.rules.ignores_at_any_depth(&dir, true)) {
                     self.unsynced |= self.rules.note_ignored(&self.vfs, &mut self.index, &path, &stat)?;
                 }
+                self.disown_changed(vec![path])?;
             }
             Ok(stat) => self.compare(scan, path, stat)?,
             Err(VfsError::NotFound | VfsError::NotDirectory) => scan.missing.add(path),
@@ -448,6 +449,9 @@ impl<F: Vfs> Folder<F> {
             }
             if self.rules.ignores(&path, stat.kind == Kind::Dir) {
                 self.unsynced |= self.rules.note_ignored(&self.vfs, &mut self.index, &path, &stat)?;
+                if entry.is_some() {
+                    self.disown_changed(below.remove(&path).unwrap_or_else(|| vec![path]))?;
+                }
                 continue;
             }
             self.note_names(&path, &stat);
@@ -463,7 +467,9 @@ impl<F: Vfs> Folder<F> {
         scan.work.extend(work.into_iter().rev());
         for (path, entry) in known {
             // An ignored path is not a deletion. Skipping it saves a check of everything below.
-            if !self.rules.ignores(&path, entry.content == Content::Dir) {
+            if self.rules.ignores(&path, entry.content == Content::Dir) {
+                self.disown_changed(vec![path])?;
+            } else {
                 scan.missing.add(path);
             }
         }
