@@ -91,8 +91,8 @@ impl View<'_> {
         let is_here = |version: &OpId| self.replica.is_known_version(version) || cx.store.has(version);
         let mut deps: Vec<OpId> = base.iter().copied().filter(is_here).collect();
         // A lost version came after those that this device had written by then. One that it has written since,
-        // such as a merge, was never in the folder.
-        if self.has_lost(&base)
+        // such as a merge, was never in the folder. The same holds if the index has lost the base.
+        if (self.has_lost(&base) || files.is_rebuilding_index())
             && let Some([only]) = self.tree.node(&change.path).map(PathNode::heads)
             && only.author == cx.me
             && only.unix_ms() < files.opened_unix_ms
@@ -102,6 +102,7 @@ impl View<'_> {
         if let Some(node) = self.tree.node(&change.path).filter(|node| node.on_disk.is_empty())
             && change.content != Content::Deleted
             && !has_left
+            && !files.is_rebuilding_index()
         {
             // The content was freed or damaged here, so the writer has not seen it. The edit conflicts with it.
             let is_unseen =

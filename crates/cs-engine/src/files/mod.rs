@@ -214,6 +214,11 @@ impl Files {
         matches!(self.state, FolderState::Opening | FolderState::Scanning)
     }
 
+    /// Whether the first scan is filling an index that was empty. The folder then cannot say what it has held.
+    fn is_rebuilding_index(&self) -> bool {
+        self.has_empty_index && self.is_scanning()
+    }
+
     pub(crate) fn has_failed(&self) -> bool {
         matches!(self.state, FolderState::Failed(_))
     }

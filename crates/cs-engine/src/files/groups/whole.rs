@@ -205,8 +205,7 @@ impl Files {
             return None;
         };
         let root = root.clone();
-        // A folder without its index cannot say what it has held.
-        if is_first_scan && self.has_empty_index && view.tree.selection().keeps(&root) {
+        if self.is_rebuilding_index() && view.tree.selection().keeps(&root) {
             return None;
         }
         // The folder has placed it before a crash, an outer folder has, or the user has copied the database back.
