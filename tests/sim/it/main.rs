@@ -53,6 +53,7 @@ mod laws;
 mod leaving;
 mod left_behind;
 mod logs;
+mod lost_index;
 mod machines;
 mod merging;
 mod neighbours;

@@ -1,0 +1,51 @@
+//! A folder whose index is lost learns again what it holds, and nothing that it holds counts as a change.
+
+use std::time::Duration;
+
+use cs_proto::api::Access;
+use cs_sim::scene::path;
+
+use crate::groups::{Device, converge, devices};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[test]
+fn a_folder_that_has_lost_its_index_is_only_behind() {
+    let mut world = devices(31, &[Access::Write]);
+    Device(&mut world, 0).put("p/.git/config", "[user]\n");
+    Device(&mut world, 0).put("film", "\0intact");
+    converge(&mut world);
+    world.lose_indexes(0);
+    assert!(world.directory(0, "/d").unwrap().damage(&path("film"), 3));
+    let mut other = Device(&mut world, 1);
+    other.commit(2);
+    other.put("p/.git/config", "[user]\nname = b\n");
+    other.checkpoint(2);
+    world.run_for(10 * SECOND).unwrap();
+    // The versions arrive before the folder is open.
+    world.slow_opening(0, 5 * SECOND);
+    world.start_after(0, Duration::ZERO);
+    world.run_for(60 * SECOND).unwrap();
+    for node in 0..2 {
+        let mut device = Device(&mut world, node);
+        assert_eq!((device.reachable("p/.git/refs"), device.database("db")), ([1, 2].into(), (2, None)));
+        assert_eq!(device.text("p/.git/config").unwrap(), "[user]\nname = b");
+        assert_eq!(
+            (device.text("film").unwrap(), device.conflicts()),
+            ("\0intact".into(), vec!["film".into()])
+        );
+    }
+}
+
+#[test]
+fn work_in_a_folder_that_has_lost_its_index_is_synced() {
+    let mut world = devices(32, &[Access::Write]);
+    world.lose_indexes(0);
+    Device(&mut world, 0).commit(2);
+    Device(&mut world, 0).checkpoint(2);
+    world.start_after(0, Duration::ZERO);
+    world.run_for(60 * SECOND).unwrap();
+    let mut device = Device(&mut world, 1);
+    assert_eq!((device.reachable("p/.git/refs"), device.database("db")), ([1, 2].into(), (2, None)));
+    assert_eq!(device.conflicts(), [""; 0]);
+}
