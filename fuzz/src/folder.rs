@@ -85,10 +85,12 @@ pub fn kept_list(bytes: &[u8]) -> bool {
     count_old_files(&vfs) == 0
 }
 
-/// Opens a folder with these bytes as its lists of private and of damaged files. Accepts them if a file stays private.
+/// Opens a folder with these bytes as its lists of private, damaged and ignored files. Accepts them if a file stays
+/// private.
 pub fn lists(bytes: &[u8]) -> bool {
     let vfs = MemVfs::new();
-    for (name, bytes) in [(".cosync/private", bytes), (".cosync/damage", bytes), ("a", b"text")] {
+    let lists = [".cosync/private", ".cosync/damage", ".cosync/ignored"].map(|name| (name, bytes));
+    for (name, bytes) in lists.into_iter().chain([("a", &b"text"[..])]) {
         assert!(vfs.put(&RelPath::new(name).expect("a plain name"), bytes));
     }
     let options =
@@ -100,11 +102,11 @@ pub fn lists(bytes: &[u8]) -> bool {
     changed == 0
 }
 
-/// A private path, which is also the key of a record of damage.
+/// A private path, which is also the key of a record of damage, and each kind of row of the ignored paths.
 pub fn lists_seeds() -> Vec<Vec<u8>> {
     let mut seed = b"pa\0\x01".to_vec();
     Content::Dir.encode(&mut seed);
-    vec![seed]
+    vec![seed, b"pa\0m0\0fb\0dc\0i7 9 b".to_vec()]
 }
 
 /// Reads a pack of old versions. No prefix of a pack is one.
