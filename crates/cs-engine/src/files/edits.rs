@@ -241,7 +241,7 @@ impl View<'_> {
     }
 }
 
-/// Compares contents of two spaces, whose chunks have different names.
+/// Compares contents without the names of their chunks, which differ from key to key.
 pub(crate) fn is_alike(a: &Content, b: &Content) -> bool {
     match (a, b) {
         (Content::File { mtime_ns: x, .. }, Content::File { mtime_ns: y, .. }) => {

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::{ChunkKey, Vfs, VfsFile};
 use crate::index::record::{Entry, Kept};
+use crate::kept::exposed::is_copy_of;
 use crate::kept::large::Filling;
 use crate::kept::list::{append, line};
 use crate::kept::packs::{Batch, Queue, Waiting, can_hold, shrinks};
@@ -409,7 +410,7 @@ impl<F: Vfs> Keeping<'_, F> {
         self.old.bases.queue.add(source, old, before.ctime_ns.max(before.mtime_ns));
         let is_exposed = self.old.bases.exposed.take() == Some(source);
         for (other, kept) in self.index.kept_like(&old.content)? {
-            if is_exposed && kept.is_copy_of(old) {
+            if is_exposed && is_copy_of(&kept, old) {
                 self.retire(other, kept)?;
             } else if kept.path == old.path
                 && other != source

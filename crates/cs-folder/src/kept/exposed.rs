@@ -56,13 +56,11 @@ impl<F: Vfs> Keeping<'_, F> {
     }
 
     pub(super) fn has_copy(&mut self, kept: &Kept) -> Result<bool, FolderError> {
-        Ok(self.index.packed_like(&kept.content)?.iter().any(|(_, copy)| copy.is_copy_of(kept)))
+        Ok(self.index.packed_like(&kept.content)?.iter().any(|(_, copy)| is_copy_of(copy, kept)))
     }
 }
 
-impl Kept {
-    /// Whether this row is the packed form of one with the same bytes.
-    pub(super) fn is_copy_of(&self, other: &Self) -> bool {
-        self.is_packed() && !self.is_remainder() && self.path == other.path && self.versions == other.versions
-    }
+/// Whether a row is the packed form of one with the same bytes.
+pub(super) fn is_copy_of(row: &Kept, kept: &Kept) -> bool {
+    row.is_packed() && !row.is_remainder() && row.path == kept.path && row.versions == kept.versions
 }

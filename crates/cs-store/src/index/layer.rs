@@ -1,8 +1,9 @@
 //! The entries of the index that are in memory.
 
-use super::run::head;
 use core::cmp::Ordering;
 use std::collections::BTreeSet;
+
+use super::run::head;
 
 /// Entries in the order of their keys.
 pub(crate) type Layer = BTreeSet<Entry>;

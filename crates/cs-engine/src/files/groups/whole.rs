@@ -205,6 +205,7 @@ impl Files {
             return None;
         };
         let root = root.clone();
+        // Without an index, every member looks absent until it is scanned.
         if self.is_rebuilding_index() && view.tree.selection().keeps(&root) {
             return None;
         }
