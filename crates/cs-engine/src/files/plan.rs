@@ -125,7 +125,7 @@ impl Planner<'_> {
             me,
             path,
             heads: node.heads(),
-            base: &node.on_disk,
+            base: node.base(),
             standing,
             is_kept: !node.is_elsewhere(),
             is_joining: files.joining.ours().is_some(),
@@ -145,7 +145,7 @@ impl Files {
     /// Returns why a path cannot change now, as far as the folder and the versions show that. It
     /// serves features that cannot borrow a [`Planner`], since they are a part of its surroundings.
     pub(crate) fn foresee(&self, tree: &Tree, intent: Intent, path: &RelPath) -> Option<Wait> {
-        let (heads, base) = tree.node(path).map(|node| (node.heads(), &node.on_disk[..])).unwrap_or_default();
+        let (heads, base) = tree.node(path).map(|node| (node.heads(), node.base())).unwrap_or_default();
         intent.wait(self.reasons() | local_reasons(self.paths.get(path), heads, base))
     }
 

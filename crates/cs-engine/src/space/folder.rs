@@ -85,6 +85,10 @@ impl Space {
                     return Ok(());
                 }
             }
+            Event::Stale { paths } => {
+                paths.iter().for_each(|path| self.tree.set_stale(path));
+                self.summaries.progressed(cx.now);
+            }
             Event::Moved { to, is_done } => {
                 self.files.moved(cx.now, &mut self.tree, to, is_done);
                 if !self.files.paths.under_way().is_multiple_of(LOOK_EVERY) {
@@ -180,7 +184,7 @@ impl Space {
         for kept in pruning::kept_if_replaced(cx, &self.replica, &self.tree, path) {
             orphans::identify(cx, &mut self.tree, &self.replica, &kept);
         }
-        self.tree.set_on_disk(path, versions);
+        self.tree.set_applied(path, versions);
         self.files.unplaced.note_change(cx, View::new(&self.tree, &self.replica), path);
         if self.tree.lacking().files == 0 {
             self.changed(cx.now);

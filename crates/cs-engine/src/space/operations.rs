@@ -288,8 +288,8 @@ impl Space {
             self.show_draft(draft);
         }
         self.projection.render_void(cx, &self.replica, &self.tree);
-        for (path, versions) in before.on_disk() {
-            self.tree.set_on_disk(&path, versions);
+        for (path, old) in before.iter().filter(|(_, old)| !old.on_disk.is_empty()) {
+            self.tree.copy_disk(&path, old);
             if !self.files.paths.has_download(&path) {
                 self.tree.forget_settled(&path);
             }

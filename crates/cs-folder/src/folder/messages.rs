@@ -369,6 +369,11 @@ pub enum Event {
     },
     /// A scrub has read all files and old versions.
     Scrubbed,
+    /// Synced files have changed or left while they were ignored. They are no copies until `Applied` names them.
+    Stale {
+        /// Their paths.
+        paths: Vec<RelPath>,
+    },
     /// A scan has ended.
     Scanned,
     /// A path now holds the content of these versions.

@@ -80,8 +80,10 @@ pub struct Folder<F: Vfs> {
     has_missed_freeing: bool,
     /// Paths that are missing although nobody deleted them.
     pub(crate) lost: BTreeSet<RelPath>,
-    /// Ignored files that were reported as lost, since they no longer have their versions.
+    /// Ignored files that no longer have their versions.
     pub(crate) disowned: BTreeSet<RelPath>,
+    /// Those of them that the core does not know of yet.
+    pub(crate) newly_disowned: Vec<RelPath>,
     /// Whether the disk also finds a name by another spelling: in another case or Unicode form.
     pub(crate) folds_names: bool,
     /// How many versions from other devices were placed since the folder was opened.
@@ -180,6 +182,7 @@ impl<F: Vfs> Folder<F> {
             ran_until,
             lost: BTreeSet::new(),
             disowned: BTreeSet::new(),
+            newly_disowned: Vec::new(),
             linked: BTreeMap::new(),
             busy: Busy::default(),
             pacing: Pacing::default(),

@@ -159,7 +159,7 @@ impl<F: Vfs> Folder<F> {
     /// Finds the synced files at and below ignored paths that are changed or gone. The core must not count them as
     /// copies. Their entries stay, as the base of an edit that is released later.
     pub(crate) fn disown_changed(&mut self, tops: Vec<RelPath>) -> Result<(), FolderError> {
-        let Self { vfs, index, disowned, lost, .. } = self;
+        let Self { vfs, index, disowned, newly_disowned, .. } = self;
         for top in tops {
             index.walk(&top.key(), |path, entry| {
                 let is_changed = |was: Stat| !vfs.stat(&path).is_ok_and(|is| is.may_be_copy(&was));
@@ -167,7 +167,7 @@ impl<F: Vfs> Folder<F> {
                 let is_file = entry.source.is_some() && !entry.pending && !disowned.contains(&path);
                 if is_inside && is_file && entry.stat.is_some_and(is_changed) {
                     disowned.insert(path.clone());
-                    lost.insert(path);
+                    newly_disowned.push(path);
                 }
                 is_inside
             })?;

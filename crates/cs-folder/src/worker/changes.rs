@@ -188,8 +188,13 @@ impl<F: Vfs> Worker<F> {
         Ok(())
     }
 
-    /// Reports that lost paths hold no version, so the core applies their versions again.
+    /// Reports that lost paths hold no version, so the core applies their versions again. Also reports stale ones.
     pub(super) fn tell_lost(&mut self, tell: &mut dyn FnMut(Event)) {
         self.folder.take_lost().for_each(|path| tell(Event::Applied { path, versions: Vec::new() }));
+        let mut paths = std::mem::take(&mut self.folder.newly_disowned);
+        paths.retain(|path| self.folder.disowned.contains(path));
+        if !paths.is_empty() {
+            tell(Event::Stale { paths });
+        }
     }
 }

@@ -250,6 +250,22 @@ impl Tree {
         self.change(path, |node| node.on_disk = versions);
     }
 
+    /// Notes that an ignored file has changed or left.
+    pub(crate) fn set_stale(&mut self, path: &RelPath) {
+        self.change(path, |node| node.is_stale = true);
+    }
+
+    /// Notes that the folder has found or placed these versions.
+    pub(crate) fn set_applied(&mut self, path: &RelPath, mut versions: Vec<OpId>) {
+        versions.sort_unstable();
+        self.change(path, |node| (node.on_disk, node.is_stale) = (versions, false));
+    }
+
+    /// Takes over what the folder holds from the node of an earlier tree.
+    pub(crate) fn copy_disk(&mut self, path: &RelPath, old: PathNode) {
+        self.change(path, |node| (node.on_disk, node.is_stale) = (old.on_disk, old.is_stale));
+    }
+
     /// Forgets what the folder holds, at all paths.
     pub(crate) fn forget_disk(&mut self) {
         self.change_each(|node| !node.on_disk.is_empty(), |node| node.on_disk.clear());
@@ -261,11 +277,6 @@ impl Tree {
         *self = Self { selection, orphans, conflict_changes: conflict_changes + 1, ..Self::default() };
         self.nodes = Pages::in_cache(nodes.cache());
         Self { nodes, ..Self::default() }
-    }
-
-    /// Returns the versions that the folder holds at each path.
-    pub(crate) fn on_disk(&self) -> impl Iterator<Item = (RelPath, Vec<OpId>)> {
-        self.iter().map(|(path, node)| (path, node.on_disk)).filter(|(_, versions)| !versions.is_empty())
     }
 
     /// Changes some nodes, with few paths in memory at a time.
@@ -285,6 +296,7 @@ impl Tree {
             let (before, was_unsettled) = (weights(node), node.needs_change());
             let was_waiting = self.parking.note_change(path, node.parked().is_some());
             edit(node);
+            node.is_stale &= !node.on_disk.is_empty();
             node.need = match node.is_settled() {
                 true => Need::Nothing,
                 false if node.on_disk.is_empty() && !self.selection.keeps(path) => Need::Elsewhere,

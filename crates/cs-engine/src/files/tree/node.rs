@@ -41,6 +41,8 @@ pub(crate) struct PathNode {
     /// The versions whose content the folder holds, as far as is known. Empty if it holds nothing
     /// at this path.
     pub(crate) on_disk: Vec<OpId>,
+    /// Whether the file has changed or left while it was ignored. It is then no copy of `on_disk`.
+    pub(super) is_stale: bool,
     pub(super) need: Need,
     /// Why an unsettled path was last parked.
     pub(super) reason: Option<Wait>,
@@ -110,7 +112,12 @@ impl PathNode {
 
     /// Whether the folder need not change at this path.
     pub(crate) fn is_settled(&self) -> bool {
-        is_settled(&self.heads, &self.on_disk)
+        is_settled(&self.heads, self.base())
+    }
+
+    /// Returns the versions that a change starts from. A stale file lacks its content, but a deletion must meet it.
+    pub(in crate::files) fn base(&self) -> &[OpId] {
+        if self.is_stale && !self.is_gone() { &[] } else { &self.on_disk }
     }
 
     /// Whether the folder must still change at this path. It need not if this device does not keep

@@ -16,6 +16,8 @@ const HEAD_ON_DISK: u8 = 8;
 /// A flag for a node whose reason to wait follows.
 const HAS_REASON: u8 = 16;
 
+const IS_STALE: u8 = 32;
+
 impl Packed for PathNode {
     const OPEN_MAX: usize = 256;
 
@@ -36,7 +38,8 @@ impl Packed for PathNode {
             ([version], [head, ..]) if *version == head.id => HEAD_ON_DISK,
             _ => 0,
         };
-        out.push(self.need as u8 | on_disk | self.reason.map_or(0, |_| HAS_REASON));
+        let stale = if self.is_stale { IS_STALE } else { 0 };
+        out.push(self.need as u8 | on_disk | stale | self.reason.map_or(0, |_| HAS_REASON));
         out.extend(self.reason.map(|wait| wait as u8));
         if on_disk == 0 {
             put_ids(&self.on_disk, out);
@@ -59,6 +62,7 @@ impl Packed for PathNode {
     fn unpack_local(&mut self, input: &mut &[u8]) -> Option<()> {
         let flags = take_u8(input).ok()?;
         self.need = *Need::ALL.get(usize::from(flags % NOTHING_ON_DISK))?;
+        self.is_stale = flags & IS_STALE != 0;
         self.reason = match flags & HAS_REASON {
             0 => None,
             _ => Some(*Wait::ALL.get(usize::from(take_u8(input).ok()?))?),
@@ -95,13 +99,15 @@ mod tests {
             some(head, 0..3),
             any::<bool>(),
             some(id(), 0..3),
+            any::<bool>(),
             select(Need::ALL.to_vec()),
             option::of(select(Wait::ALL.to_vec())),
         );
-        check_map(node.prop_map(|(heads, has_departure, on_disk, need, reason)| PathNode {
+        check_map(node.prop_map(|(heads, has_departure, on_disk, is_stale, need, reason)| PathNode {
             heads,
             has_departure,
             on_disk,
+            is_stale,
             need,
             reason,
         }));
