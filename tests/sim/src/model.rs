@@ -35,8 +35,6 @@ pub(crate) struct Save {
     pub(crate) is_replaced: bool,
     /// Whether it was ignored when it was saved, and its user has not released it.
     pub(crate) is_private: bool,
-    /// Whether a user has renamed it since the last rest.
-    pub(crate) is_just_renamed: bool,
     /// Whether all folders have been in sync since it was saved.
     pub(crate) is_scanned: bool,
     /// Whether it is in another directory that has a name of that of the guests.
@@ -146,9 +144,6 @@ impl Model {
             let save = self.saves.entry(mark.clone()).or_insert(new);
             save.is_beside_guests &= is_beside_guests;
             save.is_replaced |= copies(&now) < copies(&before);
-            // A file that is renamed and rewritten before a scan looks like the work of ransomware.
-            self.deletions += usize::from(copies(&now) == 0 && save.is_just_renamed);
-            save.is_just_renamed |= copies(&now) > 0 && copies(&before) > 0;
             // If its user moves a file before any scan, no program can know that it was ignored.
             save.is_private &= save.is_scanned || is_private || !now.contains(&(mark.clone(), path.clone()));
         }

@@ -110,13 +110,7 @@ impl Stage {
                 let may_have_left = has_stopped
                     && self.model.changed_private_dirs.contains(&node)
                     && vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none());
-                // A change that keeps the time leaves the traces of a rename.
-                let looks_renamed = self.model.editors(&path).contains(&node)
-                    && vfs.is_some_and(|vfs| {
-                        vfs.stat(&scene::path(&path)).is_ok_and(|it| it.ctime_ns > it.mtime_ns)
-                    });
                 let is_in_doubt = may_have_left
-                    || looks_renamed
                     || self.model.restored.contains(&node)
                     || self.model.without_index.contains(&node)
                     || self.model.names(&path).len() > 1;

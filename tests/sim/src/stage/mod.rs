@@ -329,10 +329,7 @@ impl Stage {
         self.observe_offers()?;
         self.observe_hubs()?;
         let took = converged?;
-        self.model
-            .saves
-            .values_mut()
-            .for_each(|save| (save.is_scanned, save.is_just_renamed) = (true, false));
+        self.model.saves.values_mut().for_each(|save| save.is_scanned = true);
         self.check_at_rest().map(|()| took)
     }
 
