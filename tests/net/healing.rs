@@ -56,6 +56,23 @@ fn a_damaged_index_of_a_folder_is_made_again() {
 }
 
 #[test]
+fn without_its_index_a_node_takes_no_empty_mount_point_for_its_folder() {
+    let (lab, found) = (Lab::new(), "The folder could not be used");
+    let Pair { setups, nodes: [_a, b], folders } = Pair::in_sync(&lab, &[("x", "old")]);
+    b.stop().unwrap();
+    fs::remove_dir_all(setups[1].home().join("folders")).unwrap();
+    fs::rename(&folders[1], lab.path("away")).unwrap();
+    fs::create_dir(&folders[1]).unwrap();
+    let b = setups[1].up().unwrap();
+    wait_for(&b, found, Level::Waiting);
+    fs::remove_dir(&folders[1]).expect("it is still empty");
+    fs::rename(lab.path("away"), &folders[1]).unwrap();
+    wait_for(&b, found, Level::Fine);
+    fs::write(folders[0].join("x"), "new").unwrap();
+    arrives(&folders[1].join("x"), "new");
+}
+
+#[test]
 fn a_full_state_disk_is_used_again_when_it_has_room() {
     let (lab, found) = (Lab::new(), "cosync could not write to the state directory");
     let Some(mount) = small_disk(lab.path("small"), 24) else { return };

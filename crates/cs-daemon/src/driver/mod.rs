@@ -673,7 +673,8 @@ impl Driver {
                 }
             }
             Output::OpenFolder { space, dir, chunk_key, create } => {
-                let opening = Opening { device: self.core.id(), space, dir, chunk_key, create };
+                let is_known = self.core.has_joined_folder(&space);
+                let opening = Opening { device: self.core.id(), space, dir, chunk_key, create, is_known };
                 if let Err(error) = self.folders.open(opening) {
                     let event = cs_folder::Event::Failed {
                         why: format!("cannot start a thread for the folder: {error}"),

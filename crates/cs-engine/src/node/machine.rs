@@ -224,6 +224,12 @@ impl<D: Disk> NodeCore<D> {
         self.node.spaces.folder_of(id)
     }
 
+    /// Whether the folder of a space has been open before, so that another directory must not take its place.
+    #[doc(hidden)]
+    pub fn has_joined_folder(&self, id: &SpaceId) -> bool {
+        self.node.spaces.get(id).is_some_and(|space| space.files.joining.ours().is_none())
+    }
+
     /// Sets the name that members see until the user gives this device one: usually its host name.
     /// Control characters and everything after 64 bytes are left out.
     pub fn set_name(&mut self, name: &str) {

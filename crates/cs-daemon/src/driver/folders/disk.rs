@@ -132,9 +132,14 @@ fn open(home: &Home, opening: &Opening) -> Result<Folder<DirVfs>, FolderError> {
     if opening.create {
         std::fs::create_dir_all(&opening.dir).map_err(|_| FolderError::RootMissing)?;
     }
+    let index = home.index(&opening.space.to_string());
+    if opening.is_known && !opening.create && !index.exists() {
+        // A new index would take any directory for its folder, even an empty mount point.
+        replace_index(&open_dir(&opening.dir)?, &index)?;
+    }
     let opened = open_with_index(home, opening);
     if matches!(opened, Err(FolderError::Index(IndexError::Corrupt))) {
-        replace_index(&open_dir(&opening.dir)?, &home.index(&opening.space.to_string()))?;
+        replace_index(&open_dir(&opening.dir)?, &index)?;
     }
     opened.inspect(|_| note_space(opening))
 }

@@ -31,6 +31,8 @@ pub(crate) struct Opening {
     pub(crate) dir: PathBuf,
     pub(crate) chunk_key: [u8; 32],
     pub(crate) create: bool,
+    /// Whether the folder has been open before. It then has a marker.
+    pub(crate) is_known: bool,
 }
 
 /// What the thread of a folder works with.
@@ -253,7 +255,7 @@ mod tests {
         while folders.news.try_send((space, Report::Event(Event::Scanned))).is_ok() {}
         let dir = temp.path().join("folder");
         folders
-            .open(Opening { device: device(), space, dir, chunk_key: [2; 32], create: true })
+            .open(Opening { device: device(), space, dir, chunk_key: [2; 32], create: true, is_known: false })
             .expect("a thread");
         folders.close_all(news);
     }
@@ -269,8 +271,14 @@ mod tests {
         let (space, dir) = (SpaceId::from_bytes([1; 32]), temp.path().join("folder"));
 
         for _ in 0..20 {
-            let opening =
-                Opening { device: device(), space, dir: dir.clone(), chunk_key: [2; 32], create: true };
+            let opening = Opening {
+                device: device(),
+                space,
+                dir: dir.clone(),
+                chunk_key: [2; 32],
+                create: true,
+                is_known: false,
+            };
             folders.open(opening).expect("a thread");
             let opened = std::iter::from_fn(|| news.blocking_recv()).find_map(|(_, news)| match news {
                 Report::Event(Event::Opened) => Some(Ok(())),
