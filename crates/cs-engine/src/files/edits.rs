@@ -99,6 +99,7 @@ impl View<'_> {
         {
             deps.push(only.id);
         }
+        deps.extend(self.repetitions_of(cx, &change.path, &base));
         if let Some(node) = self.tree.node(&change.path).filter(|node| node.on_disk.is_empty())
             && change.content != Content::Deleted
             && !has_left
@@ -125,6 +126,21 @@ impl View<'_> {
             sides.map(|it| self.tree.access(&it.id)).fold(self.tree.inherited_access(&base), Ord::max);
         let access = files.paths.access(&change.path).unwrap_or(strictest.max(inherited));
         (if access == inherited { version } else { version.with_access(access) }, deps)
+    }
+
+    /// Returns the versions by which this device has written the content of `base` again, as for a rename. The folder
+    /// may not know of them yet.
+    fn repetitions_of(&self, cx: &Context, path: &RelPath, base: &[OpId]) -> Vec<OpId> {
+        let heads = self.tree.node(path).map(PathNode::heads).unwrap_or_default();
+        if heads.iter().any(|head| base.contains(&head.id)) {
+            return Vec::new();
+        }
+        let has_content_of_base = |head: &Head| {
+            base.iter().any(|id| self.replica.content_of(cx, id).as_ref() == Some(&head.content))
+        };
+        let own =
+            heads.iter().filter(|head| head.author == cx.me && matches!(head.content, Content::File { .. }));
+        own.filter(|head| has_content_of_base(head)).map(|head| head.id).collect()
     }
 
     /// Whether an edit changes only the time or the [`Access`] of the newest version. That is an
