@@ -107,6 +107,21 @@ impl View<'_> {
         names.iter().zip(ends).any(|(name, until)| self.is_name_reused(cx, name, until))
     }
 
+    /// Whether all directories of a path were made after a hybrid time. The versions of the one that it had then are
+    /// missing, as after a succession until their author signs them again.
+    pub(crate) fn has_only_later_dirs(&self, cx: &Context, path: &RelPath, since: u64) -> bool {
+        let is_later = |it: &Head| it.clock > since;
+        if !self.tree.node(path).is_some_and(|node| node.is_dir() && node.heads().iter().all(is_later)) {
+            return false;
+        }
+        let is_first = |id: &OpId| {
+            self.replica.stored_operation(cx, id).is_some_and(|it| it.deps.is_empty())
+                && self.replica.stored_version(cx, id).is_some_and(|it| !it.is_restored())
+        };
+        let versions = file_versions(cx, self.replica, self.tree, path);
+        self.replica.sealed.is_empty() && versions.first().is_some_and(|it| is_later(it) && is_first(&it.id))
+    }
+
     /// Returns the name that a directory had at a hybrid time, and its later ones.
     pub(crate) fn names(&self, cx: &Context, path: &RelPath, since: u64) -> Vec<NewName> {
         let first = NewName { path: path.clone(), since };

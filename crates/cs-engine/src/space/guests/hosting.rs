@@ -232,11 +232,16 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
                 }
             }
     };
+    // A host without the history lacks files that the others pass on.
+    let is_readable = outer.replica.sealed.is_empty() || part.guest_share.hosts.is_empty();
     let is_wanted = (part.guest_share.has_guests || !is_adopted)
         && !part.replica.keys.is_empty()
         && part.ends_at.is_none();
-    if let Some(top) =
-        outer.files.dir.as_deref().filter(|_| is_wanted && is_there && is_kept && is_complete())
+    if let Some(top) = outer
+        .files
+        .dir
+        .as_deref()
+        .filter(|_| is_wanted && is_readable && is_there && is_kept && is_complete())
         && let dir = path.place_in(top)
         && others.space_in(&dir).is_none()
     {

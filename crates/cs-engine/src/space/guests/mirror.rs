@@ -10,6 +10,7 @@ use crate::files::is_alike;
 use crate::files::paths::LeftOut;
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::{file_versions, first_saved, lineage};
+use crate::replica::drafts::past_of;
 use crate::replica::replication::summaries::for_link;
 use crate::space::guests::directory;
 use crate::space::guests::share::GuestShare;
@@ -89,20 +90,12 @@ pub(super) fn succeed_other_hosts(cx: &Context, spaces: &mut Spaces, id: SpaceId
         return;
     }
     let heads = part.tree.node(&change.path).filter(|it| !it.shows(&change.content)).map(|it| it.heads());
-    let is_side_of_guests = |head: &Head| {
-        change.base.contains(&head.id)
-            && head.author != cx.me
-            && !part.guest_share.hosts.contains(&head.author)
-    };
-    if heads.into_iter().flatten().any(is_side_of_guests) {
-        // The others are in conflict with it, although the outer space has them in a row.
-        return;
-    }
     let is_unread =
         |head: &&Head| part.guest_share.hosts.contains(&head.author) && !change.base.contains(&head.id);
     // If the deletion is a rename that the file must follow, it does so in the outer space.
     let is_outdated = |head: &&Head| {
-        head.content == Content::Deleted || earlier_outside(cx, spaces, part, head, change).is_some()
+        (head.content == Content::Deleted || earlier_outside(cx, spaces, part, head, change).is_some())
+            && !is_against_guests(cx, part, head, &change.base)
     };
     let outdated =
         Vec::from_iter(heads.into_iter().flatten().filter(is_unread).filter(is_outdated).map(|it| it.id));
@@ -110,6 +103,15 @@ pub(super) fn succeed_other_hosts(cx: &Context, spaces: &mut Spaces, id: SpaceId
         change.base.extend(outdated);
         part.tree.set_on_disk(&change.path, change.base.clone());
     }
+}
+
+/// Whether a version is in conflict with an edit of guests at or before `base`. The outer space has both in a row.
+fn is_against_guests(cx: &Context, part: &Space, head: &Head, base: &[OpId]) -> bool {
+    let Some(operation) = part.replica.stored_operation(cx, &head.id) else { return false };
+    let stored = cx.store.document(&part.id, &operation.document);
+    let unseen = &past_of(&stored, &part.replica.drafts.resolve(base)) - &past_of(&stored, &[head.id]);
+    let is_guest = |who: NodeId| who != cx.me && !part.guest_share.hosts.contains(&who);
+    stored.iter().any(|it| unseen.contains(&it.id()) && is_guest(part.replica.members.device_of(&it.author)))
 }
 
 /// Returns the version of the outer space that was passed on, if it is earlier than a change.
