@@ -89,6 +89,11 @@ impl Signer {
         !self.endorsement.documents.is_empty()
     }
 
+    /// Whether frozen operations are about to be endorsed. Until then, documents lack their changes.
+    pub(crate) fn is_endorsing(&self, cx: &Context) -> bool {
+        self.has_frozen() && self.endorsement.at.is_some() && cx.now < self.endorsement.awaited_until
+    }
+
     /// Returns the paths whose last edits were still frozen after this node's last turn.
     pub(crate) fn frozen_paths(&self) -> &BTreeSet<RelPath> {
         &self.endorsement.waiting

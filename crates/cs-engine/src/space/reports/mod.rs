@@ -175,6 +175,7 @@ impl Report<'_> {
             _ if self.is_unsettled() || catching_up || !self.holes.documents().is_empty() => {
                 SpaceState::Syncing
             }
+            _ if self.signer.is_endorsing(cx) => SpaceState::Syncing,
             _ if self.links.members().next().is_none() && !self.keepers.disks.have_history() => {
                 SpaceState::Alone
             }
