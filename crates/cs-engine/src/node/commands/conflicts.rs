@@ -172,12 +172,14 @@ pub(crate) fn resolve(
     let in_conflict = space.tree.node(&path).filter(|node| node.in_conflict());
     let node = in_conflict.ok_or_else(|| not_in_conflict(&path))?;
     let sides = Vec::from_iter(node.heads().iter().map(|head| as_saved(cx, &space.replica, head)));
+    // This device may have written both sides. Its user then means the one in the folder.
+    let own = sides.iter().filter(|h| h.author == me);
+    let mine = own.max_by_key(|h| (node.on_disk.contains(&h.id), h.clock, h.id));
     let chosen = match keep {
-        "mine" => sides.iter().filter(|h| h.author == me).max_by_key(|h| (h.clock, h.id)),
-        // After an edit of a file in conflict, this device may have written both versions.
+        "mine" => mine,
         "theirs" => {
-            let others = || sides.iter().filter(|h| h.author != me);
-            others().max_by_key(|h| (h.clock, h.id)).or_else(|| node.losers().next())
+            let others = sides.iter().filter(|h| h.author != me).max_by_key(|h| (h.clock, h.id));
+            others.or_else(|| node.losers().chain(node.winner()).find(|h| Some(h.id) != mine.map(|it| it.id)))
         }
         "newest" => node.edited_last(),
         // The winner stays at this path, and the other versions get new paths next to it.
