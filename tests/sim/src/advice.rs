@@ -72,7 +72,8 @@ impl World {
             if self.ledger.set_back.is_empty() && self.ledger.arrived.get(&problem.path) != Some(&true) {
                 continue;
             }
-            let names = [problem.path.as_str(), &format!("{} as a file", problem.path)];
+            let names =
+                [problem.path.as_str(), &format!("{} as a file {}", problem.path, self.now().as_secs())];
             let [Ok(from), Ok(to)] = names.map(RelPath::new) else { continue };
             self.edit(node, dir, &names, |vfs| {
                 has_renamed |= vfs.rename(&from, &to, Rename::NoReplace).is_ok()

@@ -62,7 +62,7 @@ pub(crate) struct Ledger {
     pub(crate) held: BTreeSet<String>,
     /// The paths that users have deleted, purged or renamed.
     vacated: BTreeSet<String>,
-    /// The new paths of renames, each with whether a user has since edited it as the file of a document.
+    /// The new paths of renames, each with whether a user has also edited it as the file of a document.
     pub(crate) arrived: BTreeMap<String, bool>,
     /// Whether a script has written an ignore file.
     pub(crate) has_ignore_files: bool,

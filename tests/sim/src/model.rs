@@ -63,12 +63,14 @@ pub(crate) struct Model {
     pub(crate) may_have_lost_guest_dir: bool,
     /// The machines on which a user has changed a directory that may have been ignored.
     pub(crate) changed_private_dirs: BTreeSet<usize>,
+    /// The files of documents that users have edited since the last rest.
+    pub(crate) edited_texts: BTreeSet<String>,
     /// How many paths users have removed.
     pub(crate) deletions: usize,
-    /// The machines whose folders have lost their indexes.
+    /// The machines whose indexes were lost or restored since the last rest.
     pub(crate) without_index: BTreeSet<usize>,
-    /// The machines whose folders were restored, each with the life before its next start. What is missing then comes
-    /// back, so a rename counts as a copy.
+    /// The machines whose folders were restored or have no index, each with the life before its next start. What is
+    /// missing then comes back, so a rename counts as a copy.
     pub(crate) unscanned_copies: BTreeSet<(usize, u32)>,
     /// The devices that have changed a file, by its name.
     editors: BTreeMap<String, BTreeSet<usize>>,

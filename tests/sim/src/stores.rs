@@ -57,6 +57,8 @@ pub struct ObjectStore {
 pub struct StoredObject {
     /// Its content.
     pub bytes: Vec<u8>,
+    /// How many requests the store had got when it was written.
+    pub(crate) written: u64,
     locked_ms: u64,
     is_hidden: bool,
 }
@@ -89,7 +91,8 @@ impl ObjectStore {
             Request::Folders => return Ok(Reply::Folders(self.folders.iter().cloned().collect())),
             Request::Put { .. } if self.fault == StoreFault::Full => return Err(Failure::Full),
             Request::Put { name, bytes, lock } => {
-                let object = StoredObject { bytes, locked_ms: lock.map_or(0, until), is_hidden: false };
+                let (written, locked_ms) = (self.requests, lock.map_or(0, until));
+                let object = StoredObject { bytes, written, locked_ms, is_hidden: false };
                 assert!(self.objects.insert(name, object).is_none(), "a name is written twice");
             }
             Request::Get { name, version, range } => {

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use cs_proto::api::Request;
+use cs_proto::api::{Entry, Request};
 
 use super::{Stage, dir};
 use crate::generator::{GUEST_DIR, GUEST_SPACE, guest_dir_of};
 use crate::{Onto, Violation};
+
+/// The file with which a user makes a new directory for guests.
+pub(super) const FOR_GUESTS: &str = "g/again";
 
 impl Stage {
     /// Returns whether there was any advice.
@@ -39,6 +42,36 @@ impl Stage {
         let [(node, space)] = &members[..] else { return false };
         let waiting = space.problems.iter().filter(|it| it.why.contains("waits for the lost record"));
         waiting.filter(|it| self.write((*node, 0), &it.path, 100)).count() > 0
+    }
+
+    /// Gives up the versions that no member has. Without an index, a device cannot know that its user has deleted or
+    /// overwritten them. The model still misses each save that no user has replaced.
+    pub(super) fn give_up_lost_versions(&mut self) -> bool {
+        let mut has_any = false;
+        for (id, members) in self.world.members() {
+            let Some(&(node, _)) = members.iter().find(|(node, _)| self.model.without_index.contains(node))
+            else {
+                continue;
+            };
+            let mut lost = self.world.entries(node, &id);
+            for (member, _) in &members {
+                let entries = self.world.entries(*member, &id);
+                lost.retain(|lost| entries.iter().any(|it| it.path == lost.path && it.pending));
+            }
+            for Entry { path, conflict, .. } in lost {
+                let space = Some(id.clone());
+                if conflict && members.len() > 1 {
+                    // The sides of the others go.
+                    self.world.ledger.decided.insert(path.clone());
+                }
+                let request = match conflict {
+                    true => Request::Resolve { space, path, keep: "mine".into() },
+                    false => Request::Delete { space, paths: vec![path] },
+                };
+                has_any |= matches!(self.world.ask(node, request), Ok(Ok(_)));
+            }
+        }
+        has_any
     }
 
     /// Saves the files again that guests do not get, since they are from another directory of the same name.
@@ -75,7 +108,7 @@ impl Stage {
         };
         self.model.vacated.clear();
         self.model.saves.values_mut().for_each(|save| save.is_beside_guests = false);
-        self.write((node, 0), &format!("{GUEST_DIR}/again"), 100);
+        self.write((node, 0), FOR_GUESTS, 100);
         self.world.run_for(Duration::from_secs(10))?;
         let request = Request::Move { space: Some(id), folder: format!("{}/{GUEST_DIR}", dir(0)) };
         Ok(self.world.ask(node, request)?.is_ok())

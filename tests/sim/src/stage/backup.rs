@@ -11,6 +11,7 @@ use cs_proto::api::{
 };
 use cs_proto::build;
 
+use super::advice::FOR_GUESTS;
 use super::members::Then;
 use super::{Stage, dir};
 use crate::model::may_be_ignored;
@@ -111,7 +112,6 @@ impl Stage {
                     && self.model.changed_private_dirs.contains(&node)
                     && vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none());
                 let is_in_doubt = may_have_left
-                    || self.model.restored.contains(&node)
                     || self.model.without_index.contains(&node)
                     || self.model.names(&path).len() > 1;
                 if !may_be_ignored(&path) && is_in_doubt {
@@ -248,7 +248,8 @@ impl Stage {
         };
         let unjustified =
             skipped.iter().find(|it| !is_justified(it)).map(|(path, why)| format!("{path}: {why}"));
-        let skipped: BTreeSet<String> = skipped.into_iter().map(|(path, _)| path).chain(contested).collect();
+        let mut skipped = BTreeSet::from_iter(skipped.into_iter().map(|(path, _)| path).chain(contested));
+        skipped.insert(FOR_GUESTS.to_owned());
         let now = self.world.picture(node, &id).without_objects_since(picture);
         match unjustified.or_else(|| picture.unlike_in_content(&now, &skipped)) {
             Some(what) => Err(Violation::NotRewound { node, what }),

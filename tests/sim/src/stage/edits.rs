@@ -150,7 +150,8 @@ impl Stage {
             if onto == Onto::Exchange {
                 self.world.ledger.note_vacated(to);
             }
-            self.world.ledger.arrived.entry(to.to_owned()).or_default();
+            *self.world.ledger.arrived.entry(to.to_owned()).or_default() |=
+                self.model.edited_texts.contains(from);
         }
         is_renamed
     }
@@ -215,6 +216,7 @@ impl Stage {
 
     pub(super) fn edit_document(&mut self, folder: FolderId, name: &str) -> bool {
         self.world.ledger.arrived.entry(name.to_owned()).and_modify(|is_edited| *is_edited = true);
+        self.model.edited_texts.insert(name.to_owned());
         self.as_user(folder, &[name], |vfs, stamp| {
             let Some(Ok(Value::Object(mut keys))) = text(vfs, name).map(|text| text.parse()) else {
                 return false;

@@ -102,6 +102,7 @@ impl Stage {
             self.model.unscanned_copies.insert((node, self.world.machines[node].life));
         }
         self.model.restored.insert(node);
+        self.model.without_index.insert(node);
     }
 
     pub(super) fn lose_index(&mut self, node: usize, down_ms: u64) -> bool {
@@ -110,6 +111,7 @@ impl Stage {
             self.world.lose_indexes(node);
             self.world.start_after(node, Duration::from_millis(down_ms));
             self.model.without_index.insert(node);
+            self.model.unscanned_copies.insert((node, self.world.machines[node].life));
         }
         may_lose
     }

@@ -216,8 +216,8 @@ impl Stage {
         let objects = &mut self.world.store(store).objects;
         let name = objects.keys().nth(lost % objects.len()).cloned().expect("the store has objects");
         // Without its last page, a backup is an older one, and no reader can notice that.
-        let is_last_page =
-            objects.range(name.clone()..).filter(|(name, _)| name.contains("/log/")).count() == 1;
+        let pages = objects.iter().filter(|(name, _)| name.contains("/log/"));
+        let is_last_page = pages.max_by_key(|(_, page)| page.written).is_some_and(|(last, _)| *last == name);
         let object = objects.remove_entry(&name);
         let has_gap = self.world.read_from(reader, &key, &[], place, |world| {
             let is_fine =

@@ -318,7 +318,7 @@ impl Stage {
                     || self.take_over_for_guests()?
                     || self.mend_folders()?
                     || self.world.follow_advice()
-                    || self.shut_out_the_lost()?
+                    || self.shut_out_the_lost()? | self.give_up_lost_versions()
                     || self.has_odd_names)
             {
                 self.remove_odd_names()?;
@@ -330,6 +330,8 @@ impl Stage {
         self.observe_hubs()?;
         let took = converged?;
         self.model.saves.values_mut().for_each(|save| save.is_scanned = true);
+        self.model.without_index.clear();
+        self.model.edited_texts.clear();
         self.check_at_rest().map(|()| took)
     }
 
