@@ -105,6 +105,9 @@ fn rename(from: &Path, to: &Path) -> Result<(), Problem> {
 /// The directory of old versions in [`RESERVED`].
 const KEPT: &str = "kept";
 
+/// The files there that say what is ignored or private.
+const OF_IGNORING: [&str; 3] = ["ignore", "ignored", "private"];
+
 pub(crate) async fn leave(
     client: &Client,
     named: Option<String>,
@@ -157,22 +160,33 @@ pub(crate) async fn leave(
 }
 
 /// Removes all empty directories, and the private files of the node except old versions. Returns
-/// how many files and old versions are left.
+/// how many files and old versions are left. With files stays the record of which ones are ignored.
 fn remove_empty(folder: &Path) -> io::Result<(u64, u64)> {
     let vfs = DirVfs::open(folder).map_err(io::Error::other)?;
     // Without room for that, the packs stay. Sharing the directory again makes them readable.
     let _ = unpack_old_files(&vfs);
     let old = count_old_files(&vfs);
-    let mut private = 0;
+    let (mut private, has_files) = (0, has_any_file(folder)?);
     for entry in std::fs::read_dir(folder.join(RESERVED)).into_iter().flatten() {
         let entry = entry?;
         match entry.file_type()?.is_dir() {
-            true if old > 0 && entry.file_name() == KEPT => private = remove_empty_dirs(&entry.path())?,
+            true if old > 0 && entry.file_name() == KEPT => private += remove_empty_dirs(&entry.path())?,
             true => std::fs::remove_dir_all(entry.path())?,
+            false if has_files && OF_IGNORING.iter().any(|name| entry.file_name() == *name) => private += 1,
             false => std::fs::remove_file(entry.path())?,
         }
     }
     Ok((remove_empty_dirs(folder)?.saturating_sub(private), old as u64))
+}
+
+fn has_any_file(dir: &Path) -> io::Result<bool> {
+    for entry in std::fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_name() != RESERVED && (!entry.file_type()?.is_dir() || has_any_file(&entry.path())?) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn remove_empty_dirs(dir: &Path) -> io::Result<u64> {
@@ -218,6 +232,10 @@ mod tests {
         assert_eq!(remove_empty(&folder).unwrap(), (1, 0));
         assert!(folder.join("a/b/new").exists() && !folder.join("d").exists());
         assert!(!folder.join("a/b/c").exists() && !folder.join(".cosync").exists());
+        std::fs::create_dir(folder.join(RESERVED)).unwrap();
+        std::fs::write(folder.join(".cosync/private"), "pa/b/new\0").unwrap();
+        assert_eq!(remove_empty(&folder).unwrap(), (1, 0));
+        assert!(folder.join(".cosync/private").exists());
         std::fs::remove_file(folder.join("a/b/new")).unwrap();
         assert_eq!(remove_empty(&folder).unwrap(), (0, 0));
         assert!(!folder.exists());

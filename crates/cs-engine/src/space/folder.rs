@@ -85,8 +85,8 @@ impl Space {
                     return Ok(());
                 }
             }
-            Event::Stale { paths } => {
-                paths.iter().for_each(|path| self.tree.set_stale(path));
+            Event::Stale { path } => {
+                self.tree.set_stale(&path);
                 self.summaries.progressed(cx.now);
             }
             Event::Moved { to, is_done } => {

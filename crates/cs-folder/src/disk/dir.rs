@@ -131,8 +131,8 @@ impl Vfs for DirVfs {
         self.root.take();
     }
 
-    fn working_tree_around(&self) -> Option<(Self, RelPath)> {
-        let top = self.path.ancestors().skip(1).find(|dir| dir.join(".git").is_dir())?;
+    fn around_with(&self, name: &str) -> Option<(Self, RelPath)> {
+        let top = self.path.ancestors().skip(1).find(|dir| dir.join(name).is_dir())?;
         Self::open(top).ok().zip(RelPath::inside(top, &self.path))
     }
 

@@ -180,8 +180,9 @@ pub trait Vfs {
         OpenNames::default()
     }
 
-    /// Returns the nearest working tree of git around this directory, with the place in it. `None` by default.
-    fn working_tree_around(&self) -> Option<(Self, RelPath)>
+    /// Returns the nearest directory around this one that has the directory `name`, with the place in it.
+    /// `None` by default.
+    fn around_with(&self, _name: &str) -> Option<(Self, RelPath)>
     where
         Self: Sized,
     {

@@ -574,14 +574,14 @@ impl<F: Vfs> Folder<F> {
     }
 
     pub(crate) fn handover(&mut self) -> Handover<'_, F> {
-        let Self { vfs, index, rules, handovers, unsynced, .. } = self;
-        Handover { vfs, index, rules, handovers, unsynced }
+        let Self { vfs, index, rules, handovers, unsynced, dirty, .. } = self;
+        Handover { vfs, index, rules, handovers, unsynced, dirty }
     }
 
     pub(crate) fn record(&mut self, path: &RelPath, entry: Entry) -> Result<Placed, FolderError> {
         self.unsynced = true;
         self.expected.remove(path);
-        self.disowned.remove(path);
+        self.stale.remove(path);
         self.programs.expect(path, false);
         self.damage.forget(&self.vfs, &mut self.index, &entry.content)?;
         self.old.releases.expect_replaced(path, Vec::new());

@@ -369,10 +369,10 @@ pub enum Event {
     },
     /// A scrub has read all files and old versions.
     Scrubbed,
-    /// Synced files have changed or left while they were ignored. They are no copies until `Applied` names them.
+    /// A synced file has changed or left while it was ignored. It is no copy until `Applied` names it.
     Stale {
-        /// Their paths.
-        paths: Vec<RelPath>,
+        /// Its path.
+        path: RelPath,
     },
     /// A scan has ended.
     Scanned,

@@ -20,6 +20,7 @@ pub(crate) mod reuse;
 pub(crate) mod scan;
 pub(crate) mod source;
 pub(crate) mod spelling;
+mod stale;
 pub(crate) mod together;
 pub(crate) mod unshared;
 
@@ -38,6 +39,7 @@ use crate::folder::renames::Renames;
 use crate::folder::renames::handover::Handovers;
 use crate::folder::scan::hashed::Hashed;
 use crate::folder::scan::placeholders::Placeholders;
+use crate::folder::stale::Stale;
 use crate::folder::unshared::Unshared;
 use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::record::Entry;
@@ -80,10 +82,7 @@ pub struct Folder<F: Vfs> {
     has_missed_freeing: bool,
     /// Paths that are missing although nobody deleted them.
     pub(crate) lost: BTreeSet<RelPath>,
-    /// Ignored files that no longer have their versions.
-    pub(crate) disowned: BTreeSet<RelPath>,
-    /// Those of them that the core does not know of yet.
-    pub(crate) newly_disowned: Vec<RelPath>,
+    pub(crate) stale: Stale,
     /// Whether the disk also finds a name by another spelling: in another case or Unicode form.
     pub(crate) folds_names: bool,
     /// How many versions from other devices were placed since the folder was opened.
@@ -181,8 +180,7 @@ impl<F: Vfs> Folder<F> {
             is_replaced,
             ran_until,
             lost: BTreeSet::new(),
-            disowned: BTreeSet::new(),
-            newly_disowned: Vec::new(),
+            stale: Stale::default(),
             linked: BTreeMap::new(),
             busy: Busy::default(),
             pacing: Pacing::default(),
@@ -288,6 +286,11 @@ impl<F: Vfs> Folder<F> {
     pub fn withdraw(&mut self, path: &RelPath) {
         self.awaiting.remove(path);
         self.withdrawn.insert(path.clone());
+    }
+
+    /// Whether a path has a change that was reported, and that the core has not accepted.
+    pub(crate) fn is_undecided(&self, path: &RelPath) -> bool {
+        self.awaiting.contains(path) || self.withdrawn.contains(path)
     }
 
     /// Returns the content and versions of a path, as the index has them. A removed path has

@@ -156,25 +156,6 @@ impl<F: Vfs> Folder<F> {
         Ok(self.rules.stays_private(&self.vfs, &mut self.index, (path, stat), is_familiar)?)
     }
 
-    /// Finds the synced files at and below ignored paths that are changed or gone. The core must not count them as
-    /// copies. Their entries stay, as the base of an edit that is released later.
-    pub(crate) fn disown_changed(&mut self, tops: Vec<RelPath>) -> Result<(), FolderError> {
-        let Self { vfs, index, disowned, newly_disowned, .. } = self;
-        for top in tops {
-            index.walk(&top.key(), |path, entry| {
-                let is_changed = |was: Stat| !vfs.stat(&path).is_ok_and(|is| is.may_be_copy(&was));
-                let is_inside = top.holds(&path);
-                let is_file = entry.source.is_some() && !entry.pending && !disowned.contains(&path);
-                if is_inside && is_file && entry.stat.is_some_and(is_changed) {
-                    disowned.insert(path.clone());
-                    newly_disowned.push(path);
-                }
-                is_inside
-            })?;
-        }
-        Ok(())
-    }
-
     /// Stores what is ignored at the end of a scan.
     pub(crate) fn review_ignored(&mut self, scope: &Scope) -> Result<(), FolderError> {
         let Self { rules, vfs, index, unsynced, .. } = self;

@@ -31,7 +31,7 @@ pub(super) struct IgnoredCopy {
 impl IgnoredCopy {
     /// Adds the rows to the index that it has missed. Returns the ignored paths that it did not know.
     pub(super) fn restore(&mut self, vfs: &impl Vfs, index: &mut Index) -> Result<Vec<RelPath>, IndexError> {
-        let Some(bytes) = read_whole(vfs, &own(&[FILE]), u32::MAX.into()) else { return Ok(Vec::new()) };
+        let Some(bytes) = read_own(vfs, None, FILE) else { return Ok(Vec::new()) };
         let hash = self.written.update(&bytes).finalize();
         if index.meta(HASH)?.is_some_and(|known| known == hash.as_bytes()) {
             return Ok(Vec::new());
@@ -83,6 +83,18 @@ impl IgnoredCopy {
         vfs.must_last(&file);
         index.put_meta(HASH, self.written.update(&bytes).finalize().as_bytes()).map(|()| true)
     }
+}
+
+/// Returns the paths that the shared folder at `dir` has left out.
+pub(super) fn left_out_in(vfs: &impl Vfs, dir: Option<&RelPath>) -> Vec<RelPath> {
+    let bytes = read_own(vfs, dir, FILE).unwrap_or_default();
+    let rows = bytes.split(|byte| *byte == 0).filter_map(Row::decode);
+    rows.filter_map(|row| if let Row::LeftOut(path, _) = row { Some(path) } else { None }).collect()
+}
+
+/// Reads a file in the `.cosync` of a directory.
+pub(super) fn read_own(vfs: &impl Vfs, dir: Option<&RelPath>, name: &[u8]) -> Option<Vec<u8>> {
+    read_whole(vfs, &RelPath::under(dir, own(&[name]).as_bytes()).ok()?, u32::MAX.into())
 }
 
 fn all_rows(vfs: &impl Vfs, index: &mut Index) -> Result<Vec<u8>, IndexError> {

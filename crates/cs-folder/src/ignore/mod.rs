@@ -25,6 +25,8 @@ pub(crate) mod edits;
 mod file;
 mod git_dirs;
 mod git_index;
+mod inherited;
+mod lost;
 mod patterns;
 mod private;
 mod syncthing;

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::Vfs;
 use crate::disk::stubs::is_gone;
-use crate::disk::vfs::{read_whole, write_whole};
+use crate::disk::vfs::write_whole;
 use crate::disk::watch::Renames;
 use crate::ignore::IgnoreRules;
-use crate::ignore::copy::Row;
+use crate::ignore::copy::{Row, read_own};
 use crate::ignore::defaults::may_name;
 use crate::ignore::git_dirs::is_object;
 use crate::ignore::patterns::steps;
@@ -54,9 +54,8 @@ pub(super) struct Private {
 
 impl Private {
     pub(super) fn load(vfs: &impl Vfs, index: &mut Index) -> Result<Self, IndexError> {
-        let lists = [index.meta(KEY)?, read_whole(vfs, &own(&[COPY]), u32::MAX.into())];
-        let entries = lists.iter().flatten().flat_map(|list| list.split(|byte| *byte == 0));
-        let paths = entries.filter_map(|entry| Some((RelPath::new(entry.get(1..)?).ok()?, 0))).collect();
+        let lists = [index.meta(KEY)?, read_own(vfs, None, COPY)];
+        let paths = lists.iter().flatten().flat_map(|list| decode(list)).map(|path| (path, 0)).collect();
         Ok(Self { paths, is_changed: lists[0] != lists[1], ..Self::default() })
     }
 
@@ -82,24 +81,26 @@ impl Private {
 
     /// Returns the second of these. The top, and a directory without an inode, are known only by their paths.
     fn name_in_dir(&mut self, vfs: &impl Vfs, path: &RelPath) -> Option<(u64, RelPath)> {
-        let number = |inode: u64, name: &[u8]| {
-            let hash = blake3::hash(&[&inode.to_le_bytes(), name].concat());
-            u64::from_le_bytes(hash.as_bytes().as_chunks().0[0])
-        };
         if let Some(dir) = path.parent() {
             if self.last_dir.as_ref().is_none_or(|(last, _)| *last != dir) {
                 self.last_dir = Some((dir.clone(), vfs.stat(&dir).ok()?.inode));
             }
             if let Some((_, inode @ 1..)) = self.last_dir {
-                return Some((number(inode, path.name()), dir));
+                return Some((number_of_name(inode, path.name()), dir));
             }
         }
-        Some((number(0, path.as_bytes()), path.clone()))
+        Some((number_of_name(0, path.as_bytes()), path.clone()))
     }
 
     pub(super) fn release(&mut self, path: &RelPath) {
         self.is_changed |= self.paths.remove(path).is_some();
         self.released.insert(path.clone());
+    }
+
+    /// Whether a path was released since the last scan, by itself or with its directory or database.
+    pub(super) fn is_released(&self, path: &RelPath) -> bool {
+        let mut owners = path.ancestors().chain([path.clone()]).chain(database_of(path.as_bytes()));
+        owners.any(|it| self.released.contains(&it))
     }
 
     /// Forgets the reported names that are gone. Call this only when the reports of their next names have arrived.
@@ -117,12 +118,27 @@ impl Private {
         Ok(std::mem::take(&mut self.is_changed))
     }
 
-    fn write(&self, vfs: &impl Vfs, index: &mut Index) -> Result<(), IndexError> {
+    pub(super) fn write(&self, vfs: &impl Vfs, index: &mut Index) -> Result<(), IndexError> {
         let list = Vec::from_iter(self.paths.keys().flat_map(|path| [b"p", path.as_bytes(), b"\0"].concat()));
         // On a full disk, the next start writes the copy.
         let _ = write_whole(vfs, &own(&[COPY]), &list);
         index.put_meta(KEY, &list)
     }
+}
+
+/// Returns the identity of a name in the directory with this inode.
+fn number_of_name(dir_inode: u64, name: &[u8]) -> u64 {
+    let hash = blake3::hash(&[&dir_inode.to_le_bytes(), name].concat());
+    u64::from_le_bytes(hash.as_bytes().as_chunks().0[0])
+}
+
+/// Returns the private paths of the shared folder at `dir`.
+pub(super) fn stored_in(vfs: &impl Vfs, dir: Option<&RelPath>) -> Vec<RelPath> {
+    decode(&read_own(vfs, dir, COPY).unwrap_or_default()).collect()
+}
+
+fn decode(list: &[u8]) -> impl Iterator<Item = RelPath> {
+    list.split(|byte| *byte == 0).filter_map(|entry| RelPath::new(entry.get(1..)?).ok())
 }
 
 impl IgnoreRules {
@@ -146,7 +162,11 @@ impl IgnoreRules {
             self.private.unmet.remove(&number);
             let now = IgnoredInode { path: path.clone(), created_ns: vfs.created_ns(&witness) };
             let is_in_doubt = || now.created_ns.is_none() && is_gone(vfs, &witness);
-            if index.ignored(number)?.is_none_or(|before| before != now && !is_in_doubt()) {
+            let before = index.ignored(number)?;
+            if let Some(before) = before.as_ref().filter(|it| has_moved(it, path, now.created_ns)) {
+                self.untraced.note_moved(before.path.clone());
+            }
+            if before.is_none_or(|before| before != now && !is_in_doubt()) {
                 index.put_ignored(number, &now)?;
                 self.copy.add(&Row::Identity(number, now));
                 is_new = true;
@@ -220,8 +240,17 @@ impl IgnoreRules {
             let first = self.private.renamed.remove(&path);
             self.private.renamed.extend(path.moved(&from, &to).zip(first));
         }
-        let was_ignored = if let Some(dir) = from.parent().filter(|dir| self.ignores_at_any_depth(dir, true))
-        {
+        // A directory takes its ignored paths along, perhaps out of the reach of their patterns.
+        for (first, _) in index.left_out(Some(&from)).unwrap_or_default() {
+            if let Some(path) = first.moved(&from, &to).filter(|_| first != from) {
+                self.private.renamed.entry(path).or_insert(first);
+            }
+        }
+        let was_left_out = |dir: &RelPath| {
+            self.ignores_at_any_depth(dir, true)
+                || from.ancestors().any(|it| self.private.renamed.contains_key(&it))
+        };
+        let was_ignored = if let Some(dir) = from.parent().filter(was_left_out) {
             !(is_for_drafts(&dir) && is_fresh(vfs, &to))
         } else {
             // If the index cannot be read, the file stays private.
@@ -292,9 +321,7 @@ impl IgnoreRules {
         // A file with an ignored inode is no copy of the synced one, whatever its size and time.
         let is_replaced = |entry: &Entry| entry.stat.is_some_and(|was| was.inode != stat.inode);
         let synced = synced.filter(|entry| !(known.contains(&stat.inode) && is_replaced(entry)));
-        let mut owners = path.ancestors().chain([path.clone()]).chain(database_of(path.as_bytes()));
-        let is_released = owners.any(|it| self.private.released.contains(&it));
-        let is_private = !is_released
+        let is_private = !self.private.is_released(path)
             && (was_named && has_news
                 || has_moved
                 || may_be_untraced && self.is_untraced(vfs, index, (path, stat), synced)?);
@@ -384,8 +411,8 @@ impl IgnoreRules {
         self.review_private(vfs, top);
         let mut stale = index.left_out(top)?;
         stale.retain(|(path, is_dir)| is_gone(vfs, path) || !self.ignores(path, *is_dir));
-        if stale.iter().any(|(path, _)| is_gone(vfs, path)) {
-            self.untraced.note_loss();
+        for (path, is_dir) in stale.iter().filter(|(path, _)| is_gone(vfs, path)) {
+            self.untraced.note_loss(path, *is_dir);
         }
         stale.iter().try_for_each(|(path, _)| index.remove_left_out(path))?;
         Ok(!stale.is_empty())

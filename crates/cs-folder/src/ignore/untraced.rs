@@ -8,10 +8,12 @@
 //! A file that was made and written in one go has no such past. It is a new file, like any copy.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::disk::Vfs;
 use crate::disk::stubs::is_gone;
 use crate::disk::vfs::visit_below;
+use crate::ignore::lost::{Found, find_ignored};
 use crate::ignore::private::{DRAFT_NS, is_draft_name, is_for_drafts};
 use crate::index::Index;
 use crate::index::record::Entry;
@@ -38,16 +40,18 @@ struct Looks {
 struct Exits {
     /// When this was found out.
     as_of_ns: i64,
-    dirs: Vec<RelPath>,
+    dirs: BTreeSet<RelPath>,
     /// When each directory at and below these has changed, once that was needed.
     changes: Option<Vec<(i64, RelPath)>>,
     /// The last of these in a directory that an earlier scan has met.
     last_known_ns: Option<i64>,
     /// Whether an ignored path has vanished.
     has_lost: bool,
-    /// Whether an ignored file has vanished from its directory.
-    has_lost_file: bool,
     has_lost_dir: bool,
+    /// The vanished files whose new names are not known.
+    lost_files: BTreeSet<RelPath>,
+    /// The vanished paths that were not searched for.
+    unsearched: BTreeSet<RelPath>,
     /// The [`identity`] of each synced path, once that was needed.
     synced: Option<BTreeSet<Identity>>,
 }
@@ -57,11 +61,11 @@ struct Exits {
 enum Arrival {
     /// It was there at the last scan, under another name.
     Old { since_ns: i64 },
-    /// It is newer than that scan, and was renamed after its last write.
-    Renamed { at_ns: i64 },
+    /// It is newer than that scan, and was renamed after its last write. It may have been renamed ever since its creation.
+    Renamed { since_ns: i64 },
     /// The same, right after its creation. Or a later write hides whether it was renamed. Most such files come
-    /// from an ordinary save.
-    Fresh { at_ns: i64 },
+    /// from an ordinary save. Its renames were between these times.
+    Fresh { since_ns: i64, at_ns: i64 },
     /// It was written while nothing looked. Without a time of creation, that hides its age.
     Unknown,
 }
@@ -86,6 +90,10 @@ pub(crate) struct Untraced {
     now_ns: i64,
     /// When a scan last began that found an ignored path gone. The new name may be left for a later scan.
     lost_before_ns: i64,
+    /// The same for an ignored file that the scan has not met under another name.
+    file_lost_before_ns: i64,
+    /// The former names of the ignored paths that the scan under way has met.
+    moved: BTreeSet<RelPath>,
     exits: Option<Exits>,
     /// Scans have judged the paths up to this time, although the index does not know them. A full scan ends that.
     forgotten_until_ns: Option<i64>,
@@ -156,8 +164,15 @@ impl Untraced {
         }
     }
 
-    pub(super) fn note_loss(&mut self) {
+    pub(super) fn note_loss(&mut self, path: &RelPath, is_dir: bool) {
         self.lost_before_ns = self.began_ns.unwrap_or(self.now_ns);
+        if !is_dir && !is_draft_name(path) && !self.moved.contains(path) {
+            self.file_lost_before_ns = self.lost_before_ns;
+        }
+    }
+
+    pub(super) fn note_moved(&mut self, from: RelPath) {
+        self.moved.insert(from);
     }
 
     /// Notes a file that a folder inside this one has placed. That looks like a rename.
@@ -173,6 +188,7 @@ impl Untraced {
         let before = self.looks;
         self.exits = None;
         self.new_dirs.clear();
+        self.moved.clear();
         if is_full {
             self.follows_gap = false;
             (self.forgotten_until_ns, self.is_copy) = (None, false);
@@ -247,15 +263,19 @@ impl Untraced {
                 let may_be_lost_file = stat.inode == 0 || index.ignored(stat.inode)?.is_some();
                 let is_renamed = stat.ctime_ns > stat.mtime_ns && replaced.is_none();
                 let has_exit = exits.has_lost_dir
-                    || exits.has_lost_file && is_renamed
+                    || is_renamed && exits.has_lost_file(vfs, index, &self.moved)?
                     || exits.has_lost && may_be_lost_file
                     || exits.last_known_change(vfs, &self.new_dirs) >= looks.any_ns;
                 has_exit && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
             }
-            Arrival::Renamed { at_ns } => has_exit(at_ns.saturating_sub(TICK_NS)),
-            Arrival::Fresh { .. } if exits.has_lost_file && replaced.is_none() => true,
-            // Listing all ignored directories would slow down each save.
-            Arrival::Fresh { at_ns } => self.is_full && exits.has_one_at(vfs, at_ns),
+            Arrival::Renamed { since_ns } => has_exit(since_ns.saturating_sub(TICK_NS)),
+            Arrival::Fresh { since_ns, at_ns } => {
+                let may_be_lost_file = replaced.is_none()
+                    && (at_ns.saturating_sub(TICK_NS) < self.file_lost_before_ns
+                        || exits.has_lost_file(vfs, index, &self.moved)?);
+                // Listing all ignored directories would slow down each save.
+                may_be_lost_file || self.is_full && exits.has_one_within(vfs, index, since_ns..at_ns)?
+            }
         };
         // Without a time of creation, a new entry makes an old directory look new.
         let may_be_old_dir = stat.kind == Kind::Dir && vfs.created_ns(path).is_none();
@@ -296,18 +316,18 @@ fn arrival(
     // On a disk without inodes, a rename may change no time.
     let has_changed = changed_ns >= looks.any_ns || stat.inode == 0;
     let is_renamed = changed_ns > written_ns && changed_ns >= looks.full_ns;
-    if created_ns < looks.any_ns && has_changed {
-        Some(Arrival::Old { since_ns: looks.any_ns })
-    } else if created_ns < looks.full_ns && is_renamed {
-        // A scan of other paths began after the rename.
-        Some(Arrival::Old { since_ns: changed_ns.saturating_sub(TICK_NS) })
+    if created_ns < looks.any_ns && has_changed || created_ns < looks.full_ns && is_renamed {
+        // A scan of other paths may have overtaken the report of this rename, or of an earlier one.
+        let unseen_ns = if has_changed { looks.any_ns } else { changed_ns }.saturating_sub(REPORTED_NS);
+        Some(Arrival::Old { since_ns: unseen_ns.max(looks.full_ns.saturating_sub(TICK_NS)) })
     } else if !is_renamed {
         let is_written_again = created_ns >= looks.any_ns && changed_ns.saturating_sub(created_ns) >= TICK_NS;
-        (is_written_again && stat.kind == Kind::File).then_some(Arrival::Fresh { at_ns: changed_ns })
+        (is_written_again && stat.kind == Kind::File)
+            .then_some(Arrival::Fresh { since_ns: changed_ns, at_ns: changed_ns })
     } else if changed_ns.saturating_sub(created_ns) < DRAFT_NS {
-        Some(Arrival::Fresh { at_ns: changed_ns })
+        Some(Arrival::Fresh { since_ns: written_ns, at_ns: changed_ns })
     } else {
-        Some(Arrival::Renamed { at_ns: changed_ns })
+        Some(Arrival::Renamed { since_ns: created_ns })
     }
 }
 
@@ -318,12 +338,42 @@ impl Exits {
             if is_gone(vfs, &path) && !is_draft_name(&path) {
                 exits.has_lost = true;
                 exits.has_lost_dir |= is_dir;
-                exits.has_lost_file |= !is_dir && path.parent().is_none_or(|dir| !is_gone(vfs, &dir));
+                exits.lost_files.extend((!is_dir).then(|| path.clone()));
+                exits.unsearched.insert(path);
             } else if is_dir {
-                exits.dirs.push(path);
+                exits.dirs.insert(path);
             }
         }
         Ok(exits)
+    }
+
+    /// Whether an ignored file has vanished that is neither `met` under another name, nor has only changed its directory.
+    fn has_lost_file(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        met: &BTreeSet<RelPath>,
+    ) -> Result<bool, IndexError> {
+        self.lost_files.retain(|path| !met.contains(path));
+        let has_dir = |path: &RelPath| path.parent().is_none_or(|dir| !is_gone(vfs, &dir));
+        if !self.lost_files.is_empty() && !self.lost_files.iter().any(has_dir) {
+            self.search(vfs, index)?;
+        }
+        Ok(!self.lost_files.is_empty())
+    }
+
+    /// Lists the whole folder, once.
+    fn search(&mut self, vfs: &impl Vfs, index: &mut Index) -> Result<(), IndexError> {
+        if self.unsearched.is_empty() {
+            return Ok(());
+        }
+        for Found { from, to, is_dir } in find_ignored(vfs, index, &std::mem::take(&mut self.unsearched))? {
+            self.lost_files.remove(&from);
+            if is_dir && self.dirs.insert(to) {
+                self.changes = None;
+            }
+        }
+        Ok(())
     }
 
     /// Whether something may have left at this time or later.
@@ -331,12 +381,21 @@ impl Exits {
         self.has_lost || self.changes(vfs).last().is_some_and(|(at_ns, _)| *at_ns >= since_ns)
     }
 
-    /// Whether the last change of a directory was at this very time.
-    fn has_one_at(&mut self, vfs: &impl Vfs, at_ns: i64) -> bool {
+    /// Whether the last change of a directory was at these very times.
+    fn has_one_within(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        times_ns: Range<i64>,
+    ) -> Result<bool, IndexError> {
+        if self.has_lost_dir {
+            self.search(vfs, index)?;
+        }
         let changes = self.changes(vfs);
-        let first = changes.partition_point(|(it, _)| *it < at_ns.saturating_sub(TICK_NS));
-        let mut near = changes.iter().skip(first).take_while(|(it, _)| it.saturating_sub(at_ns) < TICK_NS);
-        near.any(|(_, dir)| !is_for_drafts(dir))
+        let first = changes.partition_point(|(it, _)| *it < times_ns.start.saturating_sub(TICK_NS));
+        let mut near =
+            changes.iter().skip(first).take_while(|(it, _)| it.saturating_sub(times_ns.end) < TICK_NS);
+        Ok(near.any(|(_, dir)| !is_for_drafts(dir)))
     }
 
     /// Returns the time of the last change outside of the `new` directories.

@@ -1,11 +1,17 @@
 //! What belongs to an ignored file stays here with it, and only a user's own edit releases it.
 
+use std::collections::BTreeSet;
+
 use data_encoding::HEXLOWER;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
 use sha1::{Digest, Sha1};
 
 use super::harness::*;
 use super::ignoring::{assert_sends, private, rename_all, with_files};
 use crate::disk::watch::Renames;
+use crate::values::LOCAL_IGNORE_FILE;
 use crate::*;
 
 fn wait(peer: &mut Peer) {
@@ -135,4 +141,131 @@ fn an_exception_that_moves_with_its_directory_releases_nothing() {
         wait(&mut b);
         assert_eq!(private(&mut b), ["e/b.key"]);
     }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Move {
+    RenameDir,
+    RenameFile,
+    /// The directory is deleted, if the file has left it.
+    DeleteDir,
+    /// An editor replaces the file by a new one.
+    Save,
+    Scan,
+    /// A scan of the directory, which overtakes the report of the file's new name.
+    ScanDir,
+}
+
+fn report_renames(peer: &mut Peer, names: Vec<(RelPath, Option<RelPath>)>) {
+    let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
+    rules.note_renames(vfs, index, Renames { names, ..Renames::default() });
+}
+
+proptest! {
+    #[test]
+    fn an_ignored_file_stays_private_whatever_is_renamed_around_it(
+        moves in vec(select(vec![Move::RenameDir, Move::RenameFile, Move::DeleteDir, Move::Save, Move::Scan, Move::ScanDir]), 1..7),
+        is_reported: bool,
+        pause_ms in select(vec![100, 3000]),
+        first in select(vec!["top/d/.env", "top/d/diary/june"]),
+    ) {
+        let mut peer = Peer::on(0, MemVfs::with_traits(Traits::LINUX));
+        peer.vfs.put(&path("top/.cosyncignore"), b".env\ndiary/");
+        assert_sends(&mut peer, &[], &[first]);
+        wait(&mut peer);
+        let (mut dir, mut file) = (path("top/d"), path(first));
+        let (mut scope, mut is_name_unseen) = (BTreeSet::from([dir.clone()]), false);
+        for (number, step) in moves.into_iter().chain([Move::Scan]).enumerate() {
+            peer.now_ms += pause_ms;
+            peer.vfs.set_clock(peer.now_ms);
+            let new = path(&format!("name{number}"));
+            match step {
+                Move::RenameDir | Move::RenameFile => {
+                    let old = if matches!(step, Move::RenameDir) { dir.clone() } else { file.clone() };
+                    peer.vfs.rename(&old, &new, Rename::NoReplace).unwrap();
+                    is_name_unseen |= old == file && !is_reported;
+                    file = file.moved(&old, &new).unwrap_or(file);
+                    dir = dir.moved(&old, &new).unwrap_or(dir);
+                    scope.insert(dir.clone());
+                    if is_reported {
+                        report_renames(&mut peer, vec![(old, Some(new))]);
+                    }
+                }
+                // Nothing would be left of an ignored directory that shows when the file has left it.
+                Move::DeleteDir if dir.holds(&file) || first.contains("diary") => {}
+                Move::DeleteDir => {
+                    peer.vfs.remove_all(&dir);
+                    peer.vfs.make_dir(&dir).unwrap();
+                    peer.vfs.rename(&dir, &new, Rename::NoReplace).unwrap();
+                    dir = new;
+                }
+                // Under a name that nothing has seen, that leaves the traces of a copy.
+                Move::Save if is_name_unseen => {}
+                Move::Save => {
+                    peer.vfs.remove_all(&file);
+                    peer.vfs.put(&file, b"saved");
+                }
+                Move::Scan => {
+                    peer.scan().unwrap();
+                    is_name_unseen = false;
+                }
+                // No report takes that long.
+                Move::ScanDir if pause_ms > 100 && is_name_unseen => {}
+                Move::ScanDir => {
+                    let (scope, now_ms) = (Scope::Paths(scope.clone()), peer.now_ms);
+                    let mut changes = Vec::new();
+                    peer.folder().unwrap().scan(scope, now_ms, &mut |change| changes.push(change)).unwrap();
+                    prop_assert!(changes.iter().all(|change| change.path != file));
+                }
+            }
+        }
+        prop_assert!(peer.log.values().all(|op| op.content.size() == 0 || is_ignore_file(&op.path)));
+    }
+}
+
+/// Returns a disk whose directory `top/left` has been a shared folder, and the files that were left out there.
+fn disk_with_left_folder() -> (MemVfs, [&'static str; 4]) {
+    let disk = MemVfs::with_traits(Traits::LINUX);
+    disk.put(&path("top/left/.cosyncignore"), b".env\n*.key");
+    let mut peer = Peer::on(0, disk.below(&path("top/left")));
+    peer.vfs.put(&path(LOCAL_IGNORE_FILE), b"*.mine");
+    assert_sends(&mut peer, &["in/open"], &["in/.env", "in/a.key", "in/a.mine"]);
+    rename_all(&peer, &[("in/.env", "in/renamed")]);
+    assert_eq!(private(&mut peer), ["in/renamed"]);
+    wait(&mut peer);
+    peer.vfs.remove_all(&path(IGNORE_FILE));
+    peer.vfs.put(&path("in/later.mine"), b"made after the last scan");
+    (disk, ["renamed", "a.key", "a.mine", "later.mine"])
+}
+
+#[test]
+fn what_a_folder_has_ignored_stays_private_in_a_later_share_above_or_inside_it() {
+    for (share, place) in [("top", "left/in/"), ("top/left", "in/"), ("top/left/in", "")] {
+        let (disk, names) = disk_with_left_folder();
+        let mut peer = Peer::on(1, disk.below(&path(share)));
+        if place.is_empty() {
+            let rules = crate::ignore::rules_above(&disk.below(&path("top/left")), path("in"));
+            peer.folder().unwrap().set_outer_rules(rules);
+        }
+        let [open, renamed] = ["open", "renamed"].map(|name| format!("{place}{name}"));
+        let ignored = names.map(|name| format!("{place}{name}"));
+        for _ in 0..2 {
+            assert_sends(&mut peer, &[&open], &ignored.each_ref().map(String::as_str));
+            peer.restart();
+        }
+        peer.folder().unwrap().release_private(&path(&renamed));
+        assert_sends(&mut peer, &[&renamed], &[]);
+        assert!(!private(&mut peer).contains(&renamed));
+    }
+}
+
+#[test]
+fn what_a_folder_has_ignored_stays_private_when_it_is_moved_into_another_one() {
+    let (disk, names) = disk_with_left_folder();
+    disk.put(&path("other/file"), b"data");
+    let mut peer = Peer::on(1, disk.below(&path("other")));
+    assert_sends(&mut peer, &["file"], &[]);
+    disk.rename(&path("top"), &path("other/top"), Rename::NoReplace).unwrap();
+    let ignored = names.map(|name| format!("top/left/in/{name}"));
+    assert_sends(&mut peer, &["top/left/in/open"], &ignored.each_ref().map(String::as_str));
 }

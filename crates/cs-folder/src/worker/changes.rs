@@ -66,6 +66,13 @@ impl<F: Vfs> Worker<F> {
         Ok(())
     }
 
+    /// Plans a scan of the paths that differ from the index, if there are any.
+    pub(super) fn scan_dirty(&mut self) {
+        if self.folder.needs_scan() {
+            self.wanted.paths.get_or_insert_default();
+        }
+    }
+
     pub(super) fn keep_private(&mut self, path: RelPath) {
         self.folder.rules.keep_private(path.clone());
         self.want_scan(Some(path));
@@ -191,10 +198,6 @@ impl<F: Vfs> Worker<F> {
     /// Reports that lost paths hold no version, so the core applies their versions again. Also reports stale ones.
     pub(super) fn tell_lost(&mut self, tell: &mut dyn FnMut(Event)) {
         self.folder.take_lost().for_each(|path| tell(Event::Applied { path, versions: Vec::new() }));
-        let mut paths = std::mem::take(&mut self.folder.newly_disowned);
-        paths.retain(|path| self.folder.disowned.contains(path));
-        if !paths.is_empty() {
-            tell(Event::Stale { paths });
-        }
+        self.folder.stale.take_unreported().into_iter().for_each(|path| tell(Event::Stale { path }));
     }
 }

@@ -192,8 +192,8 @@ impl<F: Vfs> Worker<F> {
         renames: Vec<Renamed>,
         tell: &mut dyn FnMut(Event),
     ) {
-        let Folder { vfs, index, disowned, .. } = &mut self.folder;
-        for LocalChange { path, base, .. } in changes.iter().filter(|it| disowned.remove(&it.path)) {
+        let Folder { vfs, index, stale, .. } = &mut self.folder;
+        for LocalChange { path, base, .. } in changes.iter().filter(|it| stale.remove(&it.path)) {
             // The edit replaces the version that the file had.
             tell(Event::Applied { path: path.clone(), versions: base.clone() });
         }
@@ -228,6 +228,11 @@ impl<F: Vfs> Worker<F> {
     /// Adds a command. [`Worker::step`] executes it.
     pub fn command(&mut self, command: Command) {
         match command {
+            // The core may have withdrawn that edit just before.
+            Command::Scan { scope: Some(path) } if self.folder.is_undecided(&path) => {
+                self.want_scan(Some(path.clone()));
+                self.commands.push_back(Command::Scan { scope: Some(path) });
+            }
             Command::Scan { scope } => self.want_scan(scope),
             // This must not wait behind the releases that follow it.
             Command::KeepFor { age_max } => self.folder.options.retention.age_max = age_max,
@@ -423,7 +428,13 @@ impl<F: Vfs> Worker<F> {
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
         match command {
-            Command::Scan { .. } | Command::Release { .. } | Command::Retain { .. } => self.command(command),
+            Command::Scan { scope } => {
+                // The core asks for a withdrawn edit again, so no version may replace that before.
+                if scope.as_ref().is_some_and(|path| self.folder.withdrawn.remove(path)) {
+                    self.want_scan(scope);
+                }
+            }
+            Command::Release { .. } | Command::Retain { .. } => self.command(command),
             Command::WaiveWarning => self.folder.old.room.waive_warning(unix_ms),
             Command::KeepFor { .. } => self.command(command),
             Command::Purge { path } => {
@@ -450,6 +461,7 @@ impl<F: Vfs> Worker<F> {
             }
             Command::Apply { updates } => {
                 updates.into_iter().try_for_each(|update| self.apply(update, unix_ms, tell))?;
+                self.scan_dirty();
             }
             Command::Report { path } => {
                 self.folder.report_again(&path)?;
@@ -466,7 +478,10 @@ impl<F: Vfs> Worker<F> {
             Command::PlacedInside { path, size, mtime_ns } => {
                 self.folder.rules.untraced.note_placed(path, size, mtime_ns);
             }
-            Command::Move { pairs } => self.move_paths(pairs, unix_ms, tell)?,
+            Command::Move { pairs } => {
+                self.move_paths(pairs, unix_ms, tell)?;
+                self.scan_dirty();
+            }
             Command::Rename { from, to } => {
                 if self.folder.rename_group(&from, &to)? {
                     [from, to].into_iter().for_each(|path| self.want_scan(Some(path)));
@@ -485,9 +500,7 @@ impl<F: Vfs> Worker<F> {
                 self.flush(unix_ms, tell)?;
                 let answer = self.together.place(&mut self.folder, (ticket, &root, &terms), unix_ms, tell)?;
                 tell(answer);
-                if self.folder.needs_scan() {
-                    self.wanted.paths.get_or_insert_default();
-                }
+                self.scan_dirty();
             }
             Command::Free { path, versions, until_ms } => {
                 self.free(path, &versions, until_ms, unix_ms, tell)?

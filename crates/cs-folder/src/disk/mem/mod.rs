@@ -402,8 +402,8 @@ impl Vfs for MemVfs {
         self.lock().dir(self.root.as_ref()).map(drop)
     }
 
-    fn working_tree_around(&self) -> Option<(Self, RelPath)> {
-        self.around_with(b".git")
+    fn around_with(&self, name: &str) -> Option<(Self, RelPath)> {
+        self.nearest_with(name.as_bytes())
     }
 
     fn stat(&self, path: &RelPath) -> Result<Stat, VfsError> {

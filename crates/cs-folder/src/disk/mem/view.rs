@@ -39,7 +39,7 @@ impl MemVfs {
     }
 
     /// Returns the nearest directory around this one that has an entry, with the place in it.
-    pub(super) fn around_with(&self, name: &[u8]) -> Option<(Self, RelPath)> {
+    pub(super) fn nearest_with(&self, name: &[u8]) -> Option<(Self, RelPath)> {
         let root = self.root.as_ref()?;
         let has = |top: &Option<RelPath>| {
             RelPath::under(top.as_ref(), name).is_ok_and(|entry| self.lock().find_local(&entry).is_ok())

@@ -141,7 +141,7 @@ fn hook_dirs(vfs: &impl Vfs) -> Vec<String> {
 
 /// Returns the paths of the folder that a repository around it names, as with the directory of guests.
 fn named_from_around(vfs: &impl Vfs) -> Vec<String> {
-    let Some((around, place)) = vfs.working_tree_around() else { return Vec::new() };
+    let Some((around, place)) = vfs.around_with(".git") else { return Vec::new() };
     let place = format!("{}/", folded(place.as_bytes()));
     let inside = |name: String| match name.ends_with('/') && place.starts_with(&name) {
         true => Some(EVERYTHING.to_owned()),

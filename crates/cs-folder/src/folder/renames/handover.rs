@@ -43,6 +43,8 @@ pub(crate) struct Handover<'a, F> {
     pub(crate) handovers: &'a mut Handovers,
     /// Set if a file was moved.
     pub(crate) unsynced: &'a mut bool,
+    /// Gets both names of that file, since the index records what is ignored.
+    pub(crate) dirty: &'a mut BTreeSet<RelPath>,
 }
 
 impl<F: Vfs> Handover<'_, F> {
@@ -123,8 +125,10 @@ impl<F: Vfs> Handover<'_, F> {
                 let database = database_of(old.as_bytes()).filter(|it| self.vfs.stat(it).is_ok());
                 if !self.is_synced(&old, is_dir)?
                     && !database.map_or(Ok(false), |it| self.is_synced(&it, false))?
+                    && self.vfs.rename(&old, &new, Rename::NoReplace).is_ok()
                 {
-                    *self.unsynced |= self.vfs.rename(&old, &new, Rename::NoReplace).is_ok();
+                    *self.unsynced = true;
+                    self.dirty.extend([old, new]);
                 }
             } else if is_dir && !stat.foreign && self.stat_of_dir(&new).is_some() {
                 self.move_ignored(&old, &new)?;

@@ -174,6 +174,7 @@ impl<F: Vfs> Folder<F> {
         };
         let scope =
             if self.rules.begin_scan(&self.vfs, &mut self.index, is_full) { Scope::All } else { scope };
+        self.rules.inherit_from_around(&self.vfs, &mut self.index)?;
         if scope == Scope::All {
             self.linked.clear();
             self.staged.values_mut().for_each(|staged| staged.tried = false);
@@ -359,7 +360,7 @@ impl<F: Vfs> Folder<F> {
                 if path.parent().is_none_or(|dir| !self.rules.ignores_at_any_depth(&dir, true)) {
                     self.unsynced |= self.rules.note_ignored(&self.vfs, &mut self.index, &path, &stat)?;
                 }
-                self.disown_changed(vec![path])?;
+                self.stale.find(&self.vfs, &mut self.index, &path)?;
             }
             Ok(stat) => self.compare(scan, path, stat)?,
             Err(VfsError::NotFound | VfsError::NotDirectory) => scan.missing.add(path),
@@ -450,7 +451,9 @@ impl<F: Vfs> Folder<F> {
             if self.rules.ignores(&path, stat.kind == Kind::Dir) {
                 self.unsynced |= self.rules.note_ignored(&self.vfs, &mut self.index, &path, &stat)?;
                 if entry.is_some() {
-                    self.disown_changed(below.remove(&path).unwrap_or_else(|| vec![path]))?;
+                    for top in below.remove(&path).unwrap_or_else(|| vec![path]) {
+                        self.stale.find(&self.vfs, &mut self.index, &top)?;
+                    }
                 }
                 continue;
             }
@@ -468,7 +471,7 @@ impl<F: Vfs> Folder<F> {
         for (path, entry) in known {
             // An ignored path is not a deletion. Skipping it saves a check of everything below.
             if self.rules.ignores(&path, entry.content == Content::Dir) {
-                self.disown_changed(vec![path])?;
+                self.stale.find(&self.vfs, &mut self.index, &path)?;
             } else {
                 scan.missing.add(path);
             }
@@ -532,6 +535,7 @@ impl<F: Vfs> Folder<F> {
             Kind::Symlink if !traits.has_links => scan.note(path, Why::NoLinks),
             Kind::Dir if self.is_left_over(&path)? || self.waits_for_old_name(&path, &stat) => {}
             Kind::Dir => {
+                self.rules.inherit_from_inner(&self.vfs, &mut self.index, &path)?;
                 let stat = stat_to_store(&self.vfs, &path, stat);
                 let replaced = self.index.entry(&path)?.filter(|entry| entry.is_other_dir(&stat));
                 self.found(scan, &path, Finding::of(stat, Content::Dir), sink)?;

@@ -186,6 +186,7 @@ impl From<FolderEvent> for Event {
             FolderEvent::ChunkRead { peer, id, data } => Self::ChunkRead { peer, id, data },
             FolderEvent::Dirty { scope } => Self::Dirty { scope },
             FolderEvent::Changed { changes } => Self::Changed { changes, access: Vec::new() },
+            FolderEvent::Trouble { path, why } if why == STALE => Self::Stale { path },
             FolderEvent::Trouble { path, why } => Self::Trouble { path, why: reason_of(&why), text: why },
         }
     }
@@ -212,10 +213,14 @@ impl TryFrom<Event> for FolderEvent {
             Event::Dirty { scope } => Self::Dirty { scope },
             Event::Changed { changes, .. } => Self::Changed { changes },
             Event::Trouble { path, text, .. } => Self::Trouble { path, why: text },
+            Event::Stale { path } => Self::Trouble { path, why: STALE.to_owned() },
             other => return Err(other),
         })
     }
 }
+
+/// The text of the trouble that stands for [`Event::Stale`].
+const STALE: &str = "it has changed while it was ignored, so it is no copy of the shared file";
 
 /// Decodes a [`FolderEvent::Trouble`], whose text is all that it has. The core treats the reasons
 /// that are not listed here like an error of the disk.
