@@ -84,15 +84,11 @@ impl View<'_> {
         let is_asked = move |item: &Item| {
             only.is_none_or(|only| only.holds(&item.path)) && !unshared.contains_key(&item.path)
         };
-        own.into_iter()
-            .chain(self.deleted_by_others().chain(files).chain(self.document_items()).filter(is_asked))
-    }
-
-    /// Returns the files whose deletion is held back, or may still be.
-    pub(super) fn deleted_by_others(&self) -> impl Iterator<Item = Item> {
+        // Other members have deleted these files.
         let held = self.files.deletions.held_contents(self.tree).filter(|(_, size)| size.files > 0);
         let held = held.map(|(path, size)| Item::unshared(path, size.bytes));
-        held.chain(self.files.deletions.undecided(self.tree).map(|path| Item::unshared(path, 0)))
+        let held = held.chain(self.files.deletions.undecided(self.tree).map(|path| Item::unshared(path, 0)));
+        own.into_iter().chain(held.chain(files).chain(self.document_items()).filter(is_asked))
     }
 
     pub(super) fn document_items(&self) -> impl Iterator<Item = Item> {

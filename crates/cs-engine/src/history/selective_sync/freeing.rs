@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use cs_crypto::holding::Holding;
 use cs_folder::{ChunkId, Content, RelPath};
-use cs_identity::{NodeId, OpId};
+use cs_identity::{NodeId, OpId, Rights};
 use cs_proto::api::Freed;
 use cs_proto::wire::Swarm;
 use cs_proto::wire::{Freeing as Say, Promise};
@@ -336,6 +336,11 @@ impl Freeing {
 
     fn seek_leases(&mut self, cx: &mut Context, view: &View<'_>, version: OpId, asked: Asked) -> bool {
         let Some(file) = self.files.get_mut(&version) else { return false };
+        // A device may have been revoked since it was asked.
+        let may_read =
+            |device: &NodeId| view.copies.replica.members.rights_of(cx, device).contains(Rights::READ);
+        let revoked = file.holders.iter_mut().filter(|(device, _)| **device != *KEEPERS && !may_read(device));
+        revoked.for_each(|(_, holder)| *holder = Holder::Absent);
         let leased = file.count(|holder| holder == Holder::Leased);
         if leased >= file.copies {
             self.remove_freed(cx, view, version, asked);
