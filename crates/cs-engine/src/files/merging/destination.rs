@@ -67,9 +67,15 @@ impl View<'_> {
                 (is_of_old || new.clock > old.clock) && new.content.as_ref().map(fingerprint) == Some(*named)
             };
             let new = self.counting(to, &there).into_iter().filter(is_new);
+            // Without inodes, a swap with the file that the rename has replaced looks like an edit.
+            let is_swapped = |new: &Record| {
+                head.content.size() > 0
+                    && new.content.as_ref() != Some(&head.content)
+                    && there.before(new).any(|it| it.content.as_ref() == Some(&head.content))
+            };
             match new.min_by_key(|new| new.clock.abs_diff(mark.clock)) {
                 None => return Some(Destination::Unknown(to.clone())),
-                Some(new) if past.has_followed(head.id, new.id) => {}
+                Some(new) if past.has_followed(head.id, new.id) || is_swapped(new) => {}
                 Some(new) => return Some(self.arrival(&past, &it, (to, &there), Some([old, new]))),
             }
         }
