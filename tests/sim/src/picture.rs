@@ -18,7 +18,7 @@ pub(crate) struct Picture {
     /// The executable files. `None` if its disk does not have the bit.
     executable: Option<BTreeSet<String>>,
     /// The paths whose content the member does not keep. It need not have their directories.
-    elsewhere: BTreeSet<String>,
+    pub(crate) elsewhere: BTreeSet<String>,
     documents: BTreeMap<String, Option<Value>>,
 }
 

@@ -178,7 +178,7 @@ impl<F: Vfs> Folder<F> {
     fn make_way(&mut self, path: &RelPath) -> Result<Option<Entry>, FolderError> {
         let mut entry = self.index.entry(path)?;
         if !self.awaiting.contains(path)
-            && self.withdrawn.remove(path)
+            && self.withdrawn.replace(path)
             && let Some(withdrawn) = entry.as_mut().filter(|entry| entry.pending)
         {
             (withdrawn.pending, withdrawn.versions) = (false, Vec::new());
@@ -574,8 +574,8 @@ impl<F: Vfs> Folder<F> {
     }
 
     pub(crate) fn handover(&mut self) -> Handover<'_, F> {
-        let Self { vfs, index, rules, handovers, unsynced, dirty, .. } = self;
-        Handover { vfs, index, rules, handovers, unsynced, dirty }
+        let Self { vfs, index, rules, handovers, unsynced, .. } = self;
+        Handover { vfs, index, rules, handovers, unsynced }
     }
 
     pub(crate) fn record(&mut self, path: &RelPath, entry: Entry) -> Result<Placed, FolderError> {

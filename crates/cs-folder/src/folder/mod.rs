@@ -23,6 +23,7 @@ pub(crate) mod spelling;
 mod stale;
 pub(crate) mod together;
 pub(crate) mod unshared;
+mod withdrawn;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +42,7 @@ use crate::folder::scan::hashed::Hashed;
 use crate::folder::scan::placeholders::Placeholders;
 use crate::folder::stale::Stale;
 use crate::folder::unshared::Unshared;
+use crate::folder::withdrawn::Withdrawn;
 use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::record::Entry;
 use crate::index::{Index, Materialised, SourceId, former, marker};
@@ -101,9 +103,7 @@ pub struct Folder<F: Vfs> {
     pub(crate) dirty: BTreeSet<RelPath>,
     /// Paths with a change that was reported and not confirmed. It is not reported again.
     pub(crate) awaiting: BTreeSet<RelPath>,
-    /// Paths with a change that the core refused. The change stays on disk until another version is
-    /// applied there.
-    pub(crate) withdrawn: BTreeSet<RelPath>,
+    pub(crate) withdrawn: Withdrawn,
     /// Paths at which an edit was confirmed while another version was being fetched. That version
     /// is placed only if it is applied again.
     pub(crate) overtaken: BTreeSet<RelPath>,
@@ -189,7 +189,7 @@ impl<F: Vfs> Folder<F> {
             emptying,
             dirty,
             awaiting: BTreeSet::new(),
-            withdrawn: BTreeSet::new(),
+            withdrawn: Withdrawn::default(),
             overtaken: BTreeSet::new(),
             expected: BTreeMap::new(),
             placeholders: Placeholders::default(),

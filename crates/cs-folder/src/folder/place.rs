@@ -203,7 +203,7 @@ impl<F: Vfs> Folder<F> {
                 Err(error) => return Ok(Err(why(error))),
             };
             let known = self.index.entry(&dir)?;
-            let is_withdrawn = self.withdrawn.remove(&dir);
+            let is_withdrawn = self.withdrawn.replace(&dir);
             if known.as_ref().is_some_and(|entry| entry.is_present() || entry.pending) && !is_withdrawn {
                 // The user removed it. Creating it again would undo that before it is reported.
                 self.dirty.insert(dir);

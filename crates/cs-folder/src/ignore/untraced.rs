@@ -234,7 +234,9 @@ impl Untraced {
         let replaced = synced.and_then(|entry| entry.stat);
         let is_same = |was: Stat| was.inode == stat.inode || stat.kind != Kind::Dir && was.may_be_copy(stat);
         let Some(looks) = self.looks.filter(|_| !replaced.is_some_and(is_same)) else { return Ok(false) };
-        let Some(arrival) = arrival(vfs, (looks, self.follows_gap), path, stat) else { return Ok(false) };
+        let Some(arrival) = arrival(vfs, (looks, self.follows_gap, self.now_ns), path, stat) else {
+            return Ok(false);
+        };
         if self.placed.get(path) == Some(&Identity::SizeAndTime(stat.size, stat.mtime_ns)) {
             return Ok(false);
         }
@@ -299,7 +301,7 @@ fn changed_ns(vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> i64 {
 /// Returns `None` for a path that was made where it is.
 fn arrival(
     vfs: &impl Vfs,
-    (looks, follows_gap): (Looks, bool),
+    (looks, follows_gap, now_ns): (Looks, bool, i64),
     path: &RelPath,
     stat: &Stat,
 ) -> Option<Arrival> {
@@ -316,7 +318,11 @@ fn arrival(
     // On a disk without inodes, a rename may change no time.
     let has_changed = changed_ns >= looks.any_ns || stat.inode == 0;
     let is_renamed = changed_ns > written_ns && changed_ns >= looks.full_ns;
-    if created_ns < looks.any_ns && has_changed || created_ns < looks.full_ns && is_renamed {
+    // A clock that was set back hides the age.
+    let is_from_future = created_ns > now_ns.saturating_add(REPORTED_NS)
+        && (is_renamed || vfs.created_ns(path).is_some_and(|at| at > changed_ns.saturating_add(TICK_NS)));
+    if created_ns < looks.any_ns && has_changed || created_ns < looks.full_ns && is_renamed || is_from_future
+    {
         // A scan of other paths may have overtaken the report of this rename, or of an earlier one.
         let unseen_ns = if has_changed { looks.any_ns } else { changed_ns }.saturating_sub(REPORTED_NS);
         Some(Arrival::Old { since_ns: unseen_ns.max(looks.full_ns.saturating_sub(TICK_NS)) })

@@ -66,13 +66,6 @@ impl<F: Vfs> Worker<F> {
         Ok(())
     }
 
-    /// Plans a scan of the paths that differ from the index, if there are any.
-    pub(super) fn scan_dirty(&mut self) {
-        if self.folder.needs_scan() {
-            self.wanted.paths.get_or_insert_default();
-        }
-    }
-
     pub(super) fn keep_private(&mut self, path: RelPath) {
         self.folder.rules.keep_private(path.clone());
         self.want_scan(Some(path));

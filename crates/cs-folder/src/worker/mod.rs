@@ -429,8 +429,7 @@ impl<F: Vfs> Worker<F> {
     ) -> Result<(), FolderError> {
         match command {
             Command::Scan { scope } => {
-                // The core asks for a withdrawn edit again, so no version may replace that before.
-                if scope.as_ref().is_some_and(|path| self.folder.withdrawn.remove(path)) {
+                if scope.as_ref().is_some_and(|path| self.folder.withdrawn.ask_for(path)) {
                     self.want_scan(scope);
                 }
             }
@@ -461,7 +460,6 @@ impl<F: Vfs> Worker<F> {
             }
             Command::Apply { updates } => {
                 updates.into_iter().try_for_each(|update| self.apply(update, unix_ms, tell))?;
-                self.scan_dirty();
             }
             Command::Report { path } => {
                 self.folder.report_again(&path)?;
@@ -478,10 +476,7 @@ impl<F: Vfs> Worker<F> {
             Command::PlacedInside { path, size, mtime_ns } => {
                 self.folder.rules.untraced.note_placed(path, size, mtime_ns);
             }
-            Command::Move { pairs } => {
-                self.move_paths(pairs, unix_ms, tell)?;
-                self.scan_dirty();
-            }
+            Command::Move { pairs } => self.move_paths(pairs, unix_ms, tell)?,
             Command::Rename { from, to } => {
                 if self.folder.rename_group(&from, &to)? {
                     [from, to].into_iter().for_each(|path| self.want_scan(Some(path)));
@@ -500,7 +495,9 @@ impl<F: Vfs> Worker<F> {
                 self.flush(unix_ms, tell)?;
                 let answer = self.together.place(&mut self.folder, (ticket, &root, &terms), unix_ms, tell)?;
                 tell(answer);
-                self.scan_dirty();
+                if self.folder.needs_scan() {
+                    self.wanted.paths.get_or_insert_default();
+                }
             }
             Command::Free { path, versions, until_ms } => {
                 self.free(path, &versions, until_ms, unix_ms, tell)?

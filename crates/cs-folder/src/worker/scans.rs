@@ -32,6 +32,9 @@ impl<F: Vfs> Worker<F> {
 
     /// Does one step of a scan. Returns false if none is under way or wanted.
     pub(super) fn scan_on(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
+        std::mem::take(&mut self.folder.handovers.moved_along)
+            .into_iter()
+            .for_each(|it| self.want_scan(Some(it)));
         let Some(mut scan) = self.next_scan(unix_ms)? else { return Ok(false) };
         let mut changes = Vec::new();
         let step =

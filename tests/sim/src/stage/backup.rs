@@ -231,6 +231,9 @@ impl Stage {
                 };
                 let is_in_renamed = |dir| path.split('/').any(|name| self.model.names(dir).contains(name));
                 listing.iter().any(|(mark, there)| there == path && (self.has_no_copy(mark, space) || is_purged(mark)))
+                    // The device of the moment had freed it.
+                    || picture.elsewhere.contains(path)
+                        && self.model.saves.iter().any(|(mark, it)| it.paths.contains(path) && self.has_no_copy(mark, space))
                     // The model has no marks for ignore files, and for the files of git.
                     || path.ends_with(".cosyncignore") && self.purged.iter().any(|it| is_in_renamed(it))
                     || path.contains("/.git/") && self.may_have_no_copy_of_group(path, space)

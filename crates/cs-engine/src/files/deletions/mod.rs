@@ -157,6 +157,11 @@ impl Deletions {
         self.held_count > 0
     }
 
+    /// Whether deletions wait for the guard or for a person.
+    pub(crate) fn are_undecided(&self) -> bool {
+        self.is_holding() || self.decide_at.is_some()
+    }
+
     /// Returns how many deletions wait for a person. A revocation may have ended some since the last decision.
     pub(crate) fn count_held(&self, tree: &Tree) -> usize {
         self.pending.held().paths.min(tree.count_unsettled())

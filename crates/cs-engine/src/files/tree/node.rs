@@ -115,6 +115,10 @@ impl PathNode {
         is_settled(&self.heads, self.base())
     }
 
+    pub(crate) fn is_stale(&self) -> bool {
+        self.is_stale
+    }
+
     /// Returns the versions that a change starts from. A stale file lacks its content, but a deletion must meet it.
     pub(in crate::files) fn base(&self) -> &[OpId] {
         if self.is_stale && !self.is_gone() { &[] } else { &self.on_disk }

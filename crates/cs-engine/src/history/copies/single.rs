@@ -21,7 +21,7 @@ impl View<'_> {
             let lacking = lag.each.get(&backup).copied();
             let is_current = report.operations == Some(self.summary.operations.into())
                 && self.unshared().is_empty()
-                && self.deleted_by_others().next().is_none();
+                && !self.files.deletions.are_undecided();
             let seen = backup.keepers(members).into_iter().filter_map(|it| Some(self.seen.of(&it)?.unix_ms));
             let keys = report.keys.iter().filter_map(|key| NodeId::from_bytes(&key.0).ok());
             let verified =

@@ -88,7 +88,7 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
         // The last name is judged once the part has it, so that `move` can answer the question there.
         let mut judged = names.iter().take(names.len().max(2) - 1);
         share.has_lost_dir = view.has_other_dir(cx, &place.path, last.since)
-            || view.has_only_later_dirs(cx, &place.path, last.since)
+            || view.has_only_later_dirs(cx, &place.path, last.since) && !view.has_arrived(cx, dirs, &last)
             || judged.any(|name| view.is_merged(cx, dirs, name));
         last = names.last().cloned().unwrap_or(last);
     }

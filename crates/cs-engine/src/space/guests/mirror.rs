@@ -269,6 +269,8 @@ pub(super) fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
             break;
         };
         let is_done = match outer.tree.node(&outside) {
+            // The part ignores it.
+            _ if node.is_stale() => true,
             Some(there) if there.needs_change() => outer.files.leaves_out(&outside),
             // A deleted directory stays while it has files, and only one of the spaces may have restored it.
             Some(there) if there.is_dir() && node.is_gone() => {

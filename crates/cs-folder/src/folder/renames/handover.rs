@@ -22,6 +22,8 @@ pub(crate) struct Handovers {
     waiting_dirs: BTreeMap<RelPath, RelPath>,
     /// The old names. Another file that takes one inherits nothing from the renamed file.
     leaving: BTreeSet<RelPath>,
+    /// Both names of the ignored paths that have moved. A scan must follow, since the index records where they are.
+    pub(crate) moved_along: Vec<RelPath>,
 }
 
 impl Handovers {
@@ -43,8 +45,6 @@ pub(crate) struct Handover<'a, F> {
     pub(crate) handovers: &'a mut Handovers,
     /// Set if a file was moved.
     pub(crate) unsynced: &'a mut bool,
-    /// Gets both names of that file, since the index records what is ignored.
-    pub(crate) dirty: &'a mut BTreeSet<RelPath>,
 }
 
 impl<F: Vfs> Handover<'_, F> {
@@ -128,7 +128,7 @@ impl<F: Vfs> Handover<'_, F> {
                     && self.vfs.rename(&old, &new, Rename::NoReplace).is_ok()
                 {
                     *self.unsynced = true;
-                    self.dirty.extend([old, new]);
+                    self.handovers.moved_along.extend([old, new]);
                 }
             } else if is_dir && !stat.foreign && self.stat_of_dir(&new).is_some() {
                 self.move_ignored(&old, &new)?;

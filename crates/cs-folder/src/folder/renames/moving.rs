@@ -133,8 +133,7 @@ impl<F: Vfs> Folder<F> {
             if !stays_private || is_fixed || self.index.entry(&old)?.is_some_and(|it| it.is_present()) {
                 return Ok(false);
             }
-            // The index records where ignored paths are.
-            self.dirty.extend([old, new]);
+            self.handovers.moved_along.extend([old, new]);
         }
         Ok(true)
     }

@@ -5,7 +5,6 @@ pub(crate) mod placeholders;
 mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 
 use crate::disk::stubs::behind_stub;
 use crate::disk::{Vfs, stubs};
@@ -341,9 +340,7 @@ impl<F: Vfs> Folder<F> {
 
     /// Returns the work that reports deletions again, at and below `top`. No listing shows them.
     fn withdrawn_deletions(&self, top: Option<&RelPath>) -> impl Iterator<Item = Work> {
-        let from = self.withdrawn.range((top.map_or(Bound::Unbounded, Bound::Included), Bound::Unbounded));
-        let below = from.take_while(move |path| top.is_none_or(|top| top.holds(path)));
-        below.filter(|path| stubs::is_gone(&self.vfs, path)).cloned().map(Work::Probe)
+        self.withdrawn.below(top).filter(|path| stubs::is_gone(&self.vfs, path)).cloned().map(Work::Probe)
     }
 
     fn probe(&mut self, scan: &mut Scan<F>, path: RelPath) -> Result<(), FolderError> {

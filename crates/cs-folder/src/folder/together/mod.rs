@@ -245,7 +245,7 @@ impl Together {
                 may_place = false;
                 continue;
             }
-            if folder.withdrawn.contains(path) {
+            if folder.withdrawn.is_replaceable(path) {
                 continue;
             }
             let entry = folder.index.entry(path)?;
