@@ -30,11 +30,16 @@ impl Due {
         Self(cx.store.local_prefix(DUE).into_iter().filter_map(parse).collect())
     }
 
-    /// Plans to revoke a lost device. The device that reports the loss does that in the spaces which it manages.
+    /// Plans to revoke a lost device. The device that reports the loss does that in the spaces which it manages,
+    /// unless it has not heard that this one has admitted the lost device there.
     pub(super) fn add(&mut self, cx: &mut Context, spaces: &Spaces, lost: NodeId, reporter: &NodeId) {
         for space in spaces.values() {
             let members = &space.replica.members;
-            if members.is_member(&lost) && !members.rights_of(cx, reporter).contains(Rights::MANAGE) {
+            let is_left_to_reporter = members.rights_of(cx, reporter).contains(Rights::MANAGE)
+                && members.graph.statements().all(|it| {
+                    it.author != cx.me || it.action.as_grant().is_none_or(|grant| grant.holder != lost)
+                });
+            if members.is_member(&lost) && !is_left_to_reporter {
                 cx.store.put_local(&key(&space.id, &lost), &[1]);
                 self.0.insert((space.id, lost));
             }
@@ -48,7 +53,8 @@ pub(crate) fn revoke_due(node: &mut Node) {
     introductions.due.0.retain(|(id, lost)| {
         let space = spaces.get_mut(id).filter(|it| it.replica.members.is_member(lost));
         if let Some(space) = space.filter(|_| losses::is_lost(cx, lost)) {
-            let may_wait = !peers.contains_key(lost) && may_lack_changes(space, lost);
+            let may_wait = !peers.contains_key(lost) && may_lack_changes(space, lost)
+                || may_lack_statements(space, lost);
             if may_wait || space.signer.check_not_restored().is_err() || is_halted(space) {
                 return true;
             }
@@ -64,6 +70,13 @@ fn may_lack_changes(space: &Space, lost: &NodeId) -> bool {
     let mut summaries = space.links.values().filter_map(|link| link.theirs.as_ref());
     space.replica.members.other_devices().any(|other| other != *lost)
         && !summaries.any(|theirs| theirs.is_in_sync_with(&space.summary()))
+}
+
+/// Whether the revocation by another manager may be on its way.
+fn may_lack_statements(space: &Space, lost: &NodeId) -> bool {
+    let mut managers =
+        space.links.iter().filter(|(peer, link)| *peer != lost && link.rights.contains(Rights::MANAGE));
+    managers.any(|(_, link)| link.theirs.is_none_or(|theirs| theirs.control != space.summary().control))
 }
 
 fn is_halted(space: &Space) -> bool {
