@@ -16,6 +16,7 @@ use cs_store::Disk;
 use super::members::Role;
 use super::{Stage, dir};
 use crate::generator::guest_dir_of;
+use crate::model::FolderId;
 use crate::model::marks;
 use crate::world::World;
 use crate::{BUCKET, Breach, StoreFault, Violation};
@@ -56,7 +57,9 @@ impl Stage {
         let id = self.space_of(node, space).filter(|_| self.world.ledger.set_back.is_empty());
         let Some(id) = id else { return Ok(false) };
         let Some(safety) = self.safety(node, &id, false)?.filter(Safety::is_safe) else { return Ok(false) };
-        let possessions = self.possessions(node, space, &id);
+        let mut possessions = self.possessions(node, space, &id);
+        let unheard = self.replaced_unheard((node, space), &id);
+        possessions.retain(|(path, _)| !unheard.contains(path));
         for joined in self.world.spaces(node) {
             self.world.expel(&joined.id, node);
         }
@@ -90,6 +93,19 @@ impl Stage {
             Some(path) => Err(Violation::NotSafe { node, path }),
             None => Ok(true),
         }
+    }
+
+    /// Returns the files that users have replaced on devices which have not been able to tell this one.
+    fn replaced_unheard(&mut self, folder: FolderId, id: &str) -> Vec<String> {
+        let entries = self.world.entries(folder.0, id);
+        let is_current =
+            |path: &String| entries.iter().any(|it| it.path == *path && !it.pending && !it.conflict);
+        let is_replaced = |mark| self.model.saves.get(mark).is_some_and(|save| save.is_replaced);
+        let listing = self.model.listings.get(&folder).into_iter().flatten();
+        listing
+            .filter(|(mark, path)| is_replaced(mark) && is_current(path))
+            .map(|(_, path)| path.clone())
+            .collect()
     }
 
     /// Waits for all members to become equal, without advice, which would delete what is missing.

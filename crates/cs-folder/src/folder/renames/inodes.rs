@@ -21,7 +21,23 @@ impl<F: Vfs> Folder<F> {
     /// Whether a scan of these paths would miss the rename of a directory. That must be reported first, and only a
     /// full scan finds its other names.
     pub(crate) fn has_unreported_rename(&mut self, paths: &BTreeSet<RelPath>) -> Result<bool, FolderError> {
-        Ok(self.enters_other_dir(paths)? || self.may_have_moved_on(paths)?)
+        Ok(self.enters_other_dir(paths)?
+            || self.may_have_moved_on(paths)?
+            || self.has_lost_dir_unseen(paths)?)
+    }
+
+    /// Whether the folder itself has missed a directory, of which no watcher has told.
+    fn has_lost_dir_unseen(&mut self, paths: &BTreeSet<RelPath>) -> Result<bool, FolderError> {
+        let is_reported =
+            |path: &RelPath| paths.contains(path) || path.ancestors().any(|it| paths.contains(&it));
+        for path in self.dirty.iter().filter(|path| !is_reported(path)) {
+            if self.index.entry(path)?.is_some_and(|it| it.content == Content::Dir)
+                && is_gone(&self.vfs, path)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Whether a directory is gone, and so is a name that no scan has seen. It may have had that one in between.
