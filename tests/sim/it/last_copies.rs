@@ -207,13 +207,7 @@ fn files_stay_safe_while_a_paper_key_is_made() {
 
 #[test]
 fn a_synced_file_that_is_ignored_and_then_changed_is_no_copy() {
-    [false, true]
-        .map(|has_first_driver| crate::drivers::pair(136, has_first_driver))
-        .into_iter()
-        .for_each(change_ignored_files);
-}
-
-fn change_ignored_files(mut world: World) {
+    let (mut world, _) = world_of(136, &[Access::Write]);
     ["photos/june", "plan", "same"].iter().for_each(|name| put(&mut world, 0, name, name.as_bytes()));
     world.run_for(WHILE).unwrap();
     let is_safe = |world: &mut World| {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Access, Content, FileVersion, LocalChange, RelPath};
+use cs_folder::{Access, Content, FileVersion, LocalChange, Origin, RelPath};
 use cs_identity::{OpId, Rights, Signed};
 use cs_store::Operation;
 
@@ -164,18 +164,19 @@ impl View<'_> {
         change: &LocalChange,
         chosen: Option<Access>,
     ) -> Option<(FileVersion, Vec<OpId>)> {
-        let node = self
-            .tree
-            .node(&change.path)
-            .filter(|it| !it.in_conflict() && !files.groups.is_inner(&change.path))?;
+        let node = self.tree.node(&change.path).filter(|_| !files.groups.is_inner(&change.path))?;
         let newest = node.winner().filter(|it| matches!(it.content, Content::File { .. }))?;
         let base = self.replica.drafts.resolve(&change.base);
         let (before, theirs) = (self.tree.inherited_access(&base), self.tree.access(&newest.id));
         let chosen = chosen.unwrap_or(before);
         let is_stricter = chosen > theirs && chosen > before;
         // Otherwise no later change of the file would end the difference.
-        let stays_open = chosen < theirs && node.shows(&change.content);
-        let version = FileVersion::new(change.path.clone(), newest.content.clone());
+        let stays_open = chosen < theirs && node.shows(&change.content) && !node.in_conflict();
+        let mut version = FileVersion::new(change.path.clone(), newest.content.clone());
+        if node.in_conflict() {
+            // It is still the side of its author.
+            version = version.with_origin(&Origin::new(vec![newest.id], None));
+        }
         (!base.is_empty() && (is_stricter || stays_open))
             .then(|| (version.with_access(chosen.max(theirs)).as_merge(), node.winning()))
     }
