@@ -45,7 +45,9 @@ impl Damage {
         let copy = read_whole(vfs, &own(&[COPY]), u32::MAX.into()).unwrap_or_default();
         let mut rest = &copy[..];
         damage.records.extend(std::iter::from_fn(|| Some((take_key(&mut rest)?, take_record(&mut rest)?))));
+        let mut unknown = damage.records.clone();
         for key in index.meta_names(KEY)? {
+            unknown.remove(&key);
             let record = index.meta(&key)?.and_then(|value| take_record(&mut &value[..]));
             damage.records.extend(record.map(|record| (key, record)));
         }
@@ -56,6 +58,12 @@ impl Damage {
         if !damage.records.is_empty() {
             damage.paths =
                 index.all(|entry| damage.of(&entry.content).is_some())?.into_iter().map(|it| it.0).collect();
+        }
+        if !unknown.is_empty() {
+            // An index from before the damage takes those files for intact.
+            let intact = BTreeSet::from_iter(unknown.values().map(|(intact, _)| key(intact)));
+            let found = index.all(|entry| !entry.pending && intact.contains(&key(&entry.content)))?;
+            damage.suspects = found.into_iter().map(|(path, _)| path).collect();
         }
         Ok(damage)
     }
