@@ -230,3 +230,16 @@ fn a_synced_file_that_is_ignored_and_then_changed_is_no_copy() {
     assert_eq!((file(&world, 0, "plan").unwrap(), world.spaces(0)[0].conflicts), (b"edited".into(), 0));
     assert_eq!(file(&world, 1, "photos/june").unwrap(), b"photos/june");
 }
+
+#[test]
+fn a_driver_with_the_first_messages_counts_no_changed_ignored_file_as_a_copy() {
+    let mut world = crate::drivers::pair(137, true);
+    put(&mut world, 0, "plan", b"first");
+    for (name, bytes, is_safe) in [(".cosync/ignore", &b"/plan\n"[..], true), ("plan", b"edited", false)] {
+        world.run_for(WHILE).unwrap();
+        put(&mut world, 1, name, bytes);
+        world.run_for(WHILE).unwrap();
+        let answer = world.ask_now(0, Request::Safe { space: None, path: None });
+        assert!(matches!(answer, Some(Ok(Reply::Safe(it))) if it.is_safe() == is_safe), "{name}");
+    }
+}

@@ -20,8 +20,8 @@ const MANY: u64 = 230;
 /// `prepare` makes this many wait on n1.
 #[track_caller]
 fn edits_cost_the_same(access: Access, prepare: impl Fn(&mut World, &str, u64)) {
-    let [few, many] = [FEW, MANY].map(|count| {
-        let (mut world, space) = world_of(1, &[access]);
+    let least_cost = |seed, count| {
+        let (mut world, space) = world_of(seed, &[access]);
         prepare(&mut world, &space, count);
         // Failed paths are tried again every 30 s, with or without an edit.
         let cost = |round: u8| {
@@ -35,7 +35,9 @@ fn edits_cost_the_same(access: Access, prepare: impl Fn(&mut World, &str, u64)) 
             world.steps(1) - before
         };
         (0..4).map(cost).min().unwrap()
-    });
+    };
+    // In some worlds, each round meets the timer that counts what keepers lack.
+    let [few, many] = [FEW, MANY].map(|count| (1..=3).map(|seed| least_cost(seed, count)).min().unwrap());
     assert!(0 < many && many < few + (MANY - FEW) / 2, "{few} steps with {FEW}, and {many} with {MANY}");
 }
 
