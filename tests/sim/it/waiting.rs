@@ -20,8 +20,13 @@ const MANY: u64 = 230;
 /// `prepare` makes this many wait on n1.
 #[track_caller]
 fn edits_cost_the_same(access: Access, prepare: impl Fn(&mut World, &str, u64)) {
-    let least_cost = |seed, count| {
-        let (mut world, space) = world_of(seed, &[access]);
+    edits_cost_the_same_within(5 * SECOND, access, prepare);
+}
+
+#[track_caller]
+fn edits_cost_the_same_within(time: Duration, access: Access, prepare: impl Fn(&mut World, &str, u64)) {
+    let [few, many] = [FEW, MANY].map(|count| {
+        let (mut world, space) = world_of(1, &[access]);
         prepare(&mut world, &space, count);
         // Failed paths are tried again every 30 s, with or without an edit.
         let cost = |round: u8| {
@@ -30,14 +35,12 @@ fn edits_cost_the_same(access: Access, prepare: impl Fn(&mut World, &str, u64)) 
             if access == Access::Write {
                 put(&mut world, 1, &format!("a/mine{round}"), &[1, round]);
             }
-            world.run_for(5 * SECOND).unwrap();
+            world.run_for(time).unwrap();
             assert!(file(&world, 1, &format!("a/theirs{round}")).is_some());
             world.steps(1) - before
         };
         (0..4).map(cost).min().unwrap()
-    };
-    // In some worlds, each round meets the timer that counts what keepers lack.
-    let [few, many] = [FEW, MANY].map(|count| (1..=3).map(|seed| least_cost(seed, count)).min().unwrap());
+    });
     assert!(0 < many && many < few + (MANY - FEW) / 2, "{few} steps with {FEW}, and {many} with {MANY}");
 }
 
@@ -74,7 +77,8 @@ fn held_deletions_cost_an_edit_nothing() {
 #[test]
 #[cfg(feature = "long-tests")]
 fn files_on_a_keeper_cost_an_edit_nothing() {
-    edits_cost_the_same(Access::Write, |world, _, count| {
+    // Every 2 s of changes, a device counts what keepers lack. One of the edits falls between two counts.
+    edits_cost_the_same_within(SECOND * 3 / 2, Access::Write, |world, _, count| {
         let keeper = add_machine(world);
         keep(world, keeper);
         fill(world, 0, "old", count, binary("old"));
