@@ -353,6 +353,7 @@ fn put_back(
         space.delete_document(cx, path)?;
     }
     if let State::File(head) = then {
+        make_parents(cx, space, path, end_of(asked.at_unix_ms))?;
         // A file that was made private since then stays private.
         let access = space.tree.access(&head.id).max(space.tree.inherited_access(&deps));
         let version = FileVersion::new(path.clone(), head.content).with_access(access).as_restored();
@@ -370,6 +371,19 @@ fn put_back(
     }
     if let State::Document(value, _) = then {
         space.put(cx, path, &value)?;
+    }
+    Ok(())
+}
+
+/// Makes the directories again that a file has outlived at a hybrid time. It would follow their later renames otherwise.
+fn make_parents(cx: &mut Context, space: &mut Space, path: &RelPath, until: u64) -> Result<(), Fault> {
+    for dir in path.ancestors() {
+        if let Some(deletions) = space.tree.node(&dir).filter(|it| it.is_gone()).map(PathNode::winning)
+            && matches!(space.past().state_at(cx, &dir, until), Ok(State::Deleted))
+        {
+            let access = space.tree.inherited_access(&deletions);
+            space.write(cx, FileVersion::new(dir, Content::Dir).with_access(access), deletions)?;
+        }
     }
     Ok(())
 }
