@@ -197,7 +197,8 @@ impl Files {
             node.and_then(PathNode::winner).is_some_and(|head| head.content.size() > 0)
         };
         let anchor = kind.anchor(root).filter(|_| role != Role::Working)?;
-        let missing = if is_absent(&anchor) && !self.continues_group(cx, view, &change.path) {
+        let has_anchor = !is_absent(&anchor);
+        let missing = if !has_anchor && !self.continues_group(cx, view, &change.path) {
             anchor
         } else if role == Role::State && is_absent(&change.path) {
             change.path.clone()
@@ -205,8 +206,9 @@ impl Files {
             return None;
         };
         let root = root.clone();
-        // Without an index, every member looks absent until it is scanned.
-        if self.is_rebuilding_index() && view.tree.selection().keeps(&root) {
+        // Without an index, every member looks absent until it is scanned. With an older one, some do.
+        let is_unknown = self.is_rebuilding_index() || is_first_scan && has_anchor;
+        if is_unknown && view.tree.selection().keeps(&root) {
             return None;
         }
         // The folder has placed it before a crash, an outer folder has, or the user has copied the database back.
