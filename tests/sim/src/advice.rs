@@ -47,13 +47,20 @@ impl World {
         let revoked = self.ledger.revoked.iter().map(|(_, node)| node);
         let gone: Vec<String> =
             revoked.chain(&self.ledger.set_back).map(|author| self.id(*author).to_string()).collect();
-        let entries = self.entries(node, &space.id).into_iter();
+        let entries = self.entries(node, &space.id);
+        // What is left of a deleted repository goes only as a whole.
+        let named = |path: &String| match path.split_once(".git/") {
+            Some((top, _)) if entries.iter().all(|it| it.path != format!("{top}.git/HEAD")) => {
+                format!("{top}.git")
+            }
+            _ => path.clone(),
+        };
         let is_chosen = |path: &String| self.ledger.decided.contains(path) || path.contains(" (version ");
         let is_ignored = |path: &str| self.ledger.has_ignore_files && may_be_ignored(path);
-        let missing = entries.filter(|it| {
+        let missing = entries.iter().filter(|it| {
             it.pending && (gone.contains(&it.author) || is_chosen(&it.path) || is_ignored(&it.path))
         });
-        let paths: Vec<String> = missing.map(|entry| entry.path).collect();
+        let paths: Vec<String> = missing.map(|entry| named(&entry.path)).collect();
         if let Some(stamps) = &mut self.ledger.stamps {
             paths.iter().for_each(|path| stamps.decided(path));
         }

@@ -165,8 +165,10 @@ impl World {
         let others: Vec<usize> = (0..self.len()).filter(keeps).collect();
         let spaces: Vec<SpaceId> = self.ledger.confirmed.keys().map(|(_, space)| *space).collect();
         for space in spaces {
-            let known: BTreeSet<Said> =
-                others.iter().flat_map(|other| self.logged(*other, &space.to_string())).collect();
+            let id = space.to_string();
+            let mut members = others.clone();
+            members.retain(|other| !self.ledger.revoked.contains(&(id.clone(), *other)));
+            let known: BTreeSet<Said> = members.iter().flat_map(|other| self.logged(*other, &id)).collect();
             for author in &self.ledger.set_back {
                 if let Some(said) = self.ledger.confirmed.get_mut(&(*author, space)) {
                     said.retain(|said| known.contains(said));

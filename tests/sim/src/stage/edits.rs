@@ -144,6 +144,10 @@ impl Stage {
                 self.model.may_have_lost_guest_dir |= looks_deleted || is_second;
             } else if guest_dir_of(to) == Some(to) && guest_dir_of(from).is_none() {
                 self.model.note_beside_guests(folder, to);
+            } else if guest_dir_of(to).is_some_and(|dir| dir != to) {
+                // An edit by another user follows its file there.
+                let edits = self.model.saves.values_mut().filter(|save| save.path == from);
+                edits.for_each(|save| save.is_beside_guests = false);
             }
             self.model.deletions += usize::from(onto == Onto::Another);
             self.world.ledger.note_vacated(from);
