@@ -446,6 +446,22 @@ fn binary_files_and_files_without_a_common_version_stay_a_conflict() {
     assert!(world.directory(0, "/d").unwrap().get(&path("new")).is_some());
 }
 
+#[test]
+fn a_chmod_of_the_other_side_does_not_make_it_mine() {
+    let mut world = world_with(67, 1, "photo.jpg", "\0");
+    write_apart(&mut world, "photo.jpg", &["\0by 0", "\0by 1"]);
+    let loser = usize::from(text(&world, 0, "photo.jpg") == "\0by 0");
+    world.edit(loser, "/d", &["photo.jpg"], |vfs| {
+        let file = vfs.open_or_create(&path("photo.jpg")).unwrap();
+        file.set_meta(0o600, file.stat().unwrap().mtime_ns).unwrap();
+    });
+    world.run_for(5 * SECOND).unwrap();
+    let keep_mine = Request::Resolve { space: None, path: "photo.jpg".into(), keep: "mine".into() };
+    world.ask(loser, keep_mine).unwrap().unwrap();
+    world.converge(LIMIT).unwrap();
+    assert_eq!(text(&world, 1 - loser, "photo.jpg"), format!("\0by {loser}"));
+}
+
 /// Returns three devices on a fast network. Devices 0 and 2 cannot reach each other. So device 2
 /// asks device 1 for content that device 1 is still fetching.
 fn chain(seed: u64) -> World {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Access, Content, FileVersion, LocalChange, Origin, RelPath};
+use cs_folder::{Access, Content, FileVersion, LocalChange, RelPath};
 use cs_identity::{OpId, Rights, Signed};
 use cs_store::Operation;
 
@@ -172,11 +172,7 @@ impl View<'_> {
         let is_stricter = chosen > theirs && chosen > before;
         // Otherwise no later change of the file would end the difference.
         let stays_open = chosen < theirs && node.shows(&change.content) && !node.in_conflict();
-        let mut version = FileVersion::new(change.path.clone(), newest.content.clone());
-        if node.in_conflict() {
-            // It is still the side of its author.
-            version = version.with_origin(&Origin::new(vec![newest.id], None));
-        }
+        let version = FileVersion::new(change.path.clone(), newest.content.clone());
         (!base.is_empty() && (is_stricter || stays_open))
             .then(|| (version.with_access(chosen.max(theirs)).as_merge(), node.winning()))
     }

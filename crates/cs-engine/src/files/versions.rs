@@ -64,9 +64,17 @@ pub(crate) fn first_saved(cx: &Context, replica: &Replica, version: &Head) -> Op
     std::iter::successors(source(&version.id), source).take(RENAMES_MAX).last().unwrap_or(version.id)
 }
 
-/// Returns a side of a conflict with the author of [`first_saved`].
+/// Returns a side of a conflict with the author of its bytes. Others may have renamed it, or changed its mode.
 pub(crate) fn as_saved(cx: &Context, replica: &Replica, side: &Head) -> Head {
-    let first = replica.stored_operation(cx, &first_saved(cx, replica, side));
+    let has_bytes = |id: &OpId| replica.content_of(cx, id).is_some_and(|it| it.same_bytes(&side.content));
+    let source = |id: &OpId| {
+        let parents = replica.stored_version(cx, id)?.origin().map(|it| it.parents).unwrap_or_default();
+        let deps =
+            replica.stored_operation(cx, id).filter(|_| side.content.size() > 0).map(|it| it.deps.clone());
+        parents.into_iter().chain(deps.unwrap_or_default()).find(has_bytes)
+    };
+    let first = std::iter::successors(Some(side.id), source).take(RENAMES_MAX).last();
+    let first = first.and_then(|id| replica.stored_operation(cx, &id));
     Head { author: first.map_or(side.author, |it| replica.members.device_of(&it.author)), ..side.clone() }
 }
 
