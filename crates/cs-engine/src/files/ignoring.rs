@@ -7,12 +7,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::{Content, LocalChange, RelPath, is_ignore_file};
+use cs_folder::{Concern, Content, LocalChange, RelPath, is_ignore_file};
 
 use crate::base::context::Context;
 use crate::files::Files;
 use crate::files::gate::Instruction;
-use crate::files::paths::{Flag, LeftOut};
+use crate::files::paths::{Flag, LeftOut, PathState};
 use crate::files::plan::{Permit, Planner, Surroundings};
 use crate::files::reasons::Intent;
 use crate::files::tree::{PathNode, Tree};
@@ -152,6 +152,12 @@ impl Files {
         }
         self.paths.left_out.set(Some((count, tree.absent())));
         count
+    }
+
+    /// Whether the folder is known to ignore a path of the space, or to keep one private.
+    pub(crate) fn ignores_any(&self) -> bool {
+        self.paths.with(PathState::is_ignored).next().is_some()
+            || !self.concerned(&[Concern::Private]).is_empty()
     }
 
     pub(crate) fn leaves_out(&self, path: &RelPath) -> bool {

@@ -84,7 +84,7 @@ pub struct Safety {
     /// Why the folder could not be checked. It may then have files that are not counted here.
     #[serde(default)]
     pub unchecked: Option<String>,
-    /// Whether the space has an ignore file. The files that it names are not checked.
+    /// Whether files are ignored here. Those are not checked.
     #[serde(default)]
     pub ignores: bool,
     /// Why the content on keepers or on another device does not count, and what to do.

@@ -11,7 +11,7 @@ pub(crate) fn text(safety: &Safety) -> String {
     let mut text = if safety.each.is_empty() { String::new() } else { files_table(safety) + "\n" };
     text.push_str(&format!("{}, {}\n", count(safety.files, "file", "files"), size(safety.bytes)));
     if safety.ignores {
-        text.push_str("Files that `.cosyncignore` names are not synced, and were not checked.\n");
+        text.push_str("Ignored files are not synced, and were not checked.\n");
     }
     if safety.holdings.is_empty() {
         text.push_str("No other device has this space: `cosync invite` adds one.\n");

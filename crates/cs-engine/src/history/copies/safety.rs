@@ -24,7 +24,8 @@ impl View<'_> {
         let room = self.room();
         let mut safety = build!(Safety {
             devices: whole_on.iter().filter(|device| self.has_everything(cx, device)).count() as u64,
-            ignores: RelPath::new(IGNORE_FILE).is_ok_and(|path| self.tree.has(&path)),
+            ignores: RelPath::new(IGNORE_FILE).is_ok_and(|path| self.tree.has(&path))
+                || self.files.ignores_any(),
             keepers: self.replica.members.all_keepers().iter().map(|id| self.keeper(id, &room)).collect(),
             no_room: room.notice(cx),
             unchecked: self.files.dir.as_ref().and(self.files.check_ready().err()).map(|it| it.message),
