@@ -42,6 +42,9 @@ pub(crate) fn answer(
         }
         _ => {}
     }
+    if query.action == WithheldAction::Release {
+        release_outside(cx, spaces, id, &private);
+    }
     let mut programs = Vec::new();
     for (id, dir) in spaces_at(spaces, id, top.as_ref()) {
         let outside = |path: &RelPath| RelPath::under(dir.as_ref(), path.as_bytes()).ok();
@@ -56,6 +59,16 @@ pub(crate) fn answer(
     let [private, altered, programs] =
         [private, altered, programs].map(|paths| paths.iter().map(show).collect());
     Ok(build!(Withheld { private, altered, programs }))
+}
+
+/// Releases paths of a part in its outer space too, since guests get only what that has.
+fn release_outside(cx: &mut Context, spaces: &Spaces, part: SpaceId, paths: &[RelPath]) {
+    let Some(place) = spaces[&part].guest_share.place() else { return };
+    let Some(outer) = spaces.get(&place.outer) else { return };
+    let private = outer.files.concerned(&[Concern::Private]);
+    for path in paths.iter().filter_map(|path| place.outside(path)).filter(|path| private.contains(&path)) {
+        outer.files.send(cx, Instruction::allow(path));
+    }
 }
 
 /// Returns a space, and those of the guests that get a path of it, each with its directory.

@@ -40,7 +40,7 @@ impl Place {
     }
 
     /// Returns the path in the outer space for one of the part.
-    pub(super) fn outside(&self, path: &RelPath) -> Option<RelPath> {
+    pub(crate) fn outside(&self, path: &RelPath) -> Option<RelPath> {
         RelPath::under(self.dir(), path.as_bytes()).ok()
     }
 
