@@ -217,6 +217,11 @@ impl Model {
         save.paths.iter().flat_map(|path| path.split('/')).any(|part| names.contains(name(part)))
     }
 
+    /// The same, also for the other side of a conflict that has been renamed there.
+    pub(crate) fn concerns_any_side(&self, path: &str, save: &Save) -> bool {
+        self.saves.values().any(|side| side.paths.contains(&save.path) && self.concerns(path, side))
+    }
+
     /// Returns the devices that may have changed a path, or renamed a directory above it.
     pub(crate) fn editors(&self, path: &str) -> BTreeSet<usize> {
         let names = path.split('/').flat_map(|part| self.names(part));

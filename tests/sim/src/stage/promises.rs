@@ -116,6 +116,7 @@ impl Stage {
                 && !present.contains(mark)
                 && !save.paths.iter().chain([&save.path]).any(|path| may_be_ignored(path))
                 && !commands().chain(&conflicts).any(|path| self.model.concerns(path, save))
+                && !self.purged.iter().any(|path| self.model.concerns_any_side(path, save))
             {
                 return Err(Breach::Missing.at(node, &format!("{}, as n{} saved it", save.path, save.author)));
             }
