@@ -76,6 +76,11 @@ impl Home {
         self.0.join("folders").join(format!("{space}.redb"))
     }
 
+    /// Returns the file with the path of a space's folder. It outlives a `leave`.
+    pub(crate) fn place(&self, space: &str) -> PathBuf {
+        self.0.join("places").join(space)
+    }
+
     /// Returns bytes that differ in any copy of the directory, and stay when only its owner or its
     /// permissions are set.
     pub(crate) fn stamp(&self) -> Vec<u8> {

@@ -24,7 +24,9 @@ impl Stale {
         top: &RelPath,
     ) -> Result<(), IndexError> {
         index.walk(&top.key(), |path, entry| {
-            let is_changed = |was: Stat| !vfs.stat(&path).is_ok_and(|is| is.may_be_copy(&was));
+            let is_changed = |was: Stat| {
+                !vfs.stat(&path).is_ok_and(|is| is.may_be_copy(&was) && is.ctime_ns == was.ctime_ns)
+            };
             let is_inside = top.holds(&path);
             let is_file = entry.source.is_some() && !entry.pending && !self.paths.contains(&path);
             if is_inside && is_file && entry.stat.is_some_and(is_changed) {

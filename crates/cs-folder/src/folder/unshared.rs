@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::path::Path;
 
 use crate::disk::stubs::is_gone;
 use crate::disk::{Vfs, VfsFile};
@@ -210,6 +211,13 @@ impl<F: Vfs> Folder<F> {
     /// Returns the paths that were ignored here, and stay private although no rule names them any more.
     pub fn private_paths(&self) -> impl Iterator<Item = &RelPath> {
         self.rules.private_paths()
+    }
+
+    /// Notes in `file` that this folder is at `dir`. The files next to that name the other folders of the device,
+    /// whose ignored paths stay private if a user moves them here.
+    #[doc(hidden)]
+    pub fn register(&mut self, file: &Path, dir: &Path) -> std::io::Result<()> {
+        self.rules.elsewhere.register(file, dir)
     }
 
     /// Lets the next scan report the [private paths](Self::private_paths) at and below `top`.

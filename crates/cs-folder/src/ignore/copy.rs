@@ -92,6 +92,14 @@ pub(super) fn left_out_in(vfs: &impl Vfs, dir: Option<&RelPath>) -> Vec<RelPath>
     rows.filter_map(|row| if let Row::LeftOut(path, _) = row { Some(path) } else { None }).collect()
 }
 
+/// Returns their identities.
+pub(super) fn identities_in(vfs: &impl Vfs, dir: Option<&RelPath>) -> Vec<(u64, IgnoredInode)> {
+    let bytes = read_own(vfs, dir, FILE).unwrap_or_default();
+    let rows = bytes.split(|byte| *byte == 0).filter_map(Row::decode);
+    rows.filter_map(|row| if let Row::Identity(number, seen) = row { Some((number, seen)) } else { None })
+        .collect()
+}
+
 /// Reads a file in the `.cosync` of a directory.
 pub(super) fn read_own(vfs: &impl Vfs, dir: Option<&RelPath>, name: &[u8]) -> Option<Vec<u8>> {
     read_whole(vfs, &RelPath::under(dir, own(&[name]).as_bytes()).ok()?, u32::MAX.into())

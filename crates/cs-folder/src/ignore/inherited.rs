@@ -3,6 +3,7 @@
 //! Its `.cosync` outlives a `leave`, and moves with its directory. So those paths stay private in each later share.
 
 use crate::disk::Vfs;
+use crate::disk::stubs::is_gone;
 use crate::disk::vfs::{read_whole, visit_below};
 use crate::ignore::file::{File, MAX_BYTES, text_of};
 use crate::ignore::{IgnoreRules, copy, private};
@@ -46,6 +47,12 @@ impl IgnoreRules {
         }
         let listed = [private::stored_in(vfs, Some(dir)), copy::left_out_in(vfs, Some(dir))].concat();
         let mut paths = Vec::from_iter(listed.iter().filter_map(|path| inside(path.as_bytes())));
+        // The scan knows those by their inodes that were renamed since.
+        for (number, mut seen) in copy::identities_in(vfs, Some(dir)) {
+            let Some(path) = inside(seen.path.as_bytes()).filter(|path| is_gone(vfs, path)) else { continue };
+            seen.path = path;
+            index.put_ignored(number, &seen)?;
+        }
         let rules =
             inside(LOCAL_IGNORE_FILE.as_bytes()).and_then(|it| read_whole(vfs, &it, MAX_BYTES as u64));
         if let Some(text) = rules.and_then(|bytes| text_of(&bytes).ok()) {

@@ -22,6 +22,7 @@
 mod copy;
 mod defaults;
 pub(crate) mod edits;
+mod elsewhere;
 mod file;
 mod git_dirs;
 mod git_index;
@@ -96,6 +97,7 @@ pub(crate) struct IgnoreRules {
     private: Private,
     copy: copy::IgnoredCopy,
     pub(crate) untraced: Untraced,
+    pub(crate) elsewhere: elsewhere::Elsewhere,
     /// Other rules that have applied since the last scan.
     lapsed: Vec<Files>,
     /// By the keys of [`Files::inner`].
@@ -174,6 +176,7 @@ impl IgnoreRules {
             (self.former, self.has_cut_git_dirs) = (self.now.clone(), false);
         }
         self.lapsed.clear();
+        self.elsewhere.end_scan();
         self.was_scanned = true;
         if !self.untraced.has_recent_exit() {
             self.private.forget_renamed(vfs);

@@ -288,12 +288,18 @@ impl IgnoreRules {
         if self.is_in_git_dir(path) && is_object(path) {
             return Ok(false);
         }
+        let identities = self.private.identities(vfs, path, stat);
+        let is_released = self.private.is_released(path);
+        if self.elsewhere.holds(vfs, index, (path, stat), &identities, is_released)? {
+            self.keep_private(path.clone());
+            return self.note_ignored(vfs, index, path, stat).map(|_| true);
+        }
         let was_named = self.is_changed
             && (self.was_named(path, is_dir)
                 || self.was_listed(path, is_dir) && index.entry(path)?.is_none_or(|it| !it.is_present()));
         let mut known = Vec::new();
         let mut old_names = Vec::from_iter(self.private.renamed.remove(path));
-        for (number, witness) in self.private.identities(vfs, path, stat) {
+        for (number, witness) in identities {
             let Some(before) = index.ignored(number)? else { continue };
             known.push(number);
             if has_moved(&before, path, vfs.created_ns(&witness))
@@ -321,7 +327,7 @@ impl IgnoreRules {
         // A file with an ignored inode is no copy of the synced one, whatever its size and time.
         let is_replaced = |entry: &Entry| entry.stat.is_some_and(|was| was.inode != stat.inode);
         let synced = synced.filter(|entry| !(known.contains(&stat.inode) && is_replaced(entry)));
-        let is_private = !self.private.is_released(path)
+        let is_private = !is_released
             && (was_named && has_news
                 || has_moved
                 || may_be_untraced && self.is_untraced(vfs, index, (path, stat), synced)?);
@@ -448,10 +454,12 @@ fn is_journal_of_synced(index: &mut Index, path: &RelPath) -> Result<bool, Index
 
 /// Whether an ignored inode is at `path` now.
 fn has_moved(before: &IgnoredInode, path: &RelPath, created_ns: Option<i64>) -> bool {
-    let has_same_name = before.path.name() == path.name();
-    // File systems use the number of a removed inode again.
-    let is_same = before.created_ns.map_or(has_same_name, |at| created_ns == Some(at));
-    is_same && before.path != *path
+    is_same_inode(before, path, created_ns) && before.path != *path
+}
+
+/// File systems use the number of a removed inode again.
+pub(super) fn is_same_inode(before: &IgnoredInode, path: &RelPath, created_ns: Option<i64>) -> bool {
+    before.created_ns.map_or(before.path.name() == path.name(), |at| created_ns == Some(at))
 }
 
 /// Whether `old` has the inode that was synced at `path`. That shows a swap, also without times of creation.

@@ -45,13 +45,9 @@ struct Exits {
     changes: Option<Vec<(i64, RelPath)>>,
     /// The last of these in a directory that an earlier scan has met.
     last_known_ns: Option<i64>,
-    /// Whether an ignored path has vanished.
-    has_lost: bool,
-    has_lost_dir: bool,
-    /// The vanished files whose new names are not known.
-    lost_files: BTreeSet<RelPath>,
-    /// The vanished paths that were not searched for.
-    unsearched: BTreeSet<RelPath>,
+    /// The ignored paths that have vanished, and whose new names are not known. Each has whether it is a directory.
+    lost: BTreeMap<RelPath, bool>,
+    is_searched: bool,
     /// The [`identity`] of each synced path, once that was needed.
     synced: Option<BTreeSet<Identity>>,
 }
@@ -254,6 +250,10 @@ impl Untraced {
             _ => Exits::find(vfs, index, self.now_ns)?,
         };
         let exits = self.exits.insert(exits);
+        let is_save = matches!(arrival, Arrival::Fresh { .. }) && replaced.is_some() && !self.is_full;
+        if !is_save {
+            exits.search(vfs, index, &self.moved)?;
+        }
         let left_before_ns = self.lost_before_ns.max(self.exit_until_ns);
         let mut has_exit = |since_ns| since_ns < left_before_ns || exits.has_any_since(vfs, since_ns);
         let may_have_left = match arrival {
@@ -264,9 +264,9 @@ impl Untraced {
                 // Scans have recorded the inodes of ignored files, but not those inside of ignored directories.
                 let may_be_lost_file = stat.inode == 0 || index.ignored(stat.inode)?.is_some();
                 let is_renamed = stat.ctime_ns > stat.mtime_ns && replaced.is_none();
-                let has_exit = exits.has_lost_dir
-                    || is_renamed && exits.has_lost_file(vfs, index, &self.moved)?
-                    || exits.has_lost && may_be_lost_file
+                let has_exit = exits.has_lost(Kind::Dir)
+                    || is_renamed && exits.has_lost(Kind::File)
+                    || !exits.lost.is_empty() && may_be_lost_file
                     || exits.last_known_change(vfs, &self.new_dirs) >= looks.any_ns;
                 has_exit && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
             }
@@ -274,9 +274,9 @@ impl Untraced {
             Arrival::Fresh { since_ns, at_ns } => {
                 let may_be_lost_file = replaced.is_none()
                     && (at_ns.saturating_sub(TICK_NS) < self.file_lost_before_ns
-                        || exits.has_lost_file(vfs, index, &self.moved)?);
+                        || exits.has_lost(Kind::File));
                 // Listing all ignored directories would slow down each save.
-                may_be_lost_file || self.is_full && exits.has_one_within(vfs, index, since_ns..at_ns)?
+                may_be_lost_file || self.is_full && exits.has_one_within(vfs, since_ns..at_ns)
             }
         };
         // Without a time of creation, a new entry makes an old directory look new.
@@ -342,10 +342,7 @@ impl Exits {
         let mut exits = Self { as_of_ns: now_ns, ..Self::default() };
         for (path, is_dir) in index.left_out(None)? {
             if is_gone(vfs, &path) && !is_draft_name(&path) {
-                exits.has_lost = true;
-                exits.has_lost_dir |= is_dir;
-                exits.lost_files.extend((!is_dir).then(|| path.clone()));
-                exits.unsearched.insert(path);
+                exits.lost.insert(path, is_dir);
             } else if is_dir {
                 exits.dirs.insert(path);
             }
@@ -353,55 +350,42 @@ impl Exits {
         Ok(exits)
     }
 
-    /// Whether an ignored file has vanished that is neither `met` under another name, nor has only changed its directory.
-    fn has_lost_file(
+    /// Finds the new names of lost paths, unless the scan has `met` them. That lists the whole folder, once.
+    fn search(
         &mut self,
         vfs: &impl Vfs,
         index: &mut Index,
         met: &BTreeSet<RelPath>,
-    ) -> Result<bool, IndexError> {
-        self.lost_files.retain(|path| !met.contains(path));
-        let has_dir = |path: &RelPath| path.parent().is_none_or(|dir| !is_gone(vfs, &dir));
-        if !self.lost_files.is_empty() && !self.lost_files.iter().any(has_dir) {
-            self.search(vfs, index)?;
-        }
-        Ok(!self.lost_files.is_empty())
-    }
-
-    /// Lists the whole folder, once.
-    fn search(&mut self, vfs: &impl Vfs, index: &mut Index) -> Result<(), IndexError> {
-        if self.unsearched.is_empty() {
+    ) -> Result<(), IndexError> {
+        self.lost.retain(|path, is_dir| *is_dir || !met.contains(path));
+        if self.lost.is_empty() || std::mem::replace(&mut self.is_searched, true) {
             return Ok(());
         }
-        for Found { from, to, is_dir } in find_ignored(vfs, index, &std::mem::take(&mut self.unsearched))? {
-            self.lost_files.remove(&from);
-            if is_dir && self.dirs.insert(to) {
-                self.changes = None;
-            }
+        for Found { from, to, is_dir } in find_ignored(vfs, index)? {
+            self.lost.remove(&from);
+            self.dirs.extend(is_dir.then_some(to));
         }
+        self.lost.retain(|path, _| !met.contains(path));
+        (self.changes, self.last_known_ns) = (None, None);
         Ok(())
+    }
+
+    fn has_lost(&self, kind: Kind) -> bool {
+        self.lost.values().any(|is_dir| *is_dir == (kind == Kind::Dir))
     }
 
     /// Whether something may have left at this time or later.
     fn has_any_since(&mut self, vfs: &impl Vfs, since_ns: i64) -> bool {
-        self.has_lost || self.changes(vfs).last().is_some_and(|(at_ns, _)| *at_ns >= since_ns)
+        !self.lost.is_empty() || self.changes(vfs).last().is_some_and(|(at_ns, _)| *at_ns >= since_ns)
     }
 
     /// Whether the last change of a directory was at these very times.
-    fn has_one_within(
-        &mut self,
-        vfs: &impl Vfs,
-        index: &mut Index,
-        times_ns: Range<i64>,
-    ) -> Result<bool, IndexError> {
-        if self.has_lost_dir {
-            self.search(vfs, index)?;
-        }
+    fn has_one_within(&mut self, vfs: &impl Vfs, times_ns: Range<i64>) -> bool {
         let changes = self.changes(vfs);
         let first = changes.partition_point(|(it, _)| *it < times_ns.start.saturating_sub(TICK_NS));
         let mut near =
             changes.iter().skip(first).take_while(|(it, _)| it.saturating_sub(times_ns.end) < TICK_NS);
-        Ok(near.any(|(_, dir)| !is_for_drafts(dir)))
+        near.any(|(_, dir)| !is_for_drafts(dir))
     }
 
     /// Returns the time of the last change outside of the `new` directories.

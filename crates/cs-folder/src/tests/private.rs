@@ -269,3 +269,32 @@ fn what_a_folder_has_ignored_stays_private_when_it_is_moved_into_another_one() {
     let ignored = names.map(|name| format!("top/left/in/{name}"));
     assert_sends(&mut peer, &["top/left/in/open"], &ignored.each_ref().map(String::as_str));
 }
+
+#[test]
+fn an_ignored_file_that_is_renamed_between_two_shares_stays_private_and_holds_no_other_back() {
+    for (share, place) in [("top", "left/in/"), ("top/left", "in/"), ("top/left/in", "")] {
+        let (disk, _) = disk_with_left_folder();
+        let later_ms = 1_800_000_060_000;
+        disk.set_clock(later_ms);
+        disk.rename(&path("top/left/in/a.key"), &path("top/left/in/plain"), Rename::NoReplace).unwrap();
+        let mut peer = Peer::on(1, disk.below(&path(share)));
+        peer.now_ms = later_ms;
+        assert_sends(&mut peer, &[&format!("{place}open")], &[&format!("{place}plain")]);
+    }
+}
+
+#[test]
+fn a_synced_file_is_stale_once_a_private_one_or_an_edit_that_keeps_its_time_has_replaced_it() {
+    let mut peer = Peer::on(0, MemVfs::with_traits(Traits::LINUX));
+    assert_sends(&mut peer, &["plan", "tune"], &[]);
+    peer.vfs.put(&path(IGNORE_FILE), b".env\ntune");
+    assert_sends(&mut peer, &[], &[".env"]);
+    wait(&mut peer);
+    peer.vfs.remove_all(&path("plan"));
+    rename_all(&peer, &[(".env", "plan")]);
+    let tune = peer.vfs.open_or_create(&path("tune")).unwrap();
+    let was = tune.stat().unwrap();
+    tune.write_at(0, b"DATA").and_then(|()| tune.set_meta(was.mode, was.mtime_ns)).unwrap();
+    peer.scan().unwrap();
+    assert_eq!(peer.folder().unwrap().stale.take_unreported(), ["plan", "tune"].map(path).into());
+}

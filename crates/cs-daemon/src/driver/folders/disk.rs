@@ -25,12 +25,14 @@ pub(super) fn start(home: &Home, job: Job) -> Option<Work> {
     let mut folder =
         opened.map_err(|it| reporter.send(Report::Event(opening_failed(&opening.dir, it)))).ok()?;
     folder.set_kept_limit(kept_limit);
+    let dir = Lodging::split(&opening.dir).0.to_owned();
+    // On a full disk, the next start does that.
+    let _ = folder.register(&home.place(&opening.space.to_string()), &dir);
     crate::driver::uploads::tidy(folder.vfs(), &opening.dir);
     let mut worker = Worker::new(folder, &mut |event| reporter.report(event));
     worker.pace_versions();
     scrub_interval.inspect(|interval| worker.set_scrub_interval(*interval));
     reporter.flush(&worker);
-    let dir = Lodging::split(&opening.dir).0.to_owned();
     let see = move |dirty| drop(mailbox.upgrade().map(|it| it.send(Task::Seen(dirty))));
     let mut detector = Detector::over(dir.clone(), see);
     detector.set_scan_interval(scan_interval);

@@ -248,6 +248,7 @@ impl<F: Vfs> Folder<F> {
         scan.unix_ms = unix_ms;
         self.old.room.unix_ms = unix_ms;
         self.rules.untraced.set_time(unix_ms);
+        self.rules.elsewhere.set_time(unix_ms);
         let paths_end = scan.summary.paths.saturating_add(budget.paths as u64);
         let bytes_end = scan.summary.bytes.saturating_add(budget.bytes);
         let reported = |scan: &Scan<F>| scan.summary.changed + scan.summary.deleted;
@@ -521,8 +522,11 @@ impl<F: Vfs> Folder<F> {
             scan.note(path, Why::OtherFileSystem);
             return Ok(());
         }
-        if self.holds_back(scan, &path, &stat)? || self.stays_private(scan, &path, &stat)? {
+        if self.holds_back(scan, &path, &stat)? {
             return Ok(());
+        }
+        if self.stays_private(scan, &path, &stat)? {
+            return Ok(self.stale.find(&self.vfs, &mut self.index, &path)?);
         }
         let traits = self.vfs.traits();
         match stat.kind {

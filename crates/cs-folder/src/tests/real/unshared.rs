@@ -83,3 +83,29 @@ fn listed_files_that_an_older_version_synced_follow_a_rename_of_their_directory(
     b.take(&a.scan(), &mut a);
     assert_eq!(b.sh("find [de] -type f | LC_ALL=C sort | xargs"), "e/._a e/@eaDir/x/z e/@eaDir/y");
 }
+
+#[test]
+fn what_another_folder_has_ignored_stays_private_here_until_it_is_released() {
+    let (mut a, mut b, register) = (Real::new(), Real::new(), tempfile::tempdir().expect("a directory"));
+    for (name, real) in [("a", &mut a), ("b", &mut b)] {
+        let root = real.root();
+        real.folder.register(&register.path().join(name), &root).expect("it has room");
+    }
+    a.sh("printf '.env\\ndiary/' >.cosyncignore; mkdir -p d/diary; echo 1 >d/.env; echo 2 >d/diary/day; echo 3 >d/open");
+    a.scan();
+    b.sh(&format!("mv '{}/d' e", a.root().display()));
+    let scan_later = |real: &mut Real| {
+        let mut changes = Vec::new();
+        real.folder.scan(Scope::All, unix_ms() + 5_000, &mut |it| changes.push(it)).expect("it is there");
+        for LocalChange { path, content, .. } in &changes {
+            real.folder.confirm(path, content, &[Version::from_bytes([1; 32])]).expect("an index");
+        }
+        names(&changes)
+    };
+    assert_eq!(scan_later(&mut b), ["e", "e/open"]);
+    b.folder.release_private(&path("e/.env"));
+    assert_eq!(scan_later(&mut b), ["e/.env"]);
+    b.sh("echo more >>e/.env");
+    assert_eq!(scan_later(&mut b), ["e/.env"]);
+    assert_eq!(Vec::from_iter(b.folder.private_paths()), [&path("e/diary")]);
+}
