@@ -229,13 +229,13 @@ impl Space {
                     .filter(|dep| cx.store.has(dep))
                     .collect();
                 if self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
-                    return self.keep_chmod(cx, file, deps);
+                    return keep_chmod(self, cx, file, deps);
                 }
                 if !namesakes.contains(&file.path)
                     && let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps)
                     && !self.file_view().is_saved_again(cx, file, &version)
                 {
-                    return self.keep_chmod(cx, file, vec![version]);
+                    return keep_chmod(self, cx, file, vec![version]);
                 }
                 let clock = self.signer.clock_of_draft(cx, &self.replica, &file.path, &deps, draft.clock)?;
                 self.sign_at(cx, Body::File(file.clone()), deps, clock).map(|id| vec![id])
@@ -252,21 +252,6 @@ impl Space {
                 self.edit_since(cx, path, &draft.deps, (base, value.as_ref())).map(|_| Vec::new())
             }
         }
-    }
-
-    /// Passes on the readers of a draft that needs no operation, since these versions have its content. Returns them.
-    fn keep_chmod(
-        &mut self,
-        cx: &mut Context,
-        draft: &FileVersion,
-        base: Vec<OpId>,
-    ) -> Result<Vec<OpId>, Fault> {
-        let change = LocalChange { path: draft.path.clone(), base, content: draft.content.clone() };
-        if let Some((joined, newest)) = self.file_view().overtaken_chmod(&self.files, &change, draft.access())
-        {
-            self.repeat(cx, joined, newest)?;
-        }
-        Ok(change.base)
     }
 
     /// Takes the drafts of a path out of the tree, so that only its operations count.
@@ -320,4 +305,18 @@ impl Space {
         let why = "it is outside of the part that this device joined, and waits for another device";
         paths.into_iter().for_each(|path| self.files.leave_edit(cx, path, why.to_owned()));
     }
+}
+
+/// Passes on the readers of a draft that needs no operation, since the versions `base` have its content. Returns those.
+fn keep_chmod(
+    space: &mut Space,
+    cx: &mut Context,
+    draft: &FileVersion,
+    base: Vec<OpId>,
+) -> Result<Vec<OpId>, Fault> {
+    let change = LocalChange { path: draft.path.clone(), base, content: draft.content.clone() };
+    if let Some((joined, newest)) = space.file_view().overtaken_chmod(&space.files, &change, draft.access()) {
+        space.repeat(cx, joined, newest)?;
+    }
+    Ok(change.base)
 }

@@ -156,6 +156,9 @@ enum Move {
     ScanDir,
 }
 
+const MOVES: [Move; 6] =
+    [Move::RenameDir, Move::RenameFile, Move::DeleteDir, Move::Save, Move::Scan, Move::ScanDir];
+
 fn report_renames(peer: &mut Peer, names: Vec<(RelPath, Option<RelPath>)>) {
     let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
     rules.note_renames(vfs, index, Renames { names, ..Renames::default() });
@@ -164,7 +167,7 @@ fn report_renames(peer: &mut Peer, names: Vec<(RelPath, Option<RelPath>)>) {
 proptest! {
     #[test]
     fn an_ignored_file_stays_private_whatever_is_renamed_around_it(
-        moves in vec(select(vec![Move::RenameDir, Move::RenameFile, Move::DeleteDir, Move::Save, Move::Scan, Move::ScanDir]), 1..7),
+        moves in vec(select(&MOVES), 1..7),
         is_reported: bool,
         pause_ms in select(vec![100, 3000]),
         first in select(vec!["top/d/.env", "top/d/diary/june"]),

@@ -66,6 +66,13 @@ impl<F: Vfs> Worker<F> {
         Ok(())
     }
 
+    /// Reports a withdrawn edit again, before any version replaces it.
+    pub(super) fn ask_again(&mut self, scope: Option<RelPath>) {
+        if scope.as_ref().is_some_and(|path| self.folder.withdrawn.ask_for(path)) {
+            self.want_scan(scope);
+        }
+    }
+
     pub(super) fn keep_private(&mut self, path: RelPath) {
         self.folder.rules.keep_private(path.clone());
         self.want_scan(Some(path));

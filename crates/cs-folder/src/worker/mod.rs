@@ -428,11 +428,7 @@ impl<F: Vfs> Worker<F> {
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
         match command {
-            Command::Scan { scope } => {
-                if scope.as_ref().is_some_and(|path| self.folder.withdrawn.ask_for(path)) {
-                    self.want_scan(scope);
-                }
-            }
+            Command::Scan { scope } => self.ask_again(scope),
             Command::Release { .. } | Command::Retain { .. } => self.command(command),
             Command::WaiveWarning => self.folder.old.room.waive_warning(unix_ms),
             Command::KeepFor { .. } => self.command(command),
