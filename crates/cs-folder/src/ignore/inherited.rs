@@ -26,7 +26,14 @@ impl IgnoreRules {
             }
             let prefix = [place.as_bytes(), b"/"].concat();
             let inside = |path: RelPath| RelPath::new(path.as_bytes().strip_prefix(&*prefix)?).ok();
-            self.inherit(vfs, index, paths.into_iter().filter_map(inside))?;
+            let mut unsynced = Vec::new();
+            for path in paths.into_iter().filter_map(inside) {
+                // The list of a former folder still has what a user has released here.
+                if index.entry(&path)?.is_none_or(|it| !it.is_present() || it.versions.is_empty()) {
+                    unsynced.push(path);
+                }
+            }
+            self.inherit(vfs, index, unsynced)?;
             next = outer.around_with(RESERVED).and_then(|(further, above)| {
                 Some((further, RelPath::under(Some(&above), place.as_bytes()).ok()?))
             });
@@ -64,16 +71,11 @@ impl IgnoreRules {
                 }
             });
         }
-        self.inherit(vfs, index, paths.into_iter())
+        self.inherit(vfs, index, paths)
     }
 
     /// Makes those paths private that this folder has neither ignored nor synced.
-    fn inherit(
-        &mut self,
-        vfs: &impl Vfs,
-        index: &mut Index,
-        paths: impl Iterator<Item = RelPath>,
-    ) -> Result<(), IndexError> {
+    fn inherit(&mut self, vfs: &impl Vfs, index: &mut Index, paths: Vec<RelPath>) -> Result<(), IndexError> {
         let mut has_any = false;
         for path in paths {
             let Ok(stat) = vfs.stat(&path) else { continue };

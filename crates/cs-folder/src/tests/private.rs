@@ -258,6 +258,8 @@ fn what_a_folder_has_ignored_stays_private_in_a_later_share_above_or_inside_it()
         }
         peer.folder().unwrap().release_private(&path(&renamed));
         assert_sends(&mut peer, &[&renamed], &[]);
+        wait(&mut peer);
+        peer.vfs.put(&path(&renamed), b"edited after its release");
         assert!(!private(&mut peer).contains(&renamed));
     }
 }
