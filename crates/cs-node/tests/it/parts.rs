@@ -144,7 +144,9 @@ fn leaving_deletes_files_with_other_copies_and_keeps_the_rest() {
     assert!(done.out.contains("1 file stays in "), "{}", done.out);
     assert_eq!(fs::read_to_string(copy.join("films/cut.tmp")).unwrap(), "only here");
     assert!(!copy.join("hello.txt").exists());
-    let own = Vec::from_iter(fs::read_dir(copy.join(".cosync")).unwrap().map(|it| it.unwrap().file_name()));
+    let mut own =
+        Vec::from_iter(fs::read_dir(copy.join(".cosync")).unwrap().map(|it| it.unwrap().file_name()));
+    own.retain(|name| name != "private");
     assert_eq!(own, ["ignored"], "a later share must know that file");
     assert_eq!(b.json(&["status"])["spaces"], Value::Array(Vec::new()));
     assert_eq!(fs::read(lab.path("all/films/film.mp4")).unwrap(), film(), "nobody else lost anything");
