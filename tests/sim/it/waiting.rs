@@ -20,11 +20,6 @@ const MANY: u64 = 230;
 /// `prepare` makes this many wait on n1.
 #[track_caller]
 fn edits_cost_the_same(access: Access, prepare: impl Fn(&mut World, &str, u64)) {
-    edits_cost_the_same_within(5 * SECOND, access, prepare);
-}
-
-#[track_caller]
-fn edits_cost_the_same_within(time: Duration, access: Access, prepare: impl Fn(&mut World, &str, u64)) {
     let [few, many] = [FEW, MANY].map(|count| {
         let (mut world, space) = world_of(1, &[access]);
         prepare(&mut world, &space, count);
@@ -35,7 +30,7 @@ fn edits_cost_the_same_within(time: Duration, access: Access, prepare: impl Fn(&
             if access == Access::Write {
                 put(&mut world, 1, &format!("a/mine{round}"), &[1, round]);
             }
-            world.run_for(time).unwrap();
+            world.run_for(5 * SECOND).unwrap();
             assert!(file(&world, 1, &format!("a/theirs{round}")).is_some());
             world.steps(1) - before
         };
@@ -77,8 +72,7 @@ fn held_deletions_cost_an_edit_nothing() {
 #[test]
 #[cfg(feature = "long-tests")]
 fn files_on_a_keeper_cost_an_edit_nothing() {
-    // Every 2 s of changes, a device counts what keepers lack. One of the edits falls between two counts.
-    edits_cost_the_same_within(SECOND * 3 / 2, Access::Write, |world, _, count| {
+    edits_cost_the_same(Access::Write, |world, _, count| {
         let keeper = add_machine(world);
         keep(world, keeper);
         fill(world, 0, "old", count, binary("old"));
