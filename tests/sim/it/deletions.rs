@@ -265,6 +265,23 @@ fn edited_files_are_no_loss_if_their_directory_was_renamed_but_are_if_each_got_a
 
 #[test]
 #[cfg(feature = "long-tests")]
+fn the_ignore_file_of_a_held_directory_goes_once_its_user_has_deleted_the_other_files() {
+    let files = names("p/", 40);
+    let mut world = pair(73, &files);
+    put(&mut world, 0, "p/.cosyncignore", b"key");
+    world.run_for(65 * SECOND).unwrap();
+    remove(&mut world, 0, "p/.cosyncignore");
+    world.run_for(5 * SECOND).unwrap();
+    put(&mut world, 0, "p/.cosyncignore", b"key");
+    remove(&mut world, 0, "p");
+    world.run_for(65 * SECOND).unwrap();
+    assert_eq!(there(&world, 1, &files), 40);
+    remove(&mut world, 1, "p");
+    world.converge(LIMIT).unwrap();
+}
+
+#[test]
+#[cfg(feature = "long-tests")]
 fn a_held_directory_shares_no_ignored_file_when_its_ignore_file_goes() {
     let mut world = pair(72, &names("p/", 40));
     ["p", "q"].into_iter().for_each(|dir| put(&mut world, 0, &format!("{dir}/.cosyncignore"), b"key"));

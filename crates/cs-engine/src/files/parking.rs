@@ -77,9 +77,9 @@ impl Files {
     ) -> BTreeSet<RelPath> {
         let changed = self.paths.take_changed();
         changed.iter().for_each(|path| tree.wake(path));
-        self.moves.wake_staying(tree, &changed);
         claimed.for_each(|path| tree.wake(&path));
         self.deletions.wake_changed(tree);
+        tree.wake_staying();
         let has_other_writers =
             std::mem::replace(&mut self.may_be_endorsed, may_be_endorsed) != may_be_endorsed;
         if tree.take_verdicts() || has_other_writers && !tree.forked().is_empty() {

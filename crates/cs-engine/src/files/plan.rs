@@ -119,6 +119,7 @@ impl Planner<'_> {
         } else {
             Standing::Sound
         };
+        let is_staying = node.is_gone() && tree.is_staying(path);
         // The search for a group is the most costly part.
         let of_group = intent.minds().contains(Wait::GroupChange).then(|| files.groups.reasons(tree, path));
         Facts {
@@ -132,7 +133,7 @@ impl Planner<'_> {
             state: files.paths.get(path),
             consent: files.deletions.consent(path),
             around: files.reasons()
-                | Waits::when(&[(Wait::Move, files.moves.holds(path, node.is_gone()))])
+                | Waits::when(&[(Wait::Move, files.moves.holds(path, node.is_gone()) || is_staying)])
                 | around.state()
                 | of_group.unwrap_or_default()
                 | around.claims(tree, path),

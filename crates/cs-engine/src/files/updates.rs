@@ -73,9 +73,10 @@ impl Files {
                     }
                     Plan::Permit(_)
                         if node.is_gone()
-                            && (self.stays_for_new_name(cx, View::new(tree, replica), &path)
-                                || self.stays_for_neighbours(tree, &path)) =>
+                            && let Some(awaited) =
+                                self.awaited_by_deleted(cx, View::new(tree, replica), &path) =>
                     {
+                        tree.stay_for(&path, awaited);
                         self.park(cx.now, tree, &path, Wait::Move)
                     }
                     Plan::Permit(permit) => permits.push(permit),
@@ -160,7 +161,6 @@ impl Files {
         self.paths.edit(path, |state| state.was_replaced |= state.refused.take().is_some());
         self.paths.edit(path, |state| state.allowed.clear());
         self.deletions.applied(path);
-        self.moves.note_change(path);
         self.doubt_altered(path);
         self.heed_ignore_file(now, path);
     }

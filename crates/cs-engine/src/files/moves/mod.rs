@@ -51,13 +51,6 @@ pub(crate) struct Moves {
     claims: BTreeMap<RelPath, Claim>,
     /// The new names for each old name that is claimed.
     leaving: BTreeMap<RelPath, BTreeSet<RelPath>>,
-    /// Deleted paths that wait for another path: the old name of an edited file for its new name, and an ignore file
-    /// for the files next to it.
-    staying: BTreeSet<RelPath>,
-    /// These paths, by the one that they wait for.
-    awaited: BTreeMap<RelPath, Vec<RelPath>>,
-    /// The awaited paths that have changed.
-    changed: Vec<RelPath>,
     /// The claims that are tried again.
     due: BTreeSet<RelPath>,
     /// The new names that cannot move whole, for as long as the folder works there.
@@ -94,9 +87,7 @@ enum Stage {
 impl Moves {
     /// Whether a path waits for a move. Under an old name, only deletions wait.
     pub(super) fn holds(&self, path: &RelPath, is_deleted: bool) -> bool {
-        self.is_claimed(path, is_deleted)
-            || self.halves.has(path)
-            || is_deleted && self.staying.contains(path)
+        self.is_claimed(path, is_deleted) || self.halves.has(path)
     }
 
     fn is_claimed(&self, path: &RelPath, is_deleted: bool) -> bool {
@@ -109,7 +100,6 @@ impl Moves {
     pub(super) fn note_version(&mut self, version: &FileVersion) {
         let (path, is_old_name) = (&version.path, version.content == Content::Deleted);
         self.halves.remove(path);
-        self.note_change(path);
         self.has_news = self.has_news || version.origin().is_some() || version.departure().is_some();
         if self.claims.is_empty() || !is_old_name && version.origin().is_none() {
             return;
@@ -125,20 +115,6 @@ impl Moves {
         }
         // The deletion of a directory is written last.
         self.due.extend(self.leaving.get(path).filter(|_| is_old_name).into_iter().flatten().cloned());
-    }
-
-    /// Notes that the versions of a path change, or what the folder holds there.
-    pub(super) fn note_change(&mut self, path: &RelPath) {
-        self.changed.extend(self.awaited.contains_key(path).then(|| path.clone()));
-    }
-
-    /// Plans the old names again that wait for a path whose state has changed.
-    pub(super) fn wake_staying(&mut self, tree: &mut Tree, changed: &BTreeSet<RelPath>) {
-        let versioned = std::mem::take(&mut self.changed);
-        for old in changed.iter().chain(&versioned).filter_map(|new| self.awaited.remove(new)).flatten() {
-            self.staying.remove(&old);
-            tree.wake(&old);
-        }
     }
 
     /// Returns the instructions for the moves that were begun since the last call.
@@ -166,12 +142,6 @@ impl Moves {
         tree.wake_unsettled(Some(&from), |_| true);
         tree.wake_unsettled(Some(to), |_| true);
         Some(stage)
-    }
-
-    /// Keeps a deleted path until the state of another one changes.
-    fn stay(&mut self, path: &RelPath, awaited: RelPath) {
-        self.staying.insert(path.clone());
-        self.awaited.entry(awaited).or_default().push(path.clone());
     }
 
     fn part(&mut self, now: Duration, to: RelPath) {
@@ -238,33 +208,33 @@ impl Files {
         self.moves.holds(path, *content == Content::Deleted)
     }
 
-    /// Keeps a deleted file while its new name lacks the content. Returns whether it does.
-    pub(super) fn stays_for_new_name(&mut self, cx: &Context, view: View<'_>, path: &RelPath) -> bool {
-        let Some((to, _)) = view.new_name_of_held(cx, path) else { return false };
+    /// Returns the path for which a deleted one must stay in the folder.
+    pub(super) fn awaited_by_deleted(&self, cx: &Context, view: View<'_>, path: &RelPath) -> Option<RelPath> {
+        self.lacking_new_name(cx, view, path).or_else(|| self.leaving_neighbour(view.tree, path))
+    }
+
+    /// Returns the new name of a deleted file, while that lacks the content.
+    fn lacking_new_name(&self, cx: &Context, view: View<'_>, path: &RelPath) -> Option<RelPath> {
+        let (to, _) = view.new_name_of_held(cx, path)?;
         let lacks_file =
             |node: &PathNode| node.needs_change() && node.winner().is_some_and(|it| it.content.size() > 0);
         // After a failure, the new name may need the room or the place of the old one.
-        let stays = view.tree.node(&to).is_some_and(lacks_file)
+        let is_awaited = view.tree.node(&to).is_some_and(lacks_file)
             && self.paths.failure(&to).is_none()
             && !path.holds(&to)
             && !to.holds(path);
-        if stays {
-            self.moves.stay(path, to);
-        }
-        stays
+        is_awaited.then_some(to)
     }
 
-    /// Keeps the ignore file of a deleted directory while other files must leave that. Returns whether it does.
-    pub(super) fn stays_for_neighbours(&mut self, tree: &Tree, path: &RelPath) -> bool {
-        let Some(dir) = path.parent().filter(|_| is_last_to_leave(tree, path)) else { return false };
+    /// Returns a file that must leave a deleted directory before its ignore file at `path` does.
+    fn leaving_neighbour(&self, tree: &Tree, path: &RelPath) -> Option<RelPath> {
+        let dir = path.parent().filter(|_| is_last_to_leave(tree, path))?;
         let is_leaving = |(other, node): &(RelPath, PathNode)| {
             let is_file = tree.walk(other).nth(1).is_none() && !is_ignore_file(other);
             node.is_gone() && is_file && self.paths.failure(other).is_none()
         };
         let mut inside = tree.unsettled_from(Some(dir.clone())).take_while(|(other, _)| dir.holds(other));
-        let Some((other, _)) = inside.find(is_leaving) else { return false };
-        self.moves.stay(path, other);
-        true
+        inside.find(is_leaving).map(|(other, _)| other)
     }
 
     /// Tries the moves again whose versions may be complete, and gives up those that are overdue.

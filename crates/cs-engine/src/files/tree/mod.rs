@@ -14,6 +14,7 @@ mod parking;
 mod saving;
 mod shown;
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -36,6 +37,9 @@ pub(crate) use saving::SavedTree;
 /// The marks of nodes in their pages: all unsettled ones, and those that are not parked.
 const UNSETTLED: usize = 0;
 const AWAKE: usize = 1;
+
+/// The most changed paths that are noted.
+const CHANGED_MAX: usize = 256;
 
 /// A number of files and links, and their size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,6 +93,8 @@ pub(crate) struct Tree {
     unsettled: usize,
     /// Paths that ceased to be unsettled since the last [`Tree::take_settled`].
     settled: BTreeSet<RelPath>,
+    /// Paths that changed since the last [`Tree::take_changed`]. `None` if they are many, or before the first call.
+    changed: RefCell<Option<BTreeSet<RelPath>>>,
     conflicts: BTreeSet<RelPath>,
     /// Paths whose conflict began, changed or ended since the last [`Tree::take_disputed`].
     disputed: BTreeSet<RelPath>,
@@ -292,6 +298,7 @@ impl Tree {
     /// Changes a node. Every change must use this method, so that the sets and totals stay
     /// consistent with the nodes, and a parked path wakes.
     fn change(&mut self, path: &RelPath, edit: impl FnOnce(&mut PathNode)) {
+        self.changed.get_mut().take_if(|all| all.insert(path.clone()) && all.len() > CHANGED_MAX);
         self.nodes.edit(path, |node| {
             let (before, was_unsettled) = (weights(node), node.needs_change());
             let was_waiting = self.parking.note_change(path, node.parked().is_some());
@@ -440,6 +447,11 @@ impl Tree {
         settled.into_iter().filter(|path| matters(path) && !self.is_unsettled(path)).collect()
     }
 
+    /// Returns the paths that changed since the last call. `None` stands for all paths.
+    pub(crate) fn take_changed(&self) -> Option<BTreeSet<RelPath>> {
+        self.changed.replace(Some(BTreeSet::new()))
+    }
+
     /// Leaves a path out of the next [`Self::take_settled`].
     pub(crate) fn forget_settled(&mut self, path: &RelPath) {
         self.settled.remove(path);
@@ -526,7 +538,7 @@ impl Tree {
     }
 
     /// Runs a check whose reads do not count.
-    pub(super) fn uncounted(&self, check: impl FnOnce()) {
+    pub(crate) fn uncounted(&self, check: impl FnOnce()) {
         self.nodes.uncounted(check);
     }
 }

@@ -21,6 +21,12 @@ pub(super) struct Parking {
     /// The root of the group that waits for a change of each path.
     watched: BTreeMap<RelPath, RelPath>,
     alerted: BTreeSet<RelPath>,
+    /// Deleted paths that stay in the folder until another path changes.
+    staying: BTreeSet<RelPath>,
+    /// These paths, by the one that they wait for.
+    awaited: BTreeMap<RelPath, Vec<RelPath>>,
+    /// Those of them whose awaited path has changed.
+    released: Vec<RelPath>,
     /// Whether an operation has ceased to count since the last call of [`Tree::take_verdicts`].
     pub(super) has_verdicts: bool,
 }
@@ -56,6 +62,7 @@ impl Parking {
     pub(super) fn note_change(&mut self, path: &RelPath, was_parked: bool) -> bool {
         self.count -= usize::from(was_parked);
         self.alerted.extend(self.watched.remove(path));
+        self.released.extend(self.awaited.remove(path).into_iter().flatten());
         self.conflicts.remove(path)
     }
 
@@ -136,6 +143,24 @@ impl Tree {
             let page = Vec::from_iter(paths.take(PAGE + 1));
             page.iter().for_each(|path| self.wake(path));
             next = page.into_iter().nth(PAGE).map(Some);
+        }
+    }
+
+    /// Keeps a deleted path until the next change of another path, or of its reasons.
+    pub(in crate::files) fn stay_for(&mut self, path: &RelPath, awaited: RelPath) {
+        self.parking.staying.insert(path.clone());
+        self.parking.awaited.entry(awaited).or_default().push(path.clone());
+    }
+
+    pub(in crate::files) fn is_staying(&self, path: &RelPath) -> bool {
+        self.parking.staying.contains(path)
+    }
+
+    /// Wakes the staying paths whose awaited path has changed.
+    pub(in crate::files) fn wake_staying(&mut self) {
+        while let Some(path) = self.parking.released.pop() {
+            self.parking.staying.remove(&path);
+            self.wake(&path);
         }
     }
 
