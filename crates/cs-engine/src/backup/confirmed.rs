@@ -65,6 +65,8 @@ pub(super) struct Confirmed {
     pub(super) open_paths: Option<BTreeSet<RelPath>>,
     /// How often records have changed since the start.
     pub(super) changes: u64,
+    /// How many of these changes have replaced or removed a record.
+    pub(super) retractions: u64,
     /// When records with little redundancy are doubted.
     doubt_at: Option<Duration>,
     /// How many times records were doubted since the keepers last changed. The wait doubles each
@@ -188,6 +190,7 @@ impl Confirmed {
         let File { ref version, margin, holders, complete_in, .. } = *file;
         let key = record_key(space, Listed::short(version));
         self.changes += 1;
+        self.retractions += u64::from(self.record(version).is_some());
         let before = self.record(version).map_or(0, |it| it.complete_in);
         once_stored::add(cx, space, Listed::short(version), before & !margin.map_or(0, |_| complete_in));
         let records = &mut self.records;
@@ -222,6 +225,7 @@ impl Confirmed {
         let (doubted, others): (BTreeMap<_, _>, _) = records.partition(|(_, record)| record.is_doubted);
         self.records = others;
         self.changes += 1;
+        self.retractions += 1;
         for (version, record) in doubted {
             once_stored::add(cx, space, version, record.complete_in);
             cx.store.remove_local(&record_key(space, version));

@@ -234,6 +234,11 @@ impl Keepers {
         self.uploads.confirmed.changes
     }
 
+    /// Returns a number that grows whenever a confirmation is replaced or removed.
+    pub(crate) fn retracted_confirmations(&self) -> u64 {
+        self.uploads.confirmed.retractions
+    }
+
     /// Whether the keepers have answered about all files of the last search.
     pub(crate) fn is_search_over(&self) -> bool {
         self.uploads.is_search_over()

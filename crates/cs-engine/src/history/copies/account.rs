@@ -136,6 +136,20 @@ impl Account {
         }
     }
 
+    /// Whether the same keepers and readers count as in an earlier account, and no keeper has less.
+    pub(super) fn upholds(&self, earlier: &Self) -> bool {
+        let has_no_less = |(now, then): (&Member, &Member)| now.id == then.id && now.until >= then.until;
+        self.keepers.len() == earlier.keepers.len()
+            && self.keepers.iter().zip(&earlier.keepers).all(has_no_less)
+            && (&self.unreachable, &self.readers, self.has_common_keys)
+                == (&earlier.unreachable, &earlier.readers, earlier.has_common_keys)
+    }
+
+    /// Whether a keeper counts as having an item at most while it stays in sync.
+    pub(super) fn is_provisional(&self, item: &Item) -> bool {
+        self.keepers.iter().any(|keeper| keeper.until < Some(item.clock))
+    }
+
     pub(super) fn copies(&self, cx: &Context, view: &View<'_>, item: &Item) -> Copies {
         let epochs = if self.has_common_keys { Some(BTreeSet::new()) } else { item.epochs(cx, view.replica) };
         let Some((epochs, version)) = epochs.zip(item.version) else { return Copies::default() };

@@ -3,6 +3,7 @@
 //! Other devices do not count for that, since a mistake reaches all of them. People take a disk or bucket
 //! for a whole backup, so each backup that is in reach must have every file.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -15,6 +16,8 @@ use crate::base::text::{counted, show};
 use crate::history::copies::View;
 use crate::history::copies::account::{Account, Doubt};
 use crate::history::copies::cached::{Cached, HOUR_MS};
+use crate::history::copies::items::Item;
+use crate::history::copies::settled::Settled;
 
 /// After a start, or after a keeper has come or gone, keepers get this time to connect.
 const TO_CONNECT: Duration = Duration::from_secs(20);
@@ -43,21 +46,52 @@ pub(crate) struct Lag {
 }
 
 /// The last result of [`View::lag`].
-pub(crate) type LagCache = Cached<Option<Lag>>;
+#[derive(Default)]
+pub(crate) struct LagCache {
+    figure: Cached<Lag>,
+    settled: Cell<Option<Settled>>,
+}
 
 impl View<'_> {
     /// Returns what is not backed up in the space, as of a moment ago. `None` without keepers.
     pub(crate) fn lag(&self, cx: &Context, cache: &LagCache) -> Option<Lag> {
-        self.replica.members.all_keepers().first()?;
-        cache.get(cx, self, || self.lag_at(cx, None))
+        self.has_backups().then(|| cache.figure.get(cx, self, || self.count_changes(cx, &cache.settled)))
     }
 
     pub(crate) fn lag_at(&self, cx: &Context, only: Option<&RelPath>) -> Option<Lag> {
-        let keepers = self.replica.members.all_keepers();
-        if keepers.is_empty() || self.keepers.is_keeper() {
-            return None;
-        }
+        let count = || self.count(cx, &Account::of_keepers(cx, self, &[]), only, self.items(only)).0;
+        self.has_backups().then(count)
+    }
+
+    fn has_backups(&self) -> bool {
+        !self.keepers.is_keeper() && !self.replica.members.all_keepers().is_empty()
+    }
+
+    /// Counts the files that were open at the last count, or have changed since. All others add nothing.
+    fn count_changes(&self, cx: &Context, last: &Cell<Option<Settled>>) -> Lag {
         let account = Account::of_keepers(cx, self, &[]);
+        let open = last.take().and_then(|settled| settled.into_open(cx, self, &account));
+        let (lag, settled) = match (open, self.tree.take_changed()) {
+            (Some(open), Some(changed)) => self.count(cx, &account, None, self.items_among(&open | &changed)),
+            _ => self.count(cx, &account, None, self.items(None)),
+        };
+        self.tree.uncounted(|| {
+            let is_same = |all: Lag| (all.files, &all.each) == (lag.files, &lag.each);
+            debug_assert!(self.lag_at(cx, None).is_some_and(is_same), "a walk through all files agrees");
+        });
+        last.set(settled);
+        lag
+    }
+
+    fn count(
+        &self,
+        cx: &Context,
+        account: &Account,
+        only: Option<&RelPath>,
+        items: impl Iterator<Item = Item>,
+    ) -> (Lag, Option<Settled>) {
+        let keepers = self.replica.members.all_keepers();
+        let mut settled = Some(Settled::new(cx, self, account));
         let is_whole = only.is_none() && self.replica.has_opened_all() && self.files.check_ready().is_ok();
         let mut lag = Lag {
             each: account.backups(self).into_iter().map(|backup| (backup, 0)).collect(),
@@ -70,7 +104,7 @@ impl View<'_> {
         let is_single = BackupId::all(&self.replica.members).len() == 1;
         let is_blind = lag.each.is_empty() && recoverable::why_unusable(cx, self.replica, &keepers).is_none();
         let is_elsewhere = keepers.iter().any(|keeper| self.is_used_elsewhere(keeper));
-        for item in self.items(only) {
+        for item in items {
             let copies = account.copies(cx, self, &item);
             let is_unsent =
                 item.size > 0 && item.version.is_some_and(|it| self.keepers.record(&it).is_none());
@@ -83,6 +117,9 @@ impl View<'_> {
                 }
             }
             lag.files += u64::from(is_lacking);
+            if is_lacking || account.is_provisional(&item) {
+                settled = settled.and_then(|it| it.without(&item.path));
+            }
             if !copies.exist() && with_disks.as_ref().is_some_and(|it| it.copies(cx, self, &item).exist()) {
                 lag.on_unplugged_disk += 1;
             } else if is_blind && item.version.is_some() && (is_elsewhere || !is_unsent) {
@@ -97,7 +134,7 @@ impl View<'_> {
             lag.on_unplugged_disk + lag.unknown <= lag.files,
             "a backup that is away does not count"
         );
-        Some(lag)
+        (lag, settled)
     }
 
     /// Whether another device may have written to a store since this one last reached it.
@@ -178,7 +215,7 @@ impl View<'_> {
         let may_be_behind = notices.is_empty() && steady >= TO_CATCH_UP && self.keepers.is_search_over();
         if may_be_behind
             && !self.keepers.connected(self.links).is_empty()
-            && cache.rough(cx, self).flatten().is_none_or(|it| it.has_old)
+            && cache.figure.rough(cx, self).is_none_or(|it| it.has_old)
             && self.lag(cx, cache).is_some_and(|it| it.has_old)
         {
             let text = "The backup is behind: keepers lack files that are older than an hour, and are not getting \

@@ -72,15 +72,28 @@ impl Item {
 impl View<'_> {
     /// Returns the items at and below a path, or all items.
     pub(super) fn items(&self, only: Option<&RelPath>) -> impl Iterator<Item = Item> {
+        let top = only.and_then(|path| Some((path.clone(), self.tree.node(path)?.clone())));
+        let below = self.tree.after(only).take_while(move |(path, _)| only.is_none_or(|it| it.holds(path)));
+        self.items_with(only, top.into_iter().chain(below))
+    }
+
+    /// Returns all items, but of those in the tree only the ones at these paths.
+    pub(super) fn items_among(&self, paths: BTreeSet<RelPath>) -> impl Iterator<Item = Item> {
+        let with_node = |path| self.tree.node(&path).map(|node| (path, node.clone()));
+        self.items_with(None, paths.into_iter().filter_map(with_node))
+    }
+
+    fn items_with(
+        &self,
+        only: Option<&RelPath>,
+        nodes: impl Iterator<Item = (RelPath, PathNode)>,
+    ) -> impl Iterator<Item = Item> {
         let mut unshared = self.unshared();
         // A directory that cannot be read may hide changes of the path.
         unshared.retain(|path, _| only.is_none_or(|only| only.holds(path) || path.holds(only)));
         let own: Vec<Item> =
             unshared.iter().map(|(path, size)| Item::unshared((*path).clone(), size.bytes)).collect();
-        let top = only.and_then(|path| Some((path.clone(), self.tree.node(path)?.clone())));
-        let below = self.tree.after(only).take_while(move |(path, _)| only.is_none_or(|it| it.holds(path)));
-        let files = top.into_iter().chain(below);
-        let files = files.filter_map(|(path, node)| Item::of(self.replica, path, &node));
+        let files = nodes.filter_map(|(path, node)| Item::of(self.replica, path, &node));
         let is_asked = move |item: &Item| {
             only.is_none_or(|only| only.holds(&item.path)) && !unshared.contains_key(&item.path)
         };

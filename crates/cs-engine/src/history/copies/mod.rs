@@ -20,6 +20,7 @@
 //! | `backup` | does the same for the keepers alone, and names those that fail |
 //! | `single` | describes each disk, each bucket, and the keeper machines |
 //! | `cached` | keeps the figures of `backup` and `risk` while nothing changes |
+//! | `settled` | lets `backup` count only what has changed |
 //! | `devices` | describes each device, for `status` and `who` |
 //! | `room` | finds the keepers that are full |
 //! | `checks` | checks the copies before `safe` reports them |
@@ -36,6 +37,7 @@ mod proving;
 mod risk;
 mod room;
 mod safety;
+mod settled;
 mod single;
 
 use std::time::Duration;
