@@ -19,7 +19,7 @@ use crate::files::deletions::guard::QUIET;
 use crate::files::gate::Instruction;
 use crate::files::paths::Paths;
 use crate::files::tree::{Head, PathNode, Tree};
-use crate::files::versions::file_versions;
+use crate::files::versions::versions_and_orphans;
 use crate::files::{Files, View, orphans};
 use crate::replica::{Body, Replica};
 
@@ -155,7 +155,7 @@ fn awaits_new_name(cx: &Context, tree: &Tree, replica: &Replica, kept: &KeptVers
     let heads = tree.node(&kept.path).map(PathNode::heads).unwrap_or_default();
     heads.iter().filter(|head| head.content == Content::Deleted).filter_map(new_name).any(|(_, to)| {
         tree.is_unsettled(&to)
-            || !file_versions(cx, replica, tree, &to)
+            || !versions_and_orphans(cx, replica, tree, &to)
                 .iter()
                 .any(|copy| copy.content.same_bytes(&kept.content))
     })

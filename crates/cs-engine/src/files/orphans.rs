@@ -15,7 +15,7 @@ use cs_identity::{OpId, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::tree::{Head, Tree};
-use crate::files::versions::file_versions;
+use crate::files::versions::versions_and_orphans;
 use crate::replica::Replica;
 use crate::replica::prune_list::is_expired;
 
@@ -73,7 +73,7 @@ pub(crate) fn identify(
     if tree.has(path) && is_expired(cx, replica, &first, *kept_unix_ms) {
         return Vec::new();
     }
-    let mut equal = file_versions(cx, replica, tree, path);
+    let mut equal = versions_and_orphans(cx, replica, tree, path);
     equal.retain(|head| head.content.same_bytes(content));
     if equal.is_empty() {
         let id = content.any_version().filter(|_| unknown.len() > 1).unwrap_or(first);

@@ -13,7 +13,7 @@ use crate::base::context::Context;
 use crate::base::text::named;
 use crate::files::View;
 use crate::files::tree::{Head, PathNode, Tree};
-use crate::files::versions::file_versions;
+use crate::files::versions::versions_and_orphans;
 
 /// Changes of one device within this time of each other may come from one backup. This is 10
 /// minutes, in units of the hybrid clock.
@@ -46,7 +46,7 @@ impl View<'_> {
         is_older
             && !self.has_lost(&change.base)
             && heads.iter().all(|head| !head.content.same_bytes(&change.content))
-            && file_versions(cx, self.replica, self.tree, &change.path)
+            && versions_and_orphans(cx, self.replica, self.tree, &change.path)
                 .iter()
                 .any(|old| old.content == change.content)
     }

@@ -21,8 +21,19 @@ pub(crate) fn lineage(
 ) -> impl Iterator<Item = Head> {
     let names = std::iter::once((path.clone(), u64::MAX)).chain(former_names(cx, replica, path));
     names.flat_map(move |(name, until)| {
-        file_versions(cx, replica, tree, &name).into_iter().rev().filter(move |it| it.clock <= until)
+        versions_and_orphans(cx, replica, tree, &name).into_iter().rev().filter(move |it| it.clock <= until)
     })
+}
+
+/// Returns the orphans of a file, and then its versions. Only the content of an orphan is known, so use this to
+/// find a content, and never to tell who has changed what.
+pub(crate) fn versions_and_orphans(
+    cx: &Context,
+    replica: &Replica,
+    tree: &Tree,
+    path: &RelPath,
+) -> Vec<Head> {
+    tree.orphans.of(replica, path).cloned().chain(file_versions(cx, replica, tree, path)).collect()
 }
 
 /// Returns all versions of a file that can be decrypted here, the oldest first.
@@ -37,7 +48,7 @@ pub(crate) fn file_versions(cx: &Context, replica: &Replica, tree: &Tree, path: 
         }
         Body::Json { .. } => None,
     });
-    let mut versions: Vec<Head> = tree.orphans.of(replica, path).cloned().chain(opened).collect();
+    let mut versions: Vec<Head> = opened.collect();
     let drafts = replica.drafts.of(path).into_iter().filter_map(|(id, draft)| match &draft.edit {
         Edit::File(file) => Some(Head {
             id: *id,

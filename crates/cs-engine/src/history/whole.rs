@@ -14,7 +14,7 @@ use crate::files::View;
 use crate::files::groups::{Cut, States, Whole, Write};
 use crate::files::renames::{NewName, former_names};
 use crate::files::tree::PathNode;
-use crate::files::versions::file_versions;
+use crate::files::versions::versions_and_orphans;
 use crate::history::restore::Past;
 
 /// The most states that are compared with the present one, to undo a change.
@@ -220,7 +220,7 @@ impl Past<'_> {
     ) -> Option<u64> {
         let name = last.name_then(path);
         let (id, _) = self.of_file(cx, path, (&name, last.until), version).ok()??;
-        let all = file_versions(cx, self.replica, self.tree, &name);
+        let all = versions_and_orphans(cx, self.replica, self.tree, &name);
         let head = all.iter().find(|head| head.id == id)?;
         let next = all.iter().map(|it| it.clock).filter(|clock| *clock > head.clock).min();
         let unsealed = (head.clock + UNSEALED).min(next.map_or(u64::MAX, |next| next - 1));

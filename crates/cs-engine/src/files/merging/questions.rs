@@ -21,7 +21,7 @@ use crate::files::merging::chunk_reads::ChunkReads;
 use crate::files::merging::reading::Reading;
 use crate::files::merging::rules::Rule;
 use crate::files::tree::{Head, Tree};
-use crate::files::versions::{file_versions, lineage, version};
+use crate::files::versions::{lineage, version, versions_and_orphans};
 use crate::replica::replication::neighbours::Neighbours;
 use crate::replica::replication::{Link, Links};
 
@@ -267,7 +267,7 @@ impl View<'_> {
         let common = sides.and_then(|(a, b)| self.common_version(cx, path, &a, &b));
         common
             .and_then(|(id, _)| {
-                file_versions(cx, self.replica, self.tree, path).into_iter().find(|head| head.id == id)
+                versions_and_orphans(cx, self.replica, self.tree, path).into_iter().find(|head| head.id == id)
             })
             .ok_or_else(|| {
                 not_found(
