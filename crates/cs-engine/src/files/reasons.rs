@@ -239,7 +239,9 @@ impl fmt::Display for Wait {
             Self::Follow | Self::Merge => "a merge of its versions",
             Self::Rename | Self::Move => "the rest of a possible rename",
             Self::Write => "a command that writes it",
-            Self::Operation => "the lost record of its version; connect a device, or save the file again",
+            Self::Operation => {
+                "the lost record of its version; connect all other devices, or revoke those that are gone"
+            }
             Self::Guard => "further deletions, to see whether there are too many",
             Self::Person => "your decision about its deletion",
         };

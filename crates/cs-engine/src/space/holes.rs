@@ -18,7 +18,7 @@ use crate::base::context::Context;
 use crate::base::text::named;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
-use crate::replica::replication::{Link, Summary};
+use crate::replica::replication::Link;
 use crate::replica::{Body, Replica};
 use crate::space::Space;
 use crate::space::documents::put_again;
@@ -105,12 +105,18 @@ impl Holes {
 }
 
 /// Removes the versions that name a lost statement, once all other devices have the same statements as this one.
-pub(super) fn give_up_statements(space: &mut Space, cx: &mut Context, mine: &Summary) {
-    let Space { holes, links, replica, .. } = &*space;
+pub(super) fn give_up_statements(space: &mut Space, cx: &mut Context) {
+    let Space { holes, links, replica, signer, .. } = &*space;
+    if !holes.awaits_statement {
+        return;
+    }
+    let mine = space.summary();
     let has_same = |link: &Link| link.theirs.is_some_and(|theirs| theirs.control == mine.control);
-    let is_due = holes.awaits_statement
+    // The lost statement may have admitted the only other device.
+    let knows_all_devices =
+        replica.members.other_devices().next().is_some() || signer.check_not_restored().is_ok();
+    let is_due = knows_all_devices
         && links.values().all(has_same)
-        && replica.members.other_devices().next().is_some()
         && replica.members.other_devices().all(|device| links.contains_key(&device));
     if !is_due {
         return;

@@ -199,6 +199,7 @@ impl Space {
 
     /// Sends the summaries that are due, gives up what takes too long, and begins reconciliations.
     pub(super) fn on_sync_timeout(&mut self, cx: &mut Context) {
+        holes::give_up_statements(self, cx);
         holes::give_up_changes(self, cx);
         let is_due = self.summaries.timeout() <= cx.now;
         if is_due {
@@ -245,7 +246,7 @@ impl Space {
             // No peer offers these operations any more.
             self.replica.waiting = Waiting::default();
         }
-        holes::give_up_statements(self, cx, &mine);
+        holes::give_up_statements(self, cx);
         self.compare(cx, peer, self.summary());
     }
 

@@ -15,10 +15,7 @@ impl Stage {
     /// Returns whether there was any advice.
     pub(super) fn mend_folders(&mut self) -> Result<bool, Violation> {
         self.observe()?;
-        Ok(self.remove_strays()
-            || self.save_unrecorded()
-            || self.share_files_saved_elsewhere()
-            || self.give_guests_a_directory()?)
+        Ok(self.remove_strays() || self.share_files_saved_elsewhere() || self.give_guests_a_directory()?)
     }
 
     /// Removes the groups that users have made in the place of one that they had freed.
@@ -34,14 +31,6 @@ impl Stage {
             }
         }
         has_any
-    }
-
-    /// Saves the files again whose versions a salvage has lost, if no other device is left to return those.
-    fn save_unrecorded(&mut self) -> bool {
-        let members = self.spaces.get(&0).and_then(|id| self.world.members().remove(id)).unwrap_or_default();
-        let [(node, space)] = &members[..] else { return false };
-        let waiting = space.problems.iter().filter(|it| it.why.contains("waits for the lost record"));
-        waiting.filter(|it| self.write((*node, 0), &it.path, 100)).count() > 0
     }
 
     /// Gives up the versions that no member has. Without an index, a device cannot know that its user has deleted or
