@@ -14,7 +14,7 @@ use crate::base::fault::Fault;
 use crate::files::FolderState;
 use crate::files::selection::Selection;
 use crate::files::tree::{Head, PathNode, winner};
-use crate::files::versions::file_versions;
+use crate::files::versions::versions_and_orphans;
 use crate::replica::Body;
 use crate::replica::keys::Keyring;
 use crate::replica::replication::Summary;
@@ -146,7 +146,8 @@ fn list_old_versions(cx: &mut Context, outer: &Space, bridge: &mut Space) -> Res
     for (path, node) in outer.tree.iter().filter(|(path, _)| !is_reserved(path)) {
         let on_disk = || outer.file_view().content_on_disk(cx, &path);
         let Some(present) = node.is_gone().then_some(Content::Deleted).or_else(on_disk) else { continue };
-        let versions = file_versions(cx, &outer.replica, &outer.tree, &path).into_iter().map(|it| it.content);
+        let versions =
+            versions_and_orphans(cx, &outer.replica, &outer.tree, &path).into_iter().map(|it| it.content);
         let old: Vec<Content> =
             versions.filter(|it| *it != Content::Deleted && !it.same_data(&present)).collect();
         if old.is_empty() {
@@ -181,7 +182,7 @@ pub(crate) fn replace_old_copy(cx: &mut Context, bridge: &mut Space, operation: 
         winner(&others).filter(|it| others.len() < heads.len() && !it.content.same_data(&copy.content));
     let Some(present) = present else { return };
     let is_it = |old: &Head| heads.iter().all(|it| it.id != old.id) && old.content.same_data(&copy.content);
-    if file_versions(cx, replica, tree, &copy.path).iter().any(is_it) {
+    if versions_and_orphans(cx, replica, tree, &copy.path).iter().any(is_it) {
         let version =
             FileVersion::new(copy.path, present.content.clone()).with_access(tree.access(&present.id));
         // If this fails, the two versions stay in conflict.

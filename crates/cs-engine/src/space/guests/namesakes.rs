@@ -70,12 +70,13 @@ impl GuestDirs {
         let (mut own, mut renamed_alike) = (BTreeSet::new(), BTreeSet::new());
         for draft in drafts.filter(|_| !self.0.is_empty()) {
             let Edit::File(file) = &draft.edit else { continue };
-            let known = space.replica.version_with(cx, &file.path, &file.content, &[]);
+            let is_known = || space.replica.version_with(cx, &file.path, &file.content, &[]).is_some();
             if let Some((Departure::Dir { .. }, to)) = file.departure() {
-                let theirs = known.and_then(|id| space.replica.stored_version(cx, &id)?.departure());
-                let is_alike = theirs.is_some_and(|(_, name)| name == to);
+                // Others may have reached that name in several steps.
+                let since = space.replica.latest(cx, &space.replica.drafts.resolve(&draft.deps)).unwrap_or(0);
+                let is_alike = space.file_view().names(cx, &file.path, since).iter().any(|it| it.path == to);
                 if is_alike { &mut renamed_alike } else { &mut own }.insert(to);
-            } else if known.is_none() && file.content != Content::Deleted {
+            } else if file.content != Content::Deleted && !is_known() {
                 own.extend(file.path.ancestors());
             }
         }
