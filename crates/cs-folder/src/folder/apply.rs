@@ -198,14 +198,18 @@ impl<F: Vfs> Folder<F> {
         if self.needs_flush() {
             // A marker that does not match the index must still show that after a crash.
             let is_matching = !self.is_replaced && self.ran_until.is_none();
-            if is_matching && unix_ms.abs_diff(self.marked_ms) >= MARK_INTERVAL_MS {
-                marker::renew(&self.vfs, &mut self.index, &self.marker)?;
-                self.marked_ms = unix_ms;
+            let renews = is_matching && unix_ms.abs_diff(self.marked_ms) >= MARK_INTERVAL_MS;
+            if renews {
+                marker::announce(&mut self.index, unix_ms)?;
             }
             self.keeping().pack_renamed()?;
             self.vfs.sync().map_err(FolderError::Disk)?;
             self.index.commit()?;
-            self.unsynced = false;
+            self.unsynced = renews;
+            if renews {
+                marker::renew(&self.vfs, &mut self.index, &self.marker, unix_ms)?;
+                self.marked_ms = unix_ms;
+            }
         }
         self.programs.forget_settings();
         let mut results = Vec::new();

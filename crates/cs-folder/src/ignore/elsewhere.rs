@@ -12,7 +12,7 @@ use crate::ignore::copy::identities_in;
 use crate::ignore::private::{DRAFT_NS, is_same_inode};
 use crate::index::Index;
 use crate::index::ignored::IgnoredInode;
-use crate::values::{IndexError, RESERVED, RelPath, Stat};
+use crate::values::{IndexError, RESERVED, RelPath, Stat, to_ns};
 
 /// The key prefix in the index of an identity that a user has released here.
 const RELEASED: &str = "released ";
@@ -38,7 +38,7 @@ impl Elsewhere {
     }
 
     pub(crate) fn set_time(&mut self, unix_ms: u64) {
-        self.now_ns = i64::try_from(unix_ms).unwrap_or(i64::MAX).saturating_mul(1_000_000);
+        self.now_ns = to_ns(unix_ms);
     }
 
     pub(super) fn end_scan(&mut self) {

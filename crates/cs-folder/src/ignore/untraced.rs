@@ -17,7 +17,7 @@ use crate::ignore::lost::{Found, find_ignored};
 use crate::ignore::private::{DRAFT_NS, is_draft_name, is_for_drafts};
 use crate::index::Index;
 use crate::index::record::Entry;
-use crate::values::{IndexError, Kind, RESERVED, RelPath, Stat};
+use crate::values::{IndexError, Kind, RESERVED, RelPath, Stat, to_ns};
 
 /// The key of [`Looks`] in the index.
 const KEY: &str = "times of the last scans";
@@ -153,7 +153,7 @@ impl Untraced {
     }
 
     pub(crate) fn set_time(&mut self, unix_ms: u64) {
-        self.now_ns = i64::try_from(unix_ms).unwrap_or(i64::MAX).saturating_mul(1_000_000);
+        self.now_ns = to_ns(unix_ms);
         self.began_ns.get_or_insert(self.now_ns);
         if std::mem::take(&mut self.has_exit) {
             self.exit_until_ns = self.now_ns.saturating_add(REPORTED_NS);

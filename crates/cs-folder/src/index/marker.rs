@@ -8,10 +8,13 @@ use crate::disk::chunker::Chunker;
 use crate::disk::{ChunkKey, Vfs, VfsFile, make_dir_if_missing};
 use crate::index::Index;
 use crate::index::record::Entry;
-use crate::values::{Content, FolderError, Kind, MARKER, RelPath, Stat, TMP, VfsError, own};
+use crate::values::{Content, FolderError, Kind, MARKER, RelPath, Stat, TMP, VfsError, own, to_ns};
 
 /// The key in the index for the stat of the marker.
 const SEEN: &str = "marker file";
+
+/// The key in the index for the time that the marker gets next.
+const ANNOUNCED: &str = "next time of the marker";
 
 /// Some disks round times to two seconds when they are unmounted.
 const ROUNDING_NS: i64 = 2_000_000_000;
@@ -62,18 +65,31 @@ pub(crate) fn remember(vfs: &impl Vfs, index: &mut Index) -> Result<(), FolderEr
     Ok(index.put_meta(SEEN, &identity(&stat))?)
 }
 
-/// Gives the marker the present time, and saves that time in the index. A copy of the directory
-/// from before this call is then recognised as older. If writing fails, the marker keeps its time.
-pub(crate) fn renew(vfs: &impl Vfs, index: &mut Index, marker: &[u8]) -> Result<(), FolderError> {
+/// Saves the time of the next [`renew`]. Commit that first, so that a crash never leaves the index
+/// behind the marker.
+pub(crate) fn announce(index: &mut Index, unix_ms: u64) -> Result<(), FolderError> {
+    Ok(index.put_meta(ANNOUNCED, &to_ns(unix_ms).to_be_bytes())?)
+}
+
+/// Gives the marker the announced time, and saves its stat. A copy of the directory from before
+/// this call is then recognised as older. If writing fails, the marker keeps its time.
+pub(crate) fn renew(
+    vfs: &impl Vfs,
+    index: &mut Index,
+    marker: &[u8],
+    unix_ms: u64,
+) -> Result<(), FolderError> {
+    let path = own(&[MARKER]);
+    // Some disks let only a write change the time.
     if write(vfs, marker.to_vec()).is_err() {
         return Ok(());
     }
-    vfs.must_last(&own(&[MARKER]));
+    let _ = vfs.open_or_create(&path).and_then(|file| file.set_meta(file.stat()?.mode, to_ns(unix_ms)));
+    vfs.must_last(&path);
     remember(vfs, index)
 }
 
-/// If the marker is newer than its saved time by more than this, the index is an older copy. A
-/// crash between two syncs leaves a smaller gap.
+/// If the marker is newer than the index knows by more than this, the index is an older copy.
 const BEHIND_NS: i64 = 5_000_000_000;
 
 /// Checks whether the index is an older copy: the marker was renewed after the index was saved.
@@ -83,7 +99,9 @@ pub(crate) fn ran_until(vfs: &impl Vfs, index: &mut Index) -> Result<Option<i64>
     // The modification time is compared, since `chmod` and `chown` change the ctime.
     let Some([_, _, written]) = seen.as_ref().map(|seen| seen.as_chunks::<8>().0) else { return Ok(None) };
     let stat = vfs.stat(&own(&[MARKER])).map_err(FolderError::Disk)?;
-    let is_behind = stat.mtime_ns.saturating_sub(i64::from_be_bytes(*written)) > BEHIND_NS;
+    let announced = index.meta(ANNOUNCED)?.and_then(|time| time.try_into().ok()).unwrap_or(*written);
+    let known_ns = i64::from_be_bytes(*written).max(i64::from_be_bytes(announced));
+    let is_behind = stat.mtime_ns.saturating_sub(known_ns) > BEHIND_NS;
     Ok(is_behind.then(|| stat.mtime_ns.saturating_add(BEHIND_NS)))
 }
 

@@ -1,5 +1,10 @@
 //! State that a folder must keep over restarts.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use redb::{BackendError, StorageBackend};
+
 use super::harness::*;
 use crate::Agent;
 use crate::*;
@@ -61,6 +66,60 @@ fn an_edit_made_before_the_last_was_answered_is_based_on_it_after_a_crash() {
         a.scan().expect("no fuse");
         let heads = heads(&a.log, &at);
         assert_eq!((heads.len(), heads.contains(&version(1))), (1, false), "removed: {removed}");
+    }
+}
+
+/// An index file that stops syncing, as when its process is killed.
+#[derive(Debug)]
+struct Dying(MemIndexFile, Arc<AtomicBool>);
+
+impl StorageBackend for Dying {
+    fn len(&self) -> Result<u64, BackendError> {
+        self.0.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        self.0.read(offset, out)
+    }
+
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        self.0.set_len(len)
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
+        match self.1.load(Ordering::Relaxed) {
+            true => Err(std::io::Error::other("killed").into()),
+            false => self.0.sync_data(),
+        }
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        self.0.write(offset, data)
+    }
+}
+
+#[test]
+fn a_kill_during_a_flush_does_not_pass_for_a_restored_index() {
+    for whole_flushes in 0..3 {
+        let mut a = Peer::new(0);
+        a.vfs.put(&path("x"), b"one");
+        a.scan().expect("no fuse");
+        a.flush().expect("no fuse");
+        a.folder = None;
+        let is_dead = Arc::new(AtomicBool::new(false));
+        let index = Index::with_backend(Dying(a.index.clone(), is_dead.clone())).expect("memory");
+        a.folder = Some(Folder::open(a.vfs.clone(), index, options()).expect("memory"));
+        (0..60).for_each(|_| a.tick());
+        a.vfs.put(&path("y"), b"new");
+        changes(&mut a, Scope::All);
+        (0..whole_flushes).for_each(|_| _ = a.flush());
+        is_dead.store(true, Ordering::Relaxed);
+        let now = a.now_ms;
+        let _ = a.folder().expect("no fuse").flush(now);
+        a.vfs.put(&path("x"), b"edited");
+        a.restart();
+        let edit = changes(&mut a, Scope::All).into_iter().find(|it| it.path == path("x"));
+        assert_eq!(edit.expect("an edit").base, heads(&a.log, &path("x")), "after {whole_flushes} flushes");
     }
 }
 

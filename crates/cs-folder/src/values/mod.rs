@@ -24,6 +24,7 @@ pub use lineage::{Departure, Origin};
 pub use names::{IGNORE_FILE, LOCAL_IGNORE_FILE, RESERVED, SPACE_FILE, is_ignore_file, is_reserved};
 pub(crate) use names::{KEPT, MARKER, TMP, kept_path, own};
 pub use path::{RelPath, is_within};
+pub(crate) use stat::to_ns;
 pub use stat::{Kind, Stat};
 pub use traits::{Forms, Names, Traits};
 pub use wire::DecodeError;

@@ -1,5 +1,10 @@
 //! What a file system reports of a path.
 
+/// Converts a time to the unit of a [`Stat`].
+pub(crate) fn to_ns(unix_ms: u64) -> i64 {
+    i64::try_from(unix_ms).unwrap_or(i64::MAX).saturating_mul(1_000_000)
+}
+
 /// The kind of a path.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Kind {
