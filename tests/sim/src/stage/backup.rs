@@ -25,6 +25,9 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// More than the largest error that scripts give a clock.
 const BEYOND_SKEW: Duration = Duration::from_secs(6 * 60);
 
+/// The longest time for which a node leaves a store alone after it has failed.
+const STORE_PAUSE_MAX: Duration = Duration::from_secs(3 * 60);
+
 /// A time at which all members were equal.
 pub(super) struct Moment {
     space: usize,
@@ -34,8 +37,8 @@ pub(super) struct Moment {
     departures: usize,
     has_name: bool,
     listing: Listing,
-    /// The ID of the newest version of each path.
-    versions: BTreeMap<String, String>,
+    /// The devices that had it, each with whether it was restored from a backup since.
+    pub(super) witnesses: BTreeMap<usize, bool>,
 }
 
 impl Stage {
@@ -113,7 +116,8 @@ impl Stage {
                     && vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none());
                 let is_in_doubt = may_have_left
                     || self.model.without_index.contains(&node)
-                    || self.model.names(&path).len() > 1;
+                    || self.model.names(&path).len() > 1
+                    || self.world.ledger.arrived.contains_key(&path);
                 if !may_be_ignored(&path) && is_in_doubt {
                     self.let_pass(node, space, Some(path), WithheldAction::Release);
                     has_released = true;
@@ -195,9 +199,9 @@ impl Stage {
         self.world.advance_clocks(BEYOND_SKEW);
         let (unix_ms, picture) = (self.world.unix_ms(node), self.world.picture(node, &id));
         self.world.advance_clocks(BEYOND_SKEW);
-        let versions = self.world.log(node, &id, None).into_iter().rev().map(|it| (it.path, it.id)).collect();
+        let witnesses = (0..self.world.len()).filter(|node| self.whole_space_of(*node, space).is_some());
         self.moments.push(Moment {
-            versions,
+            witnesses: witnesses.map(|node| (node, false)).collect(),
             space,
             unix_ms,
             picture,
@@ -212,14 +216,21 @@ impl Stage {
         let at = moment.checked_rem(self.moments.len()).filter(|at| self.moments[*at].space == space);
         let (Some(id), Some(at)) = (self.whole_space_of(node, space), at) else { return Ok(false) };
         self.rest()?;
+        if !self.world.places().is_empty() {
+            self.world.run_for(STORE_PAUSE_MAX)?;
+        }
         let Some(preview) = self.world.preview(node, Some(id.clone()), self.moments[at].unix_ms)? else {
             return Ok(false);
         };
         let before = self.world.entries(node, &id);
-        let contested = [self.contested_by_guests(&id), self.lost_by_restores(node, &id, at)].concat();
+        let contested = self.contested_by_guests(&id);
         self.model.note_rewind(&preview);
         let Some(skipped) = self.world.rewind(node, &preview) else { return Ok(false) };
         self.rest()?;
+        if self.moments[at].witnesses.values().all(|is_restored| *is_restored) {
+            // Its versions may be nowhere.
+            return Ok(true);
+        }
         let Moment { picture, departures, listing, .. } = &self.moments[at];
         let is_justified = |(path, why): &(String, Obstacle)| match why {
             Obstacle::Purged => self.is_purged(path),
@@ -261,16 +272,6 @@ impl Stage {
                 Ok(true)
             }
         }
-    }
-
-    /// Returns the paths whose versions of a moment no device knows any more, since several were restored.
-    fn lost_by_restores(&mut self, node: usize, id: &str, moment: usize) -> Vec<String> {
-        if self.world.ledger.set_back.len() < 2 {
-            return Vec::new();
-        }
-        let known = BTreeSet::from_iter(self.world.log(node, id, None).into_iter().map(|it| it.id));
-        let lost = self.moments[moment].versions.iter().filter(|(_, version)| !known.contains(*version));
-        lost.map(|(path, _)| path.clone()).collect()
     }
 
     /// Whether users have overwritten a file in each folder that had it, and there is no backup.

@@ -154,8 +154,9 @@ impl Stage {
             if onto == Onto::Exchange {
                 self.world.ledger.note_vacated(to);
             }
-            *self.world.ledger.arrived.entry(to.to_owned()).or_default() |=
-                self.model.edited_texts.contains(from);
+            let is_edited = self.model.edited_texts.contains(from);
+            self.model.edited_texts.extend(is_edited.then(|| to.to_owned()));
+            *self.world.ledger.arrived.entry(to.to_owned()).or_default() |= is_edited;
         }
         is_renamed
     }

@@ -93,6 +93,9 @@ impl Stage {
             return;
         };
         self.world.set_back(node, backup, is_whole);
+        for moment in &mut self.moments {
+            moment.witnesses.entry(node).and_modify(|is_restored| *is_restored = true);
+        }
         self.world.start_after(node, Duration::from_millis(down_ms));
         if is_whole {
             if age > 0 {
@@ -101,6 +104,9 @@ impl Stage {
             PRIVATE_NAMES.iter().for_each(|name| self.model.release(node, name));
             self.model.unscanned_copies.insert((node, self.world.machines[node].life));
         }
+        // An index from before the folder was copied knows no inode of it, and so no rename.
+        let is_copy = self.model.unscanned_copies.iter().any(|(copied, _)| *copied == node);
+        self.model.may_have_lost_guest_dir |= is_copy && !is_whole && !self.model.vacated.is_empty();
         self.model.restored.insert(node);
         self.model.without_index.insert(node);
     }

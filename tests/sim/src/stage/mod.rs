@@ -316,6 +316,7 @@ impl Stage {
                     || self.replace_damaged_files()
                     || self.release_untraced()
                     || self.take_over_for_guests()?
+                    || self.decline_lost_successions()
                     || self.mend_folders()?
                     || self.world.follow_advice()
                     || self.shut_out_the_lost()? | self.give_up_lost_versions()

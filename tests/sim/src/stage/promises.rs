@@ -18,6 +18,9 @@ const IDLE: Duration = Duration::from_secs(10 * 60);
 const IDLE_BYTES_MAX: u64 = 20_000;
 const IDLE_SYNCS_MAX: u64 = 20;
 
+/// The bytes that the hourly audit of a store reads.
+const AUDIT_BYTES: u64 = 64 << 10;
+
 impl Stage {
     /// Looks at all folders, and checks that none has a content that it must not have (promises 2 and 3).
     pub(super) fn observe(&mut self) -> Result<(), Violation> {
@@ -203,7 +206,8 @@ impl Stage {
         for ((node, _), _) in self.whole_folders() {
             let bytes = costs(self, node).0 - before[node].0;
             let syncs = costs(self, node).1 - before[node].1;
-            if bytes > IDLE_BYTES_MAX * (self.world.len() as u64 - 1) || syncs > IDLE_SYNCS_MAX {
+            let audits = AUDIT_BYTES * self.world.places().len() as u64;
+            if bytes > IDLE_BYTES_MAX * (self.world.len() as u64 - 1) + audits || syncs > IDLE_SYNCS_MAX {
                 return Err(
                     Breach::Restless.at(node, &format!("{bytes} bytes and {syncs} syncs in ten minutes"))
                 );

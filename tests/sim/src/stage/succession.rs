@@ -70,6 +70,22 @@ impl Stage {
         self.follow_everywhere().map(|()| has_shut_out)
     }
 
+    /// Declines the successions that a salvage has lost, and that a store or a member still has.
+    pub(super) fn decline_lost_successions(&mut self) -> bool {
+        let mut has_any = false;
+        for node in (0..self.world.len()).filter(|_| self.world.ledger.has_dropped_era).collect::<Vec<_>>() {
+            let listed = self.world.call_now(node, Call::Follow(Follow::default()));
+            let Some(Ok(Response::Successors(all))) = listed else { continue };
+            for asking in all.successors.into_iter().filter(|it| it.state == SuccessorState::Open) {
+                if self.successors.values().all(|last| last.code != asking.code) {
+                    let declined = build!(Follow { code: Some(asking.code), decline: true });
+                    has_any |= matches!(self.world.call_now(node, Call::Follow(declined)), Some(Ok(_)));
+                }
+            }
+        }
+        has_any
+    }
+
     fn take_over(&mut self, node: usize, (space, id): (usize, &str), without: Option<usize>) -> bool {
         let named = without.map(|who| self.world.id(who).to_string());
         let asked =
