@@ -102,7 +102,10 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         filter.withheld.insert(path);
     }
     if let Event::Changed { changes, .. } = event {
-        changes.iter_mut().for_each(|change| mirror::succeed_other_hosts(cx, spaces, id, change));
+        for change in changes {
+            mirror::repeat_loser(cx, spaces, id, change);
+            mirror::succeed_other_hosts(cx, spaces, id, change);
+        }
     }
 }
 

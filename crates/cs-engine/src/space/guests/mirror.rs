@@ -82,6 +82,24 @@ pub(super) fn base_by_outer(
     is_alike(&outer.winner()?.content, &change.content).then_some(held)
 }
 
+/// Repeats the losing side of a conflict if another host has passed it on, and the outer space has brought it here.
+/// As an edit of the winner, it would decide a conflict that nobody has seen.
+pub(super) fn repeat_loser(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    id: SpaceId,
+    change: &LocalChange,
+) -> Option<()> {
+    let part = Some(&spaces[&id]).filter(|it| !it.guest_share.stands_by())?;
+    let is_it = |head: &&Head| head.content.size() > 0 && is_alike(&head.content, &change.content);
+    let loser = part.tree.node(&change.path)?.losers().find(is_it)?.id;
+    let place = part.guest_share.place().filter(|_| !part.files.groups.is_inner(&change.path))?;
+    let outside = spaces.get(&place.outer)?.tree.node(&place.outside(&change.path)?)?;
+    outside.winner().filter(is_it).filter(|it| part.guest_share.hosts.contains(&it.author))?;
+    let version = FileVersion::new(change.path.clone(), change.content.clone()).as_passed_on();
+    spaces.get_mut(&id)?.write(cx, version, vec![loser]).ok().map(drop)
+}
+
 /// Bases a changed file on the versions by which other hosts have passed on earlier states of its path. A host that
 /// stood by may never have read those.
 pub(super) fn succeed_other_hosts(cx: &Context, spaces: &mut Spaces, id: SpaceId, change: &mut LocalChange) {
