@@ -71,7 +71,7 @@ pub(crate) fn announce(index: &mut Index, unix_ms: u64) -> Result<(), FolderErro
     Ok(index.put_meta(ANNOUNCED, &to_ns(unix_ms).to_be_bytes())?)
 }
 
-/// Gives the marker the announced time, and saves its stat. A copy of the directory from before
+/// Gives the marker the announced time, and commits its stat. A copy of the directory from before
 /// this call is then recognised as older. If writing fails, the marker keeps its time.
 pub(crate) fn renew(
     vfs: &impl Vfs,
@@ -79,14 +79,19 @@ pub(crate) fn renew(
     marker: &[u8],
     unix_ms: u64,
 ) -> Result<(), FolderError> {
-    let path = own(&[MARKER]);
-    // Some disks let only a write change the time.
-    if write(vfs, marker.to_vec()).is_err() {
-        return Ok(());
-    }
-    let _ = vfs.open_or_create(&path).and_then(|file| file.set_meta(file.stat()?.mode, to_ns(unix_ms)));
+    let (path, time) = (own(&[MARKER]), to_ns(unix_ms));
+    let Ok(file) = vfs.open_or_create(&path) else { return Ok(()) };
+    let _ = file.stat().and_then(|stat| file.set_meta(stat.mode, time));
     vfs.must_last(&path);
-    remember(vfs, index)
+    // Some disks let only a write change the time. On the others, it would only let a power cut tear the marker.
+    let has_time = file.stat().is_ok_and(|it| it.size > 0 && (it.mtime_ns - time).abs() <= ROUNDING_NS);
+    if !has_time {
+        let _ = file.write_at(0, marker);
+    }
+    drop(file);
+    vfs.sync().map_err(FolderError::Disk)?;
+    remember(vfs, index)?;
+    Ok(index.commit()?)
 }
 
 /// If the marker is newer than the index knows by more than this, the index is an older copy.
