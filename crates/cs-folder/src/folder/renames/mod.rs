@@ -187,9 +187,7 @@ impl Renames {
 
     /// Notes a replaced directory whose new name cannot be found.
     pub(crate) fn note_lost(&mut self, dir: &RelPath) {
-        if self.is_looking {
-            self.replaced.insert(dir.clone(), true);
-        }
+        self.replaced.insert(dir.clone(), true);
     }
 
     /// Whether a synced path has just lost this inode.
@@ -238,16 +236,17 @@ fn is_inner_folder(vfs: &impl Vfs, dir: &RelPath) -> bool {
         && RelPath::under(Some(dir), RESERVED.as_bytes()).is_ok_and(|it| vfs.stat(&it).is_ok())
 }
 
-/// Whether another directory seems to have taken a name, on a disk with neither inodes nor times of creation.
-/// Only its entries can show that there.
+/// Whether another directory seems to have taken a name, in a copy of the folder or on a disk with neither inodes
+/// nor times of creation. Only its entries can show that there.
 pub(crate) fn has_other_entries(
     vfs: &impl Vfs,
     rules: &mut IgnoreRules,
     dir: &RelPath,
     listing: &Listing,
+    is_copy: bool,
 ) -> bool {
     let has_inodes = listing.found.values().any(|stat| stat.inode != 0);
-    if has_inodes || listing.found.is_empty() || vfs.created_ns(dir).is_some() {
+    if listing.found.is_empty() || !is_copy && (has_inodes || vfs.created_ns(dir).is_some()) {
         return false;
     }
     let mut is_left_out = |path: &RelPath, is_dir| {
@@ -257,6 +256,11 @@ pub(crate) fn has_other_entries(
     synced
         .found
         .retain(|path, is| listing.known.contains_key(path) || !is_left_out(path, is.kind == Kind::Dir));
+    if is_copy {
+        // An older backup has other entries too, but only names that the index has met.
+        return synced.found.keys().any(|it| !synced.known.contains_key(it))
+            && is_discontinued(&synced, None);
+    }
     is_discontinued(&synced, renamed_last_at(vfs, dir))
 }
 
