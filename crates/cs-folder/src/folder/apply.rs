@@ -130,6 +130,7 @@ impl<F: Vfs> Folder<F> {
         }
         self.rules.expect(path, content);
         note_coming(&mut self.index, path, content)?;
+        self.shield_listed(path, content)?;
         let entry = self.make_way(path)?;
         let is_unknown = entry.as_ref().is_none_or(|entry| !entry.is_present() && !entry.pending);
         let stat = match self.look(path, entry.as_ref(), *content == Content::Dir, unix_ms)? {
@@ -205,7 +206,7 @@ impl<F: Vfs> Folder<F> {
             self.keeping().pack_renamed()?;
             self.vfs.sync().map_err(FolderError::Disk)?;
             self.index.commit()?;
-            self.unsynced = renews;
+            self.unsynced = false;
             if renews {
                 marker::renew(&self.vfs, &mut self.index, &self.marker, unix_ms)?;
                 self.marked_ms = unix_ms;
@@ -261,6 +262,7 @@ impl<F: Vfs> Folder<F> {
         if is_ignore_file(path) {
             self.rules.note_placed(&self.vfs, &mut self.index, path);
         }
+        self.shield_unlisted(path);
     }
 
     pub(crate) fn note(&mut self, path: &RelPath, placed: Placed) {

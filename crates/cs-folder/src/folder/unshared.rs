@@ -1,6 +1,6 @@
 //! The paths that the default list keeps out of the space, and what can change that.
 //!
-//! - git may begin to track one.
+//! - git may begin to track one. If a change of another device has that effect, or any like it, the path is private.
 //! - A file with the name of a temporary one may be a user's. If it stays unchanged, it is reported
 //!   as a problem. If a user gave that name to a synced file, it is synced.
 //! - A listed file that the space has stays synced when it moves.
@@ -15,9 +15,10 @@ use crate::disk::{Vfs, VfsFile};
 use crate::folder::Folder;
 use crate::folder::scan::{Scan, Scope};
 use crate::folder::together::database::journals;
-use crate::ignore::Listed;
+use crate::ignore::edits::COARSE_NS;
+use crate::ignore::{Listed, SHARED_MEMORY};
 use crate::index::record::Entry;
-use crate::values::{FolderError, Kind, RelPath, Stat, VfsError, Why};
+use crate::values::{Content, FolderError, Kind, RelPath, Stat, VfsError, Why};
 
 /// A temporary file is reported when it has not changed for this many milliseconds. A save or a
 /// download that is under way changes its file more often.
@@ -63,18 +64,15 @@ impl Unshared {
         }
     }
 
+    /// Returns the paths at and below a path. `None` is the whole folder.
+    fn below(&self, top: Option<&RelPath>) -> Vec<RelPath> {
+        let Some(top) = top else { return self.paths.keys().cloned().collect() };
+        self.paths.range(top..).map(|(path, _)| path.clone()).take_while(|path| top.holds(path)).collect()
+    }
+
     /// Forgets and returns the paths at and below a path. `None` is the whole folder.
     pub(crate) fn take_below(&mut self, top: Option<&RelPath>) -> Vec<RelPath> {
-        let taken: Vec<RelPath> = match top {
-            Some(top) => self
-                .paths
-                .range(top..)
-                .map(|(path, _)| path)
-                .take_while(|path| top.holds(path))
-                .cloned()
-                .collect(),
-            None => self.paths.keys().cloned().collect(),
-        };
+        let taken = self.below(top);
         for path in &taken {
             self.paths.remove(path);
             self.temporary.remove(path);
@@ -142,6 +140,38 @@ impl<F: Vfs> Folder<F> {
             scan.note(path.clone(), Why::UnusableRules);
         }
         Ok(is_stopped)
+    }
+
+    /// Makes a listed file private if the space gets another file of that name. It would be sent as a side of their
+    /// conflict. One that only describes other files has no secret.
+    pub(crate) fn shield_listed(&mut self, path: &RelPath, coming: &Content) -> Result<(), FolderError> {
+        if !self.unshared.paths.contains_key(path) || *coming == Content::Deleted {
+            return Ok(());
+        }
+        let Ok(stat @ Stat { kind: Kind::File, .. }) = self.vfs.stat(path) else { return Ok(()) };
+        let is_it = matches!(coming, Content::File { size, mtime_ns, .. }
+            if *size == stat.size && mtime_ns.abs_diff(stat.mtime_ns) <= COARSE_NS);
+        if !is_it && self.rules.listed(&self.vfs, path, false).is_some_and(|it| it != Listed::View) {
+            self.rules.make_private(&self.vfs, &mut self.index, path.clone())?;
+        }
+        Ok(())
+    }
+
+    /// Makes the paths private that the list no longer names, since cosync has changed this one.
+    pub(crate) fn shield_unlisted(&mut self, placed: &RelPath) {
+        if self.unshared.paths.is_empty() {
+            return;
+        }
+        let shared_memory = RelPath::new([placed.as_bytes(), SHARED_MEMORY].concat()).ok();
+        let tops = self.rules.trees_changed_by(placed).into_iter().chain(shared_memory.map(Some));
+        for path in Vec::from_iter(tops.flat_map(|top| self.unshared.below(top.as_ref()))) {
+            let mut is_known =
+                || self.index.entry(&path).is_ok_and(|it| it.is_some_and(|it| it.is_present()));
+            if !is_gone(&self.vfs, &path) && !is_known() && !self.rules.has_listed(&self.vfs, &path) {
+                // If the index fails, the next scan stores the path.
+                let _ = self.rules.make_private(&self.vfs, &mut self.index, path);
+            }
+        }
     }
 
     /// Returns whether a path was ignored under this or another name, and must therefore stay here.

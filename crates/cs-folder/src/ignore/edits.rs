@@ -22,7 +22,7 @@ const SAVED_MS: u64 = 1_000;
 const SAVING_NS: u64 = 200_000_000;
 
 /// Some disks round times to this many nanoseconds.
-const COARSE_NS: u64 = 2_000_000_000;
+pub(crate) const COARSE_NS: u64 = 2_000_000_000;
 
 /// A change of an ignore file that may be a user's.
 #[derive(Debug)]

@@ -39,7 +39,7 @@ use std::path::Path;
 
 pub use crate::values::{IGNORE_FILE, LOCAL_IGNORE_FILE, RESERVED, is_ignore_file, is_reserved};
 pub use defaults::DEFAULT_LIST;
-pub(crate) use defaults::Listed;
+pub(crate) use defaults::{Listed, SHARED_MEMORY};
 pub use file::{outer_rules, rules_above};
 pub use git_index::{GitIndex, read_git_index};
 pub use patterns::Patterns;

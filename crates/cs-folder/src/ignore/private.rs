@@ -210,10 +210,20 @@ impl IgnoreRules {
         to: &RelPath,
     ) -> Result<(), IndexError> {
         if self.ignores_at_any_depth(from, false) {
-            self.keep_private(to.clone());
-            self.private.write(vfs, index)?;
+            self.make_private(vfs, index, to.clone())?;
         }
         Ok(())
+    }
+
+    /// The same as [`Self::keep_private`], outside of a scan.
+    pub(crate) fn make_private(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        path: RelPath,
+    ) -> Result<(), IndexError> {
+        self.keep_private(path);
+        self.private.write(vfs, index)
     }
 
     /// Takes a report of the system. Where it lacks something, `untraced` looks for other evidence.
@@ -420,8 +430,34 @@ impl IgnoreRules {
         for (path, is_dir) in stale.iter().filter(|(path, _)| is_gone(vfs, path)) {
             self.untraced.note_loss(path, *is_dir);
         }
-        stale.iter().try_for_each(|(path, _)| index.remove_left_out(path))?;
+        for (path, _) in &stale {
+            index.remove_left_out(path)?;
+            self.forget_if_synced(vfs, index, path)?;
+        }
         Ok(!stale.is_empty())
+    }
+
+    /// Forgets that a path was ignored, if it is as the space has it. A rename must not make it private.
+    fn forget_if_synced(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        path: &RelPath,
+    ) -> Result<(), IndexError> {
+        let Ok(stat) = vfs.stat(path) else { return Ok(()) };
+        let is_synced =
+            |entry: Entry| entry.is_present() && entry.still_has(&stat) && !entry.is_other_dir(&stat);
+        if self.ignores_at_any_depth(path, stat.kind == Kind::Dir)
+            || !index.entry(path)?.is_some_and(is_synced)
+        {
+            return Ok(());
+        }
+        for (number, _) in self.private.identities(vfs, path, &stat) {
+            if index.ignored(number)?.is_some_and(|it| it.path == *path) {
+                index.remove_ignored(number)?;
+            }
+        }
+        Ok(())
     }
 
     fn review_private(&mut self, vfs: &impl Vfs, top: Option<&RelPath>) {

@@ -79,6 +79,44 @@ fn an_exception_from_the_default_list_releases_files_only_on_its_device() {
 }
 
 #[test]
+fn no_change_of_another_device_makes_the_default_list_release_a_file() {
+    let (mut a, mut b) = (with_files(&[]), Peer::new(1));
+    assert_sends(&mut a, &["n", "other"], &[]);
+    sync(&mut a, &mut b);
+    b.vfs.put(&path("key.part"), b"a password");
+    assert_sends(&mut b, &[], &["n-shm"]);
+    rename_all(&a, &[("n", "m"), ("other", "key.part")]);
+    a.scan().unwrap();
+    exchange(&mut a, &mut b);
+    b.materialise(&mut [&mut a]).unwrap();
+    b.restart();
+    assert_eq!(private(&mut b), ["key.part", "n-shm"]);
+    assert_eq!(heads(&b.log, &path("key.part")), heads(&a.log, &path("key.part")));
+    assert_sends(&mut b, &[], &["n-shm"]);
+}
+
+#[test]
+fn synced_paths_that_were_ignored_for_a_while_can_be_renamed() {
+    let mut peer = Peer::on(0, MemVfs::with_traits(Traits::LINUX));
+    assert_sends(&mut peer, &["docs/a", "plan"], &[]);
+    for rules in [&b"/docs\n/plan"[..], b"# none"] {
+        peer.vfs.put(&path(IGNORE_FILE), rules);
+        wait(&mut peer);
+        peer.scan().unwrap();
+    }
+    rename_all(&peer, &[("docs", "papers"), ("plan", "draft")]);
+    assert_eq!(private(&mut peer), [""; 0]);
+    assert_sends(&mut peer, &["papers/a", "draft"], &[]);
+}
+
+#[test]
+fn another_spelling_of_the_reserved_name_is_reported() {
+    let mut peer = with_files(&[]);
+    assert_sends(&mut peer, &[], &[".Cosync/notes", "d/.COSYNC"]);
+    assert_eq!(peer.problems(), [".Cosync", "d/.COSYNC"].map(|it| (path(it), Why::Reserved)));
+}
+
+#[test]
 fn an_ignore_file_that_a_rename_or_git_brings_back_releases_nothing() {
     let name = Sha1::digest(b"blob 3\0old");
     let loose = format!(".git/objects/{}/{}", HEXLOWER.encode(&name[..1]), HEXLOWER.encode(&name[1..]));

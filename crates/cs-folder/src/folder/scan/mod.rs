@@ -17,8 +17,8 @@ use crate::index::FullList;
 use crate::index::record::{Entry, Place};
 use crate::kept::inner::InnerKept;
 use crate::values::{
-    Content, FolderError, IGNORE_FILE, Kind, LocalChange, RelPath, Stat, VfsError, Why, is_reserved,
-    shows_document,
+    Content, FolderError, IGNORE_FILE, Kind, LocalChange, RESERVED, RelPath, Stat, VfsError, Why,
+    is_reserved, shows_document,
 };
 use reading::{LARGE, Reading};
 
@@ -431,7 +431,7 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<(), FolderError> {
         let Some(mut listing) = self.list(scan, dir)? else { return Ok(()) };
         if let Some(dir) = dir
-            && has_other_entries(&self.vfs, &mut self.rules, dir, &listing)
+            && has_other_entries(&self.vfs, &mut self.rules, dir, &listing, self.is_replaced)
         {
             self.renames.note_lost(dir);
         }
@@ -443,7 +443,14 @@ impl<F: Vfs> Folder<F> {
             if stat.kind == Kind::Dir {
                 self.rules.check_dir(&self.vfs, &mut self.index, &path);
             }
+            // Only a user can have made another spelling of that name.
+            if path.name() == RESERVED.as_bytes() {
+                continue;
+            }
             if is_reserved(&path) {
+                if !self.folds_names && !self.rules.ignores(&path, stat.kind == Kind::Dir) {
+                    scan.note(path, Why::Reserved);
+                }
                 continue;
             }
             if self.rules.ignores(&path, stat.kind == Kind::Dir) {

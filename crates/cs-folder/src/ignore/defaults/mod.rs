@@ -30,7 +30,7 @@ pub(crate) enum Listed {
 }
 
 /// The ending of SQLite's index of a write-ahead log. SQLite builds that again if it is missing.
-const SHARED_MEMORY: &[u8] = b"-shm";
+pub(crate) const SHARED_MEMORY: &[u8] = b"-shm";
 
 /// The patterns for files and for directories in each part. The first part that matches counts.
 static PARTS: LazyLock<[(Listed, [Patterns; 2]); 4]> = LazyLock::new(|| {

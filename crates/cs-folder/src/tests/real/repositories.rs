@@ -171,6 +171,22 @@ fn a_listed_file_is_sent_as_soon_as_git_tracks_it() {
 }
 
 #[test]
+fn a_listed_file_stays_private_if_another_device_makes_git_track_it() {
+    if lacks("git --version") {
+        return;
+    }
+    let mut a = with_repository("", "");
+    let mut b = joined(&mut a);
+    b.sh("echo secret >p/.env~");
+    b.scan();
+    a.sh("cd p; touch .env~; git add -f .env~; rm .env~");
+    let changes = a.scan();
+    b.take(&changes, &mut a);
+    assert_eq!(b.sh("git -C p ls-files"), ".env~\nf");
+    assert!(b.scan().iter().all(|it| it.path.name() != b".env~"));
+}
+
+#[test]
 fn a_branch_may_have_a_name_of_the_default_list() {
     if lacks("git --version") {
         return;
