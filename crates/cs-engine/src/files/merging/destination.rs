@@ -120,9 +120,16 @@ impl View<'_> {
         if copies.iter().any(|(copy, of)| *of == head.id && copy.content.as_ref() == Some(&head.content)) {
             return Destination::Reached(to.clone());
         }
-        // The copy supersedes what its author has seen under the old name.
+        // The copy supersedes what its author has seen under the old name, unless it has seen that leave.
+        let had_left = |of: &OpId| {
+            let mut seen = within.iter().filter_map(|id| history.get(id));
+            !past.is_one_file(head.id, *of)
+                && seen.any(|it| it.is_deletion() && it.departure.is_some() && it.deps.contains(of))
+        };
         let is_seen = |(copy, of): &&(&Record, OpId)| {
-            within.contains(of) && history.get(of).is_some_and(|original| original.has_data_of(copy))
+            within.contains(of)
+                && history.get(of).is_some_and(|original| original.has_data_of(copy))
+                && !had_left(of)
         };
         let mut deps = BTreeSet::from_iter(copies.iter().rfind(is_seen).map(|(copy, _)| copy.id));
         deps.extend(
