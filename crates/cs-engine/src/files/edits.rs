@@ -11,6 +11,7 @@ use crate::files::tree::{Head, PathNode};
 use crate::files::{Files, View};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
+use crate::replica::drafts::Draft;
 use crate::replica::keys::document_id;
 
 impl View<'_> {
@@ -90,14 +91,10 @@ impl View<'_> {
         let base = self.replica.eras.dropped.behind(self.replica.drafts.resolve(base));
         let is_here = |version: &OpId| self.replica.is_known_version(version) || cx.store.has(version);
         let mut deps: Vec<OpId> = base.iter().copied().filter(is_here).collect();
-        // A lost version came after those that this device had written by then. One that it has written since,
-        // such as a merge, was never in the folder. The same holds if the index has lost the base.
-        if (self.has_lost(&base) || files.is_rebuilding_index())
-            && let Some([only]) = self.tree.node(&change.path).map(PathNode::heads)
-            && only.author == cx.me
-            && only.unix_ms() < files.opened_unix_ms
-        {
-            deps.push(only.id);
+        // A version that this device has written since the folder opened, such as a merge, was never in the folder.
+        if self.has_lost(&base) || files.is_rebuilding_index() {
+            let guess = self.before_lost(&change.path).filter(|it| it.unix_ms() < files.opened_unix_ms);
+            deps.extend(guess.map(|it| it.id));
         }
         deps.extend(self.repetitions_of(cx, &change.path, &base));
         if let Some(node) = self.tree.node(&change.path).filter(|node| node.on_disk.is_empty())
@@ -126,6 +123,23 @@ impl View<'_> {
             sides.map(|it| self.tree.access(&it.id)).fold(self.tree.inherited_access(&base), Ord::max);
         let access = files.paths.access(&change.path).unwrap_or(strictest.max(inherited));
         (if access == inherited { version } else { version.with_access(access) }, deps)
+    }
+
+    /// Returns the version that a lost one has probably replaced: the only one of its path, if this device wrote it.
+    pub(crate) fn before_lost(&self, path: &RelPath) -> Option<&Head> {
+        match self.tree.node(path)?.heads() {
+            [only] if only.author == self.replica.members.me => Some(only),
+            _ => None,
+        }
+    }
+
+    /// Returns the versions that a draft supersedes. It names lost ones, since a peer may still return them.
+    pub(crate) fn deps_of_draft(&self, draft: &Draft) -> Vec<OpId> {
+        let mut deps = self.replica.drafts.resolve(&draft.deps);
+        let guess =
+            self.before_lost(draft.path()).filter(|it| !deps.contains(&it.id) && self.has_lost(&deps));
+        deps.extend(guess.map(|it| it.id));
+        deps
     }
 
     /// Returns the versions by which this device has written the content of `base` again, as for a rename. The folder

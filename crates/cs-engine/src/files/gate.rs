@@ -119,7 +119,7 @@ impl Instruction {
         Self(Command::Allow { path })
     }
 
-    pub(super) fn report_access(path: RelPath) -> Self {
+    pub(crate) fn report_access(path: RelPath) -> Self {
         Self(Command::ReportAccess { path })
     }
 

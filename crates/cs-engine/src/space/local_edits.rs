@@ -95,15 +95,12 @@ impl Space {
             };
             let LocalChange { path, content, .. } = change;
             self.files.paths.clear_failure(&path);
-            self.files.paths.set_access(&path, None);
             self.tree.set_on_disk(&path, versions.clone());
             self.files.unplaced.note_change(cx, View::new(&self.tree, &self.replica), &path);
             self.files.heed_ignore_file(cx.now, &path);
             confirmed.push((path, content, versions));
         }
-        if !confirmed.is_empty() {
-            self.tell_folder(cx, Instruction::confirm(confirmed));
-        }
+        self.confirm_changes(cx, confirmed);
         // A device that may only read keeps its own permissions.
         chmods.into_iter().for_each(|(version, deps)| _ = self.repeat(cx, version, deps));
         Ok(())
@@ -112,7 +109,13 @@ impl Space {
     pub(crate) fn write_edit(&mut self, cx: &mut Context, change: &LocalChange) -> Result<OpId, Fault> {
         let base = self.merging.named_by_folder(&change.path, &change.base);
         let has_left = self.merging.renamed.has_left(change);
-        let (version, deps) = self.file_view().version_of(cx, &self.files, change, (&base, has_left));
+        let (version, mut deps) = self.file_view().version_of(cx, &self.files, change, (&base, has_left));
+        if self.file_view().has_lost(&base) && !self.may_sign(cx) {
+            // The guess may be the other side of a conflict. A draft makes it only if no peer returns its base.
+            let guess = self.file_view().before_lost(&change.path).map(|it| it.id);
+            deps.retain(|id| Some(*id) != guess && !base.contains(id));
+            deps.extend(&base);
+        }
         // A file that gets its former name back has its former time too.
         let is_rollback = self.merging.renamed.source_of(change).is_none()
             && !self.guest_share.repeated.contains(&change.path)
@@ -176,10 +179,24 @@ impl Space {
                 Err(fault) => self.files.withdraw(cx, path, &content, fault),
             }
         }
+        self.confirm_changes(cx, confirmed);
+        Ok(())
+    }
+
+    /// Tells the folder the versions of its changes. A file that was found with fewer readers than its version has
+    /// passes that on with its next edit.
+    fn confirm_changes(&mut self, cx: &mut Context, confirmed: Vec<(RelPath, Content, Vec<OpId>)>) {
+        let mut stricter = Vec::new();
+        for (path, _, versions) in &confirmed {
+            if self.files.paths.access(path) > Some(self.tree.inherited_access(versions)) {
+                stricter.push(Instruction::report_access(path.clone()));
+            }
+            self.files.paths.set_access(path, None);
+        }
         if !confirmed.is_empty() {
             self.tell_folder(cx, Instruction::confirm(confirmed));
         }
-        Ok(())
+        stricter.into_iter().for_each(|it| self.files.send(cx, it));
     }
 
     /// Handles a file that differs, as the user chose.
@@ -350,6 +367,7 @@ fn is_own_rename(cx: &Context, space: &Space, change: &LocalChange, known: &[OpI
     let Some(source) = space.merging.renamed.source_of(change) else { return false };
     let clocks = space.replica.latest(cx, known).zip(space.replica.latest(cx, &[source]));
     clocks.is_some_and(|(known, source)| known < source)
+        || space.file_view().has_lost(&[source])
         || space.merging.following.may_leave(&change.path)
         || space.tree.conflicts().contains(&change.path)
 }

@@ -120,7 +120,7 @@ impl Space {
                     clock: draft.clock,
                     content: file.content.clone(),
                 };
-                let deps = self.replica.drafts.resolve(&draft.deps);
+                let deps = self.file_view().deps_of_draft(&draft);
                 self.tree.set_noticed(id, file);
                 self.tree.set_access_of_draft(id, &deps, file.access());
                 self.files.note_version(&self.tree, file, &deps, &head);
@@ -221,13 +221,8 @@ impl Space {
     ) -> Result<Vec<OpId>, Fault> {
         match &draft.edit {
             Edit::File(file) => {
-                let deps: Vec<OpId> = self
-                    .replica
-                    .drafts
-                    .resolve(&draft.deps)
-                    .into_iter()
-                    .filter(|dep| cx.store.has(dep))
-                    .collect();
+                let mut deps = self.file_view().deps_of_draft(draft);
+                deps.retain(|dep| cx.store.has(dep));
                 if self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
                     return keep_chmod(self, cx, file, deps);
                 }

@@ -34,7 +34,8 @@ impl OwnRenames {
                 Some(head) => head.content != Content::Deleted,
                 None => view.replica.content_of(cx, id).is_some_and(|it| it != Content::Deleted),
             };
-            let Some(last) = old.iter().find(is_file) else { continue };
+            let is_lost = |id: &&OpId| crate::files::View::new(view.tree, view.replica).has_lost(&[**id]);
+            let Some(last) = old.iter().find(is_file).or(old.iter().find(is_lost)) else { continue };
             if rename.content != Content::Dir {
                 self.by_new_name.insert(rename.to.clone(), (rename.content.clone(), *last));
             }
