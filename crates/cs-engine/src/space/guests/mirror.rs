@@ -290,6 +290,8 @@ pub(super) fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
             // The part ignores it.
             _ if node.is_stale() => true,
             Some(there) if there.needs_change() => outer.files.leaves_out(&outside),
+            // The outer space has all from the host that has deleted it, and so ignores it there.
+            Some(_) if node.is_gone() && is_level_with(part, outer, &newest.author) => true,
             // A deleted directory stays while it has files, and only one of the spaces may have restored it.
             Some(there) if there.is_dir() && node.is_gone() => {
                 part.tree.walk(&path).any(|(_, it)| !it.is_gone())
