@@ -55,11 +55,13 @@ fn equal_seeds_give_equal_worlds() {
 #[test]
 #[cfg(feature = "long-tests")]
 fn the_scripts_of_mended_faults_pass() {
+    let mut failures = Vec::new();
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts")).unwrap() {
         let file = entry.unwrap().path();
         let script: Script = fs::read_to_string(&file).unwrap().parse().unwrap();
-        assert_eq!(run(&script, LIMIT, false).err(), None, "{}", file.display());
+        failures.extend(run(&script, LIMIT, false).err().map(|it| (file, it)));
     }
+    assert_eq!(failures, []);
 }
 
 #[test]

@@ -34,18 +34,19 @@ impl Stage {
     }
 
     /// Gives up the versions that no member has. Without an index, a device cannot know that its user has deleted or
-    /// overwritten them. The model still misses each save that no user has replaced.
+    /// overwritten them, and damage may take the only copy. The model still misses each save that no user has replaced.
     pub(super) fn give_up_lost_versions(&mut self) -> bool {
         let mut has_any = false;
         for (id, members) in self.world.members() {
-            let Some(&(node, _)) = members.iter().find(|(node, _)| self.model.without_index.contains(node))
-            else {
-                continue;
-            };
+            let may_lose = |node| self.model.without_index.contains(node) || self.world.ledger.damages > 0;
+            let Some(&(node, _)) = members.iter().find(|(node, _)| may_lose(node)) else { continue };
             let mut lost = self.world.entries(node, &id);
+            lost.retain(|it| it.pending);
             for (member, _) in &members {
                 let entries = self.world.entries(*member, &id);
-                lost.retain(|lost| entries.iter().any(|it| it.path == lost.path && it.pending));
+                lost.retain(|lost| {
+                    entries.iter().any(|it| it.path == lost.path && (it.pending || it.elsewhere))
+                });
             }
             for Entry { path, conflict, .. } in lost {
                 let space = Some(id.clone());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_folder::{MemVfs, RelPath, Rename, Vfs, VfsFile, is_within};
+use cs_folder::{MemVfs, RelPath, Rename, Vfs, VfsError, VfsFile, is_within};
 use serde_json::Value;
 
 use super::systems::{PROGRAM, is_program};
@@ -125,7 +125,10 @@ impl Stage {
         let is_renamed = self.as_user(folder, &[from, to], |vfs, _| {
             // Without times of creation, only its files show that a directory was renamed.
             let is_empty = vfs.list(Some(&path(from))).is_ok_and(|entries| entries.is_empty());
-            looks_deleted = is_empty && vfs.created_ns(&path(from)).is_none();
+            // A placeholder holds up the rename of its directory.
+            let mut inside = vfs.contents().into_keys().filter(|it| path(from).holds(it));
+            looks_deleted = is_empty && vfs.created_ns(&path(from)).is_none()
+                || inside.any(|it| vfs.stat(&it) == Err(VfsError::NotLocal));
             let is_open = |name| vfs.stat(&path(&format!("{name}-wal"))).is_ok();
             match onto {
                 // SQLite forbids to rename a database that is open.

@@ -6,6 +6,7 @@ use cs_folder::Vfs;
 use cs_proto::api::Request;
 use cs_store::Disk;
 
+use super::members::Then;
 use super::{Stage, dir};
 use crate::generator::{GUEST_DIR, GUEST_SPACE, PRIVATE_NAMES, guest_dir_of};
 use crate::model::{FolderId, marks};
@@ -29,6 +30,12 @@ impl Stage {
             }
             // Such a copy would need a salvage of its own.
             Action::BackUp { node } if world.machines[node % nodes].salvages => {}
+            // Restoring it would destroy a member without the care that `Lose` takes.
+            Action::BackUp { node }
+                if self
+                    .pending
+                    .iter()
+                    .any(|(it, _, then)| *it == node % nodes && matches!(then, Then::Joined { .. })) => {}
             Action::BackUp { node } => {
                 self.backups.entry(node % nodes).or_default().insert(0, world.back_up(node % nodes));
             }
@@ -92,6 +99,11 @@ impl Stage {
         let Some(backup) = self.backups.get(&node).and_then(|all| all.get(age).or(all.last())) else {
             return;
         };
+        // An older disk would lack the only copy.
+        let mut freed = self.world.ledger.freed.iter().filter(|(by, _)| *by != node);
+        if is_whole && freed.any(|(_, path)| !self.has_other_copy((node, 0), path)) {
+            return;
+        }
         self.world.set_back(node, backup, is_whole);
         for moment in &mut self.moments {
             moment.witnesses.entry(node).and_modify(|is_restored| *is_restored = true);
@@ -104,9 +116,9 @@ impl Stage {
             PRIVATE_NAMES.iter().for_each(|name| self.model.release(node, name));
             self.model.unscanned_copies.insert((node, self.world.machines[node].life));
         }
-        // An index from before the folder was copied knows no inode of it, and so no rename.
+        // The index knows no inode of a copied folder, and so no rename.
         let is_copy = self.model.unscanned_copies.iter().any(|(copied, _)| *copied == node);
-        self.model.may_have_lost_guest_dir |= is_copy && !is_whole && !self.model.vacated.is_empty();
+        self.model.may_have_lost_guest_dir |= is_copy && !self.model.vacated.is_empty();
         self.model.restored.insert(node);
         self.model.without_index.insert(node);
     }
@@ -197,7 +209,7 @@ impl Stage {
         entries.is_none_or(|entries| entries.iter().any(|entry| entry.path == path))
     }
 
-    fn has_other_copy(&self, (node, space): FolderId, path: &str) -> bool {
+    pub(super) fn has_other_copy(&self, (node, space): FolderId, path: &str) -> bool {
         let mut others = self
             .model
             .listings

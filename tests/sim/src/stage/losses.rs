@@ -3,6 +3,7 @@
 //! - If it says yes, the device can be destroyed, and every byte comes back.
 //! - If it says that all is backed up, a reader gets every byte from the keepers alone.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_folder::Content;
@@ -195,6 +196,8 @@ impl Stage {
         let Some(id) = self.space_of(node, 0) else { return Ok(false) };
         let Some(newest) = self.paper_keys.first().cloned() else { return Ok(false) };
         let verifies = lost.is_multiple_of(2);
+        // A check cannot vouch for an old version that a restored device learns of meanwhile.
+        let known = BTreeSet::from_iter(self.world.log(node, &id, None).into_iter().map(|it| it.id));
         let Some(safety) = self.safety(node, &id, verifies)? else { return Ok(false) };
         let has_passed = safety.is_backed_up() && self.has_agreed(node, store) && !is_unplugged(&fault);
         let line = safety.backups.iter().find(|it| it.name == store && !it.lacks_newest_key);
@@ -214,7 +217,7 @@ impl Stage {
         let has_old = safety.old_versions_lacking == 0 && line.is_some_and(|it| it.lacking_versions == 0);
         if verifies && has_passed && has_old && safety.checked.iter().all(|it| !it.damaged && !it.incomplete)
         {
-            possessions.extend(self.recent_versions(node, &id)?);
+            possessions.extend(self.recent_versions(node, &id, &known)?);
         }
         let reader = self.world.add_machine();
         self.world.store(store).fault = StoreFault::OnlyAt(reader);
@@ -302,9 +305,15 @@ impl Stage {
     }
 
     /// Returns the versions of files that each retention keeps. Damaged bytes are none, and stay on their device.
-    fn recent_versions(&mut self, node: usize, id: &str) -> Result<Vec<(String, Possession)>, Violation> {
+    fn recent_versions(
+        &mut self,
+        node: usize,
+        id: &str,
+        known: &BTreeSet<String>,
+    ) -> Result<Vec<(String, Possession)>, Violation> {
         let (mut log, now_ms) = (self.world.log(node, id, None), self.world.unix_ms(node));
         log.retain(|it| it.what == "wrote" && !it.is_draft && it.unix_ms.abs_diff(now_ms) < WEEK_MS);
+        log.retain(|it| known.contains(&it.id) || !self.model.restored.contains(&node));
         log.retain(|it| !self.is_purged(&it.path) && !self.world.ledger.may_differ(&it.path));
         let mut damage = self.model.saves.clone();
         damage.retain(|_, save| save.is_damage && save.author == node);

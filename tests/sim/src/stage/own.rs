@@ -47,6 +47,10 @@ impl Claims {
 
 impl Stage {
     pub(super) fn call_own(&mut self, node: usize, other: usize) -> bool {
+        // That would admit it again, and the model takes each revocation for final.
+        if self.model.revocations.iter().any(|((by, _), revoked)| *by == node && revoked.contains(&other)) {
+            return false;
+        }
         let query = build!(OwnQuery { device: Some(self.world.id(other).to_string()) });
         // A node with a full disk may act on a request that it does not answer.
         let is_refused = matches!(self.world.call_now(node, Call::Own(query)), Some(Err(_)));
