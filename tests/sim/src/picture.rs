@@ -43,6 +43,7 @@ impl World {
                 .filter(|_| entry.elsewhere || may_lack_file || self.ledger.may_differ(&entry.path));
             picture.elsewhere.extend(places.map(|place| place.display().to_string()));
         }
+        let is_part = space.folder.as_ref().is_some_and(|dir| dir.starts_with("/s0/"));
         picture.files = space.folder.and_then(|dir| self.directory(node, &dir)).map(|vfs| {
             picture.executable = vfs.traits().has_modes.then(BTreeSet::new);
             let contents = vfs.contents().into_iter().map(|(path, (kind, exec, bytes))| {
@@ -53,6 +54,10 @@ impl World {
                 }
                 // After its deletion, the directory of guests stays on each host, for its own files.
                 if !listed.contains(&path) && vfs.stat(&scene::path(&format!("{path}/{RESERVED}"))).is_ok() {
+                    picture.elsewhere.insert(path.clone());
+                }
+                // The outer space may have ignored paths below it, and compares it too.
+                if is_part && kind == Kind::Dir && !listed.contains(&path) && self.ledger.has_ignore_files {
                     picture.elsewhere.insert(path.clone());
                 }
                 // Each device keeps its own layout of a document.

@@ -70,17 +70,20 @@ impl Stage {
         for (node, part) in self.world.members().remove(&id).unwrap_or_default() {
             let notice =
                 part.problems.iter().find_map(|it| it.why.split_once("another directory of that name: "));
-            let name = notice
-                .and_then(|(_, names)| names.split([',', ' ']).next().map(|it| it.trim_end_matches('.')));
+            let names = notice.and_then(|(_, names)| names.split(". ").next()?.split(" and ").next());
             let top = part.folder.as_deref().and_then(|folder| folder.strip_prefix(&format!("{}/", dir(0))));
-            if let Some((top, name)) = top.zip(name) {
+            if let Some((top, names)) = top.zip(names) {
                 // Nobody saves a repository again, so that moves out.
-                return match name.split_once("/.git") {
-                    Some((repository, _)) => {
-                        self.rename((node, 0), &format!("{top}/{repository}"), "r9", Onto::FreeName)
-                    }
-                    None => self.write((node, 0), &format!("{top}/{name}"), 100),
-                };
+                let mut has_any = false;
+                for name in names.split([',', ' ']).filter(|it| !it.is_empty()) {
+                    has_any |= match name.split_once("/.git") {
+                        Some((repository, _)) => {
+                            self.rename((node, 0), &format!("{top}/{repository}"), "r9", Onto::FreeName)
+                        }
+                        None => self.write((node, 0), &format!("{top}/{name}"), 100),
+                    };
+                }
+                return has_any;
             }
         }
         false

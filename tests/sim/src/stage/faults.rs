@@ -6,7 +6,6 @@ use cs_folder::Vfs;
 use cs_proto::api::Request;
 use cs_store::Disk;
 
-use super::members::Then;
 use super::{Stage, dir};
 use crate::generator::{GUEST_DIR, GUEST_SPACE, PRIVATE_NAMES, guest_dir_of};
 use crate::model::{FolderId, marks};
@@ -30,14 +29,11 @@ impl Stage {
             }
             // Such a copy would need a salvage of its own.
             Action::BackUp { node } if world.machines[node % nodes].salvages => {}
-            // Restoring it would destroy a member without the care that `Lose` takes.
-            Action::BackUp { node }
-                if self
-                    .pending
-                    .iter()
-                    .any(|(it, _, then)| *it == node % nodes && matches!(then, Then::Joined { .. })) => {}
             Action::BackUp { node } => {
-                self.backups.entry(node % nodes).or_default().insert(0, world.back_up(node % nodes));
+                // A copy without spaces would destroy a later member, and `Lose` does that with more care.
+                if !world.is_up(node % nodes) || !world.spaces(node % nodes).is_empty() {
+                    self.backups.entry(node % nodes).or_default().insert(0, world.back_up(node % nodes));
+                }
             }
             Action::SetBack { node, age, is_whole, down_ms } => {
                 self.set_back(node % nodes, age, is_whole, down_ms)
