@@ -73,12 +73,15 @@ impl Stage {
             let names = notice.and_then(|(_, names)| names.split(". ").next()?.split(" and ").next());
             let top = part.folder.as_deref().and_then(|folder| folder.strip_prefix(&format!("{}/", dir(0))));
             if let Some((top, names)) = top.zip(names) {
-                // Nobody saves a repository again, so that moves out.
+                // Nobody saves a repository or a directory again, so those move out.
                 let mut has_any = false;
                 for name in names.split([',', ' ']).filter(|it| !it.is_empty()) {
                     has_any |= match name.split_once("/.git") {
                         Some((repository, _)) => {
                             self.rename((node, 0), &format!("{top}/{repository}"), "r9", Onto::FreeName)
+                        }
+                        None if names.contains(&format!("{name}/")) => {
+                            self.rename((node, 0), &format!("{top}/{name}"), "d9", Onto::FreeName)
                         }
                         None => self.write((node, 0), &format!("{top}/{name}"), 100),
                     };

@@ -430,8 +430,10 @@ impl<F: Vfs> Folder<F> {
         toward: Option<Vec<RelPath>>,
     ) -> Result<(), FolderError> {
         let Some(mut listing) = self.list(scan, dir)? else { return Ok(()) };
+        // An older index lacks the names that the node has placed since.
+        let is_copy = self.is_replaced && self.ran_until.is_none();
         if let Some(dir) = dir
-            && has_other_entries(&self.vfs, &mut self.rules, dir, &listing, self.is_replaced)
+            && has_other_entries(&self.vfs, &mut self.rules, dir, &listing, is_copy)
         {
             self.renames.note_lost(dir);
         }
