@@ -47,7 +47,7 @@ impl<F: Vfs> Folder<F> {
             }
             entries.push(entry);
         }
-        if from.holds(to) || self.make_parents(to)?.is_err() {
+        if from.holds(to) || self.has_strays(&early) || self.make_parents(to)?.is_err() {
             return Ok(false);
         }
         if !self.remove_early(&early)? || self.vfs.rename(from, to, Rename::NoReplace).is_err() {
@@ -136,6 +136,15 @@ impl<F: Vfs> Folder<F> {
             self.handovers.moved_along.extend([old, new]);
         }
         Ok(true)
+    }
+
+    /// Whether a user has put something into a directory that was made under the new name.
+    fn has_strays(&self, early: &[&Update]) -> bool {
+        let made = BTreeSet::from_iter(early.iter().map(|new| &new.path));
+        early.iter().filter(|new| new.content == Content::Dir).any(|dir| {
+            let mut names = self.vfs.list(Some(&dir.path)).into_iter().flatten();
+            names.any(|(name, _)| !RelPath::under(Some(&dir.path), &name).is_ok_and(|it| made.contains(&it)))
+        })
     }
 
     /// Removes the directories and links that were made under the new name before the rename was
