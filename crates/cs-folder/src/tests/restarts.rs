@@ -1,7 +1,7 @@
 //! State that a folder must keep over restarts.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use redb::{BackendError, StorageBackend};
 
@@ -69,9 +69,9 @@ fn an_edit_made_before_the_last_was_answered_is_based_on_it_after_a_crash() {
     }
 }
 
-/// An index file that stops syncing, as when its process is killed.
+/// An index file whose process is killed after a number of syncs.
 #[derive(Debug)]
-struct Dying(MemIndexFile, Arc<AtomicBool>);
+struct Dying(MemIndexFile, Arc<AtomicUsize>);
 
 impl StorageBackend for Dying {
     fn len(&self) -> Result<u64, BackendError> {
@@ -87,39 +87,39 @@ impl StorageBackend for Dying {
     }
 
     fn sync_data(&self) -> Result<(), BackendError> {
-        match self.1.load(Ordering::Relaxed) {
-            true => Err(std::io::Error::other("killed").into()),
-            false => self.0.sync_data(),
-        }
+        self.1.store(self.1.load(Ordering::Relaxed).saturating_sub(1), Ordering::Relaxed);
+        self.0.sync_data()
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
-        self.0.write(offset, data)
+        match self.1.load(Ordering::Relaxed) {
+            0 => Err(std::io::Error::other("killed").into()),
+            _ => self.0.write(offset, data),
+        }
     }
 }
 
 #[test]
 fn a_kill_during_a_flush_does_not_pass_for_a_restored_index() {
-    for whole_flushes in 0..3 {
+    for syncs in 0..5 {
         let mut a = Peer::new(0);
         a.vfs.put(&path("x"), b"one");
         a.scan().expect("no fuse");
         a.flush().expect("no fuse");
         a.folder = None;
-        let is_dead = Arc::new(AtomicBool::new(false));
-        let index = Index::with_backend(Dying(a.index.clone(), is_dead.clone())).expect("memory");
+        let syncs_left = Arc::new(AtomicUsize::new(usize::MAX));
+        let index = Index::with_backend(Dying(a.index.clone(), syncs_left.clone())).expect("memory");
         a.folder = Some(Folder::open(a.vfs.clone(), index, options()).expect("memory"));
         (0..60).for_each(|_| a.tick());
         a.vfs.put(&path("y"), b"new");
         changes(&mut a, Scope::All);
-        (0..whole_flushes).for_each(|_| _ = a.flush());
-        is_dead.store(true, Ordering::Relaxed);
+        syncs_left.store(syncs, Ordering::Relaxed);
         let now = a.now_ms;
         let _ = a.folder().expect("no fuse").flush(now);
         a.vfs.put(&path("x"), b"edited");
         a.restart();
         let edit = changes(&mut a, Scope::All).into_iter().find(|it| it.path == path("x"));
-        assert_eq!(edit.expect("an edit").base, heads(&a.log, &path("x")), "after {whole_flushes} flushes");
+        assert_eq!(edit.expect("an edit").base, heads(&a.log, &path("x")), "after {syncs} syncs");
     }
 }
 
