@@ -100,7 +100,7 @@ impl Space {
             self.files.heed_ignore_file(cx.now, &path);
             confirmed.push((path, content, versions));
         }
-        self.confirm_changes(cx, confirmed);
+        confirm(self, cx, confirmed);
         // A device that may only read keeps its own permissions.
         chmods.into_iter().for_each(|(version, deps)| _ = self.repeat(cx, version, deps));
         Ok(())
@@ -179,24 +179,8 @@ impl Space {
                 Err(fault) => self.files.withdraw(cx, path, &content, fault),
             }
         }
-        self.confirm_changes(cx, confirmed);
+        confirm(self, cx, confirmed);
         Ok(())
-    }
-
-    /// Tells the folder the versions of its changes. A file that was found with fewer readers than its version has
-    /// passes that on with its next edit.
-    fn confirm_changes(&mut self, cx: &mut Context, confirmed: Vec<(RelPath, Content, Vec<OpId>)>) {
-        let mut stricter = Vec::new();
-        for (path, _, versions) in &confirmed {
-            if self.files.paths.access(path) > Some(self.tree.inherited_access(versions)) {
-                stricter.push(Instruction::report_access(path.clone()));
-            }
-            self.files.paths.set_access(path, None);
-        }
-        if !confirmed.is_empty() {
-            self.tell_folder(cx, Instruction::confirm(confirmed));
-        }
-        stricter.into_iter().for_each(|it| self.files.send(cx, it));
     }
 
     /// Handles a file that differs, as the user chose.
@@ -370,4 +354,20 @@ fn is_own_rename(cx: &Context, space: &Space, change: &LocalChange, known: &[OpI
         || space.file_view().has_lost(&[source])
         || space.merging.following.may_leave(&change.path)
         || space.tree.conflicts().contains(&change.path)
+}
+
+/// Tells the folder the versions of its changes. A file that was found with fewer readers than its version has
+/// passes that on with its next edit.
+fn confirm(space: &mut Space, cx: &mut Context, confirmed: Vec<(RelPath, Content, Vec<OpId>)>) {
+    let mut stricter = Vec::new();
+    for (path, _, versions) in &confirmed {
+        if space.files.paths.access(path) > Some(space.tree.inherited_access(versions)) {
+            stricter.push(Instruction::report_access(path.clone()));
+        }
+        space.files.paths.set_access(path, None);
+    }
+    if !confirmed.is_empty() {
+        space.tell_folder(cx, Instruction::confirm(confirmed));
+    }
+    stricter.into_iter().for_each(|it| space.files.send(cx, it));
 }
