@@ -191,8 +191,15 @@ impl Projection {
         let ([id], true) = (versions, shows_document(versions)) else { return false };
         let row = cx.store.local(&[key(&view.replica.id, path).as_slice(), id.as_bytes()].concat());
         let shown = row.and_then(|row| Shown::from_row(*id, &row));
+        // An edit that the file shows must be a draft, or have become a change.
+        let has_lost_draft = |shown: &Shown| {
+            shown.value.is_some()
+                && view.replica.drafts.last_of(path).is_none()
+                && shown.version() == view.documents.version_now(view.replica, path)
+        };
         let shown = shown.filter(|shown| {
             view.documents.entry_ever(path).is_some()
+                && !has_lost_draft(shown)
                 && !files::View::new(view.tree, view.replica).has_lost(shown.seen())
                 || is_void(cx, view.replica, view.tree, shown)
         });
