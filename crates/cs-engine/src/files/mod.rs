@@ -136,6 +136,8 @@ pub(crate) struct Files {
     pub(crate) put_off: Vec<RelPath>,
     /// Whether the folder knew of no path when it opened.
     has_empty_index: bool,
+    /// Whether the folder has last opened with an older copy of its index.
+    pub(crate) has_older_index: bool,
     /// How many changes the scan under way has reported.
     pub(crate) found: usize,
     /// Whether a writer could endorse forked versions when the parked paths were last woken.
@@ -174,6 +176,7 @@ impl Files {
             overwrites: Overwrites::default(),
             put_off: Vec::new(),
             has_empty_index: true,
+            has_older_index: false,
             found: 0,
             may_be_endorsed: false,
             audit: Audit::default(),
@@ -278,7 +281,7 @@ impl Files {
     /// again now.
     pub(crate) fn begin_opening(&mut self, tree: &mut Tree) {
         if matches!(self.state, FolderState::Failed(_)) {
-            (self.state, self.has_empty_index) = (FolderState::Opening, true);
+            (self.state, self.has_empty_index, self.has_older_index) = (FolderState::Opening, true, false);
             tree.forget_disk();
         }
     }

@@ -95,6 +95,7 @@ impl Space {
                     return Ok(());
                 }
             }
+            Event::Outdated => self.files.has_older_index = true,
             Event::Replaced { dirs } => directory::note_replaced(cx, self, &dirs),
             Event::InnerMoved { to } => _ = self.files.moves.inner.insert(to, true),
             Event::Needs { path, chunks } => {

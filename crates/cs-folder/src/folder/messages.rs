@@ -301,6 +301,8 @@ pub enum Event {
         /// The edits, each with the versions that its file held before, under any name.
         changes: Vec<(LocalChange, Vec<OpId>)>,
     },
+    /// The index is an older copy, so the folder may have more than [`Event::Holds`] has named.
+    Outdated,
     /// A user has removed directories, and others have got their names before a scan. No change shows that.
     Replaced {
         /// Their names, in order.

@@ -153,6 +153,9 @@ impl<F: Vfs> Worker<F> {
             let holds = page.into_iter().filter(|(_, m)| is_there(m) && !m.versions.is_empty());
             tell(Event::Holds { paths: holds.map(|(path, m)| (path, m.versions)).collect() });
         }
+        if self.folder.ran_until.is_some() {
+            tell(Event::Outdated);
+        }
         tell(Event::Opened);
         self.tell_lost(tell);
         let unconfirmed = self.folder.unconfirmed()?;

@@ -207,7 +207,7 @@ impl Files {
         };
         let root = root.clone();
         // Without an index, every member looks absent until it is scanned. With an older one, some do.
-        let is_unknown = self.is_rebuilding_index() || is_first_scan && has_anchor;
+        let is_unknown = self.is_rebuilding_index() || is_first_scan && (has_anchor || self.has_older_index);
         if is_unknown && view.tree.selection().keeps(&root) {
             return None;
         }
