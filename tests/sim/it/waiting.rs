@@ -81,6 +81,17 @@ fn files_on_a_keeper_cost_an_edit_nothing() {
 
 #[test]
 #[cfg(feature = "long-tests")]
+fn files_that_are_backed_up_cost_an_edit_nothing() {
+    edits_cost_the_same(Access::Write, |world, _, count| {
+        let keeper = add_machine(world);
+        keep(world, keeper);
+        world.ask(0, Request::RecoveryKey).unwrap().unwrap();
+        fill(world, 0, "old", count, binary("old"));
+    });
+}
+
+#[test]
+#[cfg(feature = "long-tests")]
 fn databases_that_wait_for_a_person_cost_an_edit_nothing() {
     edits_cost_the_same(Access::Write, |world, _, count| hold_deletions(world, count, database));
 }

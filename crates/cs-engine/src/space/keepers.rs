@@ -175,7 +175,7 @@ pub(crate) fn report_backups(space: &mut Space, cx: &mut Context, check: Option<
     let is_steady = space.keepers.is_search_over() && !space.keepers.connected(&space.links).is_empty();
     let lag = match check {
         Some(check) if check.query.path.is_none() => copies.lag_at(cx, None),
-        None if is_steady => copies.lag(cx, &space.lag),
+        None if is_steady => copies.least_lag(cx, &space.lag),
         _ => None,
     };
     let summary = copies.summary;

@@ -4,7 +4,7 @@
 //! for a whole backup, so each backup that is in reach must have every file.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::RelPath;
@@ -43,12 +43,16 @@ pub(crate) struct Lag {
     lone_side: Option<(RelPath, NodeId)>,
     /// Whether keepers lack a file of this device that is older than an hour.
     has_old: bool,
+    /// The first file that is in no backup.
+    in_none: Option<RelPath>,
 }
 
-/// The last result of [`View::lag`].
+/// The last results of [`View::lag`] and [`View::least_lag`].
 #[derive(Default)]
 pub(crate) struct LagCache {
     figure: Cached<Lag>,
+    least: Cached<Lag>,
+    in_none: Cell<Option<RelPath>>,
     settled: Cell<Option<Settled>>,
 }
 
@@ -56,6 +60,20 @@ impl View<'_> {
     /// Returns what is not backed up in the space, as of a moment ago. `None` without keepers.
     pub(crate) fn lag(&self, cx: &Context, cache: &LagCache) -> Option<Lag> {
         self.has_backups().then(|| cache.figure.get(cx, self, || self.count_changes(cx, &cache.settled)))
+    }
+
+    /// Returns enough of the lag to tell which backups are complete. While one file is in none, no other is counted.
+    pub(crate) fn least_lag(&self, cx: &Context, cache: &LagCache) -> Option<Lag> {
+        let count = || {
+            let known = self.items_among(BTreeSet::from_iter(cache.in_none.take()));
+            let (mut lag, _) = self.count(cx, &Account::of_keepers(cx, self, &[]), None, known);
+            if lag.in_none.is_none() {
+                lag = self.count_changes(cx, &cache.settled);
+            }
+            cache.in_none.set(lag.in_none.clone());
+            lag
+        };
+        self.has_backups().then(|| cache.least.get(cx, self, count))
     }
 
     pub(crate) fn lag_at(&self, cx: &Context, only: Option<&RelPath>) -> Option<Lag> {
@@ -110,6 +128,9 @@ impl View<'_> {
                 item.size > 0 && item.version.is_some_and(|it| self.keepers.record(&it).is_none());
             lag.has_old |= is_unsent && item.is_here && (item.clock >> 16) + HOUR_MS < cx.unix_ms();
             let mut is_lacking = !copies.exist();
+            if is_lacking && lag.in_none.is_none() {
+                lag.in_none = Some(item.path.clone());
+            }
             for (backup, lacking) in &mut lag.each {
                 if !copies.exist() || !is_single && !account.is_complete_in(self, &item, *backup) {
                     *lacking += 1;
