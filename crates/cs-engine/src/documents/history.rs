@@ -14,6 +14,7 @@ use crate::base::fault::Fault;
 use crate::documents::edits::goes_on;
 use crate::documents::snapshots::History;
 use crate::documents::state::State;
+use crate::documents::ancestry::StoredEdit;
 use crate::documents::version::Version;
 use crate::documents::{Documents, whole, write_draft};
 use crate::replica::body::KIND_JSON;
@@ -307,7 +308,7 @@ impl Documents {
         })
     }
 
-    /// Returns the last values that a document had, oldest first.
+    /// Returns the last values that a document had, oldest first. Those before a deletion are of another document.
     pub(crate) fn recent_values(
         &self,
         cx: &Context,
@@ -316,7 +317,9 @@ impl Documents {
     ) -> Result<impl Iterator<Item = Json>, Fault> {
         let changes = self.document_changes(cx, replica, path)?;
         let hidden = self.hidden_changes(replica, path)?;
-        let (mut document, first) = (Document::new([0; 32]), changes.len().saturating_sub(MAX_PAST));
+        let deletion = self.ancestry(cx, replica, path)?.0.iter().rposition(StoredEdit::deletes);
+        let first = changes.len().saturating_sub(MAX_PAST).max(deletion.unwrap_or(0));
+        let mut document = Document::new([0; 32]);
         Ok(changes.into_iter().enumerate().filter_map(move |(at, change)| {
             let is_whole = replay(replica, &hidden, &mut document, &change);
             (at >= first && is_whole).then(|| whole(&document))

@@ -41,16 +41,10 @@ impl Projection {
         }
         let is_chosen = now.is_none() || now == value || ours == Ours::Mine;
         let is_newer = is_newer(view, &change);
-        // A document that was renamed to this path is no old copy, whatever the path has had before.
-        let is_renamed =
-            self.left.iter().any(|left| left.until > cx.now && left.content.same_bytes(&change.content));
         let with_news = |value: &Json| {
             let now = now.as_ref()?;
             let past = view.documents.recent_values(cx, view.replica, &change.path).ok()?;
-            match is_renamed {
-                true => with_news(std::iter::once(now.clone()), (now, value), is_newer),
-                false => with_news(past, (now, value), is_newer),
-            }
+            with_news(past.chain([now.clone()]), (now, value), is_newer)
         };
         let both = value.as_ref().filter(|_| !is_chosen && ours == Ours::Keep).and_then(with_news);
         let update = match (&value, both) {

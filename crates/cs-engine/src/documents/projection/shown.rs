@@ -193,9 +193,7 @@ impl Projection {
         let shown = row.and_then(|row| Shown::from_row(*id, &row));
         // An edit that the file shows must be a draft, or have become a change.
         let has_lost_draft = |shown: &Shown| {
-            shown.value.is_some()
-                && view.replica.drafts.last_of(path).is_none()
-                && shown.version() == view.documents.version_now(view.replica, path)
+            shown.value.is_some() && !view.documents.has_own_edit_after(cx, view.replica, path, shown.seen())
         };
         let shown = shown.filter(|shown| {
             view.documents.entry_ever(path).is_some()
