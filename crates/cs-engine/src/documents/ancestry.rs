@@ -63,28 +63,6 @@ impl Documents {
         }
         Ok(Ancestry(all))
     }
-
-    /// Whether this device has a draft of a document, or a change that these had not seen.
-    pub(super) fn has_own_edit_after(
-        &self,
-        cx: &Context,
-        replica: &Replica,
-        path: &RelPath,
-        seen: &[OpId],
-    ) -> bool {
-        let is_own = |id: &OpId| {
-            replica.stored_operation(cx, id).is_some_and(|it| replica.members.is_own(&it.author))
-        };
-        let heads = self.entry_ever(path).map(|entry| &entry.heads[..]).unwrap_or_default();
-        let is_in_history = || {
-            let Ok(all) = self.ancestry(cx, replica, path) else { return false };
-            let past = all.past(seen.iter().copied());
-            all.0.iter().any(|edit| edit.device == cx.me && !past.contains(&edit.id))
-        };
-        replica.drafts.last_of(path).is_some()
-            || heads.iter().any(|id| !seen.contains(id) && is_own(id))
-            || is_in_history()
-    }
 }
 
 impl Ancestry {

@@ -201,8 +201,9 @@ impl Node {
             stopped: false,
         };
         settings::load_spaces(&mut node.cx, &mut node.spaces);
-        if lost_statements && !node.discovery.remembered(&node.cx).is_empty() {
-            restored::note_salvage(&mut node.cx, &mut node.spaces);
+        if lost_statements {
+            let has_met_others = !node.discovery.remembered(&node.cx).is_empty();
+            restored::note_salvage(&mut node.cx, &mut node.spaces, has_met_others);
         }
         node.limits.renew(&mut node.cx, &mut node.spaces);
         introductions::hubs::apply(&mut node);

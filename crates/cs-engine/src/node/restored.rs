@@ -5,6 +5,7 @@
 use crate::base::answer::{Answer, done};
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::documents::projection::doubt_unsigned_texts;
 use crate::space::spaces::Spaces;
 
 /// The key in the store for the stamp that the state directory had when the store was written.
@@ -24,8 +25,11 @@ pub(crate) fn check_stamp(cx: &mut Context, spaces: &mut Spaces, found: &[u8]) {
 
 /// Treats a salvaged store as a restored one. Even a space that seems to have no other member may have lost
 /// the statement that admitted one.
-pub(crate) fn note_salvage(cx: &mut Context, spaces: &mut Spaces) {
-    spaces.values_mut().for_each(|space| space.set_restored(cx, true));
+pub(crate) fn note_salvage(cx: &mut Context, spaces: &mut Spaces, has_met_others: bool) {
+    doubt_unsigned_texts(cx);
+    if has_met_others {
+        spaces.values_mut().for_each(|space| space.set_restored(cx, true));
+    }
 }
 
 /// Renews the stamp and stores it at once, or the next start would take the directory for a

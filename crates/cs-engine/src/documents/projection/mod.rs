@@ -46,6 +46,7 @@ pub(crate) mod text;
 pub(crate) use actions::{Action, Update};
 pub(crate) use places::Places;
 pub(crate) use readers::with_readers;
+pub(crate) use shown::doubt_unsigned_texts;
 
 use std::collections::BTreeSet;
 use std::slice;

@@ -191,17 +191,22 @@ impl Projection {
         let ([id], true) = (versions, shows_document(versions)) else { return false };
         let row = cx.store.local(&[key(&view.replica.id, path).as_slice(), id.as_bytes()].concat());
         let shown = row.and_then(|row| Shown::from_row(*id, &row));
-        // An edit that the file shows must be a draft, or have become a change.
-        let has_lost_draft = |shown: &Shown| {
-            shown.value.is_some() && !view.documents.has_own_edit_after(cx, view.replica, path, shown.seen())
-        };
         let shown = shown.filter(|shown| {
             view.documents.entry_ever(path).is_some()
-                && !has_lost_draft(shown)
                 && !files::View::new(view.tree, view.replica).has_lost(shown.seen())
                 || is_void(cx, view.replica, view.tree, shown)
         });
         shown.map(|shown| self.shown.replace(path, Some(shown))).is_some()
+    }
+}
+
+/// Makes an unknown text of each that shows more than the changes which it names. Call this after a salvage, which
+/// may have lost the draft with the rest.
+pub(crate) fn doubt_unsigned_texts(cx: &mut Context) {
+    for (key, row) in cx.store.local_prefix(SHOWN) {
+        if minicbor::decode::<Row>(&row).is_ok_and(|row| row.value.is_some()) {
+            cx.store.remove_local(&key);
+        }
     }
 }
 
