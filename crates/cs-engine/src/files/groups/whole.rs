@@ -212,11 +212,15 @@ impl Files {
             return None;
         }
         // The folder has placed it before a crash, an outer folder has, or the user has copied the database back.
-        let is_known = view.tree.node(&change.path).and_then(|node| node.winner()).is_some_and(|it| {
-            let is_placed = is_first_scan || it.content == change.content;
-            it.content.same_data(&change.content)
-                && (change.path == root || is_placed && view.tree.selection().keeps(&root))
-        });
+        let is_kept = view.tree.selection().keeps(&root);
+        let newest = view.tree.node(&change.path).and_then(PathNode::winner);
+        let is_copied_back =
+            change.path == root && newest.is_some_and(|it| it.content.same_data(&change.content));
+        // Other devices may have gone on since the crash.
+        let is_same = |it: &Content| *it == change.content || is_first_scan && it.same_data(&change.content);
+        let was_placed =
+            || file_versions(cx, view.replica, view.tree, &change.path).iter().any(|it| is_same(&it.content));
+        let is_known = is_copied_back || is_kept && was_placed();
         let here = self.groups.progress.or_default(&root).load(cx, &view.replica.id, &root);
         // Other devices may have changed the group since it was freed.
         let versions = file_versions(cx, view.replica, view.tree, &missing);
