@@ -136,8 +136,7 @@ impl Transfers {
                 }
             }
         }
-        let is_idle = self.fetch.waits_alone() && !paths.has_downloads();
-        if std::mem::take(&mut paths.has_leftovers) || !parked.is_empty() || is_idle {
+        if std::mem::take(&mut paths.has_leftovers) || !parked.is_empty() || self.fetch.waits_alone() {
             let under_way: BTreeSet<&OpId> = paths.transfers().flat_map(|(_, versions)| versions).collect();
             self.fetch.forget(|version| under_way.contains(version));
         }

@@ -17,7 +17,7 @@ use crate::replica::drafts::{Draft, Edit};
 use crate::replica::keys::document_id;
 use crate::replica::replication::live::News;
 use crate::space::guests::namesakes::GuestDirs;
-use crate::space::{Space, programs};
+use crate::space::{Space, holes, programs};
 
 impl Space {
     /// Whether this device may sign here now. See [`crate::replica::signer::Signer::may_sign`].
@@ -28,6 +28,7 @@ impl Space {
     pub(crate) fn set_restored(&mut self, cx: &mut Context, is_restored: bool) {
         if self.signer.set_restored(cx, &self.replica, is_restored) {
             self.keep_settings(cx);
+            holes::give_up_statements(self, cx);
         }
     }
 
