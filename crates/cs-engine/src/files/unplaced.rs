@@ -11,6 +11,7 @@ use cs_identity::SpaceId;
 
 use crate::base::context::Context;
 use crate::files::groups::Action;
+use crate::files::tree::Tree;
 use crate::files::{Files, View};
 
 /// The key prefix in the store. The ID of the space and a hash of the path follow.
@@ -57,6 +58,11 @@ impl Unplaced {
         self.contents.insert(path.clone(), fingerprint);
     }
 
+    /// Notes such a version of a device that cannot take it back. This lasts until the next start.
+    pub(crate) fn adopt(&mut self, path: &RelPath, content: &Content) {
+        self.contents.insert(path.clone(), content.fingerprint());
+    }
+
     /// Notes that the folder has changed at a path. A version that has only lost a conflict may still win.
     pub(crate) fn note_change(&mut self, cx: &mut Context, view: View<'_>, path: &RelPath) {
         let Some(unplaced) = self.contents.get(path) else { return };
@@ -75,8 +81,8 @@ impl Unplaced {
     }
 
     /// Whether no folder is known to have had the newest version of a path.
-    pub(crate) fn has(&self, view: View<'_>, path: &RelPath) -> bool {
-        let newest = || Some(view.tree.node(path)?.winner()?.content.fingerprint());
+    pub(crate) fn has(&self, tree: &Tree, path: &RelPath) -> bool {
+        let newest = || Some(tree.node(path)?.winner()?.content.fingerprint());
         self.contents.get(path).is_some_and(|content| newest().as_ref() == Some(content))
     }
 }
@@ -94,7 +100,8 @@ impl Files {
         view: View<'_>,
         have_all_answered: bool,
     ) -> Vec<Action> {
-        let refused = self.paths.stranded().filter(|path| have_all_answered && self.unplaced.has(view, path));
+        let refused =
+            self.paths.stranded().filter(|path| have_all_answered && self.unplaced.has(view.tree, path));
         let since =
             |path: &RelPath| (path.clone(), *self.unplaced.refused_since.get(path).unwrap_or(&cx.now));
         self.unplaced.refused_since = refused.map(since).collect();
@@ -116,8 +123,9 @@ impl Files {
         view: View<'_>,
         lost: impl Iterator<Item = &'a RelPath>,
     ) -> Vec<Action> {
-        let (parts, files): (Vec<&RelPath>, _) =
-            lost.filter(|path| self.unplaced.has(view, path)).partition(|path| self.groups.is_needed(path));
+        let (parts, files): (Vec<&RelPath>, _) = lost
+            .filter(|path| self.unplaced.has(view.tree, path))
+            .partition(|path| self.groups.is_needed(path));
         let back = |path: &RelPath| {
             let node = view.tree.node(path)?;
             // Another side of a conflict survives the deletion.

@@ -69,7 +69,7 @@ pub(super) fn take_back_lost(space: &mut Space, cx: &mut Context) {
 /// The same for a content that the folder lacks, if the space has nobody to ask for it.
 pub(super) fn take_back_if_alone(space: &mut Space, cx: &mut Context, path: &RelPath) {
     let members = &space.replica.members;
-    if space.files.unplaced.has(space.file_view(), path)
+    if space.files.unplaced.has(&space.tree, path)
         && space.merging.placing(path).is_none()
         && members.other_devices().chain(members.all_keepers()).next().is_none()
     {

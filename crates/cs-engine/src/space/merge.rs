@@ -127,7 +127,7 @@ impl Space {
 
     /// Gives up the merges and questions that wait for chunks which nobody has.
     pub(crate) fn give_up_lost(&mut self, cx: &mut Context) {
-        self.merging.give_up_lost(cx, &self.tree, &self.links, &self.files.transfers.fetch);
+        self.merging.give_up_lost(cx, &self.tree, &self.links, &self.files);
         self.files.groups.end_readings(cx.now, &self.links, &self.files.transfers.fetch);
         self.answer_questions(cx);
     }

@@ -64,7 +64,7 @@ use cs_identity::{OpId, Rights};
 use crate::base::context::Context;
 use crate::base::watched::Watched;
 use crate::base::work::{Ticket, Work, Worked};
-use crate::files::fetch::Fetch;
+use crate::files::Files;
 use crate::files::gate::ToPlace;
 use crate::files::merging::following::Following;
 use crate::files::merging::history::Record;
@@ -461,18 +461,20 @@ impl Merging {
     }
 
     /// Gives up the merges that wait for chunks which nobody has.
-    pub(crate) fn give_up_lost(&mut self, cx: &Context, tree: &Tree, links: &Links, fetch: &Fetch) {
+    pub(crate) fn give_up_lost(&mut self, cx: &Context, tree: &Tree, links: &Links, files: &Files) {
+        let fetch = &files.transfers.fetch;
         let lost = self.readings().filter(|(_, reading)| reading.is_lost(links, fetch));
         // The folder cannot get a winner that is missing. When that arrives, it must merge first. Its author
         // tries to fetch it, and takes it back if it is nowhere (NODE-121).
-        let keeps_side = |node: &PathNode, reading: &Reading| {
+        let keeps_side = |path: &RelPath, node: &PathNode, reading: &Reading| {
             node.sides_on_disk().next().is_some()
+                && !files.unplaced.has(tree, path)
                 && node.winner().is_some_and(|it| {
                     it.author != cx.me && reading.lost(links, fetch).any(|lost| lost == it.id)
                 })
         };
-        let lost =
-            lost.map(|(path, it)| (path.clone(), tree.node(path).is_some_and(|node| keeps_side(node, it))));
+        let lost = lost
+            .map(|(path, it)| (path.clone(), tree.node(path).is_some_and(|node| keeps_side(path, node, it))));
         for (path, is_held) in lost.collect::<Vec<_>>() {
             self.leave_conflict(cx.now, &path);
             self.lacking.insert(path, is_held);

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_folder::{Content, RelPath};
+use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
@@ -64,11 +64,19 @@ pub(super) fn take_over(cx: &Context, part: &mut Space) {
 
 /// Notes that a path of a space has a new version.
 pub(crate) fn note(cx: &Context, part: &mut Space, path: &RelPath) {
-    if !part.guest_share.hosts.is_empty()
-        && !part.guest_share.stands_by()
-        && let Some(node) = part.tree.node(path)
-        && let Some((newest, passed)) = node.winner().zip(passed_on(cx, part, node))
-    {
+    if part.guest_share.hosts.is_empty() || part.guest_share.stands_by() {
+        return;
+    }
+    let Some((node, newest)) = part.tree.node(path).and_then(|node| Some((node, node.winner()?))) else {
+        return;
+    };
+    // A host that stands by fetches nothing, so it never learns that a content which it has repeated is nowhere.
+    let is_repeated = |it: FileVersion| it.origin().is_some() && !it.is_passed_on();
+    let is_of_other_host = newest.author != cx.me && part.guest_share.hosts.contains(&newest.author);
+    if is_of_other_host && part.replica.stored_version(cx, &newest.id).is_some_and(is_repeated) {
+        part.files.unplaced.adopt(path, &newest.content);
+    }
+    if let Some(passed) = passed_on(cx, part, node) {
         let overtaking = &mut part.guest_share.overtaking;
         overtaking.versions.insert(newest.id, Awaited { passed, since: cx.now });
         overtaking.review_at.get_or_insert(cx.now + REVIEW_AFTER);
