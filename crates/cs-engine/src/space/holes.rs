@@ -116,7 +116,7 @@ pub(super) fn give_up_statements(space: &mut Space, cx: &mut Context) {
     let knows_all_devices =
         replica.members.other_devices().next().is_some() || signer.check_not_restored().is_ok();
     let is_due = knows_all_devices
-        && links.values().all(has_same)
+        && links.iter().all(|(peer, link)| has_same(link) || !replica.members.is_member(peer))
         && replica.members.other_devices().all(|device| links.contains_key(&device));
     if !is_due {
         return;
