@@ -218,7 +218,7 @@ impl Files {
     }
 
     /// Whether the first scan is filling an index that was empty. The folder then cannot say what it has held.
-    fn is_rebuilding_index(&self) -> bool {
+    pub(crate) fn is_rebuilding_index(&self) -> bool {
         self.has_empty_index && self.is_scanning()
     }
 

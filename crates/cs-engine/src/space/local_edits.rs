@@ -20,6 +20,9 @@ use crate::replica::keys::document_id;
 use crate::space::guests::namesakes::GuestDirs;
 use crate::space::{Space, groups};
 
+/// Stands for a version that no log has.
+const UNKNOWN_BASE: OpId = OpId::from_bytes([0; 32]);
+
 impl Space {
     pub(crate) fn file_view(&self) -> View<'_> {
         View::new(&self.tree, &self.replica)
@@ -110,6 +113,9 @@ impl Space {
         let base = self.merging.named_by_folder(&change.path, &change.base);
         let has_left = self.merging.renamed.has_left(change);
         let (version, mut deps) = self.file_view().version_of(cx, &self.files, change, (&base, has_left));
+        // Without an index, a restored log cannot tell whether it has lost the base.
+        let is_in_doubt = self.files.is_rebuilding_index() && self.signer.check_not_restored().is_err();
+        let base = if is_in_doubt && base.is_empty() { vec![UNKNOWN_BASE] } else { base };
         if self.file_view().has_lost(&base) && !self.may_sign(cx) {
             // The guess may be the other side of a conflict. A draft makes it only if no peer returns its base.
             let guess = self.file_view().before_lost(&change.path).map(|it| it.id);
