@@ -20,6 +20,8 @@ impl MemVfs {
         let tree = &mut state.now;
         tree.names.values_mut().for_each(|inode| *inode += first);
         tree.inodes = std::mem::take(&mut tree.inodes).into_iter().map(|(n, it)| (n + first, it)).collect();
+        // This clock stands still while that of the machine is behind it, and copying takes time.
+        tree.clock_ns += 1;
         tree.inodes.values_mut().for_each(|inode| inode.ctime_ns = tree.clock_ns);
         tree.next_inode += first;
         state.durable = state.now.clone();
