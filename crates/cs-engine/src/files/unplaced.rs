@@ -50,9 +50,6 @@ impl Unplaced {
         space: &SpaceId,
         FileVersion { path, content, .. }: &FileVersion,
     ) {
-        if content.size() == 0 {
-            return self.forget(cx, space, path);
-        }
         let fingerprint = content.fingerprint();
         cx.store.put_local(&key(space, path), &[path.as_bytes(), b"\0", fingerprint.as_bytes()].concat());
         self.contents.insert(path.clone(), fingerprint);

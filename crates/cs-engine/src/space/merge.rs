@@ -176,13 +176,19 @@ impl Space {
         version: FileVersion,
         deps: Vec<OpId>,
     ) -> Result<OpId, Fault> {
+        if version.content.size() == 0 {
+            // This may supersede only another side than the one that the folder waits for.
+            let path = version.path.clone();
+            let written = self.write(cx, version, deps);
+            self.files.unplaced.note_change(cx, crate::files::View::new(&self.tree, &self.replica), &path);
+            return written;
+        }
         if self.tree.selection().keeps(&version.path) {
             self.files.unplaced.note(cx, &self.id, &version);
         }
         let had =
             || lineage(cx, &self.replica, &self.tree, &version.path).find(|it| it.content == version.content);
-        let may_be_private =
-            self.tree.has_private() && version.access().is_none() && version.content.size() > 0;
+        let may_be_private = self.tree.has_private() && version.access().is_none();
         let access = may_be_private.then(had).flatten().map(|it| self.tree.access(&it.id));
         let version = match access.filter(|access| *access > self.tree.inherited_access(&deps)) {
             Some(access) => version.with_access(access),
