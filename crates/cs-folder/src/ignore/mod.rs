@@ -27,6 +27,7 @@ mod file;
 mod git_dirs;
 mod git_index;
 mod inherited;
+mod lapsed;
 mod lost;
 mod patterns;
 mod private;
@@ -53,6 +54,7 @@ use crate::values::{Content, IndexError, Kind, RelPath, VfsError};
 use edits::{Edit, is_placed};
 use file::{Fault, File, OF_DEVICE, read, text_of};
 use git_dirs::{DOT_GIT, GitDirs, HEAD, above, name_of};
+use lapsed::Lapsed;
 use patterns::{has_alternatives, steps};
 use private::Private;
 use tracked::Tracked;
@@ -98,8 +100,7 @@ pub(crate) struct IgnoreRules {
     copy: copy::IgnoredCopy,
     pub(crate) untraced: Untraced,
     pub(crate) elsewhere: elsewhere::Elsewhere,
-    /// Other rules that have applied since the last scan.
-    lapsed: Vec<Files>,
+    lapsed: Lapsed,
     /// By the keys of [`Files::inner`].
     edits: BTreeMap<Vec<u8>, Edit>,
     /// See [`Renames::rules_saved_ns`](crate::disk::watch::Renames::rules_saved_ns).
@@ -175,7 +176,7 @@ impl IgnoreRules {
             index.put_meta(WHOLE, &[])?;
             (self.former, self.has_cut_git_dirs) = (self.now.clone(), false);
         }
-        self.lapsed.clear();
+        self.lapsed = Lapsed::default();
         self.elsewhere.end_scan();
         self.was_scanned = true;
         if !self.untraced.has_recent_exit() {
@@ -242,13 +243,14 @@ impl IgnoreRules {
         if !self.load(vfs, dir) {
             return false;
         }
-        if !before.text.is_empty()
-            && self.former.inner.get(dir).is_none_or(|former| former.text != before.text)
-        {
-            self.lapsed.push(Files { inner: [(dir.to_vec(), before.clone())].into(), outer: Vec::new() });
-        }
         let read_from = self.now.inner.get(dir).and_then(|file| file.read_from);
-        if file_in(dir).zip(read_from).is_some_and(|(path, stat)| is_placed(index, &path, &stat)) {
+        let was_placed =
+            file_in(dir).zip(read_from).is_some_and(|(path, stat)| is_placed(index, &path, &stat));
+        // A file that a scan meets for the first time may have been there all along.
+        if was_placed || !before.text.is_empty() {
+            self.lapsed.note(dir, before.clone());
+        }
+        if was_placed {
             self.edits.remove(dir);
         } else {
             self.edits.entry(dir.to_vec()).or_insert(Edit { before, due: None, arrived: BTreeSet::new() });

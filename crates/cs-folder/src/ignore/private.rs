@@ -374,7 +374,8 @@ impl IgnoreRules {
 
     /// Whether the rules of the last scan, or any since then, name a path or a directory above it.
     fn was_named(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.lapsed.iter().chain([&self.former]).any(|files| self.covers(files, path, is_dir))
+        let lapsed = self.lapsed.rules_for(&self.now, path);
+        lapsed.iter().chain([&self.former]).any(|files| self.covers(files, path, is_dir))
     }
 
     /// Whether the default list has kept a path out, until a `!pattern` named it since the last scan.
