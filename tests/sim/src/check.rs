@@ -515,11 +515,7 @@ impl World {
                     }
                     let is_nowhere = self.ledger.set_back.len() > 1 || self.ledger.has_dropped_era;
                     let may_be_lost = is_nowhere && self.ledger.set_back.contains(author);
-                    // The files of a lost era are shared again, unless they are ignored by then.
-                    let mut said = said.clone();
-                    said.retain(|(path, _)| !self.ledger.has_dropped_era || !may_be_ignored(path));
-                    if let Some((path, content)) =
-                        unknown(&said, if may_be_lost { &anywhere } else { logged })
+                    if let Some((path, content)) = unknown(said, if may_be_lost { &anywhere } else { logged })
                     {
                         let what = format!("content {content} of {path}, written by n{author}");
                         return Err(Violation::Forgot { node: *node, what });

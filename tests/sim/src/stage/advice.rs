@@ -34,14 +34,11 @@ impl Stage {
     }
 
     /// Gives up the versions that no member has. Without an index, a device cannot know that its user has deleted or
-    /// overwritten them. Damage may take the only copy, and a restore may name one that only a lost device had.
-    /// The model still misses each save that no user has replaced.
+    /// overwritten them, and damage may take the only copy. The model still misses each save that no user has replaced.
     pub(super) fn give_up_lost_versions(&mut self) -> bool {
         let mut has_any = false;
         for (id, members) in self.world.members() {
-            let may_have_restored_lost = self.done.contains("Lose") && self.done.contains("Restore");
-            let has_fault = self.world.ledger.damages > 0 || may_have_restored_lost;
-            let may_lose = |node| has_fault || self.model.without_index.contains(node);
+            let may_lose = |node| self.model.without_index.contains(node) || self.world.ledger.damages > 0;
             let Some(&(node, _)) = members.iter().find(|(node, _)| may_lose(node)) else { continue };
             let mut lost = self.world.entries(node, &id);
             lost.retain(|it| it.pending);

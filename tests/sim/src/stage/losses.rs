@@ -99,7 +99,8 @@ impl Stage {
     /// Returns the files that users have replaced on devices which have not been able to tell this one.
     fn replaced_unheard(&mut self, folder: FolderId, id: &str) -> Vec<String> {
         let entries = self.world.entries(folder.0, id);
-        let is_current = |path: &String| entries.iter().any(|it| it.path == *path && !it.pending);
+        let is_current =
+            |path: &String| entries.iter().any(|it| it.path == *path && !it.pending && !it.conflict);
         let is_replaced = |mark| self.model.saves.get(mark).is_some_and(|save| save.is_replaced);
         let listing = self.model.listings.get(&folder).into_iter().flatten();
         listing
