@@ -20,10 +20,20 @@ const MANY: u64 = 230;
 /// `prepare` makes this many wait on n1.
 #[track_caller]
 fn edits_cost_the_same(access: Access, prepare: impl Fn(&mut World, &str, u64)) {
+    // Failed paths are tried again every 30 s, with or without an edit.
+    one_edit_costs_the_same(u64::min, access, prepare);
+}
+
+/// The same for the one of four edits that `pick` chooses by its cost.
+#[track_caller]
+fn one_edit_costs_the_same(
+    pick: fn(u64, u64) -> u64,
+    access: Access,
+    prepare: impl Fn(&mut World, &str, u64),
+) {
     let [few, many] = [FEW, MANY].map(|count| {
         let (mut world, space) = world_of(1, &[access]);
         prepare(&mut world, &space, count);
-        // Failed paths are tried again every 30 s, with or without an edit.
         let cost = |round: u8| {
             let before = world.steps(1);
             put(&mut world, 0, &format!("a/theirs{round}"), &[0, round]);
@@ -34,7 +44,7 @@ fn edits_cost_the_same(access: Access, prepare: impl Fn(&mut World, &str, u64)) 
             assert!(file(&world, 1, &format!("a/theirs{round}")).is_some());
             world.steps(1) - before
         };
-        (0..4).map(cost).min().unwrap()
+        (0..4).map(cost).reduce(pick).unwrap()
     });
     assert!(0 < many && many < few + (MANY - FEW) / 2, "{few} steps with {FEW}, and {many} with {MANY}");
 }
@@ -82,7 +92,8 @@ fn files_on_a_keeper_cost_an_edit_nothing() {
 #[test]
 #[cfg(feature = "long-tests")]
 fn files_that_are_backed_up_cost_an_edit_nothing() {
-    edits_cost_the_same(Access::Write, |world, _, count| {
+    // The backup is not counted after each edit.
+    one_edit_costs_the_same(u64::max, Access::Write, |world, _, count| {
         let keeper = add_machine(world);
         keep(world, keeper);
         world.ask(0, Request::RecoveryKey).unwrap().unwrap();
