@@ -23,11 +23,14 @@ pub(crate) struct Run {
     pub(crate) tests: Option<Tally>,
     /// The reason of each test that reported itself as skipped.
     pub(crate) skips: Vec<String>,
+    /// The name of each failed test, with the line that says where it has panicked, and why.
+    pub(crate) failures: Vec<String>,
 }
 
 impl Run {
     fn new(is_success: bool, output: &str) -> Self {
-        Self { is_success, tests: tally(output), skips: skips(output).map(str::to_owned).collect() }
+        let skips = skips(output).map(str::to_owned).collect();
+        Self { is_success, tests: tally(output), skips, failures: failures(output) }
     }
 }
 
@@ -87,6 +90,16 @@ fn tally(output: &str) -> Option<Tally> {
 
 fn skips(output: &str) -> impl Iterator<Item = &str> {
     output.lines().filter_map(|line| line.strip_prefix("skipped: "))
+}
+
+fn failures(output: &str) -> Vec<String> {
+    let failed = output.lines().filter_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"));
+    let describe = |name: &str| {
+        let thread = format!("thread '{name}'");
+        let panic = output.lines().skip_while(|line| !line.starts_with(&thread)).take(2);
+        [name].into_iter().chain(panic).collect::<Vec<_>>().join("\n    ")
+    };
+    failed.map(describe).collect()
 }
 
 /// Runs a program that must succeed.
@@ -153,6 +166,14 @@ fn closing_line(line: &str) -> Option<Tally> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failed_tests_are_named_with_their_panics() {
+        let output = "test a::b ... FAILED\ntest a::c ... ok\ntest a::d ... FAILED\n\n---- a::b stdout ----\n\
+                      thread 'a::b' (7) panicked at a.rs:1:1:\ntoo late\nnote: run again\n";
+        let first = "a::b\n    thread 'a::b' (7) panicked at a.rs:1:1:\n    too late";
+        assert_eq!(Run::new(false, output).failures, [first, "a::d"]);
+    }
 
     fn shell(script: &str) -> Command {
         let mut command = Command::new("sh");

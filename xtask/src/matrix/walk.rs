@@ -44,6 +44,8 @@ struct Row {
     note: String,
     /// Why the step, or some of its tests, were skipped.
     skips: Vec<String>,
+    /// The tests that have failed.
+    failures: Vec<String>,
 }
 
 /// Runs every step, even after failures, and prints the table.
@@ -121,7 +123,9 @@ fn overlap(what: String, mut command: Command, steps: &mut Steps) -> Vec<(Row, S
 /// Returns the tests of a program, and a note if it could not run.
 fn judge(run: Result<Run, Failure>) -> Row {
     match run {
-        Ok(run) => Row { skips: run.skips, ..Row::of(count(run.is_success, run.tests)) },
+        Ok(run) => {
+            Row { skips: run.skips, failures: run.failures, ..Row::of(count(run.is_success, run.tests)) }
+        }
         Err(failure) => Row { note: failure.to_string(), ..Row::of(count(false, None)) },
     }
 }
@@ -138,7 +142,7 @@ fn count(is_success: bool, tests: Option<Tally>) -> Tally {
     tally
 }
 
-/// Prints the table. Fails if a step has failed.
+/// Prints the table, and the failed tests again. Fails if a step has failed.
 fn conclude(rows: &[Row], seconds: f64) -> Result<(), Failure> {
     let mut total = Row { what: "total".to_owned(), seconds, ..Row::default() };
     for row in rows {
@@ -149,6 +153,9 @@ fn conclude(rows: &[Row], seconds: f64) -> Result<(), Failure> {
     for line in table::render(&["what", "passed", "failed", "skipped", "seconds", ""], &[1, 2, 3, 4], &cells)
     {
         println!("{line}");
+    }
+    for failure in rows.iter().flat_map(|row| &row.failures) {
+        println!("\nfailed: {failure}");
     }
     println!(
         "\ntest-matrix: {}. {} in {:.0} s",
