@@ -5,7 +5,7 @@ use crate::generator::guest_dir_of;
 use crate::model::may_be_ignored;
 use crate::world::World;
 use crate::{Breach, Violation};
-use cs_folder::Command;
+use cs_folder::{Command, Content};
 use cs_identity::SpaceId;
 use cs_proto::api::{self, Reply, Request, SpaceState};
 use cs_proto::api::{Call, Write};
@@ -127,11 +127,16 @@ impl Ledger {
     /// Notes the edits that a core confirms to a folder.
     pub(crate) fn note_command(&mut self, node: usize, space: SpaceId, command: &Command) {
         if let Command::Confirm { changes } = command {
-            let edits = changes.iter().filter(|(_, _, versions)| !versions.is_empty());
-            let said = edits.map(|(path, content, _)| {
-                (String::from_utf8_lossy(path.as_bytes()).into_owned(), content.fingerprint())
-            });
-            self.confirmed.entry((node, space)).or_default().extend(said);
+            let said = self.confirmed.entry((node, space)).or_default();
+            for (path, content, _) in changes.iter().filter(|(_, _, versions)| !versions.is_empty()) {
+                let path = String::from_utf8_lossy(path.as_bytes()).into_owned();
+                // A draft can get the executable bit when it is signed.
+                if let Content::File { size, exec: true, mtime_ns, chunks } = content.clone() {
+                    let draft = Content::File { size, exec: false, mtime_ns, chunks };
+                    said.remove(&(path.clone(), draft.fingerprint()));
+                }
+                said.insert((path, content.fingerprint()));
+            }
         }
     }
 }

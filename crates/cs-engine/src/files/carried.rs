@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use cs_folder::{Access, Content, Event, LocalChange, RelPath, Traits};
+use cs_folder::{Access, Content, Event, FileVersion, LocalChange, RelPath, Traits};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
 use crate::files::View;
 use crate::files::paths::Paths;
+use crate::files::tree::{PathNode, Tree};
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 
@@ -21,6 +22,8 @@ pub(crate) struct Carried {
     contents: BTreeMap<RelPath, (Content, Content)>,
     /// The versions that other spaces have of the same files.
     pub(crate) of_other_spaces: BTreeMap<RelPath, Vec<(Content, Access)>>,
+    /// Whether the disk has no permissions.
+    lacks_modes: bool,
 }
 
 impl Carried {
@@ -37,6 +40,7 @@ impl Carried {
         match event {
             Event::Incomplete { traits, changes } => {
                 self.contents.clear();
+                self.lacks_modes = !traits.has_modes;
                 for (change, former) in std::mem::take(changes) {
                     let beside = &self.of_other_spaces.remove(&change.path).unwrap_or_default();
                     let found = Found { view, traits: *traits, change: &change, former: &former, beside };
@@ -57,6 +61,16 @@ impl Carried {
             }
             _ => {}
         }
+    }
+
+    /// Completes a draft without a base when it is signed. A restored device has not known the versions of its
+    /// path before.
+    pub(crate) fn complete_draft(&self, tree: &Tree, mut draft: FileVersion) -> FileVersion {
+        let newest = tree.node(&draft.path).and_then(PathNode::winner).filter(|_| self.lacks_modes);
+        let (Some(newest), Content::File { exec, .. }) = (newest, &mut draft.content) else { return draft };
+        *exec |= is_executable(&newest.content);
+        let access = tree.access(&newest.id);
+        if access > draft.access().unwrap_or_default() { draft.with_access(access) } else { draft }
     }
 
     fn replace(&self, path: &RelPath, content: &mut Content) {

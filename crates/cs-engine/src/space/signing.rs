@@ -234,7 +234,11 @@ impl Space {
                     return keep_chmod(self, cx, file, vec![version]);
                 }
                 let clock = self.signer.clock_of_draft(cx, &self.replica, &file.path, &deps, draft.clock)?;
-                self.sign_at(cx, Body::File(file.clone()), deps, clock).map(|id| vec![id])
+                let file = match deps[..] {
+                    [] => self.files.carried.complete_draft(&self.tree, file.clone()),
+                    _ => file.clone(),
+                };
+                self.sign_at(cx, Body::File(file), deps, clock).map(|id| vec![id])
             }
             Edit::Changes { path, changes } => {
                 let mut deps = self.replica.drafts.resolve(&draft.deps);

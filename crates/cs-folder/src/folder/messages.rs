@@ -294,7 +294,7 @@ pub enum Event {
         paths: Vec<RelPath>,
     },
     /// Edits on a disk that cannot store all of a version. Sent before their `Renamed` and `Changed`.
-    /// The core may confirm them with what the disk lacks.
+    /// The core may confirm them with what the disk lacks. Also sent before `Opened`, without edits.
     Incomplete {
         /// What the disk can store.
         traits: crate::values::Traits,

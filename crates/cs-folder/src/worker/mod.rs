@@ -156,6 +156,10 @@ impl<F: Vfs> Worker<F> {
         if self.folder.ran_until.is_some() {
             tell(Event::Outdated);
         }
+        let traits = self.folder.vfs.traits();
+        if !traits.stores_all() {
+            tell(Event::Incomplete { traits, changes: Vec::new() });
+        }
         tell(Event::Opened);
         self.tell_lost(tell);
         let unconfirmed = self.folder.unconfirmed()?;

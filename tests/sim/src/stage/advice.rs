@@ -34,11 +34,14 @@ impl Stage {
     }
 
     /// Gives up the versions that no member has. Without an index, a device cannot know that its user has deleted or
-    /// overwritten them, and damage may take the only copy. The model still misses each save that no user has replaced.
+    /// overwritten them, and damage may take the only copy. No device can know that a member was destroyed, so a restore
+    /// waits for it. The model still misses each save that no user has replaced.
     pub(super) fn give_up_lost_versions(&mut self) -> bool {
         let mut has_any = false;
         for (id, members) in self.world.members() {
-            let may_lose = |node| self.model.without_index.contains(node) || self.world.ledger.damages > 0;
+            let has_fault =
+                self.world.ledger.damages > 0 || self.destroyed > 0 && self.done.contains("Restore");
+            let may_lose = |node| has_fault || self.model.without_index.contains(node);
             let Some(&(node, _)) = members.iter().find(|(node, _)| may_lose(node)) else { continue };
             let mut lost = self.world.entries(node, &id);
             lost.retain(|it| it.pending);

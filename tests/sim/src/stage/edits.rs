@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_folder::{MemVfs, RelPath, Rename, Vfs, VfsError, VfsFile, is_within};
+use cs_folder::{Kind, MemVfs, RelPath, Rename, Vfs, VfsError, VfsFile, is_within};
 use serde_json::Value;
 
 use super::systems::{PROGRAM, is_program};
@@ -124,11 +124,11 @@ impl Stage {
         let mut looks_deleted = false;
         let is_renamed = self.as_user(folder, &[from, to], |vfs, _| {
             // Without times of creation, only its files show that a directory was renamed.
-            let is_empty = vfs.list(Some(&path(from))).is_ok_and(|entries| entries.is_empty());
+            let inside = Vec::from_iter(vfs.contents().into_keys().filter(|it| path(from).holds(it)));
+            let has_no_file = inside.iter().all(|it| vfs.stat(it).is_ok_and(|it| it.kind == Kind::Dir));
             // A placeholder holds up the rename of its directory.
-            let mut inside = vfs.contents().into_keys().filter(|it| path(from).holds(it));
-            looks_deleted = is_empty && vfs.created_ns(&path(from)).is_none()
-                || inside.any(|it| vfs.stat(&it) == Err(VfsError::NotLocal));
+            looks_deleted = has_no_file && vfs.created_ns(&path(from)).is_none()
+                || inside.iter().any(|it| vfs.stat(it) == Err(VfsError::NotLocal));
             let is_open = |name| vfs.stat(&path(&format!("{name}-wal"))).is_ok();
             match onto {
                 // SQLite forbids to rename a database that is open.
@@ -143,8 +143,10 @@ impl Stage {
             let life = self.world.machines[folder.0].life;
             if guest_dir_of(from) == Some(from) && !self.model.unscanned_copies.contains(&(folder.0, life)) {
                 let is_second = self.model.vacated.iter().any(|(node, dir)| *node != folder.0 && dir == from);
+                // A device without the history may have no version of the directory that it could rename.
+                let is_late = self.world.ledger.late.iter().any(|(_, node)| *node == folder.0);
                 self.model.vacated.insert((folder.0, from.to_owned()));
-                self.model.may_have_lost_guest_dir |= looks_deleted || is_second;
+                self.model.may_have_lost_guest_dir |= looks_deleted || is_second || is_late;
             } else if guest_dir_of(to) == Some(to) && guest_dir_of(from).is_none() {
                 self.model.note_beside_guests(folder, to);
             } else if guest_dir_of(to).is_some_and(|dir| dir != to) {

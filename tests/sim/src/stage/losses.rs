@@ -99,14 +99,25 @@ impl Stage {
     /// Returns the files that users have replaced on devices which have not been able to tell this one.
     fn replaced_unheard(&mut self, folder: FolderId, id: &str) -> Vec<String> {
         let entries = self.world.entries(folder.0, id);
-        let is_current =
-            |path: &String| entries.iter().any(|it| it.path == *path && !it.pending && !it.conflict);
+        let mut current = BTreeSet::new();
+        for entry in entries.into_iter().filter(|it| !it.pending) {
+            if !entry.conflict || self.lacks_a_version(folder.0, id, &entry.path) {
+                current.insert(entry.path);
+            }
+        }
         let is_replaced = |mark| self.model.saves.get(mark).is_some_and(|save| save.is_replaced);
         let listing = self.model.listings.get(&folder).into_iter().flatten();
         listing
-            .filter(|(mark, path)| is_replaced(mark) && is_current(path))
+            .filter(|(mark, path)| is_replaced(mark) && current.contains(path))
             .map(|(_, path)| path.clone())
             .collect()
+    }
+
+    /// Whether another device has a version of a path that has not reached this one.
+    fn lacks_a_version(&mut self, node: usize, id: &str, path: &str) -> bool {
+        let known = BTreeSet::from_iter(self.world.log(node, id, Some(path)).into_iter().map(|it| it.id));
+        (0..self.world.len())
+            .any(|other| self.world.log(other, id, Some(path)).iter().any(|it| !known.contains(&it.id)))
     }
 
     /// Waits for all members to become equal, without advice, which would delete what is missing.

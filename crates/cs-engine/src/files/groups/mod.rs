@@ -337,6 +337,16 @@ impl Members<'_> {
         has_any
     }
 
+    /// Returns the clock of the newest edit of the state that is in the folder, and not signed yet.
+    fn newest_draft_here(&self) -> Option<u64> {
+        let mut newest = None;
+        self.visit(self.kind.inner(self.root), |_, node, role| {
+            let drafts = node.on_disk.iter().filter_map(|id| self.view.replica.drafts.get(id));
+            newest = newest.max(drafts.filter(|_| role == Role::State).map(|it| it.clock).max());
+        });
+        newest
+    }
+
     fn marked(&self, version: FileVersion, weight: Weight) -> FileVersion {
         with_mark(version, self.root, self.kind, weight)
     }

@@ -452,9 +452,11 @@ impl Review<'_, '_> {
             self.effects.accepted.extend(is_upkeep.then(|| path.clone()));
             match planner.plan_node(intent, &path, &node) {
                 path_plan::Plan::Permit(permit) => {
-                    // The ledger does not know drafts, so a signed member may belong to an earlier state.
-                    let is_outdated =
-                        || members.view.replica.drafts.get(&head.id).is_none() && members.has_draft();
+                    // The ledger does not know drafts, so a member may belong to an earlier state.
+                    let is_outdated = || match members.view.replica.drafts.get(&head.id) {
+                        Some(draft) => Some(draft.clock) < members.newest_draft_here(),
+                        None => members.has_draft(),
+                    };
                     if self.reader.read(cx, Fact::HasDrafts) && (head.author != cx.me || is_outdated()) {
                         (hold, self.effects.awaited) = (Some(GroupWait::OwnChange), Some(path));
                     }

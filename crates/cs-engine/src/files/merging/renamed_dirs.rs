@@ -153,7 +153,7 @@ impl RenamedDirs {
         let (top, first) = self.above(tree, path).filter(|(dir, it)| self.is_due(dir, it, head.clock))?;
         // Other directories may have had each of its names. The version says in which one it was saved.
         let seen = view.outdated_dirs(cx, path, head).into_iter().find(|it| it.path == top).map(|it| it.seen);
-        if seen.is_some_and(|seen| view.has_other_dir(cx, &top, seen)) {
+        if seen.is_some_and(|seen| view.has_other_dir(cx, &top, seen) || view.lacks_dir(cx, &top, seen)) {
             return None;
         }
         let mut name = match seen.and_then(|seen| view.last_name(cx, &top, seen)) {

@@ -30,7 +30,8 @@ impl View<'_> {
     pub(crate) fn with_directory(&self, cx: &Context, edit: FileVersion) -> FileVersion {
         let Some(dir) = edit.path.parent().and_then(|dir| self.tree.node(&dir)) else { return edit };
         let held = dir.heads().iter().filter(|it| it.author == cx.me || dir.on_disk.contains(&it.id));
-        match held.map(|it| it.clock).max().or_else(|| self.replica.latest(cx, &dir.on_disk)) {
+        let held = held.max_by_key(|it| (it.content == Content::Dir, it.clock));
+        match held.map(|it| it.clock).or_else(|| self.replica.latest(cx, &dir.on_disk)) {
             Some(clock) if edit.content != Content::Deleted => edit.saved_in(clock),
             _ => edit,
         }
@@ -107,19 +108,23 @@ impl View<'_> {
         names.iter().zip(ends).any(|(name, until)| self.is_name_reused(cx, name, until))
     }
 
-    /// Whether all directories of a path were made after a hybrid time. The versions of the one that it had then are
-    /// missing, as after a succession until their author signs them again.
+    /// Whether a path has a directory, and [`Self::lacks_dir`] holds.
     pub(crate) fn has_only_later_dirs(&self, cx: &Context, path: &RelPath, since: u64) -> bool {
         let is_later = |it: &Head| it.clock > since;
-        if !self.tree.node(path).is_some_and(|node| node.is_dir() && node.heads().iter().all(is_later)) {
-            return false;
-        }
+        self.tree.node(path).is_some_and(|node| node.is_dir() && node.heads().iter().all(is_later))
+            && self.replica.sealed.is_empty()
+            && self.lacks_dir(cx, path, since)
+    }
+
+    /// Whether all directories of a path were made after a hybrid time. The versions of the one that it had then are
+    /// missing, as on a device that has joined without history, or after a succession until their author signs them again.
+    pub(crate) fn lacks_dir(&self, cx: &Context, path: &RelPath, since: u64) -> bool {
         let is_first = |id: &OpId| {
             self.replica.stored_operation(cx, id).is_some_and(|it| it.deps.is_empty())
                 && self.replica.stored_version(cx, id).is_some_and(|it| !it.is_restored())
         };
         let versions = file_versions(cx, self.replica, self.tree, path);
-        self.replica.sealed.is_empty() && versions.first().is_some_and(|it| is_later(it) && is_first(&it.id))
+        versions.first().is_some_and(|it| it.clock > since && is_first(&it.id))
     }
 
     /// Returns the name that a directory had at a hybrid time, and its later ones.

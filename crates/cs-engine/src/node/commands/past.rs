@@ -357,6 +357,7 @@ fn put_back(
         // A file that was made private since then stays private.
         let access = space.tree.access(&head.id).max(space.tree.inherited_access(&deps));
         let version = FileVersion::new(path.clone(), head.content).with_access(access).as_restored();
+        let version = space.file_view().with_directory(cx, version);
         return space.repeat(cx, version, deps).map(drop);
     }
     if space.tree.has(path) {

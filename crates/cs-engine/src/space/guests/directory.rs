@@ -202,8 +202,13 @@ pub(crate) fn note_replaced(cx: &mut Context, outer: &mut Space, dirs: &[RelPath
 
 /// Writes that a directory was deleted, and that another one has its name.
 pub(super) fn write_replaced(cx: &mut Context, outer: &mut Space, path: &RelPath) {
-    let Some(node) = outer.tree.node(path).filter(|node| !node.heads().is_empty()) else { return };
-    let held = if outer.file_view().has_lost(&node.on_disk) { node.winning() } else { node.on_disk.to_vec() };
+    let held = match outer.tree.node(path).filter(|node| !node.heads().is_empty()) {
+        Some(node) if outer.file_view().has_lost(&node.on_disk) => node.winning(),
+        Some(node) => node.on_disk.to_vec(),
+        // A device without the history knows a directory only by its entries.
+        None if outer.tree.below(path).next().is_some() => Vec::new(),
+        None => return,
+    };
     let new = FileVersion::new(path.clone(), Content::Dir).with_access(outer.tree.inherited_access(&held));
     // A device that cannot write this cannot share the new files either.
     let _ = outer

@@ -33,8 +33,12 @@ impl GuestDirs {
         if self.0.is_empty() || *content == Content::Deleted {
             return true;
         }
-        if *content == Content::Dir && self.0.contains(path) && space.file_view().has_lost(&change.base) {
-            // The lost version may have put another directory in the place of theirs.
+        let has_no_version = || space.tree.node(path).is_none() && !space.files.is_rebuilding_index();
+        if *content == Content::Dir
+            && self.0.contains(path)
+            && (space.file_view().has_lost(&change.base) || has_no_version())
+        {
+            // No version shows that this directory has not taken the place of theirs.
             directory::write_replaced(cx, space, path);
             return true;
         }
