@@ -5,7 +5,7 @@ use crate::generator::guest_dir_of;
 use crate::model::may_be_ignored;
 use crate::world::World;
 use crate::{Breach, Violation};
-use cs_folder::{Command, Content};
+use cs_folder::{Command, Content, RelPath, Vfs};
 use cs_identity::SpaceId;
 use cs_proto::api::{self, Reply, Request, SpaceState};
 use cs_proto::api::{Call, Write};
@@ -504,6 +504,15 @@ impl World {
         Ok(())
     }
 
+    /// Whether a file of a dropped era is not shared again, since it is ignored by now. Its author must still have it.
+    fn stays_private(&self, author: usize, members: &[(usize, api::Space)], path: &str) -> bool {
+        let folder = members.iter().find(|(node, _)| *node == author).and_then(|(_, it)| it.folder.as_ref());
+        let vfs = folder.and_then(|folder| self.directory(author, folder));
+        self.ledger.has_dropped_era
+            && self.ledger.may_differ(path)
+            && vfs.zip(RelPath::new(path).ok()).is_some_and(|(vfs, path)| vfs.stat(&path).is_ok())
+    }
+
     /// Checks that every member knows everything that any node has confirmed.
     fn check_nothing_lost(&mut self) -> Result<(), Violation> {
         let confirmed = self.ledger.confirmed.clone();
@@ -520,7 +529,10 @@ impl World {
                     }
                     let is_nowhere = self.ledger.set_back.len() > 1 || self.ledger.has_dropped_era;
                     let may_be_lost = is_nowhere && self.ledger.set_back.contains(author);
-                    if let Some((path, content)) = unknown(said, if may_be_lost { &anywhere } else { logged })
+                    let mut said = said.clone();
+                    said.retain(|(path, _)| !self.stays_private(*author, &members, path));
+                    if let Some((path, content)) =
+                        unknown(&said, if may_be_lost { &anywhere } else { logged })
                     {
                         let what = format!("content {content} of {path}, written by n{author}");
                         return Err(Violation::Forgot { node: *node, what });

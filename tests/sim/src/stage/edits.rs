@@ -60,6 +60,7 @@ impl Stage {
     }
 
     pub(super) fn write(&mut self, folder: FolderId, name: &str, len: usize) -> bool {
+        self.note_rewritten(name);
         let noise = self.world.chance.noise(len);
         self.as_user(folder, &[name], |vfs, stamp| {
             let was_program = vfs.get(&path(name)).is_some_and(|old| is_program(&old));
@@ -70,11 +71,18 @@ impl Stage {
     pub(super) fn edit(&mut self, folder: FolderId, name: &str, change: Change) -> bool {
         if matches!(change, Change::Chmod { .. }) {
             self.model.note_chmod(name);
+        } else {
+            self.note_rewritten(name);
         }
         // After a power cut, the draft of the last save may be a synced file.
         let draft = format!("{name}.tmp");
         let paths = if matches!(change, Change::SaveByRename { .. }) { &[name, &draft][..] } else { &[name] };
         self.as_user(folder, paths, |vfs, stamp| change_file(vfs, name, change, stamp) == Some(true))
+    }
+
+    /// A file that is renamed and rewritten counts as deleted, since ransomware does that.
+    fn note_rewritten(&mut self, name: &str) {
+        self.model.deletions += usize::from(self.world.ledger.arrived.contains_key(name));
     }
 
     /// Appends to a file so often that its versions are paced.
@@ -167,9 +175,7 @@ impl Stage {
     }
 
     pub(super) fn reuse_inode(&mut self, folder: FolderId, from: &str, to: &str) -> bool {
-        let is_renamed = self.rename(folder, from, to, Onto::FreeName);
-        self.model.deletions += usize::from(is_renamed);
-        is_renamed && self.write(folder, to, 100)
+        self.rename(folder, from, to, Onto::FreeName) && self.write(folder, to, 100)
     }
 
     pub(super) fn ignore(&mut self, folder: FolderId, file: &str, name: &str, is_listed: bool) -> bool {
