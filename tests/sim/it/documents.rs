@@ -196,3 +196,23 @@ fn a_value_past_a_limit_is_refused_with_that_limit_and_changes_nothing() {
     put(&mut world, 0, largest.clone());
     assert_eq!(get(&mut world, 0).0, largest);
 }
+
+#[test]
+fn a_text_that_was_placed_just_before_a_kill_is_no_edit() {
+    let (mut world, _) = world_of(61, &[Access::Write]);
+    let count = |count: u64| json!({"count": count});
+    let write = |world: &mut World, value| {
+        world.ask_now(0, Request::Put { space: None, path: "doc".into(), value }).unwrap().unwrap();
+    };
+    put(&mut world, 0, count(0));
+    // One of these kills comes after the file was placed, and before the index has that.
+    for round in 1..=24 {
+        write(&mut world, count(2 * round - 1));
+        world.run_for(Duration::from_micros(250 * round)).unwrap();
+        write(&mut world, count(2 * round));
+        world.kill(0);
+        world.start_after(0, Duration::ZERO);
+        world.converge(LIMIT).unwrap();
+        assert_eq!((get(&mut world, 1).0, edits(&mut world, 1) as u64), (count(2 * round), 2 * round + 1));
+    }
+}

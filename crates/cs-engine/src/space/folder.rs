@@ -186,6 +186,7 @@ impl Space {
             orphans::identify(cx, &mut self.tree, &self.replica, &kept);
         }
         self.tree.set_applied(path, versions);
+        self.guest_share.doubt_versions();
         self.files.unplaced.note_change(cx, View::new(&self.tree, &self.replica), path);
         if self.tree.lacking().files == 0 {
             self.changed(cx.now);

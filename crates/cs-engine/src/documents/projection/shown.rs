@@ -213,7 +213,7 @@ pub(crate) fn doubt_unsigned_texts(cx: &mut Context) {
 /// Finds a text that this device had placed or taken before a crash, and that the folder now
 /// reports as an edit.
 pub(super) fn shown_before_crash(cx: &Context, view: &View<'_>, change: &LocalChange) -> Option<Shown> {
-    let base = change.base.first().filter(|_| view.files.is_scanning())?;
+    let base = change.base.first()?;
     let rows = cx.store.local_prefix(&key(&view.replica.id, &change.path));
     let shown = rows.iter().filter_map(|(key, row)| {
         let id = key.last_chunk::<32>().map(|id| OpId::from_bytes(*id))?;

@@ -208,7 +208,7 @@ impl GuestShare {
         }
     }
 
-    /// Notes that other versions may count now, without a new operation.
+    /// Notes that other versions may count or be in the folder now, without a new operation.
     pub(crate) fn doubt_versions(&mut self) {
         self.compared = 0;
     }
