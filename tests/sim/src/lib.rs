@@ -35,6 +35,7 @@ mod rewind;
 mod sample;
 pub mod scene;
 mod script;
+mod spinning;
 mod stage;
 mod stores;
 mod violation;

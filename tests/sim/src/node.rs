@@ -79,6 +79,7 @@ pub(crate) struct Machine {
     pub(crate) dials: u64,
     /// In how many seconds its node has worked, and the last of them.
     pub(crate) busy: (u64, u64),
+    pub(crate) last_command: crate::spinning::LastCommand,
     /// The bytes of the sealed datagrams with its requests and answers.
     pub(crate) sealed: u64,
     /// If it runs a reader of backups, the disks of keepers that are plugged in.
@@ -146,6 +147,7 @@ impl Machine {
             requests: 0,
             dials: 0,
             busy: (0, 0),
+            last_command: Default::default(),
             sealed: 0,
             reads: None,
         }

@@ -160,6 +160,8 @@ pub enum Breach {
     FalseAlarm,
     #[error("an idle device exceeds its budget")]
     Restless,
+    #[error("a device repeats a command to its folder without an end")]
+    Spins,
 }
 
 impl Breach {

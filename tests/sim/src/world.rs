@@ -453,6 +453,11 @@ impl World {
 
     fn tell_folder(&mut self, node: usize, space: SpaceId, command: cs_folder::Command) {
         self.ledger.note_command(node, space, &command);
+        let now = self.now();
+        if let Some(text) = self.machines[node].last_command.note(now, &command) {
+            let spin = crate::Breach::Spins.at(node, &cut(text.to_owned(), 80));
+            self.blame(spin);
+        }
         self.tell(|| format!("n{node} to its folder: {}", cut(format!("{command:?}"), 3000)));
         self.command_folder(node, space, command);
     }

@@ -266,10 +266,10 @@ impl Files {
         true
     }
 
-    /// Lets the `.cosync` of an inner folder follow a rename. Call this until it returns true.
+    /// Lets the `.cosync` of an inner folder follow a rename. Call this until it returns true, and
+    /// remove its entry in [`Moves::inner`] once the inner folder has its new place.
     pub(crate) fn move_inner(&mut self, cx: &mut Context, tree: &Tree, from: &RelPath, to: &RelPath) -> bool {
         if self.moves.is_off || self.dir.is_none() || self.moves.inner.get(to) == Some(&true) {
-            self.moves.inner.remove(to);
             return true;
         }
         // Until then, the directory may move whole.

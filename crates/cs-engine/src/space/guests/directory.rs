@@ -120,6 +120,7 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
         && outer.files.move_inner(cx, &outer.tree, &place.path, &last.path)
         && name_part(cx, outer, part.id, &last);
     if has_followed {
+        outer.files.moves.inner.remove(&last.path);
         part.guest_share.set_place(cx, &part.id, Some(Place { path: last.path, ..place }));
         part.guest_share.set_dir_since(cx, &part.id, last.since);
     }
