@@ -86,6 +86,9 @@ impl Stage {
                         None if names.contains(&format!("{name}/")) => {
                             self.rename((node, 0), &format!("{top}/{name}"), "d9", Onto::FreeName)
                         }
+                        None if name.ends_with(".cosyncignore") => {
+                            self.ignore((node, 0), &format!("{top}/{name}"), "unused", true)
+                        }
                         None => self.write((node, 0), &format!("{top}/{name}"), 100),
                     };
                 }
