@@ -63,6 +63,8 @@ pub(crate) struct Model {
     pub(crate) may_have_lost_guest_dir: bool,
     /// The machines on which a user has changed a directory that may have been ignored.
     pub(crate) changed_private_dirs: BTreeSet<usize>,
+    /// The machines whose clocks were set back while they had such a directory.
+    pub(crate) clocks_set_back: BTreeSet<usize>,
     /// The files of documents that users have edited since the last rest.
     pub(crate) edited_texts: BTreeSet<String>,
     /// How many paths users have removed.
@@ -107,6 +109,7 @@ impl Model {
         let mut files = self.listings.iter().filter(|((of, _), _)| *of == node).flat_map(|(_, it)| it);
         if files.any(|(_, path)| private_dir_of(path).is_some()) {
             self.changed_private_dirs.insert(node);
+            self.clocks_set_back.insert(node);
         }
     }
 

@@ -104,7 +104,7 @@ impl Stage {
 
     /// Releases the new files that no scan can tell from ignored ones: those that a user has renamed while an ignored
     /// one vanished. Without times of creation, any file may have left an ignored directory during a stop.
-    /// A lost or restored index does not know all synced files.
+    /// A lost or restored index does not know all synced files, and a clock that was set back hides the order of events.
     pub(super) fn release_untraced(&mut self) -> bool {
         let mut has_released = false;
         for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
@@ -116,6 +116,7 @@ impl Stage {
                     && vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none());
                 let is_in_doubt = may_have_left
                     || self.model.without_index.contains(&node)
+                    || self.model.clocks_set_back.contains(&node)
                     || self.model.names(&path).len() > 1
                     || self.world.ledger.arrived.contains_key(&path);
                 if !may_be_ignored(&path) && is_in_doubt {

@@ -97,6 +97,10 @@ impl GuestDirs {
         let Some(node) = space.tree.node(dir).filter(|node| node.is_dir() && !node.is_settled()) else {
             return false;
         };
+        // An empty index cannot show what the folder has had. A part gets its place only with its directory.
+        if space.files.is_rebuilding_index() && space.guest_share.hosted.values().any(|it| it.path == *dir) {
+            return false;
+        }
         // A command may restore a former name of theirs, which the user has just given to another directory.
         let is_restored = |id| {
             !self.0.contains(dir) && space.replica.stored_version(cx, id).is_some_and(|it| it.is_restored())
