@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cs_proto::api::Request;
 use cs_sim::scene::path;
 use cs_sim::{Script, World, run_with_plant};
 
@@ -31,6 +32,24 @@ fn a_seal_does_not_delete_a_damaged_member() {
         [3000,{"Transact":{"node":0,"space":0,"path":"b.db","closes":false}}]
         [10000,"Heal"]"#;
     passes("", steps, |world| assert_second_keeps(world, "b.db-journal"));
+}
+
+#[test]
+fn a_database_that_is_damaged_before_its_index_is_lost_stays_whole_elsewhere() {
+    let before = r#"[3000,{"Transact":{"node":0,"space":0,"path":"b.db","closes":true}}]"#;
+    passes(before, "", |world| {
+        let database = |world: &World, node| world.directory(node, "/s0").unwrap().get(&path("b.db"));
+        let intact = database(world, 1);
+        world.run_for(Duration::from_secs(10)).unwrap();
+        assert!(world.directory(0, "/s0").unwrap().damage(&path("b.db"), 300));
+        world.lose_indexes(0);
+        world.start_after(0, Duration::ZERO);
+        world.run_for(LIMIT / 2).unwrap();
+        assert_eq!(database(world, 1), intact);
+        world.ask(0, Request::Revert { space: None, path: "b.db".into() }).unwrap().unwrap();
+        world.converge(LIMIT).unwrap();
+        assert_eq!(database(world, 0), intact);
+    });
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Documents that a program reads, edits and writes back.
 
+use cs_folder::MemVfs;
 use cs_proto::api::{Access, ProblemCode, Reply, Request};
 use cs_sim::World;
-use cs_sim::scene::world_of;
+use cs_sim::scene::{path, world_of};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -199,6 +200,15 @@ fn a_value_past_a_limit_is_refused_with_that_limit_and_changes_nothing() {
 
 #[test]
 fn a_text_that_was_placed_just_before_a_kill_is_no_edit() {
+    kill_while_placing(|_| {});
+}
+
+#[test]
+fn a_text_that_was_placed_just_before_a_kill_is_no_edit_after_a_touch() {
+    kill_while_placing(|vfs| assert!(vfs.put(&path("doc"), &vfs.get(&path("doc")).unwrap())));
+}
+
+fn kill_while_placing(while_stopped: fn(&MemVfs)) {
     let (mut world, _) = world_of(61, &[Access::Write]);
     let count = |count: u64| json!({"count": count});
     let write = |world: &mut World, value| {
@@ -211,6 +221,7 @@ fn a_text_that_was_placed_just_before_a_kill_is_no_edit() {
         world.run_for(Duration::from_micros(250 * round)).unwrap();
         write(&mut world, count(2 * round));
         world.kill(0);
+        world.edit(0, "/d", &["doc"], while_stopped);
         world.start_after(0, Duration::ZERO);
         world.converge(LIMIT).unwrap();
         assert_eq!((get(&mut world, 1).0, edits(&mut world, 1) as u64), (count(2 * round), 2 * round + 1));

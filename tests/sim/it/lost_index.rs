@@ -2,12 +2,18 @@
 
 use std::time::Duration;
 
-use cs_proto::api::Access;
+use cs_proto::api::{Access, Call, CopiesQuery, Reply, Request};
+use cs_sim::World;
 use cs_sim::scene::path;
 
 use crate::groups::{Device, converge, devices};
 
 const SECOND: Duration = Duration::from_secs(1);
+
+fn is_safe(world: &mut World, node: usize) -> bool {
+    let answer = world.call(node, Call::Copies(CopiesQuery::default())).unwrap().unwrap();
+    matches!(answer.into_reply(), Some(Reply::Safe(safety)) if safety.is_safe())
+}
 
 #[test]
 fn a_folder_that_has_lost_its_index_is_only_behind() {
@@ -26,14 +32,17 @@ fn a_folder_that_has_lost_its_index_is_only_behind() {
     world.slow_opening(0, 5 * SECOND);
     world.start_after(0, Duration::ZERO);
     world.run_for(60 * SECOND).unwrap();
+    // The damage stays where it is until a user decides, and that file is no copy.
+    assert_eq!(Device(&mut world, 1).text("film").unwrap(), "\0intact");
+    assert!(!is_safe(&mut world, 1));
+    world.ask(0, Request::Revert { space: None, path: "film".into() }).unwrap().unwrap();
+    world.run_for(60 * SECOND).unwrap();
+    assert!(is_safe(&mut world, 1));
     for node in 0..2 {
         let mut device = Device(&mut world, node);
         assert_eq!((device.reachable("p/.git/refs"), device.database("db")), ([1, 2].into(), (2, None)));
         assert_eq!(device.text("p/.git/config").unwrap(), "[user]\nname = b");
-        assert_eq!(
-            (device.text("film").unwrap(), device.conflicts()),
-            ("\0intact".into(), vec!["film".into()])
-        );
+        assert_eq!((device.text("film").unwrap(), device.conflicts()), ("\0intact".into(), vec![]));
     }
 }
 

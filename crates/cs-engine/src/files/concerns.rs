@@ -62,6 +62,7 @@ impl Files {
             self.paths.retry_below(ended);
         }
         self.concerns = paths;
+        self.paths.needs_recount = true;
     }
 
     /// Returns the paths with one of these concerns.

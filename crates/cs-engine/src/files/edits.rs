@@ -8,6 +8,7 @@ use cs_store::Operation;
 
 use crate::base::context::Context;
 use crate::files::tree::{Head, PathNode};
+use crate::files::versions::file_versions;
 use crate::files::{Files, View};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
@@ -214,12 +215,21 @@ impl View<'_> {
             && base.iter().all(is_old_and_equal)
     }
 
-    /// Whether a file that the index does not know has the size and the time of the newest version, and other bytes.
-    pub(crate) fn may_be_damage(&self, change: &LocalChange) -> bool {
-        let newest = self.tree.node(&change.path).and_then(PathNode::winner);
-        let is_damage_of =
-            |it: &Head| is_alike(&it.content, &change.content) && !it.content.same_bytes(&change.content);
-        change.base.is_empty() && change.content.size() > 0 && newest.is_some_and(is_damage_of)
+    /// Returns the intact content of a file that the index does not know, if that may be damaged: a version has its
+    /// size and its time, and none of those has its bytes.
+    pub(crate) fn intact_content(&self, cx: &Context, change: &LocalChange) -> Option<Content> {
+        let Content::File { size: size @ 1.., exec, mtime_ns, .. } = change.content else { return None };
+        let is_newest = |node: &PathNode| node.shows(&change.content);
+        if !change.base.is_empty() || self.tree.node(&change.path).is_none_or(is_newest) {
+            return None;
+        }
+        let mut alike = file_versions(cx, self.replica, self.tree, &change.path);
+        alike.retain(|it| is_alike(&it.content, &change.content));
+        if alike.iter().any(|it| it.content.same_bytes(&change.content)) {
+            return None;
+        }
+        let Content::File { chunks, .. } = alike.pop()?.content else { return None };
+        Some(Content::File { size, exec, mtime_ns, chunks })
     }
 
     /// Whether a user has saved the content of a version again, after another version had replaced that.

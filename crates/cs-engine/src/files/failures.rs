@@ -44,7 +44,7 @@ impl Files {
     }
 
     /// Counts the files that were written to this folder and can no longer be read from it. They
-    /// were changed or removed without the right to do so, or the folder cannot reach them.
+    /// were changed or removed without the right to do so, or may be damaged, or the folder cannot reach them.
     /// Returns whether the number has changed.
     pub(crate) fn count_altered(&mut self, tree: &Tree) -> bool {
         if !std::mem::take(&mut self.paths.needs_recount) {
@@ -52,7 +52,8 @@ impl Files {
         }
         let hidden = self.paths.flagged(Flag::OutOfReach).iter();
         let hidden = hidden.flat_map(|dir| tree.below(dir).map(|(path, _)| path));
-        let paths: BTreeSet<&RelPath> = hidden.chain(self.paths.flagged(Flag::Refused)).collect();
+        let changed = self.paths.flagged(Flag::Refused).iter().chain(self.concerned(&[Concern::Altered]));
+        let paths: BTreeSet<&RelPath> = hidden.chain(changed).collect();
         let settled = paths.into_iter().filter_map(|path| tree.node(path)).filter(|node| node.is_settled());
         let altered =
             settled.filter_map(PathNode::winner).map(|winner| Totals::of(&winner.content).files).sum();
@@ -64,7 +65,8 @@ impl Files {
         if self.paths.flagged(Flag::LeftOut).contains(path) {
             self.paths.left_out.take();
         }
-        self.paths.needs_recount |= self.paths.is_refused(path) || self.cannot_reach(path);
+        self.paths.needs_recount |=
+            self.paths.is_refused(path) || self.cannot_reach(path) || self.is_damaged(path);
     }
 
     /// Returns the paths that may hold content for which no operation exists. Either the folder

@@ -139,6 +139,10 @@ impl Instruction {
         Self(Command::Suspect { path })
     }
 
+    pub(crate) fn doubt(path: RelPath, intact: Content) -> Self {
+        Self(Command::Doubt { path, intact })
+    }
+
     pub(crate) fn placed_inside(path: RelPath, size: u64, mtime_ns: i64) -> Self {
         Self(Command::PlacedInside { path, size, mtime_ns })
     }

@@ -64,7 +64,10 @@ impl Space {
             }
             Event::Dirty { scope } => self.tell_folder(cx, Instruction::scan(scope)),
             Event::PutOff { paths } => self.files.put_off = paths,
-            Event::Concerns { paths } => self.files.set_concerns(cx, paths),
+            Event::Concerns { paths } => {
+                self.files.set_concerns(cx, paths);
+                self.count_altered(cx.now);
+            }
             Event::Scrubbed => cx.scrub_log(),
             Event::Scanned => self.scanned(cx),
             Event::Renamed { .. } if self.guest_share.stands_by() => return Ok(()),

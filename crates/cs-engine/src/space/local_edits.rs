@@ -44,6 +44,7 @@ impl Space {
         if let Some(ours) = self.files.joining.ours() {
             return self.take_found(cx, ours, changes);
         }
+        changes.iter_mut().for_each(|change| set_damage_aside(self, cx, change));
         self.guest_share.follow(cx, (&self.replica, &mut self.tree), &mut self.files, &mut changes);
         let (view, is_first_scan) = (View::new(&self.tree, &self.replica), self.files.is_scanning());
         // A host frees nothing in a part, whose groups are those of the outer space.
@@ -83,10 +84,6 @@ impl Space {
             }
             let versions = match known {
                 Some(versions) => Ok(versions),
-                // It becomes a conflict, in which all folders keep the shared file.
-                None if self.file_view().may_be_damage(&change) => {
-                    self.write_other_side(cx, Ours::Keep, &change)
-                }
                 None => self.write_edit(cx, &change).map(|id| vec![id]),
             };
             let versions = match versions {
@@ -348,6 +345,14 @@ impl Space {
         let left = Amount::of(&self.tree);
         let gone = Amount { files: whole.files - left.files, bytes: whole.bytes - left.bytes };
         Ok((gone.files + documents, gone.is_mass_of(whole)))
+    }
+}
+
+/// Takes a change that may be damage for the version that it resembles. The folder then asks its user.
+fn set_damage_aside(space: &Space, cx: &mut Context, change: &mut LocalChange) {
+    if let Some(intact) = space.file_view().intact_content(cx, change) {
+        space.files.send(cx, Instruction::doubt(change.path.clone(), intact.clone()));
+        change.content = intact;
     }
 }
 

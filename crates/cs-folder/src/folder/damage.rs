@@ -5,7 +5,7 @@
 //! The file counts as lost, so the core applies its version again, which keeps the other bytes.
 //!
 //! A program can also write unnoticed: through a memory map, or on a disk without a ctime. Where that is
-//! possible, the file stays until its user decides.
+//! possible, the file stays until its user decides. So it does if no index knows the former stat of the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -168,6 +168,13 @@ impl<F: Vfs> Folder<F> {
             self.damage.put(&self.vfs, &mut self.index, read, intact, asks)?;
         }
         Ok(true)
+    }
+
+    /// Carries out a [`Command::Doubt`](crate::Command::Doubt). No ctime shows whether a program has written the file.
+    pub(crate) fn doubt(&mut self, path: RelPath, intact: Content) -> Result<(), FolderError> {
+        let Some(entry) = self.index.entry(&path)?.filter(|entry| entry.pending) else { return Ok(()) };
+        self.damage.paths.insert(path);
+        Ok(self.damage.put(&self.vfs, &mut self.index, &entry.content, intact, true)?)
     }
 
     /// Returns what a file really holds whose content the core has confirmed. Has a damaged one fetched.

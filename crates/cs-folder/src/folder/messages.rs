@@ -145,6 +145,14 @@ pub enum Command {
         /// The file.
         path: RelPath,
     },
+    /// Take a reported change for possible damage, since a version has its size and time. Confirm that version next.
+    #[doc(hidden)]
+    Doubt {
+        /// The file.
+        path: RelPath,
+        /// The content of that version.
+        intact: Content,
+    },
     /// Note that a folder inside this one has placed a file. So it has not come from an ignored path.
     #[doc(hidden)]
     PlacedInside {

@@ -262,7 +262,7 @@ fn a_download_does_not_replace_an_edit_that_was_confirmed_meanwhile() {
 }
 
 #[test]
-fn the_rename_of_a_directory_is_reported_again_until_the_core_has_answered() {
+fn a_rename_is_reported_again_until_the_core_has_answered() {
     let mut peer = Peer::new(0);
     peer.vfs.put(&path("a/note"), b"one");
     peer.scan().expect("no fuse");
@@ -289,9 +289,9 @@ fn the_rename_of_a_directory_is_reported_again_until_the_core_has_answered() {
         peer.folder = Some(worker.folder);
         peer.flush().expect("no fuse");
         peer.restart();
-        renamed.contains(&path("b"))
+        ["b", "b/note"].map(|name| renamed.contains(&path(name)))
     };
-    assert_eq!([run(false), run(true), run(true)], [true, true, false]);
+    assert_eq!([run(false), run(true), run(true)], [[true; 2], [true; 2], [false; 2]]);
 }
 
 #[test]

@@ -65,7 +65,7 @@ pub struct Worker<F: Vfs> {
     /// Number of changes from before a crash that the core has not answered. Until it has answered,
     /// a scan would use the wrong base.
     unanswered: usize,
-    dir_news: Unanswered,
+    name_news: Unanswered,
     /// Paths with a reported problem.
     troubled: BTreeSet<RelPath>,
     /// The paths of the last [`Event::PutOff`].
@@ -117,7 +117,7 @@ impl<F: Vfs> Worker<F> {
             concerns: BTreeMap::new(),
             looked_ms: 0,
             unanswered: 0,
-            dir_news: Unanswered::default(),
+            name_news: Unanswered::default(),
             troubled: BTreeSet::new(),
             put_off: Vec::new(),
             warnings: 0,
@@ -164,18 +164,20 @@ impl<F: Vfs> Worker<F> {
         self.tell_lost(tell);
         let unconfirmed = self.folder.unconfirmed()?;
         self.unanswered = unconfirmed.len();
-        self.dir_news = Unanswered::load(&mut self.folder.index)?;
-        let Unanswered { renames, replaced } = self.dir_news.clone();
+        self.name_news = Unanswered::load(&mut self.folder.index)?;
+        let Unanswered { mut files, renames, replaced } = self.name_news.clone();
+        let paths = BTreeSet::from_iter(unconfirmed.iter().map(|it| &it.path));
+        files.retain(|it| paths.contains(&it.from) || paths.contains(&it.to));
         if !replaced.is_empty() {
             tell(Event::Replaced { dirs: replaced });
         }
-        self.tell_changes(unconfirmed, renames, tell);
+        self.tell_changes(unconfirmed, [files, renames].concat(), tell);
         Ok(())
     }
 
     fn note_answers(&mut self) -> Result<(), FolderError> {
         if self.unanswered == 0 && self.folder.awaiting.is_empty() {
-            self.dir_news.clear(&mut self.folder.index)?;
+            self.name_news.clear(&mut self.folder.index)?;
             self.folder.renames.reported.clear();
         }
         Ok(())
@@ -475,6 +477,10 @@ impl<F: Vfs> Worker<F> {
             Command::Suspect { path } => {
                 self.folder.suspect(path)?;
                 self.scan_suspects();
+            }
+            Command::Doubt { path, intact } => {
+                self.folder.doubt(path, intact)?;
+                self.tell_concerns(tell)?;
             }
             Command::PlacedInside { path, size, mtime_ns } => {
                 self.folder.rules.untraced.note_placed(path, size, mtime_ns);

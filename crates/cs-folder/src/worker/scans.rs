@@ -43,7 +43,7 @@ impl<F: Vfs> Worker<F> {
             let mut renames = self.folder.renames.take(&self.folder.vfs, &mut self.folder.index)?;
             renames.iter_mut().for_each(|it| it.content = self.folder.damage.intact(it.content.clone()));
             let dirs = self.folder.renames.take_replaced();
-            self.dir_news.add(&mut self.folder.index, &renames, &dirs)?;
+            self.name_news.add(&mut self.folder.index, &renames, &dirs)?;
             if !dirs.is_empty() {
                 tell(Event::Replaced { dirs });
             }

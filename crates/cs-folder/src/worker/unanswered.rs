@@ -1,4 +1,4 @@
-//! Stores the renames of directories until the core has answered their changes.
+//! Stores renames until the core has answered their changes.
 //!
 //! After a crash, these changes are reported again. Without their renames, edits and guests would stay with a
 //! name that may belong to another directory by now.
@@ -10,13 +10,20 @@ use crate::index::Index;
 use crate::index::record::{put_versions, take_versions};
 use crate::values::{Content, IndexError, RelPath};
 
-/// The keys of the two lists in the index.
+/// The keys of the lists in the index.
 const RENAMED: &str = "unanswered renames of directories";
+const RENAMED_FILES: &str = "unanswered renames of files";
 const REPLACED: &str = "unanswered replacements of directories";
 
-/// What has happened to directories, as the core is told.
+/// The most renames of files that are stored, since each step of a scan writes the whole list. So many files
+/// mostly move with their directory, whose rename edits follow too.
+const FILES_MAX: usize = 4096;
+
+/// What has happened to names, as the core is told.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Unanswered {
+    pub(super) files: Vec<Renamed>,
+    /// The renames of directories.
     pub(super) renames: Vec<Renamed>,
     /// See [`Event::Replaced`](crate::Event::Replaced).
     pub(super) replaced: Vec<RelPath>,
@@ -26,8 +33,15 @@ impl Unanswered {
     pub(super) fn load(index: &mut Index) -> Result<Self, IndexError> {
         let renamed = index.meta(RENAMED)?.unwrap_or_default();
         let replaced = index.meta(REPLACED)?.unwrap_or_default();
-        let (mut renamed, mut replaced) = (&renamed[..], &replaced[..]);
+        let files = index.meta(RENAMED_FILES)?.unwrap_or_default();
+        let (mut renamed, mut replaced, mut files) = (&renamed[..], &replaced[..], &files[..]);
+        let file = || {
+            let rename = take_rename(&mut files)?;
+            Some(Renamed { content: Content::decode(&mut files).ok()?, ..rename })
+        };
+        let files = Vec::from_iter(std::iter::from_fn(file));
         Ok(Self {
+            files,
             renames: std::iter::from_fn(|| take_rename(&mut renamed)).collect(),
             replaced: std::iter::from_fn(|| take_path(&mut replaced)).collect(),
         })
@@ -40,6 +54,7 @@ impl Unanswered {
         renames: &[Renamed],
         replaced: &[RelPath],
     ) -> Result<(), IndexError> {
+        self.add_files(index, renames)?;
         let dirs = Vec::from_iter(renames.iter().filter(|it| it.content == Content::Dir).cloned());
         if dirs.is_empty() && replaced.is_empty() {
             return Ok(());
@@ -53,10 +68,26 @@ impl Unanswered {
         index.put_meta(REPLACED, &replaced)
     }
 
+    fn add_files(&mut self, index: &mut Index, renames: &[Renamed]) -> Result<(), IndexError> {
+        let before = self.files.len();
+        let files = renames.iter().filter(|it| it.content != Content::Dir);
+        self.files.extend(files.take(FILES_MAX.saturating_sub(before)).cloned());
+        if self.files.len() == before {
+            return Ok(());
+        }
+        let mut list = Vec::new();
+        for file in &self.files {
+            put_rename(&mut list, file);
+            file.content.encode(&mut list);
+        }
+        index.put_meta(RENAMED_FILES, &list)
+    }
+
     /// Call this when the core has answered all changes.
     pub(super) fn clear(&mut self, index: &mut Index) -> Result<(), IndexError> {
-        if !self.renames.is_empty() || !self.replaced.is_empty() {
+        if !self.files.is_empty() || !self.renames.is_empty() || !self.replaced.is_empty() {
             *self = Self::default();
+            index.take_meta(RENAMED_FILES)?;
             index.take_meta(RENAMED)?;
             index.take_meta(REPLACED)?;
         }

@@ -131,6 +131,7 @@ pub(super) const STEPS: &[Row] = &[
         DamageStore { store: d.store(), object: d.number(), bit: d.chance.one_in(2).then(|| d.number()) }
     }),
     (DamagedDevices, 3, |d| DamageFile { node: d.node, space: d.space, path: d.tree.path(&[File]), at: d.number() }),
+    (DamagedDevices, 1, |d| DamageUnread { node: d.node, space: d.space, path: d.tree.path(&[File]), at: d.number() }),
     (DamagedDevices, 2, |d| DamageLog { node: d.node, before_end: d.chance.below(8_000) }),
     (DamagedDevices, 1, |d| LoseIndex { node: d.node, down_ms: d.chance.below(8_000) }),
     (DamagedDevices, 1, |d| AllowDamage { node: d.node, space: d.space, path: d.tree.path(&[File]) }),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Entry, Request};
+use cs_proto::api::{Entry, Request, WithheldAction};
 
 use super::{Stage, dir};
 use crate::generator::{GUEST_DIR, GUEST_SPACE, guest_dir_of};
@@ -15,7 +15,30 @@ impl Stage {
     /// Returns whether there was any advice.
     pub(super) fn mend_folders(&mut self) -> Result<bool, Violation> {
         self.observe()?;
-        Ok(self.remove_strays() || self.share_files_saved_elsewhere() || self.give_guests_a_directory()?)
+        Ok(self.judge_altered()
+            || self.remove_strays()
+            || self.share_files_saved_elsewhere()
+            || self.give_guests_a_directory()?)
+    }
+
+    /// Answers the question whether a file is damaged, or was edited by a program that keeps times. Only a device
+    /// without an index may ask that.
+    pub(super) fn judge_altered(&mut self) -> bool {
+        let mut has_any = false;
+        let folders = self.roles.keys().filter(|(node, _)| self.model.without_index.contains(node));
+        for (node, space) in Vec::from_iter(folders.copied()) {
+            for path in self.let_pass(node, space, None, WithheldAction::List).altered {
+                let mut listing = self.model.listings.get(&(node, space)).into_iter().flatten();
+                let is_damage = |mark| self.model.saves.get(mark).is_some_and(|save| save.is_damage);
+                has_any |= if listing.any(|(mark, there)| *there == path && is_damage(mark)) {
+                    let revert = Request::Revert { space: self.space_of(node, space), path };
+                    matches!(self.world.ask_now(node, revert), Some(Ok(_)))
+                } else {
+                    !self.let_pass(node, space, Some(path), WithheldAction::Allow).altered.is_empty()
+                };
+            }
+        }
+        has_any
     }
 
     /// Removes the groups that users have made in the place of one that they had freed.

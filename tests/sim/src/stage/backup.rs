@@ -140,7 +140,7 @@ impl Stage {
         is_allowed
     }
 
-    fn let_pass(
+    pub(super) fn let_pass(
         &mut self,
         node: usize,
         space: usize,

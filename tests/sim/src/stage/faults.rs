@@ -137,19 +137,14 @@ impl Stage {
         }
     }
 
-    /// Flips a bit in a file that is in sync, and lets its device read it. So the device knows of the damage.
-    pub(super) fn damage_file(
-        &mut self,
-        (node, space): FolderId,
-        name: &str,
-        at: usize,
-    ) -> Result<bool, Violation> {
+    /// Ends the faults, and flips a bit in a file that is in sync.
+    fn flip_bit(&mut self, (node, space): FolderId, name: &str, at: usize) -> Result<bool, Violation> {
         self.rest()?;
         // A file that was just written is read once more, and damage would then look like an edit.
         self.world.run_for(Duration::from_secs(5))?;
         self.world.scan(node)?;
-        let Some(id) = self.space_of(node, space) else { return Ok(false) };
-        let Some(vfs) = self.world.directory(node, &dir(space)).cloned() else { return Ok(false) };
+        let vfs = self.space_of(node, space).and(self.world.directory(node, &dir(space)).cloned());
+        let Some(vfs) = vfs else { return Ok(false) };
         // So is one whose time is about to come, since a clock was ahead.
         let written_ms = vfs.stat(&path(name)).map_or(0, |stat| stat.mtime_ns as u64 / 1_000_000);
         if (0..=10_000).contains(&written_ms.wrapping_sub(self.world.unix_ms(node))) {
@@ -165,6 +160,33 @@ impl Stage {
             self.model.saves.entry(mark).and_modify(|save| save.is_damage = true);
         }
         self.world.ledger.damages += 1;
+        Ok(true)
+    }
+
+    /// Damages a file, and takes the index of its device before anything has read the file.
+    pub(super) fn damage_unread(
+        &mut self,
+        folder: FolderId,
+        name: &str,
+        at: usize,
+    ) -> Result<bool, Violation> {
+        let is_damaged = self.flip_bit(folder, name, at)?;
+        assert!(!is_damaged || self.lose_index(folder.0, 5_000), "no fault is left");
+        Ok(is_damaged)
+    }
+
+    /// Damages a file, and lets its device read it. So the device knows of the damage.
+    pub(super) fn damage_file(
+        &mut self,
+        (node, space): FolderId,
+        name: &str,
+        at: usize,
+    ) -> Result<bool, Violation> {
+        if !self.flip_bit((node, space), name, at)? {
+            return Ok(false);
+        }
+        let id = self.space_of(node, space).expect("it has the file");
+        let vfs = self.world.directory(node, &dir(space)).cloned().expect("it has the file");
         if at % 2 == 1 {
             self.world.partition(|machine| machine == node);
         }

@@ -238,6 +238,9 @@ impl Stage {
             Action::DamageFile { node, space, path, at: byte } => {
                 self.damage_file(at(node, space), path, *byte)?
             }
+            Action::DamageUnread { node, space, path, at: byte } => {
+                self.damage_unread(at(node, space), path, *byte)?
+            }
             fault => {
                 self.fault(fault);
                 true
@@ -305,7 +308,9 @@ impl Stage {
         self.follow_everywhere()?;
         self.remove_odd_names()?;
         let mut converged = self.world.converge(self.limit);
-        if matches!(converged, Err(Violation::Promise(Breach::NotUpToDate, _))) && self.release_untraced() {
+        if matches!(converged, Err(Violation::Promise(Breach::NotUpToDate, _)))
+            && self.release_untraced() | self.judge_altered()
+        {
             // Only the outer space names a private file in the directory of guests.
             converged = self.world.converge(self.limit);
         }

@@ -219,7 +219,9 @@ pub(super) fn shown_before_crash(cx: &Context, view: &View<'_>, change: &LocalCh
         let id = key.last_chunk::<32>().map(|id| OpId::from_bytes(*id))?;
         Shown::from_row(id, row)
     });
-    shown.into_iter().find(|shown| shown.before == Some(*base) && shown.content == change.content)
+    let shown =
+        shown.into_iter().find(|it| it.before == Some(*base) && it.content.same_bytes(&change.content))?;
+    Some(Shown { content: change.content.clone(), ..shown })
 }
 
 /// Returns the value in the file of a document.

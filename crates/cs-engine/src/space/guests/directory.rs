@@ -207,7 +207,7 @@ pub(super) fn write_replaced(cx: &mut Context, outer: &mut Space, path: &RelPath
         Some(node) if outer.file_view().has_lost(&node.on_disk) => node.winning(),
         Some(node) => node.on_disk.to_vec(),
         // A device without the history knows a directory only by its entries.
-        None if outer.tree.below(path).next().is_some() => Vec::new(),
+        None if outer.tree.below(path).any(|(_, node)| !node.on_disk.is_empty()) => Vec::new(),
         None => return,
     };
     let new = FileVersion::new(path.clone(), Content::Dir).with_access(outer.tree.inherited_access(&held));
