@@ -57,6 +57,8 @@ pub(crate) struct Model {
     pub(crate) revocations: BTreeMap<FolderId, BTreeSet<usize>>,
     /// The machines that were restored from a copy.
     pub(crate) restored: BTreeSet<usize>,
+    /// The last file of each folder that was damaged just before its index was lost.
+    pub(crate) unread_damage: BTreeMap<FolderId, String>,
     /// The directories of guests that each device has renamed.
     pub(crate) vacated: BTreeSet<(usize, String)>,
     /// Whether a user has deleted that directory, or given one of its names to another.

@@ -1,5 +1,6 @@
 //! Connects the folder and its transfers (`files`) with the rest of a space.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_folder::{Access, ChunkRef, Concern, Event, RelPath};
@@ -64,10 +65,7 @@ impl Space {
             }
             Event::Dirty { scope } => self.tell_folder(cx, Instruction::scan(scope)),
             Event::PutOff { paths } => self.files.put_off = paths,
-            Event::Concerns { paths } => {
-                self.files.set_concerns(cx, paths);
-                self.count_altered(cx.now);
-            }
+            Event::Concerns { paths } => self.take_concerns(cx, paths),
             Event::Scrubbed => cx.scrub_log(),
             Event::Scanned => self.scanned(cx),
             Event::Renamed { .. } if self.guest_share.stands_by() => return Ok(()),
@@ -165,6 +163,11 @@ impl Space {
         } else if data.is_some() {
             self.search.found_here(cx, (self.id, &self.links), peer, &id);
         }
+    }
+
+    fn take_concerns(&mut self, cx: &mut Context, paths: BTreeMap<RelPath, Concern>) {
+        self.files.set_concerns(cx, paths);
+        self.count_altered(cx.now);
     }
 
     fn scanned(&mut self, cx: &mut Context) {

@@ -170,7 +170,7 @@ impl<F: Vfs> Folder<F> {
         Ok(true)
     }
 
-    /// Carries out a [`Command::Doubt`](crate::Command::Doubt). No ctime shows whether a program has written the file.
+    /// Takes a reported change for damage. No ctime shows whether a program has written it, so the user decides.
     pub(crate) fn doubt(&mut self, path: RelPath, intact: Content) -> Result<(), FolderError> {
         let Some(entry) = self.index.entry(&path)?.filter(|entry| entry.pending) else { return Ok(()) };
         self.damage.paths.insert(path);

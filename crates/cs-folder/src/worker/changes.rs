@@ -6,7 +6,7 @@ use crate::disk::Vfs;
 use crate::folder::apply::{Applied, Placed};
 use crate::folder::download::Written;
 use crate::folder::messages::{Concern, Event, Update};
-use crate::values::{FolderError, RelPath, VfsError};
+use crate::values::{Content, FolderError, RelPath, VfsError};
 use crate::worker::{PATH_BYTES, Worker};
 
 impl<F: Vfs> Worker<F> {
@@ -47,6 +47,17 @@ impl<F: Vfs> Worker<F> {
             }
         }
         Ok(())
+    }
+
+    /// Carries out a [`Command::Doubt`](crate::Command::Doubt).
+    pub(super) fn doubt(
+        &mut self,
+        path: RelPath,
+        intact: Content,
+        tell: &mut dyn FnMut(Event),
+    ) -> Result<(), FolderError> {
+        self.folder.doubt(path, intact)?;
+        self.tell_concerns(tell)
     }
 
     /// Carries out a [`Command::Allow`](crate::Command::Allow).

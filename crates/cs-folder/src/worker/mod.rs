@@ -478,10 +478,7 @@ impl<F: Vfs> Worker<F> {
                 self.folder.suspect(path)?;
                 self.scan_suspects();
             }
-            Command::Doubt { path, intact } => {
-                self.folder.doubt(path, intact)?;
-                self.tell_concerns(tell)?;
-            }
+            Command::Doubt { path, intact } => self.doubt(path, intact, tell)?,
             Command::PlacedInside { path, size, mtime_ns } => {
                 self.folder.rules.untraced.note_placed(path, size, mtime_ns);
             }

@@ -39,6 +39,7 @@ impl Stage {
             return false;
         }
         self.stamp += 1;
+        self.take_unread_damage_for_edit(folder, paths);
         let mut is_done = false;
         self.world.edit(node, &dir(space), paths, |vfs| {
             self.model.observe(folder, vfs);
@@ -78,6 +79,21 @@ impl Stage {
         let draft = format!("{name}.tmp");
         let paths = if matches!(change, Change::SaveByRename { .. }) { &[name, &draft][..] } else { &[name] };
         self.as_user(folder, paths, |vfs, stamp| change_file(vfs, name, change, stamp) == Some(true))
+    }
+
+    /// Nothing can find the damage of a file that its user renames or touches before any scan has read it.
+    fn take_unread_damage_for_edit(&mut self, folder: FolderId, paths: &[&str]) {
+        let Some(damaged) = self.model.unread_damage.get(&folder) else { return };
+        let is_named = paths.iter().any(|it| is_within(damaged.as_bytes(), it.as_bytes()));
+        if !is_named || self.world.is_up(folder.0) {
+            return;
+        }
+        let listing = self.model.listings.get(&folder).into_iter().flatten();
+        for (mark, _) in listing.filter(|(_, path)| path == damaged) {
+            if let Some(save) = self.model.saves.get_mut(mark).filter(|save| save.is_damage) {
+                (save.is_damage, save.is_replaced) = (false, true);
+            }
+        }
     }
 
     /// A file that is renamed and rewritten counts as deleted, since ransomware does that.

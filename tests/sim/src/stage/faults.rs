@@ -172,6 +172,9 @@ impl Stage {
     ) -> Result<bool, Violation> {
         let is_damaged = self.flip_bit(folder, name, at)?;
         assert!(!is_damaged || self.lose_index(folder.0, 5_000), "no fault is left");
+        if is_damaged {
+            self.model.unread_damage.insert(folder, name.to_owned());
+        }
         Ok(is_damaged)
     }
 

@@ -337,6 +337,7 @@ impl Stage {
         let took = converged?;
         self.model.saves.values_mut().for_each(|save| save.is_scanned = true);
         self.model.without_index.clear();
+        self.model.unread_damage.clear();
         self.model.edited_texts.clear();
         self.check_at_rest().map(|()| took)
     }
