@@ -228,14 +228,15 @@ pub(crate) fn restore(
         return Err(Problem::new(ProblemCode::NeedsDecision, what, "Decide that first: `cosync conflicts`."));
     }
     match space.restore(cx, &path, version)? {
-        Some(version) if space.links.is_empty() && space.replica.members.other_devices().next().is_some() => {
-            done(format!(
-                "`{}` is back at version {}. No device is connected: what this one has not kept comes when one is.",
-                show(&path),
-                version.short()
-            ))
+        Some(version) => {
+            let is_cut_off = space.links.is_empty() && space.replica.members.other_devices().next().is_some();
+            let wait = if is_cut_off {
+                " Content that is not here waits until another device connects."
+            } else {
+                ""
+            };
+            done(format!("`{}` is back at version {}.{wait}", show(&path), version.short()))
         }
-        Some(version) => done(format!("`{}` is back at version {}.", show(&path), version.short())),
         None => Err(not_found(
             format!("`{}` has no such earlier version.", show(&path)),
             "`cosync log PATH` lists its versions.",
