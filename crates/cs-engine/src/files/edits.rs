@@ -217,7 +217,12 @@ impl View<'_> {
 
     /// Returns the intact content of a file that the index does not know, if that may be damaged: a version has its
     /// size and its time, and none of those has its bytes.
-    pub(crate) fn intact_content(&self, cx: &Context, change: &LocalChange) -> Option<Content> {
+    pub(crate) fn intact_content(
+        &self,
+        cx: &Context,
+        files: &Files,
+        change: &LocalChange,
+    ) -> Option<Content> {
         let Content::File { size: size @ 1.., exec, mtime_ns, .. } = change.content else { return None };
         let is_newest = |node: &PathNode| node.shows(&change.content);
         if !change.base.is_empty() || self.tree.node(&change.path).is_none_or(is_newest) {
@@ -228,6 +233,8 @@ impl View<'_> {
         if alike.iter().any(|it| it.content.same_bytes(&change.content)) {
             return None;
         }
+        // Only an earlier run can have placed a version that the index does not know.
+        alike.retain(|it| files.is_scanning() || it.unix_ms() < files.opened_unix_ms);
         let Content::File { chunks, .. } = alike.pop()?.content else { return None };
         Some(Content::File { size, exec, mtime_ns, chunks })
     }

@@ -350,7 +350,7 @@ impl Space {
 
 /// Takes a change that may be damage for the version that it resembles. The folder then asks its user.
 fn set_damage_aside(space: &Space, cx: &mut Context, change: &mut LocalChange) {
-    if let Some(intact) = space.file_view().intact_content(cx, change) {
+    if let Some(intact) = space.file_view().intact_content(cx, &space.files, change) {
         space.files.send(cx, Instruction::doubt(change.path.clone(), intact.clone()));
         change.content = intact;
     }
