@@ -65,7 +65,7 @@ impl Space {
             }
             Event::Dirty { scope } => self.tell_folder(cx, Instruction::scan(scope)),
             Event::PutOff { paths } => self.files.put_off = paths,
-            Event::Concerns { paths } => self.take_concerns(cx, paths),
+            Event::Concerns { paths } => take_concerns(self, cx, paths),
             Event::Scrubbed => cx.scrub_log(),
             Event::Scanned => self.scanned(cx),
             Event::Renamed { .. } if self.guest_share.stands_by() => return Ok(()),
@@ -163,11 +163,6 @@ impl Space {
         } else if data.is_some() {
             self.search.found_here(cx, (self.id, &self.links), peer, &id);
         }
-    }
-
-    fn take_concerns(&mut self, cx: &mut Context, paths: BTreeMap<RelPath, Concern>) {
-        self.files.set_concerns(cx, paths);
-        self.count_altered(cx.now);
     }
 
     fn scanned(&mut self, cx: &mut Context) {
@@ -444,6 +439,12 @@ impl Space {
         let message = Message::Chunk { space: self.id.into(), id: id.into(), data: None, is_busy };
         self.links.send(cx, to, Lane::Control, &message);
     }
+}
+
+/// Takes the folder's concerns. A file that may be damaged is no copy from now on.
+fn take_concerns(space: &mut Space, cx: &mut Context, paths: BTreeMap<RelPath, Concern>) {
+    space.files.set_concerns(cx, paths);
+    space.count_altered(cx.now);
 }
 
 /// Gets the chunks that the folder lacks for a path.
