@@ -61,7 +61,6 @@ impl Stage {
     }
 
     pub(super) fn write(&mut self, folder: FolderId, name: &str, len: usize) -> bool {
-        self.note_rewritten(name);
         let noise = self.world.chance.noise(len);
         self.as_user(folder, &[name], |vfs, stamp| {
             let was_program = vfs.get(&path(name)).is_some_and(|old| is_program(&old));
@@ -72,8 +71,6 @@ impl Stage {
     pub(super) fn edit(&mut self, folder: FolderId, name: &str, change: Change) -> bool {
         if matches!(change, Change::Chmod { .. }) {
             self.model.note_chmod(name);
-        } else {
-            self.note_rewritten(name);
         }
         // After a power cut, the draft of the last save may be a synced file.
         let draft = format!("{name}.tmp");
@@ -94,11 +91,6 @@ impl Stage {
                 (save.is_damage, save.is_replaced) = (false, true);
             }
         }
-    }
-
-    /// A file that is renamed and rewritten counts as deleted, since ransomware does that.
-    fn note_rewritten(&mut self, name: &str) {
-        self.model.deletions += usize::from(self.world.ledger.arrived.contains_key(name));
     }
 
     /// Appends to a file so often that its versions are paced.
@@ -191,7 +183,9 @@ impl Stage {
     }
 
     pub(super) fn reuse_inode(&mut self, folder: FolderId, from: &str, to: &str) -> bool {
-        self.rename(folder, from, to, Onto::FreeName) && self.write(folder, to, 100)
+        let is_renamed = self.rename(folder, from, to, Onto::FreeName);
+        self.model.deletions += usize::from(is_renamed);
+        is_renamed && self.write(folder, to, 100)
     }
 
     pub(super) fn ignore(&mut self, folder: FolderId, file: &str, name: &str, is_listed: bool) -> bool {
