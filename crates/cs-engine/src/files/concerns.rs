@@ -58,7 +58,7 @@ impl Files {
         if count > 0 {
             cx.event(Event::FilesDamaged { space: self.space, count });
         }
-        for ended in self.concerns.keys().filter(|path| !paths.contains_key(path)) {
+        for (ended, _) in self.concerns.iter().filter(|(path, concern)| paths.get(path) != Some(concern)) {
             self.paths.retry_below(ended);
         }
         self.concerns = paths;

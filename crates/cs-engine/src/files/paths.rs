@@ -313,7 +313,7 @@ impl Paths {
             let kind = match failure.why {
                 Some(Why::Ignored) => ConditionKind::Ignored,
                 Some(Why::Special | Why::NoLinks) => ConditionKind::LeftOut,
-                Some(Why::RunsProgram) => ConditionKind::PathWaits,
+                Some(Why::RunsProgram | Why::MayBeDamaged) => ConditionKind::PathWaits,
                 Some(why) if why.is_warning() => ConditionKind::OldVersionsAtRisk,
                 _ => ConditionKind::PathFailed,
             };

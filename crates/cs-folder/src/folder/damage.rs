@@ -77,6 +77,11 @@ impl Damage {
         self.of(content).is_some_and(|(_, asks)| !asks)
     }
 
+    /// Whether a file with this content must stay until its user decides.
+    pub(crate) fn may_be_edit(&self, content: &Content) -> bool {
+        self.of(content).is_some_and(|(_, asks)| *asks)
+    }
+
     /// Returns a content as the core knows it: without its damage.
     pub(crate) fn intact(&self, content: Content) -> Content {
         match self.of(&content) {

@@ -55,6 +55,9 @@ impl<F: Vfs> Folder<F> {
             Found::Edited if self.rules.is_stopped(path) => Found::Refused(Why::UnusableRules),
             Found::Edited if self.scan_problems.get(path) == Some(&in_use) => Found::Refused(in_use),
             Found::Edited if self.scan_problems.get(path) == Some(&NOT_LOCAL) => Found::Refused(NOT_LOCAL),
+            Found::AsKnown(Some(_)) if entry.is_some_and(|it| self.damage.may_be_edit(&it.content)) => {
+                Found::Refused(Why::MayBeDamaged)
+            }
             found => found,
         })
     }

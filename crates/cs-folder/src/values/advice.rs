@@ -82,6 +82,10 @@ impl Why {
                 "its database or repository was purged, but is ignored and has changed here; delete that or move it out \
                  of the folder, and the purge ends"
             }
+            Self::MayBeDamaged => {
+                "it may be damaged or edited here, so its new version waits; `cosync revert PATH` takes that version, \
+                 and `cosync conflicts allow PATH` shares the file as an edit"
+            }
             Self::Special => "it is a device, socket or pipe, which cannot be synced",
             Self::NoLinks => "it is a link, and this disk does not sync links; other devices keep theirs",
             Self::OtherFileSystem => "another disk is mounted there; share it separately",

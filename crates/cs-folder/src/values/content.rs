@@ -242,6 +242,8 @@ pub enum Why {
     RunsProgram,
     /// A purge has deleted its database or repository, which is ignored and has changed here.
     OutlivesPurge,
+    /// Its bytes may be damage or an edit, and its user has not said which.
+    MayBeDamaged,
 }
 
 /// The first bytes of a version whose file shows a document. No operation ID begins like this,
