@@ -525,6 +525,30 @@ fn work_follows_a_rename_again_while_a_program_has_the_database_open() {
 
 #[test]
 #[cfg(feature = "long-tests")]
+fn work_in_an_open_database_follows_a_rename_whose_old_name_is_used_again() {
+    let mut world = devices(27, &[Access::Write]);
+    assert!(world.directory(1, "/d").unwrap().hold_open(&path("db"), true));
+    Device(&mut world, 1).put("db-wal", "");
+    world.run_for(20 * SECOND).unwrap();
+    world.edit(0, "/d", &["db", "db-wal", "base", "base-wal"], |vfs| {
+        for (from, to) in [("db", "base"), ("db-wal", "base-wal")] {
+            vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
+        }
+    });
+    Device(&mut world, 0).checkpoint(7);
+    world.run_for(10 * SECOND).unwrap();
+    Device(&mut world, 1).checkpoint(2);
+    world.directory(1, "/d").unwrap().clear_faults();
+    world.run_for(90 * SECOND).unwrap();
+    for node in 0..2 {
+        let mut device = Device(&mut world, node);
+        let found = (device.conflicts().len(), device.database("base"), device.database("db"));
+        assert_eq!(found, (0, (2, None), (7, None)));
+    }
+}
+
+#[test]
+#[cfg(feature = "long-tests")]
 fn a_side_that_loses_against_a_deletion_or_a_changed_rename_gets_a_name_of_its_own() {
     let remove = |device: &mut Device<'_>| ["p", "db"].iter().for_each(|it| device.remove(it));
     let renamed_first = |device: &mut Device<'_>| {

@@ -163,6 +163,36 @@ fn conflicts_and_purged_and_unkept_paths_are_skipped() {
 }
 
 #[test]
+fn an_edit_follows_the_renames_that_a_rewind_undoes() {
+    let rename = [("a.md", "z.md")];
+    let swap = [("a.md", "t"), ("b.md", "a.md"), ("t", "b.md")];
+    let chain = [("b.md", "c.md"), ("a.md", "b.md")];
+    for (renames, edited) in
+        [(&rename[..], "z.md"), (&[("a.md", "0.md")], "0.md"), (&swap, "b.md"), (&chain, "b.md")]
+    {
+        let (mut world, _) = world_of(5, &[Access::Write]);
+        put(&mut world, 0, "a.md", b"apples\npears\n");
+        put(&mut world, 0, "b.md", b"Dear all\nhello\n");
+        let at = rest(&mut world);
+        let names = Vec::from_iter(folder(&world, 1).into_keys());
+        world.edit(0, "/d", &["0.md", "a.md", "b.md", "c.md", "z.md"], |vfs| {
+            renames
+                .iter()
+                .for_each(|(from, to)| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
+        });
+        rest(&mut world);
+        world.partition(|node| node == 1);
+        put(&mut world, 1, edited, b"apples\npears\nplums\n");
+        assert_eq!(rewind(&mut world, 0, at), []);
+        world.converge(Duration::from_secs(300)).unwrap();
+        rest(&mut world);
+        assert_eq!(file(&world, 1, "a.md").unwrap(), b"apples\npears\nplums\n", "{renames:?}");
+        assert_eq!(file(&world, 1, "b.md").unwrap(), b"Dear all\nhello\n", "{renames:?}");
+        assert_eq!(Vec::from_iter(folder(&world, 1).into_keys()), names, "{renames:?}");
+    }
+}
+
+#[test]
 fn no_half_of_a_swap_is_undone_if_the_other_is_not_kept() {
     let (mut world, _) = world_of(4, &[Access::Write]);
     ["freed", "kept"].into_iter().for_each(|name| put(&mut world, 1, name, name.as_bytes()));

@@ -17,6 +17,7 @@ pub(crate) mod pruning;
 pub(crate) mod purging;
 pub(crate) mod restore;
 pub(crate) mod retention;
+pub(crate) mod returning;
 pub(crate) mod rewind;
 pub(crate) mod selective_sync;
 pub(crate) mod whole;

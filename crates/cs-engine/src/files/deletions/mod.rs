@@ -243,10 +243,10 @@ impl Deletions {
         let doomed = || {
             view.tree.unsettled().filter(|(_, node)| node.parked() != Some(Wait::Move)).filter_map(
                 |(path, node)| {
-                    let head = node
-                        .winner()
-                        .filter(|it| it.content == Content::Deleted && it.author != cx.me)?
-                        .clone();
+                    let is_deletion = |it: &&Head| it.content == Content::Deleted && it.author != cx.me;
+                    node.winner().filter(is_deletion)?;
+                    // A later deletion may only tidy up, as when an edit has followed a rename.
+                    let head = node.heads().iter().filter(is_deletion).min_by_key(|it| it.clock)?.clone();
                     Some((path, (head, node)))
                 },
             )

@@ -15,6 +15,7 @@ use crate::files::merging::{Question, Rule, View, compared, single_version};
 use crate::files::tree::Head;
 use crate::files::versions::as_saved;
 use crate::space::groups;
+use crate::space::guests::same_files::damaged_files;
 use crate::space::spaces::Spaces;
 
 /// Returns the content of a file, for `cat`. `None` means that the answer follows.
@@ -246,8 +247,10 @@ pub(crate) fn restore(
 
 pub(crate) fn revert(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, path: String) -> Answer {
     let (id, path) = spaces.locate(named, path)?;
+    let damaged = damaged_files(spaces, id, Some(&path)).into_values().flatten();
+    let beside = damaged.filter(|(it, _)| it.id != id).map(|(it, there)| it.files.mend(cx, &there)).sum();
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-    match space.revert(cx, &path) {
+    match space.revert(cx, &path).max(beside) {
         0 => Err(not_found(
             format!("`{}` has no change that stays on this device.", show(&path)),
             "`cosync status` lists such changes; `cosync restore` undoes one that went to all devices.",

@@ -19,9 +19,11 @@ use crate::documents::State;
 use crate::documents::projection::{Projection, text};
 use crate::files::View;
 use crate::files::groups::{Whole, Write};
+use crate::files::merging::following::ToWrite;
 use crate::files::overwrites::Mass;
 use crate::files::tree::{Head, PathNode};
 use crate::history::restore::{Past, Restoration};
+use crate::history::returning::Returning;
 use crate::history::whole::Earlier;
 use crate::node::commands::absent::layout_of;
 use crate::node::commands::left_behind;
@@ -358,7 +360,7 @@ fn put_back(
         let access = space.tree.access(&head.id).max(space.tree.inherited_access(&deps));
         let version = FileVersion::new(path.clone(), head.content).with_access(access).as_restored();
         let version = space.file_view().with_directory(cx, version);
-        return space.repeat(cx, version, deps).map(drop);
+        return write_step(cx, space, (version, deps), asked);
     }
     if space.tree.has(path) {
         let deletion = directory::deletion_by_rewind(
@@ -368,12 +370,24 @@ fn put_back(
             end_of(asked.at_unix_ms),
             end_of(asked.undo_unix_ms),
         );
-        space.write(cx, deletion, deps)?;
+        write_step(cx, space, (deletion, deps), asked)?;
     }
     if let State::Document(value, _) = then {
         space.put(cx, path, &value)?;
     }
     Ok(())
+}
+
+/// Writes a version with the marks of the renames that it undoes.
+fn write_step(
+    cx: &mut Context,
+    space: &mut Space,
+    (version, deps): ToWrite,
+    asked: &Rewind,
+) -> Result<(), Fault> {
+    let (until, began) = (end_of(asked.at_unix_ms), end_of(asked.undo_unix_ms));
+    let (version, again) = Returning { past: space.past(), until, began }.mark(cx, version);
+    again.into_iter().chain([(version, deps)]).try_for_each(|(it, deps)| space.repeat(cx, it, deps).map(drop))
 }
 
 /// Makes the directories again that a file has outlived at a hybrid time. It would follow their later renames otherwise.

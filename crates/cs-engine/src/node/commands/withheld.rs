@@ -10,6 +10,7 @@ use crate::base::text::show;
 use crate::files::gate::Instruction;
 use crate::node::people::devices::own_devices;
 use crate::space::Space;
+use crate::space::guests::same_files::damaged_files;
 use crate::space::guests::with_parts;
 use crate::space::spaces::Spaces;
 
@@ -22,26 +23,27 @@ pub(crate) fn answer(
         Some(path) => spaces.locate(query.space.as_deref(), path).map(|(id, top)| (id, Some(top)))?,
         None => (spaces.find(query.space.as_deref())?, None),
     };
-    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    let space = &spaces[&id];
     let chosen = |paths: Vec<&RelPath>| {
         Vec::from_iter(
             paths.into_iter().filter(|path| top.as_ref().is_none_or(|top| top.holds(path))).cloned(),
         )
     };
     let private = chosen(space.files.concerned(&[Concern::Private]));
-    let altered = chosen(space.files.concerned(&[Concern::Damaged, Concern::Altered]));
+    let damaged = damaged_files(spaces, id, top.as_ref());
     match query.action {
         WithheldAction::Release => {
             private.iter().for_each(|path| space.files.send(cx, Instruction::allow(path.clone())))
         }
         WithheldAction::Allow | WithheldAction::AllowDevice => {
             // Allowing the hooks of a directory must not share a damaged file next to them.
-            for path in altered.iter().filter(|path| top.as_ref() == Some(path)) {
-                space.files.send(cx, Instruction::allow(path.clone()));
+            for (space, there) in top.iter().filter_map(|path| damaged.get(path)).flatten() {
+                space.files.send(cx, Instruction::allow(there.clone()));
             }
         }
         _ => {}
     }
+    let altered = Vec::from_iter(damaged.into_keys());
     if query.action == WithheldAction::Release {
         release_outside(cx, spaces, id, &private);
     }

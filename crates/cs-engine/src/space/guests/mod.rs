@@ -37,7 +37,7 @@ pub(crate) mod namesakes;
 pub(crate) mod overtaking;
 pub(crate) mod purges;
 pub(crate) mod records;
-mod same_files;
+pub(crate) mod same_files;
 pub(crate) mod share;
 
 use std::path::{Path, PathBuf};

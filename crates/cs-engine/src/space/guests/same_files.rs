@@ -1,6 +1,6 @@
 //! Tells a space what another one knows of a file that both have. Its own folder would draw a wrong conclusion.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Access, Concern, Content, Event, FileVersion, LocalChange, RelPath};
 use cs_identity::{OpId, SpaceId};
@@ -76,6 +76,26 @@ pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &E
         }
         _ => {}
     }
+}
+
+/// Returns the damaged files of a space at and below `top`. Each comes with all spaces that take it for damaged, and
+/// its path there, since a user decides about a file only once.
+pub(crate) fn damaged_files<'a>(
+    spaces: &'a Spaces,
+    id: SpaceId,
+    top: Option<&RelPath>,
+) -> BTreeMap<RelPath, Vec<(&'a Space, RelPath)>> {
+    let mut files = BTreeMap::<_, Vec<_>>::new();
+    for space in spaces.values() {
+        for there in space.files.concerned(&[Concern::Damaged, Concern::Altered]) {
+            let mut names = others_with(spaces, space, there).chain([(space, there.clone())]);
+            let here = names.find(|(it, here)| it.id == id && top.is_none_or(|top| top.holds(here)));
+            if let Some((_, here)) = here {
+                files.entry(here).or_default().push((space, there.clone()));
+            }
+        }
+    }
+    files
 }
 
 /// Returns the version by which a space follows a `chmod` in another one. Not every disk shows that.

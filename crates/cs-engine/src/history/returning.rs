@@ -1,0 +1,94 @@
+//! Finds the renames that a rewind undoes. They are marked like others, so concurrent edits follow them (NODE-54).
+//!
+//! The steps of a rewind come in any order, and some may never come. So only the second step of a rename marks it.
+
+use cs_folder::{Content, FileVersion, Origin, RelPath};
+use cs_identity::OpId;
+
+use crate::base::context::Context;
+use crate::documents::State;
+use crate::files::View;
+use crate::files::merging::following::ToWrite;
+use crate::files::merging::renamed::departed;
+use crate::files::renames::{NewName, RENAMES_MAX, renamed_from};
+use crate::files::tree::Head;
+use crate::history::restore::Past;
+
+/// The most versions of a file through which it is traced.
+const TRACED_MAX: usize = 256;
+
+/// A rewind that is under way.
+pub(crate) struct Returning<'a> {
+    pub(crate) past: Past<'a>,
+    /// The hybrid time to which it goes back.
+    pub(crate) until: u64,
+    /// The hybrid time at which it began.
+    pub(crate) began: u64,
+}
+
+impl Returning<'_> {
+    /// Adds the marks to the version of a step. Also returns the earlier steps that must be written again with theirs.
+    pub(crate) fn mark(&self, cx: &Context, mut version: FileVersion) -> (FileVersion, Vec<ToWrite>) {
+        let mut again = Vec::new();
+        let step = |again: &mut Vec<ToWrite>, path: &RelPath| {
+            again.pop_if(|(other, _)| other.path == *path).or_else(|| self.step_at(cx, path))
+        };
+        if let Some((left, to)) = self.trace(cx, &version.path)
+            && let Some((arrival, deps)) = step(&mut again, &to)
+        {
+            version = departed(self.past.tree, version, &to, &arrival.content);
+            again.push((arrival.with_origin(&Origin::new(vec![left], None)), deps));
+        }
+        if let Some((left, from)) = self.source(cx, &version.path)
+            && let Some((departure, deps)) = step(&mut again, &from)
+        {
+            again.push((departed(self.past.tree, departure, &version.path, &version.content), deps));
+            version = version.with_origin(&Origin::new(vec![left], None));
+        }
+        (version, again)
+    }
+
+    /// Returns the version that a path had when the rewind began, and the other name to which that file returns.
+    fn trace(&self, cx: &Context, path: &RelPath) -> Option<(OpId, RelPath)> {
+        let Past { replica, .. } = self.past;
+        let before = |id: &OpId| {
+            let version = replica.stored_version(cx, id)?;
+            let is_file = |id: &&OpId| replica.content_of(cx, id).is_some_and(|it| it != Content::Deleted);
+            let edited = || replica.stored_operation(cx, id)?.deps.iter().find(is_file).copied();
+            let renamed = renamed_from(cx, replica, &version).map(|(id, _)| id);
+            renamed.or_else(|| edited().filter(|_| version.departure().is_none()))
+        };
+        let left = self.file_at(cx, path, self.began)?.id;
+        let (first, name) = std::iter::successors(Some(left), before).take(TRACED_MAX).find_map(|id| {
+            let (version, _) = self.past.version(cx, &id).filter(|(_, clock)| *clock <= self.until)?;
+            Some((id, version.path))
+        })?;
+        (name != *path && self.file_at(cx, &name, self.until)?.id == first).then_some((left, name))
+    }
+
+    /// Returns the version that returns to a path, and the name that it had when the rewind began.
+    fn source(&self, cx: &Context, path: &RelPath) -> Option<(OpId, RelPath)> {
+        let view = View::new(self.past.tree, self.past.replica);
+        let first = NewName { path: path.clone(), since: self.file_at(cx, path, self.until)?.clock };
+        let names = std::iter::successors(Some(first), |name| view.next_name(cx, name)).skip(1);
+        let from = names.take(RENAMES_MAX).take_while(|name| name.since <= self.began).last()?.path;
+        self.trace(cx, &from).filter(|(_, to)| to == path).map(|(left, _)| (left, from))
+    }
+
+    /// Returns the version that the rewind has written at a path, and what a repetition of it supersedes.
+    fn step_at(&self, cx: &Context, path: &RelPath) -> Option<ToWrite> {
+        let [head] = self.past.tree.node(path)?.heads() else { return None };
+        let version = self.past.replica.version(cx, &head.id)?;
+        let is_step = head.author == cx.me
+            && head.clock > self.began
+            && head.content == self.file_at(cx, path, self.until).map_or(Content::Deleted, |it| it.content)
+            && self.past.groups.whole(path).is_none();
+        let replaced = self.file_at(cx, path, self.began).map(|it| it.id);
+        is_step.then(|| (version, replaced.into_iter().chain([head.id]).collect()))
+    }
+
+    fn file_at(&self, cx: &Context, path: &RelPath, clock: u64) -> Option<Head> {
+        let Ok(State::File(head)) = self.past.state_at(cx, path, clock) else { return None };
+        matches!(head.content, Content::File { .. }).then_some(head)
+    }
+}
