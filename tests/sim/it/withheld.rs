@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use cs_folder::{Rename, Vfs};
 use cs_proto::api::{Access, Call, Response, WithheldAction, WithheldQuery};
 use cs_proto::build;
 use cs_sim::World;
-use cs_sim::scene::{file, put, world_of};
+use cs_sim::scene::{file, path, put, world_of};
 
 const HOOK: &str = "r/.git/hooks/pre-commit";
 const CONFIG: &str = "r/.git/config";
@@ -42,6 +43,28 @@ fn programs_wait_until_they_are_allowed_once_or_for_their_device_and_commits_go_
     put(&mut world, 1, HOOK, b"3");
     assert_eq!(decide(&mut world, WithheldAction::List), [""; 0]);
     assert_eq!(file(&world, 0, HOOK).unwrap(), b"3");
+}
+
+#[test]
+fn a_renamed_repository_keeps_its_settings_while_new_ones_wait() {
+    let (mut world, _) = world_of(2, &[Access::Write]);
+    let [harmless, risky] = [&b"[core]\nbare = false\n"[..], b"[core]\npager = run\n"];
+    put(&mut world, 1, "r/.git/HEAD", b"ref: refs/heads/main\n");
+    for text in [harmless, risky] {
+        put(&mut world, 1, CONFIG, text);
+        decide(&mut world, WithheldAction::List);
+    }
+    world.edit(1, "/d", &["r", "s"], |vfs| vfs.rename(&path("r"), &path("s"), Rename::NoReplace).unwrap());
+    for number in [b"1", b"2"] {
+        assert_eq!(decide(&mut world, WithheldAction::List), ["s/.git/config"]);
+        assert_eq!(file(&world, 0, "s/.git/config").unwrap(), harmless);
+        put(&mut world, 0, "s/.git/refs/heads/main", number);
+        world.kill(0);
+        world.start_after(0, Duration::from_secs(1));
+    }
+    decide(&mut world, WithheldAction::Allow);
+    world.converge(Duration::from_secs(60)).unwrap();
+    assert_eq!([0, 1].map(|node| file(&world, node, "s/.git/config").unwrap()), [risky; 2]);
 }
 
 #[test]

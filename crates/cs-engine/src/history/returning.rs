@@ -1,6 +1,7 @@
 //! Finds the renames that a rewind undoes. They are marked like others, so concurrent edits follow them (NODE-54).
 //!
-//! The steps of a rewind come in any order, and some may never come. So only the second step of a rename marks it.
+//! The steps of a rewind come in any order, and some may never come. An edit must not follow to a name that
+//! never gets the file. So the old name is marked only once the new one is written.
 
 use cs_folder::{Content, FileVersion, Origin, RelPath};
 use cs_identity::OpId;
@@ -27,25 +28,18 @@ pub(crate) struct Returning<'a> {
 }
 
 impl Returning<'_> {
-    /// Adds the marks to the version of a step. Also returns the earlier steps that must be written again with theirs.
-    pub(crate) fn mark(&self, cx: &Context, mut version: FileVersion) -> (FileVersion, Vec<ToWrite>) {
-        let mut again = Vec::new();
-        let step = |again: &mut Vec<ToWrite>, path: &RelPath| {
-            again.pop_if(|(other, _)| other.path == *path).or_else(|| self.step_at(cx, path))
-        };
-        if let Some((left, to)) = self.trace(cx, &version.path)
-            && let Some((arrival, deps)) = step(&mut again, &to)
+    /// Adds the marks to the version of a step. Also returns an earlier step that must be written again with its mark.
+    pub(crate) fn mark(&self, cx: &Context, mut version: FileVersion) -> (FileVersion, Option<ToWrite>) {
+        let tree = self.past.tree;
+        if let Some((_, to)) = self.trace(cx, &version.path)
+            && let Some((arrival, _)) = self.step_at(cx, &to)
         {
-            version = departed(self.past.tree, version, &to, &arrival.content);
-            again.push((arrival.with_origin(&Origin::new(vec![left], None)), deps));
+            version = departed(tree, version, &to, &arrival.content);
         }
-        if let Some((left, from)) = self.source(cx, &version.path)
-            && let Some((departure, deps)) = step(&mut again, &from)
-        {
-            again.push((departed(self.past.tree, departure, &version.path, &version.content), deps));
-            version = version.with_origin(&Origin::new(vec![left], None));
-        }
-        (version, again)
+        let Some((left, from)) = self.source(cx, &version.path) else { return (version, None) };
+        let mark = |(it, deps)| (departed(tree, it, &version.path, &version.content), deps);
+        let again = self.step_at(cx, &from).map(mark);
+        (version.with_origin(&Origin::new(vec![left], None)), again)
     }
 
     /// Returns the version that a path had when the rewind began, and the other name to which that file returns.

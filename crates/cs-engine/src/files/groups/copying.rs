@@ -32,9 +32,13 @@ impl Members<'_> {
         let top =
             if self.root.name() == DOT_GIT { self.root.parent()? } else { self.kind.anchor(self.root)? };
         let versions = file_versions(cx, replica, tree, &top);
+        // A side that has removed a journal itself takes a later deletion for its own, and so seems to have all before.
+        let is_later_change =
+            |it: &Head| self.kind == Kind::Sqlite && it.clock > other.state().changes.of(device(&it.author));
+        let is_unseen = |it: &Head| !is_of(other, it) || it.author != other.author && is_later_change(it);
         let rename = versions
             .iter()
-            .find(|it| is_of(renamed, it) && !is_of(other, it) && self.view.is_departure(cx, &it.id))?;
+            .find(|it| is_of(renamed, it) && is_unseen(it) && self.view.is_departure(cx, &it.id))?;
         let to = self.view.present_name(cx, &top, rename.clock.saturating_sub(1)).filter(|to| *to != top)?;
         if top.holds(self.root) { self.root.moved(&top, &to) } else { to.parent() }
     }

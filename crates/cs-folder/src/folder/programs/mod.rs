@@ -223,6 +223,13 @@ pub fn git_may_run(root: &RelPath, path: &RelPath, text: Option<&[u8]>) -> bool 
     !is_ref && inner.iter().filter(|it| GIT_CONTROLS.contains(&&*folded(it.name()))).any(is_risky)
 }
 
+/// Whether a path is among the hooks and settings of a repository.
+pub(crate) fn controls_git(vfs: &impl Vfs, path: &RelPath) -> bool {
+    let is_control =
+        |it: RelPath| GIT_CONTROLS.contains(&&*folded(it.name())) && is_git_dir(vfs, it.parent().as_ref());
+    path.ancestors().chain([path.clone()]).any(is_control)
+}
+
 fn risks_of_text(
     control: &RelPath,
     path: &RelPath,
