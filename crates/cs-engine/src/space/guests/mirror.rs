@@ -40,13 +40,17 @@ pub(super) fn pass_on_deletion(
             && lineage(cx, &outer.replica, &outer.tree, there)
                 .any(|it| is_alike(&it.content, &newest.content))
     };
-    // A file that is deleted while its directory is renamed never gets the new name.
+    // A file that is deleted or moved away while its directory is renamed never gets the new name.
     let has_ended_in = |dir: &RelPath| {
         let view = outer.file_view();
+        let names = view.names(cx, dir, newest.clock);
         RelPath::under(Some(dir), path.as_bytes()).is_ok_and(|old| {
+            let last = view.last_name(cx, &old, newest.clock).map(|it| it.path);
+            let has_gone_along =
+                names.iter().any(|name| last.is_some() && old.moved(dir, &name.path) == last);
             is_deleted_after(&old, newest.clock)
-                && view.last_name(cx, &old, newest.clock).is_none()
-                && view.names(cx, dir, newest.clock).iter().any(|name| name.path == place.path)
+                && !has_gone_along
+                && names.iter().any(|it| it.path == place.path)
         })
     };
     // An older deletion belongs to another directory that had this name.
