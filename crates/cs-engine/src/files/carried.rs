@@ -22,8 +22,8 @@ pub(crate) struct Carried {
     contents: BTreeMap<RelPath, (Content, Content)>,
     /// The versions that other spaces have of the same files.
     pub(crate) of_other_spaces: BTreeMap<RelPath, Vec<(Content, Access)>>,
-    /// Whether the disk has no permissions.
-    lacks_modes: bool,
+    /// What the disk can store.
+    pub(super) traits: Traits,
 }
 
 impl Carried {
@@ -40,7 +40,7 @@ impl Carried {
         match event {
             Event::Incomplete { traits, changes } => {
                 self.contents.clear();
-                self.lacks_modes = !traits.has_modes;
+                self.traits = *traits;
                 for (change, former) in std::mem::take(changes) {
                     let beside = &self.of_other_spaces.remove(&change.path).unwrap_or_default();
                     let found = Found { view, traits: *traits, change: &change, former: &former, beside };
@@ -66,7 +66,7 @@ impl Carried {
     /// Completes a draft without a base when it is signed. A restored device has not known the versions of its
     /// path before.
     pub(crate) fn complete_draft(&self, tree: &Tree, mut draft: FileVersion) -> FileVersion {
-        let newest = tree.node(&draft.path).and_then(PathNode::winner).filter(|_| self.lacks_modes);
+        let newest = tree.node(&draft.path).and_then(PathNode::winner).filter(|_| !self.traits.has_modes);
         let (Some(newest), Content::File { exec, .. }) = (newest, &mut draft.content) else { return draft };
         *exec |= is_executable(&newest.content);
         let access = tree.access(&newest.id);

@@ -223,19 +223,20 @@ impl View<'_> {
         files: &Files,
         change: &LocalChange,
     ) -> Option<Content> {
-        let Content::File { size: size @ 1.., exec, mtime_ns, .. } = change.content else { return None };
+        let Content::File { size: size @ 1.., exec, .. } = change.content else { return None };
         let is_newest = |node: &PathNode| node.shows(&change.content);
         if !change.base.is_empty() || self.tree.node(&change.path).is_none_or(is_newest) {
             return None;
         }
         let mut alike = file_versions(cx, self.replica, self.tree, &change.path);
-        alike.retain(|it| is_alike(&it.content, &change.content));
+        let found = files.carried.traits.stored(&change.content);
+        alike.retain(|it| is_alike(&files.carried.traits.stored(&it.content), &found));
         if alike.iter().any(|it| it.content.same_bytes(&change.content)) {
             return None;
         }
         // Only an earlier run can have placed a version that the index does not know.
         alike.retain(|it| files.is_scanning() || it.unix_ms() < files.opened_unix_ms);
-        let Content::File { chunks, .. } = alike.pop()?.content else { return None };
+        let Content::File { mtime_ns, chunks, .. } = alike.pop()?.content else { return None };
         Some(Content::File { size, exec, mtime_ns, chunks })
     }
 

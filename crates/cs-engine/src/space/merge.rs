@@ -51,10 +51,11 @@ impl Space {
     /// Moves the versions that must follow a rename.
     fn move_followers(&mut self, cx: &mut Context) {
         // After a list has broken off, the other peers may lack the same rest.
-        let can_tell = !self.links.is_empty() && !self.files.moves.halves.may_come();
+        let is_alone = self.merging.following.dirs.has_new() && self.replica.members.is_alone();
+        let can_tell = is_alone || !self.links.is_empty() && !self.files.moves.halves.may_come();
         let is_level = (self.merging.following.dirs.has_new() && can_tell).then(|| {
             let mine = self.summary();
-            self.links.values().any(|link| link.is_in_sync(&for_link(mine, link)))
+            is_alone || self.links.values().any(|link| link.is_in_sync(&for_link(mine, link)))
         });
         self.merging.following.enter_dirs(cx.now, &self.tree, is_level);
         for _ in 0..following::ROUND {

@@ -235,6 +235,11 @@ impl Members {
         members.filter(|(who, _)| !self.is_spare_key(who) && !self.ending.has_ended(who))
     }
 
+    /// Whether this device is the only member.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.members_without_spare_keys().all(|(who, _)| who == self.me)
+    }
+
     /// Notes a spare key whose secret this device has.
     pub(crate) fn add_own_key(&mut self, key: NodeId) {
         self.own_keys.insert(key);
