@@ -105,9 +105,9 @@ impl Damage {
         }
     }
 
+    /// Adds a record. [`Self::keep_copy`] must follow.
     fn put(
         &mut self,
-        vfs: &impl Vfs,
         index: &mut Index,
         damaged: &Content,
         intact: Content,
@@ -116,11 +116,10 @@ impl Damage {
         let record = (intact, asks);
         index.put_meta(&key(damaged), &encode(&record))?;
         self.records.insert(key(damaged), record);
-        self.keep_copy(vfs);
         Ok(())
     }
 
-    fn keep_copy(&self, vfs: &impl Vfs) {
+    pub(crate) fn keep_copy(&self, vfs: &impl Vfs) {
         let all =
             self.records.iter().flat_map(|(key, record)| [key.as_bytes(), &[0], &encode(record)].concat());
         // On a full disk, only the index has a new record.
@@ -170,7 +169,8 @@ impl<F: Vfs> Folder<F> {
         let intact = self.damage.intact(entry.content.clone());
         if !intact.same_bytes(read) {
             let asks = stat.ctime_ns == 0 || self.vfs.is_in_use(path);
-            self.damage.put(&self.vfs, &mut self.index, read, intact, asks)?;
+            self.damage.put(&mut self.index, read, intact, asks)?;
+            self.damage.keep_copy(&self.vfs);
         }
         Ok(true)
     }
@@ -179,7 +179,7 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn doubt(&mut self, path: RelPath, intact: Content) -> Result<(), FolderError> {
         let Some(entry) = self.index.entry(&path)?.filter(|entry| entry.pending) else { return Ok(()) };
         self.damage.paths.insert(path);
-        Ok(self.damage.put(&self.vfs, &mut self.index, &entry.content, intact, true)?)
+        Ok(self.damage.put(&mut self.index, &entry.content, intact, true)?)
     }
 
     /// Returns what a file really holds whose content the core has confirmed. Has a damaged one fetched.
@@ -242,7 +242,9 @@ impl<F: Vfs> Folder<F> {
         let twins = self.damaged()?.into_iter().filter(|(_, other)| other.content.same_bytes(&entry.content));
         if !is_edit {
             self.lost.extend(twins.map(|(path, _)| path));
-            return Ok(self.damage.put(&self.vfs, &mut self.index, &entry.content, intact, false)?);
+            self.damage.put(&mut self.index, &entry.content, intact, false)?;
+            self.damage.keep_copy(&self.vfs);
+            return Ok(());
         }
         for (path, _) in twins {
             self.report_again(&path)?;

@@ -5,7 +5,7 @@ use cs_identity::{NodeId, OpId};
 use crate::disk::Vfs;
 use crate::folder::apply::{Applied, Placed};
 use crate::folder::download::Written;
-use crate::folder::messages::{Concern, Event, Update};
+use crate::folder::messages::{Command, Concern, Event, Update};
 use crate::values::{Content, FolderError, RelPath, VfsError};
 use crate::worker::{PATH_BYTES, Worker};
 
@@ -49,7 +49,7 @@ impl<F: Vfs> Worker<F> {
         Ok(())
     }
 
-    /// Carries out a [`Command::Doubt`](crate::Command::Doubt).
+    /// Carries out a [`Command::Doubt`].
     pub(super) fn doubt(
         &mut self,
         path: RelPath,
@@ -57,10 +57,15 @@ impl<F: Vfs> Worker<F> {
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
         self.folder.doubt(path, intact)?;
+        // The rest takes time for all damaged files, so it is done once for a row of them.
+        if matches!(self.commands.front(), Some(Command::Doubt { .. })) {
+            return Ok(());
+        }
+        self.folder.damage.keep_copy(&self.folder.vfs);
         self.tell_concerns(tell)
     }
 
-    /// Carries out a [`Command::Allow`](crate::Command::Allow).
+    /// Carries out a [`Command::Allow`].
     pub(super) fn allow(&mut self, path: RelPath, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {
         match self.concerns.get(&path) {
             Some(Concern::Private) => self.folder.release_private(&path),
