@@ -13,6 +13,9 @@ use cs_store::Operation;
 
 use crate::base::context::Context;
 
+/// The key prefix of the statements that damage had taken before this device became the root. The space's ID follows.
+const GIVEN_UP: &[u8] = b"given-up/";
+
 /// The dropped operations, each with the last operations before it that are not dropped. Clones
 /// share their memory.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +26,9 @@ impl Dropped {
     /// stored statements.
     pub(crate) fn find(cx: &Context, graph: &ControlGraph) -> Self {
         let stored = cx.store.statements(&graph.space()).into_iter().map(|it| it.id());
-        let foreign: BTreeSet<OpId> = stored.filter(|id| graph.get(id).is_none()).collect();
+        let given_up = cx.store.local(&given_up_key(graph)).unwrap_or_default();
+        let given_up = given_up.as_chunks().0.iter().map(|id| OpId::from_bytes(*id));
+        let foreign: BTreeSet<OpId> = stored.chain(given_up).filter(|id| graph.get(id).is_none()).collect();
         let mut found = BTreeMap::new();
         let locations = if foreign.is_empty() { Vec::new() } else { cx.store.locations(&graph.space()) };
         for operation in locations.iter().filter_map(|at| cx.store.any_operation_at(at)) {
@@ -34,6 +39,20 @@ impl Dropped {
             }
         }
         Self(Arc::new(found))
+    }
+
+    /// Notes the statements that operations name, and that the graph of this device's own succession lacks. No later
+    /// one can exist yet. So they are of another era, also if damage has taken them.
+    pub(crate) fn give_up_lost(cx: &mut Context, graph: &ControlGraph) {
+        let all =
+            cx.store.locations(&graph.space()).into_iter().filter_map(|at| cx.store.any_operation_at(&at));
+        let lost = BTreeSet::from_iter(
+            all.flat_map(|it| it.control_heads.clone()).filter(|id| graph.get(id).is_none()),
+        );
+        if !lost.is_empty() {
+            cx.store
+                .put_local(&given_up_key(graph), &Vec::from_iter(lost.iter().flat_map(|id| *id.as_bytes())));
+        }
     }
 
     pub(crate) fn contains(&self, id: &OpId) -> bool {
@@ -66,6 +85,10 @@ impl Dropped {
             (is_dropped || !counts(after)) && (counts(before) || is_dropped && facts.author == cx.me)
         })
     }
+}
+
+fn given_up_key(graph: &ControlGraph) -> Vec<u8> {
+    [GIVEN_UP, graph.space().as_bytes()].concat()
 }
 
 fn behind(dropped: &BTreeMap<OpId, Vec<OpId>>, ids: &[OpId]) -> Vec<OpId> {

@@ -23,6 +23,7 @@ use crate::space::succession::redo::Redo;
 /// [`plan::successor`](crate::space::succession::plan).
 pub(crate) fn succeed(space: &mut Space, cx: &mut Context, graph: ControlGraph) -> Result<(), Fault> {
     space.signer.check_not_restored()?;
+    Dropped::give_up_lost(cx, &graph);
     enter(space, cx, graph)?;
     if space.replica.keys.must_rotate() { space.rotate(cx) } else { Ok(()) }
 }
