@@ -525,6 +525,28 @@ fn work_follows_a_rename_again_while_a_program_has_the_database_open() {
 
 #[test]
 #[cfg(feature = "long-tests")]
+fn a_setting_that_follows_a_rename_replaces_no_other_edit() {
+    const CONFIG: &str = "p/.git/config";
+    for is_changed_there in [true, false] {
+        let mut world = devices(28, &[Access::Write]);
+        Device(&mut world, 0).put(CONFIG, "[user]\nname = nobody\n");
+        converge(&mut world);
+        let change_and_rename = |device: &mut Device<'_>| {
+            if is_changed_there {
+                device.put(CONFIG, "[user]\nname = first\n");
+                device.0.run_for(5 * SECOND).unwrap();
+            }
+            rename(device);
+        };
+        apart(&mut world, change_and_rename, |device| device.put(CONFIG, "[user]\nname = second\n"));
+        let expected = Vec::from_iter(is_changed_there.then_some("q/.git/config"));
+        assert_eq!(Device(&mut world, 0).conflicts(), expected);
+        assert_eq!(Device(&mut world, 0).text("q/.git/config").unwrap(), "[user]\nname = second");
+    }
+}
+
+#[test]
+#[cfg(feature = "long-tests")]
 fn work_in_an_open_database_follows_a_rename_whose_old_name_is_used_again() {
     let mut world = devices(27, &[Access::Write]);
     assert!(world.directory(1, "/d").unwrap().hold_open(&path("db"), true));

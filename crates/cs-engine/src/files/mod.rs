@@ -147,7 +147,7 @@ pub(crate) struct Files {
     noted_failure: Option<String>,
     /// How many files of the space the folder lacks because of refused changes, or cannot read.
     altered: u64,
-    opened_unix_ms: u64,
+    pub(crate) opened_unix_ms: u64,
     retry_at: Option<Duration>,
     retries: usize,
     /// When a folder that failed is opened again.

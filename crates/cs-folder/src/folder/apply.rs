@@ -196,6 +196,7 @@ impl<F: Vfs> Folder<F> {
     /// [`Folder::needs_flush`] returns false. Make the core's own log durable first.
     pub fn flush(&mut self, unix_ms: u64) -> Result<Vec<(RelPath, Placed)>, FolderError> {
         self.check_root()?;
+        self.stage_stand_ins(unix_ms)?;
         if self.needs_flush() {
             // A marker that does not match the index must still show that after a crash.
             let is_matching = !self.is_replaced && self.ran_until.is_none();
@@ -302,6 +303,9 @@ impl<F: Vfs> Folder<F> {
         versions: &[Version],
         unix_ms: u64,
     ) -> Result<Placed, FolderError> {
+        if entry.content == Content::Dir {
+            self.remove_stand_in(path, unix_ms)?;
+        }
         match entry.content {
             Content::Deleted => {}
             Content::Dir => match self.remove_dir(path)? {
@@ -530,6 +534,7 @@ impl<F: Vfs> Folder<F> {
             Found::Refused(why) => return Ok(Placed::Refused(why)),
         };
         if self.programs.refuses(&self.vfs, path, &staged.tmp) {
+            self.want_stand_in(path, &staged.tmp, self.handovers.is_leaving(path))?;
             return Ok(Placed::Refused(Why::RunsProgram));
         }
         if let Err(why) = self.make_parents(path)? {

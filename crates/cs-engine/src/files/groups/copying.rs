@@ -14,6 +14,7 @@ use crate::files::groups::{Members, with_mark};
 use crate::files::merging::beside::beside;
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::file_versions;
+use crate::replica::drafts::past_of;
 
 impl Members<'_> {
     /// Returns the root that the group has now, if a side has renamed it.
@@ -124,8 +125,10 @@ impl Members<'_> {
             let own = node.heads().iter().find(|it| it.author == cx.me && it.content != Content::Deleted);
             let Some((own, new)) = own.zip(path.moved(self.root, &to)) else { return };
             let there = tree.node(&new).map(|node| node.heads()).unwrap_or_default();
-            let is_free =
-                there.iter().all(|it| it.content == Content::Deleted || self.view.is_arrival(cx, &it.id));
+            // A setting may have been changed before its rename, or with it.
+            let is_unchanged = |it: &Head| role != Role::Setting || self.follows_data(cx, own, &it.content);
+            let is_copy = |it: &Head| self.view.is_arrival(cx, &it.id) && is_unchanged(it);
+            let is_free = there.iter().all(|it| it.content == Content::Deleted || is_copy(it));
             // A setting that both have changed becomes a conflict.
             if (is_free && role != Role::State || role == Role::Setting)
                 && !there.iter().any(|it| it.content.same_data(&own.content))
@@ -136,6 +139,14 @@ impl Members<'_> {
             writes.push((self.marked(self.copied(path, None), Weight::Minor), ids(node.heads())));
         });
         (!writes.is_empty()).then_some(writes)
+    }
+
+    /// Whether a version follows one with this data.
+    fn follows_data(&self, cx: &Context, version: &Head, data: &Content) -> bool {
+        let replica = self.view.replica;
+        let Some(operation) = replica.stored_operation(cx, &version.id) else { return false };
+        let past = past_of(&cx.store.document(&replica.id, &operation.document), &[version.id]);
+        past.iter().any(|id| replica.content_of(cx, id).is_some_and(|it| it.same_data(data)))
     }
 
     /// Returns a free name for a side, and the versions that copy it there.

@@ -82,8 +82,19 @@ pub(super) fn base_by_outer(
     let is_passed_on =
         |head: &Head| part.replica.stored_version(cx, &head.id).is_some_and(|it| it.is_passed_on());
     let has_returned = node.is_gone() && node.heads().iter().all(is_passed_on);
-    let held = if has_returned { node.winning() } else { node.on_disk.to_vec() };
-    is_alike(&outer.winner()?.content, &change.content).then_some(held)
+    let mut held = if has_returned { node.winning() } else { node.on_disk.to_vec() };
+    let newest = outer.winner().filter(|it| is_alike(&it.content, &change.content))?;
+    if held.is_empty() && newest.author == cx.me && newest.unix_ms() >= part.files.opened_unix_ms {
+        // The user has said that it is an edit, which kept the size and the time. The part must not ask again.
+        let versions = file_versions(cx, &part.replica, &part.tree, &change.path).into_iter();
+        held.extend(
+            versions
+                .rev()
+                .find(|it| it.content.size() > 0 && is_alike(&it.content, &change.content))
+                .map(|it| it.id),
+        );
+    }
+    Some(held)
 }
 
 /// Repeats the losing side of a conflict if another host has passed it on, and the outer space has brought it here.

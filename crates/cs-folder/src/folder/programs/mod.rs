@@ -4,6 +4,7 @@
 //! directory, and a directory when it gets its `HEAD`.
 
 pub(crate) mod config;
+mod stand_in;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,11 +31,14 @@ pub(crate) struct Programs {
     hook_dirs: Option<Vec<String>>,
     /// The git directory whose files are being placed together. Its `HEAD` may not be there yet.
     pub(crate) placing: Option<RelPath>,
+    /// The texts that take the place of refused versions. `None` only removes the file.
+    stand_ins: BTreeMap<RelPath, Option<String>>,
 }
 
 impl Programs {
     /// Notes whether the content that is being applied to a path must be judged.
     pub(crate) fn expect(&mut self, path: &RelPath, is_untrusted: bool) {
+        self.stand_ins.remove(path);
         if is_untrusted {
             self.untrusted.insert(path.clone());
         } else {
@@ -221,13 +225,6 @@ pub fn git_may_run(root: &RelPath, path: &RelPath, text: Option<&[u8]>) -> bool 
     let is_risky =
         |control| text.is_none_or(|text| !risks_of_text(control, path, text, &is_inside).is_empty());
     !is_ref && inner.iter().filter(|it| GIT_CONTROLS.contains(&&*folded(it.name()))).any(is_risky)
-}
-
-/// Whether a path is among the hooks and settings of a repository.
-pub(crate) fn controls_git(vfs: &impl Vfs, path: &RelPath) -> bool {
-    let is_control =
-        |it: RelPath| GIT_CONTROLS.contains(&&*folded(it.name())) && is_git_dir(vfs, it.parent().as_ref());
-    path.ancestors().chain([path.clone()]).any(is_control)
 }
 
 fn risks_of_text(

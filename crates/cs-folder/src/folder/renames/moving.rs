@@ -11,7 +11,6 @@ use crate::disk::{Rename, Vfs};
 use crate::folder::Folder;
 use crate::folder::messages::Update;
 use crate::folder::place::Found;
-use crate::folder::programs::controls_git;
 use crate::index::marker;
 use crate::index::record::Entry;
 use crate::values::{Content, FolderError, Kind, RESERVED, RelPath, Stat, Why, is_reserved};
@@ -67,10 +66,7 @@ impl<F: Vfs> Folder<F> {
         for ([old, new], entry) in pairs.iter().zip(entries) {
             self.record(&old.path, Entry::tombstone(old.versions.clone()))?;
             self.follow_file(&old.path, &new.path, &entry)?;
-            let is_outdated = entry.content != new.content;
-            let versions = if is_outdated { Vec::new() } else { new.versions.clone() };
-            self.record(&new.path, Entry { versions, ..entry })?;
-            self.lost.extend(is_outdated.then(|| new.path.clone()));
+            self.record(&new.path, Entry { versions: new.versions.clone(), ..entry })?;
             self.note_placed(&old.path);
             self.note_placed(&new.path);
         }
@@ -96,14 +92,9 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Returns the entry of an old name, if the disk has exactly the new content there. A hook or setting of git also
-    /// moves with other content, since its new version may wait for the user.
+    /// Returns the entry of an old name, if the disk has exactly the new content there.
     fn movable(&mut self, old: &RelPath, new: &Update, unix_ms: u64) -> Result<Option<Entry>, FolderError> {
-        let fits = |it: &Entry| {
-            let are_files = [&it.content, &new.content].iter().all(|it| matches!(it, Content::File { .. }));
-            it.content == new.content || are_files && controls_git(&self.vfs, old)
-        };
-        let Some(entry) = self.index.entry(old)?.filter(fits) else {
+        let Some(entry) = self.index.entry(old)?.filter(|it| it.content == new.content) else {
             return Ok(None);
         };
         let found = self.look(old, Some(&entry), new.content == Content::Dir, unix_ms)?;

@@ -241,6 +241,9 @@ impl Together {
                 None => folder.programs.would_switch_on(&folder.vfs, path, [&held, &update.content]),
             };
             if update.is_untrusted && would_run() {
+                if let Some(new) = self.parked.get(path) {
+                    folder.want_stand_in(path, &new.tmp, update.renamed_to.is_some())?;
+                }
                 tell(Event::trouble(path.clone(), Why::RunsProgram));
                 may_place = false;
                 continue;
