@@ -524,6 +524,16 @@ fn work_follows_a_rename_again_while_a_program_has_the_database_open() {
 }
 
 #[test]
+fn the_shared_memory_of_a_killed_program_stays_on_its_device() {
+    let mut world = devices(29, &[Access::Write]);
+    Device(&mut world, 1).put("db-shm", "left behind");
+    Device(&mut world, 0).checkpoint(2);
+    world.run_for(30 * SECOND).unwrap();
+    assert_eq!(Device(&mut world, 1).database("db"), (2, None));
+    assert_eq!(Device(&mut world, 0).text("db-shm"), None);
+}
+
+#[test]
 #[cfg(feature = "long-tests")]
 fn a_setting_that_follows_a_rename_replaces_no_other_edit() {
     const CONFIG: &str = "p/.git/config";

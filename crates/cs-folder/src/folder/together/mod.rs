@@ -360,6 +360,9 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<Option<(RelPath, Placed)>, FolderError> {
         for path in paths {
             let entry = self.index.entry(&path)?;
+            if !entry.as_ref().is_some_and(|it| it.is_present()) && self.rules.has_listed(&self.vfs, &path) {
+                continue;
+            }
             match self.look(&path, entry.as_ref(), false, unix_ms)? {
                 Found::AsKnown(_) | Found::Refused(Why::Ignored) => {}
                 Found::Edited => return Ok(Some((path, Placed::Edited))),
