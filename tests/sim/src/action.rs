@@ -115,6 +115,8 @@ pub enum Action {
     MoveDisk { node: usize },
     /// A user commits a new file. If the repository is missing, it is created first.
     Commit { node: usize, space: usize, path: String },
+    /// A user adds a harmless setting to a repository.
+    Configure { node: usize, space: usize, path: String },
     /// A program changes a database, and may close it.
     Transact { node: usize, space: usize, path: String, closes: bool },
     /// A user brings back the previous version of a file or directory.

@@ -39,6 +39,14 @@ pub(crate) fn commit(vfs: &MemVfs, repository: &str, number: u64) -> bool {
         && save(MAIN, format!("{id}\n").as_bytes())
 }
 
+/// Adds a setting, as `git config` does.
+pub(crate) fn configure(vfs: &MemVfs, repository: &str, number: u64) -> bool {
+    let file = format!("{repository}/.git/config");
+    let before = text(vfs, &file).unwrap_or_else(|| "[user]".to_owned());
+    text(vfs, &format!("{repository}/{MAIN}")).is_some()
+        && save(vfs, &file, format!("{before}\n\tname = typed{number}\n").as_bytes())
+}
+
 /// Adds a transaction to the log of a database. If the program `closes` it, the log goes into it.
 pub(crate) fn transact(vfs: &MemVfs, database: &str, number: u64, closes: bool) -> bool {
     let log = format!("{database}-wal");

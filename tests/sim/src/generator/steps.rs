@@ -34,6 +34,7 @@ pub(super) const STEPS: &[Row] = &[
     (Documents, 12, |d| Put { node: d.node, space: d.space, path: d.tree.path(&[Document]) }),
     (Documents, 3, |d| EditDocument { node: d.node, space: d.space, path: d.tree.path(&[Document]) }),
     (Groups, 4, |d| Commit { node: d.node, space: d.space, path: d.tree.path(&[Repository]) }),
+    (Groups, 2, |d| Configure { node: d.node, space: d.space, path: d.tree.path(&[Repository]) }),
     (Groups, 4, |d| {
         Transact { node: d.node, space: d.space, path: d.tree.path(&[Database]), closes: d.chance.one_in(2) }
     }),

@@ -16,7 +16,7 @@ mod teams;
 use crate::faults::Backup;
 use crate::model::Model;
 use crate::network::Weather;
-use crate::programs::{commit, transact};
+use crate::programs::{commit, configure, transact};
 use crate::world::World;
 use crate::{Action, Outcome, Script};
 use crate::{Breach, Violation};
@@ -225,6 +225,9 @@ impl Stage {
             }
             Action::MoveOut { node, space, is_saved_again } => {
                 self.move_out(at(node, space), *is_saved_again)
+            }
+            Action::Configure { node, space, path } => {
+                self.as_user(at(node, space), &[path], |vfs, number| configure(vfs, path, number))
             }
             Action::Commit { node, space, path } => {
                 self.as_user(at(node, space), &[path], |vfs, number| commit(vfs, path, number))
