@@ -25,6 +25,7 @@ mod freeing;
 mod full_disk;
 mod git_refs;
 mod group_commands;
+mod group_renames;
 mod groups;
 mod guests;
 mod healing;

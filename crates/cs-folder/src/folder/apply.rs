@@ -534,7 +534,9 @@ impl<F: Vfs> Folder<F> {
             Found::Refused(why) => return Ok(Placed::Refused(why)),
         };
         if self.programs.refuses(&self.vfs, path, &staged.tmp) {
-            self.want_stand_in(path, &staged.tmp, self.handovers.is_leaving(path))?;
+            let has_left = self.handovers.is_leaving(path);
+            self.programs.want_stand_in(&self.vfs, [path, &staged.tmp], entry.as_ref(), has_left);
+            self.unsynced = true;
             return Ok(Placed::Refused(Why::RunsProgram));
         }
         if let Err(why) = self.make_parents(path)? {

@@ -242,7 +242,9 @@ impl Together {
             };
             if update.is_untrusted && would_run() {
                 if let Some(new) = self.parked.get(path) {
-                    folder.want_stand_in(path, &new.tmp, update.renamed_to.is_some())?;
+                    let (entry, has_left) = (folder.index.entry(path)?, update.renamed_to.is_some());
+                    folder.programs.want_stand_in(&folder.vfs, [path, &new.tmp], entry.as_ref(), has_left);
+                    folder.unsynced = true;
                 }
                 tell(Event::trouble(path.clone(), Why::RunsProgram));
                 may_place = false;
