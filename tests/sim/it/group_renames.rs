@@ -205,14 +205,13 @@ fn work_in_an_open_database_follows_a_rename_whose_old_name_is_used_again() {
     assert!(world.directory(1, "/d").unwrap().hold_open(&path("db"), true));
     Device(&mut world, 1).put("db-wal", "");
     world.run_for(20 * SECOND).unwrap();
-    world.kill(0);
-    world.edit(0, "/d", &[], |vfs| {
-        for (from, to) in [("db", "base"), ("db-wal", "base-wal")] {
-            vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
-        }
+    // The log leaves last, and the other device takes that deletion for its own.
+    world.edit(0, "/d", &["base", "db"], |vfs| {
+        vfs.rename(&path("db"), &path("base"), Rename::NoReplace).unwrap();
+        assert!(vfs.put(&path("db"), format!("SQLite format 3\0{:<496}", 7).as_bytes()));
     });
-    Device(&mut world, 0).checkpoint(7);
-    world.start_after(0, SECOND);
+    world.run_for(SECOND / 4).unwrap();
+    Device(&mut world, 0).remove("db-wal");
     world.run_for(10 * SECOND).unwrap();
     Device(&mut world, 1).checkpoint(2);
     world.directory(1, "/d").unwrap().clear_faults();
