@@ -46,37 +46,23 @@ fn programs_wait_until_they_are_allowed_once_or_for_their_device_and_commits_go_
 }
 
 #[test]
-fn a_renamed_repository_has_its_own_harmless_settings_while_others_wait() {
-    let settings = |name: &str| format!("[remote \"origin\"]\n\turl = /srv/{name}\n[core]\n").into_bytes();
-    let risky = [&settings("r")[..], b"\tpager = run\n"].concat();
-    for renames in [&[("r", "s")][..], &[("r", "t"), ("t", "s")], &[("s", "t"), ("r", "s"), ("t", "r")]] {
-        let (mut world, _) = world_of(2, &[Access::Write]);
-        let is_swap = renames.len() == 3;
-        for name in ["r", "s"].into_iter().take(1 + usize::from(is_swap)) {
-            put(&mut world, 1, &format!("{name}/.git/HEAD"), format!("ref: refs/heads/{name}\n").as_bytes());
-            put(&mut world, 1, &format!("{name}/.git/config"), &settings(name));
-        }
-        decide(&mut world, WithheldAction::List);
-        put(&mut world, 1, CONFIG, &risky);
-        for step in renames.chunks(if is_swap { 3 } else { 1 }) {
-            decide(&mut world, WithheldAction::List);
-            world.edit(1, "/d", &["r", "s", "t"], |vfs| {
-                step.iter()
-                    .for_each(|(from, to)| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
-            });
-        }
-        for number in [b"1", b"2"] {
-            assert_eq!(decide(&mut world, WithheldAction::List), ["s/.git/config"], "{renames:?}");
-            assert_eq!(file(&world, 0, "s/.git/config"), Some(settings("r")), "{renames:?}");
-            put(&mut world, 0, "s/.git/refs/heads/main", number);
-            world.kill(0);
-            world.start_after(0, Duration::from_secs(1));
-        }
-        decide(&mut world, WithheldAction::Allow);
-        world.converge(Duration::from_secs(60)).unwrap();
-        assert_eq!(file(&world, 0, "s/.git/config").as_ref(), Some(&risky), "{renames:?}");
-        assert!(world.directory(0, "/d").unwrap().stat(&path("t")).is_err(), "{renames:?}");
+fn a_repository_never_has_the_settings_of_another_one_while_its_own_wait() {
+    let settings = |name: &str| format!("[remote \"origin\"]\nurl = /srv/{name}\n[core]\n").into_bytes();
+    let risky = [&settings("r")[..], b"pager = run\n"].concat();
+    let (mut world, _) = world_of(2, &[Access::Write]);
+    for name in ["r", "s"] {
+        put(&mut world, 1, &format!("{name}/.git/HEAD"), format!("ref: refs/heads/{name}\n").as_bytes());
+        put(&mut world, 1, &format!("{name}/.git/config"), &settings(name));
     }
+    decide(&mut world, WithheldAction::List);
+    put(&mut world, 1, CONFIG, &risky);
+    decide(&mut world, WithheldAction::List);
+    world.edit(1, "/d", &["r", "s"], |vfs| vfs.rename(&path("r"), &path("s"), Rename::Exchange).unwrap());
+    assert_eq!(decide(&mut world, WithheldAction::List), ["s/.git/config"]);
+    assert_ne!(file(&world, 0, "s/.git/config"), Some(settings("s")));
+    decide(&mut world, WithheldAction::Allow);
+    world.converge(Duration::from_secs(60)).unwrap();
+    assert_eq!([CONFIG, "s/.git/config"].map(|it| file(&world, 0, it).unwrap()), [settings("s"), risky]);
 }
 
 #[test]

@@ -196,7 +196,6 @@ impl<F: Vfs> Folder<F> {
     /// [`Folder::needs_flush`] returns false. Make the core's own log durable first.
     pub fn flush(&mut self, unix_ms: u64) -> Result<Vec<(RelPath, Placed)>, FolderError> {
         self.check_root()?;
-        self.stage_stand_ins(unix_ms)?;
         if self.needs_flush() {
             // A marker that does not match the index must still show that after a crash.
             let is_matching = !self.is_replaced && self.ran_until.is_none();
@@ -303,9 +302,6 @@ impl<F: Vfs> Folder<F> {
         versions: &[Version],
         unix_ms: u64,
     ) -> Result<Placed, FolderError> {
-        if entry.content == Content::Dir {
-            self.remove_stand_in(path, unix_ms)?;
-        }
         match entry.content {
             Content::Deleted => {}
             Content::Dir => match self.remove_dir(path)? {
@@ -534,9 +530,9 @@ impl<F: Vfs> Folder<F> {
             Found::Refused(why) => return Ok(Placed::Refused(why)),
         };
         if self.programs.refuses(&self.vfs, path, &staged.tmp) {
-            let has_left = self.handovers.is_leaving(path);
-            self.programs.want_stand_in(&self.vfs, [path, &staged.tmp], entry.as_ref(), has_left);
-            self.unsynced = true;
+            if self.handovers.is_leaving(path) {
+                self.remove_departed(path, unix_ms)?;
+            }
             return Ok(Placed::Refused(Why::RunsProgram));
         }
         if let Err(why) = self.make_parents(path)? {
@@ -575,6 +571,14 @@ impl<F: Vfs> Folder<F> {
         let racy = is_racy(&stat, unix_ms);
         let (content, versions) = (staged.content.clone(), staged.versions.clone());
         self.record(path, Entry { stat: Some(stat), content, racy, source, ..Entry::tombstone(versions) })
+    }
+
+    /// Removes a hook or setting that was renamed away, although its successor waits. It is of another repository.
+    pub(crate) fn remove_departed(&mut self, path: &RelPath, unix_ms: u64) -> Result<(), FolderError> {
+        if self.apply(path, &Content::Deleted, &[], unix_ms)? == Applied::Done {
+            self.lost.insert(path.clone());
+        }
+        Ok(())
     }
 
     /// Remembers `content`, which `file` has, if it is an edit of the file at `path`.

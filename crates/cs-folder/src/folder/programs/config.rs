@@ -38,31 +38,22 @@ const HARMLESS: [(&str, &str); 24] = [
 /// `depth` is the number of directories above that file in the folder.
 #[must_use]
 pub fn risky_git_settings(text: &[u8], depth: usize) -> Vec<String> {
-    read_plain(text, depth).map_or_else(|| vec![text.escape_ascii().to_string()], |(risky, _)| risky)
+    read_plain(text, depth).unwrap_or_else(|| vec![text.escape_ascii().to_string()])
 }
 
-/// Returns such a file without those settings. `None` if its syntax is not plain.
-pub(super) fn harmless_git_settings(text: &[u8], depth: usize) -> Option<String> {
-    read_plain(text, depth).map(|(_, rest)| rest)
-}
-
-/// Returns the risky settings, and all other lines.
-fn read_plain(text: &[u8], depth: usize) -> Option<(Vec<String>, String)> {
-    let (mut risky, mut rest) = (Vec::new(), String::new());
+fn read_plain(text: &[u8], depth: usize) -> Option<Vec<String>> {
+    let mut risky = Vec::new();
     let mut header = "";
-    for whole in str::from_utf8(text).ok()?.lines() {
-        let line = whole.trim_ascii();
+    for line in str::from_utf8(text).ok()?.lines().map(str::trim_ascii) {
         if line.ends_with('\\') || line.contains(|it: char| it.is_control() && it != '\t') {
             return None;
-        } else if let Some(name) = line.strip_prefix('[') {
-            header = name.strip_suffix(']').filter(|it| !it.contains(['[', ']', '\\']))?;
+        } else if let Some(rest) = line.strip_prefix('[') {
+            header = rest.strip_suffix(']').filter(|it| !it.contains(['[', ']', '\\']))?;
         } else if !line.is_empty() && !line.starts_with(['#', ';']) && !is_harmless(header, line, depth) {
             risky.push(format!("[{header}] {line}"));
-            continue;
         }
-        rest.extend([whole, "\n"]);
     }
-    Some((risky, rest))
+    Some(risky)
 }
 
 fn is_harmless(header: &str, line: &str, depth: usize) -> bool {

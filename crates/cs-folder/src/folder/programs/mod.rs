@@ -4,7 +4,6 @@
 //! directory, and a directory when it gets its `HEAD`.
 
 pub(crate) mod config;
-mod stand_in;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,14 +30,11 @@ pub(crate) struct Programs {
     hook_dirs: Option<Vec<String>>,
     /// The git directory whose files are being placed together. Its `HEAD` may not be there yet.
     pub(crate) placing: Option<RelPath>,
-    /// The texts that take the place of refused versions. `None` only removes the file.
-    stand_ins: BTreeMap<RelPath, Option<String>>,
 }
 
 impl Programs {
     /// Notes whether the content that is being applied to a path must be judged.
     pub(crate) fn expect(&mut self, path: &RelPath, is_untrusted: bool) {
-        self.stand_ins.remove(path);
         if is_untrusted {
             self.untrusted.insert(path.clone());
         } else {

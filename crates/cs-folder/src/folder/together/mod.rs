@@ -241,10 +241,8 @@ impl Together {
                 None => folder.programs.would_switch_on(&folder.vfs, path, [&held, &update.content]),
             };
             if update.is_untrusted && would_run() {
-                if let Some(new) = self.parked.get(path) {
-                    let (entry, has_left) = (folder.index.entry(path)?, update.renamed_to.is_some());
-                    folder.programs.want_stand_in(&folder.vfs, [path, &new.tmp], entry.as_ref(), has_left);
-                    folder.unsynced = true;
+                if update.renamed_to.is_some() {
+                    folder.remove_departed(path, unix_ms)?;
                 }
                 tell(Event::trouble(path.clone(), Why::RunsProgram));
                 may_place = false;
