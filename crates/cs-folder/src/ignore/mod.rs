@@ -67,6 +67,9 @@ const BRACED: &str = "ignore lines with braces";
 /// The key in the index that is set once a scan has taken git directories whole.
 const WHOLE: &str = "git directories are whole";
 
+/// The key in the index that marks [`IgnoreRules::lacks_former`].
+const LACKS_FORMER: &str = "lacks former rules";
+
 /// Returns whether the ignore files of the folder at `dir` may name one of these paths. Each comes
 /// with whether it is a directory.
 pub fn ignores_any(dir: &Path, paths: &[(RelPath, bool)]) -> bool {
@@ -109,6 +112,8 @@ pub(crate) struct IgnoreRules {
     has_cut_git_dirs: bool,
     /// Whether there was a last scan.
     was_scanned: bool,
+    /// Whether the index is new, and no scan has ended. Nothing then shows who has written an ignore file.
+    lacks_former: bool,
 }
 
 /// All ignore files of a folder.
@@ -143,6 +148,7 @@ impl IgnoreRules {
             braced,
             private: Private::load(vfs, index)?,
             untraced: Untraced::load(index)?,
+            lacks_former: stored.is_none() || index.meta(LACKS_FORMER)?.is_some(),
             ..Self::default()
         };
         rules.refresh_known(vfs, index, true);
@@ -151,6 +157,8 @@ impl IgnoreRules {
         if stored.is_none() {
             rules.is_changed = true;
             rules.save(vfs, index)?;
+            index.put_meta(LACKS_FORMER, &[])?;
+            rules.lacks_former = true;
         }
         rules.was_scanned = !index.page(&[], 1)?.is_empty();
         Ok(rules)
@@ -175,6 +183,9 @@ impl IgnoreRules {
             index.put_meta(RULES, &self.now.encode())?;
             index.put_meta(WHOLE, &[])?;
             (self.former, self.has_cut_git_dirs) = (self.now.clone(), false);
+        }
+        if std::mem::take(&mut self.lacks_former) {
+            index.take_meta(LACKS_FORMER)?;
         }
         self.lapsed = Lapsed::default();
         self.elsewhere.end_scan();
@@ -250,7 +261,7 @@ impl IgnoreRules {
         if was_placed || !before.text.is_empty() {
             self.lapsed.note(dir, before.clone());
         }
-        if was_placed {
+        if was_placed || self.lacks_former {
             self.edits.remove(dir);
         } else {
             self.edits.entry(dir.to_vec()).or_insert(Edit { before, due: None, arrived: BTreeSet::new() });
