@@ -199,6 +199,7 @@ impl<F: Vfs> Folder<F> {
             Scope::All => {
                 *unsynced |= rules.review(vfs, index, None)?;
                 rules.forget_unmet(index)?;
+                *unsynced |= rules.end_full_scan(index)?;
             }
         }
         *unsynced |= rules.untraced.end_scan(index, *scope == Scope::All)?;

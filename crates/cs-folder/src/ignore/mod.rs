@@ -112,7 +112,7 @@ pub(crate) struct IgnoreRules {
     has_cut_git_dirs: bool,
     /// Whether there was a last scan.
     was_scanned: bool,
-    /// Whether the index is new, and no scan has ended. Nothing then shows who has written an ignore file.
+    /// Whether the index is new, and no full scan has ended. Nothing then shows who has written an ignore file.
     lacks_former: bool,
 }
 
@@ -158,7 +158,6 @@ impl IgnoreRules {
             rules.is_changed = true;
             rules.save(vfs, index)?;
             index.put_meta(LACKS_FORMER, &[])?;
-            rules.lacks_former = true;
         }
         rules.was_scanned = !index.page(&[], 1)?.is_empty();
         Ok(rules)
@@ -184,9 +183,6 @@ impl IgnoreRules {
             index.put_meta(WHOLE, &[])?;
             (self.former, self.has_cut_git_dirs) = (self.now.clone(), false);
         }
-        if std::mem::take(&mut self.lacks_former) {
-            index.take_meta(LACKS_FORMER)?;
-        }
         self.lapsed = Lapsed::default();
         self.elsewhere.end_scan();
         self.was_scanned = true;
@@ -194,6 +190,11 @@ impl IgnoreRules {
             self.private.forget_renamed(vfs);
         }
         Ok(self.private.save(vfs, index)? | std::mem::take(&mut self.is_changed))
+    }
+
+    /// Notes that a full scan has met all ignore files. Returns whether the index has changed.
+    pub(crate) fn end_full_scan(&mut self, index: &mut Index) -> Result<bool, IndexError> {
+        Ok(std::mem::take(&mut self.lacks_former) && index.take_meta(LACKS_FORMER)?.is_some())
     }
 
     /// Reads the ignore file of a directory whose entries a scan is about to compare.
