@@ -123,8 +123,12 @@ pub(super) fn succeed_other_hosts(cx: &Context, spaces: &mut Spaces, id: SpaceId
         return;
     }
     let heads = part.tree.node(&change.path).filter(|it| !it.shows(&change.content)).map(|it| it.heads());
-    let is_unread =
-        |head: &&Head| part.guest_share.hosts.contains(&head.author) && !change.base.contains(&head.id);
+    // After a start, the folder may not have noted a file that this device has passed on either.
+    let is_own_file = |head: &Head| head.author == cx.me && head.content != Content::Deleted;
+    let is_unread = |head: &&Head| {
+        (part.guest_share.hosts.contains(&head.author) || is_own_file(head))
+            && !change.base.contains(&head.id)
+    };
     // If the deletion is a rename that the file must follow, it does so in the outer space.
     let is_outdated = |head: &&Head| {
         (head.content == Content::Deleted || earlier_outside(cx, spaces, part, head, change).is_some())
