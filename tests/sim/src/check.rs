@@ -531,10 +531,6 @@ impl World {
                     let may_be_lost = is_nowhere && self.ledger.set_back.contains(author);
                     let mut said = said.clone();
                     said.retain(|(path, _)| !self.stays_private(*author, &members, path));
-                    if may_be_lost && self.ledger.has_dropped_era {
-                        // Only files are signed again. A salvage deletes nothing, so the deleted one comes back.
-                        said.retain(|(_, content)| *content != cs_folder::Content::Deleted.fingerprint());
-                    }
                     if let Some((path, content)) =
                         unknown(&said, if may_be_lost { &anywhere } else { logged })
                     {
