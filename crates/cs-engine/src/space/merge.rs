@@ -51,7 +51,7 @@ impl Space {
     /// Moves the versions that must follow a rename.
     fn move_followers(&mut self, cx: &mut Context) {
         // After a list has broken off, the other peers may lack the same rest.
-        let is_alone = self.merging.following.dirs.has_new() && self.replica.members.is_alone();
+        let is_alone = self.merging.following.dirs.has_new() && self.replica.members.is_alone(cx);
         let can_tell = is_alone || !self.links.is_empty() && !self.files.moves.halves.may_come();
         let is_level = (self.merging.following.dirs.has_new() && can_tell).then(|| {
             let mine = self.summary();

@@ -112,7 +112,8 @@ pub(crate) struct IgnoreRules {
     has_cut_git_dirs: bool,
     /// Whether there was a last scan.
     was_scanned: bool,
-    /// Whether the index is new, and no full scan has ended. Nothing then shows who has written an ignore file.
+    /// True from the creation of the index until its first full scan ends. Meanwhile an ignore file may be from
+    /// any device, so it releases no private file.
     lacks_former: bool,
 }
 

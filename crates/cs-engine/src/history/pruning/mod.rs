@@ -137,7 +137,7 @@ impl View<'_> {
 
     /// Whether a connected member passes `test`, or there is no other member.
     fn has_witness(&self, cx: &Context, test: impl Fn(&Link) -> bool) -> bool {
-        self.replica.members.members_without_spare_keys().all(|(who, _)| who == cx.me)
+        self.replica.members.is_alone(cx)
             || self.links.values().any(|link| !link.rights.is_empty() && test(link))
     }
 

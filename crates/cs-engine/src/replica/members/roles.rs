@@ -236,8 +236,8 @@ impl Members {
     }
 
     /// Whether this device is the only member.
-    pub(crate) fn is_alone(&self) -> bool {
-        self.members_without_spare_keys().all(|(who, _)| who == self.me)
+    pub(crate) fn is_alone(&self, cx: &Context) -> bool {
+        self.members_without_spare_keys().all(|(who, _)| who == cx.me)
     }
 
     /// Notes a spare key whose secret this device has.

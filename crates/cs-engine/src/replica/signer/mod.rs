@@ -78,8 +78,7 @@ impl Signer {
     /// caught up with another member since the start, or if there is no other member.
     pub(crate) fn is_caught_up(&mut self, cx: &Context, replica: &Replica) -> bool {
         if !self.is_caught_up {
-            let is_alone = replica.members.members_without_spare_keys().all(|(who, _)| who == cx.me);
-            self.is_caught_up = is_alone;
+            self.is_caught_up = replica.members.is_alone(cx);
         }
         self.is_caught_up
     }
