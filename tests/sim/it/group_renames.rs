@@ -6,6 +6,7 @@ use cs_sim::World;
 use cs_sim::scene::{conflicts, path, put};
 
 use crate::groups::{Device, SECOND, apart, converge, devices};
+use crate::rewinding::rewind;
 
 fn rename(device: &mut Device<'_>) {
     for (from, to) in [("p", "q"), ("db", "base")] {
@@ -274,5 +275,38 @@ fn a_repository_that_is_kept_against_its_rename_keeps_its_working_files() {
         );
         let files = ["p/file1", "p/file2", "q/file2", "q/file3"].map(|it| device.text(it).is_some());
         assert_eq!(files, [true, true, false, true]);
+    }
+}
+
+#[test]
+fn work_and_new_files_follow_the_renames_that_a_rewind_undoes() {
+    const FETCHED: &str = "0000000000000000000000000000000000000009";
+    let mut world = devices(22, &[Access::Write]);
+    let at = world.unix_ms(0);
+    world.run_for(5 * SECOND).unwrap();
+    rename(&mut Device(&mut world, 0));
+    converge(&mut world);
+    Device(&mut world, 1).put(&format!("q/.git/objects/{FETCHED}"), " 9");
+    converge(&mut world);
+    let work = |device: &mut Device<'_>| {
+        device.put("q/.git/refs/heads/fetched", FETCHED);
+        device.put("q/new", "not committed");
+        device.put("base-wal", "1 2");
+    };
+    apart(&mut world, |device| assert_eq!(rewind(device.0, 0, at), []), work);
+    world.run_for(60 * SECOND).unwrap();
+    for node in 0..2 {
+        let mut device = Device(&mut world, node);
+        assert_eq!(device.conflicts(), [""; 0]);
+        assert_eq!((device.reachable("p/.git/refs"), device.database("db")), ([1, 9].into(), (1, Some(2))));
+        assert_eq!(device.text("p/new").as_deref(), Some("not committed"));
+        assert!(
+            ["q", "base", "base-wal"].iter().all(|it| device
+                .0
+                .directory(node, "/d")
+                .unwrap()
+                .stat(&path(it))
+                .is_err())
+        );
     }
 }

@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use cs_folder::{Rename, Vfs};
+use cs_folder::{MemVfs, Rename, Vfs, VfsFile};
 use cs_proto::api::{Access, Call, Response, WithheldAction, WithheldQuery};
 use cs_proto::build;
 use cs_sim::World;
-use cs_sim::scene::{file, path, put, world_of};
+use cs_sim::scene::{conflicts, file, path, put, world_of};
 
 const HOOK: &str = "r/.git/hooks/pre-commit";
 const CONFIG: &str = "r/.git/config";
 const BRANCH: &str = "r/.git/refs/heads/main";
+const HARMLESS: &[u8] = b"[core]\nbare = false\n";
+const RISKY: &[u8] = b"[core]\npager = run\n";
 
 /// Takes a decision on the first device, and returns the programs that were waiting there.
 fn decide(world: &mut World, action: WithheldAction) -> Vec<String> {
@@ -43,6 +45,106 @@ fn programs_wait_until_they_are_allowed_once_or_for_their_device_and_commits_go_
     put(&mut world, 1, HOOK, b"3");
     assert_eq!(decide(&mut world, WithheldAction::List), [""; 0]);
     assert_eq!(file(&world, 0, HOOK).unwrap(), b"3");
+}
+
+/// Returns two devices with a repository `r`. The first has a hook of its own, and new settings wait there.
+fn with_waiting_settings(seed: u64) -> World {
+    let (mut world, _) = world_of(seed, &[Access::Write]);
+    put(&mut world, 1, "r/.git/HEAD", b"ref: refs/heads/main\n");
+    put(&mut world, 1, CONFIG, HARMLESS);
+    decide(&mut world, WithheldAction::List);
+    put(&mut world, 0, HOOK, b"own");
+    world.run_for(Duration::from_secs(10)).unwrap();
+    world.call(1, Call::Withheld(build!(WithheldQuery { action: WithheldAction::Allow }))).unwrap().unwrap();
+    put(&mut world, 1, CONFIG, RISKY);
+    assert_eq!(decide(&mut world, WithheldAction::List), [CONFIG]);
+    world
+}
+
+fn rename(world: &mut World, node: usize, [from, to]: [&str; 2]) {
+    world.edit(node, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
+}
+
+fn hook_and_settings(world: &World, node: usize, top: &str) -> [Option<Vec<u8>>; 2] {
+    [HOOK, CONFIG].map(|name| file(world, node, &name.replacen('r', top, 1)))
+}
+
+#[test]
+fn a_renamed_repository_keeps_its_hooks_and_settings_while_new_ones_wait() {
+    type Next = fn(&mut World) -> &'static str;
+    let sequels: [Next; 6] = [
+        |_| "s",
+        |world| {
+            put(world, 0, "s/.git/refs/heads/main", b"1");
+            "s"
+        },
+        |world| {
+            let touch = |vfs: &MemVfs| vfs.open(&path("s/.git/config")).unwrap().set_meta(0o644, 1).unwrap();
+            world.edit(0, "/d", &["s/.git/HEAD"], touch);
+            "s"
+        },
+        |world| {
+            world.lose_indexes(0);
+            world.start_after(0, Duration::from_secs(1));
+            "s"
+        },
+        |world| {
+            rename(world, 1, ["s", "t"]);
+            "t"
+        },
+        |world| {
+            rename(world, 0, ["s", "t"]);
+            "t"
+        },
+    ];
+    for (number, next) in sequels.into_iter().enumerate() {
+        let mut world = with_waiting_settings(3);
+        rename(&mut world, 1, ["r", "s"]);
+        assert_eq!(decide(&mut world, WithheldAction::List), ["s/.git/config"]);
+        let top = next(&mut world);
+        world.run_for(Duration::from_secs(30)).unwrap();
+        let with = |settings: &[u8]| [Some(b"own".to_vec()), Some(settings.to_vec())];
+        assert_eq!(hook_and_settings(&world, 0, top), with(HARMLESS), "{number}");
+        assert_eq!(hook_and_settings(&world, 1, top), with(RISKY), "{number}");
+        assert_eq!(decide(&mut world, WithheldAction::Allow), [format!("{top}/.git/config")], "{number}");
+        world.converge(Duration::from_secs(60)).unwrap();
+        assert_eq!(hook_and_settings(&world, 0, top), with(RISKY), "{number}");
+        assert_eq!(conflicts(&mut world, 0).len(), 0, "{number}");
+    }
+}
+
+#[test]
+fn an_edit_of_waiting_settings_is_a_conflict_before_and_after_a_rename_and_the_hooks_stay() {
+    for edited in [CONFIG, "s/.git/config"] {
+        let mut world = with_waiting_settings(4);
+        let mine = b"[user]\nname = me\n";
+        world.partition(|node| node == 0 && edited == CONFIG);
+        rename(&mut world, 1, ["r", "s"]);
+        world.run_for(Duration::from_secs(20)).unwrap();
+        put(&mut world, 0, edited, mine);
+        world.run_for(Duration::from_secs(20)).unwrap();
+        world.heal();
+        world.run_for(Duration::from_secs(120)).unwrap();
+        assert_eq!(
+            hook_and_settings(&world, 0, "s"),
+            [Some(b"own".to_vec()), Some(mine.to_vec())],
+            "{edited}"
+        );
+        assert_eq!(conflicts(&mut world, 0).len(), 1, "{edited}");
+    }
+}
+
+#[test]
+fn a_rewind_brings_back_own_settings_without_a_question_but_not_those_that_wait() {
+    let mut world = with_waiting_settings(5);
+    let at = world.unix_ms(0);
+    world.run_for(Duration::from_secs(5)).unwrap();
+    put(&mut world, 0, HOOK, b"newer");
+    put(&mut world, 1, CONFIG, HARMLESS);
+    decide(&mut world, WithheldAction::List);
+    assert_eq!(crate::rewinding::rewind(&mut world, 0, at), []);
+    assert_eq!(decide(&mut world, WithheldAction::List), [CONFIG]);
+    assert_eq!(hook_and_settings(&world, 0, "r"), [Some(b"own".to_vec()), Some(HARMLESS.to_vec())]);
 }
 
 #[test]

@@ -76,10 +76,14 @@ pub(crate) struct Ledger {
 type Said = (String, String);
 
 /// Returns the first confirmed content that is not in `known`. The file of a document has no
-/// versions: its edits are those of the document.
+/// versions: its edits are those of the document. Settings of git keep their version when the repository is renamed.
 fn unknown<'a>(said: &'a BTreeSet<Said>, known: &'a BTreeSet<Said>) -> Option<&'a Said> {
     let is_document = |path: &String| known.contains(&(path.clone(), String::new()));
-    said.difference(known).find(|(path, _)| !is_document(path))
+    let is_setting = |path: &String| path.ends_with(".git/config");
+    let is_carried = |(path, content): &Said| {
+        is_setting(path) && known.iter().any(|it| is_setting(&it.0) && it.1 == *content)
+    };
+    said.difference(known).find(|said| !is_document(&said.0) && !is_carried(said))
 }
 
 /// A confirmed `put`.

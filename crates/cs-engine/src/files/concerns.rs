@@ -13,6 +13,7 @@ use crate::base::text::named;
 use crate::files::gate::Instruction;
 use crate::files::paths::PathState;
 use crate::files::tree::{Head, PathNode, Tree};
+use crate::files::versions::file_versions;
 use crate::files::{Files, View};
 
 /// The key prefix of the devices whose programs need no question. The IDs of the space and the device follow.
@@ -92,9 +93,9 @@ impl Files {
     }
 
     /// Has the damaged files at and below a path fetched again, or ends their notices. Returns their number.
-    pub(crate) fn mend(&self, cx: &mut Context, top: &RelPath) -> usize {
+    pub(crate) fn mend(&self, cx: &mut Context, top: Option<&RelPath>) -> usize {
         let mut paths = self.concerned(&[Concern::Altered, Concern::Mended, Concern::OldVersionDamaged]);
-        paths.retain(|path| top.holds(path));
+        paths.retain(|path| top.is_none_or(|top| top.holds(path)));
         paths.iter().for_each(|path| self.send(cx, Instruction::mend((*path).clone())));
         paths.len()
     }
@@ -143,7 +144,13 @@ impl View<'_> {
 
     /// Whether each version of a path comes from the folder of one of the `own` devices, or of a trusted one.
     pub(crate) fn is_trusted(&self, cx: &Context, own: &BTreeSet<NodeId>, path: &RelPath) -> bool {
-        sides(self.tree, path).all(|version| self.trusts(cx, own, version))
+        let is_found = |version: &Head| self.trusts(cx, own, version);
+        // A restore on this device repeats what the path had before.
+        let is_restored = |version: &Head| {
+            let was_found = |it: &Head| it.content == version.content && is_found(it);
+            version.author == cx.me && file_versions(cx, self.replica, self.tree, path).iter().any(was_found)
+        };
+        sides(self.tree, path).all(|version| is_found(version) || is_restored(version))
     }
 
     /// Whether a version is of such a device, or has the data that the folder has at its path.

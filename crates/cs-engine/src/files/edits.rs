@@ -8,7 +8,7 @@ use cs_store::Operation;
 
 use crate::base::context::Context;
 use crate::files::tree::{Head, PathNode};
-use crate::files::versions::file_versions;
+use crate::files::versions::{file_versions, lineage};
 use crate::files::{Files, View};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
@@ -45,8 +45,16 @@ impl View<'_> {
             return Some(base);
         }
         // Only a folder that was just opened can have forgotten a version.
-        let placed = files.is_scanning().then(|| self.placed_before_a_crash(cx, change, &base)).flatten();
-        placed.map(|version| vec![version])
+        if !files.is_scanning() {
+            return None;
+        }
+        let carried = || {
+            let is_carried =
+                base.is_empty() && change.content.size() > 0 && files.groups.is_setting(&change.path);
+            let mut earlier = is_carried.then(|| lineage(cx, self.replica, self.tree, &change.path))?;
+            earlier.find(|it| it.content == change.content).map(|it| it.id)
+        };
+        self.placed_before_a_crash(cx, change, &base).or_else(carried).map(|version| vec![version])
     }
 
     /// Returns the directories among some changes that are new, although their names have had directories before.
@@ -92,6 +100,10 @@ impl View<'_> {
         let base = self.replica.eras.dropped.behind(self.replica.drafts.resolve(base));
         let is_here = |version: &OpId| self.replica.is_known_version(version) || cx.store.has(version);
         let mut deps: Vec<OpId> = base.iter().copied().filter(is_here).collect();
+        if files.groups.is_setting(&change.path) {
+            // It may have moved with its repository, and still have a version of its old name.
+            deps.retain(|id| self.replica.stored_version(cx, id).is_none_or(|it| it.path == change.path));
+        }
         // A version that this device has written since the folder opened, such as a merge, was never in the folder.
         if self.has_lost(&base) || files.is_rebuilding_index() {
             let guess = self.before_lost(&change.path).filter(|it| it.unix_ms() < files.opened_unix_ms);

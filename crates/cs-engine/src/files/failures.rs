@@ -165,10 +165,10 @@ impl Files {
 
     /// Forgets the refused changes at and below a path, also those that were replaced. Returns
     /// their number.
-    pub(crate) fn forget_refused(&mut self, top: &RelPath) -> usize {
+    pub(crate) fn forget_refused(&mut self, top: Option<&RelPath>) -> usize {
         let mut count = 0;
         self.paths.edit_all(|path, state| {
-            if top.holds(path) {
+            if top.is_none_or(|top| top.holds(path)) {
                 count +=
                     state.refused.take().iter().len() + usize::from(std::mem::take(&mut state.was_replaced));
             }

@@ -192,6 +192,12 @@ impl Permit {
         (self.intent == Intent::Member).then(|| Self { intent: self.intent, path: self.path.clone(), deed })
     }
 
+    /// Lets a file move with the content and the versions that it has under its old name. It is updated later.
+    pub(super) fn unchanged(self, content: Content, versions: Vec<OpId>) -> Self {
+        debug_assert_eq!(self.intent, Intent::Carry, "only a move keeps the content");
+        Self { deed: Deed::Put(content, versions), ..self }
+    }
+
     #[cfg(test)]
     pub(super) fn for_test(intent: Intent, path: RelPath, content: Content) -> Self {
         Self { intent, path, deed: Deed::Put(content, Vec::new()) }

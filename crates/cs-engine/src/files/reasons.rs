@@ -148,9 +148,9 @@ impl Intent {
             Self::Free => edit | of(&[Closed, Conflict, Refused, Version]),
             Self::Purge => of(&[Closed, FirstScan]),
             // A move loses no content, so it needs no consent of the deletion guard.
-            Self::Move => Self::Carry.minds() | of(&[Group, GroupChange, Behind]),
+            Self::Move => Self::Carry.minds() | of(&[Group, GroupChange, Behind, Conflict]),
             // A group inside a directory moves in one step, and stays as it is.
-            Self::Carry => unclaimed | of(&[Conflict, Refused]),
+            Self::Carry => unclaimed | of(&[Refused]),
         }
     }
 }

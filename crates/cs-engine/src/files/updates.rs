@@ -45,7 +45,7 @@ impl Files {
             self.audit = audit;
         }
         let (mut permits, mut from) = (self.cancel_settled(cx, tree, around), None);
-        self.retry_moves(cx, tree, around);
+        self.retry_moves(cx, (tree, replica), around);
         let most = |files: &Self| MAX_APPLYING.saturating_sub(files.paths.under_way()).min(APPLY_BATCH);
         while permits.len() < most(self) {
             let mut awake = Vec::from_iter(tree.awake(from).take(STEP + 1));

@@ -12,7 +12,7 @@ use crate::files::View;
 use crate::files::merging::following::ToWrite;
 use crate::files::merging::renamed::departed;
 use crate::files::renames::{NewName, RENAMES_MAX, renamed_from};
-use crate::files::tree::Head;
+use crate::files::tree::{Head, PathNode};
 use crate::history::restore::Past;
 
 /// The most versions of a file through which it is traced.
@@ -38,8 +38,34 @@ impl Returning<'_> {
         }
         let Some((left, from)) = self.source(cx, &version.path) else { return (version, None) };
         let mark = |(it, deps)| (departed(tree, it, &version.path, &version.content), deps);
-        let again = self.step_at(cx, &from).map(mark);
+        // A member of a group changes only with the others.
+        let again = self.step_at(cx, &from).filter(|_| self.past.groups.whole(&from).is_none()).map(mark);
         (version.with_origin(&Origin::new(vec![left], None)), again)
+    }
+
+    /// Returns the deletion of a path. That of a directory names its former name, if the rewind has restored that.
+    /// Its entries have left before it, and show that name. So may one of the `others`.
+    pub(crate) fn deletion(&self, cx: &Context, path: &RelPath, others: Vec<RelPath>) -> FileVersion {
+        let Past { tree, replica, .. } = self.past;
+        let (view, deletion) = (View::new(tree, replica), FileVersion::new(path.clone(), Content::Deleted));
+        let of_entry = |(entry, node): (RelPath, PathNode)| {
+            let step = node.winner().filter(|it| it.clock > self.began && tree.has_departure(&entry))?;
+            replica.version(cx, &step.id)?.departure()?.1.parent()
+        };
+        // The user may have made a new directory with that name meanwhile.
+        let is_restored = |head: &Head| {
+            head.clock > self.began && replica.version(cx, &head.id).is_some_and(|it| it.is_restored())
+        };
+        let is_former_name = |old: &RelPath| {
+            tree.node(old).and_then(PathNode::winner).is_some_and(is_restored)
+                && view.last_name(cx, old, self.until).is_some_and(|it| it.path == *path)
+                && !view.has_other_dir(cx, old, self.until)
+        };
+        let entries = tree.walk(path).filter(|(entry, _)| entry.parent().as_ref() == Some(path));
+        match entries.filter_map(of_entry).chain(others).find(is_former_name) {
+            Some(old) => departed(tree, deletion, &old, &Content::Dir),
+            None => deletion,
+        }
     }
 
     /// Returns the version that a path had when the rewind began, and the other name to which that file returns.
@@ -75,8 +101,7 @@ impl Returning<'_> {
         let version = self.past.replica.version(cx, &head.id)?;
         let is_step = head.author == cx.me
             && head.clock > self.began
-            && head.content == self.file_at(cx, path, self.until).map_or(Content::Deleted, |it| it.content)
-            && self.past.groups.whole(path).is_none();
+            && head.content == self.file_at(cx, path, self.until).map_or(Content::Deleted, |it| it.content);
         let replaced = self.file_at(cx, path, self.began).map(|it| it.id);
         is_step.then(|| (version, replaced.into_iter().chain([head.id]).collect()))
     }

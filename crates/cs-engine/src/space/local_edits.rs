@@ -256,14 +256,15 @@ impl Space {
 
     /// Drops the changes at and below a path that this device had no right to make. Returns how
     /// many there were.
-    pub(crate) fn revert(&mut self, cx: &mut Context, path: &RelPath) -> usize {
-        let refused = self.files.paths.refused().map(|(at, _)| at).filter(|at| path.holds(at));
+    pub(crate) fn revert(&mut self, cx: &mut Context, top: Option<&RelPath>) -> usize {
+        let refused = self.files.paths.refused().map(|(at, _)| at);
+        let refused = refused.filter(|at| top.is_none_or(|top| top.holds(at)));
         let (documents, files): (Vec<RelPath>, Vec<RelPath>) =
             refused.cloned().partition(|at| self.projection.is_shown(at));
         let permits = self.with_planner(cx, |planner| {
             files.iter().filter_map(|at| planner.plan(Intent::Restore, at).permit()).collect()
         });
-        let count = self.files.forget_refused(path) + self.files.mend(cx, path);
+        let count = self.files.forget_refused(top) + self.files.mend(cx, top);
         self.carry_out(cx, permits);
         for path in documents {
             self.projection.render_again(path);

@@ -168,7 +168,8 @@ impl<F: Vfs> Folder<F> {
         }
         let intact = self.damage.intact(entry.content.clone());
         if !intact.same_bytes(read) {
-            let asks = stat.ctime_ns == 0 || self.vfs.is_in_use(path);
+            // An index from before a question does not answer it.
+            let asks = stat.ctime_ns == 0 || self.vfs.is_in_use(path) || self.damage.may_be_edit(read);
             self.damage.put(&mut self.index, read, intact, asks)?;
             self.damage.keep_copy(&self.vfs);
         }

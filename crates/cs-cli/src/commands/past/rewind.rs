@@ -103,7 +103,10 @@ pub(super) async fn run(client: &Client, mut pages: Pages, manner: Manner) -> Re
     scan(client, query).await;
     let restored = count((steps.len() + known - skipped.0.len()) as u64, "path is", "paths are");
     say(&format!("{restored} {}.\n", words.done))?;
-    if !manner.declines && changed.iter().filter(|entry| entry.kind.is_none()).count() > 1 {
+    // A rename removes as many paths as it adds.
+    let [removed, added] =
+        ["remove", "add"].map(|verb| changed.iter().filter(|it| action(it) == verb).count());
+    if !manner.declines && removed > added + 1 {
         client
             .out
             .note("note: other devices hold back a large deletion until `cosync deletions accept` there.");

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cs_folder::{Content, FileVersion, RelPath};
+use cs_identity::OpId;
 
 use crate::base::context::Context;
 use crate::files::View;
@@ -12,6 +13,7 @@ use crate::files::groups::marks::{Weight, device};
 use crate::files::groups::sides::{Write, content, data, has_same_data, ids, is_of};
 use crate::files::groups::{Members, with_mark};
 use crate::files::merging::beside::beside;
+use crate::files::renames::{RENAMES_MAX, renamed_from};
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::file_versions;
 use crate::replica::drafts::past_of;
@@ -81,7 +83,9 @@ impl Members<'_> {
                 || before().is_some_and(|it| it.same_data(there));
             let is_edited =
                 matches!(role, Role::Working | Role::Setting) && !there.same_data(base) && !has_followed;
-            if !(own.same_data(base) && role != Role::State
+            // The other side may have dropped an object that the new state needs.
+            let is_needed = role == Role::State || role == Role::Object && *own != Content::Deleted;
+            if !(own.same_data(base) && !is_needed
                 || own.same_data(there)
                 || is_edited && *own == Content::Deleted)
             {
@@ -141,12 +145,17 @@ impl Members<'_> {
         (!writes.is_empty()).then_some(writes)
     }
 
-    /// Whether a version follows one with this data.
+    /// Whether a version follows one with this data, also under a former name.
     fn follows_data(&self, cx: &Context, version: &Head, data: &Content) -> bool {
         let replica = self.view.replica;
-        let Some(operation) = replica.stored_operation(cx, &version.id) else { return false };
-        let past = past_of(&cx.store.document(&replica.id, &operation.document), &[version.id]);
-        past.iter().any(|id| replica.content_of(cx, id).is_some_and(|it| it.same_data(data)))
+        let past = |id: OpId| {
+            let document = replica.stored_operation(cx, &id)?.document;
+            Some(past_of(&cx.store.document(&replica.id, &document), &[id]))
+        };
+        let source = |id: &OpId| Some(renamed_from(cx, replica, &replica.stored_version(cx, id)?)?.0);
+        let pasts = std::iter::successors(past(version.id), |later| past(later.iter().find_map(source)?));
+        let has_data = |id: OpId| replica.content_of(cx, &id).is_some_and(|it| it.same_data(data));
+        pasts.take(RENAMES_MAX).flatten().any(has_data)
     }
 
     /// Returns a free name for a side, and the versions that copy it there.

@@ -1,6 +1,7 @@
 //! Decides what happens to a group (NODE-59). [`plan`] and [`order`] are pure: `review` gathers
 //! their inputs, and carries out their results.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -107,7 +108,10 @@ pub(super) fn order(changes: Vec<Change>) -> Vec<Permit> {
         first.extend(written.iter().filter(|it| it.replaces_journal).filter_map(|it| it.permit.removal()));
     }
     first.sort_by(|a, b| b.path().cmp(a.path()));
-    last.sort_by(|a, b| (b.step, b.permit.path()).cmp(&(a.step, a.permit.path())));
+    // A directory can hold paths of several steps, and leaves after them.
+    let dirs = BTreeSet::from_iter(last.iter().flat_map(|change| change.permit.path().ancestors()));
+    let turn = |change: &Change| (!dirs.contains(change.permit.path())).then_some(change.step);
+    last.sort_by_cached_key(|change| Reverse((turn(change), change.permit.path().clone())));
     first.into_iter().chain(written.into_iter().chain(last).map(|change| change.permit)).collect()
 }
 

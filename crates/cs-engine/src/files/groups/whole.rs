@@ -107,6 +107,11 @@ impl Groups {
         self.roots.find(path).is_some_and(|(.., (role, _))| role == Role::State)
     }
 
+    /// Whether a path is a setting or a hook of a repository.
+    pub(crate) fn is_setting(&self, path: &RelPath) -> bool {
+        self.roots.find(path).is_some_and(|(.., (role, _))| role == Role::Setting)
+    }
+
     /// Whether a path is an object of a repository. One too many never harms.
     pub(crate) fn is_object(&self, path: &RelPath) -> bool {
         self.roots.find(path).is_some_and(|(.., (role, _))| role == Role::Object)

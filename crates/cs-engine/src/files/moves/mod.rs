@@ -187,7 +187,8 @@ impl Files {
             if names == file && is_last_to_leave(tree, &file.from) {
                 break;
             }
-            if self.moves.is_claimed(&names.to, false) || self.begin_move(cx, tree, around, &names) {
+            let view = View::new(tree, replica);
+            if self.moves.is_claimed(&names.to, false) || self.begin_move(cx, view, around, &names) {
                 break;
             }
             if names == file && awaits_deletion {
@@ -238,7 +239,12 @@ impl Files {
     }
 
     /// Tries the moves again whose versions may be complete, and gives up those that are overdue.
-    pub(super) fn retry_moves(&mut self, cx: &Context, tree: &mut Tree, around: &dyn Surroundings) {
+    pub(super) fn retry_moves(
+        &mut self,
+        cx: &Context,
+        (tree, replica): (&mut Tree, &Replica),
+        around: &dyn Surroundings,
+    ) {
         while self.paths.under_way() < MAX_APPLYING
             && let Some(to) = self.moves.due.pop_first()
         {
@@ -248,15 +254,16 @@ impl Files {
                 continue;
             };
             let (names, is_overdue) = (Names { from: from.clone(), to }, matches!(stage, Stage::Overdue));
-            if !self.begin_move(cx, tree, around, &names) && is_overdue {
+            if !self.begin_move(cx, View::new(tree, replica), around, &names) && is_overdue {
                 self.moves.release(tree, &names.to);
                 self.moves.part(cx.now, names.to);
             }
         }
     }
 
-    fn begin_move(&mut self, cx: &Context, tree: &Tree, around: &dyn Surroundings, names: &Names) -> bool {
-        let Some(pairs) = names.permits(Planner { me: cx.me, files: self, tree, around }) else {
+    fn begin_move(&mut self, cx: &Context, view: View<'_>, around: &dyn Surroundings, names: &Names) -> bool {
+        let planner = Planner { me: cx.me, files: self, tree: view.tree, around };
+        let Some(pairs) = names.permits(cx, view.replica, planner) else {
             return false;
         };
         let paths = pairs.iter().flatten().map(|permit| permit.path().clone()).collect();

@@ -100,7 +100,12 @@ impl Names {
 
     /// Returns the permits for the old and the new name of each path that moves. `None` unless all
     /// that the folder holds there may move.
-    pub(super) fn permits(&self, planner: Planner<'_>) -> Option<Vec<[Permit; 2]>> {
+    pub(super) fn permits(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        planner: Planner<'_>,
+    ) -> Option<Vec<[Permit; 2]>> {
         let top = self.pair(planner, Intent::Move, &self.from, planner.tree.node(&self.from)?)?;
         let below = || {
             let all = planner.tree.after(Some(&self.from)).take_while(|(path, _)| self.from.holds(path));
@@ -112,8 +117,17 @@ impl Names {
         if below().nth(PATHS_MAX).is_some() {
             return None;
         }
-        let inner = below().map(|(path, old)| self.pair(planner, Intent::Carry, &path, &old));
-        std::iter::once(Some(top)).chain(inner).collect()
+        let carry = |(path, old): (RelPath, PathNode)| {
+            let [leave, arrive] = self.pair(planner, Intent::Carry, &path, &old)?;
+            let is_setting = planner.files.groups.is_setting(&path);
+            let held = is_setting.then(|| View::new(planner.tree, replica).content_held(cx, &old)).flatten();
+            // The new version of a setting may wait for the user, and git needs the old one until then.
+            match held.filter(|it| it.size() > 0 && it != arrive.content()) {
+                Some(content) => Some([leave, arrive.unchanged(content, old.on_disk)]),
+                None => Some([leave, arrive]),
+            }
+        };
+        std::iter::once(Some(top)).chain(below().map(carry)).collect()
     }
 
     fn pair(

@@ -246,17 +246,20 @@ pub(crate) fn restore(
 }
 
 pub(crate) fn revert(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, path: String) -> Answer {
-    let (id, path) = spaces.locate(named, path)?;
-    let damaged = damaged_files(spaces, id, Some(&path)).into_values().flatten();
-    let beside = damaged.filter(|(it, _)| it.id != id).map(|(it, there)| it.files.mend(cx, &there)).sum();
+    let id = spaces.find(named)?;
+    let top = (!path.is_empty()).then(|| spaces[&id].tree.path_shown_as(path)).transpose()?;
+    let shown = top.as_ref().map_or_else(|| ".".to_owned(), show);
+    let damaged = damaged_files(spaces, id, top.as_ref()).into_values().flatten();
+    let beside =
+        damaged.filter(|(it, _)| it.id != id).map(|(it, there)| it.files.mend(cx, Some(&there))).sum();
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-    match space.revert(cx, &path).max(beside) {
+    match space.revert(cx, top.as_ref()).max(beside) {
         0 => Err(not_found(
-            format!("`{}` has no change that stays on this device.", show(&path)),
+            format!("`{shown}` has no change that stays on this device."),
             "`cosync status` lists such changes; `cosync restore` undoes one that went to all devices.",
         )),
-        1 => done(format!("The change of `{}` is dropped.", show(&path))),
-        count => done(format!("{count} changes below `{}` are dropped.", show(&path))),
+        1 => done(format!("The change of `{shown}` is dropped.")),
+        count => done(format!("{count} changes below `{shown}` are dropped.")),
     }
 }
 

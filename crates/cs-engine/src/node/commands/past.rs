@@ -211,7 +211,7 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
         if let Some(whole) = space.files.groups.whole(path) {
             let writes = failed
                 .get(&whole.root)
-                .map_or_else(|| group(cx, &space.past(), &whole, asked), |it| Err(*it));
+                .map_or_else(|| group(cx, &returning(space, asked), &whole), |it| Err(*it));
             match writes {
                 Ok(writes) => groups::write_whole(space, cx, writes)?,
                 Err(obstacle) => skipped.push((show(path), *failed.entry(whole.root).or_insert(obstacle))),
@@ -237,16 +237,17 @@ fn is_back(cx: &Context, past: &Past<'_>, path: &RelPath, until: u64) -> bool {
 }
 
 /// Returns the versions that rewind a whole group, unless something is in the way of one.
-fn group(cx: &Context, past: &Past<'_>, whole: &Whole, asked: &Rewind) -> Result<Vec<Write>, Obstacle> {
-    let is_newer =
-        |(_, node): (_, &PathNode)| node.heads().iter().any(|it| it.clock > end_of(asked.undo_unix_ms));
+fn group(cx: &Context, returning: &Returning<'_>, whole: &Whole) -> Result<Vec<Write>, Obstacle> {
+    let Returning { past, until, began } = returning;
+    let is_newer = |(_, node): (_, &PathNode)| node.heads().iter().any(|it| it.clock > *began);
     if past.members(whole).any(is_newer) {
         return Err(Obstacle::Changed);
     }
-    let writes = past.group_at(cx, &Earlier::at(whole, end_of(asked.at_unix_ms)), |_| true)?;
-    let then = past.state_at(cx, &whole.anchor, end_of(asked.at_unix_ms))?;
+    let writes = past.group_at(cx, &Earlier::at(whole, *until), |_| true)?;
+    let then = past.state_at(cx, &whole.anchor, *until)?;
     let occupied = (then.kind().is_some() && past.is_below_file(&whole.root)).then_some(Obstacle::Occupied);
-    past.obstacle(&whole.anchor, &then).or(occupied).map_or(Ok(writes), Err)
+    past.obstacle(&whole.anchor, &then).or(occupied).map_or(Ok(()), Err)?;
+    Ok(writes.into_iter().map(|(version, deps)| (returning.mark(cx, version).0, deps)).collect())
 }
 
 /// Fails unless this device may write at a path, and its folder would fetch the old content.
@@ -363,13 +364,7 @@ fn put_back(
         return write_step(cx, space, (version, deps), asked);
     }
     if space.tree.has(path) {
-        let deletion = directory::deletion_by_rewind(
-            cx,
-            space,
-            path,
-            end_of(asked.at_unix_ms),
-            end_of(asked.undo_unix_ms),
-        );
+        let deletion = returning(space, asked).deletion(cx, path, directory::possible_old_names(space, path));
         write_step(cx, space, (deletion, deps), asked)?;
     }
     if let State::Document(value, _) = then {
@@ -385,9 +380,12 @@ fn write_step(
     (version, deps): ToWrite,
     asked: &Rewind,
 ) -> Result<(), Fault> {
-    let (until, began) = (end_of(asked.at_unix_ms), end_of(asked.undo_unix_ms));
-    let (version, again) = Returning { past: space.past(), until, began }.mark(cx, version);
+    let (version, again) = returning(space, asked).mark(cx, version);
     again.into_iter().chain([(version, deps)]).try_for_each(|(it, deps)| space.repeat(cx, it, deps).map(drop))
+}
+
+fn returning<'a>(space: &'a Space, asked: &Rewind) -> Returning<'a> {
+    Returning { past: space.past(), until: end_of(asked.at_unix_ms), began: end_of(asked.undo_unix_ms) }
 }
 
 /// Makes the directories again that a file has outlived at a hybrid time. It would follow their later renames otherwise.

@@ -10,7 +10,6 @@ use cs_identity::SpaceId;
 
 use crate::base::context::Context;
 use crate::documents::State;
-use crate::files::merging::renamed::departed;
 use crate::files::renames::NewName;
 use crate::files::tree::Head;
 use crate::space::Space;
@@ -232,38 +231,11 @@ pub(crate) fn replaced_by_rewind(cx: &Context, outer: &Space, until: u64, began:
     records::parts_in(&outer.replica).into_values().filter(was_another).map(|it| it.path).collect()
 }
 
-/// Returns the deletion that a rewind writes for a path. If that is a directory with guests, and the rewind has
-/// restored its former name, they follow it there. The times are those of [`replaced_by_rewind`].
-pub(crate) fn deletion_by_rewind(
-    cx: &Context,
-    outer: &Space,
-    path: &RelPath,
-    until: u64,
-    began: u64,
-) -> FileVersion {
-    let deletion = FileVersion::new(path.clone(), Content::Deleted);
-    let has_guests = outer.tree.node(path).is_some_and(|node| node.is_dir())
-        && records::parts_in(&outer.replica).values().any(|it| it.path == *path);
-    if !has_guests {
-        return deletion;
-    }
-    let view = outer.file_view();
-    // The user may have made a new directory with that name meanwhile.
-    let is_restored = |head: &Head| {
-        head.content == Content::Dir
-            && head.clock > began
-            && outer.replica.version(cx, &head.id).is_some_and(|it| it.is_restored())
-    };
-    let is_former_name = |old: &RelPath| {
-        outer.tree.node(old).and_then(|node| node.winner()).is_some_and(is_restored)
-            && view.last_name(cx, old, until).is_some_and(|it| it.path == *path)
-            && !view.has_other_dir(cx, old, until)
-    };
-    let former = outer.merging.following.dirs.old_names().find(is_former_name);
-    match former {
-        Some(old) => departed(&outer.tree, deletion, &old, &Content::Dir),
-        None => deletion,
-    }
+/// Returns the names that a directory with guests may have had. They follow a rewind also if it has no files.
+pub(crate) fn possible_old_names(outer: &Space, dir: &RelPath) -> Vec<RelPath> {
+    let has_guests = outer.tree.node(dir).is_some_and(|node| node.is_dir())
+        && records::parts_in(&outer.replica).values().any(|it| it.path == *dir);
+    if has_guests { outer.merging.following.dirs.old_names().collect() } else { Vec::new() }
 }
 
 /// Restores the deleted directory of a part when a file of its guests arrives there.

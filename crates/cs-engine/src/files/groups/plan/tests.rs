@@ -139,7 +139,7 @@ fn ordered(kind: Kind, root: &str, changes: &[&str]) -> Vec<String> {
     order(changes.iter().map(change).collect()).into_iter().map(show).collect()
 }
 
-const REPOSITORY: [&str; 13] = [
+const REPOSITORY: [&str; 17] = [
     "-x/inner",
     ".git/objects/pack/new.pack",
     ".git/objects/pack/new.idx",
@@ -153,6 +153,10 @@ const REPOSITORY: [&str; 13] = [
     "-page",
     "-.git/objects/pack/old.idx",
     "-.git/objects/pack/old.pack",
+    "-.git/modules/lib/objects/1",
+    "-.git/modules/lib/objects",
+    "-.git/modules/lib",
+    "-.git/modules",
 ];
 
 proptest! {
