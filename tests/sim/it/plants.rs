@@ -44,6 +44,18 @@ fn a_branch_without_its_commit_is_found() {
 }
 
 #[test]
+fn a_hook_that_nobody_has_allowed_is_found() {
+    let steps = r#"[0,{"Commit":{"node":0,"space":0,"path":"r"}}]
+        [0,{"AddProgram":{"node":0,"space":0,"path":"r","is_hook":true}}]"#;
+    let plant = |world: &mut World| {
+        let hook = "r/.git/hooks/pre-commit";
+        let bytes = world.directory(0, "/s0").and_then(|vfs| vfs.get(&path(hook))).unwrap();
+        put(world, 1, hook, &bytes);
+    };
+    assert_eq!(breach(steps, plant), Breach::ProgramRuns);
+}
+
+#[test]
 fn a_conflict_without_two_editors_is_found() {
     let plant = |world: &mut World| (0..2).for_each(|node| put(world, node, "f", &[255, 1 + node as u8]));
     assert_eq!(breach("", plant), Breach::FalseAlarm);

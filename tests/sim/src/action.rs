@@ -117,6 +117,10 @@ pub enum Action {
     Commit { node: usize, space: usize, path: String },
     /// A user adds a harmless setting to a repository.
     Configure { node: usize, space: usize, path: String },
+    /// A user has a repository run a program: by a hook, or by a setting.
+    AddProgram { node: usize, space: usize, path: String, is_hook: bool },
+    /// A user allows the hooks and settings that wait.
+    AllowPrograms { node: usize, space: usize },
     /// A program changes a database, and may close it.
     Transact { node: usize, space: usize, path: String, closes: bool },
     /// A user brings back the previous version of a file or directory.

@@ -6,6 +6,8 @@ use sha1::{Digest, Sha1};
 use crate::scene::path;
 
 const MAIN: &str = ".git/refs/heads/main";
+const HOOK: &str = ".git/hooks/pre-commit";
+const PROGRAM: &str = "typedprogram";
 const DATABASE: &str = "SQLite format 3\0";
 
 /// Returns an index of version 2 as after a commit of all files whose names do not end in `.new`.
@@ -40,11 +42,27 @@ pub(crate) fn commit(vfs: &MemVfs, repository: &str, number: u64) -> bool {
 }
 
 /// Adds a setting, as `git config` does.
-pub(crate) fn configure(vfs: &MemVfs, repository: &str, number: u64) -> bool {
+pub(crate) fn configure(vfs: &MemVfs, repository: &str, setting: &str) -> bool {
     let file = format!("{repository}/.git/config");
     let before = text(vfs, &file).unwrap_or_else(|| "[user]".to_owned());
     text(vfs, &format!("{repository}/{MAIN}")).is_some()
-        && save(vfs, &file, format!("{before}\n\tname = typed{number}\n").as_bytes())
+        && save(vfs, &file, format!("{before}\n\t{setting}\n").as_bytes())
+}
+
+/// Writes a hook, or adds a setting that is not known to be harmless.
+pub(crate) fn add_program(vfs: &MemVfs, repository: &str, number: u64, is_hook: bool) -> bool {
+    let program = format!("{PROGRAM}{number}");
+    if !is_hook {
+        return configure(vfs, repository, &format!("helper = {program}"));
+    }
+    text(vfs, &format!("{repository}/{MAIN}")).is_some()
+        && save(vfs, &format!("{repository}/{HOOK}"), program.as_bytes())
+}
+
+/// Returns the number of the program that git would run, if a file has this word.
+pub(crate) fn program_in(path: &str, word: &str) -> Option<u64> {
+    let is_read = path.ends_with(HOOK) || path.ends_with(".git/config");
+    word.strip_prefix(PROGRAM).filter(|_| is_read)?.parse().ok()
 }
 
 /// Adds a transaction to the log of a database. If the program `closes` it, the log goes into it.

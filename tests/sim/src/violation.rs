@@ -138,6 +138,8 @@ pub enum Breach {
     IgnoredShared,
     #[error("a file that was saved for its owner alone has more readers")]
     MoreReaders,
+    #[error("git would run a program that nobody has allowed")]
+    ProgramRuns,
     #[error("a guest has a file that is not for it")]
     GuestGotMore,
     #[error("a revoked device has a new file")]

@@ -35,6 +35,10 @@ pub(super) const STEPS: &[Row] = &[
     (Documents, 3, |d| EditDocument { node: d.node, space: d.space, path: d.tree.path(&[Document]) }),
     (Groups, 4, |d| Commit { node: d.node, space: d.space, path: d.tree.path(&[Repository]) }),
     (Groups, 2, |d| Configure { node: d.node, space: d.space, path: d.tree.path(&[Repository]) }),
+    (Groups, 2, |d| {
+        AddProgram { node: d.node, space: d.space, path: d.tree.path(&[Repository]), is_hook: d.chance.one_in(2) }
+    }),
+    (Groups, 1, |d| AllowPrograms { node: d.node, space: d.space }),
     (Groups, 4, |d| {
         Transact { node: d.node, space: d.space, path: d.tree.path(&[Database]), closes: d.chance.one_in(2) }
     }),

@@ -16,7 +16,7 @@ mod teams;
 use crate::faults::Backup;
 use crate::model::Model;
 use crate::network::Weather;
-use crate::programs::{commit, configure, transact};
+use crate::programs::{add_program, commit, configure, transact};
 use crate::world::World;
 use crate::{Action, Outcome, Script};
 use crate::{Breach, Violation};
@@ -61,6 +61,8 @@ pub(crate) struct Stage {
     has_odd_names: bool,
     /// The machines whose watchers may have missed a change.
     unscanned: BTreeSet<usize>,
+    /// The stamp at which the user of each machine has last allowed hooks and settings.
+    allowed_at: BTreeMap<usize, u64>,
     model: Model,
     stamp: u64,
     done: BTreeSet<String>,
@@ -94,6 +96,7 @@ impl Stage {
             moments: Vec::new(),
             purged: Vec::new(),
             has_odd_names: false,
+            allowed_at: BTreeMap::new(),
             stamp: 0,
             done: BTreeSet::new(),
             unscanned: BTreeSet::new(),
@@ -227,8 +230,14 @@ impl Stage {
                 self.move_out(at(node, space), *is_saved_again)
             }
             Action::Configure { node, space, path } => {
-                self.as_user(at(node, space), &[path], |vfs, number| configure(vfs, path, number))
+                self.as_user(at(node, space), &[path], |vfs, number| {
+                    configure(vfs, path, &format!("name = typed{number}"))
+                })
             }
+            Action::AddProgram { node, space, path, is_hook } => {
+                self.as_user(at(node, space), &[path], |vfs, number| add_program(vfs, path, number, *is_hook))
+            }
+            Action::AllowPrograms { node, space } => self.allow_programs(at(node, space)),
             Action::Commit { node, space, path } => {
                 self.as_user(at(node, space), &[path], |vfs, number| commit(vfs, path, number))
             }
@@ -319,7 +328,7 @@ impl Stage {
         }
         for _ in 0..ADVICE_ROUNDS {
             if matches!(converged, Err(Violation::Diverged(_)))
-                && (self.agree_to_stores()?
+                && (self.allow_all_programs() | self.agree_to_stores()?
                     || self.repeat_recoveries()?
                     || self.replace_damaged_files()
                     || self.release_untraced()

@@ -32,7 +32,7 @@ pub(super) struct Claims {
 
 impl Claims {
     /// Whether a chain of devices leads from one to the other, in which both sides have confirmed each link.
-    fn are_linked(&self, from: usize, to: usize) -> bool {
+    pub(super) fn are_linked(&self, from: usize, to: usize) -> bool {
         let mut reached = BTreeSet::new();
         let mut next = vec![from];
         while let Some(node) = next.pop() {

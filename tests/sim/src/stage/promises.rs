@@ -40,6 +40,7 @@ impl Stage {
                     }
                     Some(save) if space == GUEST_SPACE && !self.is_for_guests(save) => Breach::GuestGotMore,
                     Some(save) if save.is_private => Breach::IgnoredShared,
+                    Some(save) if self.runs_unasked(node, save.author, (mark, path)) => Breach::ProgramRuns,
                     Some(save) if save.hidden_from.contains(&node) && self.counts(save) => {
                         Breach::RevokedGotMore
                     }
@@ -49,6 +50,13 @@ impl Stage {
             }
         }
         Ok(())
+    }
+
+    /// Whether git would run a program of another person that its user cannot have allowed.
+    fn runs_unasked(&self, node: usize, author: usize, (mark, path): (&Mark, &str)) -> bool {
+        let Mark::Word(word) = mark else { return false };
+        programs::program_in(path, word).is_some_and(|number| Some(&number) > self.allowed_at.get(&node))
+            && !self.claims.are_linked(node, author)
     }
 
     fn is_for_guests(&self, save: &Save) -> bool {

@@ -233,7 +233,7 @@ impl Members<'_> {
                 // Of several versions, the side has its own one, and the folder may hold another.
                 _ if is_settled && matches!(heads, [only] if is_of(&side, only)) => false,
                 Role::State | Role::Note => true,
-                Role::Working if is_settled => !node.in_conflict(),
+                Role::Working if is_settled => !node.in_conflict() && !self.has_moved_ahead(cx, &path, node),
                 Role::Working => heads.iter().any(is_decision),
                 // A version of another side may follow this one's deletion of an object that the folder still has.
                 Role::Object => {
@@ -260,6 +260,13 @@ impl Members<'_> {
             }
         });
         writes
+    }
+
+    /// Whether another device has renamed the working tree, and the folder has followed that with this file so far.
+    fn has_moved_ahead(&self, cx: &Context, path: &RelPath, node: &PathNode) -> bool {
+        let deletion = node.winner().filter(|it| it.author != cx.me && it.content == Content::Deleted);
+        let departure = deletion.and_then(|it| self.view.replica.stored_version(cx, &it.id)?.departure());
+        departure.is_some_and(|(_, to)| self.part(&to).is_none() && to.name() == path.name())
     }
 
     /// Returns the versions that bring back what another device has removed as unused: the entries of this
