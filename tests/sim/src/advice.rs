@@ -4,6 +4,7 @@ use cs_folder::{RelPath, Rename, Vfs};
 use cs_proto::api::{Reply, Request, Space};
 
 use crate::model::may_be_ignored;
+use crate::programs::text;
 use crate::world::World;
 
 impl World {
@@ -16,7 +17,8 @@ impl World {
             {
                 has_chosen |= matches!(self.ask_now(*last, Request::TakeOver), Some(Ok(_)));
             }
-            has_chosen |= members.iter().any(|(node, space)| self.delete_missing(*node, space));
+            has_chosen |= members.iter().any(|(node, space)| self.restore_repositories(*node, space))
+                || members.iter().any(|(node, space)| self.delete_missing(*node, space));
             has_chosen |=
                 members.first().is_some_and(|(node, space)| self.make_way_for_documents(*node, space));
         }
@@ -40,6 +42,25 @@ impl World {
         }
     }
 
+    /// Goes back to the repositories in a folder, if `status` says that a restored disk has taken their last commits.
+    fn restore_repositories(&mut self, node: usize, space: &Space) -> bool {
+        let Some(dir) = space.folder.as_ref().filter(|_| !self.ledger.set_back.is_empty()) else {
+            return false;
+        };
+        let notice = space.problems.iter().find_map(|it| it.why.split_once("is on no connected device: "));
+        let names = notice.into_iter().flat_map(|(_, names)| names.split([',', ' ']));
+        let mut has_any = false;
+        for root in names.map(|it| it.trim_end_matches('.')).filter(|it| it.ends_with(".git")) {
+            if self.directory(node, dir).and_then(|vfs| text(vfs, &format!("{root}/HEAD"))).is_some() {
+                self.ledger.decided.insert(root.to_owned());
+                let request =
+                    Request::Restore { space: Some(space.id.clone()), path: root.into(), version: None };
+                has_any |= matches!(self.ask_now(node, request), Some(Ok(_)));
+            }
+        }
+        has_any
+    }
+
     /// Deletes missing files whose only copy may be gone. Either their author was restored or
     /// revoked, or a user chose a side of a conflict that another user had just overwritten. Or
     /// the file is ignored where its content was.
@@ -48,9 +69,9 @@ impl World {
         let gone: Vec<String> =
             revoked.chain(&self.ledger.set_back).map(|author| self.id(*author).to_string()).collect();
         let entries = self.entries(node, &space.id);
-        // What is left of a deleted repository goes only as a whole.
+        // What is left of a deleted repository goes only as a whole, and so does one that has never arrived.
         let named = |path: &String| match path.split_once(".git/") {
-            Some((top, _)) if entries.iter().all(|it| it.path != format!("{top}.git/HEAD")) => {
+            Some((top, _)) if entries.iter().all(|it| it.pending || it.path != format!("{top}.git/HEAD")) => {
                 format!("{top}.git")
             }
             _ => path.clone(),

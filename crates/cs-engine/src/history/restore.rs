@@ -13,6 +13,7 @@ use crate::base::fault::Fault;
 use crate::documents::list::Entry;
 use crate::documents::{Documents, before_last_edit};
 use crate::files::groups::Groups;
+use crate::files::paths::Paths;
 use crate::files::renames::former_names;
 use crate::files::tree::{PathNode, Tree};
 use crate::history::pruning;
@@ -33,6 +34,7 @@ pub(crate) struct Past<'a> {
     pub(crate) documents: &'a Documents,
     pub(crate) purging: &'a Purging,
     pub(crate) groups: &'a Groups,
+    pub(crate) paths: &'a Paths,
     pub(crate) cuts: Cuts,
 }
 

@@ -71,10 +71,13 @@ impl Past<'_> {
         }
     }
 
-    /// Whether a path stays although it did not exist at a hybrid time: newer commits stay in their repository.
+    /// Whether a path stays although it did not exist at a hybrid time: newer commits stay in their repository,
+    /// unless it would wait for their content.
     pub(crate) fn outlives(&self, cx: &Context, path: &RelPath, until: u64) -> bool {
         let had_repository = |it: Whole| matches!(self.state_at(cx, &it.anchor, until), Ok(State::File(_)));
-        self.groups.is_object(path) && self.groups.whole(path).is_some_and(had_repository)
+        self.groups.is_object(path)
+            && !self.paths.is_stranded(path)
+            && self.groups.whole(path).is_some_and(had_repository)
     }
 
     /// Returns what a member held in an earlier state.
@@ -187,22 +190,27 @@ impl Past<'_> {
     }
 
     /// Returns the time of the newest state up to `last` that has the group, and differs from the present one.
+    /// If a part of the present one is on no connected device, that in the folder comes first: it is known to be whole.
     fn before_last_change(&self, cx: &Context, last: &Earlier) -> Option<u64> {
         let data = |content: &Content| (content.size() > 0).then(|| content.refs().to_vec());
-        let differs = |until: u64, path: &RelPath| {
-            let then = match self.state_at(cx, &last.name_then(path), until) {
-                Ok(State::File(head)) => data(&head.content),
-                _ => None,
-            };
-            then != self.tree.node(path).and_then(PathNode::winner).and_then(|head| data(&head.content))
+        let then = |until: u64, path: &RelPath| match self.state_at(cx, &last.name_then(path), until) {
+            Ok(State::File(head)) => data(&head.content),
+            _ => None,
         };
+        let newest = |path: &RelPath| data(&self.tree.node(path)?.winner()?.content);
+        let held = |path: &RelPath| data(&View::new(self.tree, self.replica).content_on_disk(cx, path)?);
         let mut members = self.members_ever(last);
+        let is_stranded = members.iter().any(|path| self.paths.is_stranded(path));
         members.retain(|path| self.groups.is_state(path));
         let states = self.states(cx, &last.then.root);
-        states.ends().filter(|until| *until <= last.until).take(SEARCHED).find(|until| {
-            matches!(self.state_at(cx, &last.then.anchor, *until), Ok(State::File(_)))
-                && members.iter().any(|path| differs(*until, path))
-        })
+        let earlier = || {
+            states.ends().filter(|until| *until <= last.until).take(SEARCHED).filter(|until| {
+                matches!(self.state_at(cx, &last.then.anchor, *until), Ok(State::File(_)))
+                    && members.iter().any(|path| then(*until, path) != newest(path))
+            })
+        };
+        let is_held = |until: &u64| members.iter().all(|path| then(*until, path) == held(path));
+        is_stranded.then(|| earlier().find(is_held)).flatten().or_else(|| earlier().next())
     }
 
     /// Returns a time just before an older node deleted a group.

@@ -297,7 +297,15 @@ impl Space {
 
     pub(crate) fn past(&self) -> Past<'_> {
         let Self { replica, tree, documents, purging, .. } = self;
-        Past { replica, tree, documents, purging, groups: &self.files.groups, cuts: Default::default() }
+        Past {
+            replica,
+            tree,
+            documents,
+            purging,
+            groups: &self.files.groups,
+            paths: &self.files.paths,
+            cuts: Default::default(),
+        }
     }
 
     /// Returns the entries that are missing from this device's folder.

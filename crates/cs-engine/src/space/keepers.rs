@@ -28,8 +28,15 @@ impl Space {
     ) -> T {
         let summary = self.summary();
         let Self { replica, tree, documents, purging, merging, .. } = self;
-        let past =
-            Past { replica, tree, documents, purging, groups: &self.files.groups, cuts: Default::default() };
+        let past = Past {
+            replica,
+            tree,
+            documents,
+            purging,
+            groups: &self.files.groups,
+            paths: &self.files.paths,
+            cuts: Default::default(),
+        };
         let schedule = LazyCell::new(|| Schedule::new(replica, &merging.rules().moments));
         let view = View {
             old_versions: &|cx, path| past.old_versions(cx, &schedule, path),

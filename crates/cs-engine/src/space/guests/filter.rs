@@ -14,6 +14,7 @@ use crate::base::text::named;
 use crate::files::gate::Instruction;
 use crate::files::is_alike;
 use crate::files::tree::PathNode;
+use crate::replica::drafts::{Draft, Edit};
 use crate::space::Space;
 use crate::space::guests::mirror;
 use crate::space::guests::{apart, directory, same_files};
@@ -233,6 +234,7 @@ fn is_shared(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
     let is_known = |node: &PathNode| !node.is_gone() && !outer.file_view().has_lost(&node.on_disk);
     if place.dir().is_some_and(|dir| !outer.tree.node(dir).is_some_and(is_known))
         || part.guest_share.has_lost_dir
+        || place.dir().is_some_and(|dir| has_unsigned_rename(outer, dir))
     {
         return false;
     }
@@ -244,6 +246,15 @@ fn is_shared(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
             && !outer.files.is_private(&path)
             || outer.documents.within(&path).next().is_some()
     })
+}
+
+/// Whether a draft says that a directory has another name now. The part follows only once that is signed.
+fn has_unsigned_rename(outer: &Space, dir: &RelPath) -> bool {
+    let is_rename =
+        |draft: &Draft| matches!(&draft.edit, Edit::File(version) if version.departure().is_some());
+    dir.ancestors()
+        .chain([dir.clone()])
+        .any(|dir| outer.replica.drafts.of(&dir).iter().any(|it| is_rename(it.1)))
 }
 
 /// Whether a content may belong to a directory whose place the part has taken, as in a swap. Its files leave

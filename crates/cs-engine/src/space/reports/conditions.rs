@@ -1,5 +1,7 @@
 //! Lists the conditions that a space knows by itself. `node/conditions.rs` adds the others.
 
+use std::collections::BTreeSet;
+
 use cs_folder::RelPath;
 use cs_identity::{NodeId, Rights};
 use cs_proto::api::{Condition, ConditionKind as Kind, DeviceHolding, Severity, SpaceState, Subject};
@@ -196,6 +198,10 @@ impl Report<'_> {
             false => (Kind::ContentAway, self.files.paths.stranded().collect(), "connected device"),
         };
         stranded.first()?;
+        // The commands of the remedy take a repository or database only as a whole.
+        let whole = |path: &RelPath| self.files.groups.whole(path).map_or_else(|| path.clone(), |it| it.root);
+        let stranded = BTreeSet::from_iter(stranded.into_iter().map(whole));
+        let stranded = Vec::from_iter(&stranded);
         let text = format!("The newest version of these files is on no {place}: {}.", named(&stranded));
         let remedy = "It comes when a device that has it is back. If none has it any more, `cosync restore PATH` \
                       brings back the version before, and `cosync rm PATH` deletes the file.";
