@@ -13,7 +13,7 @@ use crate::documents::State;
 use crate::files::View;
 use crate::files::groups::{Cut, States, Whole, Write};
 use crate::files::renames::{NewName, former_names};
-use crate::files::tree::PathNode;
+use crate::files::tree::{Head, PathNode};
 use crate::files::versions::versions_and_orphans;
 use crate::history::restore::Past;
 
@@ -36,11 +36,13 @@ pub(crate) struct Earlier {
     then: Whole,
     /// The hybrid time.
     until: u64,
+    /// Whether it is the state in the folder instead.
+    is_held: bool,
 }
 
 impl Earlier {
     pub(crate) fn at(whole: &Whole, until: u64) -> Self {
-        Self { whole: whole.clone(), then: whole.clone(), until }
+        Self { whole: whole.clone(), then: whole.clone(), until, is_held: false }
     }
 
     fn name_then(&self, member: &RelPath) -> RelPath {
@@ -87,7 +89,16 @@ impl Past<'_> {
         earlier: &Earlier,
         path: &RelPath,
     ) -> Result<State, Obstacle> {
+        if earlier.is_held {
+            return Ok(self.held(cx, path).map_or(State::Deleted, State::File));
+        }
         self.state_at(cx, &earlier.name_then(path), earlier.until)
+    }
+
+    fn held(&self, cx: &Context, path: &RelPath) -> Option<Head> {
+        let on_disk = &self.tree.node(path)?.on_disk;
+        let versions = versions_and_orphans(cx, self.replica, self.tree, path);
+        versions.into_iter().find(|it| it.content != Content::Deleted && on_disk.contains(&it.id))
     }
 
     /// Returns the present names of all members that a group has had, now or under its former name.
@@ -136,6 +147,11 @@ impl Past<'_> {
     ) -> Vec<Earlier> {
         if let Some(whole) = self.groups.whole(path) {
             let undoes = version.is_none() && *path == whole.root;
+            // Only the state in the folder is known to be whole, if a part of the newest is on no connected device.
+            let is_stranded = || self.members(&whole).any(|(member, _)| self.paths.is_stranded(member));
+            if undoes && is_stranded() && self.held(cx, &whole.anchor).is_some() {
+                return vec![Earlier { is_held: true, ..Earlier::at(&whole, u64::MAX) }];
+            }
             let found = self.names_of(cx, &whole).find_map(|last| {
                 let undone = undoes.then(|| self.before_last_change(cx, &last)).flatten();
                 let until = undone.or_else(|| self.end_of_version(cx, &last, path, version))?;
@@ -161,7 +177,7 @@ impl Past<'_> {
         let view = View::new(self.tree, self.replica);
         let last = move |(anchor, since): (RelPath, u64)| {
             let until = view.next_name(cx, &NewName { path: anchor.clone(), since })?.since - 1;
-            Some(Earlier { whole: whole.clone(), then: self.groups.whole(&anchor)?, until })
+            Some(Earlier { then: self.groups.whole(&anchor)?, ..Earlier::at(whole, until) })
         };
         let former = former_names(cx, self.replica, &whole.anchor).map_while(last);
         std::iter::once(Earlier::at(whole, u64::MAX)).chain(former)
@@ -190,27 +206,22 @@ impl Past<'_> {
     }
 
     /// Returns the time of the newest state up to `last` that has the group, and differs from the present one.
-    /// If a part of the present one is on no connected device, that in the folder comes first: it is known to be whole.
     fn before_last_change(&self, cx: &Context, last: &Earlier) -> Option<u64> {
         let data = |content: &Content| (content.size() > 0).then(|| content.refs().to_vec());
-        let then = |until: u64, path: &RelPath| match self.state_at(cx, &last.name_then(path), until) {
-            Ok(State::File(head)) => data(&head.content),
-            _ => None,
+        let differs = |until: u64, path: &RelPath| {
+            let then = match self.state_at(cx, &last.name_then(path), until) {
+                Ok(State::File(head)) => data(&head.content),
+                _ => None,
+            };
+            then != self.tree.node(path).and_then(PathNode::winner).and_then(|head| data(&head.content))
         };
-        let newest = |path: &RelPath| data(&self.tree.node(path)?.winner()?.content);
-        let held = |path: &RelPath| data(&View::new(self.tree, self.replica).content_on_disk(cx, path)?);
         let mut members = self.members_ever(last);
-        let is_stranded = members.iter().any(|path| self.paths.is_stranded(path));
         members.retain(|path| self.groups.is_state(path));
         let states = self.states(cx, &last.then.root);
-        let earlier = || {
-            states.ends().filter(|until| *until <= last.until).take(SEARCHED).filter(|until| {
-                matches!(self.state_at(cx, &last.then.anchor, *until), Ok(State::File(_)))
-                    && members.iter().any(|path| then(*until, path) != newest(path))
-            })
-        };
-        let is_held = |until: &u64| members.iter().all(|path| then(*until, path) == held(path));
-        is_stranded.then(|| earlier().find(is_held)).flatten().or_else(|| earlier().next())
+        states.ends().filter(|until| *until <= last.until).take(SEARCHED).find(|until| {
+            matches!(self.state_at(cx, &last.then.anchor, *until), Ok(State::File(_)))
+                && members.iter().any(|path| differs(*until, path))
+        })
     }
 
     /// Returns a time just before an older node deleted a group.
