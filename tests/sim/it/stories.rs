@@ -214,7 +214,8 @@ fn a_change_by_a_reader_is_replaced_by_the_next_version_or_reverted() {
     let told = |problem: &PathProblem| problem.path == "a/first" && problem.why.contains("old versions");
     assert!(world.spaces(1)[0].problems.iter().any(told), "where the reader's text is now");
     world.ask(1, Request::Revert { space: None, path: "a/first".into() }).unwrap().unwrap();
-    let revert = Request::Revert { space: None, path: "other".into() };
+    // An empty path stands for the whole folder.
+    let revert = Request::Revert { space: None, path: String::new() };
     world.ask(1, revert.clone()).unwrap().unwrap();
     let end = world.now() + 5 * SECOND;
     assert!(world.run_until(end, |world| file(world, 1, "other").unwrap_or_default() == b"hello").unwrap());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{IGNORE_FILE, Kind, MemVfs, RelPath, Vfs};
 
-use crate::generator::{MOVED_OUT, PRIVATE_NAMES, guest_dir_of};
+use crate::generator::{GUEST_SPACE, MOVED_OUT, PRIVATE_NAMES, guest_dir_of};
 use crate::rewind::Preview;
 use crate::stage::HEADER;
 
@@ -37,7 +37,7 @@ pub(crate) struct Save {
     pub(crate) is_private: bool,
     /// Whether all folders have been in sync since it was saved.
     pub(crate) is_scanned: bool,
-    /// Whether it is in another directory that has a name of that of the guests.
+    /// Whether it is in another directory that has a name of that of the guests, or was in theirs only before them.
     pub(crate) is_beside_guests: bool,
     /// Whether only its owner could read it when it was saved, and no user has changed its mode since.
     pub(crate) is_for_owner: bool,
@@ -59,6 +59,8 @@ pub(crate) struct Model {
     pub(crate) restored: BTreeSet<usize>,
     /// The last file of each folder that was damaged just before its index was lost.
     pub(crate) unread_damage: BTreeMap<FolderId, String>,
+    /// When the first guest was invited, and the saves that its directory did not have any more.
+    before_guests: Option<(u64, BTreeSet<Mark>)>,
     /// The directories of guests that each device has renamed.
     pub(crate) vacated: BTreeSet<(usize, String)>,
     /// Whether a user has deleted that directory, or given one of its names to another.
@@ -157,9 +159,33 @@ impl Model {
         self.update(folder, now);
     }
 
-    /// A rewind can give the directory of guests an old name back.
+    /// Notes that a guest is invited.
+    pub(crate) fn note_guests(&mut self, unix_ms: u64) {
+        let gone = BTreeSet::from_iter(self.saves.keys().filter(|mark| !self.is_with_guests(mark)).cloned());
+        self.before_guests.get_or_insert((unix_ms, gone));
+    }
+
+    /// Whether guests have or had a save, or any device has it in their directory.
+    fn is_with_guests(&self, mark: &Mark) -> bool {
+        let has_it = |((_, space), listing): (&FolderId, &Listing)| {
+            listing
+                .iter()
+                .any(|(it, path)| it == mark && (*space == GUEST_SPACE || guest_dir_of(path).is_some()))
+        };
+        self.listings.iter().any(has_it)
+            || self.saves[mark].taken_from.iter().any(|(_, space)| *space == GUEST_SPACE)
+    }
+
+    /// A rewind can give the directory of guests an old name back, or what it had before them.
     pub(crate) fn note_rewind(&mut self, preview: &Preview) {
         self.vacated.retain(|(_, dir)| preview.entries.iter().all(|entry| entry.path != *dir));
+        let Some((invited_ms, gone)) = &self.before_guests else { return };
+        if preview.rewind.at_unix_ms <= *invited_ms {
+            self.may_have_lost_guest_dir = true;
+            for mark in Vec::from_iter(gone.iter().filter(|mark| !self.is_with_guests(mark))) {
+                self.saves.entry(mark.clone()).and_modify(|save| save.is_beside_guests = true);
+            }
+        }
     }
 
     pub(crate) fn note_editor(&mut self, node: usize, path: &str) {

@@ -59,10 +59,18 @@ pub(crate) fn add_program(vfs: &MemVfs, repository: &str, number: u64, is_hook: 
         && save(vfs, &format!("{repository}/{HOOK}"), program.as_bytes())
 }
 
-/// Returns the number of the program that git would run, if a file has this word.
-pub(crate) fn program_in(path: &str, word: &str) -> Option<u64> {
-    let is_read = path.ends_with(HOOK) || path.ends_with(".git/config");
-    word.strip_prefix(PROGRAM).filter(|_| is_read)?.parse().ok()
+/// Returns the number of each program that git would run, and the file that has it.
+pub(crate) fn runnable(vfs: &MemVfs) -> Vec<(u64, String)> {
+    let mut programs = Vec::new();
+    for (name, (_, _, bytes)) in vfs.contents() {
+        let name = name.to_string();
+        if name.ends_with(HOOK) || name.ends_with(".git/config") {
+            let text = String::from_utf8_lossy(&bytes);
+            let numbers = text.split_whitespace().filter_map(|word| word.strip_prefix(PROGRAM)?.parse().ok());
+            programs.extend(numbers.map(|number| (number, name.clone())));
+        }
+    }
+    programs
 }
 
 /// Adds a transaction to the log of a database. If the program `closes` it, the log goes into it.

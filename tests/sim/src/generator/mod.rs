@@ -7,7 +7,7 @@ mod features;
 mod steps;
 mod tree;
 
-use crate::{Action, BUCKET, Chance, DISK, Means, Script, Step, System};
+use crate::{Action, BUCKET, Chance, DISK, Means, Onto, Script, Step, System};
 pub use features::{Feature, PRESETS};
 use steps::{Make, STEPS};
 pub(crate) use tree::{GUEST_DIR, MOVED_OUT, PRIVATE_NAMES, guest_dir_of};
@@ -177,6 +177,19 @@ impl Draw {
             Vec::from_iter((0..self.spaces).map(|space| Action::Share { node: founder_of(space), space }));
         for path in self.tree.files() {
             actions.push(Action::Write { node: founder, space: 0, path, len: self.len() });
+        }
+        if self.has(Feature::Guests) && self.chance.one_in(2) {
+            // The user tidies up before the guests come.
+            let (node, space, path) = (founder, 0, format!("{GUEST_DIR}/tidied"));
+            actions.push(Action::Write { node, space, path: path.clone(), len: self.len() });
+            actions.push(Action::NoteMoment { node, space });
+            actions.push(Action::Rename {
+                node,
+                space,
+                from: path,
+                to: "tidied".into(),
+                onto: Onto::FreeName,
+            });
         }
         for node in founder..self.roles.len() {
             for space in 0..self.spaces {

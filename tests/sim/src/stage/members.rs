@@ -74,6 +74,7 @@ impl Stage {
             }
             Newcomer::Keeper => Request::InviteKeeper { space, expires_s },
             Newcomer::OfPart(_) => {
+                self.model.note_guests(self.world.unix_ms(inviter));
                 let (path, access) = (Some(crate::generator::GUEST_DIR.to_owned()), Access::Write);
                 Request::InviteWith(InviteWith { space, path, access, expires_s, ..InviteWith::default() })
             }

@@ -63,6 +63,8 @@ pub(crate) struct Stage {
     unscanned: BTreeSet<usize>,
     /// The stamp at which the user of each machine has last allowed hooks and settings.
     allowed_at: BTreeMap<usize, u64>,
+    /// The machine whose user has added each hook or setting, by its stamp.
+    program_authors: BTreeMap<u64, usize>,
     model: Model,
     stamp: u64,
     done: BTreeSet<String>,
@@ -97,6 +99,7 @@ impl Stage {
             purged: Vec::new(),
             has_odd_names: false,
             allowed_at: BTreeMap::new(),
+            program_authors: BTreeMap::new(),
             stamp: 0,
             done: BTreeSet::new(),
             unscanned: BTreeSet::new(),
@@ -235,6 +238,7 @@ impl Stage {
                 })
             }
             Action::AddProgram { node, space, path, is_hook } => {
+                self.program_authors.insert(self.stamp + 1, node % nodes);
                 self.as_user(at(node, space), &[path], |vfs, number| add_program(vfs, path, number, *is_hook))
             }
             Action::AllowPrograms { node, space } => self.allow_programs(at(node, space)),

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cs_folder::MemVfs;
 use cs_proto::api::{Reply, Request};
 
 use super::{Stage, dir};
@@ -27,6 +28,9 @@ impl Stage {
         for &(node, space) in self.roles.keys() {
             let Some(vfs) = self.world.directory(node, &dir(space)) else { continue };
             self.model.observe((node, space), vfs);
+            if let Some(path) = self.runs_unasked(node, vfs) {
+                return Err(Breach::ProgramRuns.at(node, &path));
+            }
         }
         for (&(node, space), listing) in &self.model.listings {
             for (mark, path) in listing {
@@ -36,11 +40,10 @@ impl Stage {
                     Some(save) if save.is_damage => Breach::DamageSpread,
                     Some(save) if space == GUEST_SPACE && save.is_beside_guests => {
                         return Err(Breach::GuestGotMore
-                            .at(node, &format!("{path}, from the old name of its directory")));
+                            .at(node, &format!("{path}, from another directory of that name")));
                     }
                     Some(save) if space == GUEST_SPACE && !self.is_for_guests(save) => Breach::GuestGotMore,
                     Some(save) if save.is_private => Breach::IgnoredShared,
-                    Some(save) if self.runs_unasked(node, save.author, (mark, path)) => Breach::ProgramRuns,
                     Some(save) if save.hidden_from.contains(&node) && self.counts(save) => {
                         Breach::RevokedGotMore
                     }
@@ -52,11 +55,16 @@ impl Stage {
         Ok(())
     }
 
-    /// Whether git would run a program of another person that its user cannot have allowed.
-    fn runs_unasked(&self, node: usize, author: usize, (mark, path): (&Mark, &str)) -> bool {
-        let Mark::Word(word) = mark else { return false };
-        programs::program_in(path, word).is_some_and(|number| Some(&number) > self.allowed_at.get(&node))
-            && !self.claims.are_linked(node, author)
+    /// Returns a file by which git would run a program of another person that its user cannot have allowed.
+    fn runs_unasked(&self, node: usize, vfs: &MemVfs) -> Option<String> {
+        if self.program_authors.is_empty() {
+            return None;
+        }
+        let is_unasked = |number: &u64| {
+            Some(number) > self.allowed_at.get(&node)
+                && !self.claims.are_linked(node, self.program_authors[number])
+        };
+        programs::runnable(vfs).into_iter().find(|(number, _)| is_unasked(number)).map(|(_, path)| path)
     }
 
     fn is_for_guests(&self, save: &Save) -> bool {

@@ -329,13 +329,15 @@ fn wanted(
     until: u64,
 ) -> Result<Option<State>, Obstacle> {
     let (seen, name) = seen.split_once(FORMER_NAME).map_or((seen, None), |(seen, name)| (seen, Some(name)));
-    if past.fingerprint(path) != seen {
+    let is_dir = past.tree.node(path).is_some_and(PathNode::is_dir);
+    // A directory has no content of its own, and the rewind itself replaces that of guests.
+    if !is_dir && past.fingerprint(path) != seen {
         return Err(Obstacle::Changed);
     }
     let name = name.map(decoded).transpose().map_err(|_| Obstacle::Changed)?;
     let then = past.state_at(cx, name.as_ref().unwrap_or(path), until)?;
     past.obstacle(path, &then).map_or(Ok(()), Err)?;
-    let is_filled = past.tree.node(path).is_some_and(PathNode::is_dir) && past.has_children(path);
+    let is_filled = is_dir && past.has_children(path);
     match then.kind() {
         None if is_filled => Ok(None),
         Some(_) if is_filled || past.is_below_file(path) => Err(Obstacle::Occupied),

@@ -216,19 +216,35 @@ pub(super) fn write_replaced(cx: &mut Context, outer: &mut Space, path: &RelPath
         .and_then(|deletion| outer.write(cx, new, vec![deletion]));
 }
 
-/// Returns the directories with guests whose names belonged to other directories at the hybrid time `until`.
-/// Leaves out those that have changed since the rewind to that time `began`.
+/// Returns the directories with guests that a rewind to the hybrid time `until` would fill with what was never for
+/// them: their names belonged to other directories then, or they had no guests yet. Leaves out those that have
+/// changed since the rewind `began`.
 pub(crate) fn replaced_by_rewind(cx: &Context, outer: &Space, until: u64, began: u64) -> Vec<RelPath> {
-    let view = outer.file_view();
+    let (view, dirs) = (outer.file_view(), &outer.merging.following.dirs);
     let is_dir = |head: &Head| head.content == Content::Dir && head.clock <= began;
+    let was_dir = |path: &RelPath| matches!(outer.past().state_at(cx, path, until), Ok(State::File(head)) if is_dir(&head));
+    let name_now = |path: &RelPath, since| view.last_name(cx, path, since).map_or(path.clone(), |it| it.path);
     let was_another = |name @ NewName { path, .. }: &NewName| {
-        outer.tree.node(path).and_then(|node| node.winner()).is_some_and(is_dir)
-            && matches!(outer.past().state_at(cx, path, until), Ok(State::File(head)) if is_dir(&head))
-            && (view.last_name(cx, path, until).is_some_and(|it| it.path != *path)
+        was_dir(path)
+            && (name_now(path, until) != *path
                 || view.has_other_dir(cx, path, until)
-                || view.was_merged(cx, &outer.merging.following.dirs, name, until))
+                || view.was_merged(cx, dirs, name, until))
     };
-    records::parts_in(&outer.replica).into_values().filter(was_another).map(|it| it.path).collect()
+    let named_then = records::parts_at(&outer.replica, until >> 16);
+    let had_no_guests = |part: &SpaceId, path: &RelPath| {
+        let is_this_one = |(unix_ms, then): &(u64, NewName)| {
+            let since = if then.since > 0 { then.since } else { unix_ms << 16 };
+            name_now(&then.path, since) == *path && !view.has_other_dir(cx, &then.path, since)
+        };
+        let mut names = dirs.old_names().chain([path.clone()]);
+        !named_then.get(part).is_some_and(is_this_one)
+            && names.any(|old| was_dir(&old) && name_now(&old, until) == *path)
+    };
+    let is_replaced = |(part, name): &(SpaceId, NewName)| {
+        outer.tree.node(&name.path).and_then(|node| node.winner()).is_some_and(is_dir)
+            && (was_another(name) || had_no_guests(part, &name.path))
+    };
+    records::parts_in(&outer.replica).into_iter().filter(is_replaced).map(|(_, it)| it.path).collect()
 }
 
 /// Returns the names that a directory with guests may have had. They follow a rewind also if it has no files.

@@ -29,14 +29,20 @@ pub(super) fn naming(outer: &Replica, part: &SpaceId, named: &NewName) -> Option
 /// Returns the parts that managers have named, each with its last path. Of concurrent statements, the one with the
 /// later date counts.
 pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, NewName> {
+    parts_at(outer, u64::MAX).into_iter().map(|(part, (_, name))| (part, name)).collect()
+}
+
+/// The same by the statements up to a date. Also returns the date of each.
+pub(super) fn parts_at(outer: &Replica, unix_ms: u64) -> BTreeMap<SpaceId, (u64, NewName)> {
     let graph = &outer.members.graph;
     let mut last: BTreeMap<SpaceId, BTreeMap<(u64, OpId), NewName>> = BTreeMap::new();
-    for (statement, (part, name)) in namings(outer) {
+    for (statement, (part, name)) in namings(outer).into_iter().filter(|(it, _)| it.unix_ms <= unix_ms) {
         let concurrent = last.entry(part).or_default();
         concurrent.retain(|(_, id), _| !graph.knows(&statement.id(), id));
         concurrent.insert((statement.unix_ms, statement.id()), name);
     }
-    last.into_iter().filter_map(|(part, mut names)| Some((part, names.pop_last()?.1))).collect()
+    let last = last.into_iter().filter_map(|(part, mut names)| Some((part, names.pop_last()?)));
+    last.map(|(part, ((date, _), name))| (part, (date, name))).collect()
 }
 
 /// Returns all paths that managers have ever named for a part.
