@@ -176,11 +176,14 @@ impl Model {
             || self.saves[mark].taken_from.iter().any(|(_, space)| *space == GUEST_SPACE)
     }
 
+    pub(crate) fn is_before_guests(&self, preview: &Preview) -> bool {
+        self.before_guests.as_ref().is_some_and(|(invited_ms, _)| preview.rewind.at_unix_ms <= *invited_ms)
+    }
+
     /// A rewind can give the directory of guests an old name back, or what it had before them.
     pub(crate) fn note_rewind(&mut self, preview: &Preview) {
         self.vacated.retain(|(_, dir)| preview.entries.iter().all(|entry| entry.path != *dir));
-        let Some((invited_ms, gone)) = &self.before_guests else { return };
-        if preview.rewind.at_unix_ms <= *invited_ms {
+        if let Some((_, gone)) = self.before_guests.as_ref().filter(|_| self.is_before_guests(preview)) {
             self.may_have_lost_guest_dir = true;
             for mark in Vec::from_iter(gone.iter().filter(|mark| !self.is_with_guests(mark))) {
                 self.saves.entry(mark.clone()).and_modify(|save| save.is_beside_guests = true);

@@ -96,6 +96,10 @@ impl Picture {
         self.unlike_in_content(other, &BTreeSet::new())
     }
 
+    pub(crate) fn has(&self, path: &str) -> bool {
+        self.files.as_ref().is_some_and(|files| files.contains_key(path)) || self.documents.contains_key(path)
+    }
+
     /// Returns the first file or document that differs. `except` names paths that may, together with
     /// the directories above them.
     pub(crate) fn unlike_in_content(&self, other: &Self, except: &BTreeSet<String>) -> Option<String> {

@@ -306,7 +306,7 @@ impl<F: Vfs> Folder<F> {
             Content::Deleted => {}
             Content::Dir => match self.remove_dir(path)? {
                 Ok(()) | Err(VfsError::NotFound) => {}
-                Err(VfsError::NotEmpty) if self.is_hollow(path) => {}
+                Err(VfsError::NotEmpty) if self.is_hollow(path) => self.mark_as_left_over(path),
                 Err(VfsError::NotEmpty) => return self.leave_parent(path, entry, versions),
                 Err(error) => return Ok(Placed::Refused(why(error))),
             },

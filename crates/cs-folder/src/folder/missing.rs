@@ -132,6 +132,16 @@ impl<F: Vfs> Folder<F> {
         has_private && self.vfs.list(Some(dir)).is_ok_and(|found| found.iter().all(is_private))
     }
 
+    /// Changes the entries of a deleted directory that stays. Its times then show only a later rename.
+    pub(crate) fn mark_as_left_over(&self, dir: &RelPath) {
+        if renamed_last_at(&self.vfs, dir).is_some()
+            && let Ok(entry) = RelPath::under(Some(dir), b".cosync.tmp")
+        {
+            // If this fails, the empty directory comes back.
+            let _ = self.vfs.make_dir(&entry).and_then(|()| self.vfs.remove_dir(&entry));
+        }
+    }
+
     /// Returns whether a directory stayed on the disk after it was deleted, because it contains the
     /// `.cosync` of an inner folder. A scan must not report it as new, unless a user has renamed it.
     pub(crate) fn is_left_over(&mut self, dir: &RelPath) -> Result<bool, FolderError> {

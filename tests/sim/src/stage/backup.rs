@@ -14,6 +14,7 @@ use cs_proto::build;
 use super::advice::FOR_GUESTS;
 use super::members::Then;
 use super::{Stage, dir};
+use crate::generator::{GUEST_DIR, guest_dir_of};
 use crate::model::may_be_ignored;
 use crate::model::{Listing, Mark, Save};
 use crate::picture::Picture;
@@ -224,7 +225,13 @@ impl Stage {
             return Ok(false);
         };
         let before = self.world.entries(node, &id);
-        let contested = self.contested_by_guests(&id);
+        let mut contested = self.contested_by_guests(&id);
+        if self.model.is_before_guests(&preview) {
+            // `move` gives the guests their directory again, and their other files come into it.
+            let files = before.iter().filter_map(|entry| Some((guest_dir_of(&entry.path)?, &entry.path)));
+            let moved = files.map(|(dir, path)| path.replacen(dir, GUEST_DIR, 1));
+            contested.extend(moved.filter(|path| !self.moments[at].picture.has(path)));
+        }
         self.model.note_rewind(&preview);
         let Some(skipped) = self.world.rewind(node, &preview) else { return Ok(false) };
         self.rest()?;
