@@ -1,5 +1,7 @@
 //! Models of git and SQLite: the files that they write, and when these fit together.
 
+use std::collections::BTreeMap;
+
 use cs_folder::{Kind, MemVfs, Vfs};
 use sha1::{Digest, Sha1};
 
@@ -59,18 +61,16 @@ pub(crate) fn add_program(vfs: &MemVfs, repository: &str, number: u64, is_hook: 
         && save(vfs, &format!("{repository}/{HOOK}"), program.as_bytes())
 }
 
-/// Returns the number of each program that git would run, and the file that has it.
-pub(crate) fn runnable(vfs: &MemVfs) -> Vec<(u64, String)> {
-    let mut programs = Vec::new();
-    for (name, (_, _, bytes)) in vfs.contents() {
-        let name = name.to_string();
-        if name.ends_with(HOOK) || name.ends_with(".git/config") {
-            let text = String::from_utf8_lossy(&bytes);
-            let numbers = text.split_whitespace().filter_map(|word| word.strip_prefix(PROGRAM)?.parse().ok());
-            programs.extend(numbers.map(|number| (number, name.clone())));
-        }
-    }
-    programs
+/// Returns the texts of all hooks and files of settings, by their paths.
+pub(crate) fn settings(vfs: &MemVfs) -> BTreeMap<String, String> {
+    let files = vfs.contents().into_iter().map(|(name, (_, _, bytes))| (name.to_string(), bytes));
+    let files = files.filter(|(name, _)| name.ends_with(HOOK) || name.ends_with(".git/config"));
+    files.map(|(name, bytes)| (name, String::from_utf8_lossy(&bytes).into_owned())).collect()
+}
+
+/// Returns the numbers of the programs that such a text has git run.
+pub(crate) fn programs_in(text: &str) -> impl Iterator<Item = u64> {
+    text.split_whitespace().filter_map(|word| word.strip_prefix(PROGRAM)?.parse().ok())
 }
 
 /// Adds a transaction to the log of a database. If the program `closes` it, the log goes into it.

@@ -109,6 +109,7 @@ impl Files {
     pub(crate) fn allow_program(&mut self, now: Duration, tree: &mut Tree, path: &RelPath) {
         self.paths.clear_failure(path);
         self.paths.edit(path, |state| state.allowed = sides(tree, path).map(|head| head.id).collect());
+        self.end_stand_in(path);
         self.groups.notice(now, path);
         tree.dispute(path.clone());
     }
@@ -120,10 +121,11 @@ impl Files {
         }
     }
 
-    /// Whether the user has allowed all present versions of a path.
+    /// Whether the user has allowed all present versions of a path, or what stands in for them.
     pub(crate) fn is_allowed(&self, tree: &Tree, path: &RelPath) -> bool {
         let allowed = &self.paths.get(path).allowed;
         !allowed.is_empty() && sides(tree, path).all(|head| allowed.contains(&head.id))
+            || self.has_known_stand_in(path)
     }
 }
 

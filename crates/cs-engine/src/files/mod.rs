@@ -46,6 +46,7 @@ mod rollbacks;
 pub(crate) mod search;
 pub(crate) mod selection;
 pub(crate) mod serving;
+mod stand_ins;
 mod transfers;
 pub(crate) mod tree;
 mod unplaced;
@@ -337,6 +338,9 @@ impl Files {
     /// Fetches the chunks that the folder lacks for a path.
     pub(crate) fn want_chunks(&mut self, tree: &Tree, path: &RelPath, chunks: &[ChunkRef]) {
         self.paths.clear_failure(path);
+        if !chunks.is_empty() && self.paths.get(path).stand_in.is_some() {
+            self.end_stand_in(path);
+        }
         if let Some(winner) = tree.node(path).and_then(|n| n.winner()) {
             self.transfers.fetch.want(winner.id, chunks);
         }

@@ -10,6 +10,7 @@ use cs_proto::api::ConditionKind;
 
 use crate::base::text::show;
 use crate::base::watched::Watched;
+use crate::files::stand_ins::StandIn;
 use crate::files::tree::{PathNode, Totals};
 
 /// The local state of one path.
@@ -30,6 +31,7 @@ pub(super) struct PathState {
     pub(super) is_unrecorded: bool,
     /// The versions that may make git run a program.
     pub(super) allowed: Vec<OpId>,
+    pub(super) stand_in: Option<Box<StandIn>>,
     /// The size of a change that this device had no right to make. It stays until another version
     /// comes, or the user reverts it.
     pub(super) refused: Option<Totals>,

@@ -10,6 +10,7 @@ use cs_identity::{NodeId, OpId};
 
 use crate::files::paths::PathState;
 use crate::files::reasons::{Intent, Wait, Waits};
+use crate::files::stand_ins::StandIn;
 use crate::files::tree::{self, Head, PathNode, Tree, is_settled, winner, winning};
 use crate::files::{Files, FolderState};
 
@@ -257,6 +258,12 @@ impl Facts<'_> {
         let content = winner(self.heads).map_or(&Content::Deleted, |head| &head.content);
         let versions = winning(self.heads);
         let is_due = self.is_kept && !is_settled(self.heads, self.base);
+        if let Some(StandIn::Due { version, content, .. }) = self.state.stand_in.as_deref()
+            && intent == Intent::Member
+            && is_due
+        {
+            return Some(Deed::Put(content.clone(), vec![*version]));
+        }
         let puts_newest = match intent {
             Intent::Remote | Intent::Member => is_due,
             Intent::Upkeep => is_due && *content == Content::Deleted,

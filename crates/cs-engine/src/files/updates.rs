@@ -151,6 +151,9 @@ impl Files {
         if state.runs_program() || state.is_ignored() && version.content == Content::Deleted {
             self.paths.clear_failure(path);
         }
+        if self.paths.get(path).stand_in.is_some() {
+            self.paths.edit(path, |state| state.stand_in = None);
+        }
         self.doubt_altered(path);
     }
 

@@ -11,12 +11,9 @@ use crate::documents::State;
 use crate::files::View;
 use crate::files::merging::following::ToWrite;
 use crate::files::merging::renamed::departed;
-use crate::files::renames::{NewName, RENAMES_MAX, renamed_from};
+use crate::files::renames::{NewName, RENAMES_MAX, lineage};
 use crate::files::tree::{Head, PathNode};
 use crate::history::restore::Past;
-
-/// The most versions of a file through which it is traced.
-const TRACED_MAX: usize = 256;
 
 /// A rewind that is under way.
 pub(crate) struct Returning<'a> {
@@ -70,16 +67,8 @@ impl Returning<'_> {
 
     /// Returns the version that a path had when the rewind began, and the other name to which that file returns.
     fn trace(&self, cx: &Context, path: &RelPath) -> Option<(OpId, RelPath)> {
-        let Past { replica, .. } = self.past;
-        let before = |id: &OpId| {
-            let version = replica.stored_version(cx, id)?;
-            let is_file = |id: &&OpId| replica.content_of(cx, id).is_some_and(|it| it != Content::Deleted);
-            let edited = || replica.stored_operation(cx, id)?.deps.iter().find(is_file).copied();
-            let renamed = renamed_from(cx, replica, &version).map(|(id, _)| id);
-            renamed.or_else(|| edited().filter(|_| version.departure().is_none()))
-        };
         let left = self.file_at(cx, path, self.began)?.id;
-        let (first, name) = std::iter::successors(Some(left), before).take(TRACED_MAX).find_map(|id| {
+        let (first, name) = lineage(cx, self.past.replica, left).find_map(|id| {
             let (version, _) = self.past.version(cx, &id).filter(|(_, clock)| *clock <= self.until)?;
             Some((id, version.path))
         })?;

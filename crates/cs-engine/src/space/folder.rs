@@ -178,6 +178,7 @@ impl Space {
 
     fn applied(&mut self, cx: &mut Context, path: &RelPath, versions: Vec<OpId>) {
         self.files.applied(cx.now, path);
+        self.files.note_setting(cx, View::new(&self.tree, &self.replica), path, &versions);
         if versions.is_empty() {
             // The file is gone with its edit, which no scan will report again.
             self.files.paths.clear_unwritten(path);

@@ -6,7 +6,6 @@ use cs_proto::api::{Entry, Request, WithheldAction};
 
 use super::{Stage, dir};
 use crate::generator::{GUEST_DIR, GUEST_SPACE, guest_dir_of};
-use crate::model::FolderId;
 use crate::{Onto, Violation};
 
 /// The file with which a user makes a new directory for guests.
@@ -40,19 +39,6 @@ impl Stage {
             }
         }
         has_any
-    }
-
-    /// Allows the hooks and settings that wait in a folder. Returns whether there were any.
-    pub(super) fn allow_programs(&mut self, (node, space): FolderId) -> bool {
-        let has_any = !self.let_pass(node, space, None, WithheldAction::Allow).programs.is_empty();
-        self.allowed_at.extend(has_any.then_some((node, self.stamp)));
-        has_any
-    }
-
-    pub(super) fn allow_all_programs(&mut self) -> bool {
-        let folders = Vec::from_iter(self.roles.keys().copied());
-        self.done.contains("AddProgram")
-            && folders.into_iter().filter(|it| self.allow_programs(*it)).count() > 0
     }
 
     /// Removes the groups that users have made in the place of one that they had freed.

@@ -4,6 +4,7 @@ mod advice;
 mod backup;
 mod edits;
 mod faults;
+mod hooks;
 mod losses;
 mod members;
 mod own;
@@ -16,13 +17,14 @@ mod teams;
 use crate::faults::Backup;
 use crate::model::Model;
 use crate::network::Weather;
-use crate::programs::{add_program, commit, configure, transact};
+use crate::programs::{commit, configure, transact};
 use crate::world::World;
 use crate::{Action, Outcome, Script};
 use crate::{Breach, Violation};
 use backup::Moment;
 use cs_engine::CommandId;
 use cs_proto::api::{Reply, Request};
+use hooks::Hooks;
 use members::{Newcomer, Role, Then};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -61,10 +63,7 @@ pub(crate) struct Stage {
     has_odd_names: bool,
     /// The machines whose watchers may have missed a change.
     unscanned: BTreeSet<usize>,
-    /// The stamp at which the user of each machine has last allowed hooks and settings.
-    allowed_at: BTreeMap<usize, u64>,
-    /// The machine whose user has added each hook or setting, by its stamp.
-    program_authors: BTreeMap<u64, usize>,
+    hooks: Hooks,
     model: Model,
     stamp: u64,
     done: BTreeSet<String>,
@@ -98,8 +97,7 @@ impl Stage {
             moments: Vec::new(),
             purged: Vec::new(),
             has_odd_names: false,
-            allowed_at: BTreeMap::new(),
-            program_authors: BTreeMap::new(),
+            hooks: Hooks::default(),
             stamp: 0,
             done: BTreeSet::new(),
             unscanned: BTreeSet::new(),
@@ -238,8 +236,7 @@ impl Stage {
                 })
             }
             Action::AddProgram { node, space, path, is_hook } => {
-                self.program_authors.insert(self.stamp + 1, node % nodes);
-                self.as_user(at(node, space), &[path], |vfs, number| add_program(vfs, path, number, *is_hook))
+                self.add_program(at(node, space), path, *is_hook)
             }
             Action::AllowPrograms { node, space } => self.allow_programs(at(node, space)),
             Action::Commit { node, space, path } => {
@@ -332,7 +329,7 @@ impl Stage {
         }
         for _ in 0..ADVICE_ROUNDS {
             if matches!(converged, Err(Violation::Diverged(_)))
-                && (self.allow_all_programs() | self.agree_to_stores()?
+                && (self.allow_all_programs()? | self.agree_to_stores()?
                     || self.repeat_recoveries()?
                     || self.replace_damaged_files()
                     || self.release_untraced()
@@ -352,6 +349,7 @@ impl Stage {
         self.observe_hubs()?;
         let took = converged?;
         self.model.saves.values_mut().for_each(|save| save.is_scanned = true);
+        self.note_hooks_at_rest();
         self.model.without_index.clear();
         self.model.unread_damage.clear();
         self.model.edited_texts.clear();

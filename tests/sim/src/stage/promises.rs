@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::MemVfs;
 use cs_proto::api::{Reply, Request};
 
 use super::{Stage, dir};
@@ -28,10 +27,8 @@ impl Stage {
         for &(node, space) in self.roles.keys() {
             let Some(vfs) = self.world.directory(node, &dir(space)) else { continue };
             self.model.observe((node, space), vfs);
-            if let Some(path) = self.runs_unasked(node, vfs) {
-                return Err(Breach::ProgramRuns.at(node, &path));
-            }
         }
+        self.observe_hooks()?;
         for (&(node, space), listing) in &self.model.listings {
             for (mark, path) in listing {
                 let breach = match self.model.saves.get(mark) {
@@ -53,18 +50,6 @@ impl Stage {
             }
         }
         Ok(())
-    }
-
-    /// Returns a file by which git would run a program of another person that its user cannot have allowed.
-    fn runs_unasked(&self, node: usize, vfs: &MemVfs) -> Option<String> {
-        if self.program_authors.is_empty() {
-            return None;
-        }
-        let is_unasked = |number: &u64| {
-            Some(number) > self.allowed_at.get(&node)
-                && !self.claims.are_linked(node, self.program_authors[number])
-        };
-        programs::runnable(vfs).into_iter().find(|(number, _)| is_unasked(number)).map(|(_, path)| path)
     }
 
     fn is_for_guests(&self, save: &Save) -> bool {

@@ -109,7 +109,12 @@ impl Groups {
 
     /// Whether a path is a setting or a hook of a repository.
     pub(crate) fn is_setting(&self, path: &RelPath) -> bool {
-        self.roots.find(path).is_some_and(|(.., (role, _))| role == Role::Setting)
+        self.root_of_setting(path).is_some()
+    }
+
+    /// Returns the git directory of a hook or setting.
+    pub(crate) fn root_of_setting(&self, path: &RelPath) -> Option<&RelPath> {
+        self.roots.find(path).filter(|(.., (role, _))| *role == Role::Setting).map(|(root, ..)| root)
     }
 
     /// Whether a path is an object of a repository. One too many never harms.

@@ -135,8 +135,8 @@ impl View<'_> {
 
     /// Whether another device has given a name to the directory that the folder holds at `old`.
     pub(crate) fn has_got_name(&self, cx: &Context, old: &RelPath, name: &RelPath) -> bool {
-        self.held_since(cx, old)
-            .is_some_and(|since| self.names(cx, old, since).iter().any(|it| it.path == *name))
+        self.held_name(cx, old)
+            .is_some_and(|held| self.names(cx, old, held.since).iter().any(|it| it.path == *name))
     }
 
     /// Whether this device has the version by which a directory has got a name.

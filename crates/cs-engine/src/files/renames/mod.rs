@@ -26,6 +26,9 @@ pub(crate) const RENAMES_MAX: usize = 16;
 /// The most versions of one path that are searched for a step.
 const SEARCHED_MAX: usize = 64;
 
+/// The most versions of a file through which it is traced.
+const TRACED_MAX: usize = 256;
+
 /// A name that a file or directory has got.
 #[derive(Clone, Debug)]
 pub(crate) struct NewName {
@@ -42,6 +45,18 @@ pub(crate) fn renamed_from(
 ) -> Option<(OpId, FileVersion)> {
     let old = *version.origin()?.parents.first()?;
     Some((old, replica.stored_version(cx, &old)?))
+}
+
+/// Returns a version of a file, and those that it was renamed or edited from.
+pub(crate) fn lineage(cx: &Context, replica: &Replica, newest: OpId) -> impl Iterator<Item = OpId> {
+    let before = |id: &OpId| {
+        let is_file = |id: &&OpId| replica.content_of(cx, id).is_some_and(|it| it != Content::Deleted);
+        let version = replica.stored_version(cx, id)?;
+        let edited = || replica.stored_operation(cx, id)?.deps.iter().find(is_file).copied();
+        let renamed = renamed_from(cx, replica, &version).map(|(id, _)| id);
+        renamed.or_else(|| edited().filter(|_| version.departure().is_none()))
+    };
+    std::iter::successors(Some(newest), before).take(TRACED_MAX)
 }
 
 /// Returns the names that a file had before, the last one first. Each comes with the hybrid time of the file's
@@ -79,7 +94,8 @@ impl View<'_> {
     /// Returns the new name of what the folder holds at a path, with the versions that belong
     /// there. `None` unless another device renamed it.
     pub(crate) fn new_name_of_held(&self, cx: &Context, path: &RelPath) -> Option<(RelPath, Vec<OpId>)> {
-        let name = self.present_name(cx, path, self.held_since(cx, path)?).filter(|name| name != path)?;
+        let held = self.held_name(cx, path)?;
+        let name = self.present_name(cx, &held.path, held.since).filter(|name| name != path)?;
         let versions = self.tree.node(&name).map(PathNode::winning).unwrap_or_default();
         // The mark of a replaced directory follows the rename on its author's disk. In a swap, no name is free.
         let is_taken = |id| self.is_arrival(cx, id);
@@ -91,7 +107,8 @@ impl View<'_> {
 
     /// Whether another device renamed what the folder holds at a path, and no version of its last name has arrived.
     pub(crate) fn awaits_new_name(&self, cx: &Context, path: &RelPath) -> bool {
-        let Some(name) = self.held_since(cx, path).and_then(|since| self.last_name(cx, path, since)) else {
+        let Some(name) = self.held_name(cx, path).and_then(|it| self.last_name(cx, &it.path, it.since))
+        else {
             return false;
         };
         // The name may have an old deletion, from before the file came.
@@ -109,9 +126,19 @@ impl View<'_> {
         self.replica.stored_version(cx, version).is_some_and(|it| it.origin().is_some())
     }
 
-    /// Returns the hybrid time of what the folder holds at a path. `None` also if nothing has ever left that path.
-    fn held_since(&self, cx: &Context, path: &RelPath) -> Option<u64> {
-        self.replica.latest(cx, &self.tree.node(path).filter(|_| self.tree.has_departure(path))?.on_disk)
+    /// Returns the name and the hybrid time of the version that the folder holds at a path. `None` also if nothing
+    /// has ever left that path.
+    fn held_name(&self, cx: &Context, path: &RelPath) -> Option<NewName> {
+        let held = &self.tree.node(path).filter(|_| self.tree.has_departure(path))?.on_disk;
+        // While a hook or setting waits, the folder has the version from its former name.
+        let may_stand_in =
+            path.name() == b"config" || path.parent().is_some_and(|dir| dir.name() == b"hooks");
+        let version =
+            held.first().filter(|_| may_stand_in).and_then(|id| self.replica.stored_version(cx, id));
+        Some(NewName {
+            path: version.map_or_else(|| path.clone(), |it| it.path),
+            since: self.replica.latest(cx, held)?,
+        })
     }
 
     /// Returns the name that a path got next.

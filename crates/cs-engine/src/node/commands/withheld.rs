@@ -93,13 +93,16 @@ fn allow(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, programs: &[RelPath
     allow_trusted(cx, spaces, id);
 }
 
-/// Allows the programs that come from the user's own devices, and from those that the user trusts.
+/// Allows the programs that come from the user's own devices, and from those that the user trusts. The others
+/// may get a stand-in.
 pub(crate) fn allow_trusted(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
     let (_, own) = own_devices(cx, spaces);
     let Some(space) = spaces.get_mut(&id) else { return };
     for path in Vec::from_iter(space.files.programs().cloned()) {
         if space.tree.has(&path) && space.file_view().is_trusted(cx, &own, &path) {
             space.files.allow_program(cx.now, &mut space.tree, &path);
+        } else {
+            space.files.stand_in(cx, (&mut space.tree, &space.replica), &path);
         }
     }
     space.settle(cx);

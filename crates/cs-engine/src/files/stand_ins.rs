@@ -1,0 +1,110 @@
+//! Lets hooks and settings stay with a repository that cannot move whole, as in a swap.
+//!
+//! Under its new name, such a file is a version by the device that renamed it, and so waits for the user. The version
+//! that this folder had under the old name *stands in* meanwhile. If both are equal, nothing is left to ask.
+
+use cs_folder::{Content, RelPath};
+use cs_identity::OpId;
+
+use crate::base::context::Context;
+use crate::files::renames::lineage;
+use crate::files::tree::{PathNode, Tree};
+use crate::files::{Files, View};
+use crate::replica::Replica;
+
+/// The key prefix of the versions that a rename has taken from the folder. The IDs of the space and the version
+/// follow. The value is the path in the git directory.
+const DEPARTED: &[u8] = b"git-departed/";
+
+/// What a waiting path holds instead of its newest version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum StandIn {
+    Due {
+        version: OpId,
+        content: Content,
+        needs_review: bool,
+    },
+    /// It is in place, or the folder cannot place it.
+    Tried,
+}
+
+impl Files {
+    /// Notes that the folder has put `versions` in the place of what the tree shows.
+    pub(crate) fn note_setting(
+        &mut self,
+        cx: &mut Context,
+        view: View<'_>,
+        path: &RelPath,
+        versions: &[OpId],
+    ) {
+        let Some(inner) = self.in_git_dir(path) else { return };
+        if view.new_name_of_held(cx, path).is_some() {
+            for version in view.tree.node(path).into_iter().flat_map(|node| &node.on_disk) {
+                cx.store.put_local(&self.departed_key(version), inner);
+            }
+        }
+        let Some(version) = versions.first() else { return };
+        for earlier in Vec::from_iter(lineage(cx, view.replica, *version)) {
+            if cx.store.local(&self.departed_key(&earlier)).is_some() {
+                cx.store.remove_local(&self.departed_key(&earlier));
+            }
+        }
+        let is_newest = view.tree.node(path).is_some_and(|node| node.winning() == versions);
+        self.paths.edit(path, |state| state.stand_in = (!is_newest).then(|| Box::new(StandIn::Tried)));
+    }
+
+    /// Has the folder place the stand-in of a path that waits for the user, if there is one.
+    pub(crate) fn stand_in(&mut self, cx: &Context, (tree, replica): (&mut Tree, &Replica), path: &RelPath) {
+        if self.paths.get(path).stand_in.is_some() {
+            return self.end_stand_in(path);
+        }
+        let Some(stand_in) = self.find_stand_in(cx, View::new(tree, replica), path) else { return };
+        self.paths.clear_failure(path);
+        self.paths.edit(path, |state| state.stand_in = Some(Box::new(stand_in)));
+        self.groups.notice(cx.now, path);
+        tree.dispute(path.clone());
+    }
+
+    /// Gives up a stand-in that is due. The rest of its group must not wait for it.
+    pub(super) fn end_stand_in(&mut self, path: &RelPath) {
+        self.paths.edit(path, |state| state.stand_in.iter_mut().for_each(|it| **it = StandIn::Tried));
+    }
+
+    /// Whether the folder is to place a stand-in that it need not judge again.
+    pub(super) fn has_known_stand_in(&self, path: &RelPath) -> bool {
+        matches!(self.paths.get(path).stand_in.as_deref(), Some(StandIn::Due { needs_review: false, .. }))
+    }
+
+    fn find_stand_in(&self, cx: &Context, view: View<'_>, path: &RelPath) -> Option<StandIn> {
+        let (inner, node) = (self.in_git_dir(path)?, view.tree.node(path)?);
+        let has_file = view.content_held(cx, node).is_some_and(|it| it != Content::Deleted);
+        if has_file && view.new_name_of_held(cx, path).is_none() {
+            return None;
+        }
+        lineage(cx, view.replica, node.winner()?.id).find_map(|id| {
+            let version = view.replica.stored_version(cx, &id)?;
+            let holds_it = |node: &PathNode| node.on_disk.contains(&id);
+            let is_here = view.tree.node(&version.path).is_some_and(holds_it)
+                && self.in_git_dir(&version.path) == Some(inner);
+            let was_here = cx.store.local(&self.departed_key(&id)).is_some_and(|it| it == inner);
+            // Further up, a relative path in its settings may lead out of the folder.
+            let needs_review =
+                !inner.starts_with(b"hooks/") && path.ancestors().count() < version.path.ancestors().count();
+            (is_here || was_here).then_some(StandIn::Due {
+                version: id,
+                content: version.content,
+                needs_review,
+            })
+        })
+    }
+
+    /// Returns the path of a hook or setting in its git directory.
+    fn in_git_dir<'a>(&self, path: &'a RelPath) -> Option<&'a [u8]> {
+        let root = self.groups.root_of_setting(path)?;
+        path.as_bytes().get(root.as_bytes().len() + 1..)
+    }
+
+    fn departed_key(&self, version: &OpId) -> Vec<u8> {
+        [DEPARTED, self.space.as_bytes(), version.as_bytes()].concat()
+    }
+}

@@ -1,0 +1,89 @@
+//! Hooks and risky settings of git: none runs unasked, and none that a folder had goes missing in a rename.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_proto::api::WithheldAction;
+
+use super::{Stage, dir};
+use crate::model::FolderId;
+use crate::programs::{add_program, programs_in, settings};
+use crate::{Breach, Violation};
+
+#[derive(Debug, Default)]
+pub(super) struct Hooks {
+    /// The machine whose user has added each program, by its stamp.
+    authors: BTreeMap<u64, usize>,
+    /// The stamp at which the user of each machine has last allowed programs.
+    allowed_at: BTreeMap<usize, u64>,
+    /// The texts of the hooks and settings that each folder had at the last rest.
+    held: BTreeMap<FolderId, BTreeSet<String>>,
+}
+
+impl Stage {
+    pub(super) fn add_program(&mut self, folder: FolderId, repository: &str, is_hook: bool) -> bool {
+        self.hooks.authors.insert(self.stamp + 1, folder.0);
+        self.as_user(folder, &[repository], |vfs, number| add_program(vfs, repository, number, is_hook))
+    }
+
+    /// Allows the hooks and settings that wait in a folder. Returns whether there were any.
+    pub(super) fn allow_programs(&mut self, (node, space): FolderId) -> bool {
+        let has_any = !self.let_pass(node, space, None, WithheldAction::Allow).programs.is_empty();
+        self.hooks.allowed_at.extend(has_any.then_some((node, self.stamp)));
+        has_any
+    }
+
+    pub(super) fn allow_all_programs(&mut self) -> Result<bool, Violation> {
+        self.observe_hooks()?;
+        let folders = self.folders_with_programs();
+        folders.iter().try_for_each(|folder| self.check_stand_ins(*folder))?;
+        Ok(folders.into_iter().filter(|it| self.allow_programs(*it)).count() > 0)
+    }
+
+    /// Checks that git would run no program of another person that its user cannot have allowed.
+    pub(super) fn observe_hooks(&self) -> Result<(), Violation> {
+        for folder @ (node, _) in self.folders_with_programs() {
+            let is_unasked = |number: u64| {
+                Some(&number) > self.hooks.allowed_at.get(&node)
+                    && self.hooks.authors.get(&number).is_some_and(|it| !self.claims.are_linked(node, *it))
+            };
+            if let Some((path, _)) =
+                self.settings(folder).iter().find(|(_, it)| programs_in(it).any(is_unasked))
+            {
+                return Err(Breach::ProgramRuns.at(node, path));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_hooks_at_rest(&mut self) {
+        let held = |folder| (folder, self.settings(folder).into_values().collect());
+        self.hooks.held = self.folders_with_programs().into_iter().map(held).collect();
+    }
+
+    /// Checks that no waiting file is missing whose text the folder had, or the beginning of that. Only renames can
+    /// have taken it, unless a user has removed something.
+    fn check_stand_ins(&mut self, folder @ (node, space): FolderId) -> Result<(), Violation> {
+        let may_be_gone =
+            ["Delete", "Remove", "Free", "Purge", "SetBack", "LoseIndex", "DamageLog", "EvictAtOnce"];
+        if may_be_gone.iter().any(|action| self.done.contains(*action)) {
+            return Ok(());
+        }
+        let waiting = self.let_pass(node, space, None, WithheldAction::List).programs;
+        let (present, held) = (self.settings(folder), self.hooks.held.get(&folder));
+        let others = self.roles.keys().filter(|(_, of)| *of == space).flat_map(|other| self.settings(*other));
+        let mut absent = others.filter(|(path, _)| waiting.contains(path) && !present.contains_key(path));
+        let had = |text: &str| {
+            let is_start = |old: &String| text == old || old.ends_with('\n') && text.starts_with(old);
+            held.into_iter().flatten().any(is_start)
+        };
+        absent.find(|(_, text)| had(text)).map_or(Ok(()), |(path, _)| Err(Breach::Missing.at(node, &path)))
+    }
+
+    fn folders_with_programs(&self) -> Vec<FolderId> {
+        self.roles.keys().copied().filter(|_| !self.hooks.authors.is_empty()).collect()
+    }
+
+    fn settings(&self, (node, space): FolderId) -> BTreeMap<String, String> {
+        self.world.directory(node, &dir(space)).map(settings).unwrap_or_default()
+    }
+}
