@@ -13,7 +13,7 @@ use crate::files::groups::marks::{Weight, device};
 use crate::files::groups::sides::{Write, content, data, has_same_data, ids, is_of};
 use crate::files::groups::{Members, with_mark};
 use crate::files::merging::beside::beside;
-use crate::files::renames::{RENAMES_MAX, renamed_from};
+use crate::files::renames::{RENAMES_MAX, edited_from, renamed_from};
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::file_versions;
 use crate::replica::drafts::past_of;
@@ -29,11 +29,38 @@ impl Members<'_> {
         if self.kind == Kind::Git { to.parent() } else { Some(to) }
     }
 
-    /// The same if that side has also given the old name to another group, such as a clone.
-    pub(super) fn root_before_reuse(&self, cx: &Context, [renamed, other]: [&Sealed; 2]) -> Option<RelPath> {
+    /// Returns the root that the first side has given to the group of the second. `None` also if the second side has
+    /// none, or another group that has taken its name.
+    pub(super) fn root_after_rename(
+        &self,
+        cx: &Context,
+        sides @ [renamed, other]: [&Sealed; 2],
+    ) -> Option<RelPath> {
+        let (to, departure) = match self.new_root(cx, renamed) {
+            Some(to) => (to, None),
+            None => self.root_before_reuse(cx, sides).map(|(to, departure)| (to, Some(departure)))?,
+        };
         let View { replica, tree, .. } = self.view;
-        let top =
-            if self.root.name() == DOT_GIT { self.root.parent()? } else { self.kind.anchor(self.root)? };
+        let is_same_file = |path: &RelPath, departure: Option<OpId>| {
+            let [theirs, own] = sides.map(|it| self.version_of(cx, it, path, tree.node(path)?));
+            let own = own.filter(|it| it.content != Content::Deleted)?;
+            let stored = cx.store.document(&replica.id, &replica.stored_operation(cx, &own.id)?.document);
+            let mut known = past_of(&stored, &[departure.or(theirs.map(|it| it.id))?]);
+            known.retain(|id| Some(*id) != departure);
+            let mut edits = std::iter::successors(Some(own.id), |id| edited_from(cx, replica, id));
+            Some(edits.any(|id| known.contains(&id)))
+        };
+        // Two repositories often have an equal `HEAD`, which then gets no version. That of the top can arrive last.
+        let verdicts =
+            [is_same_file(&self.top()?, departure), is_same_file(&self.kind.anchor(self.root)?, None)];
+        (self.exists_on(cx, other) && !verdicts.contains(&Some(false))).then_some(to)
+    }
+
+    /// Returns the new root and the version of the rename, if a side has also given the old name to another group,
+    /// such as a clone.
+    fn root_before_reuse(&self, cx: &Context, [renamed, other]: [&Sealed; 2]) -> Option<(RelPath, OpId)> {
+        let View { replica, tree, .. } = self.view;
+        let top = self.top()?;
         let versions = file_versions(cx, replica, tree, &top);
         // A side that has removed a journal itself takes a later deletion for its own, and so seems to have all before.
         let is_later_change =
@@ -43,7 +70,13 @@ impl Members<'_> {
             .iter()
             .find(|it| is_of(renamed, it) && is_unseen(it) && self.view.is_departure(cx, &it.id))?;
         let to = self.view.present_name(cx, &top, rename.clock.saturating_sub(1)).filter(|to| *to != top)?;
-        if top.holds(self.root) { self.root.moved(&top, &to) } else { to.parent() }
+        let root = if top.holds(self.root) { self.root.moved(&top, &to) } else { to.parent() };
+        Some((root?, rename.id))
+    }
+
+    /// Returns the path that a user renames: the working tree, if there is one.
+    fn top(&self) -> Option<RelPath> {
+        if self.root.name() == DOT_GIT { self.root.parent() } else { self.kind.anchor(self.root) }
     }
 
     /// Returns the versions that repeat the changes of the first side in `target`, which the second side has

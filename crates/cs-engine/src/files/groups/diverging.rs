@@ -1,6 +1,7 @@
 //! Ends the divergence of a group if no person has to decide: its sides are equal, their refs merge, or one
 //! side has only renamed it (NODE-60, NODE-119).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_identity::OpId;
@@ -134,15 +135,14 @@ impl Review<'_, '_> {
     fn follow(&mut self, cx: &Context, sides: &[&Sealed], may_end: bool) -> Option<Verdict> {
         let (members, groups) = (self.members, &self.planner.files.groups);
         let was_judged = self.progress.sides == ids(sides);
-        if was_judged && self.progress.is_contested {
+        if was_judged && self.progress.is_contested || sides.len() != 2 {
             return None;
         }
-        let &[first, second] = sides else { return None };
-        let (to, renamed, changed) =
-            [[first, second], [second, first]].into_iter().enumerate().find_map(|(at, pair)| {
-                let to = members.new_root(cx, pair[0]).or_else(|| members.root_before_reuse(cx, pair))?;
-                Some((to, at, pair[1]))
-            })?;
+        let rename = |at: usize| Some((members.root_after_rename(cx, [sides[at], sides[1 - at]])?, at));
+        let Some((to, renamed)) = rename(0).or_else(|| rename(1)) else {
+            return self.keep_successor(cx, sides, may_end);
+        };
+        let changed = sides[1 - renamed];
         let is_complete = |it: &Members<'_>| {
             it.ledger.tips().len() == 1
                 && it.ledger.open().next().is_none()
@@ -155,9 +155,7 @@ impl Review<'_, '_> {
         if was_judged && !is_turn {
             return Some(Verdict::Ends(Vec::new()));
         }
-        let moved = members
-            .followers(cx, [changed, sides[renamed]], target)
-            .filter(|_| members.exists_on(cx, changed))?;
+        let moved = members.followers(cx, [changed, sides[renamed]], target)?;
         if !is_turn {
             return Some(Verdict::Ends(Vec::new()));
         }
@@ -166,6 +164,19 @@ impl Review<'_, '_> {
         let actions =
             target.ended(moved, joined(&target.ledger.tips())).chain(members.ended(removed, joined(sides)));
         Some(Verdict::Ends(actions.collect()))
+    }
+
+    /// Keeps the group of one side, if that has taken the name of one which the other side has renamed.
+    fn keep_successor(&mut self, cx: &Context, sides: &[&Sealed], may_end: bool) -> Option<Verdict> {
+        let members = self.members;
+        let is_successor =
+            |at: &usize| members.exists_on(cx, sides[*at]) && members.new_root(cx, sides[1 - at]).is_some();
+        let kept = (0..2).find(is_successor)?;
+        if !may_end || !self.is_turn(cx, sides, sides[kept]) {
+            return Some(Verdict::Ends(Vec::new()));
+        }
+        let writes = members.combined(cx, sides, Some(kept), BTreeMap::new());
+        Some(Verdict::Ends(members.ended(writes, joined(sides)).collect()))
     }
 
     /// Whether this device ends a divergence now. The author of `first` need not wait.

@@ -47,14 +47,18 @@ pub(crate) fn renamed_from(
     Some((old, replica.stored_version(cx, &old)?))
 }
 
+/// Returns the version of the same file that this one has replaced. `None` if the file has just come to its path.
+pub(crate) fn edited_from(cx: &Context, replica: &Replica, id: &OpId) -> Option<OpId> {
+    replica.stored_version(cx, id).filter(|it| it.origin().is_none() && it.departure().is_none())?;
+    let is_file = |id: &OpId| replica.content_of(cx, id).is_some_and(|it| it != Content::Deleted);
+    replica.stored_operation(cx, id)?.deps.iter().copied().find(is_file)
+}
+
 /// Returns a version of a file, and those that it was renamed or edited from.
 pub(crate) fn lineage(cx: &Context, replica: &Replica, newest: OpId) -> impl Iterator<Item = OpId> {
-    let before = |id: &OpId| {
-        let is_file = |id: &&OpId| replica.content_of(cx, id).is_some_and(|it| it != Content::Deleted);
-        let version = replica.stored_version(cx, id)?;
-        let edited = || replica.stored_operation(cx, id)?.deps.iter().find(is_file).copied();
-        let renamed = renamed_from(cx, replica, &version).map(|(id, _)| id);
-        renamed.or_else(|| edited().filter(|_| version.departure().is_none()))
+    let before = |id: &OpId| match renamed_from(cx, replica, &replica.stored_version(cx, id)?) {
+        Some((old, _)) => Some(old),
+        None => edited_from(cx, replica, id),
     };
     std::iter::successors(Some(newest), before).take(TRACED_MAX)
 }
