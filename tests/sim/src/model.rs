@@ -161,7 +161,10 @@ impl Model {
 
     /// Notes that a guest is invited.
     pub(crate) fn note_guests(&mut self, unix_ms: u64) {
-        let gone = BTreeSet::from_iter(self.saves.keys().filter(|mark| !self.is_with_guests(mark)).cloned());
+        let was_there =
+            self.saves.iter().filter(|(_, save)| save.paths.iter().any(|it| guest_dir_of(it).is_some()));
+        let gone =
+            was_there.map(|(mark, _)| mark.clone()).filter(|mark| !self.is_with_guests(mark)).collect();
         self.before_guests.get_or_insert((unix_ms, gone));
     }
 
@@ -183,11 +186,22 @@ impl Model {
     /// A rewind can give the directory of guests an old name back, or what it had before them.
     pub(crate) fn note_rewind(&mut self, preview: &Preview) {
         self.vacated.retain(|(_, dir)| preview.entries.iter().all(|entry| entry.path != *dir));
-        if let Some((_, gone)) = self.before_guests.as_ref().filter(|_| self.is_before_guests(preview)) {
+        if self.is_before_guests(preview) {
             self.may_have_lost_guest_dir = true;
-            for mark in Vec::from_iter(gone.iter().filter(|mark| !self.is_with_guests(mark))) {
-                self.saves.entry(mark.clone()).and_modify(|save| save.is_beside_guests = true);
-            }
+            self.keep_from_guests(true);
+        }
+    }
+
+    /// A user who names a file may give it to guests. One who names their directory means only what they had.
+    pub(crate) fn note_restore(&mut self, path: &str) {
+        self.keep_from_guests(guest_dir_of(path) == Some(path));
+    }
+
+    /// Sets whether guests must not get the saves that their directory had lost before them.
+    fn keep_from_guests(&mut self, is_kept: bool) {
+        let gone = self.before_guests.iter().flat_map(|(_, gone)| gone);
+        for mark in Vec::from_iter(gone.filter(|mark| !self.is_with_guests(mark)).cloned()) {
+            self.saves.entry(mark).and_modify(|save| save.is_beside_guests = is_kept);
         }
     }
 

@@ -29,6 +29,7 @@ mod failures;
 pub(crate) mod fetch;
 pub(crate) mod gate;
 pub(crate) mod groups;
+pub(crate) mod guest_dirs;
 pub(crate) mod ignoring;
 pub(crate) mod left_behind;
 pub(crate) mod merging;

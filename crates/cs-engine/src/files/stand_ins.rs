@@ -8,7 +8,7 @@ use cs_identity::OpId;
 
 use crate::base::context::Context;
 use crate::files::renames::lineage;
-use crate::files::tree::{PathNode, Tree};
+use crate::files::tree::Tree;
 use crate::files::{Files, View};
 use crate::replica::Replica;
 
@@ -29,20 +29,31 @@ pub(super) enum StandIn {
 }
 
 impl Files {
-    /// Notes that the folder has put `versions` in the place of what the tree shows.
+    /// Notes that the folder has put `versions` in the place of what the tree shows. Returns whether a rename has taken
+    /// a hook or setting, which may then stand in.
     pub(crate) fn note_setting(
         &mut self,
         cx: &mut Context,
         view: View<'_>,
         path: &RelPath,
         versions: &[OpId],
-    ) {
-        let Some(inner) = self.in_git_dir(path) else { return };
-        if view.new_name_of_held(cx, path).is_some() {
-            for version in view.tree.node(path).into_iter().flat_map(|node| &node.on_disk) {
-                cx.store.put_local(&self.departed_key(version), inner);
-            }
+    ) -> bool {
+        let Some(inner) = self.in_git_dir(path) else { return false };
+        let held = view.tree.node(path).filter(|_| view.new_name_of_held(cx, path).is_some());
+        let mut departed = Vec::new();
+        for id in held.into_iter().flat_map(|node| &node.on_disk) {
+            // A later version may follow it under any of its names.
+            let content = view.replica.content_of(cx, id);
+            departed.extend(
+                lineage(cx, view.replica, *id).take_while(|it| view.replica.content_of(cx, it) == content),
+            );
         }
+        departed.iter().for_each(|id| cx.store.put_local(&self.departed_key(id), inner));
+        self.note_arrival(cx, view, path, versions);
+        !departed.is_empty()
+    }
+
+    fn note_arrival(&mut self, cx: &mut Context, view: View<'_>, path: &RelPath, versions: &[OpId]) {
         let Some(version) = versions.first() else { return };
         for earlier in Vec::from_iter(lineage(cx, view.replica, *version)) {
             if cx.store.local(&self.departed_key(&earlier)).is_some() {
@@ -53,16 +64,18 @@ impl Files {
         self.paths.edit(path, |state| state.stand_in = (!is_newest).then(|| Box::new(StandIn::Tried)));
     }
 
-    /// Has the folder place the stand-in of a path that waits for the user, if there is one.
-    pub(crate) fn stand_in(&mut self, cx: &Context, (tree, replica): (&mut Tree, &Replica), path: &RelPath) {
-        if self.paths.get(path).stand_in.is_some() {
-            return self.end_stand_in(path);
+    /// Has the folder place the stand-ins of the paths that wait for the user.
+    pub(crate) fn place_stand_ins(&mut self, cx: &Context, tree: &mut Tree, replica: &Replica) {
+        for path in Vec::from_iter(self.programs().cloned()) {
+            if self.paths.get(&path).stand_in.is_some() {
+                self.end_stand_in(&path);
+            } else if let Some(stand_in) = self.find_stand_in(cx, View::new(tree, replica), &path) {
+                self.paths.clear_failure(&path);
+                self.paths.edit(&path, |state| state.stand_in = Some(Box::new(stand_in)));
+                self.groups.notice(cx.now, &path);
+                tree.dispute(path);
+            }
         }
-        let Some(stand_in) = self.find_stand_in(cx, View::new(tree, replica), path) else { return };
-        self.paths.clear_failure(path);
-        self.paths.edit(path, |state| state.stand_in = Some(Box::new(stand_in)));
-        self.groups.notice(cx.now, path);
-        tree.dispute(path.clone());
     }
 
     /// Gives up a stand-in that is due. The rest of its group must not wait for it.
@@ -77,25 +90,16 @@ impl Files {
 
     fn find_stand_in(&self, cx: &Context, view: View<'_>, path: &RelPath) -> Option<StandIn> {
         let (inner, node) = (self.in_git_dir(path)?, view.tree.node(path)?);
-        let has_file = view.content_held(cx, node).is_some_and(|it| it != Content::Deleted);
-        if has_file && view.new_name_of_held(cx, path).is_none() {
+        if view.content_held(cx, node).is_some_and(|it| it != Content::Deleted) {
             return None;
         }
-        lineage(cx, view.replica, node.winner()?.id).find_map(|id| {
-            let version = view.replica.stored_version(cx, &id)?;
-            let holds_it = |node: &PathNode| node.on_disk.contains(&id);
-            let is_here = view.tree.node(&version.path).is_some_and(holds_it)
-                && self.in_git_dir(&version.path) == Some(inner);
-            let was_here = cx.store.local(&self.departed_key(&id)).is_some_and(|it| it == inner);
-            // Further up, a relative path in its settings may lead out of the folder.
-            let needs_review =
-                !inner.starts_with(b"hooks/") && path.ancestors().count() < version.path.ancestors().count();
-            (is_here || was_here).then_some(StandIn::Due {
-                version: id,
-                content: version.content,
-                needs_review,
-            })
-        })
+        let was_here = |id: &OpId| cx.store.local(&self.departed_key(id)).is_some_and(|it| it == inner);
+        let id = lineage(cx, view.replica, node.winner()?.id).find(was_here)?;
+        let version = view.replica.stored_version(cx, &id)?;
+        // Further up, a relative path in its settings may lead out of the folder.
+        let needs_review =
+            !inner.starts_with(b"hooks/") && path.ancestors().count() < version.path.ancestors().count();
+        Some(StandIn::Due { version: id, content: version.content, needs_review })
     }
 
     /// Returns the path of a hook or setting in its git directory.

@@ -13,6 +13,7 @@ use crate::base::fault::Fault;
 use crate::documents::list::Entry;
 use crate::documents::{Documents, before_last_edit};
 use crate::files::groups::Groups;
+use crate::files::guest_dirs;
 use crate::files::paths::Paths;
 use crate::files::renames::former_names;
 use crate::files::tree::{PathNode, Tree};
@@ -62,7 +63,8 @@ impl Past<'_> {
     }
 
     /// Returns the files and documents that were deleted together with a directory. If it was not
-    /// deleted itself, returns those of the last deletion below it.
+    /// deleted itself, returns those of the last deletion below it. Leaves out what guests would get although it was
+    /// deleted before they had its directory.
     pub(super) fn deleted_below(&self, dir: &RelPath) -> Vec<RelPath> {
         let file = |(path, node): (&RelPath, &PathNode)| {
             let winner = node.winner().filter(|winner| winner.content == Content::Deleted)?;
@@ -76,7 +78,10 @@ impl Past<'_> {
             Some((path.clone(), author, entry.clock))
         };
         let files = self.tree.below(dir).filter_map(file);
-        let gone: Vec<_> = files.chain(self.documents.within(dir).filter_map(document)).collect();
+        let mut gone: Vec<_> = files.chain(self.documents.within(dir).filter_map(document)).collect();
+        for (since_ms, guests) in guest_dirs::parts_at(self.replica, u64::MAX).into_values() {
+            gone.retain(|(path, _, clock)| !guests.path.holds(path) || clock >> 16 >= since_ms);
+        }
         let own = gone.iter().find(|(path, ..)| path == dir);
         let Some((_, author, clock)) = own.or_else(|| gone.iter().max_by_key(|(.., clock)| *clock)) else {
             return Vec::new();

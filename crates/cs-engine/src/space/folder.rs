@@ -178,7 +178,7 @@ impl Space {
 
     fn applied(&mut self, cx: &mut Context, path: &RelPath, versions: Vec<OpId>) {
         self.files.applied(cx.now, path);
-        self.files.note_setting(cx, View::new(&self.tree, &self.replica), path, &versions);
+        let may_stand_in = self.files.note_setting(cx, View::new(&self.tree, &self.replica), path, &versions);
         if versions.is_empty() {
             // The file is gone with its edit, which no scan will report again.
             self.files.paths.clear_unwritten(path);
@@ -188,6 +188,9 @@ impl Space {
             orphans::identify(cx, &mut self.tree, &self.replica, &kept);
         }
         self.tree.set_applied(path, versions);
+        if may_stand_in {
+            self.files.place_stand_ins(cx, &mut self.tree, &self.replica);
+        }
         self.guest_share.doubt_versions();
         self.files.unplaced.note_change(cx, View::new(&self.tree, &self.replica), path);
         if self.tree.lacking().files == 0 {

@@ -74,6 +74,7 @@ impl Stage {
     }
 
     pub(super) fn restore(&mut self, node: usize, space: usize, path: &str) -> bool {
+        self.model.note_restore(path);
         self.world.ledger.note_rewound(path);
         self.world.ledger.decided.insert(path.to_owned());
         self.begin(node, space, |space| Request::Restore { space, path: path.to_owned(), version: None })

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cs_folder::{Content, FileVersion, RelPath};
+use cs_folder::{Content, Departure, FileVersion, Origin, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
@@ -122,7 +122,7 @@ impl Members<'_> {
                 || own.same_data(there)
                 || is_edited && *own == Content::Deleted)
             {
-                let version = self.copied(new, versions.sides()[0].as_ref());
+                let version = self.follower(new, versions.sides()[0].as_ref(), role);
                 writes.push((
                     target.marked(version, Weight::Major),
                     if is_edited { Vec::new() } else { ids(heads) },
@@ -170,10 +170,11 @@ impl Members<'_> {
             if (is_free && role != Role::State || role == Role::Setting)
                 && !there.iter().any(|it| it.content.same_data(&own.content))
             {
-                let copy = with_mark(self.copied(new, Some(own)), &to, self.kind, Weight::Minor);
+                let copy = with_mark(self.follower(new, Some(own), role), &to, self.kind, Weight::Minor);
                 writes.push((copy, if is_free { ids(there) } else { Vec::new() }));
             }
-            writes.push((self.marked(self.copied(path, None), Weight::Minor), ids(node.heads())));
+            let deletion = self.left_for(self.copied(path, None), &to);
+            writes.push((self.marked(deletion, Weight::Minor), ids(node.heads())));
         });
         (!writes.is_empty()).then_some(writes)
     }
@@ -225,6 +226,28 @@ impl Members<'_> {
     /// Returns where the members are that go with a rename of `top`.
     fn below(&self, top: &RelPath) -> Vec<Option<RelPath>> {
         if top == self.root { self.kind.inner(top) } else { vec![Some(top.clone())] }
+    }
+
+    /// Returns a copy that follows a rename. That of a hook or setting names its original, which may stand in for it.
+    fn follower(&self, path: RelPath, of: Option<&Head>, role: Role) -> FileVersion {
+        let copy = self.copied(path, of);
+        match of.filter(|head| role == Role::Setting && head.content.size() > 0) {
+            Some(head) => copy.with_origin(&Origin::new(vec![head.id], None)),
+            None => copy,
+        }
+    }
+
+    /// Adds to the deletion of a hook or setting that it has followed a rename to another root.
+    pub(super) fn left_for(&self, version: FileVersion, root: &RelPath) -> FileVersion {
+        let is_setting = matches!(self.part(&version.path), Some((Role::Setting, _)));
+        match version
+            .path
+            .moved(self.root, root)
+            .filter(|_| is_setting && version.content == Content::Deleted)
+        {
+            Some(to) => version.with_departure(Departure::Follower, &to),
+            None => version,
+        }
     }
 
     fn copied(&self, path: RelPath, of: Option<&Head>) -> FileVersion {

@@ -101,9 +101,8 @@ pub(crate) fn allow_trusted(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) 
     for path in Vec::from_iter(space.files.programs().cloned()) {
         if space.tree.has(&path) && space.file_view().is_trusted(cx, &own, &path) {
             space.files.allow_program(cx.now, &mut space.tree, &path);
-        } else {
-            space.files.stand_in(cx, (&mut space.tree, &space.replica), &path);
         }
     }
+    space.files.place_stand_ins(cx, &mut space.tree, &space.replica);
     space.settle(cx);
 }

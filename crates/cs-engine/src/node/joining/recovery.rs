@@ -30,6 +30,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::base::key::Key;
 use crate::base::ports::{CommandId, SessionId};
+use crate::files::guest_dirs;
 use crate::files::selection::Selection;
 use crate::network::contacts;
 use crate::node::Node;
@@ -128,8 +129,7 @@ impl Recovery {
 
     /// Returns the named spaces without their parts, which older keys name too (NODE-83).
     fn expected_spaces(&self) -> impl Iterator<Item = SpaceId> {
-        self.named_spaces()
-            .filter(|id| !self.spaces.values().any(|it| guests::records::is_part_of(&it.graph, id)))
+        self.named_spaces().filter(|id| !self.spaces.values().any(|it| guest_dirs::is_part_of(&it.graph, id)))
     }
 
     /// Returns the name that a space had when the key got it. Keepers do not know names.

@@ -10,11 +10,11 @@ use cs_identity::SpaceId;
 
 use crate::base::context::Context;
 use crate::documents::State;
+use crate::files::guest_dirs;
 use crate::files::renames::NewName;
 use crate::files::tree::Head;
 use crate::space::Space;
 use crate::space::guests::hosting::close_folder;
-use crate::space::guests::records;
 use crate::space::guests::share::Place;
 use crate::space::spaces::Spaces;
 
@@ -31,8 +31,8 @@ pub(super) fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Spac
     let chosen =
         NewName { since: if here == place.path { part.guest_share.dir_since } else { 0 }, path: here };
     // If damage has taken the statement with the present path, the last one that is left is out of date.
-    let has_statement = || records::names_of(&outer.replica, &part.id).any(|it| it.path == place.path);
-    let last = records::parts_in(&outer.replica).remove(&part.id);
+    let has_statement = || guest_dirs::names_of(&outer.replica, &part.id).any(|it| it.path == place.path);
+    let last = guest_dirs::parts_in(&outer.replica).remove(&part.id);
     let is_named_elsewhere = last.as_ref().is_some_and(|it| it.path != chosen.path);
     let is_unmoved = is_named_elsewhere && chosen.path == place.path && has_statement();
     let NewName { path, since } = match last {
@@ -62,7 +62,7 @@ pub(super) fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Spac
 }
 
 fn name_part(cx: &mut Context, outer: &mut Space, part: SpaceId, named: &NewName) -> bool {
-    let Some(actions) = records::naming(&outer.replica, &part, named) else { return false };
+    let Some(actions) = guest_dirs::naming(&outer.replica, &part, named) else { return false };
     outer.signer.is_caught_up(cx, &outer.replica) && actions.into_iter().all(|it| outer.state(cx, it).is_ok())
 }
 
@@ -186,14 +186,14 @@ pub(super) fn former_names(cx: &Context, part: &Space, outer: &Space) -> BTreeSe
     let Some(place) = part.guest_share.place().filter(|_| part.guest_share.renamed_to.is_none()) else {
         return BTreeSet::new();
     };
-    let named = records::names_of(&outer.replica, &part.id);
+    let named = guest_dirs::names_of(&outer.replica, &part.id);
     let names = named.flat_map(|name| outer.file_view().names(cx, &name.path, name.since));
     names.map(|name| name.path).filter(|path| *path != place.path).collect()
 }
 
 /// Writes the deletion that no scan has seen, if one of these directories had guests.
 pub(crate) fn note_replaced(cx: &mut Context, outer: &mut Space, dirs: &[RelPath]) {
-    for NewName { path, .. } in records::parts_in(&outer.replica).into_values() {
+    for NewName { path, .. } in guest_dirs::parts_in(&outer.replica).into_values() {
         if dirs.contains(&path) {
             write_replaced(cx, outer, &path);
         }
@@ -230,7 +230,7 @@ pub(crate) fn replaced_by_rewind(cx: &Context, outer: &Space, until: u64, began:
                 || view.has_other_dir(cx, path, until)
                 || view.was_merged(cx, dirs, name, until))
     };
-    let named_then = records::parts_at(&outer.replica, until >> 16);
+    let named_then = guest_dirs::parts_at(&outer.replica, until >> 16);
     let had_no_guests = |part: &SpaceId, path: &RelPath| {
         let is_this_one = |(unix_ms, then): &(u64, NewName)| {
             let since = if then.since > 0 { then.since } else { unix_ms << 16 };
@@ -244,13 +244,13 @@ pub(crate) fn replaced_by_rewind(cx: &Context, outer: &Space, until: u64, began:
         outer.tree.node(&name.path).and_then(|node| node.winner()).is_some_and(is_dir)
             && (was_another(name) || had_no_guests(part, &name.path))
     };
-    records::parts_in(&outer.replica).into_iter().filter(is_replaced).map(|(_, it)| it.path).collect()
+    guest_dirs::parts_in(&outer.replica).into_iter().filter(is_replaced).map(|(_, it)| it.path).collect()
 }
 
 /// Returns the names that a directory with guests may have had. They follow a rewind also if it has no files.
 pub(crate) fn possible_old_names(outer: &Space, dir: &RelPath) -> Vec<RelPath> {
     let has_guests = outer.tree.node(dir).is_some_and(|node| node.is_dir())
-        && records::parts_in(&outer.replica).values().any(|it| it.path == *dir);
+        && guest_dirs::parts_in(&outer.replica).values().any(|it| it.path == *dir);
     if has_guests { outer.merging.following.dirs.old_names().collect() } else { Vec::new() }
 }
 

@@ -7,6 +7,7 @@ use cs_identity::{NodeId, Rights, SpaceId};
 
 use crate::base::context::Context;
 use crate::files::FolderState;
+use crate::files::guest_dirs;
 use crate::files::renames::NewName;
 use crate::replica::keys::Keyring;
 use crate::replica::members::Members;
@@ -15,7 +16,7 @@ use crate::replica::replication::Summary;
 use crate::replica::replication::summaries::NO_FOLDER;
 use crate::space::Space;
 use crate::space::guests::share::Place;
-use crate::space::guests::{around, bridge, directory, filter, overtaking, records};
+use crate::space::guests::{around, bridge, directory, filter, overtaking};
 use crate::space::spaces::Spaces;
 
 /// Keeps the parts of all spaces in line with their outer spaces.
@@ -119,7 +120,7 @@ fn adopt_parts_of(cx: &mut Context, spaces: &mut Spaces, outer: SpaceId) {
     if has_left(cx, &spaces[&outer]) {
         return;
     }
-    for (id, NewName { path, since }) in records::parts_in(&spaces[&outer].replica) {
+    for (id, NewName { path, since }) in guest_dirs::parts_in(&spaces[&outer].replica) {
         if !spaces.contains_key(&id) && Place::load(cx, &id).is_none() {
             let mut part = Space::new(cx, id, id.to_string(), None, Keyring::default());
             part.guest_share.set_place(cx, &id, Some(Place { outer, path, is_adopted: true }));

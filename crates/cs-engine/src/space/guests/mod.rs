@@ -36,7 +36,6 @@ mod mirror;
 pub(crate) mod namesakes;
 pub(crate) mod overtaking;
 pub(crate) mod purges;
-pub(crate) mod records;
 pub(crate) mod same_files;
 pub(crate) mod share;
 

@@ -10,16 +10,17 @@ use cs_folder::{Content, Departure, FileVersion, LocalChange, RelPath};
 
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
+use crate::files::guest_dirs;
 use crate::replica::drafts::{Draft, Edit};
 use crate::space::Space;
-use crate::space::guests::{directory, records};
+use crate::space::guests::directory;
 
 /// The directories with guests in a space.
 pub(crate) struct GuestDirs(Vec<RelPath>);
 
 impl GuestDirs {
     pub(crate) fn of(space: &Space) -> Self {
-        Self(records::parts_in(&space.replica).into_values().map(|part| part.path).collect())
+        Self(guest_dirs::parts_in(&space.replica).into_values().map(|part| part.path).collect())
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -8,8 +8,9 @@ use cs_proto::api::Purge;
 
 use crate::base::context::Context;
 use crate::base::text::show;
+use crate::files::guest_dirs;
 use crate::space::Space;
-use crate::space::guests::{outer_of, records, with_parts};
+use crate::space::guests::{outer_of, with_parts};
 use crate::space::spaces::Spaces;
 
 /// Purges a path in the other spaces that have it too. Returns the directories whose guests this
@@ -35,7 +36,7 @@ pub(crate) fn purge_elsewhere(
         }
     }
     let overlaps = |top: &RelPath| Lodging::at(top).is_some() || top.holds(path) || path.holds(top);
-    for (part, named) in records::parts_in(&spaces[&id].replica) {
+    for (part, named) in guest_dirs::parts_in(&spaces[&id].replica) {
         if !spaces.contains_key(&part) && overlaps(&named.path) {
             unreached.insert(show(&named.path));
         }

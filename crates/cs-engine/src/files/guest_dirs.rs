@@ -15,7 +15,7 @@ use crate::replica::statements::PART;
 ///
 /// The time is 0 if a user chose the path. Otherwise it has a statement of its own.
 /// Older nodes skip that, since no path has a NUL.
-pub(super) fn naming(outer: &Replica, part: &SpaceId, named: &NewName) -> Option<Vec<Action>> {
+pub(crate) fn naming(outer: &Replica, part: &SpaceId, named: &NewName) -> Option<Vec<Action>> {
     let key = key(outer)?;
     let statement = |ending: &[u8]| {
         let sealed =
@@ -28,12 +28,12 @@ pub(super) fn naming(outer: &Replica, part: &SpaceId, named: &NewName) -> Option
 
 /// Returns the parts that managers have named, each with its last path. Of concurrent statements, the one with the
 /// later date counts.
-pub(super) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, NewName> {
+pub(crate) fn parts_in(outer: &Replica) -> BTreeMap<SpaceId, NewName> {
     parts_at(outer, u64::MAX).into_iter().map(|(part, (_, name))| (part, name)).collect()
 }
 
 /// The same by the statements up to a date. Also returns the date of each.
-pub(super) fn parts_at(outer: &Replica, unix_ms: u64) -> BTreeMap<SpaceId, (u64, NewName)> {
+pub(crate) fn parts_at(outer: &Replica, unix_ms: u64) -> BTreeMap<SpaceId, (u64, NewName)> {
     let graph = &outer.members.graph;
     let mut last: BTreeMap<SpaceId, BTreeMap<(u64, OpId), NewName>> = BTreeMap::new();
     for (statement, (part, name)) in namings(outer).into_iter().filter(|(it, _)| it.unix_ms <= unix_ms) {
@@ -46,7 +46,7 @@ pub(super) fn parts_at(outer: &Replica, unix_ms: u64) -> BTreeMap<SpaceId, (u64,
 }
 
 /// Returns all paths that managers have ever named for a part.
-pub(super) fn names_of(outer: &Replica, part: &SpaceId) -> impl Iterator<Item = NewName> {
+pub(crate) fn names_of(outer: &Replica, part: &SpaceId) -> impl Iterator<Item = NewName> {
     namings(outer).into_iter().filter(move |(_, (it, _))| it == part).map(|(_, (_, name))| name)
 }
 
