@@ -5,7 +5,7 @@ use cs_folder::Vfs;
 use cs_proto::api::{Access, ProblemCode, Request};
 use cs_sim::laws::broken_laws;
 use cs_sim::scene::{file, path, put, world_of};
-use cs_sim::{Action, Means, Script, Step, Weather, World, run};
+use cs_sim::{Action, Means, Script, Step, Weather, World, run, run_with_plant};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -215,4 +215,20 @@ fn files_placed_before_a_kill_and_removed_by_others_stay_removed() {
         );
         assert_eq!([0, 1].map(|node| holds(&world, node)), [false, false], "the {name} came back");
     }
+}
+
+#[test]
+fn a_hook_that_waits_is_deleted_with_its_repository() {
+    let script = r#"[1,2]
+        [3000,{"Share":{"node":0,"space":0}}]
+        [3000,{"Join":{"inviter":0,"node":1,"space":0,"means":"Invitation"}}]
+        [3000,{"Commit":{"node":0,"space":0,"path":"r"}}]
+        [3000,{"AddProgram":{"node":0,"space":0,"path":"r","is_hook":true}}]
+        [5000,{"Delete":{"node":1,"space":0,"path":"r"}}]
+        [0,"Rest"]"#;
+    let check = |world: &mut World| {
+        let hook = path("r/.git/hooks/pre-commit");
+        assert_eq!(world.directory(0, "/s0").unwrap().get(&hook), None);
+    };
+    run_with_plant(&script.parse().unwrap(), LIMIT, false, check).unwrap();
 }

@@ -106,6 +106,12 @@ fn edits_that_follow_renames_among_random_faults_are_not_lost() {
 
 #[test]
 #[cfg(feature = "long-tests")]
+fn devices_that_rename_the_same_things_lose_none() {
+    worlds("duels", 2, 0, seeds(200, 2_000));
+}
+
+#[test]
+#[cfg(feature = "long-tests")]
 fn members_keep_their_edits_through_successions_among_random_faults() {
     worlds("successions", 5, 60, seeds(6, 100));
 }

@@ -91,12 +91,14 @@ pub enum Feature {
     /// A world keeps only a few of its other features, and nearly all steps name one file, text, document,
     /// repository or database. It is only on by choice.
     CloseUps,
+    /// At first, two devices that are apart rename, swap, delete and edit the same few things.
+    Duels,
 }
 
 /// The features, by the share of worlds that have them: one in this many. A new feature goes last, so
 /// that a seed draws the others as before.
 #[rustfmt::skip]
-const ODDS: [(u64, &[Feature]); 6] = [
+const ODDS: [(u64, &[Feature]); 7] = [
     (2, &[Programs, Renames, Texts, Network, Crashes, RareScans, SmallLimits, Rests, Drills]),
     (4, &[LargeFiles, Replacements, Documents, Groups, Ignores, Decisions, Members, Guests, Stores, DamagedBackups,
           GuestRenames, Bursts]),
@@ -105,6 +107,7 @@ const ODDS: [(u64, &[Feature]); 6] = [
     (2, &[OwnDevices]),
     (2, &[Teams]),
     (4, &[Moves]),
+    (2, &[Duels]),
 ];
 
 /// Features that work on the same things. Most worlds have nearly all of one area, and few others.
@@ -146,7 +149,7 @@ const FOLDER: &[Feature] = &[
 ];
 
 /// Named sets of features. Each name is an option of `cargo xtask sim`.
-pub const PRESETS: [(&str, &[&[Feature]]); 12] = [
+pub const PRESETS: [(&str, &[&[Feature]]); 13] = [
     ("swarm", &[SWARM, &[Spaces]]),
     ("rewinds", &[SWARM, &[Rewinds]]),
     ("systems", &[SWARM, &[Systems]]),
@@ -158,6 +161,7 @@ pub const PRESETS: [(&str, &[&[Feature]]); 12] = [
     ("backups", &[SWARM, BACKUPS]),
     ("losses", &[SWARM, BACKUPS, &[DamagedBackups]]),
     ("stores", &[SWARM, BACKUPS, &[DamagedBackups, Stores]]),
+    ("duels", &[&[Duels, Groups, Texts]]),
     ("close-ups", &[FOLDER, &[CloseUps]]),
 ];
 

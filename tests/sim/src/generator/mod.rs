@@ -3,6 +3,7 @@
 //! A seed first draws its world: features, machines, limits, and a weight for each kind of step. Most
 //! features are off in most worlds, so the others meet often (Groce et al., "Swarm Testing", 2012).
 
+mod duel;
 mod features;
 mod steps;
 mod tree;
@@ -48,6 +49,9 @@ impl Generator {
         let mut steps =
             Vec::from_iter(draw.settings().into_iter().map(|action| Step { after_ms: 0, action }));
         steps.extend(draw.opening().into_iter().map(|action| Step { after_ms: 1_500, action }));
+        if draw.has(Feature::Duels) {
+            steps.extend(duel::duel(&mut draw));
+        }
         let urn = if draw.has(Feature::CloseUps) {
             let first = [steps::edit_subject(&mut draw), Action::Rest];
             steps.extend(first.map(|action| Step { after_ms: 0, action }));

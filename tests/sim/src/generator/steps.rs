@@ -173,8 +173,18 @@ pub(super) const AT_SUBJECT: [Make; 9] = [
 /// Returns an ordinary change of what a close-up is about.
 pub(super) fn edit_subject(draw: &mut Draw) -> Action {
     let subject = draw.tree.subject.unwrap_or(File);
-    let (node, space, path) = (draw.node, draw.space, draw.tree.path(&[subject]));
-    match subject {
+    let path = draw.tree.path(&[subject]);
+    edit_of(draw, subject, (draw.node, draw.space), path)
+}
+
+/// Returns an ordinary change of a path.
+pub(super) fn edit_of(
+    draw: &mut Draw,
+    kind: super::tree::Kind,
+    (node, space): (usize, usize),
+    path: String,
+) -> Action {
+    match kind {
         Dir | File => Write { node, space, path, len: draw.len() },
         Text => Type { node, space, path, line: draw.chance.index(LINES) },
         Document if draw.chance.one_in(3) => EditDocument { node, space, path },

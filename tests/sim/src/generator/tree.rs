@@ -33,6 +33,19 @@ pub(super) enum Kind {
     Database,
 }
 
+impl Kind {
+    pub(super) fn name(self, number: usize) -> String {
+        match self {
+            Self::Dir => format!("d{number}"),
+            Self::File => format!("f{number}"),
+            Self::Text => format!("t{number}.txt"),
+            Self::Document => format!("doc{number}"),
+            Self::Repository => format!("r{number}"),
+            Self::Database => format!("b{number}.db"),
+        }
+    }
+}
+
 /// What a close-up can be about.
 pub(super) const SUBJECTS: [Kind; 5] =
     [Kind::File, Kind::Text, Kind::Document, Kind::Repository, Kind::Database];
@@ -144,12 +157,10 @@ impl Tree {
     fn any_path(&mut self, kind: Kind) -> String {
         let number = self.chance.index(2 * self.names);
         match kind {
-            Kind::Dir => self.somewhere(&format!("d{}", number % 4)),
-            Kind::File => self.somewhere(&format!("f{number}")),
-            Kind::Text => self.somewhere(&format!("t{number}.txt")),
-            Kind::Repository => self.somewhere(&format!("r{}", number % 3)),
-            Kind::Database => self.somewhere(&format!("b{}.db", number % 3)),
-            Kind::Document => format!("doc{}", number % 4),
+            Kind::Dir => self.somewhere(&kind.name(number % 4)),
+            Kind::File | Kind::Text => self.somewhere(&kind.name(number)),
+            Kind::Repository | Kind::Database => self.somewhere(&kind.name(number % 3)),
+            Kind::Document => kind.name(number % 4),
         }
     }
 

@@ -74,7 +74,7 @@ impl Stage {
         let mut absent = others.filter(|(path, _)| waiting.contains(path) && !present.contains_key(path));
         let had = |text: &str| {
             let is_start = |old: &String| text == old || old.ends_with('\n') && text.starts_with(old);
-            held.into_iter().flatten().any(is_start)
+            held.into_iter().flatten().any(is_start) && !present.values().any(is_start)
         };
         absent.find(|(_, text)| had(text)).map_or(Ok(()), |(path, _)| Err(Breach::Missing.at(node, &path)))
     }

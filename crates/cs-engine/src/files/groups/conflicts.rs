@@ -203,7 +203,8 @@ impl Members<'_> {
                 state.overruled.raise(device, clock);
             }
         }
-        let copies = others.filter(|_| is_copied).filter_map(|side| self.copy_of(cx, side));
+        let copies = Vec::from_iter(others.filter(|_| is_copied).filter_map(|side| self.copy_of(cx, side)));
+        let new_root = copies.first().and_then(|(name, _)| self.root.moved(&self.whole_name(), name));
         let Outcome { contents, made } = outcome.unwrap_or_default();
         let is_kept = |(path, content): (&RelPath, &Content)| {
             let own = self.view.tree.node(path).and_then(|node| self.version_of(cx, sides[kept], path, node));
@@ -212,8 +213,8 @@ impl Members<'_> {
         };
         let is_here = progress.here().is_some_and(|it| it.changes == sides[kept].state().changes)
             && contents.iter().all(is_kept);
-        let writes =
-            copies.flat_map(|(_, writes)| writes).chain(self.combined(cx, sides, Some(kept), contents));
+        let combined = self.left_for(self.combined(cx, sides, Some(kept), contents), new_root.as_ref());
+        let writes = copies.into_iter().flat_map(|(_, writes)| writes).chain(combined);
         let seal = Action::Seal(Sealing { root: self.root.clone(), state, is_major: true, is_here });
         Some([Action::Keep(made)].into_iter().chain(writes.map(Action::Write)).chain([seal]).collect())
     }

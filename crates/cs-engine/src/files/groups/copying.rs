@@ -173,10 +173,9 @@ impl Members<'_> {
                 let copy = with_mark(self.follower(new, Some(own), role), &to, self.kind, Weight::Minor);
                 writes.push((copy, if is_free { ids(there) } else { Vec::new() }));
             }
-            let deletion = self.left_for(self.copied(path, None), &to);
-            writes.push((self.marked(deletion, Weight::Minor), ids(node.heads())));
+            writes.push((self.marked(self.copied(path, None), Weight::Minor), ids(node.heads())));
         });
-        (!writes.is_empty()).then_some(writes)
+        (!writes.is_empty()).then(|| self.left_for(writes, Some(&to)))
     }
 
     /// Whether a version follows one with this data, also under a former name.
@@ -194,8 +193,7 @@ impl Members<'_> {
 
     /// Returns a free name for a side, and the versions that copy it there.
     pub(super) fn copy_of(&self, cx: &Context, side: &Sealed) -> Option<(RelPath, Vec<Write>)> {
-        let from =
-            self.root.parent().filter(|_| self.root.name() == DOT_GIT).unwrap_or_else(|| self.root.clone());
+        let from = self.whole_name();
         let to = beside(&from, &side.id).ok().filter(|_| self.exists_on(cx, side))?;
         let (root, mut writes) = (self.root.moved(&from, &to)?, Vec::new());
         // The top of a working tree is no member.
@@ -208,7 +206,7 @@ impl Members<'_> {
                 deps,
             ));
         }
-        self.visit(self.below(&from), |path, node, _| {
+        self.visit(self.below(&from), |path, node, role| {
             let is_needed = |it: &Head| {
                 data(&it.content).is_some() || self.kind == Kind::Git && it.content != Content::Deleted
             };
@@ -216,8 +214,10 @@ impl Members<'_> {
                 self.version_of(cx, side, &path, node).filter(is_needed).zip(path.moved(&from, &to))
             {
                 let deps = self.view.tree.node(&path).map(|node| ids(node.heads())).unwrap_or_default();
-                writes
-                    .push((with_mark(self.copied(path, Some(&head)), &root, self.kind, Weight::Minor), deps));
+                writes.push((
+                    with_mark(self.follower(path, Some(&head), role), &root, self.kind, Weight::Minor),
+                    deps,
+                ));
             }
         });
         Some((to, writes))
@@ -237,17 +237,21 @@ impl Members<'_> {
         }
     }
 
-    /// Adds to the deletion of a hook or setting that it has followed a rename to another root.
-    pub(super) fn left_for(&self, version: FileVersion, root: &RelPath) -> FileVersion {
-        let is_setting = matches!(self.part(&version.path), Some((Role::Setting, _)));
-        match version
-            .path
-            .moved(self.root, root)
-            .filter(|_| is_setting && version.content == Content::Deleted)
-        {
-            Some(to) => version.with_departure(Departure::Follower, &to),
-            None => version,
+    /// Adds to the deletions of hooks and settings that they have followed their group, if that has a new root.
+    pub(super) fn left_for(&self, mut writes: Vec<Write>, root: Option<&RelPath>) -> Vec<Write> {
+        for (version, _) in writes.iter_mut().filter(|(it, _)| it.content == Content::Deleted) {
+            if let Some((Role::Setting, _)) = self.part(&version.path)
+                && let Some(to) = root.and_then(|root| version.path.moved(self.root, root))
+            {
+                *version = version.clone().with_departure(Departure::Follower, &to);
+            }
         }
+        writes
+    }
+
+    /// Returns the name of the working tree, or else of the root.
+    pub(super) fn whole_name(&self) -> RelPath {
+        self.root.parent().filter(|_| self.root.name() == DOT_GIT).unwrap_or_else(|| self.root.clone())
     }
 
     fn copied(&self, path: RelPath, of: Option<&Head>) -> FileVersion {

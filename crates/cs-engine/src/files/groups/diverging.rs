@@ -161,8 +161,7 @@ impl Review<'_, '_> {
         }
         let removed =
             members.combined(cx, sides, Some(renamed), members.without_objects_of(changed, sides[renamed]));
-        let removed =
-            removed.into_iter().map(|(version, deps)| (members.left_for(version, &to), deps)).collect();
+        let removed = members.left_for(removed, Some(&to));
         let actions =
             target.ended(moved, joined(&target.ledger.tips())).chain(members.ended(removed, joined(sides)));
         Some(Verdict::Ends(actions.collect()))

@@ -267,7 +267,8 @@ impl Review<'_, '_> {
             held.versions.join(&self.members.versions_here(cx, &state));
             let corrections = self.members.corrections(cx, self.planner.files, &held);
             is_major |= !corrections.is_empty();
-            self.effects.actions.extend(corrections.into_iter().map(Action::Write));
+            let leftovers = self.members.settings_of_deleted(cx);
+            self.effects.actions.extend(corrections.into_iter().chain(leftovers).map(Action::Write));
             if is_major {
                 state = held;
             }

@@ -84,9 +84,22 @@ impl Members<'_> {
             _ => {
                 let all = file_versions(cx, self.view.replica, self.view.tree, path).into_iter();
                 let counting = all.filter(|head| is_of(side, head) && !self.view.tree.is_void(&head.id));
-                counting.max_by_key(|head| (head.clock, head.id))
+                let counting = Vec::from_iter(counting);
+                // A side that has merged a deletion of an object with a new version of it has that object.
+                let is_object = matches!(self.part(path), Some((Role::Object, _)));
+                let has_survived = |head: &Head| is_object && self.has_survived(cx, head, &counting);
+                counting.iter().max_by_key(|head| (has_survived(head), head.clock, head.id)).cloned()
             }
         }
+    }
+
+    /// Whether a version has a content, and none of these deletions follows it.
+    fn has_survived(&self, cx: &Context, version: &Head, all: &[Head]) -> bool {
+        let replica = self.view.replica;
+        let Some(operation) = replica.stored_operation(cx, &version.id) else { return false };
+        let deletions =
+            Vec::from_iter(all.iter().filter(|it| it.content == Content::Deleted).map(|it| it.id));
+        !past_of(&cx.store.document(&replica.id, &operation.document), &deletions).contains(&version.id)
     }
 
     fn content_of(&self, cx: &Context, side: &Sealed, path: &RelPath, node: &PathNode) -> Content {
@@ -260,6 +273,23 @@ impl Members<'_> {
             }
         });
         writes
+    }
+
+    /// Returns the deletions of the hooks and settings that still wait, if the user has deleted their repository.
+    pub(super) fn settings_of_deleted(&self, cx: &Context) -> Vec<Write> {
+        let anchor = self.kind.anchor(self.root).and_then(|anchor| self.view.tree.node(&anchor));
+        let is_deletion = |head: &Head| {
+            head.author == cx.me && head.content == Content::Deleted && !self.view.is_departure(cx, &head.id)
+        };
+        if !anchor.is_some_and(|node| matches!(node.heads(), [only] if is_deletion(only)))
+            || self.ledger.tips().len() > 1
+        {
+            return Vec::new();
+        }
+        let waiting =
+            self.unsettled().filter(|(_, node, (role, _))| *role == Role::Setting && !node.is_gone());
+        let deletion = |path| self.marked(FileVersion::new(path, Content::Deleted), Weight::Major);
+        waiting.map(|(path, node, _)| (deletion(path), ids(node.heads()))).collect()
     }
 
     /// Whether another device has renamed the working tree, and the folder has followed that with this file so far.

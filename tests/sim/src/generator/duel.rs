@@ -1,0 +1,74 @@
+//! Two devices that are apart rename, swap, delete and edit the same few things.
+//!
+//! Each names only what its own folder has. Other steps take every rename as known to all, and so seldom meet like this.
+
+use std::collections::BTreeSet;
+
+use super::steps::edit_of;
+use super::tree::Kind;
+use super::{Draw, Feature, Role};
+use crate::{Action, Onto, Step};
+
+/// How many names there are. The first two are in use at the start.
+const NAMES: usize = 4;
+
+struct Duel<'a> {
+    draw: &'a mut Draw,
+    kind: Kind,
+    /// Whether each thing is in a directory, which is renamed in its place.
+    is_wrapped: bool,
+}
+
+/// Returns the steps of a duel, with a rest before and after it.
+pub(super) fn duel(draw: &mut Draw) -> Vec<Step> {
+    let mut kinds = vec![Kind::File];
+    kinds.extend(draw.has(Feature::Texts).then_some(Kind::Text));
+    if draw.has(Feature::Groups) {
+        kinds.extend([Kind::Repository, Kind::Database].repeat(3));
+    }
+    let mut devices = draw.all(&[Role::Device]).into_iter().cycle();
+    let Some((first, second)) = devices.next().zip(devices.next()) else { return Vec::new() };
+    let mut duel = Duel { kind: draw.chance.pick(&kinds), is_wrapped: draw.chance.one_in(4), draw };
+    let opening =
+        [duel.edit(first, 0), duel.edit(second, 1), Action::Rest, Action::Partition { sides: 1 << first }];
+    let mut steps = Vec::from(opening.map(|action| Step { after_ms: 500, action }));
+    let mut sides = [first, second].map(|node| (node, BTreeSet::from([0, 1])));
+    for _ in 0..2 + duel.draw.chance.below(4) {
+        let (node, used) = &mut sides[duel.draw.chance.index(2)];
+        let action = duel.turn(*node, used);
+        steps.push(Step { after_ms: duel.draw.chance.pick(&[20, 3_000, 3_000]), action });
+    }
+    steps.push(Step { after_ms: 3_000, action: Action::Rest });
+    steps
+}
+
+impl Duel<'_> {
+    /// Returns what a user does next, whose folder has the names `used`.
+    fn turn(&mut self, node: usize, used: &mut BTreeSet<usize>) -> Action {
+        let (name, other) = (self.draw.chance.index(NAMES), self.draw.chance.index(NAMES));
+        let from = used.range(name..).chain(used.iter()).next().copied().filter(|from| *from != other);
+        let Some(from) = from.filter(|_| !self.draw.chance.one_in(5)) else {
+            used.insert(other);
+            return self.edit(node, other);
+        };
+        let onto = if used.contains(&other) { Onto::Exchange } else { Onto::FreeName };
+        if self.draw.chance.one_in(6) {
+            used.remove(&from);
+            return Action::Delete { node, space: 0, path: self.path(from) };
+        }
+        if used.insert(other) {
+            used.remove(&from);
+        }
+        Action::Rename { node, space: 0, from: self.path(from), to: self.path(other), onto }
+    }
+
+    fn edit(&mut self, node: usize, name: usize) -> Action {
+        let inner = if self.is_wrapped { format!("/{}", self.kind.name(0)) } else { String::new() };
+        let path = self.path(name) + &inner;
+        edit_of(self.draw, self.kind, (node, 0), path)
+    }
+
+    fn path(&self, name: usize) -> String {
+        format!("duel/{}", if self.is_wrapped { Kind::Dir } else { self.kind }.name(name))
+    }
+}
