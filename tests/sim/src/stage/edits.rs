@@ -39,6 +39,7 @@ impl Stage {
             return false;
         }
         self.stamp += 1;
+        self.hooks.note_edit(node, self.world.now(), paths.len() > 1);
         self.take_unread_damage_for_edit(folder, paths);
         let mut is_done = false;
         self.world.edit(node, &dir(space), paths, |vfs| {

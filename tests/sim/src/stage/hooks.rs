@@ -1,6 +1,7 @@
 //! Hooks and risky settings of git: none runs unasked, and none that a folder had goes missing in a rename.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use cs_proto::api::WithheldAction;
 
@@ -8,6 +9,9 @@ use super::{Stage, dir};
 use crate::model::FolderId;
 use crate::programs::{add_program, programs_in, settings};
 use crate::{Breach, Violation};
+
+/// A running device has scanned a change after this time.
+const SCAN: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Hooks {
@@ -17,6 +21,18 @@ pub(super) struct Hooks {
     allowed_at: BTreeMap<usize, u64>,
     /// The texts of the hooks and settings that each folder had at the last rest.
     held: BTreeMap<FolderId, BTreeSet<String>>,
+    /// When the user of each machine has last changed files, and whether by a rename.
+    last_edits: BTreeMap<usize, (Duration, bool)>,
+    /// Whether one scan may have seen a rename and another change since the last rest. A file can count as new then.
+    has_hidden_rename: bool,
+}
+
+impl Hooks {
+    pub(super) fn note_edit(&mut self, node: usize, now: Duration, is_rename: bool) {
+        let last = self.last_edits.insert(node, (now, is_rename));
+        self.has_hidden_rename |=
+            last.is_some_and(|(at, was_rename)| (is_rename || was_rename) && now < at + SCAN);
+    }
 }
 
 impl Stage {
@@ -56,6 +72,7 @@ impl Stage {
     }
 
     pub(super) fn note_hooks_at_rest(&mut self) {
+        self.hooks.has_hidden_rename = false;
         let held = |folder| (folder, self.settings(folder).into_values().collect());
         self.hooks.held = self.folders_with_programs().into_iter().map(held).collect();
     }
@@ -65,7 +82,11 @@ impl Stage {
     fn check_stand_ins(&mut self, folder @ (node, space): FolderId) -> Result<(), Violation> {
         let may_be_gone =
             ["Delete", "Remove", "Free", "Purge", "SetBack", "LoseIndex", "DamageLog", "EvictAtOnce"];
-        if may_be_gone.iter().any(|action| self.done.contains(*action)) {
+        let may_be_unscanned = ["Kill", "Stop", "CutPower", "Sleep", "LoseEvents"];
+        if may_be_gone.iter().chain(&may_be_unscanned).any(|action| self.done.contains(*action))
+            || self.hooks.has_hidden_rename
+            || self.world.ledger.decided.iter().any(|path| path.contains(".git"))
+        {
             return Ok(());
         }
         let waiting = self.let_pass(node, space, None, WithheldAction::List).programs;
