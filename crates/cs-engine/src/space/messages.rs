@@ -153,6 +153,8 @@ impl Space {
         self.holder_gone(cx, peer);
         self.broadcast.peer_down(cx, &self.links, &self.neighbours, peer, &link);
         self.ask_for_chunks(cx);
+        // The next peer makes a merge begin again only if it has ended by then.
+        self.give_up_lost(cx);
     }
 
     /// Closes the space with all peers for which `stays` is false.

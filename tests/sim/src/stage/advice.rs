@@ -82,7 +82,11 @@ impl Stage {
                 }
                 let request = match conflict {
                     true => Request::Resolve { space, path, keep: "mine".into() },
-                    false => Request::Delete { space, paths: vec![path] },
+                    // A part of a repository goes only with the whole.
+                    false => Request::Delete {
+                        space,
+                        paths: path.split_inclusive("/.git").take(1).map(Into::into).collect(),
+                    },
                 };
                 has_any |= matches!(self.world.ask(node, request), Ok(Ok(_)));
             }

@@ -73,9 +73,14 @@ impl View<'_> {
                     && new.content.as_ref() != Some(&head.content)
                     && there.before(new).any(|it| it.content.as_ref() == Some(&head.content))
             };
+            // Its author has put the old file under the new name too, so `head` is another one.
+            let has_made_room = there.records().any(|it| {
+                let is_unmarked_copy = it.origin.is_none() && it.clock > old.clock && it.has_data_of(old);
+                is_unmarked_copy && it.author == head.author && it.author != mark.author
+            });
             match new.min_by_key(|new| new.clock.abs_diff(mark.clock)) {
                 None => return Some(Destination::Unknown(to.clone())),
-                Some(new) if past.has_followed(head.id, new.id) || is_swapped(new) => {}
+                Some(new) if past.has_followed(head.id, new.id) || is_swapped(new) || has_made_room => {}
                 Some(new) => return Some(self.arrival(&past, &it, (to, &there), Some([old, new]))),
             }
         }
