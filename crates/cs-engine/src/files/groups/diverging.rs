@@ -148,7 +148,14 @@ impl Review<'_, '_> {
                 && it.ledger.open().next().is_none()
                 && it.ledger.incomplete(&|_| true).next().is_none()
         };
-        let Some(target) = groups.members(members.view, &to).filter(is_complete) else {
+        // After a swap, a change of the group that the folder still has there would replace what follows.
+        let has_left = |it: &Members<'_>| {
+            let here = groups.progress.get(it.root).and_then(|progress| progress.here());
+            let is_applied =
+                |tip: &&Sealed| here.is_none_or(|here| here.changes.includes(&tip.state().changes));
+            !is_here(self.planner.tree, it.root, it.kind) || it.ledger.tips().iter().all(is_applied)
+        };
+        let Some(target) = groups.members(members.view, &to).filter(is_complete).filter(has_left) else {
             return (!self.progress.is_contested && !self.has_waited(cx, TURN)).then_some(Verdict::Open);
         };
         let is_turn = may_end && self.is_turn(cx, sides, changed);

@@ -94,7 +94,7 @@ impl Files {
             for path in effects.dropped {
                 self.transfers.give_up(&self.paths, &path);
                 self.paths.cancel(&path);
-                if !tree.is_unsettled(&path) {
+                if !tree.is_unsettled(&path) && !self.paths.get(&path).is_unwritten {
                     self.paths.clear_failure(&path);
                 }
             }

@@ -74,13 +74,16 @@ impl View<'_> {
                     && there.before(new).any(|it| it.content.as_ref() == Some(&head.content))
             };
             // Its author has put the old file under the new name too, so `head` is another one.
-            let has_made_room = there.records().any(|it| {
-                let is_unmarked_copy = it.origin.is_none() && it.clock > old.clock && it.has_data_of(old);
-                is_unmarked_copy && it.author == head.author && it.author != mark.author
-            });
+            let is_unmarked_copy =
+                |it: &Record| it.origin.is_none() && it.clock > old.clock && it.has_data_of(old);
+            if head.author != mark.author
+                && there.records().any(|it| it.author == head.author && is_unmarked_copy(it))
+            {
+                return None;
+            }
             match new.min_by_key(|new| new.clock.abs_diff(mark.clock)) {
                 None => return Some(Destination::Unknown(to.clone())),
-                Some(new) if past.has_followed(head.id, new.id) || is_swapped(new) || has_made_room => {}
+                Some(new) if past.has_followed(head.id, new.id) || is_swapped(new) => {}
                 Some(new) => return Some(self.arrival(&past, &it, (to, &there), Some([old, new]))),
             }
         }
@@ -97,6 +100,10 @@ impl View<'_> {
             .resolve_replaced(cx, view, path, head)
             .filter(|_| !root().is_some_and(|root| self.tree.has(&root)))
             .or_else(|| dirs.resolve(cx, view, path, head).filter(|(to, _)| !is_brought_back(to)))?;
+        if history.get(&head.id).and_then(|it| it.departure.as_ref()).is_some_and(|(_, other)| *other == to) {
+            // It has taken the place of the file that went there.
+            return None;
+        }
         let (there, renaming) =
             (self.history(cx, &to), self.record(&self.replica.stored_operation(cx, &renaming)?));
         // A file that was saved again before a scan saw the rename of its directory has no mark.

@@ -102,7 +102,8 @@ impl History {
 
     /// Returns a version and all that it supersedes since the path was last free, also those of other files.
     pub(super) fn overwritten_by(&self, version: OpId) -> BTreeMap<OpId, &Record> {
-        self.reached([version], |record| if record.is_deletion() { Vec::new() } else { record.deps.clone() })
+        let was_free = |record: &Record| record.is_deletion() || record.departure.is_some();
+        self.reached([version], |record| if was_free(record) { Vec::new() } else { record.deps.clone() })
     }
 
     /// Returns these versions, and all to which `deps` leads from them.
