@@ -182,7 +182,7 @@ impl Draw {
         for path in self.tree.files() {
             actions.push(Action::Write { node: founder, space: 0, path, len: self.len() });
         }
-        if self.has(Feature::Guests) && self.chance.one_in(2) {
+        if self.has(Feature::Guests) && self.has(Feature::Moments) && self.chance.one_in(2) {
             // The user tidies up before the guests come.
             let (node, space, path) = (founder, 0, format!("{GUEST_DIR}/tidied"));
             actions.push(Action::Write { node, space, path: path.clone(), len: self.len() });

@@ -12,7 +12,7 @@ use crate::base::context::Context;
 use crate::documents::State;
 use crate::files::guest_dirs;
 use crate::files::renames::NewName;
-use crate::files::tree::Head;
+use crate::files::tree::{Head, PathNode};
 use crate::space::Space;
 use crate::space::guests::hosting::close_folder;
 use crate::space::guests::share::Place;
@@ -174,10 +174,28 @@ pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
         cx.tick_past(name.since);
         let _ = outer.write(cx, FileVersion::new(name.path.clone(), Content::Dir).with_access(access), both);
     }
+    chosen.iter().for_each(|dir| adopt_subdirectories(cx, outer, dir));
     let heads = outer.tree.node(&name.path).into_iter().flat_map(|node| node.heads());
     let newest = heads.map(|head| head.clock).max();
     if let Some((part, clock)) = spaces.get_mut(&id).zip(newest) {
         part.guest_share.set_dir_since(cx, &id, clock);
+    }
+}
+
+/// Writes the directories again that were made in an earlier one of the name `dir`. Guests would get none of their
+/// later files otherwise.
+fn adopt_subdirectories(cx: &mut Context, outer: &mut Space, dir: &RelPath) {
+    let view = outer.file_view();
+    let again = |(path, node): (RelPath, PathNode)| {
+        let head =
+            node.winner().filter(|it| it.content == Content::Dir && path.parent().as_ref() == Some(dir))?;
+        view.outdated_dirs(cx, &path, head).first()?;
+        let version = FileVersion::new(path, Content::Dir).with_access(outer.tree.access(&head.id));
+        Some((view.with_directory(cx, version), node.winning()))
+    };
+    for (version, deps) in Vec::from_iter(outer.tree.walk(dir).filter_map(again)) {
+        // If this fails, `status` names the files that wait.
+        let _ = outer.write(cx, version, deps);
     }
 }
 
