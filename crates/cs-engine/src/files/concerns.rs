@@ -121,11 +121,10 @@ impl Files {
         }
     }
 
-    /// Whether the user has allowed all present versions of a path, or what stands in for them.
+    /// Whether the user has allowed all present versions of a path.
     pub(crate) fn is_allowed(&self, tree: &Tree, path: &RelPath) -> bool {
         let allowed = &self.paths.get(path).allowed;
         !allowed.is_empty() && sides(tree, path).all(|head| allowed.contains(&head.id))
-            || self.has_known_stand_in(path)
     }
 }
 

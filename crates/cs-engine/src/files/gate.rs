@@ -178,11 +178,11 @@ impl Instruction {
     }
 
     /// Adds the details to each update. Its path and content stay as they were permitted.
-    pub(crate) fn with_details(mut self, details: impl Fn(&RelPath) -> Details) -> Self {
+    pub(crate) fn with_details(mut self, details: impl Fn(&RelPath, &Content) -> Details) -> Self {
         if let Command::Apply { updates } | Command::Stage { updates, .. } = &mut self.0 {
             for update in updates {
                 let Details { access, private_dirs, replaces, renamed_to, is_untrusted, is_purged } =
-                    details(&update.path);
+                    details(&update.path, &update.content);
                 (update.is_untrusted, update.is_purged) = (is_untrusted, is_purged);
                 (update.access, update.private_dirs) = (access, private_dirs);
                 (update.replaces, update.renamed_to) = (replaces, renamed_to);
@@ -190,7 +190,7 @@ impl Instruction {
         } else if let Command::Move { pairs } = &mut self.0
             && let Some([_, top]) = pairs.first_mut()
         {
-            top.private_dirs = details(&top.path).private_dirs;
+            top.private_dirs = details(&top.path, &top.content).private_dirs;
         }
         self
     }

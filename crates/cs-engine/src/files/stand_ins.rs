@@ -3,7 +3,7 @@
 //! Under its new name, such a file is a version by the device that renamed it, and so waits for the user. The version
 //! that this folder had under the old name *stands in* meanwhile. If both are equal, nothing is left to ask.
 
-use cs_folder::{Content, RelPath};
+use cs_folder::{Content, RelPath, is_in_dot_git};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
@@ -13,7 +13,7 @@ use crate::files::{Files, View};
 use crate::replica::Replica;
 
 /// The key prefix of the versions that a rename has taken from the folder. The IDs of the space and the version
-/// follow. The value is the path in the git directory.
+/// follow. The value is the depth of the file in eight bytes, and its path in the git directory.
 const DEPARTED: &[u8] = b"git-departed/";
 
 /// What a waiting path holds instead of its newest version.
@@ -48,11 +48,13 @@ impl Files {
                 lineage(cx, view.replica, *id).take_while(|it| view.replica.content_of(cx, it) == content),
             );
         }
-        departed.iter().for_each(|id| cx.store.put_local(&self.departed_key(id), inner));
+        let place = [&depth(path).to_le_bytes(), inner].concat();
+        departed.iter().for_each(|id| cx.store.put_local(&self.departed_key(id), &place));
         self.note_arrival(cx, view, path, versions);
         !departed.is_empty()
     }
 
+    /// Forgets the departure of a file that has its new name now.
     fn note_arrival(&mut self, cx: &mut Context, view: View<'_>, path: &RelPath, versions: &[OpId]) {
         let Some(version) = versions.first() else { return };
         for earlier in Vec::from_iter(lineage(cx, view.replica, *version)) {
@@ -83,9 +85,10 @@ impl Files {
         self.paths.edit(path, |state| state.stand_in.iter_mut().for_each(|it| **it = StandIn::Tried));
     }
 
-    /// Whether the folder is to place a stand-in that it need not judge again.
-    pub(super) fn has_known_stand_in(&self, path: &RelPath) -> bool {
-        matches!(self.paths.get(path).stand_in.as_deref(), Some(StandIn::Due { needs_review: false, .. }))
+    /// Whether a content is a stand-in that the folder need not judge again.
+    pub(crate) fn is_known_stand_in(&self, path: &RelPath, placed: &Content) -> bool {
+        let stand_in = self.paths.get(path).stand_in.as_deref();
+        matches!(stand_in, Some(StandIn::Due { content, needs_review: false, .. }) if content == placed)
     }
 
     fn find_stand_in(&self, cx: &Context, view: View<'_>, path: &RelPath) -> Option<StandIn> {
@@ -93,22 +96,30 @@ impl Files {
         if view.content_held(cx, node).is_some_and(|it| it != Content::Deleted) {
             return None;
         }
-        let was_here = |id: &OpId| cx.store.local(&self.departed_key(id)).is_some_and(|it| it == inner);
-        let id = lineage(cx, view.replica, node.winner()?.id).find(was_here)?;
-        let version = view.replica.stored_version(cx, &id)?;
+        let departed = |id: OpId| {
+            let stored = cx.store.local(&self.departed_key(&id))?;
+            let (depth, place) = stored.split_first_chunk()?;
+            (place == inner).then_some((id, u64::from_le_bytes(*depth)))
+        };
+        let (version, former_depth) = lineage(cx, view.replica, node.winner()?.id).find_map(departed)?;
         // Further up, a relative path in its settings may lead out of the folder.
-        let needs_review =
-            !inner.starts_with(b"hooks/") && path.ancestors().count() < version.path.ancestors().count();
-        Some(StandIn::Due { version: id, content: version.content, needs_review })
+        let needs_review = !inner.starts_with(b"hooks/") && depth(path) < former_depth;
+        Some(StandIn::Due { version, content: view.replica.content_of(cx, &version)?, needs_review })
     }
 
-    /// Returns the path of a hook or setting in its git directory.
+    /// Returns the path of a hook or setting in its git directory. `None` if the folder may have taken a file there
+    /// without judging it, since any writer can call a directory a repository.
     fn in_git_dir<'a>(&self, path: &'a RelPath) -> Option<&'a [u8]> {
-        let root = self.groups.root_of_setting(path)?;
+        let root =
+            self.groups.root_of_setting(path).filter(|root| is_in_dot_git(root) && is_in_dot_git(path))?;
         path.as_bytes().get(root.as_bytes().len() + 1..)
     }
 
     fn departed_key(&self, version: &OpId) -> Vec<u8> {
         [DEPARTED, self.space.as_bytes(), version.as_bytes()].concat()
     }
+}
+
+fn depth(path: &RelPath) -> u64 {
+    path.ancestors().count() as u64
 }

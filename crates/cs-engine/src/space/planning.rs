@@ -173,12 +173,14 @@ impl Space {
     pub(crate) fn tell_folder(&self, cx: &mut Context, instruction: Instruction) {
         let replaced = self.files.replaced_versions(View::new(&self.tree, &self.replica));
         let view = self.file_view();
-        let instruction = instruction.with_details(|path| Details {
+        let instruction = instruction.with_details(|path, content| Details {
             access: self.access_of(path),
             private_dirs: self.tree.private_dirs_above(path),
             replaces: replaced(path),
             renamed_to: view.new_name_of_held(cx, path),
-            is_untrusted: !cx.is_reader && !self.files.is_allowed(&self.tree, path),
+            is_untrusted: !cx.is_reader
+                && !self.files.is_allowed(&self.tree, path)
+                && !self.files.is_known_stand_in(path, content),
             is_purged: self.purging.has_deleted(&self.replica, &self.tree, path),
         });
         self.files.send(cx, instruction);

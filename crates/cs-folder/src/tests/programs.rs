@@ -21,6 +21,16 @@ fn would_run(at: &str, text: &str) -> bool {
 }
 
 #[test]
+fn a_hook_is_judged_without_a_head_exactly_inside_a_dot_git() {
+    for (dir, is_judged) in
+        [("q/.git", true), ("q/.GIT/modules/m", true), ("q/.git/refs/.git", false), ("q.git", false)]
+    {
+        assert_eq!(is_in_dot_git(&path(dir)), is_judged, "{dir}");
+        assert_eq!(would_run(&format!("{dir}/hooks/pre-commit"), "x"), is_judged, "{dir}");
+    }
+}
+
+#[test]
 fn each_way_to_a_program_is_found() {
     for (at, text) in [
         ("p/.git/hooks/pre-commit", ""),

@@ -191,11 +191,16 @@ fn named_paths(vfs: &impl Vfs, top: Option<&RelPath>) -> Vec<String> {
 
 /// Whether git may read the settings and hooks of a directory. That of a submodule gets its `HEAD` last.
 fn is_git_dir(vfs: &impl Vfs, dir: Option<&RelPath>) -> bool {
-    let names = Vec::from_iter(dir.into_iter().flat_map(RelPath::components).map(folded));
-    let inner = names.iter().position(|name| name == ".git").map(|at| &names[at + 1..]);
-    // Branches can have any name.
-    let has = |name: &str| RelPath::under(dir, name.as_bytes()).is_ok_and(|it| vfs.stat(&it).is_ok());
-    inner.is_some_and(|inner| !inner.iter().any(|name| name == "refs")) || has("HEAD")
+    let has_head = || RelPath::under(dir, b"HEAD").is_ok_and(|it| vfs.stat(&it).is_ok());
+    dir.is_some_and(is_in_dot_git) || has_head()
+}
+
+/// Returns whether a path is a `.git`, or inside one and not among its refs, which can have any name. A folder judges
+/// the hooks and settings there even before their directory has a `HEAD`.
+#[must_use]
+pub fn is_in_dot_git(path: &RelPath) -> bool {
+    let mut inner = path.components().map(folded).skip_while(|name| name != ".git").peekable();
+    inner.peek().is_some() && inner.all(|name| name != "refs")
 }
 
 /// Returns what could run if `file` were at `path`, which is at or below the entry `control` of a git directory.
