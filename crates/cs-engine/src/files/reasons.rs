@@ -265,7 +265,7 @@ mod tests {
             "Group       Rem  -   -   -   -   -   -   -   -   -   -   -  Mov  - ",
             "GroupChange Rem  -   -   -   -  Mer  -   -   -   -   -   -  Mov  - ",
             "Behind      Rem  -   -   -   -  Mer  -   -   -   -   -   -  Mov  - ",
-            "Conflict     -   -   -   -   -   -   -   -   -   -  Fre  -  Mov Car",
+            "Conflict     -   -   -   -   -   -   -   -   -   -  Fre  -  Mov  - ",
             "Source      Rem  -   -   -   -   -   -   -   -   -   -   -   -   - ",
             "Transfer    Rem  -   -   -   -   -   -   -   -   -   -   -   -   - ",
             "Unwritten   Rem Mem Upk  -  Can Mer Doc Wri Ign  -  Fre  -  Mov Car",
