@@ -301,8 +301,10 @@ impl Stage {
                 let keys = value.iter().filter_map(|it| it.as_object()).flat_map(|it| it.keys().cloned());
                 all.extend(keys.map(|key| (path(), Possession::Key(key))));
             } else if entry.kind == "file" && entry.elsewhere && !entry.conflict {
-                let newest =
-                    self.world.log(node, id, Some(&entry.path)).into_iter().find(|it| it.what != "deleted");
+                // The last version may be a side of a conflict that its author has deleted again.
+                let mut log = self.world.log(node, id, Some(&entry.path));
+                log.sort_by_key(|it| it.author != entry.author);
+                let newest = log.into_iter().find(|it| it.what != "deleted");
                 all.extend(newest.map(|it| (path(), Possession::Freed(it.content))));
             }
         }

@@ -8,6 +8,8 @@
 mod directories;
 pub(crate) mod guesses;
 
+pub(crate) use directories::OutdatedDir;
+
 use cs_folder::{Content, Departure, FileVersion, RelPath};
 use cs_identity::OpId;
 use cs_identity::control::Verdict;

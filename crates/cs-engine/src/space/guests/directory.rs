@@ -11,8 +11,9 @@ use cs_identity::SpaceId;
 use crate::base::context::Context;
 use crate::documents::State;
 use crate::files::guest_dirs;
-use crate::files::renames::NewName;
-use crate::files::tree::{Head, PathNode};
+use crate::files::renames::{NewName, OutdatedDir};
+use crate::files::tree::Head;
+use crate::files::versions::file_versions;
 use crate::space::Space;
 use crate::space::guests::hosting::close_folder;
 use crate::space::guests::share::Place;
@@ -174,7 +175,6 @@ pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
         cx.tick_past(name.since);
         let _ = outer.write(cx, FileVersion::new(name.path.clone(), Content::Dir).with_access(access), both);
     }
-    chosen.iter().for_each(|dir| adopt_subdirectories(cx, outer, dir));
     let heads = outer.tree.node(&name.path).into_iter().flat_map(|node| node.heads());
     let newest = heads.map(|head| head.clock).max();
     if let Some((part, clock)) = spaces.get_mut(&id).zip(newest) {
@@ -182,21 +182,20 @@ pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
     }
 }
 
-/// Writes the directories again that were made in an earlier one of the name `dir`. Guests would get none of their
-/// later files otherwise.
-fn adopt_subdirectories(cx: &mut Context, outer: &mut Space, dir: &RelPath) {
-    let view = outer.file_view();
-    let again = |(path, node): (RelPath, PathNode)| {
-        let head =
-            node.winner().filter(|it| it.content == Content::Dir && path.parent().as_ref() == Some(dir))?;
-        view.outdated_dirs(cx, &path, head).first()?;
-        let version = FileVersion::new(path, Content::Dir).with_access(outer.tree.access(&head.id));
-        Some((view.with_directory(cx, version), node.winning()))
+/// Whether a directory that has been replaced was that of a part until then. What was saved in it is for the guests.
+pub(super) fn was_of_part(
+    cx: &Context,
+    outer: &Space,
+    part: &SpaceId,
+    OutdatedDir { path, seen, .. }: &OutdatedDir,
+) -> bool {
+    let ends_it = |it: &&Head| {
+        it.clock > *seen && (it.content != Content::Dir || outer.file_view().is_departure(cx, &it.id))
     };
-    for (version, deps) in Vec::from_iter(outer.tree.walk(dir).filter_map(again)) {
-        // If this fails, `status` names the files that wait.
-        let _ = outer.write(cx, version, deps);
-    }
+    let versions = file_versions(cx, &outer.replica, &outer.tree, path);
+    let Some(end) = versions.iter().filter(ends_it).map(|it| it.clock >> 16).min() else { return false };
+    let named = guest_dirs::parts_at(&outer.replica, end.saturating_sub(1));
+    named.get(part).is_some_and(|(unix_ms, name)| name.path == *path && *unix_ms >= seen >> 16)
 }
 
 /// Returns the other names that the directories of a part have had.

@@ -292,7 +292,8 @@ fn is_saved_elsewhere(cx: &Context, spaces: &Spaces, part: &Space, path: &RelPat
     let named_at = outer.tree.node(dir).and_then(|node| node.heads().iter().map(|head| head.clock).max());
     let since = part.guest_share.dir_since.min(named_at.unwrap_or(u64::MAX));
     let held = outer.tree.node(&there).into_iter().flat_map(|node| node.sides_on_disk());
-    held.flat_map(|head| view.outdated_dirs(cx, &there, head)).any(|it| {
+    let outdated = held.flat_map(|head| view.outdated_dirs(cx, &there, head));
+    outdated.filter(|it| !directory::was_of_part(cx, outer, &part.id, it)).any(|it| {
         // A file can overtake the versions that make its directory another one.
         let is_unknown = it.path == *dir && !view.has_version(cx, dir, it.seen);
         is_unknown || it.seen < since && dir.holds(&it.path) && view.is_replaced(cx, &it)
