@@ -12,7 +12,8 @@
 //! - **Concurrent versions**: `merging` merges them, and lets them follow what `renames` finds.
 //! - **Files that belong together**: `groups` changes the files of a database or repository at once.
 //! - **Local edits**: `edits` finds whether a change needs an operation, and `rollbacks` whether it
-//!   comes from a backup. `comparison` and `ignoring` handle a folder that joins with files.
+//!   comes from a backup. `comparison` and `ignoring` handle a folder that joins with files, and
+//!   `unindexed` one that has lost its index.
 //! - **Against loss**: `deletions` holds back mass deletions. `old_versions` releases only replaced
 //!   content, `overwrites` keeps the versions before a mass overwrite, and `orphans` lists old
 //!   versions whose operations are lost. `unrecorded` has the files whose operations are lost, and
@@ -50,6 +51,7 @@ pub(crate) mod serving;
 mod stand_ins;
 mod transfers;
 pub(crate) mod tree;
+mod unindexed;
 mod unplaced;
 mod unrecorded;
 mod updates;
@@ -81,6 +83,7 @@ use crate::files::paths::{Flag, Paths};
 use crate::files::serving::Uploads;
 use crate::files::transfers::Transfers;
 use crate::files::tree::Tree;
+use crate::files::unindexed::Unindexed;
 use crate::files::unplaced::Unplaced;
 use crate::replica::Replica;
 
@@ -131,6 +134,7 @@ pub(crate) struct Files {
     pub(crate) groups: Groups,
     pub(crate) moves: Moves,
     pub(crate) unplaced: Unplaced,
+    unindexed: Unindexed,
     pub(crate) joining: Joining,
     pub(crate) old_versions: OldVersions,
     pub(crate) overwrites: Overwrites,
@@ -173,6 +177,7 @@ impl Files {
             groups: Groups::default(),
             moves: Moves::default(),
             unplaced: Unplaced::default(),
+            unindexed: Unindexed::default(),
             joining: Joining::default(),
             old_versions: OldVersions::default(),
             overwrites: Overwrites::default(),
@@ -296,6 +301,7 @@ impl Files {
         self.paths.needs_recount = true;
         self.deletions.doubt();
         self.moves.reset();
+        self.unindexed = Unindexed::default();
         tree.wake_below(None);
         self.transfers.fetch.nothing_unwritten();
         self.joining.ignore_file = IgnoreFile::default();

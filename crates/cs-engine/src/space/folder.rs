@@ -67,7 +67,7 @@ impl Space {
             Event::PutOff { paths } => self.files.put_off = paths,
             Event::Concerns { paths } => take_concerns(self, cx, paths),
             Event::Scrubbed => cx.scrub_log(),
-            Event::Scanned => self.scanned(cx),
+            Event::Scanned => self.scanned(cx)?,
             Event::Renamed { .. } if self.guest_share.stands_by() => return Ok(()),
             Event::Renamed { renames } => {
                 self.take_renames(cx, renames);
@@ -75,6 +75,7 @@ impl Space {
             }
             Event::Changed { changes, .. } => {
                 self.files.found += changes.len();
+                let changes = self.files.defer_unindexed(View::new(&self.tree, &self.replica), changes);
                 self.take_local_changes(cx, changes)?;
             }
             Event::Applied { path, versions } => {
@@ -165,7 +166,11 @@ impl Space {
         }
     }
 
-    fn scanned(&mut self, cx: &mut Context) {
+    fn scanned(&mut self, cx: &mut Context) -> Result<(), Fault> {
+        let changes = self.files.take_unindexed(cx, View::new(&self.tree, &self.replica));
+        if !changes.is_empty() {
+            self.take_local_changes(cx, changes)?;
+        }
         self.files.scanned(cx);
         self.follow_renames(cx);
         self.count_altered(cx.now);
@@ -174,6 +179,7 @@ impl Space {
             self.files.joining.scanned(cx, &self.id);
             self.changed(cx.now);
         }
+        Ok(())
     }
 
     fn applied(&mut self, cx: &mut Context, path: &RelPath, versions: Vec<OpId>) {

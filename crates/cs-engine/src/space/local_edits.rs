@@ -111,7 +111,9 @@ impl Space {
         let has_left = self.merging.renamed.has_left(change);
         let (version, mut deps) = self.file_view().version_of(cx, &self.files, change, (&base, has_left));
         // Without an index, a restored log cannot tell whether it has lost the base.
-        let is_in_doubt = self.files.is_rebuilding_index() && self.signer.check_not_restored().is_err();
+        let is_in_doubt = self.files.is_rebuilding_index()
+            && self.signer.check_not_restored().is_err()
+            && !self.files.was_displaced(self.file_view(), &change.path);
         let base = if is_in_doubt && base.is_empty() { vec![UNKNOWN_BASE] } else { base };
         if self.file_view().has_lost(&base) && !self.may_sign(cx) {
             // The guess may be the other side of a conflict. A draft makes it only if no peer returns its base.

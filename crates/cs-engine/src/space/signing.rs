@@ -230,6 +230,7 @@ impl Space {
                 if !namesakes.contains(&file.path)
                     && let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps)
                     && !self.file_view().is_saved_again(cx, file, &version)
+                    && !self.file_view().is_other_rename(cx, file, version)
                 {
                     return keep_chmod(self, cx, file, vec![version]);
                 }

@@ -132,6 +132,13 @@ impl View<'_> {
         self.replica.stored_version(cx, version).is_some_and(|it| it.origin().is_some())
     }
 
+    /// Whether an edit and an equal version have come to their path by renames of different files.
+    pub(crate) fn is_other_rename(&self, cx: &Context, edit: &FileVersion, version: OpId) -> bool {
+        let Some(origin) = edit.origin().filter(|_| self.is_arrival(cx, &version)) else { return false };
+        let sources = self.replica.drafts.resolve(&origin.parents);
+        !lineage(cx, self.replica, version).any(|it| sources.contains(&it))
+    }
+
     /// Returns the name and the hybrid time of the version that the folder holds at a path. `None` also if nothing
     /// has ever left that path.
     fn held_name(&self, cx: &Context, path: &RelPath) -> Option<NewName> {
