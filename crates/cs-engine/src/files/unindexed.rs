@@ -55,7 +55,8 @@ impl Files {
 
     /// Whether the scan that rebuilds the index has found the newest version of a path under another name.
     pub(crate) fn was_displaced(&self, view: View<'_>, path: &RelPath) -> bool {
-        self.is_rebuilding_index() && view.newest_data(path).is_some_and(|it| self.unindexed.moved.contains(it))
+        self.is_rebuilding_index()
+            && view.newest_data(path).is_some_and(|it| self.unindexed.moved.contains(it))
     }
 }
 

@@ -101,6 +101,10 @@ impl EpochLog {
         (known, self.all_cuts.hashed())
     }
 
+    pub(super) fn has(&self, id: &EpochId) -> bool {
+        self.epochs.contains_key(id)
+    }
+
     /// Returns the epochs that began a generation for their authors. Such an epoch may be void now, or have
     /// lost against a concurrent one. Keepers still have the chunks that were sealed with its secret.
     pub(super) fn once_first(&self) -> Vec<EpochId> {

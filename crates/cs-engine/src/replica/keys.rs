@@ -164,6 +164,11 @@ impl Keyring {
         self.roots.len() > before
     }
 
+    /// Takes some keys of another keyring.
+    pub(crate) fn adopt(&mut self, other: Self, is_wanted: impl Fn(&EpochId) -> bool) {
+        self.roots.extend(other.roots.into_iter().filter(|(id, _)| is_wanted(id)));
+    }
+
     /// Whether this keyring has all keys of another.
     pub(crate) fn has_all_of(&self, other: &Self) -> bool {
         other.roots.keys().all(|id| self.roots.contains_key(id))

@@ -12,12 +12,14 @@ use std::collections::BTreeSet;
 
 use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{NodeId, OpId, Signed, Unverified};
-use cs_proto::wire::{BUNDLE, HUBS, SHORTENING};
+use cs_proto::wire::{BUNDLE, Bundle, HUBS, SHORTENING};
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::replica::Replica;
+use crate::replica::bundles::Bundles;
 use crate::replica::eras::dropped::Dropped;
+use crate::replica::keys::Keyring;
 use crate::replica::members::latecomers::BY_SHARED_INVITATION;
 use crate::replica::members::{KEY_LABEL, RECOVERY_KEY, STORE};
 
@@ -113,8 +115,8 @@ impl Replica {
     /// Takes the keys that statements hold for this device. Returns whether one was new.
     pub(crate) fn take_keys(&mut self, cx: &Context) -> bool {
         self.epochs.read(&self.members.graph);
-        let mut opens_more = false;
-        if self.keys.is_empty() {
+        let (mut opens_more, had_none) = (false, self.keys.is_empty());
+        if had_none {
             for (_, statement) in self.members.graph.epochs() {
                 opens_more |= self.keys.take(&cx.key, self.id, &statement.action);
             }
@@ -127,12 +129,30 @@ impl Replica {
             }
             opens_more |= self.keys.take_bundles(&cx.key, self.id, &self.epochs.bundles);
         }
+        if had_none && opens_more && self.members.graph.succession().is_some() {
+            // The new root may have lacked the statement that gave this device a key of its era.
+            let all = self.keys_of_all_eras(cx);
+            self.keys.adopt(all, |id| self.epochs.has(id));
+        }
         let readers = self.members.readers().iter().map(|reader| *reader.as_bytes()).collect();
         let (known, revoked) = self.epochs.known(&self.members.graph);
         self.keys.review(cx.now, known, &readers, &revoked);
         self.keys.once_first = self.epochs.once_first();
         self.members.look_at_ends(cx);
         opens_more
+    }
+
+    /// Returns the keys that the stored statements hold for this device, also the dropped ones.
+    pub(crate) fn keys_of_all_eras(&self, cx: &Context) -> Keyring {
+        let (mut keys, mut bundles) = (Keyring::default(), Bundles::default());
+        for statement in cx.store.statements(&self.id) {
+            keys.take(&cx.key, self.id, &statement.action);
+            if let Action::Extension { kind: BUNDLE, body } = &statement.action {
+                Bundle::from_bytes(body).into_iter().for_each(|bundle| bundles.insert(bundle));
+            }
+        }
+        keys.take_bundles(&cx.key, self.id, &bundles);
+        keys
     }
 
     /// Returns the statements that give a reader in boxes what it got only in bundles. An older

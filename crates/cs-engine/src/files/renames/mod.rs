@@ -132,11 +132,14 @@ impl View<'_> {
         self.replica.stored_version(cx, version).is_some_and(|it| it.origin().is_some())
     }
 
-    /// Whether an edit and an equal version have come to their path by renames of different files.
+    /// Whether an edit is a rename, and an equal version of its path is not that rename: it is from before the file
+    /// left, or has come from elsewhere.
     pub(crate) fn is_other_rename(&self, cx: &Context, edit: &FileVersion, version: OpId) -> bool {
-        let Some(origin) = edit.origin().filter(|_| self.is_arrival(cx, &version)) else { return false };
+        let Some(origin) = edit.origin() else { return false };
         let sources = self.replica.drafts.resolve(&origin.parents);
-        !lineage(cx, self.replica, version).any(|it| sources.contains(&it))
+        let is_source = |it| sources.contains(&it);
+        self.replica.latest(cx, &[version]) < self.replica.latest(cx, &sources)
+            || self.is_arrival(cx, &version) && !lineage(cx, self.replica, version).any(is_source)
     }
 
     /// Returns the name and the hybrid time of the version that the folder holds at a path. `None` also if nothing

@@ -239,7 +239,10 @@ fn is_back(cx: &Context, past: &Past<'_>, path: &RelPath, until: u64) -> bool {
 /// Returns the versions that rewind a whole group, unless something is in the way of one.
 fn group(cx: &Context, returning: &Returning<'_>, whole: &Whole) -> Result<Vec<Write>, Obstacle> {
     let Returning { past, until, began } = returning;
-    let is_newer = |(_, node): (_, &PathNode)| node.heads().iter().any(|it| it.clock > *began);
+    // A setting is a step of its own, which may have come first.
+    let is_newer = |(path, node): (&RelPath, &PathNode)| {
+        node.heads().iter().any(|it| it.clock > *began) && !is_back(cx, past, path, *until)
+    };
     if past.members(whole).any(is_newer) {
         return Err(Obstacle::Changed);
     }

@@ -14,6 +14,7 @@ use cs_identity::control::{Action, ControlGraph};
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::replica::Replica;
 use crate::replica::eras::dropped::Dropped;
 use crate::replica::eras::{shut_out, without};
 use crate::space::Space;
@@ -24,6 +25,12 @@ use crate::space::succession::redo::Redo;
 pub(crate) fn succeed(space: &mut Space, cx: &mut Context, graph: ControlGraph) -> Result<(), Fault> {
     space.signer.check_not_restored()?;
     Dropped::give_up_lost(cx, &graph);
+    let Replica { eras, members, .. } = &space.replica;
+    if eras.awaited(&members.graph).is_some() && shut_out(&members.graph).all(|it| *it != cx.me) {
+        // Damage has taken an era, whose edits are signed again. Entering the new one forgets these keys.
+        let all = space.replica.keys_of_all_eras(cx);
+        space.replica.keys.adopt(all, |_| true);
+    }
     enter(space, cx, graph)?;
     if space.replica.keys.must_rotate() { space.rotate(cx) } else { Ok(()) }
 }
