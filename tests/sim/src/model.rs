@@ -179,15 +179,13 @@ impl Model {
             || self.saves[mark].taken_from.iter().any(|(_, space)| *space == GUEST_SPACE)
     }
 
-    pub(crate) fn is_before_guests(&self, preview: &Preview) -> bool {
-        self.before_guests.as_ref().is_some_and(|(invited_ms, _)| preview.rewind.at_unix_ms <= *invited_ms)
-    }
-
     /// A rewind can give the directory of guests an old name back, or what it had before them.
     pub(crate) fn note_rewind(&mut self, preview: &Preview) {
         self.vacated.retain(|(_, dir)| preview.entries.iter().all(|entry| entry.path != *dir));
-        if self.is_before_guests(preview) {
-            self.may_have_lost_guest_dir = true;
+        let Some(&(invited_ms, _)) = self.before_guests.as_ref() else { return };
+        // The statement that names their directory follows the invitation, once the host has caught up.
+        self.may_have_lost_guest_dir |= preview.rewind.at_unix_ms <= invited_ms + 3_000;
+        if preview.rewind.at_unix_ms <= invited_ms {
             self.keep_from_guests(true);
         }
     }

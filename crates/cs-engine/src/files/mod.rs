@@ -142,6 +142,8 @@ pub(crate) struct Files {
     pub(crate) put_off: Vec<RelPath>,
     /// Whether the folder knew of no path when it opened.
     has_empty_index: bool,
+    /// Whether its index had any record then, also one that was never confirmed.
+    pub(crate) has_records: bool,
     /// Whether the folder has last opened with an older copy of its index.
     pub(crate) has_older_index: bool,
     /// How many changes the scan under way has reported.
@@ -183,6 +185,7 @@ impl Files {
             overwrites: Overwrites::default(),
             put_off: Vec::new(),
             has_empty_index: true,
+            has_records: false,
             has_older_index: false,
             found: 0,
             may_be_endorsed: false,
@@ -289,6 +292,7 @@ impl Files {
     pub(crate) fn begin_opening(&mut self, tree: &mut Tree) {
         if matches!(self.state, FolderState::Failed(_)) {
             (self.state, self.has_empty_index, self.has_older_index) = (FolderState::Opening, true, false);
+            self.has_records = false;
             tree.forget_disk();
         }
     }

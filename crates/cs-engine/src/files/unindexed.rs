@@ -1,22 +1,20 @@
-//! Tells an edit from a swap, in a folder that has lost its index.
+//! Finds the files that have made room for others while the folder had no index.
 //!
-//! A changed file may be taken for an edit of the last version. But if that version is found under another name, the
-//! file has only taken its place, and must not supersede it. So such changes wait for the end of the scan.
+//! Such a folder knows no inodes, so a swap looks like two edits, each of which would supersede a file that still
+//! exists. But that file is found with its content and time under another name. So changes of known files wait for the
+//! end of the scan, which shows these renames.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use cs_folder::{Content, LocalChange, RelPath};
+use cs_folder::{Content, LocalChange, RelPath, Renamed};
 
 use crate::base::context::Context;
-use crate::files::tree::Head;
+use crate::files::tree::{Head, PathNode};
 use crate::files::{Files, View};
 
+/// The changes that wait, by their paths.
 #[derive(Debug, Default)]
-pub(super) struct Unindexed {
-    waiting: BTreeMap<RelPath, LocalChange>,
-    /// The contents that the waiting changes would supersede, and that the folder still has.
-    moved: BTreeSet<Content>,
-}
+pub(super) struct Unindexed(BTreeMap<RelPath, LocalChange>);
 
 impl Files {
     /// Keeps the changes that must wait, and returns the others.
@@ -26,10 +24,11 @@ impl Files {
         }
         let mut others = Vec::new();
         for change in changes {
-            self.unindexed.waiting.remove(&change.path);
-            let is_other = |it: &Content| !it.same_data(&change.content);
-            if change.base.is_empty() && view.newest_data(&change.path).is_some_and(is_other) {
-                self.unindexed.waiting.insert(change.path.clone(), change);
+            self.unindexed.0.remove(&change.path);
+            let newest = view.tree.node(&change.path).and_then(PathNode::winner);
+            let differs = newest.is_some_and(|it| !it.content.same_data(&change.content));
+            if differs && change.base.is_empty() && change.content.size() > 0 {
+                self.unindexed.0.insert(change.path.clone(), change);
             } else {
                 others.push(change);
             }
@@ -37,26 +36,52 @@ impl Files {
         others
     }
 
-    /// Returns the changes that have waited. Call it when the scan has ended.
-    pub(crate) fn take_unindexed(&mut self, cx: &Context, view: View<'_>) -> Vec<LocalChange> {
-        let changes = Vec::from_iter(std::mem::take(&mut self.unindexed.waiting).into_values());
-        let superseded = BTreeSet::from_iter(changes.iter().filter_map(|it| view.newest_data(&it.path)));
-        if !superseded.is_empty() {
-            // A copy that has long had its name shows no rename.
-            let is_new = |it: &Head| it.unix_ms() >= self.opened_unix_ms || view.is_arrival(cx, &it.id);
-            let nodes = view.tree.iter().map(|(_, node)| node);
-            let nodes = nodes.filter(|node| !node.is_settled() || node.winner().is_some_and(is_new));
-            let held = nodes.filter_map(|node| view.content_held(cx, &node));
-            let found = held.chain(changes.iter().map(|it| it.content.clone()));
-            self.unindexed.moved = found.filter(|it| superseded.contains(it)).collect();
+    /// Returns the changes that have waited, and the renames among them.
+    pub(crate) fn take_unindexed(
+        &mut self,
+        cx: &Context,
+        view: View<'_>,
+    ) -> (Vec<Renamed>, Vec<LocalChange>) {
+        let mut changes = std::mem::take(&mut self.unindexed.0);
+        let mut renames = self.renames_among(cx, view, &changes);
+        // A repository is not renamed part by part.
+        renames.retain(|it| self.groups.whole(&it.from).is_none_or(|group| group.anchor == group.root));
+        for rename in &renames {
+            changes.entry(rename.from.clone()).and_modify(|it| it.base.clone_from(&rename.versions));
         }
-        changes
+        (renames, changes.into_values().collect())
     }
 
-    /// Whether the scan that rebuilds the index has found the newest version of a path under another name.
-    pub(crate) fn was_displaced(&self, view: View<'_>, path: &RelPath) -> bool {
-        self.is_rebuilding_index()
-            && view.newest_data(path).is_some_and(|it| self.unindexed.moved.contains(it))
+    fn renames_among(
+        &self,
+        cx: &Context,
+        view: View<'_>,
+        changes: &BTreeMap<RelPath, LocalChange>,
+    ) -> Vec<Renamed> {
+        let mut replaced =
+            BTreeMap::from_iter(changes.keys().filter_map(|it| Some((view.newest_data(it)?, it))));
+        if replaced.is_empty() {
+            return Vec::new();
+        }
+        let is_new = |it: &&Head| it.unix_ms() >= self.opened_unix_ms;
+        // A copy that had its name before shows no rename.
+        let new_files = view.tree.iter().filter_map(|(path, node)| {
+            let head = node.sides_on_disk().find(is_new)?;
+            Some((path, head.content.clone()))
+        });
+        let found = changes.values().map(|it| (it.path.clone(), it.content.clone())).chain(new_files);
+        // Two old versions are rather a swap by another device, which the folder has not followed yet.
+        let is_old = |path: &RelPath| {
+            let mut members = self.groups.whole(path).into_iter().flat_map(|it| it.tops);
+            let is_in_use =
+                members.any(|it| view.tree.node(&it).and_then(PathNode::winner).filter(is_new).is_some());
+            !is_in_use && changes.get(path).is_some_and(|it| view.known_as(cx, self, it).is_some())
+        };
+        let rename = |(to, content)| {
+            let from = replaced.remove(&content).filter(|from| !is_old(from) || !is_old(&to))?;
+            Some(Renamed::of_file(from.clone(), view.tree.node(from)?.winning(), to, content))
+        };
+        found.filter_map(rename).collect()
     }
 }
 

@@ -25,6 +25,7 @@ impl Files {
     ) {
         self.begin_opening(tree);
         self.has_empty_index &= paths.is_empty();
+        self.has_records = true;
         for (path, versions) in paths {
             replica.drafts.note_held(&versions);
             tree.set_on_disk(&path, versions);

@@ -25,7 +25,7 @@ use crate::history::retention::Schedule;
 use crate::replica::replication::summaries;
 use crate::space::guests::directory;
 use crate::space::selective_sync::follow_renamed_parts;
-use crate::space::{Space, groups};
+use crate::space::{Space, groups, succession};
 
 /// After this many applied paths, the core looks for more paths to apply. So the folder gets
 /// them in batches, each of which it makes durable at once.
@@ -73,11 +73,7 @@ impl Space {
                 self.take_renames(cx, renames);
                 return Ok(());
             }
-            Event::Changed { changes, .. } => {
-                self.files.found += changes.len();
-                let changes = self.files.defer_unindexed(View::new(&self.tree, &self.replica), changes);
-                self.take_local_changes(cx, changes)?;
-            }
+            Event::Changed { changes, .. } => self.take_changed(cx, changes)?,
             Event::Applied { path, versions } => {
                 let is_merge = self.announce_merge(cx, &path, &versions);
                 self.applied(cx, &path, versions);
@@ -137,6 +133,7 @@ impl Space {
     fn folder_opened(&mut self, cx: &mut Context) {
         if self.holes.were_found || self.replica.eras.dropped.iter().next().is_some() {
             self.files.hold_unjudged(cx, View::new(&self.tree, &self.replica));
+            succession::repeat_deletions(self, cx);
         }
         self.holes.documents().into_iter().for_each(|path| self.projection.doubt_text(&mut self.tree, path));
         self.files.uploads.refuse_unread(&mut self.links);
@@ -167,10 +164,7 @@ impl Space {
     }
 
     fn scanned(&mut self, cx: &mut Context) -> Result<(), Fault> {
-        let changes = self.files.take_unindexed(cx, View::new(&self.tree, &self.replica));
-        if !changes.is_empty() {
-            self.take_local_changes(cx, changes)?;
-        }
+        self.take_unindexed(cx)?;
         self.files.scanned(cx);
         self.follow_renames(cx);
         self.count_altered(cx.now);

@@ -28,6 +28,25 @@ impl Space {
         View::new(&self.tree, &self.replica)
     }
 
+    /// Takes the changes that the folder reports.
+    pub(super) fn take_changed(&mut self, cx: &mut Context, changes: Vec<LocalChange>) -> Result<(), Fault> {
+        self.files.found += changes.len();
+        let changes = self.files.defer_unindexed(View::new(&self.tree, &self.replica), changes);
+        self.take_local_changes(cx, changes)?;
+        // The folder scans only when the changes from before a crash are answered.
+        if self.files.has_records { self.take_unindexed(cx) } else { Ok(()) }
+    }
+
+    /// Takes the changes that have waited for the end of a scan without an index.
+    pub(super) fn take_unindexed(&mut self, cx: &mut Context) -> Result<(), Fault> {
+        let (renames, changes) = self.files.take_unindexed(cx, View::new(&self.tree, &self.replica));
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.take_renames(cx, renames);
+        self.take_local_changes(cx, changes)
+    }
+
     /// Turns local edits into operations. If a path now equals a known version, the folder only
     /// notes that version.
     pub(crate) fn take_local_changes(
@@ -111,9 +130,7 @@ impl Space {
         let has_left = self.merging.renamed.has_left(change);
         let (version, mut deps) = self.file_view().version_of(cx, &self.files, change, (&base, has_left));
         // Without an index, a restored log cannot tell whether it has lost the base.
-        let is_in_doubt = self.files.is_rebuilding_index()
-            && self.signer.check_not_restored().is_err()
-            && !self.files.was_displaced(self.file_view(), &change.path);
+        let is_in_doubt = self.files.is_rebuilding_index() && self.signer.check_not_restored().is_err();
         let base = if is_in_doubt && base.is_empty() { vec![UNKNOWN_BASE] } else { base };
         if self.file_view().has_lost(&base) && !self.may_sign(cx) {
             // The guess may be the other side of a conflict. A draft makes it only if no peer returns its base.
@@ -365,6 +382,7 @@ fn is_own_rename(cx: &Context, space: &Space, change: &LocalChange, known: &[OpI
     let Some(source) = space.merging.renamed.source_of(change) else { return false };
     let clocks = space.replica.latest(cx, known).zip(space.replica.latest(cx, &[source]));
     clocks.is_some_and(|(known, source)| known < source)
+        || space.replica.drafts.get(&source).is_some()
         || space.file_view().has_lost(&[source])
         || space.merging.following.may_leave(&change.path)
         || space.tree.conflicts().contains(&change.path)

@@ -135,6 +135,7 @@ impl Stage {
         let Some(&(node, _)) = asking.filter(|_| self.model.may_have_lost_guest_dir || is_rewound) else {
             return Ok(false);
         };
+        self.moves_for_guests += 1;
         self.model.vacated.clear();
         self.model.saves.values_mut().for_each(|save| save.is_beside_guests = false);
         self.write((node, 0), FOR_GUESTS, 100);

@@ -226,16 +226,16 @@ impl Stage {
             return Ok(false);
         };
         let before = self.world.entries(node, &id);
-        let mut contested = self.contested_by_guests(&id);
-        if self.model.is_before_guests(&preview) {
-            // `move` gives the guests their directory again, and their other files come into it.
+        let (mut contested, moves) = (self.contested_by_guests(&id), self.moves_for_guests);
+        self.model.note_rewind(&preview);
+        let Some(skipped) = self.world.rewind(node, &preview) else { return Ok(false) };
+        self.rest()?;
+        if self.moves_for_guests > moves {
+            // `move` has given the guests their directory again, and their other files have come into it.
             let files = before.iter().filter_map(|entry| Some((guest_dir_of(&entry.path)?, &entry.path)));
             let moved = files.map(|(dir, path)| path.replacen(dir, GUEST_DIR, 1));
             contested.extend(moved.filter(|path| !self.moments[at].picture.has(path)));
         }
-        self.model.note_rewind(&preview);
-        let Some(skipped) = self.world.rewind(node, &preview) else { return Ok(false) };
-        self.rest()?;
         if self.moments[at].witnesses.values().all(|is_restored| *is_restored) {
             // Its versions may be nowhere.
             return Ok(true);

@@ -42,10 +42,12 @@ impl Stage {
         self.hooks.note_edit(node, self.world.now(), paths.len() > 1);
         self.take_unread_damage_for_edit(folder, paths);
         let mut is_done = false;
+        let is_late = self.world.ledger.late.iter().any(|(_, late)| *late == node);
         self.world.edit(node, &dir(space), paths, |vfs| {
             self.model.observe(folder, vfs);
+            let may_be_another = |dir: &&str| *dir != GUEST_DIR || is_late;
             let named =
-                paths.iter().filter_map(|it| guest_dir_of(it).filter(|dir| dir != it && *dir != GUEST_DIR));
+                paths.iter().filter_map(|it| guest_dir_of(it).filter(|dir| dir != it)).filter(may_be_another);
             let missing = Vec::from_iter(named.filter(|dir| space == 0 && vfs.stat(&path(dir)).is_err()));
             is_done = edit(vfs, self.stamp);
             // This device does not have the directory of guests under that name, so its user makes another one.

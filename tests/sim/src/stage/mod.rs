@@ -70,6 +70,7 @@ pub(crate) struct Stage {
     skipped: Vec<Action>,
     destroyed: usize,
     returns: usize,
+    moves_for_guests: usize,
     readings: usize,
 }
 
@@ -105,6 +106,7 @@ impl Stage {
             skipped: Vec::new(),
             destroyed: 0,
             returns: 0,
+            moves_for_guests: 0,
             readings: 0,
         }
     }

@@ -218,8 +218,7 @@ impl Files {
         let root = root.clone();
         // Without an index, every member looks absent until it is scanned. With an older one, some do.
         let is_unknown = self.is_rebuilding_index() || is_first_scan && (has_anchor || self.has_older_index);
-        let is_another = self.was_displaced(view, &root) || self.was_displaced(view, &change.path);
-        if is_unknown && !is_another && view.tree.selection().keeps(&root) {
+        if is_unknown && view.tree.selection().keeps(&root) {
             return None;
         }
         // The folder has placed it before a crash, an outer folder has, or the user has copied the database back.

@@ -14,7 +14,7 @@ use cs_identity::control::{Action, ControlGraph};
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
-use crate::replica::Replica;
+use crate::files::tree::PathNode;
 use crate::replica::eras::dropped::Dropped;
 use crate::replica::eras::{shut_out, without};
 use crate::space::Space;
@@ -25,12 +25,6 @@ use crate::space::succession::redo::Redo;
 pub(crate) fn succeed(space: &mut Space, cx: &mut Context, graph: ControlGraph) -> Result<(), Fault> {
     space.signer.check_not_restored()?;
     Dropped::give_up_lost(cx, &graph);
-    let Replica { eras, members, .. } = &space.replica;
-    if eras.awaited(&members.graph).is_some() && shut_out(&members.graph).all(|it| *it != cx.me) {
-        // Damage has taken an era, whose edits are signed again. Entering the new one forgets these keys.
-        let all = space.replica.keys_of_all_eras(cx);
-        space.replica.keys.adopt(all, |_| true);
-    }
     enter(space, cx, graph)?;
     if space.replica.keys.must_rotate() { space.rotate(cx) } else { Ok(()) }
 }
@@ -65,12 +59,30 @@ pub(crate) fn enter(space: &mut Space, cx: &mut Context, graph: ControlGraph) ->
     space.purging.forget_orders_of(cx, &space.id, &lost_devices);
     review(space, cx);
     rename_on_disk(space, cx, &redo);
+    repeat_deletions(space, cx);
     for who in revoked.into_iter().filter(|who| space.replica.members.is_member(who)).collect::<Vec<_>>() {
         // This fails if this device no longer manages the space. The proposal has named the member.
         let _ = space.revoke(cx, who);
     }
     space.settle(cx);
     Ok(())
+}
+
+/// Repeats the deletions of this device in an era that damage has taken. The folder has its other edits, and reports
+/// them again.
+pub(super) fn repeat_deletions(space: &mut Space, cx: &mut Context) {
+    if shut_out(&space.replica.members.graph).any(|it| *it == cx.me) {
+        return;
+    }
+    for (deletion, deps) in redo::dropped_deletions(cx, &space.replica) {
+        let is_undone = |node: &PathNode| {
+            !node.is_gone() && node.on_disk.is_empty() && node.heads().iter().all(|it| deps.contains(&it.id))
+        };
+        if space.tree.node(&deletion.path).is_some_and(is_undone) {
+            // The file comes back to a device that may no longer write.
+            let _ = space.write(cx, deletion, deps);
+        }
+    }
 }
 
 /// Updates everything that depends on the statements, and on which operations there are.

@@ -3,10 +3,11 @@
 //! The drafts are signed like any others. So an edit that this device made while it was away from the
 //! new root survives, and conflicts with what others wrote meanwhile.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crdt::Path;
-use cs_folder::RelPath;
+use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::control::DocumentId;
 use cs_identity::{OpId, Signed};
 use cs_store::Operation;
@@ -89,6 +90,18 @@ impl Redo {
         self.became.insert(id, draft.id(&replica.id));
         self.drafts.push(draft);
     }
+}
+
+/// Returns this device's deletions among the dropped operations, each with the versions before it that stay.
+pub(super) fn dropped_deletions(cx: &Context, replica: &Replica) -> Vec<(FileVersion, Vec<OpId>)> {
+    let keys = LazyCell::new(|| replica.keys_of_all_eras(cx));
+    let deletion = |(id, deps): (&OpId, &Vec<OpId>)| {
+        let operation = cx.store.operation(id).filter(|it| replica.members.is_own(&it.author))?;
+        let plain = keys.open(operation.epoch, &operation.aad(), &operation.sealed)?;
+        let Body::File(version) = Body::decode(&plain)? else { return None };
+        (version.content == Content::Deleted).then(|| (version, deps.clone()))
+    };
+    replica.eras.dropped.iter().filter_map(deletion).collect()
 }
 
 /// Returns one draft with the values before and after all drafts of a document that are changes.

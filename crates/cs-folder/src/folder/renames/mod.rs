@@ -49,6 +49,13 @@ pub struct Renamed {
     pub successor: Option<Vec<Version>>,
 }
 
+impl Renamed {
+    /// Creates the rename of a file.
+    pub fn of_file(from: RelPath, versions: Vec<Version>, to: RelPath, content: Content) -> Self {
+        Self { from, versions, to, content, successor: None }
+    }
+}
+
 /// The halves of possible renames, by inode.
 #[derive(Debug, Default)]
 pub(crate) struct Renames {

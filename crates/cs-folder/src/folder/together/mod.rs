@@ -214,7 +214,7 @@ impl Together {
         let is_complete = !is_in_use
             && remove_purged(folder, &mut group.updates, unix_ms, tell)?
             && self.may_place(folder, &group.updates, unix_ms, tell)?
-            && knows_journals(folder, terms, &group.updates, unix_ms, tell)?
+            && knows_other_parts(folder, terms, &group.updates, unix_ms, tell)?
             && self.rescue(folder, (root, terms), &group.updates, tell)
             && self.place_all(folder, &group.updates, unix_ms, tell)?;
         if !is_complete {
@@ -373,8 +373,8 @@ impl<F: Vfs> Folder<F> {
     }
 }
 
-/// Checks the journals that stay. One that a program has written since the last scan fits only the present database.
-fn knows_journals<F: Vfs>(
+/// Checks the parts of a database that stay. One that has changed since the last scan does not fit the new ones.
+fn knows_other_parts<F: Vfs>(
     folder: &mut Folder<F>,
     terms: &Terms,
     updates: &[Update],
@@ -382,7 +382,8 @@ fn knows_journals<F: Vfs>(
     tell: Tell<'_>,
 ) -> Result<bool, FolderError> {
     let journals = terms.unless_open.iter().flat_map(|path| database::journals(&folder.vfs, path));
-    let staying = journals.filter(|path| updates.iter().all(|update| update.path != *path)).collect();
+    let parts = journals.chain(terms.unless_open.iter().cloned());
+    let staying = parts.filter(|path| updates.iter().all(|update| update.path != *path)).collect();
     let Some((path, obstacle)) = folder.first_unknown(staying, unix_ms)? else { return Ok(true) };
     folder.dirty.insert(path.clone());
     tell(obstacle.event(path, Vec::new()));
