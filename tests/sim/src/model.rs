@@ -57,6 +57,8 @@ pub(crate) struct Model {
     pub(crate) revocations: BTreeMap<FolderId, BTreeSet<usize>>,
     /// The machines that were restored from a copy.
     pub(crate) restored: BTreeSet<usize>,
+    /// The machines whose logs were damaged.
+    pub(crate) salvaged: BTreeSet<usize>,
     /// The last file of each folder that was damaged just before its index was lost.
     pub(crate) unread_damage: BTreeMap<FolderId, String>,
     /// When the first guest was invited, and the saves that its directory did not have any more.

@@ -41,10 +41,11 @@ impl Stage {
         has_any
     }
 
-    /// Removes the groups that users have made in the place of one that they had freed, or that was coming back.
+    /// Removes the groups that users have made in the place of one that they had freed, or that was coming back
+    /// after a lost index or a salvage.
     fn remove_strays(&mut self) -> bool {
         let mut has_any = false;
-        for node in &self.world.ledger.freeing | &self.model.without_index {
+        for node in &(&self.world.ledger.freeing | &self.model.without_index) | &self.model.salvaged {
             for (space, id) in self.spaces.clone() {
                 let problems =
                     self.world.spaces(node).into_iter().filter(|it| it.id == id).flat_map(|it| it.problems);

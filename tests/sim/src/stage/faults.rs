@@ -259,6 +259,7 @@ impl Stage {
         }
         self.successors.values_mut().for_each(|it| it.may_be_lost |= it.root == node);
         self.model.may_have_lost_guest_dir |= self.model.vacated.iter().any(|(renamer, _)| *renamer == node);
+        self.model.salvaged.insert(node);
         self.world.restart_with_salvage(node);
         disk.flip_bit(&log, 8 * (end - before_end))
     }

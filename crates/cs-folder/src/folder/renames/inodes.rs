@@ -26,6 +26,25 @@ impl<F: Vfs> Folder<F> {
             || self.has_lost_dir_unseen(paths)?)
     }
 
+    /// Adds the names from which files have come that replace others. Alone, one half of a swap looks like an edit.
+    pub(crate) fn with_old_names(
+        &mut self,
+        paths: impl Iterator<Item = RelPath>,
+    ) -> Result<BTreeSet<RelPath>, FolderError> {
+        let (mut all, mut next) = (BTreeSet::new(), Vec::from_iter(paths));
+        while let Some(path) = next.pop() {
+            if !all.contains(&path)
+                && let Some(was) = self.index.entry(&path)?.and_then(|entry| entry.stat)
+                && let Ok(is) = self.vfs.stat(&path)
+                && is.inode != was.inode
+            {
+                next.extend(self.index.path_of_inode(is.inode)?);
+            }
+            all.insert(path);
+        }
+        Ok(all)
+    }
+
     /// Whether the folder itself has missed a directory, of which no watcher has told.
     fn has_lost_dir_unseen(&mut self, paths: &BTreeSet<RelPath>) -> Result<bool, FolderError> {
         let is_reported =

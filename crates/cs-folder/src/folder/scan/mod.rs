@@ -185,7 +185,8 @@ impl<F: Vfs> Folder<F> {
                 (Scope::All, probes.chain([Work::Dir(None)]).collect())
             }
             Scope::Paths(paths) => {
-                let tops = self.tops(paths.into_iter().chain(dirty.iter().cloned()))?;
+                let paths = self.with_old_names(paths.into_iter().chain(dirty.iter().cloned()))?;
+                let tops = self.tops(paths.into_iter())?;
                 let work = self.work_for(&tops)?;
                 (Scope::Paths(tops), work)
             }
