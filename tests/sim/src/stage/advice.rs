@@ -65,7 +65,9 @@ impl Stage {
         for (id, members) in self.world.members() {
             let has_fault =
                 self.world.ledger.damages > 0 || self.destroyed > 0 && self.done.contains("Restore");
-            let may_lose = |node| has_fault || self.model.without_index.contains(node);
+            // The content may have stayed in the directory that guests had before.
+            let has_moved = self.moves_for_guests > 0 && self.spaces.get(&GUEST_SPACE) == Some(&id);
+            let may_lose = |node| has_fault || has_moved || self.model.without_index.contains(node);
             let Some(&(node, _)) = members.iter().find(|(node, _)| may_lose(node)) else { continue };
             let mut lost = self.world.entries(node, &id);
             lost.retain(|it| it.pending);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cs_proto::api::{Reply, Request};
 
+use super::members::Role;
 use super::{Stage, dir};
 use crate::generator::{GUEST_SPACE, guest_dir_of};
 use crate::model::{FolderId, Mark, Save, is_for_owner, marks, may_be_ignored};
@@ -18,7 +19,7 @@ const IDLE: Duration = Duration::from_secs(10 * 60);
 const IDLE_BYTES_MAX: u64 = 20_000;
 const IDLE_SYNCS_MAX: u64 = 20;
 
-/// The bytes that the hourly audit of a store reads.
+/// The bytes that the hourly audit of a store or keeper reads.
 const AUDIT_BYTES: u64 = 64 << 10;
 
 impl Stage {
@@ -207,7 +208,8 @@ impl Stage {
         for ((node, _), _) in self.whole_folders() {
             let bytes = costs(self, node).0 - before[node].0;
             let syncs = costs(self, node).1 - before[node].1;
-            let audits = AUDIT_BYTES * self.world.places().len() as u64;
+            let keepers = self.roles.values().filter(|role| **role == Role::Keeper).count();
+            let audits = AUDIT_BYTES * (self.world.places().len() + keepers) as u64;
             if bytes > IDLE_BYTES_MAX * (self.world.len() as u64 - 1) + audits || syncs > IDLE_SYNCS_MAX {
                 return Err(
                     Breach::Restless.at(node, &format!("{bytes} bytes and {syncs} syncs in ten minutes"))
