@@ -43,9 +43,7 @@ impl Files {
         view: View<'_>,
     ) -> (Vec<Renamed>, Vec<LocalChange>) {
         let mut changes = std::mem::take(&mut self.unindexed.0);
-        let mut renames = self.renames_among(cx, view, &changes);
-        // A repository is not renamed part by part.
-        renames.retain(|it| self.groups.whole(&it.from).is_none_or(|group| group.anchor == group.root));
+        let renames = self.renames_among(cx, view, &changes);
         for rename in &renames {
             changes.entry(rename.from.clone()).and_modify(|it| it.base.clone_from(&rename.versions));
         }

@@ -35,6 +35,7 @@ pub(super) fn duel(draw: &mut Draw) -> Vec<Step> {
     let mut sides = [first, second].map(|node| (node, BTreeSet::from([0, 1])));
     for _ in 0..2 + duel.draw.chance.below(4) {
         let (node, used) = &mut sides[duel.draw.chance.index(2)];
+        steps.extend(duel.fault(*node).map(|action| Step { after_ms: 3_000, action }));
         let action = duel.turn(*node, used);
         steps.push(Step { after_ms: duel.draw.chance.pick(&[20, 3_000, 3_000]), action });
     }
@@ -43,6 +44,16 @@ pub(super) fn duel(draw: &mut Draw) -> Vec<Step> {
 }
 
 impl Duel<'_> {
+    /// Returns a fault, after which the next turn happens unseen or cannot be signed.
+    fn fault(&mut self, node: usize) -> Option<Action> {
+        let down_ms = 5_000;
+        if self.draw.has(Feature::DamagedDevices) && self.draw.chance.one_in(3) {
+            return Some(Action::LoseIndex { node, down_ms });
+        }
+        (self.draw.has(Feature::Crashes) && self.draw.chance.one_in(4))
+            .then_some(Action::Kill { node, down_ms })
+    }
+
     /// Returns what a user does next, whose folder has the names `used`.
     fn turn(&mut self, node: usize, used: &mut BTreeSet<usize>) -> Action {
         let (name, other) = (self.draw.chance.index(NAMES), self.draw.chance.index(NAMES));

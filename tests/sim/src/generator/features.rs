@@ -161,7 +161,7 @@ pub const PRESETS: [(&str, &[&[Feature]]); 13] = [
     ("backups", &[SWARM, BACKUPS]),
     ("losses", &[SWARM, BACKUPS, &[DamagedBackups]]),
     ("stores", &[SWARM, BACKUPS, &[DamagedBackups, Stores]]),
-    ("duels", &[&[Duels, Groups, Texts]]),
+    ("duels", &[&[Duels, Groups, Texts, Crashes, DamagedDevices]]),
     ("close-ups", &[FOLDER, &[CloseUps]]),
 ];
 

@@ -100,7 +100,8 @@ impl View<'_> {
             .resolve_replaced(cx, view, path, head)
             .filter(|_| !root().is_some_and(|root| self.tree.has(&root)))
             .or_else(|| dirs.resolve(cx, view, path, head).filter(|(to, _)| !is_brought_back(to)))?;
-        if history.get(&head.id).and_then(|it| it.departure.as_ref()).is_some_and(|(_, other)| *other == to) {
+        let arrival = earlier.values().max_by_key(|it| it.clock);
+        if arrival.and_then(|it| it.departure.as_ref()).is_some_and(|(_, other)| *other == to) {
             // It has taken the place of the file that went there.
             return None;
         }
