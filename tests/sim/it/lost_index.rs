@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_proto::api::{Access, Call, CopiesQuery, Reply, Request};
+use cs_proto::api::{Access, Call, CopiesQuery, Reply, Request, SpaceState};
 use cs_sim::World;
 use cs_sim::scene::path;
 
@@ -57,4 +57,47 @@ fn work_in_a_folder_that_has_lost_its_index_is_synced() {
     let mut device = Device(&mut world, 1);
     assert_eq!((device.reachable("p/.git/refs"), device.database("db")), ([1, 2].into(), (2, None)));
     assert_eq!(device.conflicts(), [""; 0]);
+}
+
+#[test]
+fn a_scan_without_an_index_goes_on_as_such_after_a_kill() {
+    let mut world = devices(33, &[]);
+    // A step of a scan takes 1,024 paths.
+    let names = Vec::from_iter((0..3_200).map(|number| format!("d{}/{number}.txt", number / 100)));
+    names.iter().for_each(|name| Device(&mut world, 0).put(name, "one\ntwo\n"));
+    converge(&mut world);
+    world.lose_indexes(0);
+    names.iter().step_by(100).for_each(|name| Device(&mut world, 0).put(name, "three\n"));
+    let mut kills = 0;
+    loop {
+        world.start_after(0, Duration::ZERO);
+        world.run_for((kills + 1) * Duration::from_millis(2)).unwrap();
+        if world.spaces(0).iter().all(|it| it.state != SpaceState::Scanning) {
+            break;
+        }
+        world.kill(0);
+        kills += 1;
+    }
+    world.run_for(60 * SECOND).unwrap();
+    let mut device = Device(&mut world, 0);
+    assert!(names.iter().step_by(100).all(|name| device.text(name).unwrap() == "three"));
+    assert_eq!(device.conflicts(), [""; 0]);
+    assert!(kills > 1, "{kills}");
+}
+
+#[test]
+fn a_line_that_was_removed_without_an_index_does_not_come_back() {
+    let mut world = devices(34, &[Access::Write]);
+    Device(&mut world, 1).put("list.txt", "one\ntwo\n");
+    converge(&mut world);
+    world.lose_indexes(0);
+    world.run_for(5 * SECOND).unwrap();
+    Device(&mut world, 0).put("list.txt", "one\n");
+    world.start_after(0, SECOND);
+    world.run_for(60 * SECOND).unwrap();
+    let mut device = Device(&mut world, 0);
+    assert_eq!(
+        (device.text("list.txt").unwrap(), device.conflicts()),
+        ("one".into(), vec!["list.txt".into()])
+    );
 }

@@ -105,8 +105,8 @@ impl View<'_> {
             deps.retain(|id| self.replica.stored_version(cx, id).is_none_or(|it| it.path == change.path));
         }
         // A version that this device has written since the folder opened, such as a merge, was never in the folder.
-        if self.has_lost(&base) || files.is_rebuilding_index() {
-            let guess = self.before_lost(&change.path).filter(|it| it.unix_ms() < files.opened_unix_ms);
+        if self.has_lost(&base) || base.is_empty() && files.is_rebuilding_index() {
+            let guess = self.before_lost(&change.path).filter(|it| it.unix_ms() < files.unindexed.since_ms);
             deps.extend(guess.map(|it| it.id));
         }
         deps.extend(self.repetitions_of(cx, &change.path, &base));

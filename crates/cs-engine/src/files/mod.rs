@@ -140,9 +140,9 @@ pub(crate) struct Files {
     pub(crate) overwrites: Overwrites,
     /// The changed files that the last scan has not read.
     pub(crate) put_off: Vec<RelPath>,
-    /// Whether the folder knew of no path when it opened.
+    /// Whether the folder knew of no path when it opened, or its scan has not ended since it last did so.
     has_empty_index: bool,
-    /// Whether its index had any record then, also one that was never confirmed.
+    /// Whether its index had any record when it opened, also one that was never confirmed.
     pub(crate) has_records: bool,
     /// Whether the folder has last opened with an older copy of its index.
     pub(crate) has_older_index: bool,
@@ -297,7 +297,7 @@ impl Files {
         }
     }
 
-    pub(crate) fn opened(&mut self, cx: &Context, tree: &mut Tree) {
+    pub(crate) fn opened(&mut self, cx: &mut Context, tree: &mut Tree) {
         self.begin_opening(tree);
         (self.state, self.opened_unix_ms) = (FolderState::Scanning, cx.unix_ms());
         self.paths.cancel_if(|_| true);
@@ -305,7 +305,7 @@ impl Files {
         self.paths.needs_recount = true;
         self.deletions.doubt();
         self.moves.reset();
-        self.unindexed = Unindexed::default();
+        self.begin_rebuilding(cx, tree);
         tree.wake_below(None);
         self.transfers.fetch.nothing_unwritten();
         self.joining.ignore_file = IgnoreFile::default();

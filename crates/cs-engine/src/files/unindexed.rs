@@ -1,4 +1,4 @@
-//! Finds the files that have made room for others while the folder had no index.
+//! Follows the scan that rebuilds a lost index, also across restarts.
 //!
 //! Such a folder knows no inodes, so a swap looks like two edits, each of which would supersede a file that still
 //! exists. But that file is found with its content and time under another name. So changes of known files wait for the
@@ -9,14 +9,43 @@ use std::collections::BTreeMap;
 use cs_folder::{Content, LocalChange, RelPath, Renamed};
 
 use crate::base::context::Context;
-use crate::files::tree::{Head, PathNode};
+use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::{Files, View};
 
-/// The changes that wait, by their paths.
+/// The key prefix of [`Unindexed::since_ms`] while the scan is unfinished. The ID of the space follows.
+const REBUILDING: &[u8] = b"rebuilding/";
+
 #[derive(Debug, Default)]
-pub(super) struct Unindexed(BTreeMap<RelPath, LocalChange>);
+pub(super) struct Unindexed {
+    /// When the folder first opened without its index.
+    pub(super) since_ms: u64,
+    waiting: BTreeMap<RelPath, LocalChange>,
+}
 
 impl Files {
+    /// Notes that the folder has opened. An index that was rebuilt in part counts as empty.
+    pub(super) fn begin_rebuilding(&mut self, cx: &mut Context, tree: &Tree) {
+        let key = self.rebuilding_key();
+        let began = Some(cx.store.count(&key)).filter(|it| *it > 0);
+        self.unindexed = Unindexed { since_ms: began.unwrap_or(cx.unix_ms()), waiting: BTreeMap::new() };
+        if began.is_some() {
+            self.has_empty_index = true;
+        } else if self.has_empty_index && tree.len() > 0 {
+            cx.store.put_local(&key, &cx.unix_ms().to_le_bytes());
+        }
+    }
+
+    /// Notes that the first scan has ended.
+    pub(crate) fn end_rebuilding(&self, cx: &mut Context) {
+        if cx.store.local(&self.rebuilding_key()).is_some() {
+            cx.store.remove_local(&self.rebuilding_key());
+        }
+    }
+
+    fn rebuilding_key(&self) -> Vec<u8> {
+        [REBUILDING, self.space.as_bytes()].concat()
+    }
+
     /// Keeps the changes that must wait, and returns the others.
     pub(crate) fn defer_unindexed(&mut self, view: View<'_>, changes: Vec<LocalChange>) -> Vec<LocalChange> {
         if !self.is_rebuilding_index() || self.joining.ours().is_some() {
@@ -24,11 +53,11 @@ impl Files {
         }
         let mut others = Vec::new();
         for change in changes {
-            self.unindexed.0.remove(&change.path);
+            self.unindexed.waiting.remove(&change.path);
             let newest = view.tree.node(&change.path).and_then(PathNode::winner);
             let differs = newest.is_some_and(|it| !it.content.same_data(&change.content));
             if differs && change.base.is_empty() && change.content.size() > 0 {
-                self.unindexed.0.insert(change.path.clone(), change);
+                self.unindexed.waiting.insert(change.path.clone(), change);
             } else {
                 others.push(change);
             }
@@ -42,7 +71,7 @@ impl Files {
         cx: &Context,
         view: View<'_>,
     ) -> (Vec<Renamed>, Vec<LocalChange>) {
-        let mut changes = std::mem::take(&mut self.unindexed.0);
+        let mut changes = std::mem::take(&mut self.unindexed.waiting);
         let renames = self.renames_among(cx, view, &changes);
         for rename in &renames {
             changes.entry(rename.from.clone()).and_modify(|it| it.base.clone_from(&rename.versions));
@@ -61,7 +90,7 @@ impl Files {
         if replaced.is_empty() {
             return Vec::new();
         }
-        let is_new = |it: &&Head| it.unix_ms() >= self.opened_unix_ms;
+        let is_new = |it: &&Head| it.unix_ms() >= self.unindexed.since_ms;
         // A copy that had its name before shows no rename.
         let new_files = view.tree.iter().filter_map(|(path, node)| {
             let head = node.sides_on_disk().find(is_new)?;

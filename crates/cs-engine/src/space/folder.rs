@@ -170,6 +170,7 @@ impl Space {
         self.count_altered(cx.now);
         if self.files.state == FolderState::Scanning && !self.scans_again(cx) {
             self.files.state = FolderState::Ready;
+            self.files.end_rebuilding(cx);
             self.files.joining.scanned(cx, &self.id);
             self.changed(cx.now);
         }

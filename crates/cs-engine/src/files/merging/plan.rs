@@ -184,7 +184,9 @@ impl View<'_> {
             _ => own.is_disjoint(&other),
         };
         let was_small = |id| content(id).is_some_and(|old| old.size() <= small.content.size());
-        was_absent && own.difference(&other).all(was_small)
+        // A folder that has lost its index finds an edit, and cannot name the version before it.
+        let may_be_edit = self.tree.noticed(&small.id, small.clock) > small.clock;
+        was_absent && !may_be_edit && own.difference(&other).all(was_small)
     }
 
     /// Returns the content of the only side of a conflict that changed the data. Each other side
