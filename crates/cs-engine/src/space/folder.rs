@@ -25,7 +25,7 @@ use crate::history::retention::Schedule;
 use crate::replica::replication::summaries;
 use crate::space::guests::directory;
 use crate::space::selective_sync::follow_renamed_parts;
-use crate::space::{Space, groups, succession};
+use crate::space::{Space, groups, local_edits, succession};
 
 /// After this many applied paths, the core looks for more paths to apply. So the folder gets
 /// them in batches, each of which it makes durable at once.
@@ -73,7 +73,7 @@ impl Space {
                 self.take_renames(cx, renames);
                 return Ok(());
             }
-            Event::Changed { changes, .. } => self.take_changed(cx, changes)?,
+            Event::Changed { changes, .. } => local_edits::take_changed(self, cx, changes)?,
             Event::Applied { path, versions } => {
                 let is_merge = self.announce_merge(cx, &path, &versions);
                 self.applied(cx, &path, versions);
@@ -164,7 +164,7 @@ impl Space {
     }
 
     fn scanned(&mut self, cx: &mut Context) -> Result<(), Fault> {
-        self.take_unindexed(cx)?;
+        local_edits::take_unindexed(self, cx)?;
         self.files.scanned(cx);
         self.follow_renames(cx);
         self.count_altered(cx.now);

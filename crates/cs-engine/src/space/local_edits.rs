@@ -28,25 +28,6 @@ impl Space {
         View::new(&self.tree, &self.replica)
     }
 
-    /// Takes the changes that the folder reports.
-    pub(super) fn take_changed(&mut self, cx: &mut Context, changes: Vec<LocalChange>) -> Result<(), Fault> {
-        self.files.found += changes.len();
-        let changes = self.files.defer_unindexed(View::new(&self.tree, &self.replica), changes);
-        self.take_local_changes(cx, changes)?;
-        // The folder scans only when the changes from before a crash are answered.
-        if self.files.has_records { self.take_unindexed(cx) } else { Ok(()) }
-    }
-
-    /// Takes the changes that have waited for the end of a scan without an index.
-    pub(super) fn take_unindexed(&mut self, cx: &mut Context) -> Result<(), Fault> {
-        let (renames, changes) = self.files.take_unindexed(cx, View::new(&self.tree, &self.replica));
-        if changes.is_empty() {
-            return Ok(());
-        }
-        self.take_renames(cx, renames);
-        self.take_local_changes(cx, changes)
-    }
-
     /// Turns local edits into operations. If a path now equals a known version, the folder only
     /// notes that version.
     pub(crate) fn take_local_changes(
@@ -366,6 +347,29 @@ impl Space {
         let gone = Amount { files: whole.files - left.files, bytes: whole.bytes - left.bytes };
         Ok((gone.files + documents, gone.is_mass_of(whole)))
     }
+}
+
+/// Takes the changes that the folder reports.
+pub(super) fn take_changed(
+    space: &mut Space,
+    cx: &mut Context,
+    changes: Vec<LocalChange>,
+) -> Result<(), Fault> {
+    space.files.found += changes.len();
+    let changes = space.files.defer_unindexed(View::new(&space.tree, &space.replica), changes);
+    space.take_local_changes(cx, changes)?;
+    // The folder scans only when the changes from before a crash are answered.
+    if space.files.has_records { take_unindexed(space, cx) } else { Ok(()) }
+}
+
+/// Takes the changes that have waited for the end of a scan without an index.
+pub(super) fn take_unindexed(space: &mut Space, cx: &mut Context) -> Result<(), Fault> {
+    let (renames, changes) = space.files.take_unindexed(cx, View::new(&space.tree, &space.replica));
+    if changes.is_empty() {
+        return Ok(());
+    }
+    space.take_renames(cx, renames);
+    space.take_local_changes(cx, changes)
 }
 
 /// Takes a change that may be damage for the version that it resembles. The folder then asks its user.

@@ -6,6 +6,7 @@ use crate::disk::Vfs;
 use crate::disk::stubs::is_gone;
 use crate::folder::Folder;
 use crate::folder::missing::Absence;
+use crate::index::Index;
 use crate::index::inodes::{replace, row_of};
 use crate::index::record::{Entry, Place};
 use crate::values::{Content, FolderError, RelPath, Stat};
@@ -17,6 +18,26 @@ pub(crate) struct OldName {
     pub(crate) entry: Entry,
 }
 
+/// Adds the names from which files have come that replace others. Alone, one half of a swap looks like an edit.
+pub(crate) fn with_old_names(
+    vfs: &impl Vfs,
+    index: &mut Index,
+    paths: impl Iterator<Item = RelPath>,
+) -> Result<BTreeSet<RelPath>, FolderError> {
+    let (mut all, mut next) = (BTreeSet::new(), Vec::from_iter(paths));
+    while let Some(path) = next.pop() {
+        if !all.contains(&path)
+            && let Some(was) = index.entry(&path)?.and_then(|entry| entry.stat)
+            && let Ok(is) = vfs.stat(&path)
+            && is.inode != was.inode
+        {
+            next.extend(index.path_of_inode(is.inode)?);
+        }
+        all.insert(path);
+    }
+    Ok(all)
+}
+
 impl<F: Vfs> Folder<F> {
     /// Whether a scan of these paths would miss the rename of a directory. That must be reported first, and only a
     /// full scan finds its other names.
@@ -24,25 +45,6 @@ impl<F: Vfs> Folder<F> {
         Ok(self.enters_other_dir(paths)?
             || self.may_have_moved_on(paths)?
             || self.has_lost_dir_unseen(paths)?)
-    }
-
-    /// Adds the names from which files have come that replace others. Alone, one half of a swap looks like an edit.
-    pub(crate) fn with_old_names(
-        &mut self,
-        paths: impl Iterator<Item = RelPath>,
-    ) -> Result<BTreeSet<RelPath>, FolderError> {
-        let (mut all, mut next) = (BTreeSet::new(), Vec::from_iter(paths));
-        while let Some(path) = next.pop() {
-            if !all.contains(&path)
-                && let Some(was) = self.index.entry(&path)?.and_then(|entry| entry.stat)
-                && let Ok(is) = self.vfs.stat(&path)
-                && is.inode != was.inode
-            {
-                next.extend(self.index.path_of_inode(is.inode)?);
-            }
-            all.insert(path);
-        }
-        Ok(all)
     }
 
     /// Whether the folder itself has missed a directory, of which no watcher has told.

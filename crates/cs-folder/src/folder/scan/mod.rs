@@ -10,7 +10,7 @@ use crate::disk::stubs::behind_stub;
 use crate::disk::{Vfs, stubs};
 use crate::folder::Folder;
 use crate::folder::missing::Missing;
-use crate::folder::renames::inodes::OldName;
+use crate::folder::renames::inodes::{OldName, with_old_names};
 use crate::folder::renames::{has_other_entries, stat_to_store};
 use crate::folder::spelling::{Listing, narrow, respell};
 use crate::index::FullList;
@@ -185,7 +185,11 @@ impl<F: Vfs> Folder<F> {
                 (Scope::All, probes.chain([Work::Dir(None)]).collect())
             }
             Scope::Paths(paths) => {
-                let paths = self.with_old_names(paths.into_iter().chain(dirty.iter().cloned()))?;
+                let paths = with_old_names(
+                    &self.vfs,
+                    &mut self.index,
+                    paths.into_iter().chain(dirty.iter().cloned()),
+                )?;
                 let tops = self.tops(paths.into_iter())?;
                 let work = self.work_for(&tops)?;
                 (Scope::Paths(tops), work)
