@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_proto::api::{
-    Access, AccessQuery, Call, ConditionKind, OfferQuery, Offers, OwnDevices, OwnQuery, Reply, Request,
-    Response, Subject,
+    Access, AccessQuery, Call, ConditionKind, OfferQuery, Offers, OwnDevices, OwnQuery, ProblemCode, Reply,
+    Request, Response, Subject,
 };
 use cs_proto::build;
 
@@ -52,8 +52,9 @@ impl Stage {
             return false;
         }
         let query = build!(OwnQuery { device: Some(self.world.id(other).to_string()) });
-        // A node with a full disk may act on a request that it does not answer.
-        let is_refused = matches!(self.world.call_now(node, Call::Own(query)), Some(Err(_)));
+        // A node with a full disk acts on a request, and says that this is not saved yet.
+        let answer = self.world.call_now(node, Call::Own(query));
+        let is_refused = matches!(answer, Some(Err(problem)) if problem.code != ProblemCode::Disk);
         if !is_refused {
             self.claims.made.insert((node, other));
         }
