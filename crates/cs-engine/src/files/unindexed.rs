@@ -91,8 +91,9 @@ impl Files {
             return Vec::new();
         }
         let is_new = |it: &&Head| it.unix_ms() >= self.unindexed.since_ms;
-        // A copy that had its name before shows no rename.
-        let new_files = view.tree.iter().filter_map(|(path, node)| {
+        // A copy that had its name before shows no rename. A resumed scan would search the tree for each of its steps.
+        let searched = (!self.has_records).then(|| view.tree.iter());
+        let new_files = searched.into_iter().flatten().filter_map(|(path, node)| {
             let head = node.sides_on_disk().find(is_new)?;
             Some((path, head.content.clone()))
         });
