@@ -132,16 +132,20 @@ impl Members<'_> {
         is_same.then_some(writes)
     }
 
-    /// Returns the deletions of the objects that follow a rename. Another repository may have the old name.
+    /// Returns the deletions of the objects that follow a rename. Another repository may have the old name, and need some.
     pub(super) fn without_objects_of(
         &self,
+        cx: &Context,
         changed: &Sealed,
         renamed: &Sealed,
     ) -> BTreeMap<RelPath, Content> {
         let is_its_own = |it: &Head| it.content.size() > 0 && is_of(changed, it) && !is_of(renamed, it);
         let mut deletions = BTreeMap::new();
         self.visit(self.kind.inner(self.root), |path, node, role| {
-            if role == Role::Object && !node.is_gone() && node.heads().iter().all(is_its_own) {
+            let is_needed =
+                || self.version_of(cx, renamed, &path, node).is_some_and(|it| it.content.size() > 0);
+            if role == Role::Object && !node.is_gone() && node.heads().iter().all(is_its_own) && !is_needed()
+            {
                 deletions.insert(path, Content::Deleted);
             }
         });

@@ -166,8 +166,12 @@ impl Review<'_, '_> {
         if !is_turn {
             return Some(Verdict::Ends(Vec::new()));
         }
-        let removed =
-            members.combined(cx, sides, Some(renamed), members.without_objects_of(changed, sides[renamed]));
+        let removed = members.combined(
+            cx,
+            sides,
+            Some(renamed),
+            members.without_objects_of(cx, changed, sides[renamed]),
+        );
         let removed = members.left_for(removed, Some(&to));
         let actions =
             target.ended(moved, joined(&target.ledger.tips())).chain(members.ended(removed, joined(sides)));
