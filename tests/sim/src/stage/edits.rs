@@ -45,11 +45,13 @@ impl Stage {
         let is_late = self.world.ledger.late.iter().any(|(_, late)| *late == node);
         self.world.edit(node, &dir(space), paths, |vfs| {
             self.model.observe(folder, vfs);
-            let may_be_another = |dir: &&str| *dir != GUEST_DIR || is_late;
             let named =
-                paths.iter().filter_map(|it| guest_dir_of(it).filter(|dir| dir != it)).filter(may_be_another);
+                paths.iter().filter_map(|it| guest_dir_of(it).filter(|dir| dir != it && *dir != GUEST_DIR));
             let missing = Vec::from_iter(named.filter(|dir| space == 0 && vfs.stat(&path(dir)).is_err()));
+            let lacks_guest_dir = is_late && vfs.stat(&path(GUEST_DIR)).is_err();
             is_done = edit(vfs, self.stamp);
+            // A device without the history makes that directory again, which can count as a merge of two.
+            self.model.may_have_lost_guest_dir |= lacks_guest_dir && vfs.stat(&path(GUEST_DIR)).is_ok();
             // This device does not have the directory of guests under that name, so its user makes another one.
             for dir in missing.into_iter().filter(|dir| vfs.stat(&path(dir)).is_ok()) {
                 self.model.vacated.insert((node, dir.to_owned()));
