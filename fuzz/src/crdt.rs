@@ -177,7 +177,7 @@ pub fn schema(bytes: &[u8]) -> bool {
 pub fn schedule(bytes: &[u8]) -> bool {
     let mut replicas = [1, 2].map(|id| Document::new([id; 32]));
     let mut changes: Vec<Vec<u8>> = Vec::new();
-    for step in bytes.chunks_exact(4).take(200) {
+    for step in bytes.as_chunks::<4>().0.iter().take(200) {
         let [what, who, where_to, number] = [step[0], step[1], step[2], step[3]];
         let replica = &mut replicas[usize::from(who & 1)];
         match what % 8 {

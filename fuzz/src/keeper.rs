@@ -261,8 +261,8 @@ impl Network {
 
     /// Sends each keeper an info, and the shard with its number.
     fn store(&mut self, info: &Signed<SegmentInfo>) {
-        for keeper in 0..RUNNING {
-            for (shard, bytes) in [(None, info.bytes()), (Some(keeper), &STORED.shards[keeper])] {
+        for (keeper, own) in STORED.shards.iter().enumerate().take(RUNNING) {
+            for (shard, bytes) in [(None, info.bytes()), (Some(keeper), own)] {
                 let (object, length) = (object_name(&info.id(), shard).into(), bytes.len() as u32);
                 let what = Keeping::Store { object, offset: 0, length, data: bytes.to_vec().into() };
                 self.deliver(MEMBERS[usize::from(MANAGER)], keeper, what);

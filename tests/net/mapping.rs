@@ -258,7 +258,11 @@ fn endless_pages_and_xml_bombs_cost_little_and_have_no_effect() {
     };
     let endless = |stream: &mut dyn Write| {
         let _ = write(stream, "<root>");
-        while written.load(Ordering::Relaxed) < 64 << 20 && write(stream, &"<a>x</a>".repeat(1024)) {}
+        while written.load(Ordering::Relaxed) < 64 << 20 {
+            if !write(stream, &"<a>x</a>".repeat(1024)) {
+                break;
+            }
+        }
     };
     let deep = |stream: &mut dyn Write| _ = write(stream, &"<a>".repeat(100_000));
     let laughs = |stream: &mut dyn Write| {

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::chromium::Page;
 
-const VERSION: &str = "4.11.0";
+const VERSION: &str = "4.14.2";
 
 /// The BLAKE3 hash of `axe.min.js` in that version.
 const HASH: &str = "5bd8cc720b9798826519f196ac10cbcfa255e31267de4e60ad216b165d6794a1";

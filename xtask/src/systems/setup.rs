@@ -13,7 +13,7 @@ use crate::{Failure, process};
 const RUST: &str = "1.96.0";
 
 /// zig compiles C and links for Linux and macOS. cargo-zigbuild passes Rust's flags to it.
-const ZIG_PACKAGES: [&str; 2] = ["ziglang==0.14.1", "cargo-zigbuild==0.24.0"];
+const ZIG_PACKAGES: [&str; 2] = ["ziglang==0.17.1", "cargo-zigbuild==0.25.1"];
 
 /// Programs, each with the Debian packages that it needs.
 const DEBIAN: [(&str, &[&str]); 8] = [

@@ -85,6 +85,8 @@ impl Tools {
         let mut command = Command::new(driver.map_or(cargo.as_path(), Path::new));
         command.arg(subcommand).args(triples.iter().flat_map(|triple| ["--target", triple]));
         if let Some(rustc) = second_rust.as_ref().map(|bin| bin.join("rustc")) {
+            // conda-forge's Rust is older than the one that the project requires.
+            command.arg("--ignore-rust-version");
             if !triples.iter().all(|triple| has_library(&rustc, triple)) {
                 command.arg("-Zbuild-std");
             }

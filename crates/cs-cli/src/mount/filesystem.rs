@@ -18,7 +18,8 @@ use fuser::asynchronous::{
 };
 use fuser::{
     Errno, FallocateFlags, FileAttr, FileHandle, FileType, Forget, Generation, INodeNo, InitFlags,
-    KernelConfig, LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, TimeOrNow, WriteFlags,
+    KernelConfig, LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, SecurityContext, TimeOrNow,
+    WriteFlags,
 };
 use rustix::fs::OFlags;
 use tokio::task::block_in_place;
@@ -163,6 +164,7 @@ impl AsyncFilesystem for Mounted {
         flags: OpenFlags,
         _: bool,
         _: Owner,
+        _: &[SecurityContext<'_>],
     ) -> Result<(EntryResponse, OpenResponse)> {
         let path = self.below(parent, name)?;
         let flags = OFlags::from_bits_retain(flags.0 as u32);
@@ -349,6 +351,7 @@ impl AsyncFilesystem for Mounted {
         _: Mode,
         _: u32,
         _: Owner,
+        _: &[SecurityContext<'_>],
     ) -> Result<EntryResponse> {
         let path = self.below(parent, name)?;
         self.prepare(&path).await?.make_node(&path, kind, mode.bits().into())?;
@@ -363,6 +366,7 @@ impl AsyncFilesystem for Mounted {
         mode: Mode,
         _: Mode,
         _: Owner,
+        _: &[SecurityContext<'_>],
     ) -> Result<EntryResponse> {
         let path = self.below(parent, name)?;
         self.prepare(&path).await?.make_dir(&path, mode.bits().into())?;
@@ -376,6 +380,7 @@ impl AsyncFilesystem for Mounted {
         name: &OsStr,
         target: &Path,
         _: Owner,
+        _: &[SecurityContext<'_>],
     ) -> Result<EntryResponse> {
         let path = self.below(parent, name)?;
         self.prepare(&path).await?.make_link(&path, target)?;

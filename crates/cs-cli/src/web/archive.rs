@@ -12,7 +12,7 @@ use data_encoding::BASE64;
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use jiff::tz::TimeZone;
-use maud::Markup;
+use maud::Html;
 use rawzip::time::UtcDateTime;
 use rawzip::{CompressionMethod, ZipArchiveWriter};
 use tokio::runtime::Handle;
@@ -34,7 +34,7 @@ const LEFT_OUT: &str = "MISSING FROM THIS ZIP.txt";
 type Failure = Box<dyn std::error::Error>;
 
 /// Returns a link that the script follows at once.
-pub(super) async fn download(node: &Arc<Shared>, by: &Visitor, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn download(node: &Arc<Shared>, by: &Visitor, form: &Form) -> Result<Html, Problem> {
     let space = node.space(form.text("space")).await?;
     let path = Some(form.text("path").to_owned()).filter(|path| !path.is_empty());
     let name = last_name(path.as_ref().unwrap_or(&space.name)) + ".zip";

@@ -17,7 +17,7 @@ use cs_client::other_version;
 use cs_proto::api::{self, Call, PastEntry, PastQuery, Problem, ProblemCode, VersionQuery};
 use cs_proto::build;
 use hyper::body::Frame;
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::sync::mpsc;
 
 use crate::commands::past;
@@ -97,12 +97,12 @@ impl Downloads {
 }
 
 /// Returns a link that the script follows at once.
-pub(super) async fn download(node: &Arc<Shared>, by: &Visitor, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn download(node: &Arc<Shared>, by: &Visitor, form: &Form) -> Result<Html, Problem> {
     let (content, name) = (Content::open(node, form).await?, last_name(form.text("path")));
     Ok(save(node, by, &name, content))
 }
 
-pub(super) fn save(node: &Shared, by: &Visitor, name: &str, content: Content) -> Markup {
+pub(super) fn save(node: &Shared, by: &Visitor, name: &str, content: Content) -> Html {
     let size = content.size.map(|bytes| format!(", {}", size(bytes))).unwrap_or_default();
     let link = node.downloads.add(by, "application/octet-stream", name, content);
     html! { "Downloading " (name) (size) "." a hidden data-save href=(link) download=(name) {} }
@@ -115,7 +115,7 @@ pub(super) fn picture_type(name: &str) -> Option<&'static str> {
 }
 
 /// Shows a picture, or the beginning of a text.
-pub(super) async fn preview(node: &Arc<Shared>, by: &Visitor, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn preview(node: &Arc<Shared>, by: &Visitor, form: &Form) -> Result<Html, Problem> {
     let (mut content, name) = (Content::open(node, form).await?, last_name(form.text("path")));
     let length = content.size.unwrap_or_default();
     if let Some(kind) = picture_type(&name).filter(|_| (1..=PICTURE_BYTES).contains(&length)) {

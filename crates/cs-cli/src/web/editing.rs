@@ -9,7 +9,7 @@ use cs_folder::ignore::{DEFAULT_LIST, Patterns, ignores_any};
 use cs_folder::{DirVfs, RelPath, Rename, Vfs, VfsError, is_reserved};
 use cs_proto::api::{BrowsePage, BrowseQuery, Problem, ProblemCode, Request, Space, SpaceState};
 use cs_proto::build;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::system::walk;
 use crate::web::Shared;
@@ -27,12 +27,12 @@ pub(super) fn is_possible(space: &Space, path: &str) -> bool {
         && !path.contains(char::REPLACEMENT_CHARACTER)
 }
 
-pub(super) fn new_directory_button(space: &Space, dir: &str) -> Markup {
+pub(super) fn new_directory_button(space: &Space, dir: &str) -> Html {
     html! { @if is_possible(space, dir) { (button("New folder", &about("new-directory", space, dir))) } }
 }
 
 /// Returns the buttons that rename and delete a path.
-pub(super) fn buttons(space: &Space, path: &str) -> Markup {
+pub(super) fn buttons(space: &Space, path: &str) -> Html {
     let sure = format!("Delete {} on all devices? Under Deleted, you can bring it back.", last_name(path));
     html! {
         @if is_possible(space, path) && !path.is_empty() {
@@ -56,7 +56,7 @@ fn parent(path: &str) -> &str {
 }
 
 /// Makes a directory. A form without a name gets the dialog that asks for one.
-pub(super) async fn new_directory(node: &Shared, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn new_directory(node: &Shared, form: &Form) -> Result<Html, Problem> {
     if form.value("name").is_null() {
         return Ok(dialog("New folder", "Create", "", form, None));
     }
@@ -71,7 +71,7 @@ pub(super) async fn new_directory(node: &Shared, form: &Form) -> Result<Markup, 
 }
 
 /// Gives a path another name in its directory. A form without a name gets the dialog that asks for one.
-pub(super) async fn rename(node: &Shared, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn rename(node: &Shared, form: &Form) -> Result<Html, Problem> {
     let path = form.text("path");
     let old = path.rsplit('/').next().unwrap_or(path);
     if form.value("name").is_null() {
@@ -110,7 +110,7 @@ pub(super) async fn rename(node: &Shared, form: &Form) -> Result<Markup, Problem
     Ok(html! { (last_name(old)) " is called " (last_name(form.text("name"))) " now." })
 }
 
-pub(super) async fn delete(node: &Shared, form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn delete(node: &Shared, form: &Form) -> Result<Html, Problem> {
     let path = text(&inner_path(form.text("path"))?);
     node.ask(Request::Delete { space: Some(form.text("space").to_owned()), paths: vec![path.clone()] })
         .await?;
@@ -129,7 +129,7 @@ pub(super) fn check_synced(space: &Space, path: &RelPath, is_dir: bool) -> Resul
     Err(Problem::new(ProblemCode::Usage, what, "Choose another name, or change the rule."))
 }
 
-fn dialog(title: &str, verb: &str, name: &str, form: &Form, then: Option<Route>) -> Markup {
+fn dialog(title: &str, verb: &str, name: &str, form: &Form, then: Option<Route>) -> Html {
     html! {
         h2 { (title) }
         form.fields data-request=(form) data-then=[then] {

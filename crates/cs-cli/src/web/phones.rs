@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use axum::http::Uri;
 use cs_daemon::Home;
-use maud::{Markup, html};
+use maud::{Html, html};
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
 
@@ -17,7 +17,7 @@ use crate::web::sign_ins::SignIns;
 use crate::web::widgets::button;
 use crate::web::{Shared, lock};
 
-pub(super) fn sign_in_button() -> Markup {
+pub(super) fn sign_in_button() -> Html {
     html! {
         form data-request=(Form::new("sign-in-link")) {
             input type="hidden" name="page"; button { "Sign in a phone or another browser" }
@@ -26,7 +26,7 @@ pub(super) fn sign_in_button() -> Markup {
 }
 
 /// Returns the dialog with a new link. With the field `open`, the page also opens to the network, or closes.
-pub(super) fn dialog(node: &Shared, form: &Form) -> io::Result<Markup> {
+pub(super) fn dialog(node: &Shared, form: &Form) -> io::Result<Html> {
     let moved = form.value("open").as_bool().map(|is_open| {
         let ip = if is_open { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
         Address { listen: Some((ip, node.bound.port()).into()), ..node.address.clone() }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use cs_proto::api::{Problem, ProblemCode};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::system::place;
 use crate::text::input::values::at_home;
@@ -16,7 +16,7 @@ const SHOWN: usize = 300;
 
 /// Shows the directory in the field `at`, or the nearest one above it that exists. The field `new`
 /// names a directory to create in it first.
-pub(super) async fn dialog(form: &Form) -> Result<Markup, Problem> {
+pub(super) async fn dialog(form: &Form) -> Result<Html, Problem> {
     let (at, new) = (form.text("at").to_owned(), form.text("new").to_owned());
     // A disk may be slow, or asleep.
     tokio::task::spawn_blocking(move || {
@@ -36,7 +36,7 @@ pub(super) async fn dialog(form: &Form) -> Result<Markup, Problem> {
     .expect("listing a directory does not panic")
 }
 
-fn listing(dir: &Path) -> Markup {
+fn listing(dir: &Path) -> Html {
     let entries = std::fs::read_dir(dir);
     let unreadable = entries.as_ref().err().map(place::plain);
     let mut names: Vec<String> = (entries.into_iter().flatten().flatten())
@@ -47,7 +47,7 @@ fn listing(dir: &Path) -> Markup {
         .filter(|name| !name.starts_with('.'))
         .collect();
     names.sort_by_cached_key(|name| name.to_lowercase());
-    let go = |to: &Path, label: Markup| html! { button name="at" value=(text(to)) { (label) } };
+    let go = |to: &Path, label: Html| html! { button name="at" value=(text(to)) { (label) } };
     html! {
         h2 { "Choose a folder" }
         form.picker data-request=(Form::new("pick")) {

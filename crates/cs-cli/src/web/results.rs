@@ -2,7 +2,7 @@
 //! into a short message.
 
 use cs_proto::api::{Invited, Problem, ProblemCode, Reply, Safety};
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use qrcode::render::svg;
 use qrcode::{EcLevel, QrCode};
 use serde_json::Value;
@@ -21,7 +21,7 @@ use crate::web::widgets::{self, Tone, button, counted, mark, paragraphs, prose};
 const PATHS: usize = 200;
 
 /// Shows the question or the progress of a job that has not ended.
-pub(super) fn open(form: &Form, transcript: &Transcript) -> Markup {
+pub(super) fn open(form: &Form, transcript: &Transcript) -> Html {
     let Some((question, _)) = &transcript.question else {
         let progress = if transcript.progress.is_empty() { "working" } else { &transcript.progress };
         return html! { span.sentence { (prose(progress)) "…" } };
@@ -73,7 +73,7 @@ pub(super) async fn ended(node: &Shared, form: &Form, transcript: &Transcript) -
 }
 
 /// Shows a reply of the node.
-pub(super) async fn reply(node: &Shared, reply: &Reply, is_for_keeper: bool) -> Markup {
+pub(super) async fn reply(node: &Shared, reply: &Reply, is_for_keeper: bool) -> Html {
     match reply {
         Reply::Done { message } => prose(message),
         Reply::Joined { name, .. } => html! { "Joined " (safe(name)) ". Its content is on its way." },
@@ -83,13 +83,13 @@ pub(super) async fn reply(node: &Shared, reply: &Reply, is_for_keeper: bool) -> 
     }
 }
 
-fn remarks(notes: &[String]) -> Markup {
+fn remarks(notes: &[String]) -> Html {
     html! { @for note in notes { div.faint.sentence { (paragraphs(note.trim_start_matches("note: "))) } } }
 }
 
 /// Returns the instructions for a new device or keeper. The short code is left out if no device can
 /// find it.
-fn invitation(invited: &Invited, is_for_keeper: bool, is_found_by_code: bool) -> Markup {
+fn invitation(invited: &Invited, is_for_keeper: bool, is_found_by_code: bool) -> Html {
     let (what, choice, command) = match is_for_keeper {
         true => ("a keeper for", "Store a backup", "cosync keep CODE --room 200GB"),
         false => ("a device to", "Join a folder", "cosync join CODE DIR"),
@@ -113,7 +113,7 @@ fn invitation(invited: &Invited, is_for_keeper: bool, is_found_by_code: bool) ->
     }
 }
 
-fn paper_key(spaces: u64, key: &str) -> Markup {
+fn paper_key(spaces: u64, key: &str) -> Html {
     html! {
         h2 { "Your recovery key for cosync" }
         p { "Write it down or print it, and keep it away from your devices. It is shown once." }
@@ -135,21 +135,21 @@ fn paper_key(spaces: u64, key: &str) -> Markup {
 }
 
 /// Shows a text to copy, next to its QR code.
-pub(super) fn secret(text: &str, scanned: &str) -> Markup {
+pub(super) fn secret(text: &str, scanned: &str) -> Html {
     let code = QrCode::with_error_correction_level(scanned, EcLevel::L);
     let picture = code.map(|code| code.render::<svg::Color<'_>>().build()).unwrap_or_default();
     html! {
         div.secret {
             // The picture consists of squares only, so it needs no escaping.
             @if let Some((_, rest)) = picture.split_once("<svg") {
-                (PreEscaped(format!("<svg class=\"qr\" role=\"img\" aria-label=\"QR code\"{rest}")))
+                (Html::from_already_escaped(format!("<svg class=\"qr\" role=\"img\" aria-label=\"QR code\"{rest}")))
             }
             div { code { (text) } button data-copy { "Copy" } }
         }
     }
 }
 
-fn verified(safety: &Safety, problem: Option<&Problem>) -> Markup {
+fn verified(safety: &Safety, problem: Option<&Problem>) -> Html {
     html! {
         @match problem {
             None => h2 { (mark(Tone::Good, "The backup is verified")) },
@@ -163,7 +163,7 @@ fn verified(safety: &Safety, problem: Option<&Problem>) -> Markup {
     }
 }
 
-fn rewound(form: &Form, object: &Value, problem: Option<&Problem>) -> Markup {
+fn rewound(form: &Form, object: &Value, problem: Option<&Problem>) -> Html {
     let undo_at = object["undo_at"].as_str();
     html! {
         h2 { @if undo_at.is_some() { "Rewound" } @else { "Nothing was changed" } }
@@ -189,7 +189,7 @@ fn rewound(form: &Form, object: &Value, problem: Option<&Problem>) -> Markup {
 }
 
 /// Shows what a rewind would do to each path.
-fn changes(planned: &[Value]) -> Markup {
+fn changes(planned: &[Value]) -> Html {
     let kinds = [
         ("add", "comes back", Tone::Good),
         ("replace", "is replaced", Tone::Busy),
@@ -212,7 +212,7 @@ fn changes(planned: &[Value]) -> Markup {
     }
 }
 
-fn skipped(object: &Value) -> Markup {
+fn skipped(object: &Value) -> Html {
     let all: Vec<&Value> = object["skipped"].as_array().into_iter().flatten().collect();
     let why = |it: &Value| {
         serde_json::from_value::<cs_proto::api::Obstacle>(it["why"].clone()).map(|it| it.to_string())
@@ -232,12 +232,12 @@ fn skipped(object: &Value) -> Markup {
 
 /// What came of a form.
 pub(super) enum Outcome {
-    Done(Markup),
-    Failed(Markup),
+    Done(Html),
+    Failed(Html),
     /// A job shows its progress, or asks a question.
     Open {
         job: String,
-        markup: Markup,
+        markup: Html,
     },
     Bytes(Vec<u8>),
 }

@@ -4,7 +4,7 @@ use cs_client::other_version;
 use cs_folder::RelPath;
 use cs_proto::api::{BrowseQuery, Call, Problem, ProblemCode, Response, Space, Upload, Uploaded, UserFile};
 use cs_proto::build;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::web::route::Route;
 use crate::web::sign_ins::Visitor;
@@ -18,7 +18,7 @@ pub(super) const PIECE: &str = "x-cosync-piece";
 pub(super) const PIECE_BYTES: usize = 1 << 20;
 
 /// Returns the buttons that upload into a directory, if this device can write there.
-pub(super) fn buttons(space: &Space, dir: &str) -> Markup {
+pub(super) fn buttons(space: &Space, dir: &str) -> Html {
     let place = Route::new("files", &space.id, dir);
     html! {
         @if editing::is_possible(space, dir) {

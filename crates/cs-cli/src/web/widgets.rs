@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use cs_proto::api::Problem;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::input::moment::{exact, local};
 use crate::text::words::{now_ms, number, safe, when};
@@ -49,33 +49,33 @@ impl Tone {
 }
 
 /// Returns one of the icons of `index.html`.
-pub(super) fn icon(name: &str) -> Markup {
+pub(super) fn icon(name: &str) -> Html {
     html! { svg.icon aria-hidden="true" { use href=(format!("#i-{name}")) {} } }
 }
 
 /// Shows a state with a coloured dot.
-pub(super) fn state(tone: Tone, text: &str) -> Markup {
+pub(super) fn state(tone: Tone, text: &str) -> Html {
     html! { span class=(format!("state {}", tone.names().0)) { span.sentence { (text) } } }
 }
 
 /// Shows a verdict with its icon.
-pub(super) fn mark(tone: Tone, text: &str) -> Markup {
+pub(super) fn mark(tone: Tone, text: &str) -> Html {
     let (class, name) = tone.names();
     html! { span class=(format!("mark {class}")) { (icon(name)) (text) } }
 }
 
 /// Returns a button that sends a request.
-pub(super) fn button(label: &str, request: &dyn Display) -> Markup {
+pub(super) fn button(label: &str, request: &dyn Display) -> Html {
     html! { form data-request=(request.to_string()) { button { (label) } } }
 }
 
 /// Returns a button that asks for confirmation, for actions that are hard to undo.
-pub(super) fn careful(label: &str, sure: &str, request: &dyn Display) -> Markup {
+pub(super) fn careful(label: &str, sure: &str, request: &dyn Display) -> Html {
     html! { form data-request=(request.to_string()) data-sure=(sure) { button.danger { (label) } } }
 }
 
 /// Returns the buttons that answer a question. Among several choices, the default has the focus.
-pub(super) fn answers(choices: crate::text::dialogue::Choices) -> Markup {
+pub(super) fn answers(choices: crate::text::dialogue::Choices) -> Html {
     let are_several = choices.len() > 1;
     html! {
         div.buttons {
@@ -88,7 +88,7 @@ pub(super) fn answers(choices: crate::text::dialogue::Choices) -> Markup {
 }
 
 /// Returns a field for a directory, with a button that opens the picker.
-pub(super) fn folder_field(label: &str, name: &str, value: &str) -> Markup {
+pub(super) fn folder_field(label: &str, name: &str, value: &str) -> Html {
     html! {
         div.folder {
             label {
@@ -100,7 +100,7 @@ pub(super) fn folder_field(label: &str, name: &str, value: &str) -> Markup {
 }
 
 /// Returns a list of choices, each with its value and its text. It also has the present value.
-pub(super) fn choice(name: &str, choices: &[(&str, &str)], chosen: &str) -> Markup {
+pub(super) fn choice(name: &str, choices: &[(&str, &str)], chosen: &str) -> Html {
     html! {
         select name=(name) {
             @for (value, text) in choices { option value=(value) selected[*value == chosen] { (text) } }
@@ -110,7 +110,7 @@ pub(super) fn choice(name: &str, choices: &[(&str, &str)], chosen: &str) -> Mark
 }
 
 /// Returns links to sibling pages, each with its text, its target, and whether it is shown.
-pub(super) fn tabs(label: &str, links: &[(&str, String, bool)]) -> Markup {
+pub(super) fn tabs(label: &str, links: &[(&str, String, bool)]) -> Html {
     html! {
         nav.tabs aria-label=(label) {
             @for (text, target, is_here) in links {
@@ -121,12 +121,12 @@ pub(super) fn tabs(label: &str, links: &[(&str, String, bool)]) -> Markup {
 }
 
 /// Returns the heading of a column with buttons, for screen readers.
-pub(super) fn actions_heading() -> Markup {
+pub(super) fn actions_heading() -> Html {
     html! { th { span.unseen { "Actions" } } }
 }
 
 /// Shows a time in the zone of the browser, which the script applies.
-pub(super) fn moment(unix_ms: u64) -> Markup {
+pub(super) fn moment(unix_ms: u64) -> Html {
     html! { time datetime=(exact(unix_ms)) { (local(unix_ms)) } }
 }
 
@@ -139,17 +139,17 @@ pub(super) fn counted(count: u64, one: &str, many: &str) -> String {
     format!("{} {}", number(count), if count == 1 { one } else { many })
 }
 
-pub(super) fn problem(problem: &Problem) -> Markup {
+pub(super) fn problem(problem: &Problem) -> Html {
     html! { (prose(&problem.message)) " " (prose(&problem.hint)) }
 }
 
 /// Shows each line of a message as a paragraph.
-pub(super) fn paragraphs(text: &str) -> Markup {
+pub(super) fn paragraphs(text: &str) -> Html {
     html! { @for line in text.lines().filter(|line| !line.trim().is_empty()) { p { (prose(line)) } } }
 }
 
 /// Shows a message. Text between backticks is code, and a command links to the page for it.
-pub(super) fn prose(text: &str) -> Markup {
+pub(super) fn prose(text: &str) -> Html {
     let text = safe(text);
     let page = |code: &str| {
         let words = format!("{} ", code.strip_prefix("cosync ")?);

@@ -376,7 +376,7 @@ impl Tree {
 
     /// Computes again whether `node` is shown, and updates its ancestors.
     pub(crate) fn refresh(&mut self, node: Dot) {
-        let mut next = Some(node).filter(|_| !self.is_loose);
+        let mut next = (!self.is_loose).then_some(node);
         while let Some(id) = next {
             self.climbed.0 += 1;
             let Some(node) = self.nodes.get_mut(&id) else { return };

@@ -159,7 +159,7 @@ impl Encoding {
         core::iter::from_fn(move || {
             let newline = match self {
                 Self::Bytes => rest.iter().position(|byte| *byte == b'\n'),
-                _ => rest.chunks_exact(2).position(|unit| self.is(unit, b'\n')),
+                _ => rest.as_chunks::<2>().0.iter().position(|unit| self.is(unit, b'\n')),
             };
             let length = newline.map_or(rest.len(), |at| (at + 1) * self.width());
             let (line, after) = rest.split_at_checked(length).filter(|(line, _)| !line.is_empty())?;
@@ -190,7 +190,7 @@ impl Encoding {
     /// Decodes text to show it. Bytes that are not UTF-8 are shown as Latin-1.
     pub(crate) fn read(self, text: &[u8]) -> String {
         let units = |from: fn([u8; 2]) -> u16| {
-            let units = text.chunks_exact(2).filter_map(|unit| unit.first_chunk().copied().map(from));
+            let units = text.as_chunks::<2>().0.iter().copied().map(from);
             char::decode_utf16(units).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
         };
         match self {

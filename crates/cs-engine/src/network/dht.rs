@@ -342,7 +342,7 @@ fn bytes_of(text: &str) -> Option<Vec<u8>> {
     let digits = text.chars().map(|digit| digit.to_digit(16).map(|digit| digit as u8));
     let digits: Vec<u8> = digits.collect::<Option<_>>()?;
     let is_whole = digits.len().is_multiple_of(2);
-    is_whole.then(|| digits.chunks_exact(2).map(|pair| (pair[0] << 4) | pair[1]).collect())
+    is_whole.then(|| digits.as_chunks::<2>().0.iter().map(|[high, low]| (high << 4) | low).collect())
 }
 
 fn usage(text: &str) -> Problem {

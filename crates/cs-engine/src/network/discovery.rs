@@ -236,7 +236,7 @@ impl Discovery {
 
     /// Notes that a peer has announced itself in the local network.
     pub(crate) fn heard_of(&mut self, peer: &NodeId) {
-        self.lan.extend(Some(*peer).filter(|_| self.lan.len() < MAX_LAN));
+        self.lan.extend((self.lan.len() < MAX_LAN).then_some(*peer));
         self.returned(peer);
     }
 

@@ -71,7 +71,7 @@ impl Replica {
     pub(crate) fn restore(&mut self, cx: &mut Context, held: &mut Held, saved: SavedReplica) -> Option<()> {
         // After the clock was set back, each operation must be compared with it.
         let latest = saved.latest.iter().map(|(author, clock)| {
-            Some((NodeId::from_bytes(author).ok()?, *clock)).filter(|_| !cx.is_beyond(*clock))
+            (!cx.is_beyond(*clock)).then_some((NodeId::from_bytes(author).ok()?, *clock))
         });
         let latest = latest.collect::<Option<_>>()?;
         let leaves = saved.operations.into_iter().map(|leaf| {

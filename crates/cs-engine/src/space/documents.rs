@@ -425,7 +425,7 @@ fn write(
     }
     let as_changes = space.may_sign(cx) || typed.is_some() || space.documents.is_in_use(path);
     let schema = typed.map(Typed::schema).unwrap_or_default();
-    let plain = Some(value).filter(|_| typed.is_none() && space.merging.rule(path) != Rule::Ask);
+    let plain = (typed.is_none() && space.merging.rule(path) != Rule::Ask).then_some(value);
     let put = |tx: &mut Transaction<'_>, root| match value.is_null() && tx.value(&root).is_none() {
         // To `merge`, a document without a value is equal to `null`.
         true => tx.set(root, Value::NULL),

@@ -266,7 +266,7 @@ impl Space {
     /// Notes that this device has all operations that a peer has in their common interest.
     fn caught_up_with(&mut self, cx: &mut Context, peer: &NodeId) {
         self.files.moves.halves.expect_no_more(cx.now, *peer);
-        self.holes.exhausted.extend(Some(*peer).filter(|_| self.holes.were_found));
+        self.holes.exhausted.extend(self.holes.were_found.then_some(*peer));
         if self.files.joining.ours().is_some() && self.may_be_joining(cx, peer) {
             return;
         }

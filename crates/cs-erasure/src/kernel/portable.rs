@@ -53,8 +53,8 @@ impl Lanes for Portable {
 
     #[inline(never)]
     fn fold(mut self) -> Self {
-        for pair in self.0.chunks_exact_mut(2) {
-            let [low, high] = [pair[0], pair[1]];
+        for pair in self.0.as_chunks_mut::<2>().0 {
+            let [low, high] = *pair;
             pair[0] = gf8::mul(high, STEP);
             pair[1] = low ^ high;
         }

@@ -245,7 +245,7 @@ unsafe fn columns<V: Lanes, F: Coefficient<V>, const N: usize, const C: usize>(
                     }
                 }
             }
-            for (source, factors) in sources.iter().zip(factors.chunks_exact(N)) {
+            for (source, factors) in sources.iter().zip(factors.as_chunks::<N>().0) {
                 let from = source.as_ptr().add(at);
                 let mut x = [V::zero(); C];
                 for c in 0..C {

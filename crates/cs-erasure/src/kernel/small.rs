@@ -181,7 +181,7 @@ pub(crate) unsafe fn gather_by_block<V: Lanes, const R: usize>(job: &mut Small<'
         if is_far(job.sources, job.end - job.start) {
             // This is too much for the stack, since each call would touch all of its pages.
             let mut rows = Box::new_uninit_slice(R * PITCH);
-            for (sum, row) in sums.iter_mut().zip(rows.chunks_exact_mut(PITCH)) {
+            for (sum, row) in sums.iter_mut().zip(rows.as_chunks_mut::<PITCH>().0) {
                 *sum = <[MaybeUninit<Line>]>::as_mut_ptr(row).cast();
             }
             blocks::<V, R, true>(job, sums);

@@ -22,8 +22,10 @@ impl Fingerprint {
     #[must_use]
     pub fn to_bytes(&self) -> [u8; 40] {
         let mut bytes = [0; 40];
-        for (chunk, lane) in bytes.chunks_exact_mut(8).zip(self.lanes.iter().chain([&self.count])) {
-            chunk.copy_from_slice(&lane.to_le_bytes());
+        for (chunk, lane) in
+            bytes.as_chunks_mut::<8>().0.iter_mut().zip(self.lanes.iter().chain([&self.count]))
+        {
+            *chunk = lane.to_le_bytes();
         }
         bytes
     }
@@ -67,8 +69,8 @@ impl Fingerprint {
 /// The hash as four little-endian words.
 pub(crate) fn words(hash: &[u8; 32]) -> [u64; 4] {
     let mut words = [0; 4];
-    for (word, chunk) in words.iter_mut().zip(hash.chunks_exact(8)) {
-        *word = u64::from_le_bytes(chunk.try_into().expect("chunks_exact yields eight bytes"));
+    for (word, chunk) in words.iter_mut().zip(hash.as_chunks().0) {
+        *word = u64::from_le_bytes(*chunk);
     }
     words
 }

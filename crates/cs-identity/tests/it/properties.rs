@@ -77,11 +77,10 @@ fn play_step(world: &mut World, step: Step, now: u64) {
             body: policy(b),
         }),
         13 => Some(Action::Extension { kind: 128 | a, body: vec![b] }),
-        28 => Some(Action::Guardians {
+        28 => (usize::from(1 + a % 3) <= (b & 31).count_ones() as usize).then(|| Action::Guardians {
             threshold: 1 + a % 3,
             guardians: (0..usize::from(DEVICES)).filter(|n| b >> n & 1 == 1).map(|n| world.id(n)).collect(),
-        })
-        .filter(|_| usize::from(1 + a % 3) <= (b & 31).count_ones() as usize),
+        }),
         29 | 30 => return recover(world, device, a, b, c),
         14..=20 => {
             world.sync(usize::from(a % DEVICES), device);

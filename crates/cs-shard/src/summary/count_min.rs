@@ -40,7 +40,7 @@ impl CountMin {
     pub fn insert(&mut self, item: &[u8], times: u64) {
         let times = times.min(u64::MAX - self.total);
         self.total += times;
-        for (row, column) in self.cells.chunks_exact_mut(WIDTH).zip(columns(item)) {
+        for (row, column) in self.cells.as_chunks_mut::<WIDTH>().0.iter_mut().zip(columns(item)) {
             if let Some(cell) = row.get_mut(column) {
                 *cell += times;
             }
@@ -59,7 +59,7 @@ impl CountMin {
     /// The estimated number of times that the item occurred, never too low.
     #[must_use]
     pub fn estimate(&self, item: &[u8]) -> u64 {
-        let cells = self.cells.chunks_exact(WIDTH).zip(columns(item));
+        let cells = self.cells.as_chunks::<WIDTH>().0.iter().zip(columns(item));
         cells.filter_map(|(row, column)| row.get(column)).copied().min().unwrap_or(0)
     }
 
@@ -117,8 +117,8 @@ impl CountMin {
         if cells.len() > ROWS * WIDTH {
             return Err(DecodeError::TooLong);
         }
-        let sum = |row: &[u64]| row.iter().try_fold(0u64, |sum, cell| sum.checked_add(*cell));
-        let mut sums = cells.chunks_exact(WIDTH).map(sum);
+        let sum = |row: &[u64; WIDTH]| row.iter().try_fold(0u64, |sum, cell| sum.checked_add(*cell));
+        let mut sums = cells.as_chunks::<WIDTH>().0.iter().map(sum);
         let total = sums.next().flatten().ok_or(DecodeError::Range)?;
         if sums.any(|sum| sum != Some(total)) {
             return Err(DecodeError::Range);

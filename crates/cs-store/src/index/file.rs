@@ -30,7 +30,7 @@ impl<F: DiskFile> IndexFile<F> {
         let mut stored = vec![0; count * STORED];
         self.file.read_at(first * STORED as u64, &mut stored)?;
         let mut blocks = Vec::with_capacity(count * BLOCK);
-        for (number, block) in (first..).zip(stored.chunks_exact(STORED)) {
+        for (number, block) in (first..).zip(stored.as_chunks::<STORED>().0) {
             let (data, check) = block.split_at(BLOCK);
             if !is_sound(number, data, check) {
                 return Err(io::Error::new(
@@ -45,7 +45,7 @@ impl<F: DiskFile> IndexFile<F> {
 
     fn write_blocks(&self, first: u64, blocks: &[u8]) -> io::Result<()> {
         let mut stored = Vec::with_capacity(blocks.len() / BLOCK * STORED);
-        for (number, data) in (first..).zip(blocks.chunks_exact(BLOCK)) {
+        for (number, data) in (first..).zip(blocks.as_chunks::<BLOCK>().0) {
             stored.extend_from_slice(data);
             stored.extend_from_slice(&checksum(number, data));
         }

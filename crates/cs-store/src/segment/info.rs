@@ -80,9 +80,9 @@ pub fn object_name(segment: &OpId, shard: Option<usize>) -> [u8; 32] {
 #[must_use]
 pub fn parse_name(name: &[u8; 32]) -> Option<([u8; 31], Option<usize>)> {
     let (last, segment) = name.split_last()?;
-    let shard = Some(usize::from(*last)).filter(|_| *last != INFO);
+    let shard = (*last != INFO).then_some(usize::from(*last));
     let is_known = shard.is_none_or(|shard| shard < MAX_SHARDS);
-    Some((segment.try_into().ok()?, shard)).filter(|_| is_known)
+    is_known.then_some((segment.try_into().ok()?, shard))
 }
 
 impl SegmentInfo {

@@ -114,7 +114,7 @@ pub(super) fn integer(number: i64) -> Vec<u8> {
 /// Joins encoded values. Their keys must be in ascending order.
 pub(super) fn dictionary(entries: Vec<(&str, Vec<u8>)>) -> Vec<u8> {
     let entries = entries.into_iter().flat_map(|(key, value)| [string(key.as_bytes()), value]);
-    [b'd'].into_iter().chain(entries.flatten()).chain([b'e']).collect()
+    b"d".iter().copied().chain(entries.flatten()).chain(*b"e").collect()
 }
 
 /// The answer of a node, or its error.

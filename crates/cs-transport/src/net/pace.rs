@@ -152,7 +152,7 @@ mod tests {
         for stream in 0..8 {
             let (pace, passed) = (pace.clone(), passed.clone());
             tokio::spawn(async move {
-                for message in 0_usize.. {
+                for message in 0..usize::MAX {
                     let bytes = 16_384 + (stream * 7919 + message * 104_729) % 245_760;
                     pace.wait(&peer, bytes).await;
                     passed.fetch_add(bytes, Ordering::Relaxed);

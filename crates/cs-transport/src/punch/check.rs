@@ -90,7 +90,7 @@ pub fn check_id(request: &Message<'_>) -> Option<[u8; 8]> {
         return None;
     }
     let mut id = [0; 8];
-    for (byte, pair) in id.iter_mut().zip(digits.chunks_exact(2)) {
+    for (byte, pair) in id.iter_mut().zip(digits.as_chunks::<2>().0) {
         *byte = pair.iter().try_fold(0, |value, digit| Some(value << 4 | nibble(*digit)?))?;
     }
     Some(id)
@@ -100,7 +100,7 @@ pub fn check_id(request: &Message<'_>) -> Option<[u8; 8]> {
 /// address. A check that returns to its sender is then ignored.
 fn username(id: [u8; 8], is_asker: bool) -> [u8; 17] {
     let mut name = [if is_asker { b'a' } else { b'b' }; 17];
-    for (pair, byte) in name.chunks_exact_mut(2).zip(id) {
+    for (pair, byte) in name.as_chunks_mut::<2>().0.iter_mut().zip(id) {
         for (digit, value) in pair.iter_mut().zip([byte >> 4, byte & 15]) {
             *digit = if value < 10 { b'0' + value } else { b'a' + value - 10 };
         }

@@ -206,7 +206,7 @@ impl Discovery {
             (Step::FilterAddress, None) => Step::FilterPort,
             (Step::FilterPort, answer) => {
                 let depends = if answer.is_some() { Dependence::Address } else { Dependence::AddressAndPort };
-                self.behaviour.filtering = Some(depends).filter(|_| !is_error);
+                self.behaviour.filtering = (!is_error).then_some(depends);
                 Step::MapAddress
             }
             (Step::MapAddress, Some(mapped)) if Some(mapped) == self.behaviour.mapped => {

@@ -1,7 +1,7 @@
 //! The page of the backup: the copies of each space, keepers, servers and the recovery key.
 
 use cs_proto::api::{Backup, BackupsQuery, Keeper, Problem, Recipient, Safety, Space};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::commands::offers;
 use crate::text::show;
@@ -11,7 +11,7 @@ use crate::web::form::Form;
 use crate::web::pages::{devices, safety, stores};
 use crate::web::widgets::{Tone, ago, button, careful, icon, prose, state};
 
-pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Shared) -> Result<Html, Problem> {
     let status = node.status().await?;
     let servers = offers::list(&node.line()).await?.servers;
     let backups = node.line().query(BackupsQuery::default()).await.map(|it| it.backups).unwrap_or_default();
@@ -55,7 +55,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-fn copies(space: &Space, safety: Option<&Safety>, backup: Option<&Backup>, servers: &[Recipient]) -> Markup {
+fn copies(space: &Space, safety: Option<&Safety>, backup: Option<&Backup>, servers: &[Recipient]) -> Html {
     let keepers = safety.map_or(&[][..], |it| &it.keepers);
     let unused = servers.iter().filter(|server| keepers.iter().all(|it| it.node != server.node));
     let invite = Form::in_space(&space.id, "invite --keeper");
@@ -94,7 +94,7 @@ fn copies(space: &Space, safety: Option<&Safety>, backup: Option<&Backup>, serve
     }
 }
 
-fn keeper(space: &Space, keeper: &Keeper) -> Markup {
+fn keeper(space: &Space, keeper: &Keeper) -> Html {
     let name = words::called(keeper.name.as_deref(), &keeper.node);
     html! {
         li {
@@ -119,7 +119,7 @@ fn keeper(space: &Space, keeper: &Keeper) -> Markup {
     }
 }
 
-fn server(server: &Recipient) -> Markup {
+fn server(server: &Recipient) -> Html {
     let name = safe(&server.name);
     let forget = Form::command("attach").with("--forget", &*server.node);
     html! {

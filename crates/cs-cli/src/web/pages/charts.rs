@@ -1,10 +1,10 @@
 //! Small charts as SVG. Their colours come from the style sheet.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Draws a line through the values, the oldest first. Missing values leave a gap. A dashed line
 /// marks the target.
-pub(super) fn line(title: &str, values: &[Option<u64>], target: u64) -> Markup {
+pub(super) fn line(title: &str, values: &[Option<u64>], target: u64) -> Html {
     let (width, most) = (values.len().max(1), values.iter().flatten().fold(target.max(1), |a, b| a.max(*b)));
     let height = |value: u64| format!("{:.1}", 100.0 - 100.0 * value as f64 / most as f64);
     let at = |(x, value): (usize, u64)| format!("{x},{}", height(value));

@@ -11,7 +11,7 @@ use cs_proto::api::{
     Space, Version,
 };
 use cs_proto::build;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -33,7 +33,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// once.
 pub(super) type Differences = BTreeMap<(String, String), Arc<Difference>>;
 
-pub(super) async fn page(node: &Arc<Shared>) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Arc<Shared>) -> Result<Html, Problem> {
     let Conditions { status, conditions, .. } = node.line().conditions().await?;
     let mut parts = notices::all(node, &conditions).await;
     for space in &status.spaces {
@@ -113,7 +113,7 @@ pub(super) async fn difference(
     Ok(difference)
 }
 
-fn conflict(node: &Shared, space: &Space, conflict: &Conflict) -> Markup {
+fn conflict(node: &Shared, space: &Space, conflict: &Conflict) -> Html {
     let differences: Vec<_> =
         pairs(conflict).iter().map(|ids| lock(&node.caches.differences).get(ids).cloned()).collect();
     let seen: Vec<&str> = conflict.versions.iter().map(|version| version.id.as_str()).collect();
@@ -160,7 +160,7 @@ pub(super) fn waiting(conditions: &[Condition]) -> u64 {
 }
 
 /// Shows a condition, unless it has a card with buttons.
-fn card(condition: &Condition) -> Option<Markup> {
+fn card(condition: &Condition) -> Option<Html> {
     use ConditionKind::{Conflicts, HeldDeletions, MassOverwrite, NewMember, Offer};
     if matches!(condition.kind, Conflicts | HeldDeletions | MassOverwrite | NewMember | Offer) {
         return None;
@@ -177,13 +177,13 @@ fn file_size(version: &Version) -> Option<u64> {
 }
 
 /// Shows who wrote a version, when, and what it is.
-pub(super) fn caption(version: &Version) -> Markup {
+pub(super) fn caption(version: &Version) -> Html {
     let what = file_size(version).map_or_else(|| crate::text::show::side(&version.what), size);
     html! { p { (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (what) } } }
 }
 
 /// Shows one side of a difference. `own` is the sign of its lines in the unified diff: `-` or `+`.
-pub(super) fn side(difference: &Difference, own: char) -> Markup {
+pub(super) fn side(difference: &Difference, own: char) -> Html {
     let text = difference.text.as_deref().filter(|_| difference.places.is_empty()).unwrap_or_default();
     let lines = text.lines().filter_map(|line| {
         let kind = line.chars().next()?;
@@ -209,7 +209,7 @@ pub(super) fn side(difference: &Difference, own: char) -> Markup {
     }
 }
 
-fn held(space: &Space, HeldPage { deletions, next, .. }: &HeldPage) -> Markup {
+fn held(space: &Space, HeldPage { deletions, next, .. }: &HeldPage) -> Html {
     let all = space.held_deletions.max(deletions.len() as u64);
     let these =
         if next.is_some() { format!("the first {} paths", deletions.len()) } else { "these files".into() };

@@ -1,7 +1,7 @@
 //! The pages of devices: the members of each space, and one device with the way to shut it out.
 
 use cs_proto::api::{Member, OwnDevices, Problem, ProblemCode, RECOVERY_KEY, Reply, Request, Space, Status};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use crate::commands::own;
@@ -13,7 +13,7 @@ use crate::web::route::Route;
 use crate::web::widgets::{button, careful, icon, prose};
 use crate::web::{Shared, phones};
 
-pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Shared) -> Result<Html, Problem> {
     let status = node.status().await?;
     let name = match node.ask(Request::ThisDevice).await? {
         Reply::ThisDevice { name, .. } => name.unwrap_or_default(),
@@ -41,7 +41,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
 }
 
 /// Names the user's other devices, and asks about those that wait for a confirmation here.
-fn own_devices(own: &OwnDevices) -> Markup {
+fn own_devices(own: &OwnDevices) -> Html {
     html! {
         @if *own != OwnDevices::default() { section.card data-key="own" {
             h2 { "Your own devices" }
@@ -59,7 +59,7 @@ fn own_devices(own: &OwnDevices) -> Markup {
 }
 
 /// Returns the page of one device, keeper or recovery key.
-pub(super) async fn one(node: &Shared, id: &str) -> Result<Markup, Problem> {
+pub(super) async fn one(node: &Shared, id: &str) -> Result<Html, Problem> {
     let mut shared = Vec::new();
     for space in node.status().await?.spaces {
         let member = members(node, &space).await.into_iter().find(|it| it.node == id && it.access != "none");
@@ -91,7 +91,7 @@ pub(super) async fn one(node: &Shared, id: &str) -> Result<Markup, Problem> {
 }
 
 /// Shows the ways to end the access of a device. Without the right to manage, that is a takeover.
-fn shutting_out(id: &str, name: &str, shared: &[(Space, Member)], is_own: bool) -> Markup {
+fn shutting_out(id: &str, name: &str, shared: &[(Space, Member)], is_own: bool) -> Html {
     let unmanaged = || shared.iter().map(|(space, _)| space).filter(|space| space.access != "manage");
     html! {
         h2 { "Lost or stolen?" }
@@ -118,7 +118,7 @@ fn shutting_out(id: &str, name: &str, shared: &[(Space, Member)], is_own: bool) 
 }
 
 /// Returns the button that ends all access of a device, as `cosync revoke` does.
-fn shut_out(id: &str, name: &str) -> Markup {
+fn shut_out(id: &str, name: &str) -> Html {
     let revoke = Form::command("revoke --all-spaces --now").with("1", id).with("title", "Access has ended");
     let sure = format!("Shut out {name} of all folders? It needs a new invitation to come back.");
     careful("Shut out", &sure, &revoke)
@@ -139,7 +139,7 @@ async fn members(node: &Shared, space: &Space) -> Vec<Member> {
     }
 }
 
-fn row(space: &Space, member: &Member, is_own: bool) -> Markup {
+fn row(space: &Space, member: &Member, is_own: bool) -> Html {
     let name = words::called(member.called.as_deref(), &member.node);
     let picture = if is_paper(member) {
         "key"
@@ -177,12 +177,12 @@ fn row(space: &Space, member: &Member, is_own: bool) -> Markup {
 }
 
 /// Returns the button that ends the access of a member to one space.
-pub(super) fn removal(space: &Space, id: &str, name: &str) -> Markup {
+pub(super) fn removal(space: &Space, id: &str, name: &str) -> Html {
     let revoke = Form::in_space(&space.id, "revoke").with("1", id).with("title", "Access has ended");
     careful("Remove", &format!("Remove {name} from {}? It keeps what it has.", safe(&space.name)), &revoke)
 }
 
-fn inviting(status: &Status, space: &Space) -> Markup {
+fn inviting(status: &Status, space: &Space) -> Html {
     html! {
         form.fields data-request=(Form::in_space(&space.id, "invite")) {
             (start::owner())
@@ -195,7 +195,7 @@ fn inviting(status: &Status, space: &Space) -> Markup {
     }
 }
 
-fn naming(id: &str, name: &str) -> Markup {
+fn naming(id: &str, name: &str) -> Html {
     html! {
         form.line data-request=(json!({ "request": "name", "node": id })) {
             label { "Name" input name="name" value=(name); }

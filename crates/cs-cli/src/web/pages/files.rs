@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cs_proto::api::{BrowsePage, BrowseQuery, BrowseView, Entry, Problem, Space};
 use cs_proto::build;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::words::{self, safe, size};
 use crate::web::form::Form;
@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// In a larger space, the copies of a directory are not counted at each view.
 const COUNTED_FILES: u64 = 2000;
 
-pub(super) async fn spaces(node: &Shared) -> Result<Markup, Problem> {
+pub(super) async fn spaces(node: &Shared) -> Result<Html, Problem> {
     let mut spaces = node.status().await?.spaces;
     spaces.retain(|space| space.keeps.is_none());
     Ok(html! {
@@ -47,7 +47,7 @@ pub(super) async fn spaces(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-pub(super) async fn directory(node: &Shared, route: &Route, scope: Scope) -> Result<Markup, Problem> {
+pub(super) async fn directory(node: &Shared, route: &Route, scope: Scope) -> Result<Html, Problem> {
     let space = node.space(&route.id).await?;
     let mut page = browse(node, route, BrowseView::Present).await?;
     page.entries.retain(|entry| scope.has(&entry.path));
@@ -70,7 +70,7 @@ pub(super) async fn directory(node: &Shared, route: &Route, scope: Scope) -> Res
     })
 }
 
-pub(super) async fn deleted(node: &Shared, route: &Route, scope: Scope) -> Result<Markup, Problem> {
+pub(super) async fn deleted(node: &Shared, route: &Route, scope: Scope) -> Result<Html, Problem> {
     let space = node.space(&route.id).await?;
     let mut page = browse(node, route, BrowseView::Deleted).await?;
     page.entries.retain(|entry| scope.has(&entry.path));
@@ -116,7 +116,7 @@ pub(super) async fn browse(node: &Shared, route: &Route, view: BrowseView) -> Re
 }
 
 /// Returns the heading of a space's pages, with links to the directories above and to other views.
-pub(super) fn header(space: &Space, route: &Route) -> Markup {
+pub(super) fn header(space: &Space, route: &Route) -> Html {
     let link = |text, page: &str| {
         (
             text,
@@ -134,7 +134,7 @@ pub(super) fn header(space: &Space, route: &Route) -> Markup {
 }
 
 /// Returns a path as a heading. Its directories link to `page`.
-pub(super) fn trail(space: &Space, route: &Route, page: &str) -> Markup {
+pub(super) fn trail(space: &Space, route: &Route, page: &str) -> Html {
     let above = route.path.match_indices('/').map(|(slash, _)| &route.path[..slash]);
     html! {
         h1.trail {
@@ -148,7 +148,7 @@ pub(super) fn trail(space: &Space, route: &Route, page: &str) -> Markup {
     }
 }
 
-pub(super) fn search(route: &Route) -> Markup {
+pub(super) fn search(route: &Route) -> Html {
     html! {
         form.search role="search" data-go=(route.to(&route.page, &route.path)) {
             (icon("search"))
@@ -159,11 +159,11 @@ pub(super) fn search(route: &Route) -> Markup {
 }
 
 /// Returns the buttons that choose whether this device has the content of a path.
-fn keeping(space: &Space, path: &str, page: &BrowsePage) -> Markup {
+fn keeping(space: &Space, path: &str, page: &BrowsePage) -> Html {
     keeping_buttons(space, path, !page.is_kept_whole, !page.top.as_ref().is_some_and(|top| top.elsewhere))
 }
 
-pub(super) fn keeping_buttons(space: &Space, path: &str, may_want: bool, may_free: bool) -> Markup {
+pub(super) fn keeping_buttons(space: &Space, path: &str, may_want: bool, may_free: bool) -> Html {
     let form = |command| Form::in_space(&space.id, command).with("1", path);
     html! {
         div.buttons.keeping {
@@ -173,7 +173,7 @@ pub(super) fn keeping_buttons(space: &Space, path: &str, may_want: bool, may_fre
     }
 }
 
-pub(super) fn presence(entry: &Entry) -> Markup {
+pub(super) fn presence(entry: &Entry) -> Html {
     html! {
         @if entry.conflict { a href="#/decide" { (state(Tone::Bad, "conflict")) } }
         @else if entry.pending { (state(Tone::Busy, "on its way")) }
@@ -187,9 +187,9 @@ pub(super) fn table(
     route: &Route,
     page: &BrowsePage,
     time: &str,
-    last: Markup,
-    cell: impl Fn(&Entry) -> Markup,
-) -> Markup {
+    last: Html,
+    cell: impl Fn(&Entry) -> Html,
+) -> Html {
     let (is_search, is_later) = (!route.value("search").is_empty(), !route.value("after").is_empty());
     html! {
         @if page.entries.is_empty() {
@@ -230,7 +230,7 @@ fn thumbnail(route: &Route, entry: &Entry) -> Option<Form> {
     is_shown.then(|| request.with("changed", entry.changed_unix_ms))
 }
 
-fn row(route: &Route, entry: &Entry, cell: Markup) -> Markup {
+fn row(route: &Route, entry: &Entry, cell: Html) -> Html {
     let is_dir = entry.kind == "directory";
     let below = entry.path.strip_prefix(&route.path).unwrap_or(&entry.path).trim_start_matches('/');
     html! {
@@ -250,7 +250,7 @@ fn row(route: &Route, entry: &Entry, cell: Markup) -> Markup {
             td.number { @if entry.kind == "file" { (size(entry.size)) } }
             td.wide.time { (ago(entry.changed_unix_ms)) }
             td.wide { (words::called(entry.by.as_deref(), &entry.author)) }
-            @if !cell.0.is_empty() { td.time { (cell) } }
+            @if !cell.clone().into_string().is_empty() { td.time { (cell) } }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The page of health: the indicators with their targets, their last week, and the logs.
 
 use cs_proto::api::{Health, HealthHour, Level, Problem, Reply, Request};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::show;
 use crate::text::words::{self, count, now_ms, number, safe, when};
@@ -17,7 +17,7 @@ const HOURS: u64 = 7 * 24;
 /// Most lines of the log.
 const LINES: usize = 50;
 
-pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Shared) -> Result<Html, Problem> {
     let Reply::Health(Health { connected, devices, indicators, hours, .. }) =
         node.ask(Request::Health).await?
     else {
@@ -56,7 +56,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
 }
 
 /// Returns the links between this page and that of the network.
-pub(super) fn tabs(shown: &str) -> Markup {
+pub(super) fn tabs(shown: &str) -> Html {
     let link = |text, page: &str| (text, format!("#/{page}"), page == shown);
     widgets::tabs("Health", &[link("Sync", "health"), link("Network", "network")])
 }
@@ -70,7 +70,7 @@ fn title(subject: &str) -> String {
 }
 
 /// Shows the problems that `cosync doctor` finds, with its advice.
-async fn findings(node: &Shared) -> Result<Markup, Problem> {
+async fn findings(node: &Shared) -> Result<Html, Problem> {
     let Reply::Findings { findings } = node.ask(Request::Doctor { subject: None }).await? else {
         return Ok(html! {});
     };
@@ -92,7 +92,7 @@ fn chart(
     value: impl Fn(&HealthHour) -> Option<u64>,
     target: u64,
     unit: impl Fn(u64) -> String,
-) -> Markup {
+) -> Html {
     let numbers = || hours.iter().map(|hour| hour.unix_ms / HOUR_MS);
     let last = numbers().max().unwrap_or(0);
     let first = numbers().min().unwrap_or(0).max(last.saturating_sub(HOURS));
@@ -113,7 +113,7 @@ fn chart(
 }
 
 /// Returns the newest log lines of this device, and of the devices whose logs it may read.
-async fn logs(node: &Shared) -> Result<Markup, Problem> {
+async fn logs(node: &Shared) -> Result<Html, Problem> {
     let request = Request::Logs { all: true, device: None, since_s: None, level: None };
     let Reply::Logs(logs) = node.ask(request).await? else { return Ok(html! {}) };
     Ok(html! {

@@ -2,7 +2,7 @@
 
 use cs_proto::api::{Invited, Problem, Reply, Request, Space, UsesQuery};
 use cs_proto::ticket::TicketWith;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::show::ROUNDING_MS;
 use crate::text::words::safe;
@@ -13,13 +13,13 @@ use crate::web::widgets::{Tone, ago, button, mark};
 pub(in crate::web) const REQUEST: &str = "invitation-news";
 
 /// Shows the instructions of an invitation until there are [`news`] about it.
-pub(in crate::web) fn until_used(invited: &Invited, instructions: Markup) -> Markup {
+pub(in crate::web) fn until_used(invited: &Invited, instructions: Html) -> Html {
     let request = Form::new(REQUEST).with("code", &*invited.code);
     html! { div aria-live="polite" data-news=(request) { (instructions) } }
 }
 
 /// Returns what has become of a code. That is empty while it waits for a device.
-pub(in crate::web) async fn news(node: &Shared, code: &str) -> Result<Markup, Problem> {
+pub(in crate::web) async fn news(node: &Shared, code: &str) -> Result<Html, Problem> {
     let uses = node.line().query(UsesQuery::default()).await?;
     Ok(html! {
         @if let Some(name) = uses.used_by.get(code) {
@@ -47,7 +47,7 @@ pub(in crate::web) fn reach(invited: &Invited, is_for_keeper: bool) -> &'static 
 }
 
 /// Lists the open invitations of a space.
-pub(super) async fn open(node: &Shared, space: &Space) -> Markup {
+pub(super) async fn open(node: &Shared, space: &Space) -> Html {
     let open = match node.ask(Request::Invitations { space: Some(space.id.clone()) }).await {
         Ok(Reply::Invitations { invitations }) => invitations,
         _ => Vec::new(),

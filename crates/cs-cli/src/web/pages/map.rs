@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use cs_proto::api::{DeviceHolding, Net, NetPath};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::words::{called, count};
 
@@ -54,7 +54,7 @@ struct Row<'a> {
     y: usize,
 }
 
-pub(super) fn drawn<'a>(net: &Net, devices: impl Iterator<Item = &'a DeviceHolding>) -> Markup {
+pub(super) fn drawn<'a>(net: &Net, devices: impl Iterator<Item = &'a DeviceHolding>) -> Html {
     let (rows, end) = rows(net, devices);
     let height = end.max(ROW * (net.hubs.len() + 1));
     // The hubs stand above this device, so that direct links pass below most of them.
@@ -108,7 +108,7 @@ fn rows<'a>(net: &Net, devices: impl Iterator<Item = &'a DeviceHolding>) -> (Vec
     (rows, end)
 }
 
-fn drawn_row(Row { link, devices, y }: &Row<'_>) -> Markup {
+fn drawn_row(Row { link, devices, y }: &Row<'_>) -> Html {
     let name = |device: &DeviceHolding| called(device.name.as_deref(), &device.node);
     let (class, how) = link.shown();
     html! {

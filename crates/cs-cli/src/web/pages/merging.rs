@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crdt::three_way::{Keep, Merged, Place};
 use cs_proto::api::{Conflict, Problem, ProblemCode, Request};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use crate::commands::sides::{Sides, author};
@@ -57,7 +57,7 @@ fn ids(conflict: &Conflict) -> String {
 
 /// Returns the form for a conflict of two texts. `None` for other conflicts, and before
 /// [`prepare`] has read them.
-pub(super) fn form(node: &Shared, conflict: &Conflict) -> Option<Markup> {
+pub(super) fn form(node: &Shared, conflict: &Conflict) -> Option<Html> {
     let [here, other] = conflict.versions.as_slice() else { return None };
     let ids = ids(conflict);
     let merges = lock(&node.caches.merges);
@@ -81,11 +81,11 @@ pub(super) fn form(node: &Shared, conflict: &Conflict) -> Option<Markup> {
     })
 }
 
-fn choice(part: usize, value: &str, label: &str) -> Markup {
+fn choice(part: usize, value: &str, label: &str) -> Html {
     html! { label.choice { input type="radio" name=(part) value=(value) required; " " (label) } }
 }
 
-fn text(text: &str) -> Markup {
+fn text(text: &str) -> Html {
     html! {
         @if text.is_empty() { p.faint { "Nothing" } }
         @else { pre tabindex="0" { @for line in text.lines().take(LINES) { (plain(line)) "\n" } } }
@@ -94,7 +94,7 @@ fn text(text: &str) -> Markup {
 
 /// Shows the text that follows from the choices of a form. Its new lines are marked. Of a long text,
 /// only these are shown, with their neighbours.
-pub(in crate::web) fn preview(node: &Shared, form: &Form) -> Result<Markup, Problem> {
+pub(in crate::web) fn preview(node: &Shared, form: &Form) -> Result<Html, Problem> {
     let parts = lock(&node.caches.merges)
         .get(form.text("ids"))
         .and_then(|it| Some(it.as_ref()?.1.conflicts().count()));

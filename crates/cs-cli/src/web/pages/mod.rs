@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use cs_proto::api::{Problem, ProblemCode};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::client::notify::device_name;
 use crate::web::Shared;
@@ -48,7 +48,7 @@ pub(super) struct Caches {
 }
 
 /// Returns the page at an address, for the browser with this sign-in.
-pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &Visitor) -> Markup {
+pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &Visitor) -> Html {
     let mut route = Route::read(address);
     let has_only_files = sign_in.scope == Scope::Files;
     if has_only_files && route.page.is_empty() {
@@ -70,7 +70,7 @@ pub(super) async fn page(node: &Arc<Shared>, address: &str, sign_in: &Visitor) -
     html! { (page) template data-device=(device) data-waiting=(waiting) data-only-files[has_only_files] {} }
 }
 
-async fn make(node: &Arc<Shared>, route: &Route, sign_in: &Visitor) -> Result<Markup, Problem> {
+async fn make(node: &Arc<Shared>, route: &Route, sign_in: &Visitor) -> Result<Html, Problem> {
     sign_in.scope.check_page(&route.page)?;
     sign_in.scope.check_path(&route.path)?;
     match route.page.as_str() {

@@ -1,13 +1,13 @@
 //! The page of the network: how this device is reached, and its paths to others.
 
 use cs_proto::api::{Net, Problem, Reply, Request};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::words;
 use crate::web::Shared;
 use crate::web::pages::{health, map};
 
-pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Shared) -> Result<Html, Problem> {
     let Reply::Net(net) = node.ask(Request::Net).await? else { return Ok(html! {}) };
     let Reply::Status(status) = node.ask(Request::Status).await? else { return Ok(html! {}) };
     let map = map::drawn(&net, status.spaces.iter().flat_map(|space| &space.devices));

@@ -4,7 +4,7 @@ use cs_proto::api::{
     Condition, ConditionKind, Follow, MassOverwrite, Offer, OverwritesQuery, Subject, Successor,
     SuccessorState,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::commands::{offers, proposal};
 use crate::text::input::moment::exact;
@@ -19,7 +19,7 @@ use crate::web::widgets::{ago, button, careful, counted, folder_field, prose};
 const SHOWN: usize = 5;
 
 /// Returns a card for each notice.
-pub(super) async fn all(node: &Shared, conditions: &[Condition]) -> Vec<Markup> {
+pub(super) async fn all(node: &Shared, conditions: &[Condition]) -> Vec<Html> {
     let mut cards = Vec::new();
     if let Ok(all) = node.line().query(Follow::default()).await {
         cards.extend(all.successors.iter().filter(|it| it.state == SuccessorState::Open).map(successor));
@@ -39,7 +39,7 @@ pub(super) async fn all(node: &Shared, conditions: &[Condition]) -> Vec<Markup> 
     cards
 }
 
-fn offer(offer: &Offer) -> Markup {
+fn offer(offer: &Offer) -> Html {
     let accept = Form::command("accept").with("1", &*offer.space);
     let folder = proposal::at_home_for(&offer.name);
     html! {
@@ -56,7 +56,7 @@ fn offer(offer: &Offer) -> Markup {
 }
 
 /// A thief can ask too. So the code is not shown here, and must come from the other device.
-fn successor(it: &Successor) -> Markup {
+fn successor(it: &Successor) -> Html {
     let name = words::called(it.by.name.as_deref(), &it.by.node);
     let loses: Vec<String> = it.loses.iter().map(|it| words::called(it.name.as_deref(), &it.node)).collect();
     let follow = Form::command("follow");
@@ -79,7 +79,7 @@ fn successor(it: &Successor) -> Markup {
     }
 }
 
-fn overwrite(mass: &MassOverwrite) -> Markup {
+fn overwrite(mass: &MassOverwrite) -> Html {
     let before = Route::new("timeline", &mass.space, "").with("at", &exact(mass.before_unix_ms).to_string());
     let sure = "Give up the earlier versions? They are removed when their disk space is needed.";
     html! {

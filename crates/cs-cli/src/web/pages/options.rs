@@ -1,7 +1,7 @@
 //! The options of one space: what this device keeps, ignore rules, policies, and leaving.
 
 use cs_proto::api::{BrowseView, PathPolicy, Problem, Reply, Request, Space};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::commands::internet;
 use crate::text::words::safe;
@@ -11,10 +11,10 @@ use crate::web::route::Route;
 use crate::web::widgets::{button, careful, choice, folder_field, icon, last_name, problem};
 use crate::web::{Shared, jobs};
 
-pub(super) async fn page(node: &Shared, route: &Route) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Shared, route: &Route) -> Result<Html, Problem> {
     let space = node.space(&route.id).await?;
     let or_problem =
-        |part: Result<Markup, Problem>| part.unwrap_or_else(|why| html! { p.card.bad { (problem(&why)) } });
+        |part: Result<Html, Problem>| part.unwrap_or_else(|why| html! { p.card.bad { (problem(&why)) } });
     Ok(html! {
         (files::header(&space, route))
         @if space.keeps.is_none() {
@@ -29,7 +29,7 @@ pub(super) async fn page(node: &Shared, route: &Route) -> Result<Markup, Problem
     })
 }
 
-async fn kept(node: &Shared, space: &Space) -> Result<Markup, Problem> {
+async fn kept(node: &Shared, space: &Space) -> Result<Html, Problem> {
     let top = Route::new("files", &space.id, "");
     let listed = files::browse(node, &top, BrowseView::Present).await?;
     let list_all = Form::in_space(&space.id, "want --listed").says("All files of the folder are listed.");
@@ -56,7 +56,7 @@ async fn kept(node: &Shared, space: &Space) -> Result<Markup, Problem> {
     })
 }
 
-async fn ignored(node: &Shared, space: &Space) -> Result<Markup, Problem> {
+async fn ignored(node: &Shared, space: &Space) -> Result<Html, Problem> {
     let ignore = Form::in_space(&space.id, "ignore");
     let listed = jobs::read(&node.home, &ignore.words()).await?;
     let lines = |field: &str| -> Vec<&str> {
@@ -92,7 +92,7 @@ async fn ignored(node: &Shared, space: &Space) -> Result<Markup, Problem> {
     })
 }
 
-async fn policies(node: &Shared, space: &Space) -> Result<Markup, Problem> {
+async fn policies(node: &Shared, space: &Space) -> Result<Html, Problem> {
     let Reply::Policies { policies } = node.ask(Request::Policies { space: Some(space.id.clone()) }).await?
     else {
         return Ok(html! {});
@@ -164,11 +164,11 @@ async fn policies(node: &Shared, space: &Space) -> Result<Markup, Problem> {
     })
 }
 
-fn in_directory() -> Markup {
+fn in_directory() -> Html {
     html! { label { "Only in this subfolder" input name="3" placeholder="everywhere" spellcheck="false"; } }
 }
 
-fn local(space: &Space, uses_internet: bool) -> Markup {
+fn local(space: &Space, uses_internet: bool) -> Html {
     let ways = [
         ("off", "only in the local network, or through my server"),
         ("on", "also through the BitTorrent DHT, which sees IP addresses"),
@@ -201,7 +201,7 @@ fn local(space: &Space, uses_internet: bool) -> Markup {
     }
 }
 
-fn leaving(space: &Space) -> Markup {
+fn leaving(space: &Space) -> Html {
     let (name, leave) = (safe(&space.name), Form::in_space(&space.id, "leave"));
     let deleting =
         format!("Leave {name}, and delete its files here? That happens only if other devices have them all.");

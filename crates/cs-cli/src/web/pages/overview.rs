@@ -8,7 +8,7 @@ use cs_proto::api::{
     Call, Condition, ConditionKind, Conditions, Entry, Problem, Reply, Request, Response, Safety, Space,
     SpaceState,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use crate::text::show;
@@ -49,7 +49,7 @@ struct Device {
     rate: Rate,
 }
 
-pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Shared) -> Result<Html, Problem> {
     let Conditions { status, conditions, .. } = node.line().conditions().await?;
     let notices = html! {
         @for join in &status.joining { p.card.sentence { "joining: " (prose(join)) } }
@@ -114,7 +114,7 @@ pub(super) async fn page(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-fn head(first: &str, last: Markup) -> Markup {
+fn head(first: &str, last: Html) -> Html {
     html! {
         thead {
             tr { th { (first) } th { "State" } th { "Progress" } th { "Rate" } th { "Last contact" } (last) }
@@ -123,7 +123,7 @@ fn head(first: &str, last: Markup) -> Markup {
 }
 
 /// Returns the most urgent fact about all spaces, and what follows from it.
-fn verdict(folders: &[Folder<'_>], conditions: &[Condition]) -> (Tone, String, Markup) {
+fn verdict(folders: &[Folder<'_>], conditions: &[Condition]) -> (Tone, String, Html) {
     let sum = |of: fn(&Folder<'_>) -> u64| folders.iter().map(of).sum::<u64>();
     let waits = decisions::waiting(conditions);
     let needs_you_here =
@@ -183,7 +183,7 @@ fn verdict(folders: &[Folder<'_>], conditions: &[Condition]) -> (Tone, String, M
     }
 }
 
-fn folder_row(Folder { space, rate, safety, arriving }: &Folder<'_>, conditions: &[Condition]) -> Markup {
+fn folder_row(Folder { space, rate, safety, arriving }: &Folder<'_>, conditions: &[Condition]) -> Html {
     let is_paused = space.state == SpaceState::Paused;
     let request = json!({ "request": if is_paused { "resume" } else { "pause" }, "space": space.id });
     let tone = match space.state {
@@ -243,7 +243,7 @@ fn shortened(folder: &str) -> String {
 }
 
 /// Shows how much has arrived, and how long the rest takes at this many bytes a second.
-fn progress(space: &Space, rate: u64) -> Markup {
+fn progress(space: &Space, rate: u64) -> Html {
     // `bytes_wanted` covers only files that are being fetched. So the share of files that have
     // arrived is used if it is lower.
     let share = |wanted: u64, all: u64| 1000 - (wanted.saturating_mul(1000) / all.max(1)).min(1000);
@@ -321,7 +321,7 @@ async fn devices(node: &Shared, folders: &[Folder<'_>]) -> Vec<(String, Device)>
     all
 }
 
-fn device_row(id: &str, device: &Device) -> Markup {
+fn device_row(id: &str, device: &Device) -> Html {
     let (tone, text) = match device {
         Device { trouble: Some(why), .. } => (Tone::Bad, safe(why)),
         Device { is_connected: false, .. } => (Tone::Quiet, "not connected".to_owned()),
@@ -359,11 +359,11 @@ fn device_row(id: &str, device: &Device) -> Markup {
     }
 }
 
-fn bar(part: u64, whole: u64, label: &str) -> Markup {
+fn bar(part: u64, whole: u64, label: &str) -> Html {
     html! { progress.full[part >= whole.max(1)] value=(part) max=(whole.max(1)) aria-label=(label) {} }
 }
 
-fn speed(rate: Rate) -> Markup {
+fn speed(rate: Rate) -> Html {
     let ways = [("down", "Receiving ", rate.received), ("up", "Sending ", rate.sent)];
     html! {
         @for (name, verb, rate) in ways.iter().filter(|(.., rate)| *rate >= SLOWEST) {
@@ -373,7 +373,7 @@ fn speed(rate: Rate) -> Markup {
     }
 }
 
-fn contact(is_connected: bool, seen_unix_ms: Option<u64>) -> Markup {
+fn contact(is_connected: bool, seen_unix_ms: Option<u64>) -> Html {
     let time = if is_connected { "now".to_owned() } else { seen_unix_ms.map_or("never".to_owned(), ago) };
     html! { span.narrow.faint { "Last contact: " } (time) }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use cs_proto::api::{Reply, Request, Safety, Space};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::words;
 use crate::web::widgets::{Tone, counted, mark};
@@ -45,7 +45,7 @@ pub(super) async fn of_path(node: &Shared, space: &Space, path: &str) -> Option<
 }
 
 /// Returns the mark of a space or a path.
-pub(super) fn verdict(safety: Option<&Safety>) -> Markup {
+pub(super) fn verdict(safety: Option<&Safety>) -> Html {
     match safety {
         None => mark(Tone::Quiet, "Checking"),
         Some(it) if it.is_safe() && it.lacking_in_backup() > 0 => mark(Tone::Warn, "Not backed up"),
@@ -57,7 +57,7 @@ pub(super) fn verdict(safety: Option<&Safety>) -> Markup {
 }
 
 /// Explains the mark in a sentence.
-pub(super) fn reason(safety: &Safety) -> Markup {
+pub(super) fn reason(safety: &Safety) -> Html {
     let devices = safety.holdings.iter().filter(|device| safety.whole_on.contains(&device.node));
     let mut holders: Vec<String> = devices.map(|it| words::called(it.name.as_deref(), &it.node)).collect();
     holders.extend((safety.files_kept == safety.files).then(|| "the keepers".to_owned()));

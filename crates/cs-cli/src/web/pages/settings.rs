@@ -1,7 +1,7 @@
 //! The page of this device's settings: limits, the configuration file, and the signed-in browsers.
 
 use cs_proto::api::{Direction, Limit, Problem, Reply, Request};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Map, Value};
 
 use crate::text::config::{Config, KEYS};
@@ -41,7 +41,7 @@ const ROLES: [(&str, &str); 4] = [
 ];
 
 /// This page works without a node, so that a setting which stops its start can be corrected.
-pub(super) async fn page(node: &Shared, sign_in: &str) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Shared, sign_in: &str) -> Result<Html, Problem> {
     let config = Config::read(&node.home.config())?;
     Ok(html! {
         h1 { "Settings" }
@@ -56,7 +56,7 @@ pub(super) async fn page(node: &Shared, sign_in: &str) -> Result<Markup, Problem
     })
 }
 
-fn limits(limits: &[Limit], waits: bool) -> Markup {
+fn limits(limits: &[Limit], waits: bool) -> Html {
     let metered = |word| Form::command("limit metered").with("1", word).says("Saved.");
     html! {
         section.card {
@@ -81,7 +81,7 @@ fn limits(limits: &[Limit], waits: bool) -> Markup {
     }
 }
 
-fn limit(limit: &Limit) -> Markup {
+fn limit(limit: &Limit) -> Html {
     let (word, verb) =
         if limit.direction == Direction::Up { ("up", "sending") } else { ("down", "receiving") };
     let remove =
@@ -100,12 +100,12 @@ fn limit(limit: &Limit) -> Markup {
 }
 
 /// Shows the configuration file as one form. It carries the present values, so that only changes are saved.
-fn file(config: &Config) -> Markup {
+fn file(config: &Config) -> Html {
     let was: Map<String, Value> =
         KEYS.iter().filter_map(|key| Some(((*key).to_owned(), config.get(key)?))).collect();
     let unlabelled =
         KEYS.iter().filter(|key| LABELS.iter().all(|(own, ..)| own != *key)).map(|key| (*key, *key, ""));
-    let fields: Vec<Markup> =
+    let fields: Vec<Html> =
         LABELS.into_iter().chain(unlabelled).filter_map(|it| Some(field(it, was.get(it.0)?))).collect();
     let save = Form::new("settings").with("was", was).says("Saved. The settings apply after a restart.");
     html! {
@@ -124,7 +124,7 @@ fn file(config: &Config) -> Markup {
     }
 }
 
-fn field((key, label, example): (&str, &str, &str), value: &Value) -> Markup {
+fn field((key, label, example): (&str, &str, &str), value: &Value) -> Html {
     let text = words(value).join(" ");
     html! {
         @if let Value::Bool(is_on) = value {
@@ -163,7 +163,7 @@ pub(in crate::web) fn changes(form: &Form) -> impl Iterator<Item = Vec<String>> 
     })
 }
 
-fn browsers(node: &Shared, own: &str) -> Markup {
+fn browsers(node: &Shared, own: &str) -> Html {
     html! {
         section.card {
             h2 { "Browsers that are signed in" }

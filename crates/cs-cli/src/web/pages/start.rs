@@ -1,14 +1,14 @@
 //! The first visit, and the forms that add a space to this device.
 
 use cs_proto::api::{Problem, Status};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::words;
 use crate::web::Shared;
 use crate::web::form::Form;
 use crate::web::widgets::{choice, folder_field, icon};
 
-pub(super) fn welcome() -> Markup {
+pub(super) fn welcome() -> Html {
     html! {
         div.welcome {
             h1 { "Welcome to cosync" }
@@ -31,7 +31,7 @@ pub(super) fn welcome() -> Markup {
     }
 }
 
-pub(super) async fn share(node: &Shared) -> Result<Markup, Problem> {
+pub(super) async fn share(node: &Shared) -> Result<Html, Problem> {
     let status = node.status().await?;
     Ok(html! {
         h1 { "Share a folder" }
@@ -47,7 +47,7 @@ pub(super) async fn share(node: &Shared) -> Result<Markup, Problem> {
 }
 
 /// Offers the known devices that lack a space. Without a choice, an invitation has a code.
-pub(super) fn recipients(status: &Status, space: &str) -> Markup {
+pub(super) fn recipients(status: &Status, space: &str) -> Html {
     let members = || status.spaces.iter().filter(|it| it.id == space).flat_map(|it| &it.devices);
     let others =
         status.spaces.iter().flat_map(|it| &it.devices).filter(|it| members().all(|own| own.node != it.node));
@@ -63,7 +63,7 @@ pub(super) fn recipients(status: &Status, space: &str) -> Markup {
 }
 
 /// Asks whose the invited device is, which decides its rights.
-pub(super) fn owner() -> Markup {
+pub(super) fn owner() -> Html {
     let answers = [
         ("--own", "My own. It gets my folders and backups, and may invite and remove devices"),
         ("", "Another person's. It may read and write"),
@@ -79,7 +79,7 @@ pub(super) fn owner() -> Markup {
     }
 }
 
-pub(super) fn internet() -> Markup {
+pub(super) fn internet() -> Html {
     html! {
         label.choice {
             input type="checkbox" name="flag-internet" value="--internet";
@@ -93,7 +93,7 @@ pub(super) fn internet() -> Markup {
     }
 }
 
-pub(super) fn join() -> Markup {
+pub(super) fn join() -> Html {
     html! {
         h1 { "Join a folder" }
         p.faint { "On the device that has the files, share the folder or invite a device. That shows a code." }
@@ -115,7 +115,7 @@ pub(super) fn join() -> Markup {
     }
 }
 
-pub(super) fn differing_files() -> Markup {
+pub(super) fn differing_files() -> Html {
     let choices = [
         ("", "keep both, and let me decide"),
         ("theirs", "take the other device's"),
@@ -124,7 +124,7 @@ pub(super) fn differing_files() -> Markup {
     html! { label { "If files there differ" (choice("--ours", &choices, "")) } }
 }
 
-pub(super) fn keep() -> Markup {
+pub(super) fn keep() -> Html {
     html! {
         h1 { "Store a backup" }
         p.faint {
@@ -144,7 +144,7 @@ pub(super) fn keep() -> Markup {
     }
 }
 
-pub(super) fn recover() -> Markup {
+pub(super) fn recover() -> Html {
     html! {
         h1 { "Recover from a backup" }
         p.faint {
@@ -159,6 +159,6 @@ pub(super) fn recover() -> Markup {
     }
 }
 
-fn ticket(label: &str) -> Markup {
+fn ticket(label: &str) -> Html {
     html! { label { (label) input name="1" autocomplete="off" spellcheck="false" required; } }
 }

@@ -1,7 +1,7 @@
 //! The forms for disks and buckets.
 
 use cs_proto::api::{Call, Credentials, Response, Space};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::commands::args::Command;
 use crate::text::words::safe;
@@ -9,7 +9,7 @@ use crate::web::Shared;
 use crate::web::form::Form;
 use crate::web::widgets::{button, choice, folder_field};
 
-pub(super) async fn card(node: &Shared, spaces: &[Space]) -> Markup {
+pub(super) async fn card(node: &Shared, spaces: &[Space]) -> Html {
     let managed = spaces.iter().filter(|it| it.access == "manage").map(|it| (&*it.id, &*it.name));
     let folders = Vec::from_iter([("", "all, or those that it has already")].into_iter().chain(managed));
     let attach = Form::command("attach --no-wait");
@@ -54,7 +54,7 @@ pub(super) async fn card(node: &Shared, spaces: &[Space]) -> Markup {
 }
 
 /// Returns the fields by which a recovery names a store.
-pub(super) fn source_fields() -> Markup {
+pub(super) fn source_fields() -> Html {
     html! {
         details {
             summary { "From a disk or a bucket" }
@@ -66,7 +66,7 @@ pub(super) fn source_fields() -> Markup {
     }
 }
 
-fn bucket_fields() -> Markup {
+fn bucket_fields() -> Html {
     html! {
         label { "Endpoint (empty for Amazon S3)" input name="--endpoint" spellcheck="false"; }
         label { "Access key ID" input name="access-key" autocomplete="off" spellcheck="false"; }

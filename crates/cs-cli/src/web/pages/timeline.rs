@@ -2,7 +2,7 @@
 
 use cs_client::other_version;
 use cs_proto::api::{BrowseView, LogEntry, Problem, ProblemCode, Reply, Request};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::input::moment::{exact, moment};
 use crate::text::words::{self, number};
@@ -21,7 +21,7 @@ const MOMENTS: usize = 30;
 /// Changes of one device belong to one moment, unless there is a longer pause between them.
 const PAUSE_MS: u64 = 2000;
 
-pub(super) async fn page(node: &Shared, route: &Route) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Shared, route: &Route) -> Result<Html, Problem> {
     let space = node.space(&route.id).await?;
     let at = Some(route.value("at")).filter(|at| !at.is_empty()).map(moment).transpose();
     let at = at.map_err(|why| {
@@ -65,7 +65,7 @@ pub(super) async fn page(node: &Shared, route: &Route) -> Result<Markup, Problem
 }
 
 /// Lists the moments after the newest changes in the directory, and the one before all these.
-fn moments(here: &Route, changes: &[LogEntry], at: Option<u64>) -> Markup {
+fn moments(here: &Route, changes: &[LogEntry], at: Option<u64>) -> Html {
     let is_inside = |it: &&LogEntry| cs_folder::is_within(it.path.as_bytes(), here.path.as_bytes());
     let inside: Vec<&LogEntry> = changes.iter().filter(is_inside).collect();
     let together = |later: &&LogEntry, it: &&LogEntry| {
@@ -78,7 +78,7 @@ fn moments(here: &Route, changes: &[LogEntry], at: Option<u64>) -> Markup {
         .and_then(|group| group.last())
         .filter(|_| has_older)
         .map(|it| it.unix_ms.saturating_sub(1));
-    let link = |time: Option<u64>, label: Markup| {
+    let link = |time: Option<u64>, label: Html| {
         let target = here.with("at", &time.map(|time| exact(time).to_string()).unwrap_or_default());
         html! { li { a href=(target) aria-current=[(time == at).then_some("time")] { (label) } } }
     };

@@ -2,7 +2,7 @@
 
 use cs_client::other_version;
 use cs_proto::api::{BrowseView, LogEntry, Problem, Reply, Request};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::text::input::moment::moment;
 use crate::text::words::{self, safe, size};
@@ -15,7 +15,7 @@ use crate::web::{Shared, editing};
 /// The versions that are listed at first, and with each further step.
 const VERSIONS: usize = 50;
 
-pub(super) async fn page(node: &Shared, route: &Route) -> Result<Markup, Problem> {
+pub(super) async fn page(node: &Shared, route: &Route) -> Result<Html, Problem> {
     let space = node.space(&route.id).await?;
     let limit = route.value("versions").parse().unwrap_or(VERSIONS);
     let request = Request::Log { space: Some(space.id.clone()), path: Some(route.path.clone()), limit };
@@ -82,7 +82,7 @@ fn has_content(entry: &LogEntry) -> bool {
     !matches!(&*entry.what, "deleted" | "deleted document" | "made directory")
 }
 
-fn version(route: &Route, entry: &LogEntry, is_newest: bool, before: Option<&LogEntry>) -> Markup {
+fn version(route: &Route, entry: &LogEntry, is_newest: bool, before: Option<&LogEntry>) -> Html {
     let restore = Form::in_space(&route.id, "restore").with("1", &*route.path).with("2", &*entry.id);
     let restore = restore.says_with_time(&format!("{} is back as it was on", route.path), entry.unix_ms);
     html! {
@@ -108,7 +108,7 @@ fn version(route: &Route, entry: &LogEntry, is_newest: bool, before: Option<&Log
 }
 
 /// Shows two versions side by side. The path of the address is `FROM/TO/PATH`.
-pub(super) async fn changes(node: &Shared, route: &Route) -> Result<Markup, Problem> {
+pub(super) async fn changes(node: &Shared, route: &Route) -> Result<Html, Problem> {
     let [from, to, path] = route.path.splitn(3, '/').collect::<Vec<_>>()[..] else { return Ok(html! {}) };
     let difference = decisions::difference(node, &route.id, path, (from.to_owned(), to.to_owned())).await?;
     Ok(html! {

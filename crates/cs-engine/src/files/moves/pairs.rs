@@ -92,7 +92,7 @@ impl Names {
                 !parted.contains(&new) && !tree.below(&new).take(SAMPLE).any(|(_, it)| is_file_here(it));
             (is_new && !old.holds(&new) && !new.holds(&old)).then_some(Self { from: old, to: new })
         };
-        let own = Some(self.clone()).filter(|_| !parted.contains(&self.to));
+        let own = (!parted.contains(&self.to)).then(|| self.clone());
         let mut all = Vec::from_iter(std::iter::successors(own, above));
         all.reverse();
         all

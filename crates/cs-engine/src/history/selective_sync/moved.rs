@@ -72,7 +72,7 @@ impl Moved {
             bytes += path.len() + 3;
             bytes <= STORED_BYTES
         });
-        Some(fitting.map(|path| path.to_vec().into()).collect()).filter(|_| !self.wanted.is_empty())
+        (!self.wanted.is_empty()).then(|| fitting.map(|path| path.to_vec().into()).collect())
     }
 
     pub(crate) fn load(&mut self, stored: Vec<ByteVec>) {
