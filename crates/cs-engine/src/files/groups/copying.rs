@@ -58,20 +58,34 @@ impl Members<'_> {
 
     /// Returns the new root and the version of the rename, if a side has also given the old name to another group,
     /// such as a clone.
-    fn root_before_reuse(&self, cx: &Context, [renamed, other]: [&Sealed; 2]) -> Option<(RelPath, OpId)> {
+    fn root_before_reuse(&self, cx: &Context, sides: [&Sealed; 2]) -> Option<(RelPath, OpId)> {
+        let (top, rename) = (self.top()?, self.unseen_rename(cx, sides)?);
+        let to = self.view.present_name(cx, &top, rename.clock.saturating_sub(1)).filter(|to| *to != top)?;
+        let root = if top.holds(self.root) { self.root.moved(&top, &to) } else { to.parent() };
+        Some((root?, rename.id))
+    }
+
+    /// Whether two sides have each renamed a repository, and put one in its place. Nothing shows then which of
+    /// these continues which.
+    pub(super) fn is_replaced_twice(&self, cx: &Context, sides: &[&Sealed]) -> bool {
+        let has_replaced = |side: &&&Sealed| {
+            let is_unseen_by = |other: &&Sealed| self.unseen_rename(cx, [side, other]).is_some();
+            self.exists_on(cx, side) && sides.iter().any(is_unseen_by)
+        };
+        self.kind == Kind::Git && sides.iter().filter(has_replaced).count() > 1
+    }
+
+    /// Returns the first rename of the group by the first side that the second one has not seen.
+    fn unseen_rename(&self, cx: &Context, [renamed, other]: [&Sealed; 2]) -> Option<Head> {
         let View { replica, tree, .. } = self.view;
-        let top = self.top()?;
-        let versions = file_versions(cx, replica, tree, &top);
+        let versions = file_versions(cx, replica, tree, &self.top()?);
         // A side that has removed a journal itself takes a later deletion for its own, and so seems to have all before.
         let is_later_change =
             |it: &Head| self.kind == Kind::Sqlite && it.clock > other.state().changes.of(device(&it.author));
         let is_unseen = |it: &Head| !is_of(other, it) || it.author != other.author && is_later_change(it);
-        let rename = versions
-            .iter()
-            .find(|it| is_of(renamed, it) && is_unseen(it) && self.view.is_departure(cx, &it.id))?;
-        let to = self.view.present_name(cx, &top, rename.clock.saturating_sub(1)).filter(|to| *to != top)?;
-        let root = if top.holds(self.root) { self.root.moved(&top, &to) } else { to.parent() };
-        Some((root?, rename.id))
+        versions
+            .into_iter()
+            .find(|it| is_of(renamed, it) && is_unseen(it) && self.view.is_departure(cx, &it.id))
     }
 
     /// Returns the path that a user renames: the working tree, if there is one.

@@ -52,6 +52,8 @@ impl Review<'_, '_> {
             }
         } else if unfinished.is_some() {
             Verdict::Open
+        } else if self.members.is_replaced_twice(cx, sides) {
+            Verdict::Disputed
         } else {
             self.follow(cx, sides, may_end).unwrap_or_else(|| self.merge(cx, sides, may_end))
         };

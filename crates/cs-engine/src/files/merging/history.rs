@@ -7,6 +7,7 @@ use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 
 use crate::base::context::Context;
+use crate::files::groups::root_stated_by;
 use crate::files::merging::View;
 use crate::files::merging::past::{Kind, Past, Seen};
 use crate::replica::Body;
@@ -34,6 +35,7 @@ pub(super) struct Record {
     /// `None` if no key here opens it.
     pub(super) content: Option<Content>,
     pub(super) is_merge: bool,
+    is_of_group: bool,
     pub(super) departure: Option<(Departure, RelPath)>,
     pub(super) origin: Option<Origin>,
 }
@@ -138,7 +140,11 @@ impl History {
     pub(super) fn before_arrival(&self, version: OpId) -> BTreeMap<OpId, &Record> {
         let arrives = |record: &&Record| {
             let is_marked = record.departure.is_some() || record.origin.is_some();
-            !record.is_deletion() && (is_marked || self.before(record).all(Record::is_deletion))
+            // The end of a group's divergence says where its files are, also against a rename.
+            let overrules = record.is_of_group
+                && !record.is_merge
+                && self.before(record).any(|it| it.departure.is_some() && it.is_deletion());
+            !record.is_deletion() && (is_marked || overrules || self.before(record).all(Record::is_deletion))
         };
         let own = self.reached([version], |record| self.own_deps(record));
         self.up_to(own.into_values().filter(arrives).map(|record| record.id))
@@ -199,6 +205,7 @@ impl View<'_> {
             clock: operation.clock,
             deps: self.tree.behind(&operation.deps),
             is_merge: operation.deps.len() > 1 && file.as_ref().is_some_and(|file| file.is_merge()),
+            is_of_group: file.as_ref().and_then(root_stated_by).is_some(),
             departure: file.as_ref().and_then(|file| file.departure()),
             origin: file.as_ref().and_then(|file| file.origin()),
             content: file.map(|file| file.content),
@@ -260,6 +267,7 @@ mod tests {
             deps: deps.iter().copied().map(id).collect(),
             content: Some(if size == 0 { Content::Deleted } else { file }),
             is_merge: false,
+            is_of_group: false,
             departure: None,
             origin: None,
         }
