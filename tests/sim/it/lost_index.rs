@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cs_folder::{Vfs, VfsFile};
 use cs_proto::api::{Access, Call, CopiesQuery, Reply, Request, SpaceState};
 use cs_sim::World;
 use cs_sim::scene::path;
@@ -85,19 +86,25 @@ fn a_scan_without_an_index_goes_on_as_such_after_a_kill() {
     assert!(kills > 1, "{kills}");
 }
 
+/// The time of the edit may be before that of the last version in the log.
 #[test]
 fn a_line_that_was_removed_without_an_index_does_not_come_back() {
-    let mut world = devices(34, &[Access::Write]);
-    Device(&mut world, 1).put("list.txt", "one\ntwo\n");
-    converge(&mut world);
-    world.lose_indexes(0);
-    world.run_for(5 * SECOND).unwrap();
-    Device(&mut world, 0).put("list.txt", "one\n");
-    world.start_after(0, SECOND);
-    world.run_for(60 * SECOND).unwrap();
-    let mut device = Device(&mut world, 0);
-    assert_eq!(
-        (device.text("list.txt").unwrap(), device.conflicts()),
-        ("one".into(), vec!["list.txt".into()])
-    );
+    for age_ms in [0, 3_600_000] {
+        let mut world = devices(34, &[Access::Write]);
+        Device(&mut world, 1).put("list.txt", "one\ntwo\n");
+        converge(&mut world);
+        world.lose_indexes(0);
+        world.run_for(5 * SECOND).unwrap();
+        Device(&mut world, 0).put("list.txt", "one\n");
+        world.edit(0, "/d", &["list.txt"], |vfs| {
+            let stat = vfs.stat(&path("list.txt")).unwrap();
+            let file = vfs.open_or_create(&path("list.txt")).unwrap();
+            file.set_meta(stat.mode, stat.mtime_ns - age_ms * 1_000_000).unwrap();
+        });
+        world.start_after(0, SECOND);
+        world.run_for(60 * SECOND).unwrap();
+        let mut device = Device(&mut world, 0);
+        assert_eq!(device.text("list.txt").unwrap(), "one", "{age_ms}");
+        assert_eq!(device.conflicts(), ["list.txt"], "{age_ms}");
+    }
 }

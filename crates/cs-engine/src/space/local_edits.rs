@@ -141,6 +141,13 @@ impl Space {
         let edited = is_late.then(|| self.signer.unwatched.clock_of(cx, &version, &deps)).flatten();
         match edited {
             Some(clock) => self.write_at(cx, version.noticed_at(cx.unix_ms()), deps, clock),
+            None if is_late
+                && self.files.is_rebuilding_index()
+                && deps.is_empty()
+                && self.tree.has(&change.path) =>
+            {
+                self.write(cx, version.noticed_at(cx.unix_ms()), deps)
+            }
             None => self.write(cx, version, deps),
         }
     }

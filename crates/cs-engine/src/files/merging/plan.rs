@@ -185,7 +185,7 @@ impl View<'_> {
         };
         let was_small = |id| content(id).is_some_and(|old| old.size() <= small.content.size());
         // A folder that has lost its index finds an edit, and cannot name the version before it.
-        let may_be_edit = self.tree.noticed(&small.id, small.clock) > small.clock;
+        let may_be_edit = self.tree.was_noticed_late(&small.id);
         was_absent && !may_be_edit && own.difference(&other).all(was_small)
     }
 

@@ -201,6 +201,11 @@ impl Tree {
         }
     }
 
+    /// Whether a version was saved while its node did not watch.
+    pub(crate) fn was_noticed_late(&self, id: &OpId) -> bool {
+        self.noticed.get(id).is_some()
+    }
+
     /// Returns the hybrid time from which a version with this `clock` belongs to past states.
     pub(crate) fn noticed(&self, id: &OpId, clock: u64) -> u64 {
         self.noticed.get(id).map_or(clock, |noticed| clock.max(noticed))
