@@ -32,7 +32,7 @@ static IS_REPORTED: LazyLock<bool> = LazyLock::new(|| {
     let mut registration = null_mut();
     // SAFETY: the callback uses none of its arguments, and may run on any thread at any time.
     unsafe {
-        NotifyUnicastIpAddressChange(AF_UNSPEC, Some(changed), null(), false, &raw mut registration) == 0
+        NotifyUnicastIpAddressChange(AF_UNSPEC, Some(changed), null(), 0, &raw mut registration) == 0
     }
 });
 

@@ -121,9 +121,9 @@ pub(super) fn list(dir: &File, only: Option<&[u16]>, mut visit: impl FnMut(&[u16
                 into,
                 size,
                 class,
-                false,
+                0,
                 pattern,
-                false,
+                0,
             )
         };
         if matches!(result, base::STATUS_NO_MORE_FILES | base::STATUS_NO_SUCH_FILE) {

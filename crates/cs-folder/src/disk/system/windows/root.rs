@@ -265,7 +265,7 @@ impl Root {
         // FAT, network disks and older versions of Windows have only this way.
         let before = FILE_BASIC_INFO::of(&handle).map_err(fault)?.FileAttributes;
         change_attributes(&handle, |attributes| attributes & !fs::FILE_ATTRIBUTE_READONLY).map_err(fault)?;
-        let removed = FILE_DISPOSITION_INFO { DeleteFile: true }.set(&handle).map_err(fault);
+        let removed = FILE_DISPOSITION_INFO { DeleteFile: 1 }.set(&handle).map_err(fault);
         removed.inspect_err(|_| _ = change_attributes(&handle, |_| before))
     }
 
