@@ -45,7 +45,7 @@ impl<const TUNED: bool> Iroh<TUNED> {
         for event in events {
             match event {
                 OutEvent::SendMessage(to, message) => {
-                    let bytes = postcard::to_allocvec(&message).expect("its own messages encode");
+                    let bytes = postcard::to_vec(&message).expect("its own messages encode");
                     self.acts.push_back(Act::Send { to: number(&to), bytes, dials: true });
                 }
                 OutEvent::ScheduleTimer(after, timer) => {
@@ -56,9 +56,9 @@ impl<const TUNED: bool> Iroh<TUNED> {
                 OutEvent::DisconnectPeer(peer) => self.acts.push_back(Act::Disconnect(number(&peer))),
                 OutEvent::EmitEvent(Event::Received(told)) => {
                     let hops = match told.scope {
-                        DeliveryScope::Swarm(round) => postcard::to_allocvec(&round)
-                            .ok()
-                            .and_then(|bytes| postcard::from_bytes(&bytes).ok()),
+                        DeliveryScope::Swarm(round) => {
+                            postcard::to_vec(&round).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok())
+                        }
                         DeliveryScope::Neighbors => None,
                     };
                     let number =

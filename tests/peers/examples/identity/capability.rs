@@ -3,7 +3,7 @@
 //! one level deeper.
 
 use biscuit_auth::builder::BlockBuilder;
-use biscuit_auth::{Biscuit, KeyPair};
+use biscuit_auth::{Biscuit, PrivateKey};
 use cs_identity::control::{Action, Chain, ControlGraph, Draft, Presentation, Statement};
 use cs_identity::{Area, BlindPath, Domain, Rights, SecretKey, Signed, Tag};
 use cs_peers::{Better, Row, median_cpu};
@@ -12,7 +12,7 @@ use ed25519_dalek::{Signature, Signer, SigningKey, Verifier};
 const YEAR_MS: u64 = 365 * 24 * 3600 * 1000;
 const NOW_MS: u64 = 1_790_000_000_000;
 const CHALLENGE: [u8; 32] = [7; 32];
-const BISCUIT: &str = "biscuit-auth 6.0";
+const BISCUIT: &str = "biscuit-auth 7.1";
 const UCAN: &str = "UCAN 1.0 (own encoding)";
 
 pub(crate) fn run() {
@@ -120,13 +120,13 @@ impl Ours {
 }
 
 struct Peer {
-    root: KeyPair,
+    root: PrivateKey,
     bytes: Vec<u8>,
 }
 
 impl Peer {
     fn biscuit(depth: usize) -> Self {
-        let root = KeyPair::new();
+        let root = PrivateKey::new();
         let path = |n: usize| (0..=n).map(|n| format!("{n:016}/")).collect::<String>();
         let first = format!(
             "right(\"{}\", \"read\"); right(\"{}\", \"write\"); check if time($t), $t < 2027-09-21T00:00:00Z;",

@@ -88,7 +88,7 @@ macro_rules! stack {
                     tasks.spawn(async move {
                         let one = |left: usize| left.checked_sub(1);
                         let order = std::sync::atomic::Ordering::Relaxed;
-                        while left.fetch_update(order, order, one).is_ok() {
+                        while left.try_update(order, order, one).is_ok() {
                             ask(&connection).await;
                         }
                     });

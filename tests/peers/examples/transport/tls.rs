@@ -7,7 +7,7 @@ use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rustls::client::AlwaysResolvesClientRawPublicKeys;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::kx_group::X25519;
-use rustls::crypto::ring::{cipher_suite, default_provider};
+use rustls::crypto::ring::{self, cipher_suite};
 use rustls::quic::Suite;
 use rustls::server::AlwaysResolvesServerRawPublicKeys;
 use rustls::version::TLS13;
@@ -29,7 +29,9 @@ fn provider(cipher: Cipher) -> Arc<CryptoProvider> {
     if cipher == Cipher::ChaCha20 {
         cipher_suites.insert(0, cipher_suite::TLS13_CHACHA20_POLY1305_SHA256);
     }
-    Arc::new(CryptoProvider { cipher_suites, kx_groups: vec![X25519], ..default_provider() })
+    #[expect(deprecated, reason = "the comparison uses X25519 on both sides")]
+    let provider = ring::default_provider();
+    Arc::new(CryptoProvider { cipher_suites, kx_groups: vec![X25519], ..provider })
 }
 
 /// Returns the cipher of Initial packets, which is always AES-128-GCM (RFC 9001, section 5.2).
