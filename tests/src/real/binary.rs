@@ -21,9 +21,9 @@ fn found() -> io::Result<PathBuf> {
         return PathBuf::from(named).canonicalize();
     }
     let own = std::env::current_exe()?;
-    // Tests and examples are one directory deeper than binaries.
-    let is_deeper = |dir: &Path| dir.ends_with("deps") || dir.ends_with("examples");
-    let dir = own.ancestors().skip(1).find(|dir| !is_deeper(dir)).unwrap_or(Path::new("."));
+    // Tests and examples are deeper than binaries, which are next to Cargo's lock of their profile.
+    let dir = own.ancestors().find(|dir| dir.join(".cargo-lock").is_file());
+    let dir = dir.ok_or_else(|| io::Error::other("this is not in a build directory: set COSYNC_BIN"))?;
     let binary = dir.join("cosync");
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates");
     let built = binary.metadata().and_then(|m| m.modified()).unwrap_or(SystemTime::UNIX_EPOCH);

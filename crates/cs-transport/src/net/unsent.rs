@@ -13,7 +13,7 @@ use super::system::MESSAGE_TOO_LONG;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SendErrors {
-    /// The code, for [`io::Error::from_raw_os_error`].
+    /// The code, for `io::Error::from_raw_os_error`.
     pub code: i32,
     /// How many sends failed since the endpoint was bound. A batch of datagrams counts once.
     pub count: u64,
