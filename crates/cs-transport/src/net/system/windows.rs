@@ -31,9 +31,7 @@ static IS_REPORTED: LazyLock<bool> = LazyLock::new(|| {
     }
     let mut registration = null_mut();
     // SAFETY: the callback uses none of its arguments, and may run on any thread at any time.
-    unsafe {
-        NotifyUnicastIpAddressChange(AF_UNSPEC, Some(changed), null(), 0, &raw mut registration) == 0
-    }
+    unsafe { NotifyUnicastIpAddressChange(AF_UNSPEC, Some(changed), null(), 0, &raw mut registration) == 0 }
 });
 
 pub(in crate::net) struct News {
