@@ -13,7 +13,7 @@ use crate::chromium::Page;
 const VERSION: &str = "4.14.2";
 
 /// The BLAKE3 hash of `axe.min.js` in that version.
-const HASH: &str = "5bd8cc720b9798826519f196ac10cbcfa255e31267de4e60ad216b165d6794a1";
+const HASH: &str = "8a0619f7659cc635099b0fbb951c041b368da7f3f1b5b16349700c3ef38a683a";
 
 /// The rules whose result depends on the width or the colours.
 const VISUAL: [&str; 4] =
