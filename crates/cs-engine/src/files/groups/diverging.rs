@@ -53,7 +53,11 @@ impl Review<'_, '_> {
         } else if unfinished.is_some() {
             Verdict::Open
         } else if self.members.is_replaced_twice(cx, sides) {
-            Verdict::Disputed
+            // A decision needs the refs of all sides, which this reads.
+            match self.merge(cx, sides, false) {
+                Verdict::Open => Verdict::Open,
+                _ => Verdict::Disputed,
+            }
         } else {
             self.follow(cx, sides, may_end).unwrap_or_else(|| self.merge(cx, sides, may_end))
         };
