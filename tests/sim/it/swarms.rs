@@ -108,6 +108,7 @@ fn edits_that_follow_renames_among_random_faults_are_not_lost() {
 #[cfg(feature = "long-tests")]
 fn devices_that_rename_the_same_things_lose_none() {
     worlds("duels", 2, 0, seeds(200, 2_000));
+    worlds("swaps", 2, 0, seeds(100, 2_000));
 }
 
 #[test]

@@ -33,11 +33,15 @@ pub(super) fn duel(draw: &mut Draw) -> Vec<Step> {
         [duel.edit(first, 0), duel.edit(second, 1), Action::Rest, Action::Partition { sides: 1 << first }];
     let mut steps = Vec::from(opening.map(|action| Step { after_ms: 500, action }));
     let mut sides = [first, second].map(|node| (node, BTreeSet::from([0, 1])));
+    let has_swaps = duel.draw.has(Feature::Swaps);
     for _ in 0..2 + duel.draw.chance.below(4) {
         let (node, used) = &mut sides[duel.draw.chance.index(2)];
         steps.extend(duel.fault(*node).map(|action| Step { after_ms: 3_000, action }));
-        let action = duel.turn(*node, used);
+        let action = if has_swaps { duel.swap_or_edit(*node) } else { duel.turn(*node, used) };
         steps.push(Step { after_ms: duel.draw.chance.pick(&[20, 3_000, 3_000]), action });
+    }
+    if has_swaps {
+        steps.extend(duel.reunion([first, second]));
     }
     steps.push(Step { after_ms: 3_000, action: Action::Rest });
     steps
@@ -71,6 +75,32 @@ impl Duel<'_> {
             used.remove(&from);
         }
         Action::Rename { node, space: 0, from: self.path(from), to: self.path(other), onto }
+    }
+
+    fn swap_or_edit(&mut self, node: usize) -> Action {
+        let name = self.draw.chance.index(2);
+        if self.draw.chance.one_in(3) {
+            return self.edit(node, name);
+        }
+        Action::Rename {
+            node,
+            space: 0,
+            from: self.path(name),
+            to: self.path(1 - name),
+            onto: Onto::Exchange,
+        }
+    }
+
+    /// Lets the devices connect again, and returns the turns that happen just then.
+    fn reunion(&mut self, devices: [usize; 2]) -> Vec<Step> {
+        let mut steps = vec![Step { after_ms: self.draw.chance.pick(&[200, 3_000]), action: Action::Heal }];
+        for _ in 0..1 + self.draw.chance.below(2) {
+            let node = self.draw.chance.pick(&devices);
+            let longest_ms = self.draw.chance.pick(&[100, 600, 2_000]);
+            steps
+                .push(Step { after_ms: self.draw.chance.below(longest_ms), action: self.swap_or_edit(node) });
+        }
+        steps
     }
 
     fn edit(&mut self, node: usize, name: usize) -> Action {

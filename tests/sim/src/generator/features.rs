@@ -93,12 +93,14 @@ pub enum Feature {
     CloseUps,
     /// At first, two devices that are apart rename, swap, delete and edit the same few things.
     Duels,
+    /// A duel has only two names, which are swapped. The devices connect in the middle of it.
+    Swaps,
 }
 
 /// The features, by the share of worlds that have them: one in this many. A new feature goes last, so
 /// that a seed draws the others as before.
 #[rustfmt::skip]
-const ODDS: [(u64, &[Feature]); 7] = [
+const ODDS: [(u64, &[Feature]); 8] = [
     (2, &[Programs, Renames, Texts, Network, Crashes, RareScans, SmallLimits, Rests, Drills]),
     (4, &[LargeFiles, Replacements, Documents, Groups, Ignores, Decisions, Members, Guests, Stores, DamagedBackups,
           GuestRenames, Bursts]),
@@ -108,6 +110,7 @@ const ODDS: [(u64, &[Feature]); 7] = [
     (2, &[Teams]),
     (4, &[Moves]),
     (2, &[Duels]),
+    (3, &[Swaps]),
 ];
 
 /// Features that work on the same things. Most worlds have nearly all of one area, and few others.
@@ -149,7 +152,7 @@ const FOLDER: &[Feature] = &[
 ];
 
 /// Named sets of features. Each name is an option of `cargo xtask sim`.
-pub const PRESETS: [(&str, &[&[Feature]]); 13] = [
+pub const PRESETS: [(&str, &[&[Feature]]); 14] = [
     ("swarm", &[SWARM, &[Spaces]]),
     ("rewinds", &[SWARM, &[Rewinds]]),
     ("systems", &[SWARM, &[Systems]]),
@@ -162,6 +165,7 @@ pub const PRESETS: [(&str, &[&[Feature]]); 13] = [
     ("losses", &[SWARM, BACKUPS, &[DamagedBackups]]),
     ("stores", &[SWARM, BACKUPS, &[DamagedBackups, Stores]]),
     ("duels", &[&[Duels, Groups, Texts, Crashes, DamagedDevices]]),
+    ("swaps", &[&[Duels, Swaps, Groups, Texts]]),
     ("close-ups", &[FOLDER, &[CloseUps]]),
 ];
 

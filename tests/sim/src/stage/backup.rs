@@ -81,7 +81,10 @@ impl Stage {
     }
 
     pub(super) fn remove(&mut self, node: usize, space: usize, path: &str) -> bool {
-        self.world.ledger.decided.insert(path.to_owned());
+        // The command removes all sides of a conflict, also those that no folder has shown under this name.
+        let conflicts = self.space_of(node, space).map(|id| self.conflicts(node, &id)).unwrap_or_default();
+        let ended = conflicts.into_iter().filter(|it| cs_folder::is_within(it.as_bytes(), path.as_bytes()));
+        self.world.ledger.decided.extend(ended.chain([path.to_owned()]));
         self.world.ledger.note_vacated(path);
         self.begin(node, space, |space| Request::Delete { space, paths: vec![path.to_owned()] })
     }

@@ -150,7 +150,7 @@ impl Stage {
     }
 
     /// Returns the paths in conflict in a space, and in that of its guests.
-    fn conflicts(&mut self, node: usize, id: &str) -> Vec<String> {
+    pub(super) fn conflicts(&mut self, node: usize, id: &str) -> Vec<String> {
         let mut paths =
             if self.spaces.contains_key(&GUEST_SPACE) { self.contested_by_guests(id) } else { Vec::new() };
         let request = Request::Conflicts { space: Some(id.to_owned()), path: None };
