@@ -4,6 +4,7 @@ use crate::disk::{Rename, Vfs, stubs};
 use crate::folder::Folder;
 use crate::folder::apply::{Emptying, Placed};
 use crate::folder::missing::Absence;
+use crate::folder::renames::stat_to_store;
 use crate::folder::scan::is_racy;
 use crate::folder::scan::placeholders::NOT_LOCAL;
 use crate::folder::together::database;
@@ -103,6 +104,7 @@ impl<F: Vfs> Folder<F> {
             return Ok(Found::Refused(Why::OtherFileSystem));
         }
         match entry.filter(|entry| entry.is_present()) {
+            Some(entry) if entry.is_other_dir(&stat_to_store(&self.vfs, path, stat)) => Ok(Found::Edited),
             Some(entry) if entry.still_has(&stat) => {
                 let same = !entry.racy || self.reads_the_same(path, entry, unix_ms)?;
                 Ok(if same { Found::AsKnown(Some(stat)) } else { Found::Edited })

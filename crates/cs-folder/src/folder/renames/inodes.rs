@@ -6,6 +6,7 @@ use crate::disk::Vfs;
 use crate::disk::stubs::is_gone;
 use crate::folder::Folder;
 use crate::folder::missing::Absence;
+use crate::folder::renames::renamed_last_at;
 use crate::index::Index;
 use crate::index::inodes::{replace, row_of};
 use crate::index::record::{Entry, Place};
@@ -43,8 +44,29 @@ impl<F: Vfs> Folder<F> {
     /// full scan finds its other names.
     pub(crate) fn has_unreported_rename(&mut self, paths: &BTreeSet<RelPath>) -> Result<bool, FolderError> {
         Ok(self.enters_other_dir(paths)?
+            || self.has_half_a_swap(paths)?
             || self.may_have_moved_on(paths)?
             || self.has_lost_dir_unseen(paths)?)
+    }
+
+    /// Whether a directory was renamed to the name of another one, whose new name is not among the paths. A scan
+    /// can come before the watcher has reported both.
+    fn has_half_a_swap(&mut self, paths: &BTreeSet<RelPath>) -> Result<bool, FolderError> {
+        let all = || paths.iter().chain(&self.dirty);
+        let mut replaced = BTreeSet::new();
+        for path in all() {
+            if let Some(entry) = self.index.entry(path)?.filter(|it| it.content == Content::Dir)
+                && self.vfs.stat(path).is_ok_and(|stat| entry.is_other_dir(&stat) && !stat.foreign)
+                && renamed_last_at(&self.vfs, path).is_some()
+                && !self.rules.ignores_at_any_depth(path, true)
+            {
+                replaced.extend(entry.stat.map(|was| was.inode));
+            }
+        }
+        if !replaced.is_empty() {
+            all().filter_map(|path| self.vfs.stat(path).ok()).for_each(|is| _ = replaced.remove(&is.inode));
+        }
+        Ok(!replaced.is_empty())
     }
 
     /// Whether the folder itself has missed a directory, of which no watcher has told.
