@@ -168,6 +168,40 @@ fn a_repository_never_has_the_settings_of_another_one_while_its_own_wait() {
 }
 
 #[test]
+fn bare_repositories_keep_their_hooks_when_another_person_swaps_them() {
+    let (mut world, _) = world_of(10, &[Access::Write]);
+    let hook = |name: &str| format!("{name}.git/hooks/post-receive");
+    for name in ["a", "b"] {
+        put(&mut world, 1, &format!("{name}.git/HEAD"), format!("ref: refs/heads/{name}\n").as_bytes());
+        put(&mut world, 1, &hook(name), name.as_bytes());
+    }
+    assert_eq!(decide(&mut world, WithheldAction::Allow).len(), 2);
+    let swap = |vfs: &MemVfs| vfs.rename(&path("a.git"), &path("b.git"), Rename::Exchange).unwrap();
+    world.edit(1, "/d", &["a.git", "b.git"], swap);
+    assert_eq!(decide(&mut world, WithheldAction::List), [""; 0]);
+    assert_eq!(["a", "b"].map(|name| file(&world, 0, &hook(name)).unwrap()), [b"b", b"a"]);
+}
+
+#[test]
+fn a_file_from_a_directory_without_a_head_does_not_become_a_hook_unasked() {
+    let (mut world, _) = world_of(11, &[Access::Write]);
+    let [idle, hook] = ["a.git/hooks/post-receive", "b.git/hooks/post-receive"];
+    for name in ["a.git/HEAD", "b.git/HEAD", "b.git/hooks/update.sample"] {
+        put(&mut world, 1, name, b"ref: refs/heads/main\n");
+    }
+    decide(&mut world, WithheldAction::List);
+    world.edit(1, "/d", &["a.git"], |vfs| vfs.remove_all(&path("a.git")));
+    decide(&mut world, WithheldAction::List);
+    put(&mut world, 0, idle, b"no program");
+    decide(&mut world, WithheldAction::List);
+    world.call(1, Call::Withheld(build!(WithheldQuery { action: WithheldAction::Allow }))).unwrap().unwrap();
+    decide(&mut world, WithheldAction::List);
+    rename(&mut world, 1, [idle, hook]);
+    assert_eq!(decide(&mut world, WithheldAction::List), [hook]);
+    assert_eq!(file(&world, 0, hook), None);
+}
+
+#[test]
 fn in_a_new_bare_repository_the_hook_waits_and_the_commits_arrive() {
     let (mut world, _) = world_of(9, &[Access::Write]);
     let [hook, head] = ["b.git/hooks/post-receive", "b.git/HEAD"];

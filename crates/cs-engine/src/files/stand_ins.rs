@@ -39,7 +39,8 @@ impl Files {
         versions: &[OpId],
     ) -> bool {
         let Some(inner) = self.in_git_dir(path) else { return false };
-        let held = view.tree.node(path).filter(|_| view.new_name_of_held(cx, path).is_some());
+        let has_departed = view.new_name_of_held(cx, path).is_some() && self.was_judged(cx, view, path);
+        let held = view.tree.node(path).filter(|_| has_departed);
         let mut departed = Vec::new();
         for id in held.into_iter().flat_map(|node| &node.on_disk) {
             // A later version may follow it under any of its names.
@@ -107,11 +108,17 @@ impl Files {
         Some(StandIn::Due { version, content: view.replica.content_of(cx, &version)?, needs_review })
     }
 
-    /// Returns the path of a hook or setting in its git directory. `None` if the folder may have taken a file there
-    /// without judging it, since any writer can call a directory a repository.
+    /// Whether the folder has judged the hook or setting at a path. Any writer can call a directory a repository, but
+    /// the folder takes only a `.git` for one, and a directory with a `HEAD`.
+    fn was_judged(&self, cx: &Context, view: View<'_>, path: &RelPath) -> bool {
+        let Some(root) = self.groups.root_of_setting(path) else { return false };
+        let head = RelPath::under(Some(root), b"HEAD").ok().and_then(|it| view.content_on_disk(cx, &it));
+        is_in_dot_git(root) && is_in_dot_git(path) || head.is_some_and(|it| it.size() > 0)
+    }
+
+    /// Returns the path of a hook or setting in its git directory.
     fn in_git_dir<'a>(&self, path: &'a RelPath) -> Option<&'a [u8]> {
-        let root =
-            self.groups.root_of_setting(path).filter(|root| is_in_dot_git(root) && is_in_dot_git(path))?;
+        let root = self.groups.root_of_setting(path)?;
         path.as_bytes().get(root.as_bytes().len() + 1..)
     }
 
