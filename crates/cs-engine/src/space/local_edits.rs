@@ -53,7 +53,7 @@ impl Space {
             let why = if is_part { None } else { self.files.stray(cx, view, change, is_first_scan) };
             why.map(|why| self.files.leave_edit(cx, change.path.clone(), why)).is_none()
         });
-        self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
+        note_groups(self, cx, &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
         let mut chmods = Vec::new();
         let guest_dirs = GuestDirs::of(self);
@@ -172,7 +172,7 @@ impl Space {
             self.files.joining.defer(changes);
             return Ok(());
         }
-        self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
+        note_groups(self, cx, &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
         for change in changes {
             let versions = match self.file_view().compared(cx, &change) {
@@ -385,6 +385,19 @@ fn set_damage_aside(space: &Space, cx: &mut Context, change: &mut LocalChange) {
         space.files.send(cx, Instruction::doubt(change.path.clone(), intact.clone()));
         change.content = intact;
     }
+}
+
+/// Finds the groups of local changes, and notes those whose state gets a new version.
+fn note_groups(space: &mut Space, cx: &Context, changes: &[LocalChange]) {
+    space.files.groups.find_among(View::new(&space.tree, &space.replica), changes);
+    let is_known = |change: &LocalChange| {
+        let node = space.tree.node(&change.path).filter(|node| node.shows(&change.content));
+        node.is_some_and(|node| !is_own_rename(cx, space, change, &node.winning()))
+    };
+    let changed =
+        |change| space.files.groups.changed_by(cx, space.file_view(), change).filter(|_| !is_known(change));
+    let roots = changes.iter().filter_map(changed).collect();
+    space.files.groups.note_changing(roots);
 }
 
 /// Whether a change is the new name of a file, and needs a version although it equals the `known` ones. Those may be

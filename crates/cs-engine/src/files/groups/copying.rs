@@ -65,6 +65,13 @@ impl Members<'_> {
         Some((root?, rename.id))
     }
 
+    /// Whether a side has put another group in the place of the one that a second side has.
+    pub(super) fn has_other_groups(&self, cx: &Context, sides: &[&Sealed]) -> bool {
+        let is_other =
+            |one, other| self.exists_on(cx, one) && self.root_before_reuse(cx, [one, other]).is_some();
+        sides.iter().any(|one| sides.iter().any(|other| is_other(one, other)))
+    }
+
     /// Whether two sides have each renamed a repository, and put one in its place. Nothing shows then which of
     /// these continues which.
     pub(super) fn is_replaced_twice(&self, cx: &Context, sides: &[&Sealed]) -> bool {
@@ -110,11 +117,17 @@ impl Members<'_> {
             let heads = tree.node(&new).map(|node| node.heads()).unwrap_or_default();
             let winner = tree.node(&new).and_then(|node| node.winner());
             let there = winner.map_or(&Content::Deleted, |it| &it.content);
+            let is_after_base = |it: &Head| {
+                versions
+                    .base(0, 1)
+                    .as_ref()
+                    .is_none_or(|base| self.view.past_of(cx, it.id).contains(&base.id))
+            };
             // A program that has the group open goes on under the old name, after its first changes have followed.
             let has_followed = winner.is_some_and(|it| it.author == sides[0].author)
                 && file_versions(cx, self.view.replica, tree, &path)
                     .iter()
-                    .any(|it| it.author == sides[0].author && it.content == *there);
+                    .any(|it| it.author == sides[0].author && it.content == *there && is_after_base(it));
             // The first side may have removed a journal itself, and taken the other side's deletion for its own.
             let before = || {
                 let replica = self.view.replica;

@@ -53,13 +53,13 @@ impl Review<'_, '_> {
         } else if unfinished.is_some() {
             Verdict::Open
         } else if self.members.is_replaced_twice(cx, sides) {
-            // A decision needs the refs of all sides, which this reads.
-            match self.merge(cx, sides, false) {
-                Verdict::Open => Verdict::Open,
-                _ => Verdict::Disputed,
-            }
+            self.dispute(cx, sides)
+        } else if let Some(verdict) = self.follow(cx, sides, may_end) {
+            verdict
+        } else if self.members.has_other_groups(cx, sides) {
+            self.dispute(cx, sides)
         } else {
-            self.follow(cx, sides, may_end).unwrap_or_else(|| self.merge(cx, sides, may_end))
+            self.merge(cx, sides, may_end)
         };
         match verdict {
             Verdict::Open => {}
@@ -101,6 +101,14 @@ impl Review<'_, '_> {
     /// Whether these are sides of a repository whose refs were not read yet.
     fn lacks_refs(&self, cx: &Context, sides: &[&Sealed]) -> bool {
         self.progress.refs_of(sides).is_none() && GitSides::new(cx, self.members, sides).is_some()
+    }
+
+    /// Leaves the sides to a person, once their refs are read. A decision needs those.
+    fn dispute(&mut self, cx: &Context, sides: &[&Sealed]) -> Verdict {
+        match self.merge(cx, sides, false) {
+            Verdict::Open => Verdict::Open,
+            _ => Verdict::Disputed,
+        }
     }
 
     fn merge(&mut self, cx: &Context, sides: &[&Sealed], may_end: bool) -> Verdict {

@@ -193,9 +193,8 @@ impl Groups {
         self.active.insert(root);
     }
 
-    /// Finds the groups of local edits, and notes those whose state the edits change. Call this
-    /// before [`Groups::marked`].
-    pub(crate) fn note_edits(&mut self, cx: &Context, view: View<'_>, changes: &[LocalChange]) {
+    /// Finds the groups that local changes show.
+    pub(crate) fn find_among(&mut self, view: View<'_>, changes: &[LocalChange]) {
         let edited = LazyCell::new(|| BTreeSet::from_iter(changes.iter().map(|change| &change.path)));
         for LocalChange { path, .. } in changes {
             let bare = || kinds::repository_of_ref(path, |it| view.tree.has(it) || edited.contains(it));
@@ -211,15 +210,19 @@ impl Groups {
             };
             self.add_databases(kinds::database_of_journal(path).filter(has_pages).into_iter().collect());
         }
-        for change in changes {
-            let Some((root, _, (Role::State, _))) = self.roots.find(&change.path) else { continue };
-            let base = view.replica.drafts.resolve(&change.base);
-            let bases = base.iter().filter_map(|id| view.replica.content_of(cx, id));
-            let is_known = view.tree.node(&change.path).is_some_and(|node| node.shows(&change.content));
-            if !is_known && !sides::has_same_data(bases.max().as_ref(), Some(&change.content)) {
-                self.changing.insert(root.clone());
-            }
-        }
+    }
+
+    /// Returns the root of the group to whose state a local change gives other data.
+    pub(crate) fn changed_by(&self, cx: &Context, view: View<'_>, change: &LocalChange) -> Option<RelPath> {
+        let (root, _, (Role::State, _)) = self.roots.find(&change.path)? else { return None };
+        let base = view.replica.drafts.resolve(&change.base);
+        let bases = base.iter().filter_map(|id| view.replica.content_of(cx, id));
+        (!sides::has_same_data(bases.max().as_ref(), Some(&change.content))).then(|| root.clone())
+    }
+
+    /// Notes groups whose next versions belong to a major change. Call this before [`Groups::marked`].
+    pub(crate) fn note_changing(&mut self, roots: Vec<RelPath>) {
+        self.changing.extend(roots);
     }
 
     /// Adds the mark of its group to the version for a local edit.

@@ -209,7 +209,7 @@ impl View<'_> {
     }
 
     /// Returns a version and all that it follows.
-    fn past_of(&self, cx: &Context, version: OpId) -> BTreeSet<OpId> {
+    pub(crate) fn past_of(&self, cx: &Context, version: OpId) -> BTreeSet<OpId> {
         let mut past = BTreeSet::new();
         let mut next = vec![version];
         while let Some(id) = next.pop() {
