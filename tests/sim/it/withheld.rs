@@ -148,6 +148,29 @@ fn a_rewind_brings_back_own_settings_without_a_question_but_not_those_that_wait(
 }
 
 #[test]
+fn a_rewind_brings_back_a_hook_that_was_allowed_without_a_second_question() {
+    let (mut world, _) = world_of(6, &[Access::Write]);
+    put(&mut world, 1, "r/.git/HEAD", b"ref: refs/heads/main\n");
+    put(&mut world, 1, HOOK, b"allowed");
+    assert_eq!(decide(&mut world, WithheldAction::Allow), [HOOK]);
+    let at = world.unix_ms(0);
+    world.run_for(Duration::from_secs(5)).unwrap();
+    let remove_hook = |world: &mut World| {
+        world.edit(0, "/d", &[HOOK], |vfs| vfs.remove_all(&path(HOOK)));
+        decide(world, WithheldAction::List);
+    };
+    remove_hook(&mut world);
+    assert_eq!(crate::rewinding::rewind(&mut world, 0, at), []);
+    assert_eq!(decide(&mut world, WithheldAction::List), [""; 0]);
+    assert_eq!(file(&world, 0, HOOK).unwrap(), b"allowed");
+
+    // The other person cannot bring it back alone.
+    remove_hook(&mut world);
+    assert_eq!(crate::rewinding::rewind(&mut world, 1, at), []);
+    assert_eq!(decide(&mut world, WithheldAction::List), [HOOK]);
+}
+
+#[test]
 fn a_repository_never_has_the_settings_of_another_one_while_its_own_wait() {
     let settings = |name: &str| format!("[remote \"origin\"]\nurl = /srv/{name}\n[core]\n").into_bytes();
     let risky = [&settings("r")[..], b"pager = run\n"].concat();

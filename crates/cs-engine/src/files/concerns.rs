@@ -19,6 +19,9 @@ use crate::files::{Files, View};
 /// The key prefix of the devices whose programs need no question. The IDs of the space and the device follow.
 const TRUSTED: &[u8] = b"git-programs/";
 
+/// The key prefix of the versions that the user has allowed. The IDs of the space and the version follow.
+const ALLOWED: &[u8] = b"git-allowed/";
+
 /// The texts before and after the names of the paths.
 const NOTICES: [(Concern, &str, &str); 5] = [
     (
@@ -136,6 +139,13 @@ impl View<'_> {
         operation.map(|it| it.deps.clone()).unwrap_or_default()
     }
 
+    /// Remembers that the user has allowed the present versions of a path.
+    pub(crate) fn note_allowed(&self, cx: &mut Context, path: &RelPath) {
+        for head in sides(self.tree, path) {
+            cx.store.put_local(&self.allowed_key(&head.id), &[]);
+        }
+    }
+
     /// Allows the future programs of the devices that wrote a path.
     pub(crate) fn trust_authors(&self, cx: &mut Context, path: &RelPath) {
         for head in sides(self.tree, path) {
@@ -143,13 +153,15 @@ impl View<'_> {
         }
     }
 
-    /// Whether each version of a path comes from the folder of one of the `own` devices, or of a trusted one.
+    /// Whether each version of a path comes from the folder of one of the `own` devices or of a trusted one, or was
+    /// allowed.
     pub(crate) fn is_trusted(&self, cx: &Context, own: &BTreeSet<NodeId>, path: &RelPath) -> bool {
         let is_found = |version: &Head| self.trusts(cx, own, version);
-        // A restore on this device repeats what the path had before.
+        // A restore on an own device repeats what the path had before.
         let is_restored = |version: &Head| {
             let was_found = |it: &Head| it.content == version.content && is_found(it);
-            version.author == cx.me && file_versions(cx, self.replica, self.tree, path).iter().any(was_found)
+            let is_own = version.author == cx.me || own.contains(&version.author);
+            is_own && file_versions(cx, self.replica, self.tree, path).iter().any(was_found)
         };
         sides(self.tree, path).all(|version| is_found(version) || is_restored(version))
     }
@@ -170,6 +182,11 @@ impl View<'_> {
         let is_known =
             *author == cx.me || own.contains(author) || cx.store.local(&self.trust_key(author)).is_some();
         is_known && self.replica.stored_version(cx, id).is_some_and(|version| !version.may_be_copied())
+            || cx.store.local(&self.allowed_key(id)).is_some()
+    }
+
+    fn allowed_key(&self, version: &OpId) -> Vec<u8> {
+        [ALLOWED, self.replica.id.as_bytes(), version.as_bytes()].concat()
     }
 
     fn trust_key(&self, device: &NodeId) -> Vec<u8> {

@@ -88,6 +88,7 @@ fn allow(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, programs: &[RelPath
         if action == WithheldAction::AllowDevice {
             space.file_view().trust_authors(cx, path);
         }
+        space.file_view().note_allowed(cx, path);
         space.files.allow_program(cx.now, &mut space.tree, path);
     }
     allow_trusted(cx, spaces, id);
