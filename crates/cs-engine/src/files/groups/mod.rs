@@ -22,6 +22,7 @@
 //! | `parking` | chooses the groups that need a review |
 //! | `sides` | finds what the sides of a conflict hold |
 //! | `reading`, `refs` | read the refs of diverged repositories, and merge them |
+//! | `identity` | tells apart the groups that have had one name |
 //! | `copying` | moves or copies a side to another name |
 //! | `renaming` | renames a new group that has stayed behind in a renamed directory |
 //! | `diverging` | ends a divergence that needs no person |
@@ -32,6 +33,7 @@
 mod conflicts;
 mod copying;
 mod diverging;
+mod identity;
 mod kinds;
 mod ledger;
 mod lost;

@@ -1,0 +1,101 @@
+//! Tells apart the groups that have had one name, and finds the new name of one that a side has renamed (NODE-119).
+
+use std::collections::BTreeSet;
+
+use cs_folder::{Content, RelPath};
+use cs_identity::OpId;
+
+use crate::base::context::Context;
+use crate::files::View;
+use crate::files::groups::Members;
+use crate::files::groups::kinds::{DOT_GIT, Kind, Role};
+use crate::files::groups::ledger::Sealed;
+use crate::files::groups::marks::{State, device};
+use crate::files::groups::sides::is_of;
+use crate::files::renames::{edited_from, lineage, renamed_from};
+use crate::files::tree::Head;
+use crate::files::versions::file_versions;
+use crate::replica::drafts::past_of;
+
+impl Members<'_> {
+    /// Returns the root that the group has now, if a side has renamed it.
+    pub(super) fn new_root(&self, cx: &Context, side: &Sealed) -> Option<RelPath> {
+        let anchor = self.kind.anchor(self.root)?;
+        let deletion = self
+            .version_of(cx, side, &anchor, self.view.tree.node(&anchor)?)
+            .filter(|it| it.content == Content::Deleted)?;
+        let to = self.view.present_name(cx, &anchor, deletion.clock.saturating_sub(1))?;
+        if self.kind == Kind::Git { to.parent() } else { Some(to) }
+    }
+
+    /// Returns the root that the first side has given to the group of the second. `None` also if the second side has
+    /// none, or another group that has taken its name.
+    pub(super) fn root_after_rename(
+        &self,
+        cx: &Context,
+        sides @ [renamed, other]: [&Sealed; 2],
+    ) -> Option<RelPath> {
+        let (to, departure) = match self.new_root(cx, renamed) {
+            Some(to) => (to, None),
+            None => self.root_before_reuse(cx, sides).map(|(to, departure)| (to, Some(departure)))?,
+        };
+        let View { replica, tree, .. } = self.view;
+        let is_same_file = |path: &RelPath, departure: Option<OpId>| {
+            let [theirs, own] = sides.map(|it| self.version_of(cx, it, path, tree.node(path)?));
+            let own = own.filter(|it| it.content != Content::Deleted)?;
+            let stored = cx.store.document(&replica.id, &replica.stored_operation(cx, &own.id)?.document);
+            let mut known = past_of(&stored, &[departure.or(theirs.map(|it| it.id))?]);
+            known.retain(|id| Some(*id) != departure);
+            let mut edits = std::iter::successors(Some(own.id), |id| edited_from(cx, replica, id));
+            Some(edits.any(|id| known.contains(&id)))
+        };
+        // Two repositories often have an equal `HEAD`, which then gets no version. That of the top can arrive last.
+        let verdicts =
+            [is_same_file(&self.top()?, departure), is_same_file(&self.kind.anchor(self.root)?, None)];
+        (self.exists_on(cx, other) && !verdicts.contains(&Some(false))).then_some(to)
+    }
+
+    /// Returns the new root and the version of the rename, if a side has also given the old name to another group,
+    /// such as a clone.
+    fn root_before_reuse(&self, cx: &Context, sides: [&Sealed; 2]) -> Option<(RelPath, OpId)> {
+        let (top, rename) = (self.top()?, self.unseen_rename(cx, sides)?);
+        let to = self.view.present_name(cx, &top, rename.clock.saturating_sub(1)).filter(|to| *to != top)?;
+        let root = if top.holds(self.root) { self.root.moved(&top, &to) } else { to.parent() };
+        Some((root?, rename.id))
+    }
+
+    /// Whether a side has put another group in the place of the one that a second side has.
+    pub(super) fn has_other_groups(&self, cx: &Context, sides: &[&Sealed]) -> bool {
+        let is_other =
+            |one, other| self.exists_on(cx, one) && self.root_before_reuse(cx, [one, other]).is_some();
+        sides.iter().any(|one| sides.iter().any(|other| is_other(one, other)))
+    }
+
+    /// Whether two sides have each renamed a repository, and put one in its place. Nothing shows then which of
+    /// these continues which.
+    pub(super) fn is_replaced_twice(&self, cx: &Context, sides: &[&Sealed]) -> bool {
+        let has_replaced = |side: &&&Sealed| {
+            let is_unseen_by = |other: &&Sealed| self.unseen_rename(cx, [side, other]).is_some();
+            self.exists_on(cx, side) && sides.iter().any(is_unseen_by)
+        };
+        self.kind == Kind::Git && sides.iter().filter(has_replaced).count() > 1
+    }
+
+    /// Returns the first rename of the group by the first side that the second one has not seen.
+    fn unseen_rename(&self, cx: &Context, [renamed, other]: [&Sealed; 2]) -> Option<Head> {
+        let View { replica, tree, .. } = self.view;
+        let versions = file_versions(cx, replica, tree, &self.top()?);
+        // A side that has removed a journal itself takes a later deletion for its own, and so seems to have all before.
+        let is_later_change =
+            |it: &Head| self.kind == Kind::Sqlite && it.clock > other.state().changes.of(device(&it.author));
+        let is_unseen = |it: &Head| !is_of(other, it) || it.author != other.author && is_later_change(it);
+        versions
+            .into_iter()
+            .find(|it| is_of(renamed, it) && is_unseen(it) && self.view.is_departure(cx, &it.id))
+    }
+
+    /// Returns the path that a user renames: the working tree, if there is one.
+    fn top(&self) -> Option<RelPath> {
+        if self.root.name() == DOT_GIT { self.root.parent() } else { self.kind.anchor(self.root) }
+    }
+}
