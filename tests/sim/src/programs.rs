@@ -95,16 +95,29 @@ pub(crate) fn first_broken(vfs: &MemVfs) -> Option<String> {
             return Some(text(vfs, database)?.strip_prefix(DATABASE)? != log.split_once(' ')?.0);
         }
         let repository = name.strip_suffix(MAIN)?;
-        let mut id = text(vfs, name)?;
-        while !id.is_empty() {
-            let Some(object) = text(vfs, &format!("{repository}.git/objects/{id}")) else {
-                return Some(true);
-            };
-            id = object.split_once(' ')?.0.to_owned();
-        }
-        Some(false)
+        Some(
+            commits(vfs, repository).any(|id| text(vfs, &format!("{repository}.git/objects/{id}")).is_none()),
+        )
     };
     vfs.contents().into_keys().map(|name| name.to_string()).find(|name| is_broken(name) == Some(true))
+}
+
+/// Returns a committed file that is not with its commit: the branch around it lacks that.
+pub(crate) fn first_uncommitted(vfs: &MemVfs) -> Option<String> {
+    let is_uncommitted = |name: &str| {
+        let (repository, number) = name.rsplit_once("source")?;
+        Some(!commits(vfs, repository).any(|id| id.trim_start_matches('0') == number))
+    };
+    vfs.contents().into_keys().map(|name| name.to_string()).find(|name| is_uncommitted(name) == Some(true))
+}
+
+/// Returns the IDs of the commits of a branch, up to the first missing one. `repository` ends with a slash.
+fn commits<'a>(vfs: &'a MemVfs, repository: &'a str) -> impl Iterator<Item = String> + 'a {
+    let parent = move |id: &String| {
+        let object = text(vfs, &format!("{repository}.git/objects/{id}"))?;
+        Some(object.split_once(' ')?.0.to_owned()).filter(|id| !id.is_empty())
+    };
+    std::iter::successors(text(vfs, &format!("{repository}{MAIN}")).filter(|id| !id.is_empty()), parent)
 }
 
 /// Writes a file so that no power cut tears it.

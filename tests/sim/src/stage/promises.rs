@@ -91,6 +91,7 @@ impl Stage {
             self.check_readers((node, space))?;
             if space != GUEST_SPACE {
                 self.check_present((node, space), &id)?;
+                self.check_commits((node, space), &id)?;
                 self.check_questions(node, &id)?;
             }
         }
@@ -129,13 +130,27 @@ impl Stage {
         Ok(())
     }
 
+    /// Checks that no merge or rename has taken a commit out of its branch, or parted a file from its repository.
+    fn check_commits(&mut self, (node, space): FolderId, id: &str) -> Result<(), Violation> {
+        if self.has_unknown_changes() || !self.conflicts(node, id).is_empty() {
+            return Ok(());
+        }
+        let file = self.world.directory(node, &dir(space)).and_then(programs::first_uncommitted);
+        file.map_or(Ok(()), |file| Err(Breach::GroupTorn.at(node, &format!("{file} is without its commit"))))
+    }
+
+    /// Whether a command or a fault has made changes that the model does not know.
+    fn has_unknown_changes(&self) -> bool {
+        let ledger = &self.world.ledger;
+        let commands = ledger.decided.len() + ledger.rewound.len() + self.purged.len();
+        commands + ledger.set_back.len() + ledger.revoked.len() + ledger.damages > 0
+    }
+
     /// Checks that a person is asked only where users disagreed, or deleted several files.
     fn check_questions(&mut self, node: usize, id: &str) -> Result<(), Violation> {
         let conflicts = self.conflicts(node, id);
         let ledger = &self.world.ledger;
-        // The model does not know what these have changed.
-        let commands = ledger.decided.len() + ledger.rewound.len() + self.purged.len();
-        if commands + ledger.set_back.len() + ledger.revoked.len() + ledger.damages > 0 {
+        if self.has_unknown_changes() {
             return Ok(());
         }
         if ledger.held.contains(id) && self.model.deletions < 2 {

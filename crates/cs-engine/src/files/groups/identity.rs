@@ -52,7 +52,8 @@ impl Members<'_> {
         // Two repositories often have an equal `HEAD`, which then gets no version. That of the top can arrive last.
         let verdicts =
             [is_same_file(&self.top()?, departure), is_same_file(&self.kind.anchor(self.root)?, None)];
-        (self.exists_on(cx, other) && !verdicts.contains(&Some(false))).then_some(to)
+        let is_same = !verdicts.contains(&Some(false)) && !self.has_come_since(cx, other, renamed.state());
+        (is_same && self.exists_on(cx, other)).then_some(to)
     }
 
     /// Returns the new root and the version of the rename, if a side has also given the old name to another group,
@@ -66,9 +67,52 @@ impl Members<'_> {
 
     /// Whether a side has put another group in the place of the one that a second side has.
     pub(super) fn has_other_groups(&self, cx: &Context, sides: &[&Sealed]) -> bool {
-        let is_other =
-            |one, other| self.exists_on(cx, one) && self.root_before_reuse(cx, [one, other]).is_some();
+        let is_other = |one, other| {
+            self.exists_on(cx, one) && self.root_before_reuse(cx, [one, other]).is_some()
+                || self.has_come_instead(cx, one, other)
+        };
         sides.iter().any(|one| sides.iter().any(|other| is_other(one, other)))
+    }
+
+    /// Whether the repository of a side has come from another name after a state. One that has come back has not.
+    pub(super) fn has_come_since(&self, cx: &Context, side: &Sealed, state: &State) -> bool {
+        let View { replica, .. } = self.view;
+        let is_back = |(path, arrived): &(RelPath, Head)| {
+            let mut earlier = lineage(cx, replica, arrived.id).skip(1);
+            earlier.any(|id| replica.stored_version(cx, &id).is_some_and(|it| it.path == *path))
+        };
+        let arrivals = self.arrivals(cx, side, state);
+        !arrivals.is_empty() && !arrivals.iter().any(is_back)
+    }
+
+    /// Whether the repository of a side has come from another name, and shares no file with that of the other side.
+    fn has_come_instead(&self, cx: &Context, side: &Sealed, other: &Sealed) -> bool {
+        let View { replica, tree, .. } = self.view;
+        let is_shared = |(path, arrived): &(RelPath, Head)| {
+            let theirs = tree.node(path).and_then(|node| self.version_of(cx, other, path, node));
+            let theirs = BTreeSet::from_iter(theirs.into_iter().flat_map(|it| lineage(cx, replica, it.id)));
+            lineage(cx, replica, arrived.id).any(|id| theirs.contains(&id))
+        };
+        let arrivals = self.arrivals(cx, side, other.state());
+        !arrivals.is_empty() && !arrivals.iter().any(is_shared)
+    }
+
+    /// Returns the refs and objects of a side that a rename has brought from another repository after a state.
+    fn arrivals(&self, cx: &Context, side: &Sealed, state: &State) -> Vec<(RelPath, Head)> {
+        let replica = self.view.replica;
+        let has_arrived = |it: &Head| {
+            let source = || renamed_from(cx, replica, &replica.stored_version(cx, &it.id)?);
+            it.clock > state.changes.of(device(&it.author))
+                && source().is_some_and(|(_, old)| !self.root.holds(&old.path))
+        };
+        let mut arrivals = Vec::new();
+        self.visit(self.kind.inner(self.root), |path, node, role| {
+            if self.kind == Kind::Git && matches!(role, Role::State | Role::Object) {
+                arrivals
+                    .extend(self.version_of(cx, side, &path, node).filter(has_arrived).map(|it| (path, it)));
+            }
+        });
+        arrivals
     }
 
     /// Whether two sides have each renamed a repository, and put one in its place. Nothing shows then which of
@@ -85,9 +129,12 @@ impl Members<'_> {
     fn unseen_rename(&self, cx: &Context, [renamed, other]: [&Sealed; 2]) -> Option<Head> {
         let View { replica, tree, .. } = self.view;
         let versions = file_versions(cx, replica, tree, &self.top()?);
-        // A side that has removed a journal itself takes a later deletion for its own, and so seems to have all before.
-        let is_later_change =
-            |it: &Head| self.kind == Kind::Sqlite && it.clock > other.state().changes.of(device(&it.author));
+        // A side can seem to have a change that it has not applied. Its folder takes the version of a working tree at
+        // once, and a later deletion of a journal that it has removed itself.
+        let is_later_change = |it: &Head| {
+            it.clock > other.state().changes.of(device(&it.author))
+                && (self.kind == Kind::Sqlite || self.ledger.came_with_major(&it.author, it.clock))
+        };
         let is_unseen = |it: &Head| !is_of(other, it) || it.author != other.author && is_later_change(it);
         versions
             .into_iter()

@@ -1,6 +1,7 @@
 //! The sides of a group's conflict: what each one holds, and the versions that end the conflict
 //! (NODE-60).
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Content, FileVersion, RelPath};
@@ -234,6 +235,8 @@ impl Members<'_> {
     pub(super) fn corrections(&self, cx: &Context, files: &Files, state: &State) -> Vec<Write> {
         let seal = Seal { kind: self.kind, state: state.clone(), counts: Vector::default() };
         let side = Sealed { id: OpId::from_bytes([0; 32]), author: cx.me, clock: 0, seal };
+        // What has moved ahead belongs to the repository that had this name before.
+        let is_another = LazyCell::new(|| self.has_come_since(cx, &side, state));
         let mut writes = Vec::new();
         self.visit(self.whole(), |path, node, role| {
             let (heads, is_settled) = (node.heads(), node.is_settled());
@@ -246,7 +249,9 @@ impl Members<'_> {
                 // Of several versions, the side has its own one, and the folder may hold another.
                 _ if is_settled && matches!(heads, [only] if is_of(&side, only)) => false,
                 Role::State | Role::Note => true,
-                Role::Working if is_settled => !node.in_conflict() && !self.has_moved_ahead(cx, &path, node),
+                Role::Working if is_settled => {
+                    !node.in_conflict() && (!self.has_moved_ahead(cx, &path, node) || *is_another)
+                }
                 Role::Working => heads.iter().any(is_decision),
                 // A version of another side may follow this one's deletion of an object that the folder still has.
                 Role::Object => {
