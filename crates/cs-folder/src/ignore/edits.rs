@@ -27,11 +27,26 @@ pub(crate) const COARSE_NS: u64 = 2_000_000_000;
 /// A change of an ignore file that may be a user's.
 #[derive(Debug)]
 pub(super) struct Edit {
-    pub(super) before: File,
+    before: File,
+    /// When that was saved, in Unix nanoseconds, or 0.
+    saved_ns: i64,
     /// When it is judged, in Unix milliseconds, if the file still has this stat.
-    pub(super) due: Option<(u64, Option<Stat>)>,
+    due: Option<(u64, Option<Stat>)>,
     /// The private paths that a rename has brought since. The ignore file may have come with them.
     pub(super) arrived: BTreeSet<RelPath>,
+}
+
+impl Edit {
+    /// Begins the edit of the ignore file in `dir`, which has the stat `now`.
+    pub(super) fn new(index: &mut Index, dir: &[u8], before: File, now: Option<Stat>) -> Self {
+        // The rules of the last run have no stat. A crash can leave the index ahead of them.
+        let indexed = || index.entry(&file_in(dir)?).ok()??.stat.filter(|it| Some(*it) != now);
+        let saved_ns = before.read_from.or_else(indexed).map_or(0, |stat| match stat.ctime_ns {
+            0 => stat.mtime_ns,
+            ctime_ns => ctime_ns.min(stat.mtime_ns),
+        });
+        Self { before, saved_ns, due: None, arrived: BTreeSet::new() }
+    }
 }
 
 impl IgnoreRules {
@@ -80,7 +95,7 @@ impl IgnoreRules {
             let may_be_foreign = || {
                 stat.is_some_and(is_brought_back)
                     || self.has_other_writer(vfs, &path)
-                    || is_checked_out(vfs, &path, self.is_by_editor(vfs, &path, &edit))
+                    || is_checked_out(vfs, &path, edit.saved_ns, self.is_by_editor(vfs, &path, &edit))
             };
             if !paths.is_empty() && (is_reserved(&path) || !may_be_foreign()) {
                 released.extend(paths);

@@ -8,7 +8,8 @@ use crate::values::RelPath;
 /// The lengths of an object name: SHA-1 and SHA-256. The index does not say which one it has.
 const HASH_LENS: [usize; 2] = [20, 32];
 
-/// The bytes of an entry before its object name.
+/// The bytes of an entry before its modification time, and before its object name.
+const CTIME_LEN: usize = 8;
 const STAT_LEN: usize = 40;
 
 /// The bits in the flags of an entry: further flags follow, and the length of the path.
@@ -31,6 +32,15 @@ pub struct GitIndex<'a> {
     pub is_tree: bool,
 }
 
+/// A file that git tracks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct GitEntry<'a> {
+    pub(crate) path: &'a [u8],
+    pub(crate) object: &'a [u8],
+    /// The modification time of the file when git last wrote or read it, or 0.
+    pub(crate) mtime_ns: i64,
+}
+
 /// Gets the path and the object name of an entry.
 type Visit<'v> = &'v mut dyn FnMut(&[u8], &[u8]);
 
@@ -38,21 +48,27 @@ type Visit<'v> = &'v mut dyn FnMut(&[u8], &[u8]);
 /// not an index.
 #[doc(hidden)]
 pub fn read_git_index<'a>(bytes: &'a [u8], visit: Visit<'_>) -> Option<GitIndex<'a>> {
-    let hash_len = HASH_LENS.into_iter().find(|len| read(bytes, *len, &mut |_, _| {}).is_some())?;
+    read_entries(bytes, &mut |entry| visit(entry.path, entry.object))
+}
+
+/// The same with all that is read of an entry.
+pub(super) fn read_entries<'a>(bytes: &'a [u8], visit: &mut dyn FnMut(GitEntry<'_>)) -> Option<GitIndex<'a>> {
+    let hash_len = HASH_LENS.into_iter().find(|len| read(bytes, *len, &mut |_| {}).is_some())?;
     read(bytes, hash_len, visit)
 }
 
-fn read<'a>(bytes: &'a [u8], hash_len: usize, visit: Visit<'_>) -> Option<GitIndex<'a>> {
+fn read<'a>(bytes: &'a [u8], hash_len: usize, visit: &mut dyn FnMut(GitEntry<'_>)) -> Option<GitIndex<'a>> {
     let rest = &mut bytes.get(..bytes.len().checked_sub(hash_len)?)?.strip_prefix(b"DIRC")?;
     let version = array(rest).map(u32::from_be_bytes).filter(|version| (2..=4).contains(version))?;
     let (mut path, mut room) = (Vec::new(), bytes.len().saturating_mul(GROWTH_MAX));
     for _ in 0..u32::from_be_bytes(array(rest)?) {
         let object = rest.get(STAT_LEN..STAT_LEN + hash_len)?;
+        let mtime_ns = time_ns(&mut rest.get(CTIME_LEN..)?)?;
         read_entry(rest, hash_len, version == 4, &mut path)?;
         room = room.checked_sub(path.len())?;
         // An entry without a path replaces one of the shared index.
         if !path.is_empty() {
-            visit(&path, object);
+            visit(GitEntry { path: &path, object, mtime_ns });
         }
     }
     let mut index = GitIndex::default();
@@ -95,6 +111,11 @@ fn varint(rest: &mut &[u8]) -> Option<usize> {
         }
         number = number.checked_add(1)?;
     }
+}
+
+fn time_ns(rest: &mut &[u8]) -> Option<i64> {
+    let mut number = || array(rest).map(u32::from_be_bytes).map(i64::from);
+    Some(number()? * 1_000_000_000 + number()?)
 }
 
 fn array<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {

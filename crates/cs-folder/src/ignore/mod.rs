@@ -42,6 +42,7 @@ pub use crate::values::{IGNORE_FILE, LOCAL_IGNORE_FILE, RESERVED, is_ignore_file
 pub use defaults::DEFAULT_LIST;
 pub(crate) use defaults::{Listed, SHARED_MEMORY};
 pub use file::{outer_rules, rules_above};
+pub(crate) use git_index::GitEntry;
 pub use git_index::{GitIndex, read_git_index};
 pub use patterns::Patterns;
 pub use syncthing::{StignoreError, take_over_stignore};
@@ -266,7 +267,7 @@ impl IgnoreRules {
         if was_placed || self.lacks_former {
             self.edits.remove(dir);
         } else {
-            self.edits.entry(dir.to_vec()).or_insert(Edit { before, due: None, arrived: BTreeSet::new() });
+            self.edits.entry(dir.to_vec()).or_insert_with(|| Edit::new(index, dir, before, read_from));
         }
         true
     }

@@ -13,7 +13,7 @@ use crate::disk::Vfs;
 use crate::disk::vfs::read_whole;
 use crate::ignore::defaults::may_name;
 use crate::ignore::git_dirs::{DOT_GIT, above};
-use crate::ignore::git_index::read_git_index;
+use crate::ignore::git_index::{GitEntry, read_entries};
 use crate::values::{Kind, RelPath, Stat};
 
 /// The largest index that is read. It has room for about two million paths.
@@ -104,8 +104,8 @@ fn listed_paths(vfs: &impl Vfs, top: Option<&RelPath>, index: &RelPath) -> Optio
     let (mut paths, mut room) = (BTreeSet::new(), PATHS_MAX);
     // The paths are sorted, so most have the directory of the one before.
     let (mut last_dir, mut listed_dirs) = (Vec::new(), Vec::new());
-    let mut add = |inner: &[u8], _: &[u8]| {
-        let Ok(path) = RelPath::under(top, inner) else { return };
+    let mut add = |entry: GitEntry<'_>| {
+        let Ok(path) = RelPath::under(top, entry.path) else { return };
         let path = path.as_bytes();
         let dir = above(path).last().unwrap_or_default();
         if dir != last_dir {
@@ -125,28 +125,29 @@ fn listed_paths(vfs: &impl Vfs, top: Option<&RelPath>, index: &RelPath) -> Optio
     Some(paths)
 }
 
-/// Calls `visit` with the path and the object name of each entry, those of a shared index last. Returns
+/// Calls `visit` with each entry, those of a shared index last. Returns
 /// whether a tree object has exactly these entries. `None` if the index cannot be read from the disk.
 pub(crate) fn visit_index(
     vfs: &impl Vfs,
     index: &RelPath,
-    visit: &mut dyn FnMut(&[u8], &[u8]),
+    visit: &mut dyn FnMut(GitEntry<'_>),
 ) -> Option<bool> {
     let bytes = read_whole(vfs, index, INDEX_MAX)?;
-    let stated = read_git_index(&bytes, visit).unwrap_or_default();
+    let stated = read_entries(&bytes, visit).unwrap_or_default();
     if stated.shared.iter().all(|byte| *byte == 0) {
         return Some(stated.is_tree);
     }
     let name = format!("sharedindex.{}", HEXLOWER.encode(stated.shared));
     let shared = RelPath::under(index.parent().as_ref(), name.as_bytes()).ok()?;
-    read_git_index(&read_whole(vfs, &shared, INDEX_MAX)?, visit);
+    read_entries(&read_whole(vfs, &shared, INDEX_MAX)?, visit);
     // The split index may have replaced any of these entries.
     Some(false)
 }
 
-/// Whether git may have written a small file: it is at work, or has since noted these bytes in its index.
+/// Whether git may have written a small file since `known_ns`: it is at work, or its index has these bytes or another
+/// state from after that time. An edit of that state does not undo what git has changed.
 /// `git restore` and `git apply` note nothing. So any bytes that git has count, unless an editor has saved them.
-pub(super) fn is_checked_out(vfs: &impl Vfs, path: &RelPath, is_by_editor: bool) -> bool {
+pub(super) fn is_checked_out(vfs: &impl Vfs, path: &RelPath, known_ns: i64, is_by_editor: bool) -> bool {
     let Some(bytes) = read_whole(vfs, path, INDEX_MAX) else { return true };
     let blob = [format!("blob {}\0", bytes.len()).as_bytes(), &bytes].concat();
     let names = [Sha1::digest(&blob).to_vec(), Sha256::digest(&blob).to_vec()];
@@ -155,14 +156,14 @@ pub(super) fn is_checked_out(vfs: &impl Vfs, path: &RelPath, is_by_editor: bool)
         let Some(index) = index_of(vfs, top.as_ref()) else { return false };
         let is_locked =
             RelPath::under(index.parent().as_ref(), b"index.lock").is_ok_and(|it| vfs.stat(&it).is_ok());
+        let is_index_newer = changed_ns(&index) >= changed_ns(path);
         let mut is_noted = false;
-        visit_index(vfs, &index, &mut |inner, object| {
-            is_noted |= names.iter().any(|name| name == object)
-                && RelPath::under(top.as_ref(), inner).as_ref() == Ok(path);
+        visit_index(vfs, &index, &mut |entry| {
+            let has_these_bytes = is_index_newer && names.iter().any(|name| name == entry.object);
+            is_noted |= (has_these_bytes || entry.mtime_ns > known_ns)
+                && RelPath::under(top.as_ref(), entry.path).as_ref() == Ok(path);
         });
-        is_locked
-            || is_noted && changed_ns(&index) >= changed_ns(path)
-            || !is_by_editor && has_object(vfs, &index, &names)
+        is_locked || is_noted || !is_by_editor && has_object(vfs, &index, &names)
     })
 }
 

@@ -116,6 +116,36 @@ fn another_spelling_of_the_reserved_name_is_reported() {
     assert_eq!(peer.problems(), [".Cosync", "d/.COSYNC"].map(|it| (path(it), Why::Reserved)));
 }
 
+/// Has git note the ignore file in its index, as after a checkout.
+fn note_in_git(peer: &Peer) {
+    let mtime_ns = peer.vfs.stat(&path(IGNORE_FILE)).unwrap().mtime_ns;
+    let time = [mtime_ns / 1_000_000_000, mtime_ns % 1_000_000_000].map(|it| (it as u32).to_be_bytes());
+    let entry = [&[0; 8], time.as_flattened(), &[0; 44], &[0, 13], IGNORE_FILE.as_bytes(), &[0; 5]].concat();
+    peer.vfs.put(&path(".git/index"), &[&b"DIRC\0\0\0\x02\0\0\0\x01"[..], &entry, &[0; 20]].concat());
+}
+
+#[test]
+fn an_edit_after_a_checkout_does_not_release_what_the_checkout_has_taken_out() {
+    for (has_checkout, is_stopped) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut peer = Peer::on(0, MemVfs::with_traits(Traits::LINUX));
+        peer.vfs.put(&path(IGNORE_FILE), b"*.o\n.env\n");
+        note_in_git(&peer);
+        assert_sends(&mut peer, &[], &[".env"]);
+        wait(&mut peer);
+        if has_checkout {
+            peer.vfs.put(&path(IGNORE_FILE), b"*.o\n");
+            note_in_git(&peer);
+        }
+        peer.vfs.put(&path(IGNORE_FILE), b"*.o\n*.tmp\n");
+        if is_stopped {
+            peer.restart();
+        }
+        private(&mut peer);
+        wait(&mut peer);
+        assert_eq!(private(&mut peer).len(), usize::from(has_checkout), "stopped: {is_stopped}");
+    }
+}
+
 #[test]
 fn an_ignore_file_that_a_rename_or_git_brings_back_releases_nothing() {
     let name = Sha1::digest(b"blob 3\0old");

@@ -11,7 +11,7 @@ use sha2::Sha256;
 use super::Terms;
 use crate::disk::{Vfs, VfsFile};
 use crate::folder::Folder;
-use crate::ignore::{index_of, visit_index};
+use crate::ignore::{GitEntry, index_of, visit_index};
 use crate::values::{Content, FolderError, RelPath};
 
 /// Returns the files and links among the paths of the terms that git does not hold as they demand.
@@ -55,8 +55,8 @@ fn held<'a>(
     asked: &[Asked<'a>],
 ) -> BTreeSet<&'a RelPath> {
     let mut objects: BTreeMap<&RelPath, Option<Vec<u8>>> = asked.iter().map(|it| (it.path, None)).collect();
-    let mut note = |inner: &[u8], object: &[u8]| {
-        if let Some(found) = RelPath::under(top, inner).ok().and_then(|path| objects.get_mut(&path)) {
+    let mut note = |GitEntry { path, object, .. }: GitEntry<'_>| {
+        if let Some(found) = RelPath::under(top, path).ok().and_then(|path| objects.get_mut(&path)) {
             *found = Some(object.to_vec());
         }
     };
