@@ -87,8 +87,11 @@ pub(super) const STEPS: &[Row] = &[
     (Teams, 1, |d| WithdrawOthers { node: d.node }),
     (Teams, 1, |d| Revoke { node: d.node, space: 0, who: d.one(&[Role::Device, Role::LateDevice]) }),
     (Teams, 3, |d| ComeBack { node: d.one(&[Role::Device, Role::LateDevice]) }),
-    (Guests, 4, |d| {
-        Write { node: d.one(&[Role::Guest]), space: GUEST_SPACE, path: format!("f{}", d.chance.index(3)), len: 100 }
+    (Guests, 4, |d| Write { node: d.one(&[Role::Guest]), space: GUEST_SPACE, path: file_of_guests(d), len: 100 }),
+    (Guests, 1, |d| Delete { node: d.one(&[Role::Guest]), space: GUEST_SPACE, path: file_of_guests(d) }),
+    (Guests, 1, |d| {
+        let [from, to] = [file_of_guests(d), file_of_guests(d)];
+        Rename { node: d.one(&[Role::Guest]), space: GUEST_SPACE, from, to, onto: Onto::FreeName }
     }),
     (GuestRenames, 1, |d| {
         let (from, to) = d.tree.rename_guest_dir();
@@ -201,6 +204,10 @@ fn edit(draw: &mut Draw, change: fn(usize) -> Change) -> Action {
 fn rename(draw: &mut Draw, kinds: &[super::tree::Kind], onto: Onto) -> Action {
     let (from, to) = draw.tree.rename(kinds, onto != Onto::FreeName);
     Rename { node: draw.node, space: draw.space, from, to, onto }
+}
+
+fn file_of_guests(draw: &mut Draw) -> String {
+    File.name(draw.chance.index(3))
 }
 
 fn ignore(draw: &mut Draw) -> Action {

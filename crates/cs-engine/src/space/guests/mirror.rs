@@ -6,10 +6,10 @@ use cs_folder::{Content, Event, FileVersion, LocalChange, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::base::context::Context;
-use crate::files::is_alike;
 use crate::files::paths::LeftOut;
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::{file_versions, first_saved, lineage};
+use crate::files::{is_alike, renames};
 use crate::replica::drafts::past_of;
 use crate::replica::replication::summaries::for_link;
 use crate::space::guests::directory;
@@ -75,15 +75,18 @@ pub(super) fn base_by_outer(
     // The part would take one of its earlier versions for outdated, and so decide the conflict.
     let was_here =
         || lineage(cx, &part.replica, &part.tree, &change.path).any(|it| it.content == change.content);
-    let outer = spaces.get(&place.outer)?.tree.node(&path);
-    let outer = outer.filter(|it| it.is_settled() && (!it.in_conflict() || was_here()))?;
+    let outer = spaces.get(&place.outer)?;
+    let there = outer.tree.node(&path).filter(|it| it.is_settled() && (!it.in_conflict() || was_here()))?;
+    let newest = there.winner().filter(|it| is_alike(&it.content, &change.content))?;
     let node = part.tree.node(&change.path)?;
     // A host takes the files that leave for deleted, until the rename of their directory arrives.
     let is_passed_on =
         |head: &Head| part.replica.stored_version(cx, &head.id).is_some_and(|it| it.is_passed_on());
-    let has_returned = node.is_gone() && node.heads().iter().all(is_passed_on);
+    let is_undone = |head: &Head| {
+        is_passed_on(head) || Some(head.clock) < has_name_since(cx, outer, newest, &change.path)
+    };
+    let has_returned = node.is_gone() && node.heads().iter().all(is_undone);
     let mut held = if has_returned { node.winning() } else { node.on_disk.to_vec() };
-    let newest = outer.winner().filter(|it| is_alike(&it.content, &change.content))?;
     if held.is_empty() && newest.author == cx.me && newest.unix_ms() >= part.files.opened_unix_ms {
         // The user has said that it is an edit, which kept the size and the time. The part must not ask again.
         let versions = file_versions(cx, &part.replica, &part.tree, &change.path).into_iter();
@@ -95,6 +98,18 @@ pub(super) fn base_by_outer(
         );
     }
     Some(held)
+}
+
+/// Returns the hybrid time since which a version has had this content and this path in the directory of guests.
+/// That directory may have had other names.
+fn has_name_since(cx: &Context, outer: &Space, version: &Head, path: &RelPath) -> Option<u64> {
+    let ending = [b"/", path.as_bytes()].concat();
+    let is_same = |id: &OpId| {
+        let earlier = outer.replica.stored_version(cx, id);
+        earlier.is_some_and(|it| it.content == version.content && it.path.as_bytes().ends_with(&ending))
+    };
+    let first = renames::lineage(cx, &outer.replica, version.id).take_while(is_same).last();
+    outer.replica.latest(cx, &[first.unwrap_or(version.id)])
 }
 
 /// Repeats the losing side of a conflict if another host has passed it on, and the outer space has brought it here.
