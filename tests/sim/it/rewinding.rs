@@ -217,18 +217,75 @@ fn a_reader_and_a_time_before_the_space_are_refused() {
     assert_eq!([(0, at), (1, at), (0, at - 3_600_000)].map(is_planned), [true, false, false]);
 }
 
-#[test]
-fn a_renamed_file_goes_back_to_what_it_held_under_its_old_name() {
-    let (mut world, _) = world_of(41, &[Access::Write]);
-    put(&mut world, 0, "draft", b"first");
-    let at_unix_ms = rest(&mut world);
-    crate::renaming::rename_at_once(&mut world, "draft", "thesis");
-    rest(&mut world);
-    put(&mut world, 0, "thesis", b"second");
-    rest(&mut world);
-    let query = build!(PastQuery { path: Some("thesis".into()), select: PastSelection::Changed, at_unix_ms });
+/// Rewinds one path on the second device, and expects that nothing is skipped.
+fn rewind_path(world: &mut World, name: &str, at_unix_ms: u64) {
+    let query = build!(PastQuery { path: Some(name.into()), select: PastSelection::Changed, at_unix_ms });
     let preview = world.check_past(1, query).unwrap().unwrap();
     assert_eq!(world.rewind(1, &preview).unwrap(), []);
+    rest(world);
+}
+
+#[test]
+fn a_renamed_file_goes_back_to_what_it_held_under_its_old_name() {
+    for was_name_used in [false, true] {
+        let (mut world, _) = world_of(41, &[Access::Write]);
+        if was_name_used {
+            put(&mut world, 0, "thesis", b"abandoned");
+            rest(&mut world);
+            world.edit(0, "/d", &["thesis"], |vfs| vfs.remove_all(&path("thesis")));
+        }
+        put(&mut world, 0, "draft", b"first");
+        let at_unix_ms = rest(&mut world);
+        crate::renaming::rename_at_once(&mut world, "draft", "thesis");
+        rest(&mut world);
+        put(&mut world, 0, "thesis", b"second");
+        rest(&mut world);
+        rewind_path(&mut world, "thesis", at_unix_ms);
+        assert_eq!(["draft", "thesis"].map(|name| file(&world, 0, name)), [None, Some(b"first".to_vec())]);
+    }
+}
+
+#[test]
+fn a_renamed_directory_repository_or_database_goes_back_under_its_new_name() {
+    let database = |text: &str| format!("SQLite format 3\0{text:<496}").into_bytes();
+    let (mut world, _) = world_of(42, &[Access::Write]);
+    let first = [
+        ("d/edited", b"first".to_vec()),
+        ("d/deleted", b"first".to_vec()),
+        ("d/r/.git/HEAD", b"ref: refs/heads/main\n".to_vec()),
+        ("d/r/.git/refs/heads/main", b"first".to_vec()),
+        ("d.db", database("first")),
+        ("d.db-wal", b"first".to_vec()),
+    ];
+    first.iter().for_each(|(name, bytes)| put(&mut world, 0, name, bytes));
+    let at_unix_ms = rest(&mut world);
+    for name in ["d/deleted", "d.db-wal"] {
+        world.edit(0, "/d", &[name], |vfs| vfs.remove_all(&path(name)));
+    }
     rest(&mut world);
-    assert_eq!(["draft", "thesis"].map(|name| file(&world, 0, name)), [None, Some(b"first".to_vec())]);
+    for [from, to] in [["d", "m"], ["m", "e"], ["d.db", "e.db"]] {
+        crate::renaming::rename_at_once(&mut world, from, to);
+        rest(&mut world);
+    }
+    for name in ["e/edited", "e/new", "e/r/.git/refs/heads/main", "d/another"] {
+        put(&mut world, 0, name, b"second");
+    }
+    put(&mut world, 0, "e.db", &database("second"));
+    rest(&mut world);
+
+    rewind_path(&mut world, "e/r/.git", at_unix_ms);
+    assert_eq!(
+        ["e/r/.git/refs/heads/main", "e/edited"].map(|it| file(&world, 0, it).unwrap()),
+        [&b"first"[..], b"second"]
+    );
+    rewind_path(&mut world, "e", at_unix_ms);
+    rewind_path(&mut world, "e.db", at_unix_ms);
+    for (name, bytes) in first {
+        assert_eq!(
+            [name, &name.replacen('d', "e", 1)].map(|it| file(&world, 0, it)),
+            [None, Some(bytes)],
+            "{name}"
+        );
+    }
+    assert_eq!(["e/new", "d/another"].map(|it| file(&world, 0, it).is_some()), [false, true]);
 }

@@ -88,15 +88,6 @@ impl Past<'_> {
             .map(|(former, clock)| (former.path, clock))
     }
 
-    /// Returns the name that a file had at a hybrid time, if its present name was not in use then.
-    pub(crate) fn name_at(&self, cx: &Context, path: &RelPath, until: u64) -> RelPath {
-        let former = former_names(cx, self.replica, path).map(|(name, _)| name);
-        let mut names = std::iter::once(path.clone()).chain(former);
-        let used = names.find(|name| !matches!(self.state_at(cx, name, until), Ok(State::Unused)));
-        used.filter(|name| matches!(self.state_at(cx, name, until), Ok(State::File(_))))
-            .unwrap_or_else(|| path.clone())
-    }
-
     /// Reads a version of a file, and the hybrid time from which it belongs to past states.
     pub(super) fn version(&self, cx: &Context, id: &OpId) -> Option<(FileVersion, u64)> {
         let operation = self.replica.stored_operation(cx, id)?;

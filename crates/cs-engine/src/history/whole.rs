@@ -15,6 +15,7 @@ use crate::files::groups::{Cut, States, Whole, Write};
 use crate::files::renames::{NewName, former_names};
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::versions_and_orphans;
+use crate::history::former::with_start;
 use crate::history::restore::Past;
 
 /// The most states that are compared with the present one, to undo a change.
@@ -45,16 +46,20 @@ impl Earlier {
         Self { whole: whole.clone(), then: whole.clone(), until, is_held: false }
     }
 
-    fn name_then(&self, member: &RelPath) -> RelPath {
-        with_root(member, &self.whole, &self.then)
+    /// The same if a member had another `name` then, since the group was renamed.
+    pub(crate) fn renamed(whole: &Whole, until: u64, member: &RelPath, name: &RelPath) -> Option<Self> {
+        let rest = member.as_bytes().strip_prefix(whole.root.as_bytes())?;
+        let root = RelPath::new(name.as_bytes().strip_suffix(rest)?).ok()?;
+        let mut then = whole.clone();
+        for path in then.tops.iter_mut().chain([&mut then.root, &mut then.anchor]) {
+            *path = with_start(path, &whole.root, &root);
+        }
+        Some(Self { then, ..Self::at(whole, until) })
     }
-}
 
-/// Returns the name that a member of one group has in another. A journal begins with the name of its database.
-fn with_root(member: &RelPath, from: &Whole, to: &Whole) -> RelPath {
-    let rest = member.as_bytes().strip_prefix(from.root.as_bytes());
-    rest.and_then(|rest| RelPath::new([to.root.as_bytes(), rest].concat()).ok())
-        .unwrap_or_else(|| member.clone())
+    pub(crate) fn name_then(&self, member: &RelPath) -> RelPath {
+        with_start(member, &self.whole.root, &self.then.root)
+    }
 }
 
 impl Past<'_> {
@@ -103,7 +108,7 @@ impl Past<'_> {
 
     /// Returns the present names of all members that a group has had, now or under its former name.
     pub(crate) fn members_ever(&self, Earlier { whole, then, .. }: &Earlier) -> BTreeSet<RelPath> {
-        let former = self.members(then).map(|(path, _)| with_root(path, then, whole));
+        let former = self.members(then).map(|(path, _)| with_start(path, &then.root, &whole.root));
         self.members(whole).map(|(path, _)| path.clone()).chain(former).collect()
     }
 

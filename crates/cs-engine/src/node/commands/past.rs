@@ -22,6 +22,7 @@ use crate::files::groups::{Whole, Write};
 use crate::files::merging::following::ToWrite;
 use crate::files::overwrites::Mass;
 use crate::files::tree::{Head, PathNode};
+use crate::history::former::Names;
 use crate::history::restore::{Past, Restoration};
 use crate::history::returning::Returning;
 use crate::history::whole::Earlier;
@@ -55,22 +56,13 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
     let (mut page, mut bytes, mut name) = (build!(PastPage { now_unix_ms: cx.unix_ms() }), 0, cx.namer());
     let own = LazyCell::new(|| own_devices(cx, spaces).1);
     let mass = space.files.overwrites.after(query.at_unix_ms);
-    let paths = match (&top, query.select) {
-        // One file of a group can be listed and printed alone.
-        (Some(top), select)
-            if select == PastSelection::Changed
-                || past.groups.whole(top).is_some_and(|it| it.root == *top) =>
-        {
-            past.paths_in(&past.groups.widened(std::slice::from_ref(top)), after.as_ref(), PAGE_PATHS)
-        }
-        _ => past.paths(top.as_ref(), after.as_ref(), PAGE_PATHS),
-    };
+    let is_by_time = matches!(query.select, PastSelection::Existing | PastSelection::Changed);
+    let renamed = top.as_ref().filter(|_| is_by_time).and_then(|top| past.renamed_since(cx, top, until));
+    let paths = page_of(&past, top.as_ref(), renamed.as_ref(), query.select, after.as_ref());
     for (count, path) in (1..).zip(paths) {
-        // A copy puts a git directory in its place at once, and so with its settings.
-        let around =
-            (query.select == PastSelection::Existing).then(|| path.ancestors()).into_iter().flatten();
-        let group =
-            around.chain([path.clone()]).find_map(|it| past.groups.whole(&it)).map(|whole| whole.root);
+        let former = renamed.as_ref().map_or_else(|| path.clone(), |names| names.then(&path));
+        let former_group = || Some(renamed.as_ref()?.now(&group_of(&past, &former, query.select)?));
+        let group = group_of(&past, &path, query.select).or_else(former_group);
         let last = past.last_change(&path);
         page.now_unix_ms = page.now_unix_ms.max(last.map_or(0, |(clock, _)| clock >> 16));
         let controls_git = !cx.is_reader && group.as_ref().is_some_and(|root| git_may_run(root, &path, None));
@@ -87,13 +79,10 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
                 overwritten(cx, &past, (mass, until), &path, |it| describe(it, it.origin()))
             }),
             select => {
-                // A file that is asked for by itself has the past of its former names.
-                let is_alone = top.as_ref() == Some(&path) && group.is_none();
-                let name = if is_alone { past.name_at(cx, &path, until) } else { path.clone() };
-                let then = past.state_at(cx, &name, until);
+                let then = past.state_at(cx, &former, until);
                 page.has_history |= !matches!(then, Ok(State::Unused));
                 let stays =
-                    then.as_ref().is_ok_and(|it| it.kind().is_none()) && past.outlives(cx, &path, until);
+                    then.as_ref().is_ok_and(|it| it.kind().is_none()) && past.outlives(cx, &former, until);
                 let mut entry =
                     selected(cx, &past, &path, select, then, |state| describe(state, state.origin()));
                 if select == PastSelection::Changed
@@ -101,7 +90,7 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
                 {
                     entry.obstacle = past.cannot_return(cx, &path, until).then_some(Obstacle::MayBeRenamed);
                 }
-                entry.filter(|_| !stays).map(|entry| with_past_of(entry, &path, &name))
+                entry.filter(|_| !stays).map(|entry| with_past_of(entry, &path, &former))
             }
         };
         if let Some(mut entry) = entry {
@@ -120,6 +109,32 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
     }
     page.has_history |= query.select == PastSelection::Overwritten && mass.is_some();
     Ok(page)
+}
+
+/// Returns the paths of the next page.
+fn page_of(
+    past: &Past<'_>,
+    top: Option<&RelPath>,
+    renamed: Option<&Names>,
+    select: PastSelection,
+    after: Option<&RelPath>,
+) -> Vec<RelPath> {
+    let Some(top) = top else { return past.paths(None, after, PAGE_PATHS) };
+    // One file of a group can be listed and printed alone.
+    let is_whole =
+        select == PastSelection::Changed || past.groups.whole(top).is_some_and(|it| it.root == *top);
+    let tops = if is_whole { past.groups.widened(std::slice::from_ref(top)) } else { vec![top.clone()] };
+    match renamed {
+        Some(names) => past.paths_under_both(names, &tops, after, PAGE_PATHS),
+        None => past.paths_in(&tops, after, PAGE_PATHS),
+    }
+}
+
+/// Returns the root of the group that a path comes back with.
+fn group_of(past: &Past<'_>, path: &RelPath, select: PastSelection) -> Option<RelPath> {
+    // A copy puts a git directory in its place at once, and so with its settings.
+    let around = (select == PastSelection::Existing).then(|| path.ancestors()).into_iter().flatten();
+    around.chain([path.clone()]).find_map(|it| past.groups.whole(&it)).map(|whole| whole.root)
 }
 
 /// Returns the entry that undoes a mass overwrite at a path. `until` is the hybrid time before it.
@@ -205,20 +220,26 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
         if let Some(at) = replaced.iter().position(|dir| dir.holds(path)) {
             directory::note_replaced(cx, space, &[replaced.swap_remove(at)]);
         }
-        if space.files.groups.is_inner(path) && is_back(cx, &space.past(), path, end_of(asked.at_unix_ms)) {
+        let (seen, former) = match seen.split_once(FORMER_NAME) {
+            Some((seen, former)) => (seen, decoded(former)?),
+            None => (seen.as_str(), path.clone()),
+        };
+        let until = end_of(asked.at_unix_ms);
+        if space.files.groups.is_inner(path) && is_back(cx, &space.past(), [path, &former], until) {
             return Ok(());
         }
         if let Some(whole) = space.files.groups.whole(path) {
+            let earlier = Earlier::renamed(&whole, until, path, &former).ok_or_else(malformed)?;
             let writes = failed
                 .get(&whole.root)
-                .map_or_else(|| group(cx, &returning(space, asked), &whole), |it| Err(*it));
+                .map_or_else(|| group(cx, &returning(space, asked), &earlier), |it| Err(*it));
             match writes {
                 Ok(writes) => groups::write_whole(space, cx, writes)?,
                 Err(obstacle) => skipped.push((show(path), *failed.entry(whole.root).or_insert(obstacle))),
             }
             return Ok(());
         }
-        match wanted(cx, &space.past(), path, seen, end_of(asked.at_unix_ms)) {
+        match wanted(cx, &space.past(), [path, &former], seen, until) {
             Ok(Some(state)) => put_back(cx, space, path, state, asked)?,
             Ok(None) => {}
             Err(obstacle) => skipped.push((show(path), obstacle)),
@@ -230,24 +251,27 @@ pub(crate) fn rewind(cx: &mut Context, spaces: &mut Spaces, asked: &Rewind) -> R
     done.map(|()| build!(Rewound { skipped, pending }))
 }
 
-/// Whether a path is as it was at a time. The first step in a group puts all of it back.
-fn is_back(cx: &Context, past: &Past<'_>, path: &RelPath, until: u64) -> bool {
-    let [then, now] = [until, u64::MAX].map(|clock| past.state_at(cx, path, clock).ok());
+/// Whether a path is as it was at a time, under its name of that time. The first step in a group puts all of it back.
+fn is_back(cx: &Context, past: &Past<'_>, [path, former]: [&RelPath; 2], until: u64) -> bool {
+    let then = past.state_at(cx, former, until).ok();
+    let now = past.state_at(cx, path, u64::MAX).ok();
     then.zip(now).is_some_and(|(then, now)| then.same_data(&now))
 }
 
 /// Returns the versions that rewind a whole group, unless something is in the way of one.
-fn group(cx: &Context, returning: &Returning<'_>, whole: &Whole) -> Result<Vec<Write>, Obstacle> {
+fn group(cx: &Context, returning: &Returning<'_>, earlier: &Earlier) -> Result<Vec<Write>, Obstacle> {
     let Returning { past, until, began } = returning;
+    let whole = &earlier.whole;
     // A setting is a step of its own, which may have come first.
     let is_newer = |(path, node): (&RelPath, &PathNode)| {
-        node.heads().iter().any(|it| it.clock > *began) && !is_back(cx, past, path, *until)
+        node.heads().iter().any(|it| it.clock > *began)
+            && !is_back(cx, past, [path, &earlier.name_then(path)], *until)
     };
     if past.members(whole).any(is_newer) {
         return Err(Obstacle::Changed);
     }
-    let writes = past.group_at(cx, &Earlier::at(whole, *until), |_| true)?;
-    let then = past.state_at(cx, &whole.anchor, *until)?;
+    let writes = past.group_at(cx, earlier, |_| true)?;
+    let then = past.member_at(cx, earlier, &whole.anchor)?;
     let occupied = (then.kind().is_some() && past.is_below_file(&whole.root)).then_some(Obstacle::Occupied);
     past.obstacle(&whole.anchor, &then).or(occupied).map_or(Ok(()), Err)?;
     Ok(writes.into_iter().map(|(version, deps)| (returning.mark(cx, version).0, deps)).collect())
@@ -327,18 +351,16 @@ pub(super) fn describe(
 fn wanted(
     cx: &Context,
     past: &Past<'_>,
-    path: &RelPath,
+    [path, former]: [&RelPath; 2],
     seen: &str,
     until: u64,
 ) -> Result<Option<State>, Obstacle> {
-    let (seen, name) = seen.split_once(FORMER_NAME).map_or((seen, None), |(seen, name)| (seen, Some(name)));
     let is_dir = past.tree.node(path).is_some_and(PathNode::is_dir);
     // A directory has no content of its own, and the rewind itself replaces that of guests.
     if !is_dir && past.fingerprint(path) != seen {
         return Err(Obstacle::Changed);
     }
-    let name = name.map(decoded).transpose().map_err(|_| Obstacle::Changed)?;
-    let then = past.state_at(cx, name.as_ref().unwrap_or(path), until)?;
+    let then = past.state_at(cx, former, until)?;
     past.obstacle(path, &then).map_or(Ok(()), Err)?;
     let is_filled = is_dir && past.has_children(path);
     match then.kind() {

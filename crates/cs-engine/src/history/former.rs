@@ -1,0 +1,77 @@
+//! Gives a file, directory or group the past that it had under a former name.
+
+use std::collections::BTreeSet;
+
+use cs_folder::{Content, RelPath};
+
+use crate::base::context::Context;
+use crate::documents::State;
+use crate::files::View;
+use crate::files::renames::former_names;
+use crate::history::restore::Past;
+
+/// How many files of a directory are searched for its former name.
+const SEARCHED: usize = 64;
+
+/// The present name of something, and the one that it had at an earlier time.
+pub(crate) struct Names {
+    now: RelPath,
+    then: RelPath,
+}
+
+impl Names {
+    /// Returns the earlier name of a path that belongs to it.
+    pub(crate) fn then(&self, path: &RelPath) -> RelPath {
+        with_start(path, &self.now, &self.then)
+    }
+
+    /// Returns the present name of such an earlier path.
+    pub(crate) fn now(&self, path: &RelPath) -> RelPath {
+        with_start(path, &self.then, &self.now)
+    }
+}
+
+/// Replaces the beginning of a path. That is a directory above it, or the database of a journal.
+pub(super) fn with_start(path: &RelPath, from: &RelPath, to: &RelPath) -> RelPath {
+    let rest = path.as_bytes().strip_prefix(from.as_bytes());
+    rest.and_then(|rest| RelPath::new([to.as_bytes(), rest].concat()).ok()).unwrap_or_else(|| path.clone())
+}
+
+impl Past<'_> {
+    /// Returns the names of a path or its group, if a rename has brought that to a name which was free at a hybrid time.
+    pub(crate) fn renamed_since(&self, cx: &Context, path: &RelPath, until: u64) -> Option<Names> {
+        let now = self.groups.whole(path).map_or_else(|| path.clone(), |it| it.root);
+        self.state_at(cx, &now, until).ok().filter(|it| it.kind().is_none())?;
+        // Only files name where they came from, and that shows the former names of their directories.
+        let files =
+            self.tree.walk(&now).filter(|(_, node)| node.heads().iter().all(|it| it.content != Content::Dir));
+        let mut names = BTreeSet::new();
+        for (file, _) in files.take(SEARCHED) {
+            for (name, _) in former_names(cx, self.replica, &file) {
+                names.extend(name.ancestors());
+                names.insert(name);
+            }
+        }
+        let view = View::new(self.tree, self.replica);
+        let was_it = |name: &RelPath| {
+            view.last_name(cx, name, until).is_some_and(|last| last.path == now)
+                && matches!(self.state_at(cx, name, until), Ok(State::File(_)))
+        };
+        let then = names.into_iter().find(was_it)?;
+        Some(Names { now, then })
+    }
+
+    /// Does the same as [`Self::paths_in`], and adds the paths that the tops had only under their former names.
+    pub(crate) fn paths_under_both(
+        &self,
+        names: &Names,
+        tops: &[RelPath],
+        after: Option<&RelPath>,
+        most: usize,
+    ) -> Vec<RelPath> {
+        let former_tops = Vec::from_iter(tops.iter().map(|top| names.then(top)));
+        let former = self.paths_in(&former_tops, after.map(|it| names.then(it)).as_ref(), most);
+        let all = self.paths_in(tops, after, most).into_iter().chain(former.iter().map(|it| names.now(it)));
+        BTreeSet::from_iter(all).into_iter().take(most).collect()
+    }
+}
