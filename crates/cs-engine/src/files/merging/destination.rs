@@ -59,7 +59,9 @@ impl View<'_> {
         let (it, past) = (Examined { head, history, later }, LazyCell::new(|| self.past(cx, history)));
         for mark in &it.later {
             let Some((Departure::File { fingerprint: named }, to)) = &mark.departure else { continue };
-            let Some(old) = it.taken_by(&past, mark) else { continue };
+            let Some(old) = it.taken_by(&past, mark).filter(|_| !self.is_back(path, head, mark)) else {
+                continue;
+            };
             let there = self.history(cx, to);
             let is_new = |new: &&Record| {
                 // The clock of its author may be behind.
@@ -114,6 +116,14 @@ impl View<'_> {
         let new = self.counting(&to, &there).into_iter().filter(is_with_it).find(|new| !new.is_deletion());
         let rename = old.zip(new).filter(|(old, new)| old.clock < new.clock).map(<[_; 2]>::from);
         Some(self.arrival(&past, &it, (&to, &there), rename))
+    }
+
+    /// Whether the author of a departure has brought the very content of `head` back to its path since.
+    fn is_back(&self, path: &RelPath, head: &Head, departure: &Record) -> bool {
+        let heads = self.tree.node(path).map(PathNode::heads).unwrap_or_default();
+        let is_later =
+            |it: &&Head| it.id != head.id && it.author == departure.author && it.clock > departure.clock;
+        heads.iter().filter(is_later).any(|it| it.content.size() > 0 && it.content == head.content)
     }
 
     /// Returns how a version gets to the path `to`. `rename` has the last version of its file under
