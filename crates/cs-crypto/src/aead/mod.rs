@@ -8,6 +8,9 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use chacha20::{R20, hchacha};
+// Only the default backend needs it, and a feature cannot remove a dependency.
+#[cfg(feature = "ring")]
+use chacha20poly1305 as _;
 use zeroize::Zeroizing;
 
 mod derived;
