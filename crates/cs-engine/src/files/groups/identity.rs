@@ -131,14 +131,15 @@ impl Members<'_> {
         let versions = file_versions(cx, replica, tree, &self.top()?);
         // A side can seem to have a change that it has not applied. Its folder takes the version of a working tree at
         // once, and a later deletion of a journal that it has removed itself.
-        let is_later_change = |it: &Head| {
-            it.clock > other.state().changes.of(device(&it.author))
+        let is_unapplied = |side: &Sealed, it: &Head| {
+            it.author != side.author
+                && it.clock > side.state().changes.of(device(&it.author))
                 && (self.kind == Kind::Sqlite || self.ledger.came_with_major(&it.author, it.clock))
         };
-        let is_unseen = |it: &Head| !is_of(other, it) || it.author != other.author && is_later_change(it);
+        let has = |side: &Sealed, it: &Head| is_of(side, it) && !is_unapplied(side, it);
         versions
             .into_iter()
-            .find(|it| is_of(renamed, it) && is_unseen(it) && self.view.is_departure(cx, &it.id))
+            .find(|it| has(renamed, it) && !has(other, it) && self.view.is_departure(cx, &it.id))
     }
 
     /// Returns the path that a user renames: the working tree, if there is one.
