@@ -129,7 +129,7 @@ fn own_devices_share_later_folders_and_shut_one_out_among_random_faults() {
 #[test]
 #[cfg(feature = "long-tests")]
 fn teams_keep_their_hubs_and_revocations_among_random_faults() {
-    let outcomes = worlds("teams", 7, 50, seeds(6, 100));
+    let outcomes = worlds("teams", 7, 50, seeds(10, 100));
     for action in ["AttachHub", "TakeOutHub", "InviteTeam"] {
         assert!(outcomes.iter().any(|it| it.done.contains(action)), "{action}");
     }

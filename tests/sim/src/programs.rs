@@ -9,6 +9,8 @@ use crate::scene::path;
 
 const MAIN: &str = ".git/refs/heads/main";
 const HOOK: &str = ".git/hooks/pre-commit";
+/// The name of a committed file, before the number of its commit.
+const SOURCE: &str = "source";
 const PROGRAM: &str = "typedprogram";
 const DATABASE: &str = "SQLite format 3\0";
 
@@ -37,7 +39,7 @@ pub(crate) fn commit(vfs: &MemVfs, repository: &str, number: u64) -> bool {
     let id = format!("{number:040}");
     let parent = text(vfs, &format!("{repository}/{MAIN}"));
     (parent.is_some() || save(".git/HEAD", b"ref: refs/heads/main\n"))
-        && save(&format!("source{number}"), format!("typed{number}\n").as_bytes())
+        && save(&format!("{SOURCE}{number}"), format!("typed{number}\n").as_bytes())
         && save(&format!(".git/objects/{id}"), format!("{} {number}", parent.unwrap_or_default()).as_bytes())
         && save(".git/index", &git_index(vfs, repository, &id))
         && save(MAIN, format!("{id}\n").as_bytes())
@@ -102,13 +104,17 @@ pub(crate) fn first_broken(vfs: &MemVfs) -> Option<String> {
     vfs.contents().into_keys().map(|name| name.to_string()).find(|name| is_broken(name) == Some(true))
 }
 
-/// Returns a committed file that is not with its commit: the branch around it lacks that.
-pub(crate) fn first_uncommitted(vfs: &MemVfs) -> Option<String> {
-    let is_uncommitted = |name: &str| {
-        let (repository, number) = name.rsplit_once("source")?;
-        Some(!commits(vfs, repository).any(|id| id.trim_start_matches('0') == number))
-    };
-    vfs.contents().into_keys().map(|name| name.to_string()).find(|name| is_uncommitted(name) == Some(true))
+/// Returns a committed file whose commit the branch around it lacks. If it `allows_copies`, the file must not be in
+/// a repository with that commit either.
+pub(crate) fn first_uncommitted(vfs: &MemVfs, allows_copies: bool) -> Option<String> {
+    let names = Vec::from_iter(vfs.contents().into_keys().map(|name| name.to_string()));
+    let files = names.iter().filter_map(|name| name.rsplit_once(SOURCE));
+    let (committed, others): (Vec<_>, Vec<_>) = files.partition(|(repository, number)| {
+        commits(vfs, repository).any(|id| id.trim_start_matches('0') == *number)
+    });
+    let is_copy = |number: &str| allows_copies && committed.iter().any(|(_, other)| *other == number);
+    let (repository, number) = others.into_iter().find(|(_, number)| !is_copy(number))?;
+    Some(format!("{repository}{SOURCE}{number}"))
 }
 
 /// Returns the IDs of the commits of a branch, up to the first missing one. `repository` ends with a slash.

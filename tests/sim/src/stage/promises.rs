@@ -135,7 +135,10 @@ impl Stage {
         if self.has_unknown_changes() || !self.conflicts(node, id).is_empty() {
             return Ok(());
         }
-        let file = self.world.directory(node, &dir(space)).and_then(programs::first_uncommitted);
+        // Guests keep a working file that they have got, also if its repository then leaves their directory.
+        let has_guests = self.spaces.contains_key(&GUEST_SPACE);
+        let vfs = self.world.directory(node, &dir(space));
+        let file = vfs.and_then(|vfs| programs::first_uncommitted(vfs, has_guests));
         file.map_or(Ok(()), |file| Err(Breach::GroupTorn.at(node, &format!("{file} is without its commit"))))
     }
 
