@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cs_folder::{Rename, Vfs};
 use cs_proto::api::{Access, Call, InviteWith, Invited, ProblemCode, Reply, Request, SpaceState};
-use cs_proto::api::{WithheldAction, WithheldQuery};
+use cs_proto::api::{PastQuery, PastSelection, WithheldAction, WithheldQuery};
 use cs_proto::build;
 use cs_sim::scene::{file, path, put, world_of};
 use cs_sim::{Chance, World};
@@ -372,6 +372,28 @@ fn a_share_follows_its_directory_and_does_not_get_another_of_the_old_name() {
         let seen = ["a", "b", "secret"].map(|name| read(&world, GUEST, name));
         assert_eq!(seen, [Some("one".into()), Some("two".into()), None], "{renamer}");
     }
+}
+
+#[test]
+fn a_renamed_path_goes_back_only_to_a_past_that_guests_have_had() {
+    let (mut world, _) = world_with_guest(382, Access::Write);
+    world.run_for(10 * SECOND).unwrap();
+    let at_unix_ms = world.unix_ms(0);
+    for [from, to] in
+        [["photos/2025", "photos/2026/private"], ["photos/2026/a", "photos/2026/b"], ["photos", "all"]]
+    {
+        world.run_for(5 * SECOND).unwrap();
+        crate::renaming::rename_at_once(&mut world, from, to);
+    }
+    world.converge(LIMIT).unwrap();
+    let space = Some(world.spaces(0).into_iter().find(|it| it.folder.as_deref() == Some("/d")).unwrap().id);
+    let mut is_refused = |name: &str, select| {
+        let query = build!(PastQuery { space: space.clone(), path: Some(name.into()), select, at_unix_ms });
+        world.check_past(0, query).unwrap().is_none()
+    };
+    let names = ["all/2026/private", "all/2026/private/x", "all/2026/b", "all/2026", "all"];
+    assert_eq!(names.map(|name| is_refused(name, PastSelection::Changed)), [true, true, false, false, false]);
+    assert!(!is_refused(names[0], PastSelection::Existing));
 }
 
 #[test]

@@ -145,6 +145,8 @@ pub enum Action {
     Resolve { node: usize, space: usize, keep: String },
     /// A user puts the whole space back as it was some time ago.
     Rewind { node: usize, space: usize, ago_ms: u64 },
+    /// The same for one path.
+    RewindPath { node: usize, space: usize, path: String, ago_ms: u64 },
     /// A manager revokes the rights of a device.
     Revoke { node: usize, space: usize, who: usize },
     /// The user of a device calls another one their own.

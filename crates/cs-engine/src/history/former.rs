@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use cs_folder::{Content, RelPath};
+use cs_proto::api::{Problem, ProblemCode};
 
 use crate::base::context::Context;
+use crate::base::text::show;
 use crate::documents::State;
-use crate::files::View;
 use crate::files::renames::former_names;
+use crate::files::{View, guest_dirs};
 use crate::history::restore::Past;
 
 /// How many files of a directory are searched for its former name.
@@ -59,6 +61,30 @@ impl Past<'_> {
         };
         let then = names.into_iter().find(was_it)?;
         Some(Names { now, then })
+    }
+
+    /// Fails if the past under a former name would go to guests whose directory it was not in.
+    pub(crate) fn check_for_guests(&self, cx: &Context, names: &Names, until: u64) -> Result<(), Problem> {
+        let view = View::new(self.tree, self.replica);
+        let name_now = |dir: RelPath| view.last_name(cx, &dir, until).map_or(dir, |last| last.path);
+        for guests in guest_dirs::parts_in(self.replica).into_values().map(|name| name.path) {
+            let shared = match (guests.holds(&names.now), names.now.holds(&guests)) {
+                (true, _) => &names.now,
+                (false, true) => &guests,
+                (false, false) => continue,
+            };
+            let then = names.then(shared);
+            if !then.ancestors().chain([then.clone()]).any(|dir| name_now(dir) == guests) {
+                let what = format!(
+                    "Guests get `{}`, and at that time it was `{}`, which was not for them.",
+                    show(shared),
+                    show(&then)
+                );
+                let hint = "Nothing was changed. `--to DIR` writes a copy, from which you can take what they may see.";
+                return Err(Problem::new(ProblemCode::Forbidden, what, hint));
+            }
+        }
+        Ok(())
     }
 
     /// Does the same as [`Self::paths_in`], and adds the paths that the tops had only under their former names.

@@ -56,6 +56,10 @@ pub(super) const STEPS: &[Row] = &[
     (Rewinds, 1, |d| Remove { node: d.node, space: d.space, path: d.tree.path(&[File, File, Dir]) }),
     (Rewinds, 1, |d| RejectDeletions { node: d.node, space: d.space }),
     (Rewinds, 3, |d| Rewind { node: d.node, space: d.space, ago_ms: d.chance.below(30_000) }),
+    (Rewinds, 2, |d| {
+        let path = d.tree.path(&[File, Dir, Dir]);
+        RewindPath { node: d.node, space: d.space, path, ago_ms: d.chance.below(30_000) }
+    }),
     (Rewinds, 2, |d| Restore { node: d.node, space: d.space, path: d.tree.path(&[File, File, Dir, Text]) }),
     (Rewinds, 2, |d| Overwrite { node: d.node, space: d.space, paths: d.tree.files() }),
     (Rewinds, 1, |d| UndoOverwrite { node: d.node, space: d.space }),

@@ -15,7 +15,7 @@ mod systems;
 mod teams;
 
 use crate::faults::Backup;
-use crate::model::Model;
+use crate::model::{FolderId, Model};
 use crate::network::Weather;
 use crate::programs::{commit, configure, transact};
 use crate::world::World;
@@ -23,7 +23,8 @@ use crate::{Action, Outcome, Script};
 use crate::{Breach, Violation};
 use backup::Moment;
 use cs_engine::CommandId;
-use cs_proto::api::{Reply, Request};
+use cs_proto::api::{PastQuery, PastSelection, Reply, Request};
+use cs_proto::build;
 use hooks::Hooks;
 use members::{Newcomer, Role, Then};
 use std::collections::{BTreeMap, BTreeSet};
@@ -182,7 +183,10 @@ impl Stage {
             Action::MoveDisk { node } => self.move_disk(node % nodes)?,
             Action::Rest => self.rest().map(|_| true)?,
             Action::Idle => self.idle()?,
-            Action::Rewind { node, space, ago_ms } => self.rewind(node % nodes, space, ago_ms)?,
+            Action::Rewind { node, space, ago_ms } => self.rewind((node % nodes, space), None, ago_ms)?,
+            Action::RewindPath { node, space, ref path, ago_ms } => {
+                self.rewind((node % nodes, space), Some(path), ago_ms)?
+            }
             Action::Revoke { node, space, who } => self.revoke(node % nodes, space, who % nodes),
             Action::CallOwn { node, other } => self.call_own(node % nodes, other % nodes),
             Action::ShareWithOwn { node, space } => self.share_with_own(node % nodes, space)?,
@@ -276,10 +280,27 @@ impl Stage {
         )
     }
 
-    fn rewind(&mut self, node: usize, space: usize, ago_ms: u64) -> Result<bool, Violation> {
+    fn rewind(
+        &mut self,
+        (node, space): FolderId,
+        path: Option<&String>,
+        ago_ms: u64,
+    ) -> Result<bool, Violation> {
         let Some(id) = self.spaces.get(&space).cloned() else { return Ok(false) };
-        let preview = self.world.preview(node, Some(id), self.world.unix_ms(node) - ago_ms)?;
-        preview.iter().for_each(|preview| self.model.note_rewind(preview));
+        let at_unix_ms = self.world.unix_ms(node) - ago_ms;
+        let query = build!(PastQuery {
+            space: Some(id),
+            path: path.cloned(),
+            at_unix_ms,
+            select: PastSelection::Changed
+        });
+        let preview = self.world.check_past(node, query)?;
+        if let Some(preview) = &preview {
+            if path.is_some() {
+                self.check_for_guests((node, space), preview)?;
+            }
+            self.model.note_rewind(preview);
+        }
         Ok(preview.is_some_and(|preview| self.world.rewind(node, &preview).is_some()))
     }
 

@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_proto::api::{Reply, Request};
+use cs_proto::api::{PastEntry, Reply, Request};
 
 use super::members::Role;
 use super::{Stage, dir};
 use crate::generator::{GUEST_SPACE, guest_dir_of};
 use crate::model::{FolderId, Mark, Save, is_for_owner, marks, may_be_ignored};
+use crate::rewind::Preview;
 use crate::{Breach, Violation, programs};
 
 /// After this time in sync, a device counts as idle. Its costs are then counted for as long.
@@ -48,6 +49,26 @@ impl Stage {
                     Some(_) => continue,
                 };
                 return Err(breach.at(node, path));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a rewind puts nothing into the directory of guests that has never been there.
+    pub(super) fn check_for_guests(
+        &mut self,
+        (node, space): FolderId,
+        preview: &Preview,
+    ) -> Result<(), Violation> {
+        let has_guests = space == 0 && self.spaces.contains_key(&GUEST_SPACE);
+        let is_there =
+            |it: &&PastEntry| has_guests && it.obstacle.is_none() && guest_dir_of(&it.path).is_some();
+        for entry in preview.entries.iter().filter(is_there) {
+            let bytes = self.world.read_layout(node, &preview.rewind.space, &entry.layout).ok().flatten();
+            let marks = marks(&bytes.unwrap_or_default());
+            let mut saves = marks.iter().filter_map(|mark| self.model.saves.get(mark));
+            if saves.any(|save| !save.is_private && !self.is_for_guests(save)) {
+                return Err(Breach::GuestGotMore.at(node, &entry.path));
             }
         }
         Ok(())

@@ -58,6 +58,9 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
     let mass = space.files.overwrites.after(query.at_unix_ms);
     let is_by_time = matches!(query.select, PastSelection::Existing | PastSelection::Changed);
     let renamed = top.as_ref().filter(|_| is_by_time).and_then(|top| past.renamed_since(cx, top, until));
+    if let Some(names) = renamed.as_ref().filter(|_| query.select == PastSelection::Changed) {
+        past.check_for_guests(cx, names, until)?;
+    }
     let paths = page_of(&past, top.as_ref(), renamed.as_ref(), query.select, after.as_ref());
     for (count, path) in (1..).zip(paths) {
         let former = renamed.as_ref().map_or_else(|| path.clone(), |names| names.then(&path));
