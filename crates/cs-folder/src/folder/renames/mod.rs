@@ -14,6 +14,7 @@ mod groups;
 pub(crate) mod handover;
 pub(crate) mod inodes;
 mod moving;
+mod unreported;
 
 use std::collections::{BTreeMap, BTreeSet};
 
