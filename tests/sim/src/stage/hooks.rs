@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_proto::api::WithheldAction;
+use cs_proto::api::{Call, ProblemCode, Response, WithheldAction, WithheldQuery};
+use cs_proto::build;
 
 use super::{Stage, dir};
 use crate::model::FolderId;
@@ -43,7 +44,14 @@ impl Stage {
 
     /// Allows the hooks and settings that wait in a folder. Returns whether there were any.
     pub(super) fn allow_programs(&mut self, (node, space): FolderId) -> bool {
-        let has_any = !self.let_pass(node, space, None, WithheldAction::Allow).programs.is_empty();
+        let query =
+            build!(WithheldQuery { space: self.space_of(node, space), action: WithheldAction::Allow });
+        let has_any = match self.world.call_now(node, Call::Withheld(query)) {
+            Some(Ok(Response::Withheld(withheld))) => !withheld.programs.is_empty(),
+            // A node with a full disk acts on a request, and says that this is not saved yet.
+            Some(Err(problem)) => problem.code == ProblemCode::Disk,
+            _ => false,
+        };
         self.hooks.allowed_at.extend(has_any.then_some((node, self.stamp)));
         has_any
     }
