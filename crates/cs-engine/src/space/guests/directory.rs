@@ -189,13 +189,19 @@ pub(super) fn was_of_part(
     part: &SpaceId,
     OutdatedDir { path, seen, .. }: &OutdatedDir,
 ) -> bool {
-    let ends_it = |it: &&Head| {
-        it.clock > *seen && (it.content != Content::Dir || outer.file_view().is_departure(cx, &it.id))
+    let view = outer.file_view();
+    let mut ends = file_versions(cx, &outer.replica, &outer.tree, path);
+    ends.retain(|it| it.content != Content::Dir || view.is_departure(cx, &it.id));
+    let Some(end) = ends.iter().map(|it| it.clock).filter(|clock| clock > seen).min() else { return false };
+    // A device without the history makes the directory again, and both versions are then one directory.
+    let is_first = |name: &NewName| {
+        ends.iter().all(|it| it.clock > *seen)
+            && !view.was_merged(cx, &outer.merging.following.dirs, name, end)
     };
-    let versions = file_versions(cx, &outer.replica, &outer.tree, path);
-    let Some(end) = versions.iter().filter(ends_it).map(|it| it.clock >> 16).min() else { return false };
-    let named = guest_dirs::parts_at(&outer.replica, end.saturating_sub(1));
-    named.get(part).is_some_and(|(unix_ms, name)| name.path == *path && *unix_ms >= seen >> 16)
+    let named = guest_dirs::parts_at(&outer.replica, (end >> 16).saturating_sub(1));
+    named
+        .get(part)
+        .is_some_and(|(unix_ms, name)| name.path == *path && (*unix_ms >= seen >> 16 || is_first(name)))
 }
 
 /// Returns the other names that the directories of a part have had.
