@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use cs_folder::{Vfs, VfsFile};
-use cs_proto::api::{Access, Call, CopiesQuery, Reply, Request, SpaceState};
+use cs_proto::api::{
+    Access, Call, CopiesQuery, Reply, Request, Response, SpaceState, WithheldAction, WithheldQuery,
+};
+use cs_proto::build;
 use cs_sim::World;
 use cs_sim::scene::path;
 
@@ -84,6 +87,32 @@ fn a_scan_without_an_index_goes_on_as_such_after_a_kill() {
     assert!(names.iter().step_by(100).all(|name| device.text(name).unwrap() == "three"));
     assert_eq!(device.conflicts(), [""; 0]);
     assert!(kills > 1, "{kills}");
+}
+
+#[test]
+fn a_new_file_that_passes_for_damage_replaces_no_other_when_it_is_allowed() {
+    let mut world = devices(35, &[Access::Write]);
+    world.lose_indexes(0);
+    for (node, text) in [(0, "\0mine"), (1, "\0ours")] {
+        Device(&mut world, node).put("unpacked", text);
+        world.edit(node, "/d", &["unpacked"], |vfs| {
+            vfs.open_or_create(&path("unpacked")).unwrap().set_meta(0o644, 1_000_000_000).unwrap();
+        });
+    }
+    world.run_for(10 * SECOND).unwrap();
+    world.slow_opening(0, 5 * SECOND);
+    world.start_after(0, Duration::ZERO);
+    world.run_for(60 * SECOND).unwrap();
+    let answer = world.call(
+        0,
+        Call::Withheld(build!(WithheldQuery {
+            path: Some("unpacked".into()),
+            action: WithheldAction::Allow
+        })),
+    );
+    assert!(matches!(answer, Ok(Ok(Response::Withheld(it))) if it.altered == ["unpacked"]));
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(Device(&mut world, 1).conflicts(), ["unpacked"]);
 }
 
 /// The time of the edit may be before that of the last version in the log.

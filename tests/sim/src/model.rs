@@ -77,6 +77,10 @@ pub(crate) struct Model {
     pub(crate) deletions: usize,
     /// The machines whose indexes were lost or restored since the last rest.
     pub(crate) without_index: BTreeSet<usize>,
+    /// The machines on which a user has saved a file with the path, size and time of one from another machine.
+    pub(crate) twins: BTreeSet<usize>,
+    /// The first machine that has saved a file with each path, size and time.
+    stats: BTreeMap<(String, u64, i64), usize>,
     /// The machines whose folders were restored or have no index, each with the life before its next start. What is
     /// missing then comes back, so a rename counts as a copy.
     pub(crate) unscanned_copies: BTreeSet<(usize, u32)>,
@@ -158,7 +162,18 @@ impl Model {
             // If its user moves a file before any scan, no program can know that it was ignored.
             save.is_private &= save.is_scanned || is_private || !now.contains(&(mark.clone(), path.clone()));
         }
+        for (_, path) in now.difference(&before).filter(|(_, path)| before.iter().all(|it| it.1 != *path)) {
+            self.note_new_file(author, vfs, path);
+        }
         self.update(folder, now);
+    }
+
+    fn note_new_file(&mut self, author: usize, vfs: &MemVfs, path: &str) {
+        let Some(stat) = RelPath::new(path).ok().and_then(|path| vfs.stat(&path).ok()) else { return };
+        let first = *self.stats.entry((path.to_owned(), stat.size, stat.mtime_ns)).or_insert(author);
+        if first != author {
+            self.twins.extend([first, author]);
+        }
     }
 
     /// Notes that a guest is invited.

@@ -26,11 +26,24 @@ const COPY: &[u8] = b"damage";
 /// The key prefix in the index of a mended path that its user has not seen. The hash of that path follows.
 const MENDED: &str = "was mended ";
 
+/// What a file with other bytes than expected can be. The number is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Finding {
+    Damage = 0,
+    /// A program may have edited the file.
+    MayBeEdit = 1,
+    /// No index knew the file, so it may never have had the intact bytes.
+    MayBeAnother = 2,
+}
+
+/// The intact content of damaged bytes, and what else those can be.
+type Record = (Content, Finding);
+
 /// What a folder knows of damaged files.
 #[derive(Debug, Default)]
 pub(crate) struct Damage {
-    /// By the ID of damaged bytes: the intact content, and whether the user must decide.
-    records: BTreeMap<String, (Content, bool)>,
+    /// By the ID of damaged bytes.
+    records: BTreeMap<String, Record>,
     /// The files in which a read has found other bytes. The next scan reads them.
     pub(crate) suspects: BTreeSet<RelPath>,
     /// The paths that may hold the bytes of a record.
@@ -68,18 +81,18 @@ impl Damage {
         Ok(damage)
     }
 
-    fn of(&self, content: &Content) -> Option<&(Content, bool)> {
+    fn of(&self, content: &Content) -> Option<&Record> {
         if self.records.is_empty() { None } else { self.records.get(&key(content)) }
     }
 
     /// Whether a file with this content must be fetched again.
     pub(crate) fn is_lost(&self, content: &Content) -> bool {
-        self.of(content).is_some_and(|(_, asks)| !asks)
+        self.of(content).is_some_and(|(_, finding)| *finding == Finding::Damage)
     }
 
     /// Whether a file with this content must stay until its user decides.
     pub(crate) fn may_be_edit(&self, content: &Content) -> bool {
-        self.of(content).is_some_and(|(_, asks)| *asks)
+        self.of(content).is_some_and(|(_, finding)| *finding != Finding::Damage)
     }
 
     /// Returns a content as the core knows it: without its damage.
@@ -106,14 +119,7 @@ impl Damage {
     }
 
     /// Adds a record. [`Self::keep_copy`] must follow.
-    fn put(
-        &mut self,
-        index: &mut Index,
-        damaged: &Content,
-        intact: Content,
-        asks: bool,
-    ) -> Result<(), IndexError> {
-        let record = (intact, asks);
+    fn put(&mut self, index: &mut Index, damaged: &Content, record: Record) -> Result<(), IndexError> {
         index.put_meta(&key(damaged), &encode(&record))?;
         self.records.insert(key(damaged), record);
         Ok(())
@@ -168,9 +174,13 @@ impl<F: Vfs> Folder<F> {
         }
         let intact = self.damage.intact(entry.content.clone());
         if !intact.same_bytes(read) {
-            // An index from before a question does not answer it.
-            let asks = stat.ctime_ns == 0 || self.vfs.is_in_use(path) || self.damage.may_be_edit(read);
-            self.damage.put(&mut self.index, read, intact, asks)?;
+            let finding = match self.damage.of(read) {
+                // An index from before a question does not answer it.
+                Some((_, asked)) if *asked != Finding::Damage => *asked,
+                _ if stat.ctime_ns == 0 || self.vfs.is_in_use(path) => Finding::MayBeEdit,
+                _ => Finding::Damage,
+            };
+            self.damage.put(&mut self.index, read, (intact, finding))?;
             self.damage.keep_copy(&self.vfs);
         }
         Ok(true)
@@ -180,15 +190,15 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn doubt(&mut self, path: RelPath, intact: Content) -> Result<(), FolderError> {
         let Some(entry) = self.index.entry(&path)?.filter(|entry| entry.pending) else { return Ok(()) };
         self.damage.paths.insert(path);
-        Ok(self.damage.put(&mut self.index, &entry.content, intact, true)?)
+        Ok(self.damage.put(&mut self.index, &entry.content, (intact, Finding::MayBeAnother))?)
     }
 
     /// Returns what a file really holds whose content the core has confirmed. Has a damaged one fetched.
     pub(super) fn with_damage(&mut self, path: &RelPath, held: &Content, confirmed: &Content) -> Content {
-        let Some((_, asks)) = self.damage.of(held).filter(|(intact, _)| intact.same_bytes(confirmed)) else {
+        if !self.damage.of(held).is_some_and(|(intact, _)| intact.same_bytes(confirmed)) {
             return confirmed.clone();
-        };
-        if !asks {
+        }
+        if self.damage.is_lost(held) {
             self.lost.insert(path.clone());
         }
         self.damage.paths.insert(path.clone());
@@ -238,31 +248,40 @@ impl<F: Vfs> Folder<F> {
             self.unsynced = true;
         }
         let Some(entry) = self.index.entry(path)? else { return Ok(()) };
-        let Some((intact, _)) = self.damage.of(&entry.content).cloned() else { return Ok(()) };
+        let Some((intact, finding)) = self.damage.of(&entry.content).cloned() else { return Ok(()) };
         self.unsynced = true;
         let twins = self.damaged()?.into_iter().filter(|(_, other)| other.content.same_bytes(&entry.content));
         if !is_edit {
             self.lost.extend(twins.map(|(path, _)| path));
-            self.damage.put(&mut self.index, &entry.content, intact, false)?;
+            self.damage.put(&mut self.index, &entry.content, (intact, Finding::Damage))?;
             self.damage.keep_copy(&self.vfs);
             return Ok(());
         }
-        for (path, _) in twins {
+        for (path, twin) in twins {
+            if finding == Finding::MayBeAnother {
+                // No log has this base, so the edit replaces nothing that another device has saved.
+                let versions = Vec::from_iter(twin.content.any_version());
+                self.index.put_entry(&path, &Entry { versions, ..twin })?;
+            }
             self.report_again(&path)?;
         }
         Ok(self.damage.forget(&self.vfs, &mut self.index, &entry.content)?)
     }
 }
 
-fn encode((intact, asks): &(Content, bool)) -> Vec<u8> {
-    let mut value = vec![u8::from(*asks)];
+fn encode((intact, finding): &Record) -> Vec<u8> {
+    let mut value = vec![*finding as u8];
     intact.encode(&mut value);
     value
 }
 
-fn take_record(bytes: &mut &[u8]) -> Option<(Content, bool)> {
-    let asks = *bytes.split_off_first()? == 1;
-    Some((Content::decode(bytes).ok()?, asks))
+fn take_record(bytes: &mut &[u8]) -> Option<Record> {
+    let finding = match bytes.split_off_first()? {
+        0 => Finding::Damage,
+        1 => Finding::MayBeEdit,
+        _ => Finding::MayBeAnother,
+    };
+    Some((Content::decode(bytes).ok()?, finding))
 }
 
 fn take_key(bytes: &mut &[u8]) -> Option<String> {

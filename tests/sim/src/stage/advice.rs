@@ -22,10 +22,13 @@ impl Stage {
     }
 
     /// Answers the question whether a file is damaged, or was edited by a program that keeps times. Only a device
-    /// without an index may ask that.
+    /// without an index may ask that, or one whose new file has the size and the time of another.
     pub(super) fn judge_altered(&mut self) -> bool {
         let mut has_any = false;
-        let folders = self.roles.keys().filter(|(node, _)| self.model.without_index.contains(node));
+        let folders = self
+            .roles
+            .keys()
+            .filter(|(node, _)| self.model.without_index.contains(node) || self.model.twins.contains(node));
         for (node, space) in Vec::from_iter(folders.copied()) {
             for path in self.let_pass(node, space, None, WithheldAction::List).altered {
                 let mut listing = self.model.listings.get(&(node, space)).into_iter().flatten();
