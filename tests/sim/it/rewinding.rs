@@ -270,6 +270,7 @@ fn a_renamed_directory_repository_or_database_goes_back_under_its_new_name() {
     for name in ["e/edited", "e/new", "e/r/.git/refs/heads/main", "d/another"] {
         put(&mut world, 0, name, b"second");
     }
+    (0..70).for_each(|number| put(&mut world, 0, &format!("e/a{number}"), b"sorts first"));
     put(&mut world, 0, "e.db", &database("second"));
     rest(&mut world);
 

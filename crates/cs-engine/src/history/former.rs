@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Content, RelPath};
+use cs_folder::RelPath;
 use cs_proto::api::{Problem, ProblemCode};
 
 use crate::base::context::Context;
@@ -11,9 +11,6 @@ use crate::documents::State;
 use crate::files::renames::former_names;
 use crate::files::{View, guest_dirs};
 use crate::history::restore::Past;
-
-/// How many files of a directory are searched for its former name.
-const SEARCHED: usize = 64;
 
 /// The present name of something, and the one that it had at an earlier time.
 pub(crate) struct Names {
@@ -44,22 +41,16 @@ impl Past<'_> {
     pub(crate) fn renamed_since(&self, cx: &Context, path: &RelPath, until: u64) -> Option<Names> {
         let now = self.groups.whole(path).map_or_else(|| path.clone(), |it| it.root);
         self.state_at(cx, &now, until).ok().filter(|it| it.kind().is_none())?;
-        // Only files name where they came from, and that shows the former names of their directories.
-        let files =
-            self.tree.walk(&now).filter(|(_, node)| node.heads().iter().all(|it| it.content != Content::Dir));
-        let mut names = BTreeSet::new();
-        for (file, _) in files.take(SEARCHED) {
-            for (name, _) in former_names(cx, self.replica, &file) {
-                names.extend(name.ancestors());
-                names.insert(name);
-            }
-        }
+        // A file names where it came from. A directory only names where it went.
+        let of_file = former_names(cx, self.replica, &now).map(|(name, _)| name);
+        let was_dir = self.tree.node(&now).is_some_and(|node| node.is_dir() || node.is_gone());
+        let of_dirs = was_dir.then(|| self.renamed_dirs.old_names()).into_iter().flatten();
         let view = View::new(self.tree, self.replica);
         let was_it = |name: &RelPath| {
             view.last_name(cx, name, until).is_some_and(|last| last.path == now)
                 && matches!(self.state_at(cx, name, until), Ok(State::File(_)))
         };
-        let then = names.into_iter().find(was_it)?;
+        let then = of_file.chain(of_dirs).find(was_it)?;
         Some(Names { now, then })
     }
 

@@ -14,6 +14,7 @@ use crate::documents::list::Entry;
 use crate::documents::{Documents, before_last_edit};
 use crate::files::groups::Groups;
 use crate::files::guest_dirs;
+use crate::files::merging::renamed_dirs::RenamedDirs;
 use crate::files::paths::Paths;
 use crate::files::renames::former_names;
 use crate::files::tree::{PathNode, Tree};
@@ -36,6 +37,7 @@ pub(crate) struct Past<'a> {
     pub(crate) purging: &'a Purging,
     pub(crate) groups: &'a Groups,
     pub(crate) paths: &'a Paths,
+    pub(crate) renamed_dirs: &'a RenamedDirs,
     pub(crate) cuts: Cuts,
 }
 

@@ -304,6 +304,7 @@ impl Space {
             purging,
             groups: &self.files.groups,
             paths: &self.files.paths,
+            renamed_dirs: &self.merging.following.dirs,
             cuts: Default::default(),
         }
     }

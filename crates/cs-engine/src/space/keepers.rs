@@ -35,6 +35,7 @@ impl Space {
             purging,
             groups: &self.files.groups,
             paths: &self.files.paths,
+            renamed_dirs: &merging.following.dirs,
             cuts: Default::default(),
         };
         let schedule = LazyCell::new(|| Schedule::new(replica, &merging.rules().moments));
