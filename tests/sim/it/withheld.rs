@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cs_folder::{MemVfs, Rename, Vfs, VfsFile};
-use cs_proto::api::{Access, Call, Response, WithheldAction, WithheldQuery};
+use cs_proto::api::{Access, Call, PastQuery, PastSelection, Response, WithheldAction, WithheldQuery};
 use cs_proto::build;
 use cs_sim::World;
 use cs_sim::scene::{conflicts, file, path, put, world_of};
@@ -168,6 +168,29 @@ fn a_rewind_brings_back_a_hook_that_was_allowed_without_a_second_question() {
     remove_hook(&mut world);
     assert_eq!(crate::rewinding::rewind(&mut world, 1, at), []);
     assert_eq!(decide(&mut world, WithheldAction::List), [HOOK]);
+}
+
+#[test]
+fn a_hook_that_was_accepted_comes_back_without_a_question_after_a_rename_of_its_repository() {
+    let (mut world, _) = world_of(7, &[Access::Write]);
+    put(&mut world, 0, "r/.git/HEAD", b"ref: refs/heads/main\n");
+    put(&mut world, 0, HOOK, b"allowed");
+    world.run_for(Duration::from_secs(10)).unwrap();
+    world.call(1, Call::Withheld(build!(WithheldQuery { action: WithheldAction::Allow }))).unwrap().unwrap();
+    world.run_for(Duration::from_secs(10)).unwrap();
+    let at = world.unix_ms(1);
+    world.run_for(Duration::from_secs(5)).unwrap();
+    world.edit(0, "/d", &[HOOK], |vfs| vfs.remove_all(&path(HOOK)));
+    world.run_for(Duration::from_secs(10)).unwrap();
+    rename(&mut world, 0, ["r", "s"]);
+    world.run_for(Duration::from_secs(10)).unwrap();
+
+    let query = build!(PastQuery { path: Some("s".into()), select: PastSelection::Changed, at_unix_ms: at });
+    let preview = world.check_past(1, query).unwrap().unwrap();
+    assert_eq!(world.rewind(1, &preview).unwrap(), []);
+    // To the first device, it is the other person's choice.
+    assert_eq!(decide(&mut world, WithheldAction::List), ["s/.git/hooks/pre-commit"]);
+    assert_eq!(file(&world, 1, "s/.git/hooks/pre-commit").unwrap(), b"allowed");
 }
 
 #[test]

@@ -12,6 +12,7 @@ use crate::base::event::Event;
 use crate::base::text::named;
 use crate::files::gate::Instruction;
 use crate::files::paths::PathState;
+use crate::files::renames::former_names;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::versions::file_versions;
 use crate::files::{Files, View};
@@ -155,15 +156,30 @@ impl View<'_> {
 
     /// Whether each version of a path comes from the folder of one of the `own` devices or of a trusted one, or was
     /// allowed.
-    pub(crate) fn is_trusted(&self, cx: &Context, own: &BTreeSet<NodeId>, path: &RelPath) -> bool {
+    pub(crate) fn is_trusted(
+        &self,
+        cx: &Context,
+        files: &Files,
+        own: &BTreeSet<NodeId>,
+        path: &RelPath,
+    ) -> bool {
         let is_found = |version: &Head| self.trusts(cx, own, version);
         // A restore on an own device repeats what the path had before.
         let is_restored = |version: &Head| {
             let was_found = |it: &Head| it.content == version.content && is_found(it);
             let is_own = version.author == cx.me || own.contains(&version.author);
-            is_own && file_versions(cx, self.replica, self.tree, path).iter().any(was_found)
+            let had_it =
+                |name: &RelPath| file_versions(cx, self.replica, self.tree, name).iter().any(was_found);
+            is_own && (had_it(path) || self.in_former_repositories(cx, files, path).iter().any(had_it))
         };
         sides(self.tree, path).all(|version| is_found(version) || is_restored(version))
+    }
+
+    /// Returns the names that a path had before the renames of its repository, also if it did not exist then.
+    fn in_former_repositories(&self, cx: &Context, files: &Files, path: &RelPath) -> Vec<RelPath> {
+        let Some(head) = files.groups.anchor_above(path) else { return Vec::new() };
+        let moved = |(former, _): (RelPath, u64)| path.moved(&head.parent()?, &former.parent()?);
+        former_names(cx, self.replica, &head).filter_map(moved).collect()
     }
 
     /// Whether a version is of such a device, or has the data that the folder has at its path.

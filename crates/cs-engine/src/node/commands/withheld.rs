@@ -100,7 +100,7 @@ pub(crate) fn allow_trusted(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) 
     let (_, own) = own_devices(cx, spaces);
     let Some(space) = spaces.get_mut(&id) else { return };
     for path in Vec::from_iter(space.files.programs().cloned()) {
-        if space.tree.has(&path) && space.file_view().is_trusted(cx, &own, &path) {
+        if space.tree.has(&path) && space.file_view().is_trusted(cx, &space.files, &own, &path) {
             space.files.allow_program(cx.now, &mut space.tree, &path);
         }
     }
