@@ -119,8 +119,9 @@ impl Space {
             deps.retain(|id| Some(*id) != guess && !base.contains(id));
             deps.extend(&base);
         }
-        // A file that gets its former name back has its former time too.
+        // A file that gets its former name back has its former time too. No backup renames what it replaces.
         let is_rollback = self.merging.renamed.source_of(change).is_none()
+            && !has_left
             && !self.guest_share.repeated.contains(&change.path)
             && self.file_view().is_rollback(cx, change);
         let version = if is_rollback { version.into_rollback() } else { version };
