@@ -330,3 +330,17 @@ fn a_move_of_the_part_to_an_ignored_directory_releases_nothing() {
     arrives(&mut world, &[GUEST], "new", Some("for guests"));
     assert_eq!(["diary", "env"].map(|name| read(&world, GUEST, name)), [None, None]);
 }
+
+#[test]
+fn each_host_names_the_hook_of_a_guest_that_waits() {
+    let mut world = world_with_hosts(39);
+    write(&mut world, GUEST, "r/.git/HEAD", "ref: refs/heads/main\n");
+    write(&mut world, GUEST, "r/.git/hooks/pre-commit", "run");
+    let names_hook = |world: &mut World| {
+        world.run_for(60 * SECOND).unwrap();
+        [0, 1, 2].map(|node| format!("{:?}", world.spaces(node)).contains("hooks/pre-commit"))
+    };
+    assert_eq!(names_hook(&mut world), [true; 3]);
+    world.edit(GUEST, "/g", &["r/.git/hooks"], |vfs| vfs.remove_all(&path("r/.git/hooks")));
+    assert_eq!(names_hook(&mut world), [false; 3]);
+}

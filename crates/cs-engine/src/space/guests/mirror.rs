@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use cs_folder::{Content, Event, FileVersion, LocalChange, RelPath};
+use cs_folder::{Content, Event, FileVersion, LocalChange, RelPath, git_may_run};
 use cs_identity::{NodeId, OpId, SpaceId};
+use cs_proto::api::{Condition, ConditionKind};
 
 use crate::base::context::Context;
+use crate::base::text::named;
 use crate::files::paths::LeftOut;
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::{file_versions, first_saved, lineage};
@@ -341,6 +343,28 @@ pub(super) fn done_by_outer(part: &Space, outer: &Space) -> LeftOut {
         count.add(&node);
     }
     count
+}
+
+/// Names the hooks and settings of guests that the active host has not passed on. Only its user can allow them.
+pub(super) fn programs_notice(spaces: &Spaces, part: &Space) -> Option<Condition> {
+    let place = part.guest_share.place().filter(|_| part.guest_share.stands_by())?;
+    let outer = spaces.get(&place.outer)?;
+    let waits = |(path, node): &(RelPath, PathNode)| {
+        let is_program =
+            part.files.groups.root_of_setting(path).is_some_and(|root| git_may_run(root, path, None));
+        let is_passed_on = |newest: &Head| {
+            let there = place.outside(path).and_then(|it| outer.tree.node(&it)?.winner());
+            there.is_some_and(|it| is_alike(&it.content, &newest.content))
+        };
+        is_program && node.winner().is_some_and(|it| it.content.size() > 0 && !is_passed_on(it))
+    };
+    let paths = Vec::from_iter(part.tree.unsettled().filter(waits).map(|(path, _)| path));
+    let text = format!(
+        "Another device passes on the changes of guests, and may wait for consent to these, since git runs them: {}.",
+        named(&Vec::from_iter(&paths))
+    );
+    let remedy = "`cosync status` on the other managers shows which one.";
+    (!paths.is_empty()).then(|| Condition::new(ConditionKind::PathWaits, text).with_remedy(remedy))
 }
 
 /// Whether several contents of a file have the size and time of a version, since an edit has kept these.

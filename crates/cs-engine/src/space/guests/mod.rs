@@ -292,7 +292,8 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
                 ))
         })
     };
-    spaces.values().filter_map(problem).chain(filter::notice(cx, spaces, inner)).collect()
+    let notices = [filter::notice(cx, spaces, inner), mirror::programs_notice(spaces, inner)];
+    spaces.values().filter_map(problem).chain(notices.into_iter().flatten()).collect()
 }
 
 /// Returns whether one of the directories contains the other.
