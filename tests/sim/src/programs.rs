@@ -45,6 +45,12 @@ pub(crate) fn commit(vfs: &MemVfs, repository: &str, number: u64) -> bool {
         && save(MAIN, format!("{id}\n").as_bytes())
 }
 
+/// Returns the working file that a commit has added, if `object` is the path of that commit.
+pub(crate) fn file_of_commit(object: &str) -> Option<String> {
+    let (repository, id) = object.split_once("/.git/objects/")?;
+    Some(format!("{repository}/{SOURCE}{}", id.parse::<u64>().ok()?))
+}
+
 /// Adds a setting, as `git config` does.
 pub(crate) fn configure(vfs: &MemVfs, repository: &str, setting: &str) -> bool {
     let file = format!("{repository}/.git/config");
