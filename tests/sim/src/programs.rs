@@ -1,6 +1,6 @@
 //! Models of git and SQLite: the files that they write, and when these fit together.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Kind, MemVfs, Vfs};
 use sha1::{Digest, Sha1};
@@ -45,10 +45,9 @@ pub(crate) fn commit(vfs: &MemVfs, repository: &str, number: u64) -> bool {
         && save(MAIN, format!("{id}\n").as_bytes())
 }
 
-/// Returns the working file that a commit has added, if `object` is the path of that commit.
-pub(crate) fn file_of_commit(object: &str) -> Option<String> {
-    let (repository, id) = object.split_once("/.git/objects/")?;
-    Some(format!("{repository}/{SOURCE}{}", id.parse::<u64>().ok()?))
+/// Returns the number of the commit whose object has this path.
+pub(crate) fn commit_at(path: &str) -> Option<u64> {
+    path.split_once("/.git/objects/")?.1.parse().ok()
 }
 
 /// Adds a setting, as `git config` does.
@@ -111,10 +110,15 @@ pub(crate) fn first_broken(vfs: &MemVfs) -> Option<String> {
 }
 
 /// Returns a committed file whose commit the branch around it lacks. If it `allows_copies`, the file must not be in
-/// a repository with that commit either.
-pub(crate) fn first_uncommitted(vfs: &MemVfs, allows_copies: bool) -> Option<String> {
+/// a repository with that commit either. Users have `removed` some commits.
+pub(crate) fn first_uncommitted(
+    vfs: &MemVfs,
+    allows_copies: bool,
+    removed: &BTreeSet<u64>,
+) -> Option<String> {
     let names = Vec::from_iter(vfs.contents().into_keys().map(|name| name.to_string()));
     let files = names.iter().filter_map(|name| name.rsplit_once(SOURCE));
+    let files = files.filter(|(_, number)| !number.parse().is_ok_and(|it| removed.contains(&it)));
     let (committed, others): (Vec<_>, Vec<_>) = files.partition(|(repository, number)| {
         commits(vfs, repository).any(|id| id.trim_start_matches('0') == *number)
     });

@@ -45,7 +45,7 @@ impl Stage {
     }
 
     /// Removes the groups that users have made in the place of one that they had freed, or that was coming back
-    /// after a lost index or a salvage. The files of their commits go with them.
+    /// after a lost index or a salvage.
     fn remove_strays(&mut self) -> bool {
         let mut has_any = false;
         for node in &(&self.world.ledger.freeing | &self.model.without_index) | &self.model.salvaged {
@@ -54,9 +54,7 @@ impl Stage {
                     self.world.spaces(node).into_iter().filter(|it| it.id == id).flat_map(|it| it.problems);
                 for stray in problems.filter(|it| it.why.ends_with("rename or remove this one")) {
                     has_any |= self.delete((node, space), &stray.path);
-                    if let Some(file) = crate::programs::file_of_commit(&stray.path) {
-                        self.delete((node, space), &file);
-                    }
+                    self.model.removed_commits.extend(crate::programs::commit_at(&stray.path));
                 }
             }
         }

@@ -159,7 +159,8 @@ impl Stage {
         // Guests keep a working file that they have got, also if its repository then leaves their directory.
         let has_guests = self.spaces.contains_key(&GUEST_SPACE);
         let vfs = self.world.directory(node, &dir(space));
-        let file = vfs.and_then(|vfs| programs::first_uncommitted(vfs, has_guests));
+        let file =
+            vfs.and_then(|vfs| programs::first_uncommitted(vfs, has_guests, &self.model.removed_commits));
         file.map_or(Ok(()), |file| Err(Breach::GroupTorn.at(node, &format!("{file} is without its commit"))))
     }
 
