@@ -235,7 +235,9 @@ impl GuestShare {
 /// Notes the versions that only repeat a file of the folder, since two hosts have passed it on. No change
 /// of that file will follow.
 fn note_twins(cx: &mut Context, replica: &Replica, tree: &mut Tree, files: &Files) {
-    let twins = Vec::from_iter(tree.unsettled().filter_map(|(path, node)| {
+    // The file may have the content of a lost version.
+    let known = tree.unsettled().filter(|(_, node)| !View::new(tree, replica).has_lost(&node.on_disk));
+    let twins = Vec::from_iter(known.filter_map(|(path, node)| {
         let held = node.on_disk.iter().filter_map(|id| replica.content_of(cx, id));
         let here =
             held.min_by_key(|it| (*it == Content::Deleted, !node.shows(it))).filter(|it| node.shows(it))?;
