@@ -67,6 +67,8 @@ impl Stage {
 
     pub(super) fn write(&mut self, folder: FolderId, name: &str, len: usize) -> bool {
         let noise = self.world.chance.noise(len);
+        // If no scan has seen the rename that brought the file, its old name is deleted.
+        self.model.deletions += usize::from(self.world.ledger.arrived.contains_key(name));
         self.as_user(folder, &[name], |vfs, stamp| {
             let was_program = vfs.get(&path(name)).is_some_and(|old| is_program(&old));
             vfs.put(&path(name), &[header(stamp, was_program), noise].concat())
@@ -188,9 +190,7 @@ impl Stage {
     }
 
     pub(super) fn reuse_inode(&mut self, folder: FolderId, from: &str, to: &str) -> bool {
-        let is_renamed = self.rename(folder, from, to, Onto::FreeName);
-        self.model.deletions += usize::from(is_renamed);
-        is_renamed && self.write(folder, to, 100)
+        self.rename(folder, from, to, Onto::FreeName) && self.write(folder, to, 100)
     }
 
     pub(super) fn ignore(&mut self, folder: FolderId, file: &str, name: &str, is_listed: bool) -> bool {
