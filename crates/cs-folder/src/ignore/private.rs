@@ -151,7 +151,8 @@ impl IgnoreRules {
         stat: &Stat,
     ) -> Result<bool, IndexError> {
         self.private.renamed.remove(path);
-        let mut is_new = index.put_left_out(path, stat.kind == Kind::Dir)?;
+        let is_new_name = index.put_left_out(path, stat.kind == Kind::Dir)?;
+        let mut is_new = is_new_name;
         if is_new {
             self.copy.add(&Row::LeftOut(path.clone(), stat.kind == Kind::Dir));
         }
@@ -167,6 +168,9 @@ impl IgnoreRules {
                 self.untraced.note_moved(before.path.clone());
             }
             if before.is_none_or(|before| before != now && !is_in_doubt()) {
+                if number == stat.inode && !is_new_name {
+                    self.untraced.note_reuse(path, stat);
+                }
                 index.put_ignored(number, &now)?;
                 self.copy.add(&Row::Identity(number, now));
                 is_new = true;

@@ -2,8 +2,8 @@
 //!
 //! Nothing reports them while cosync is stopped. Only Linux reports all, and a scan can overtake that. No scan
 //! enters an ignored directory, and a save can change the inode of an ignored file. So only times are left as
-//! evidence. A new path stays private if it has come from somewhere else, and something ignored has changed or
-//! vanished meanwhile.
+//! evidence. A new path stays private if it has come from somewhere else, and something ignored has changed,
+//! vanished or been replaced meanwhile.
 //!
 //! A file that was made and written in one go has no such past. It is a new file, like any copy.
 
@@ -16,6 +16,7 @@ use crate::disk::vfs::visit_below;
 use crate::ignore::lost::{Found, find_ignored};
 use crate::ignore::private::{DRAFT_NS, is_draft_name, is_for_drafts};
 use crate::index::Index;
+use crate::index::ignored::IgnoredInode;
 use crate::index::record::Entry;
 use crate::values::{IndexError, Kind, RESERVED, RelPath, Stat, to_ns};
 
@@ -47,6 +48,8 @@ struct Exits {
     last_known_ns: Option<i64>,
     /// The ignored paths that have vanished, and whose new names are not known. Each has whether it is a directory.
     lost: BTreeMap<RelPath, bool>,
+    /// When a new file last took the name of an ignored one.
+    reused_ns: i64,
     is_searched: bool,
     /// The [`identity`] of each synced path, once that was needed.
     synced: Option<BTreeSet<Identity>>,
@@ -88,6 +91,8 @@ pub(crate) struct Untraced {
     lost_before_ns: i64,
     /// The same for an ignored file that the scan has not met under another name.
     file_lost_before_ns: i64,
+    /// The same as [`Exits::reused_ns`], for the files that scans have met.
+    reused_ns: i64,
     /// The former names of the ignored paths that the scan under way has met.
     moved: BTreeSet<RelPath>,
     exits: Option<Exits>,
@@ -165,6 +170,11 @@ impl Untraced {
         if !is_dir && !is_draft_name(path) && !self.moved.contains(path) {
             self.file_lost_before_ns = self.lost_before_ns;
         }
+    }
+
+    /// Notes that a new file has the name of an ignored one. Other files may have had that name in between.
+    pub(super) fn note_reuse(&mut self, path: &RelPath, stat: &Stat) {
+        self.reused_ns = self.reused_ns.max(reuse_ns(path, stat, self.now_ns));
     }
 
     pub(super) fn note_moved(&mut self, from: RelPath) {
@@ -255,6 +265,8 @@ impl Untraced {
             exits.search(vfs, index, &self.moved)?;
         }
         let left_before_ns = self.lost_before_ns.max(self.exit_until_ns);
+        let reused_ns = self.reused_ns.max(exits.reused_ns);
+        let may_have_made_room = |since_ns: i64| since_ns.saturating_sub(TICK_NS) < reused_ns;
         let mut has_exit = |since_ns| since_ns < left_before_ns || exits.has_any_since(vfs, since_ns);
         let may_have_left = match arrival {
             Arrival::Old { since_ns } => {
@@ -265,16 +277,19 @@ impl Untraced {
                 let may_be_lost_file = stat.inode == 0 || index.ignored(stat.inode)?.is_some();
                 let is_renamed = stat.ctime_ns > stat.mtime_ns && replaced.is_none();
                 let has_exit = exits.has_lost(Kind::Dir)
-                    || is_renamed && exits.has_lost(Kind::File)
+                    || is_renamed && (exits.has_lost(Kind::File) || may_have_made_room(stat.ctime_ns))
                     || !exits.lost.is_empty() && may_be_lost_file
                     || exits.last_known_change(vfs, &self.new_dirs) >= looks.any_ns;
                 has_exit && !exits.is_synced(vfs, index, (path, stat), is_ignored)?
             }
-            Arrival::Renamed { since_ns } => has_exit(since_ns.saturating_sub(TICK_NS)),
+            Arrival::Renamed { since_ns } => {
+                has_exit(since_ns.saturating_sub(TICK_NS)) || may_have_made_room(since_ns)
+            }
             Arrival::Fresh { since_ns, at_ns } => {
                 let may_be_lost_file = replaced.is_none()
                     && (at_ns.saturating_sub(TICK_NS) < self.file_lost_before_ns
-                        || exits.has_lost(Kind::File));
+                        || exits.has_lost(Kind::File)
+                        || may_have_made_room(vfs.created_ns(path).unwrap_or(since_ns)));
                 // Listing all ignored directories would slow down each save.
                 may_be_lost_file || self.is_full && exits.has_one_within(vfs, since_ns..at_ns)
             }
@@ -296,6 +311,11 @@ fn changed_ns(vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> i64 {
         Kind::Dir => vfs.times_of_dir(path).map_or(i64::MAX, |(_, changed_ns)| changed_ns),
         _ => stat.ctime_ns,
     }
+}
+
+/// Returns the latest time at which a file can have taken the name of an ignored one. 0 for a draft.
+fn reuse_ns(path: &RelPath, stat: &Stat, now_ns: i64) -> i64 {
+    if stat.kind == Kind::File && !is_draft_name(path) { stat.ctime_ns.min(now_ns) } else { 0 }
 }
 
 /// Returns `None` for a path that was made where it is.
@@ -345,6 +365,11 @@ impl Exits {
                 exits.lost.insert(path, is_dir);
             } else if is_dir {
                 exits.dirs.insert(path);
+            } else if let Ok(stat @ Stat { inode: 1.., .. }) = vfs.stat(&path) {
+                let now = IgnoredInode { created_ns: vfs.created_ns(&path), path };
+                if index.ignored(stat.inode)?.as_ref() != Some(&now) {
+                    exits.reused_ns = exits.reused_ns.max(reuse_ns(&now.path, &stat, now_ns));
+                }
             }
         }
         Ok(exits)

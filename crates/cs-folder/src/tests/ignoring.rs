@@ -517,17 +517,20 @@ fn an_ignored_file_stays_private_if_the_rename_of_its_new_directory_is_reported_
 
 #[test]
 fn an_ignored_file_that_is_saved_and_renamed_unreported_stays_private() {
-    for is_edited in [false, true] {
+    for (is_edited, is_name_reused) in [(false, false), (true, false), (false, true), (true, true)] {
         let mut peer = stopped_peer();
         peer.vfs.remove_all(&path(".env"));
         peer.vfs.put(&path(".env"), b"a new inode");
         rename_all(&peer, &[(".env", "env")]);
+        if is_name_reused {
+            peer.vfs.put(&path(".env"), b"another");
+        }
         if is_edited {
             peer.tick();
             peer.vfs.put(&path("env"), b"edited after the rename");
         }
         peer.vfs.put(&path("new"), b"new");
-        assert_eq!(private(&mut peer), ["env"], "{is_edited}");
+        assert_eq!(private(&mut peer), ["env"], "{is_edited} {is_name_reused}");
     }
 }
 

@@ -219,13 +219,15 @@ enum Move {
     DeleteDir,
     /// An editor replaces the file by a new one.
     Save,
+    /// A new file gets the first name, if the file has left that.
+    Reuse,
     Scan,
     /// A scan of the directory, which overtakes the report of the file's new name.
     ScanDir,
 }
 
-const MOVES: [Move; 6] =
-    [Move::RenameDir, Move::RenameFile, Move::DeleteDir, Move::Save, Move::Scan, Move::ScanDir];
+const MOVES: [Move; 7] =
+    [Move::RenameDir, Move::RenameFile, Move::DeleteDir, Move::Save, Move::Reuse, Move::Scan, Move::ScanDir];
 
 fn report_renames(peer: &mut Peer, names: Vec<(RelPath, Option<RelPath>)>) {
     let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
@@ -276,6 +278,8 @@ proptest! {
                     peer.vfs.remove_all(&file);
                     peer.vfs.put(&file, b"saved");
                 }
+                Move::Reuse if dir != path("top/d") || file == path(first) => {}
+                Move::Reuse => _ = peer.vfs.put(&path(first), b"another"),
                 Move::Scan => {
                     peer.scan().unwrap();
                     is_name_unseen = false;
