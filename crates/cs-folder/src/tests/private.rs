@@ -221,13 +221,25 @@ enum Move {
     Save,
     /// A new file gets the first name, if the file has left that.
     Reuse,
+    /// A program writes into the file.
+    Edit,
+    Restart,
     Scan,
     /// A scan of the directory, which overtakes the report of the file's new name.
     ScanDir,
 }
 
-const MOVES: [Move; 7] =
-    [Move::RenameDir, Move::RenameFile, Move::DeleteDir, Move::Save, Move::Reuse, Move::Scan, Move::ScanDir];
+const MOVES: [Move; 9] = [
+    Move::RenameDir,
+    Move::RenameFile,
+    Move::DeleteDir,
+    Move::Save,
+    Move::Reuse,
+    Move::Edit,
+    Move::Restart,
+    Move::Scan,
+    Move::ScanDir,
+];
 
 fn report_renames(peer: &mut Peer, names: Vec<(RelPath, Option<RelPath>)>) {
     let Folder { rules, vfs, index, .. } = peer.folder().unwrap();
@@ -280,6 +292,11 @@ proptest! {
                 }
                 Move::Reuse if dir != path("top/d") || file == path(first) => {}
                 Move::Reuse => _ = peer.vfs.put(&path(first), b"another"),
+                // No scan has met a file in an ignored directory, and a write hides its rename.
+                Move::Edit if is_name_unseen && first.contains("diary") => {}
+                Move::Edit => _ = peer.vfs.put(&file, b"edited"),
+                Move::Restart if is_reported => {}
+                Move::Restart => peer.restart(),
                 Move::Scan => {
                     peer.scan().unwrap();
                     is_name_unseen = false;
