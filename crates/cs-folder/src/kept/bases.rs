@@ -63,6 +63,8 @@ pub(crate) struct Bases {
     binary: BTreeSet<[u8; 8]>,
     /// The files that were checked under their old name, until their new name has a version.
     checked: BTreeMap<RelPath, Option<Version>>,
+    /// The old name, new name and content of the files whose bases wait for [`Keeping::rename_bases`].
+    renames: Vec<(RelPath, RelPath, Content)>,
     /// The rows of renamed bases that no pack has yet.
     renamed: Vec<Kept>,
 }
@@ -208,26 +210,37 @@ impl<F: Vfs> Keeping<'_, F> {
         Ok(())
     }
 
-    /// Gives the base of a renamed file the new name. Reads and copies no content.
-    pub(crate) fn rename_base(
-        &mut self,
-        from: &RelPath,
-        to: &RelPath,
-        content: &Content,
-    ) -> Result<(), FolderError> {
+    /// Notes that a file was renamed. [`Self::rename_bases`] must follow within the same step.
+    pub(crate) fn note_renamed(&mut self, from: &RelPath, to: &RelPath, content: &Content) {
         if !self.old.bases.is_on || content.size() > MAX_BYTES {
-            return Ok(());
+            return;
         }
         if self.old.bases.next.is_none() && !self.old.bases.changed.contains(from) {
             self.old.bases.checked.insert(to.clone(), content.any_version());
         }
-        for (source, base) in self.index.packed_like(content)? {
-            if base.path == *from {
-                self.old.releases.remove(source, &base);
-                let base = Kept { path: to.clone(), ..base };
-                self.index.put_kept(source, &base)?;
-                self.old.bases.renamed.push(base);
+        self.old.bases.renames.push((from.clone(), to.clone(), content.clone()));
+    }
+
+    /// Gives the bases of renamed files their new names. Reads and copies no content.
+    ///
+    /// Bases are found by their bytes, all over the index. Between writes, such look-ups push the pages in use out
+    /// of redb's cache. So they all come first, in the order of their keys.
+    pub(crate) fn rename_bases(&mut self) -> Result<(), FolderError> {
+        let mut renames = std::mem::take(&mut self.old.bases.renames);
+        renames.sort_by_cached_key(|(.., content)| content.any_version());
+        let mut renamed = BTreeMap::new();
+        for (from, to, content) in renames {
+            for (source, stored) in self.index.packed_like(&content)? {
+                let base: &Kept = renamed.get(&source).unwrap_or(&stored);
+                if base.path == from {
+                    self.old.releases.remove(source, base);
+                    renamed.insert(source, Kept { path: to.clone(), ..stored });
+                }
             }
+        }
+        for (source, base) in renamed {
+            self.index.put_kept(source, &base)?;
+            self.old.bases.renamed.push(base);
         }
         Ok(())
     }
@@ -383,6 +396,7 @@ impl<F: Vfs> Keeping<'_, F> {
     /// Turns the copy of a content into an old version, since the path has changed. The age of the
     /// copy counts from now.
     pub(crate) fn retire_base(&mut self, content: &Content) -> Result<(), FolderError> {
+        self.rename_bases()?;
         let kept_unix_ms = self.old.room.unix_ms;
         let copies = if self.old.bases.is_on { self.index.kept_like(content)? } else { Vec::new() };
         let mut earlier = copies.into_iter().filter(|(_, kept)| kept.kept_unix_ms <= kept_unix_ms);

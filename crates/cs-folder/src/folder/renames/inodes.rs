@@ -66,7 +66,7 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Lets the chunks and the base of a file follow it to its new name. Call this after the entry
-    /// of the old name was replaced.
+    /// of the old name was replaced, and `rename_bases` after the last file.
     pub(crate) fn follow_file(
         &mut self,
         from: &RelPath,
@@ -76,6 +76,7 @@ impl<F: Vfs> Folder<F> {
         let Some(source) = entry.source else { return Ok(()) };
         self.index.put_place(source, &Place::Path(to.clone()))?;
         self.index.with(|tables, _| replace(tables, None, row_of(entry)))?;
-        self.keeping().rename_base(from, to, &entry.content)
+        self.keeping().note_renamed(from, to, &entry.content);
+        Ok(())
     }
 }

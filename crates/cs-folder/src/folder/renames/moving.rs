@@ -70,6 +70,7 @@ impl<F: Vfs> Folder<F> {
             self.note_placed(&old.path);
             self.note_placed(&new.path);
         }
+        self.keeping().rename_bases()?;
         Ok(true)
     }
 

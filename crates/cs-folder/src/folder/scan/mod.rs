@@ -250,6 +250,18 @@ impl<F: Vfs> Folder<F> {
         budget: Budget,
         sink: Sink<'_>,
     ) -> Result<Step, FolderError> {
+        let step = self.scan_some(scan, unix_ms, budget, sink);
+        self.keeping().rename_bases()?;
+        step
+    }
+
+    fn scan_some(
+        &mut self,
+        scan: &mut Scan<F>,
+        unix_ms: u64,
+        budget: Budget,
+        sink: Sink<'_>,
+    ) -> Result<Step, FolderError> {
         scan.unix_ms = unix_ms;
         self.old.room.unix_ms = unix_ms;
         self.rules.untraced.set_time(unix_ms);
