@@ -348,8 +348,7 @@ impl<F: Vfs> Keeping<'_, F> {
         let Ok(stat) = self.vfs.stat(&kept_path(waiting.source)) else { return Ok(None) };
         let is_unchanged = stat.may_be_copy(&kept.stat);
         let is_linked = self.vfs.has_other_names(&stat);
-        let has_copy = self.has_copy(kept)? && !self.is_base(kept)?;
-        if is_linked && has_copy {
+        if is_linked && self.is_spare(kept)? {
             return self.forget_kept(waiting.source, kept).map(|()| None);
         }
         if is_linked && is_unchanged {
@@ -374,10 +373,15 @@ impl<F: Vfs> Keeping<'_, F> {
         if !self.is_base(kept)? && !self.old.bases.queue.is_closed(self.vfs, waiting, unix_ms) {
             return Ok(None);
         }
-        if has_copy {
+        if self.is_spare(kept)? {
             return self.forget_kept(waiting.source, kept).map(|()| None);
         }
         Ok(Some(shared >= kept.stat.size.div_ceil(2)))
+    }
+
+    /// Returns whether a plain old version is in a pack too.
+    fn is_spare(&mut self, kept: &Kept) -> Result<bool, FolderError> {
+        Ok(self.has_copy(kept)? && !self.is_base(kept)?)
     }
 
     /// Returns whether a kept file is a base: a copy of the content that its path still holds.
