@@ -122,11 +122,19 @@ impl<F: Vfs> Folder<F> {
 
     /// Whether a user has made a directory above a path since the last scan.
     fn is_in_new_dir(&mut self, path: &RelPath) -> Result<bool, FolderError> {
+        let mut unknown = Vec::new();
         for dir in std::iter::successors(path.parent(), RelPath::parent) {
             if self.index.entry(&dir)?.is_some_and(|entry| entry.is_present()) {
                 break;
             }
-            let is_dir = self.vfs.stat(&dir).is_ok_and(|stat| stat.kind == Kind::Dir && !stat.foreign);
+            unknown.push(dir);
+        }
+        while let Some(dir) = unknown.pop() {
+            let is_dir = match self.vfs.stat(&dir) {
+                // The remaining ones are below it.
+                Err(VfsError::NotFound) => break,
+                stat => stat.is_ok_and(|stat| stat.kind == Kind::Dir && !stat.foreign),
+            };
             if is_dir && !self.is_left_over(&dir)? {
                 return Ok(true);
             }
