@@ -140,10 +140,16 @@ impl<F: Vfs> Worker<F> {
             self.folder.keeping().wake_old_versions()?;
         }
         let mut after: Option<RelPath> = None;
+        let mut unconfirmed = Vec::new();
         loop {
             let page = self.folder.materialised_after(after.as_ref(), limit(PAGE, 4))?;
             let Some((last, _)) = page.last() else { break };
             after = Some(last.clone());
+            unconfirmed.extend(page.iter().filter(|(_, m)| m.pending).map(|(path, m)| LocalChange {
+                path: path.clone(),
+                base: m.versions.clone(),
+                content: self.folder.damage.intact(m.content.clone()),
+            }));
             // Leaves out deleted paths, although the index has versions for them. After a restore
             // of the state directory, these may be versions with content, which the folder does not
             // have.
@@ -162,7 +168,6 @@ impl<F: Vfs> Worker<F> {
         }
         tell(Event::Opened);
         self.tell_lost(tell);
-        let unconfirmed = self.folder.unconfirmed()?;
         self.unanswered = unconfirmed.len();
         self.name_news = Unanswered::load(&mut self.folder.index)?;
         let Unanswered { mut files, renames, replaced } = self.name_news.clone();
