@@ -315,6 +315,13 @@ impl Index {
         elements.take_while(move |element| element.hash <= high)
     }
 
+    /// Whether all these hashes belong to one leaf, and its ids are in the caller's storage.
+    pub(crate) fn is_in_stored_leaf(&self, hashes: RangeInclusive<u64>) -> bool {
+        let slot_of = |hash: &u64| self.slot_of(&Element { hash: *hash, id: [0; 32] });
+        let at = slot_of(hashes.start());
+        self.slots.get(at).is_some_and(|slot| slot.leaf.copy().is_some()) && slot_of(hashes.end()) == at
+    }
+
     /// The elements whose last 32 hash bits satisfy `passes`, ascending. Takes a nanosecond for
     /// each element in the set.
     pub(crate) fn with_tails(&self, passes: impl Fn(u32) -> bool) -> impl Iterator<Item = Element> {
@@ -329,15 +336,13 @@ impl Index {
         let from = self.slot_of(&Element { hash: *range.start(), id: [0; 32] }).min(self.slots.len());
         let slots = self.slots[from..].iter().take_while(|slot| slot.first.hash <= *range.end());
         let cost = slots.zip(from + 1..).map(|(slot, next)| {
-            let has = |element: &Element| range.contains(&element.hash);
+            let has = |hash: &u64| range.contains(hash);
             // The next slot often shows where this one ends, so that its ids need not be read.
-            let is_followed = self.slots.get(next).is_some_and(|next| has(&next.first));
-            if has(&slot.first) && (is_followed || slot.leaf.elements(&self.key).last().is_some_and(has)) {
+            let is_followed = self.slots.get(next).is_some_and(|next| has(&next.first.hash));
+            if has(&slot.first.hash) && (is_followed || slot.leaf.hashes(&self.key).all(|it| has(&it))) {
                 return slot.leaf.add_sketch(&self.key, cut, &mut sums);
             }
-            let all = slot.leaf.elements(&self.key);
-            let inside = all.iter().filter(|element| has(element));
-            (add_powers(cut, &mut sums, inside.map(|it| it.hash)) * depth) as u64
+            (add_powers(cut, &mut sums, slot.leaf.hashes(&self.key).filter(has)) * depth) as u64
         });
         let cost = cost.sum();
         (sums, cost)
@@ -384,6 +389,7 @@ impl Extend<Id> for Index {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::reconcile::working::Working;
     use proptest::prelude::*;
 
     fn id(number: u16) -> Id {
@@ -516,6 +522,21 @@ mod tests {
             Some(Arc::new(ids.to_vec()))
         });
         assert_eq!((READS.get(), written), (3, 1), "the changed leaf twice, and the last one");
+    }
+
+    #[test]
+    fn sketches_read_no_leaf_and_a_selection_reads_each_once() {
+        let mut index: Index = (0..20_000).map(id).collect();
+        let cut = Cut { level: 8, bits: 24, last: false };
+        let names = Vec::from_iter(index.range(0..=u64::MAX).step_by(7).map(|it| cut.name(it.hash)));
+        let select = |index: &Index| Working::new(index.clone(), index.sum).select(cut, cut.width(), &names);
+        let (selected, leaves) = (select(&index), store(&mut index).len());
+        READS.set(0);
+        (0..cut.parts()).for_each(|part| _ = index.sketch(cut, part, 8));
+        assert_eq!(READS.get(), 0);
+        assert!(select(&index) == selected && selected.len() == names.len());
+        // The range of a leaf's first id begins in the leaf before.
+        assert!(READS.get() <= leaves * 5 / 4, "{} of {leaves}", READS.get());
     }
 
     #[test]

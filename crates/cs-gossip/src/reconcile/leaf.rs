@@ -143,6 +143,12 @@ impl Leaf {
         all.into()
     }
 
+    /// Returns the hashes of all elements, in no order. Reads no id while they are in memory.
+    pub(super) fn hashes(&self, key: &Key) -> impl Iterator<Item = u64> {
+        let stored = self.stored.as_ref().map_or(&[][..], |stored| stored.hashes(key));
+        stored.iter().copied().chain(self.own.elements.iter().map(|it| it.hash))
+    }
+
     /// Returns all ids in order, and keeps them in memory.
     pub(super) fn ids(&self, key: &Key) -> impl Iterator<Item = &Id> {
         let old = self.stored.iter().flat_map(|it| it.hashes_of(key, it.load()).iter().zip(it.load()));
@@ -240,7 +246,7 @@ impl Leaf {
         }
         let depth = DEPTHS.into_iter().find(|depth| *depth >= sums.len()).unwrap_or(sums.len());
         let mut fresh = vec![0; depth];
-        add_powers(cut, &mut fresh, self.elements(key).iter().map(|it| it.hash));
+        add_powers(cut, &mut fresh, self.hashes(key));
         sums.iter_mut().zip(&fresh).for_each(|(sum, fresh)| *sum ^= fresh);
         sketches.push(Cached { cut, sums: fresh, toggled: Vec::new() });
         (self.len(key) * depth) as u64

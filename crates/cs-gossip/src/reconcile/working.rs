@@ -154,9 +154,13 @@ impl Working {
             }
             return;
         }
-        for &bucket in buckets {
-            let inside = self.remaining(cut.bucket(bucket, width)).map(named);
-            inside.filter(|(name, _)| name >> shift == bucket).for_each(|(name, it)| visit(name, it));
+        let start = |bucket: u64| *cut.bucket(bucket, width).start();
+        // Each range reads its leaf, so the buckets in one stored leaf share a range.
+        for near in buckets.chunk_by(|&a, &b| self.index.is_in_stored_leaf(start(a)..=start(b))) {
+            let hashes = start(near[0])..=*cut.bucket(near[near.len() - 1], width).end();
+            let inside = self.remaining(hashes).map(named);
+            let wanted = inside.filter(|(name, _)| near.binary_search(&(name >> shift)).is_ok());
+            wanted.for_each(|(name, it)| visit(name, it));
         }
     }
 
