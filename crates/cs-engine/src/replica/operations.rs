@@ -76,8 +76,7 @@ impl Replica {
 
     /// Returns the first thing that the operation names and that is not here.
     pub(crate) fn first_missing(&self, operation: &Operation) -> Option<OpId> {
-        let data = operation.deps.iter().chain(&operation.backlink);
-        let lacking = data
+        let lacking = named_by(operation)
             .copied()
             .find(|dep| !self.operations.contains(dep.as_bytes()) && !self.prune_list.may_be_gone(dep));
         lacking.or_else(|| {
@@ -86,10 +85,12 @@ impl Replica {
     }
 
     /// Checks an operation against those that it names. Returns the one that its backlink names.
+    /// [`Self::first_missing`] must have found none.
     pub(crate) fn check_past(&self, cx: &Context, operation: &Operation) -> Result<Option<OpFacts>, Fault> {
         let mut previous = None;
-        let named = operation.deps.iter().chain(&operation.backlink);
-        for dep in named.filter(|dep| self.operations.contains(dep.as_bytes())) {
+        let is_here =
+            |dep: &&OpId| !self.prune_list.may_be_gone(dep) || self.operations.contains(dep.as_bytes());
+        for dep in named_by(operation).filter(is_here) {
             let earlier = self.stored_operation(cx, dep).ok_or(Fault::Disk)?;
             if earlier.clock >= operation.clock || earlier.document != operation.document {
                 return Err(Fault::Inconsistent);
@@ -204,4 +205,9 @@ impl Replica {
         self.sealed.clear();
         self.is_unjudged = false;
     }
+}
+
+/// Returns the dependencies of an operation, and its backlink unless that is one of them.
+fn named_by(operation: &Operation) -> impl Iterator<Item = &OpId> {
+    operation.deps.iter().chain(operation.backlink.iter().filter(|id| !operation.deps.contains(id)))
 }
