@@ -25,16 +25,6 @@ impl<V> Watched<V> {
         self.values.insert(path, value);
     }
 
-    /// The same as [`Self::insert`], but an equal value is not a change.
-    pub(crate) fn set(&mut self, path: &RelPath, value: V)
-    where
-        V: PartialEq,
-    {
-        if self.values.get(path) != Some(&value) {
-            self.insert(path.clone(), value);
-        }
-    }
-
     pub(crate) fn get_mut(&mut self, path: &RelPath) -> Option<&mut V> {
         let value = self.values.get_mut(path)?;
         self.changed.insert(path.clone());
@@ -100,7 +90,7 @@ mod tests {
             change(&mut map);
             String::from_iter(map.take_changed().iter().map(RelPath::to_string))
         };
-        assert_eq!(changed_by(&|map| [&a, &b].into_iter().for_each(|path| map.set(path, 1))), "b");
+        assert_eq!(changed_by(&|map| map.insert(b.clone(), 1)), "b");
         assert_eq!(changed_by(&|map| _ = [&a, &b].map(|path| map.get_mut(path).is_some())), "a");
         assert_eq!(changed_by(&|map| _ = [&a, &b].map(|path| map.remove(path))), "a");
         assert_eq!(changed_by(&|map| *map.or_default(&b) += 1), "b");

@@ -190,13 +190,12 @@ impl Paths {
 
     /// Changes a state. Every change uses this method, so that the flags stay consistent.
     pub(super) fn edit(&mut self, path: &RelPath, edit: impl FnOnce(&mut PathState)) {
-        let mut state = self.get(path).clone();
-        edit(&mut state);
-        self.replace(path, state);
-    }
-
-    fn replace(&mut self, path: &RelPath, state: PathState) {
         let before = self.states.get(path).unwrap_or(&self.at_rest);
+        let mut state = before.clone();
+        edit(&mut state);
+        if state == *before {
+            return;
+        }
         for flag in Flag::ALL.into_iter().filter(|flag| flag.is_set(before) != flag.is_set(&state)) {
             let flagged = &mut self.flagged[flag as usize];
             if !flagged.remove(path) {
@@ -210,7 +209,7 @@ impl Paths {
         if state == self.at_rest {
             self.states.remove(path);
         } else {
-            self.states.set(path, state);
+            self.states.insert(path.clone(), state);
         }
     }
 
