@@ -136,6 +136,20 @@ fn a_device_that_was_away_keeps_what_it_had_also_if_files_were_deleted_first() {
 }
 
 #[test]
+fn a_few_edits_stay_ordinary_after_the_other_files_are_deleted_and_a_restart() {
+    let mut world = pair(5, true);
+    write(&mut world, 1, 2, Duration::ZERO);
+    for name in (2..FILES).map(|n| format!("f{n}")) {
+        world.edit(0, "/d", &[&name], |vfs| vfs.remove_all(&path(&name)));
+    }
+    world.run_for(10 * SECOND).unwrap();
+    world.kill(1);
+    world.start_after(1, SECOND);
+    world.run_for(20 * SECOND).unwrap();
+    assert_eq!(ask(&mut world, 1, false), []);
+}
+
+#[test]
 fn files_that_change_places_are_no_mass_overwrite() {
     let mut world = pair(4, true);
     (0..FILES).for_each(|n| put(&mut world, 0, &format!("f{n}"), &bytes(0, (n + 1) % FILES)));

@@ -32,6 +32,10 @@ impl Deleted {
         self.0.iter().all(|(_, some)| some.is_empty())
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.0.iter().map(|(_, some)| some.len()).sum()
+    }
+
     pub(super) fn add(
         &mut self,
         cache: Option<Cache>,

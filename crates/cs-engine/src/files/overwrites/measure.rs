@@ -42,10 +42,10 @@ pub(super) const fn ticks(span: Duration) -> u64 {
 }
 
 /// Returns the spans of the hybrid clock in which these overwrites were a mass. They must be in the
-/// order of their clocks. `present` is the size of the space now.
+/// order of their clocks. `usual` is the size of the space for those that do not know it.
 pub(super) fn masses<'a>(
     all: impl Iterator<Item = &'a Overwrite>,
-    present: Amount,
+    usual: Amount,
 ) -> Vec<RangeInclusive<u64>> {
     let lost: Vec<&Overwrite> = all.filter(|it| !it.has_copy && !is_upkeep(&it.path)).collect();
     let mut spans: Vec<RangeInclusive<u64>> = Vec::new();
@@ -68,7 +68,7 @@ pub(super) fn masses<'a>(
             start += 1;
         }
         let first = lost[start];
-        if (Amount { files: window.len() as u64, bytes }).is_mass_of(first.whole.unwrap_or(present)) {
+        if (Amount { files: window.len() as u64, bytes }).is_mass_of(first.whole.unwrap_or(usual)) {
             let joined = spans.pop_if(|span| span.contains(&first.clock));
             spans.push(joined.map_or(first.clock, |span| *span.start())..=last.clock);
         }

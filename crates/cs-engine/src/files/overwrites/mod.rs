@@ -234,9 +234,11 @@ impl Overwrites {
 
     /// Adds the recent overwrites to masses. Returns the positions of the new masses.
     fn judge(&mut self, cx: &Context, tree: &Tree) -> std::ops::Range<usize> {
-        let (known, present) = (self.masses.len(), Amount::of(tree));
+        let (known, mut usual) = (self.masses.len(), Amount::of(tree));
+        // A few edits are no mass because the other files were deleted afterwards.
+        usual.files += self.deleted.len() as u64;
         for (author, recent) in &mut self.recent {
-            let find = |recent: &Recent| masses(recent.values().map(|(_, it)| it), present);
+            let find = |recent: &Recent| masses(recent.values().map(|(_, it)| it), usual);
             let goes_on = |mass: &Mass, span: &_| !mass.facts.is_accepted && mass.overlaps(author, span);
             let mut spans = find(recent);
             if spans.iter().any(|span| !self.masses.iter().any(|mass| goes_on(mass, span))) {
