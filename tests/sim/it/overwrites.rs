@@ -138,8 +138,9 @@ fn a_device_that_was_away_keeps_what_it_had_also_if_files_were_deleted_first() {
 #[test]
 fn a_few_edits_stay_ordinary_after_the_other_files_are_deleted_and_a_restart() {
     let mut world = pair(5, true);
-    write(&mut world, 1, 2, Duration::ZERO);
-    for name in (2..FILES).map(|n| format!("f{n}")) {
+    write(&mut world, 0, 4 * FILES, Duration::ZERO);
+    write(&mut world, 1, 8, Duration::ZERO);
+    for name in (8..4 * FILES).map(|n| format!("f{n}")) {
         world.edit(0, "/d", &[&name], |vfs| vfs.remove_all(&path(&name)));
     }
     world.run_for(10 * SECOND).unwrap();
