@@ -130,7 +130,11 @@ impl Ledger {
 
     /// Notes the edits that a core confirms to a folder.
     pub(crate) fn note_command(&mut self, node: usize, space: SpaceId, command: &Command) {
-        if let Command::Confirm { changes } = command {
+        if let Command::Doubt { path, .. } = command {
+            // A draft of bytes that may be damage is not signed. They stay in the folder.
+            let said = self.confirmed.entry((node, space)).or_default();
+            said.retain(|(at, _)| at.as_bytes() != path.as_bytes());
+        } else if let Command::Confirm { changes } = command {
             let said = self.confirmed.entry((node, space)).or_default();
             for (path, content, _) in changes.iter().filter(|(_, _, versions)| !versions.is_empty()) {
                 let path = String::from_utf8_lossy(path.as_bytes()).into_owned();

@@ -388,6 +388,21 @@ fn set_damage_aside(space: &Space, cx: &mut Context, change: &mut LocalChange) {
     }
 }
 
+/// Does the same for a draft that was found without an index, since a peer may have returned its version by now.
+pub(super) fn without_damage(
+    space: &Space,
+    cx: &mut Context,
+    mut file: FileVersion,
+    deps: &[OpId],
+) -> FileVersion {
+    if deps.contains(&UNKNOWN_BASE) {
+        let mut change = LocalChange { path: file.path.clone(), base: Vec::new(), content: file.content };
+        set_damage_aside(space, cx, &mut change);
+        file.content = change.content;
+    }
+    file
+}
+
 /// Finds the groups of local changes, and notes those whose state gets a new version.
 fn note_groups(space: &mut Space, cx: &Context, changes: &[LocalChange]) {
     space.files.groups.find_among(View::new(&space.tree, &space.replica), changes);

@@ -17,7 +17,7 @@ use crate::replica::drafts::{Draft, Edit};
 use crate::replica::keys::document_id;
 use crate::replica::replication::live::News;
 use crate::space::guests::namesakes::GuestDirs;
-use crate::space::{Space, holes, programs};
+use crate::space::{Space, holes, local_edits, programs};
 
 impl Space {
     /// Whether this device may sign here now. See [`crate::replica::signer::Signer::may_sign`].
@@ -222,6 +222,7 @@ impl Space {
     ) -> Result<Vec<OpId>, Fault> {
         match &draft.edit {
             Edit::File(file) => {
+                let file = &local_edits::without_damage(self, cx, file.clone(), &draft.deps);
                 let mut deps = self.file_view().deps_of_draft(draft);
                 deps.retain(|dep| cx.store.has(dep));
                 if self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {

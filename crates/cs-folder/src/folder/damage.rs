@@ -188,7 +188,13 @@ impl<F: Vfs> Folder<F> {
 
     /// Takes a reported change for damage. No ctime shows whether a program has written it, so the user decides.
     pub(crate) fn doubt(&mut self, path: RelPath, intact: Content) -> Result<(), FolderError> {
-        let Some(entry) = self.index.entry(&path)?.filter(|entry| entry.pending) else { return Ok(()) };
+        // The file may have changed since its report.
+        let traits = self.vfs.traits();
+        let is_it = |entry: &Entry| {
+            traits.stored(&with_bytes(entry.content.clone(), &intact)) == traits.stored(&intact)
+                && !entry.content.same_bytes(&intact)
+        };
+        let Some(entry) = self.index.entry(&path)?.filter(is_it) else { return Ok(()) };
         self.damage.paths.insert(path);
         Ok(self.damage.put(&mut self.index, &entry.content, (intact, Finding::MayBeAnother))?)
     }
