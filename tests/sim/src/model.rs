@@ -73,7 +73,7 @@ pub(crate) struct Model {
     pub(crate) clocks_set_back: BTreeSet<usize>,
     /// The files of documents that users have edited since the last rest.
     pub(crate) edited_texts: BTreeSet<String>,
-    /// The commits that users have removed with a repository which was never synced.
+    /// The commits that users have removed without their working files.
     pub(crate) removed_commits: BTreeSet<u64>,
     /// How many paths users have removed.
     pub(crate) deletions: usize,

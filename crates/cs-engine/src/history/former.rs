@@ -67,7 +67,7 @@ impl Past<'_> {
             let then = names.then(shared);
             if !then.ancestors().chain([then.clone()]).any(|dir| name_now(dir) == guests) {
                 let what = format!(
-                    "Guests get `{}`, and at that time it was `{}`, which was not for them.",
+                    "Guests get `{}`, and would get the past of `{}`, which was not for them.",
                     show(shared),
                     show(&then)
                 );

@@ -132,6 +132,12 @@ impl Stage {
         }
         removed.iter().for_each(|path| self.world.ledger.note_vacated(&path.to_string()));
         self.model.deletions += removed.len();
+        if self.world.ledger.freeing.contains(&folder.0) {
+            // The working files that were freed here outlive their repository.
+            self.model
+                .removed_commits
+                .extend(removed.iter().filter_map(|it| crate::programs::commit_at(&it.to_string())));
+        }
         // A log without its database is of no use. SQLite deletes it with the next database of that name.
         let logs = Vec::from_iter(removed.iter().map(|path| format!("{path}-wal")));
         for save in self.model.saves.values_mut().filter(|save| save.space == folder.1) {
