@@ -9,6 +9,7 @@ use std::time::Duration;
 use cs_folder::Content;
 use cs_proto::api::{
     Call, CheckQuery, CopiesQuery, RecoverWith, Reply, Request, Response, Safety, Space, SpaceState,
+    WithheldAction,
 };
 use cs_proto::build;
 use cs_proto::ticket::RecoveryKey;
@@ -60,7 +61,8 @@ impl Stage {
         let Some(safety) = self.safety(node, &id, false)?.filter(Safety::is_safe) else { return Ok(false) };
         let mut possessions = self.possessions(node, space, &id);
         let unheard = self.replaced_unheard((node, space), &id);
-        possessions.retain(|(path, _)| !unheard.contains(path));
+        let outdated = self.replaced_programs((node, space), &id);
+        possessions.retain(|(path, _)| !unheard.contains(path) && !outdated.contains(path));
         for joined in self.world.spaces(node) {
             self.world.expel(&joined.id, node);
         }
@@ -111,6 +113,14 @@ impl Stage {
             .filter(|(mark, path)| is_replaced(mark) && current.contains(path))
             .map(|(_, path)| path.clone())
             .collect()
+    }
+
+    /// Returns the hooks and settings that users have replaced, and whose new versions wait for consent here.
+    fn replaced_programs(&mut self, (node, space): FolderId, id: &str) -> Vec<String> {
+        let mut waiting = self.let_pass(node, space, None, WithheldAction::List).programs;
+        let conflicts = self.conflicts(node, id);
+        waiting.retain(|path| !conflicts.contains(path));
+        waiting
     }
 
     /// Whether another device has a version of a path that has not reached this one.
