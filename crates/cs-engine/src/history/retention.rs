@@ -128,14 +128,17 @@ impl Past<'_> {
         let mut all = cx.store.document(&replica.id, &document_id(KIND_FILE, &blind));
         let noticed = |it: &Signed<Operation>| tree.noticed(&it.id(), it.clock);
         let verdicts = replica.verdicts(cx, &all);
-        let counts = |it: &Signed<Operation>| verdicts.get(&it.id()) == Some(&Verdict::Valid);
+        // Only the ends of a forked log are endorsed, but a rewind also finds the versions before them.
+        let is_forked = |id: &OpId| tree.forked().contains(id);
+        let counts =
+            |it: &Signed<Operation>| verdicts.get(&it.id()) == Some(&Verdict::Valid) || is_forked(&it.id());
         all.retain(|it| counts(it) || tree.left_behind.has_any(path, &[it.id()]));
         let mut successors = BTreeMap::<OpId, Vec<_>>::new();
         for later in all.iter().filter(|it| counts(it) && !replica.early.contains(&it.id())) {
             let by = (replica.members.device_of(&later.author), noticed(later));
-            tree.behind(&later.deps)
-                .into_iter()
-                .for_each(|earlier| successors.entry(earlier).or_default().push(by));
+            for earlier in later.deps.iter().copied().filter(is_forked).chain(tree.behind(&later.deps)) {
+                successors.entry(earlier).or_default().push(by);
+            }
         }
         let heads = tree.node(path).map(|node| node.heads()).unwrap_or_default();
         let old = |it: &Signed<Operation>| {
