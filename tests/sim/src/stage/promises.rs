@@ -137,9 +137,14 @@ impl Stage {
         let ledger = &self.world.ledger;
         let commands = || ledger.decided.iter().chain(&ledger.rewound).chain(&self.purged);
         let present: BTreeSet<&Mark> = self.model.listings[&folder].iter().map(|(mark, _)| mark).collect();
+        // Damage can take the only record of a side of a conflict. That must then be an old version.
+        let may_lack_records = self.model.salvaged.contains(&node)
+            && (0..self.world.len()).all(|other| other == node || !self.is_member(other, space));
         for (mark, save) in &self.model.saves {
             let is_due = save.space == space && !save.is_replaced && !save.is_damage && self.counts(save);
+            let is_old_version = matches!(mark, Mark::File(_)) && save.taken_from.contains(&folder);
             if is_due
+                && !(may_lack_records && is_old_version)
                 && !present.contains(mark)
                 && !save.paths.iter().chain([&save.path]).any(|path| may_be_ignored(path))
                 && !commands().chain(&conflicts).any(|path| self.model.concerns(path, save))
