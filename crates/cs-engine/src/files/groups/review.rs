@@ -417,7 +417,8 @@ impl Review<'_, '_> {
         let choices =
             choices.filter_map(|(path, node, (role, _))| members.choice(cx, tip, (&path, &node, role)));
         let revivals = may_write.then(|| members.revivals(cx, self.rescue_label(cx, tip).is_some()));
-        choices.chain(revivals.into_iter().flatten()).collect()
+        let foundations = tip.filter(|_| may_write).map(|tip| members.foundations(cx, tip));
+        choices.chain(revivals.into_iter().chain(foundations).flatten()).collect()
     }
 
     /// Returns the members that change together, or why they cannot.

@@ -333,6 +333,26 @@ impl Members<'_> {
         gone().filter_map(revive).collect()
     }
 
+    /// Returns the versions that keep a repository whole whose `tip` builds on versions that have ceased to count, as
+    /// those of a revoked device. Only objects, directories and `HEAD` stay: no ref, hook or setting does.
+    pub(super) fn foundations(&self, cx: &Context, tip: &Sealed) -> Vec<Write> {
+        let changed = tip.state().changes.of(device(&tip.author));
+        let is_below_tip = |id: &OpId| {
+            self.written(cx, id).is_some_and(|(author, clock)| {
+                author != tip.author && clock < changed && tip.covers(&author, clock)
+            })
+        };
+        let keep = |(path, node, (role, _)): (RelPath, PathNode, Part)| {
+            let content = self.view.content_held(cx, &node).filter(|it| *it != Content::Deleted)?;
+            let is_needed = role == Role::Object
+                || role == Role::State && (content == Content::Dir || self.kind.anchor(self.root)? == path);
+            (is_needed && node.on_disk.iter().any(is_below_tip))
+                .then(|| (FileVersion::new(path, content), Vec::new()))
+        };
+        let void = self.unsettled().filter(|(_, node, _)| self.kind == Kind::Git && node.heads().is_empty());
+        void.filter_map(keep).collect()
+    }
+
     /// Returns the entry of a worktree, if the path is its `gitdir` file, this device has made it, and
     /// the worktree itself is not being removed.
     fn own_worktree(&self, cx: &Context, path: &RelPath, node: &PathNode) -> Option<RelPath> {
