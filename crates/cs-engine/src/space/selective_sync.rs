@@ -219,9 +219,8 @@ fn set_parts(space: &mut Space, parts: Selection) {
     space.tree.select(parts);
     space.files.groups.note_selection(&space.tree);
     space.render_all();
-    let given_up: Vec<RelPath> =
-        space.files.paths.applying().filter(|path| space.tree.is_elsewhere(path)).cloned().collect();
-    for path in given_up {
+    let is_unwanted = |path: &&RelPath| space.tree.is_elsewhere(path) && !space.files.groups.is_staged(path);
+    for path in Vec::from_iter(space.files.paths.applying().filter(is_unwanted).cloned()) {
         space.files.transfers.give_up(&space.files.paths, &path);
         space.files.take_back(&path);
     }

@@ -151,6 +151,12 @@ fn key(space: &SpaceId, root: &RelPath) -> Vec<u8> {
 }
 
 impl Groups {
+    /// Whether the folder fetches content for the group of a path. Only the review of that group may give it up.
+    pub(crate) fn is_staged(&self, path: &RelPath) -> bool {
+        let progress = self.roots.find(path).and_then(|(root, ..)| self.progress.get(root));
+        progress.is_some_and(|it| !it.staged.permits().is_empty())
+    }
+
     pub(crate) fn timeout(&self) -> Option<Duration> {
         self.review_at
     }
