@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::systems::{PROGRAM, is_program};
 use super::{Stage, dir};
 use crate::generator::{GUEST_DIR, MOVED_OUT, guest_dir_of};
-use crate::model::{FolderId, Mark};
-use crate::programs::{commit_at, save, text};
+use crate::model::FolderId;
+use crate::programs::{save, text};
 use crate::scene::path;
 use crate::{Change, Onto, Violation};
 
@@ -132,12 +132,11 @@ impl Stage {
         }
         removed.iter().for_each(|path| self.world.ledger.note_vacated(&path.to_string()));
         self.model.deletions += removed.len();
-        for number in removed.iter().filter_map(|path| commit_at(&path.to_string())) {
-            // A working file outlives its commit if it was freed here, or reaches another folder first.
-            let file = self.model.saves.get(&Mark::Word(format!("typed{number}")));
-            if self.world.ledger.freeing.contains(&folder.0) || file.is_some_and(|it| !it.is_scanned) {
-                self.model.removed_commits.insert(number);
-            }
+        if self.world.ledger.freeing.contains(&folder.0) {
+            // The working files that were freed here outlive their repository.
+            self.model
+                .removed_commits
+                .extend(removed.iter().filter_map(|it| crate::programs::commit_at(&it.to_string())));
         }
         // A log without its database is of no use. SQLite deletes it with the next database of that name.
         let logs = Vec::from_iter(removed.iter().map(|path| format!("{path}-wal")));
