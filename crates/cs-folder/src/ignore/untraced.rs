@@ -60,10 +60,9 @@ struct Exits {
 enum Arrival {
     /// It was there at the last scan, under another name.
     Old { since_ns: i64 },
-    /// It is newer than that scan, and was renamed after its last write. It may have been renamed ever since its creation.
+    /// It is newer than that scan, and may have been renamed ever since its creation.
     Renamed { since_ns: i64 },
-    /// The same, right after its creation. Or a later write hides whether it was renamed. Most such files come
-    /// from an ordinary save. Its renames were between these times.
+    /// The same, but only between these times, right after its creation. Most such files come from an ordinary save.
     Fresh { since_ns: i64, at_ns: i64 },
     /// It was written while nothing looked. Without a time of creation, that hides its age.
     Unknown,
@@ -289,7 +288,7 @@ impl Untraced {
                 let may_be_lost_file = replaced.is_none()
                     && (at_ns.saturating_sub(TICK_NS) < self.file_lost_before_ns
                         || exits.has_lost(Kind::File)
-                        || may_have_made_room(vfs.created_ns(path).unwrap_or(since_ns)));
+                        || may_have_made_room(since_ns));
                 // Listing all ignored directories would slow down each save.
                 may_be_lost_file || self.is_full && exits.has_one_within(vfs, since_ns..at_ns)
             }
@@ -310,6 +309,20 @@ fn changed_ns(vfs: &impl Vfs, path: &RelPath, stat: &Stat) -> i64 {
     match stat.kind {
         Kind::Dir => vfs.times_of_dir(path).map_or(i64::MAX, |(_, changed_ns)| changed_ns),
         _ => stat.ctime_ns,
+    }
+}
+
+/// Returns when the directory of a path last got or lost an entry. That is not known of the top.
+fn last_entry_ns(vfs: &impl Vfs, path: &RelPath) -> i64 {
+    path.parent().and_then(|dir| vfs.times_of_dir(&dir)).map_or(i64::MAX, |(written_ns, _)| written_ns)
+}
+
+/// Returns the arrival of a file that may have been renamed at any time from its creation until `at_ns`.
+fn renamed_until(created_ns: i64, at_ns: i64) -> Arrival {
+    if at_ns.saturating_sub(created_ns) < DRAFT_NS {
+        Arrival::Fresh { since_ns: created_ns, at_ns }
+    } else {
+        Arrival::Renamed { since_ns: created_ns }
     }
 }
 
@@ -348,12 +361,11 @@ fn arrival(
         Some(Arrival::Old { since_ns: unseen_ns.max(looks.full_ns.saturating_sub(TICK_NS)) })
     } else if !is_renamed {
         let is_written_again = created_ns >= looks.any_ns && changed_ns.saturating_sub(created_ns) >= TICK_NS;
-        (is_written_again && stat.kind == Kind::File)
-            .then_some(Arrival::Fresh { since_ns: changed_ns, at_ns: changed_ns })
-    } else if changed_ns.saturating_sub(created_ns) < DRAFT_NS {
-        Some(Arrival::Fresh { since_ns: written_ns, at_ns: changed_ns })
+        // The write hides the time of a rename, which cannot be after the last change of the directory.
+        let latest_ns = || last_entry_ns(vfs, path).min(changed_ns).max(created_ns);
+        (is_written_again && stat.kind == Kind::File).then(|| renamed_until(created_ns, latest_ns()))
     } else {
-        Some(Arrival::Renamed { since_ns: created_ns })
+        Some(renamed_until(created_ns, changed_ns))
     }
 }
 

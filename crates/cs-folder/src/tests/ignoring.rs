@@ -551,6 +551,22 @@ fn a_file_that_leaves_an_ignored_directory_right_after_a_save_stays_private() {
 }
 
 #[test]
+fn a_file_that_is_saved_moved_out_and_edited_unreported_stays_private() {
+    let mut peer = stopped_peer();
+    let pause = |peer: &mut Peer| (0..3).for_each(|_| peer.tick());
+    peer.vfs.put(&path("diary/august"), b"written meanwhile");
+    pause(&mut peer);
+    rename_all(&peer, &[("diary/august", "august")]);
+    peer.vfs.put(&path("notes/new"), b"new");
+    pause(&mut peer);
+    ["august", "notes/new", "diary/september"]
+        .iter()
+        .for_each(|name| _ = peer.vfs.put(&path(name), b"edited"));
+    assert_eq!(private(&mut peer), ["august"]);
+    assert_sends(&mut peer, &["notes/new"], &[]);
+}
+
+#[test]
 fn a_file_from_outside_is_sent_if_nothing_ignored_has_changed_since_the_last_scan() {
     let mut peer = stopped_peer();
     peer.vfs.put(&path(".cosync/outside"), b"old");

@@ -292,8 +292,6 @@ proptest! {
                 }
                 Move::Reuse if dir != path("top/d") || file == path(first) => {}
                 Move::Reuse => _ = peer.vfs.put(&path(first), b"another"),
-                // No scan has met a file in an ignored directory, and a write hides its rename.
-                Move::Edit if is_name_unseen && first.contains("diary") => {}
                 Move::Edit => _ = peer.vfs.put(&file, b"edited"),
                 Move::Restart if is_reported => {}
                 Move::Restart => peer.restart(),
