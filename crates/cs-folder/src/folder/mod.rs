@@ -215,13 +215,12 @@ impl<F: Vfs> Folder<F> {
     /// The scan handles the others.
     pub fn unconfirmed(&mut self) -> Result<Vec<LocalChange>, FolderError> {
         let pending = self.index.all(|entry| entry.pending)?.into_iter();
-        Ok(pending
-            .map(|(path, entry)| LocalChange {
-                path,
-                base: entry.versions,
-                content: self.damage.intact(entry.content),
-            })
-            .collect())
+        Ok(pending.map(|(path, entry)| self.pending_change(path, entry.into())).collect())
+    }
+
+    /// Returns an edit that was not confirmed, as the core is told.
+    pub(crate) fn pending_change(&self, path: RelPath, edit: Materialised) -> LocalChange {
+        LocalChange { path, base: edit.versions, content: self.damage.intact(edit.content) }
     }
 
     /// Confirms a local change that the core accepted, or that equals a version that the core

@@ -145,11 +145,8 @@ impl<F: Vfs> Worker<F> {
             let page = self.folder.materialised_after(after.as_ref(), limit(PAGE, 4))?;
             let Some((last, _)) = page.last() else { break };
             after = Some(last.clone());
-            unconfirmed.extend(page.iter().filter(|(_, m)| m.pending).map(|(path, m)| LocalChange {
-                path: path.clone(),
-                base: m.versions.clone(),
-                content: self.folder.damage.intact(m.content.clone()),
-            }));
+            let pending = page.iter().filter(|(_, m)| m.pending).cloned();
+            unconfirmed.extend(pending.map(|(path, m)| self.folder.pending_change(path, m)));
             // Leaves out deleted paths, although the index has versions for them. After a restore
             // of the state directory, these may be versions with content, which the folder does not
             // have.
