@@ -79,8 +79,13 @@ pub(crate) struct Model {
     pub(crate) deletions: usize,
     /// The machines whose indexes were lost or restored since the last rest.
     pub(crate) without_index: BTreeSet<usize>,
-    /// The machines on which a user has saved a file with the path, size and time of one from another machine.
-    pub(crate) twins: BTreeSet<usize>,
+    /// The commits that users have deleted, and those whose working files they have renamed without them.
+    pub(crate) deleted_commits: BTreeSet<u64>,
+    pub(crate) parted_commits: BTreeSet<u64>,
+    /// The paths at which users of two machines have saved files with one size and time.
+    pub(crate) twins: BTreeSet<String>,
+    /// The names that the user of each machine has given by a rename since the last rest.
+    pub(crate) new_names: BTreeSet<(usize, String)>,
     /// The first machine that has saved a file with each path, size and time.
     stats: BTreeMap<(String, u64, i64), usize>,
     /// The machines whose folders were restored or have no index, each with the life before its next start. What is
@@ -174,7 +179,7 @@ impl Model {
         let Some(stat) = RelPath::new(path).ok().and_then(|path| vfs.stat(&path).ok()) else { return };
         let first = *self.stats.entry((path.to_owned(), stat.size, stat.mtime_ns)).or_insert(author);
         if first != author {
-            self.twins.extend([first, author]);
+            self.twins.insert(path.to_owned());
         }
     }
 

@@ -1,6 +1,6 @@
 //! Models of git and SQLite: the files that they write, and when these fit together.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use cs_folder::{Kind, MemVfs, Vfs};
 use sha1::{Digest, Sha1};
@@ -109,22 +109,20 @@ pub(crate) fn first_broken(vfs: &MemVfs) -> Option<String> {
     vfs.contents().into_keys().map(|name| name.to_string()).find(|name| is_broken(name) == Some(true))
 }
 
-/// Returns a committed file whose commit the branch around it lacks. If it `allows_copies`, the file must not be in
-/// a repository with that commit either. Users have `removed` some commits.
-pub(crate) fn first_uncommitted(
-    vfs: &MemVfs,
-    allows_copies: bool,
-    removed: &BTreeSet<u64>,
-) -> Option<String> {
-    let names = Vec::from_iter(vfs.contents().into_keys().map(|name| name.to_string()));
-    let files = names.iter().filter_map(|name| name.rsplit_once(SOURCE));
-    let files = files.filter(|(_, number)| !number.parse().is_ok_and(|it| removed.contains(&it)));
-    let (committed, others): (Vec<_>, Vec<_>) = files.partition(|(repository, number)| {
-        commits(vfs, repository).any(|id| id.trim_start_matches('0') == *number)
+/// Returns the working files of commits, each with the number of its commit.
+pub(crate) fn working_files(vfs: &MemVfs) -> Vec<(String, u64)> {
+    let names = vfs.contents().into_keys().map(|name| name.to_string());
+    names.filter_map(|name| name.rsplit_once(SOURCE)?.1.parse().ok().map(|number| (name, number))).collect()
+}
+
+/// Returns those whose commit the branch around them lacks.
+pub(crate) fn uncommitted(vfs: &MemVfs) -> Vec<(String, u64)> {
+    let mut files = working_files(vfs);
+    files.retain(|(name, number)| {
+        let (repository, _) = name.rsplit_once(SOURCE).expect("it is a working file");
+        !commits(vfs, repository).any(|id| id.parse() == Ok(*number))
     });
-    let is_copy = |number: &str| allows_copies && committed.iter().any(|(_, other)| *other == number);
-    let (repository, number) = others.into_iter().find(|(_, number)| !is_copy(number))?;
-    Some(format!("{repository}{SOURCE}{number}"))
+    files
 }
 
 /// Returns the IDs of the commits of a branch, up to the first missing one. `repository` ends with a slash.

@@ -25,12 +25,10 @@ impl Stage {
     /// without an index may ask that, or one whose new file has the size and the time of another.
     pub(super) fn judge_altered(&mut self) -> bool {
         let mut has_any = false;
-        let folders = self
-            .roles
-            .keys()
-            .filter(|(node, _)| self.model.without_index.contains(node) || self.model.twins.contains(node));
-        for (node, space) in Vec::from_iter(folders.copied()) {
-            for path in self.let_pass(node, space, None, WithheldAction::List).altered {
+        for (node, space) in Vec::from_iter(self.roles.keys().copied()) {
+            let mut asked = self.let_pass(node, space, None, WithheldAction::List).altered;
+            asked.retain(|path| self.model.without_index.contains(&node) || self.model.twins.contains(path));
+            for path in asked {
                 let mut listing = self.model.listings.get(&(node, space)).into_iter().flatten();
                 let is_damage = |mark| self.model.saves.get(mark).is_some_and(|save| save.is_damage);
                 has_any |= if listing.any(|(mark, there)| *there == path && is_damage(mark)) {

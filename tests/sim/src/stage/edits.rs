@@ -9,7 +9,7 @@ use super::systems::{PROGRAM, is_program};
 use super::{Stage, dir};
 use crate::generator::{GUEST_DIR, MOVED_OUT, guest_dir_of};
 use crate::model::FolderId;
-use crate::programs::{save, text};
+use crate::programs::{commit_at, save, text, uncommitted};
 use crate::scene::path;
 use crate::{Change, Onto, Violation};
 
@@ -67,8 +67,8 @@ impl Stage {
 
     pub(super) fn write(&mut self, folder: FolderId, name: &str, len: usize) -> bool {
         let noise = self.world.chance.noise(len);
-        // If no scan has seen the rename that brought the file, its old name is deleted.
-        self.model.deletions += usize::from(self.world.ledger.arrived.contains_key(name));
+        // No scan may have seen the rename that brought the file. Its old name is deleted then.
+        self.model.deletions += usize::from(self.model.new_names.remove(&(folder.0, name.to_owned())));
         self.as_user(folder, &[name], |vfs, stamp| {
             let was_program = vfs.get(&path(name)).is_some_and(|old| is_program(&old));
             vfs.put(&path(name), &[header(stamp, was_program), noise].concat())
@@ -132,11 +132,11 @@ impl Stage {
         }
         removed.iter().for_each(|path| self.world.ledger.note_vacated(&path.to_string()));
         self.model.deletions += removed.len();
+        let commits = Vec::from_iter(removed.iter().filter_map(|it| commit_at(&it.to_string())));
+        self.model.deleted_commits.extend(&commits);
         if self.world.ledger.freeing.contains(&folder.0) {
             // The working files that were freed here outlive their repository.
-            self.model
-                .removed_commits
-                .extend(removed.iter().filter_map(|it| crate::programs::commit_at(&it.to_string())));
+            self.model.removed_commits.extend(commits);
         }
         // A log without its database is of no use. SQLite deletes it with the next database of that name.
         let logs = Vec::from_iter(removed.iter().map(|path| format!("{path}-wal")));
@@ -169,6 +169,10 @@ impl Stage {
         });
         if is_renamed {
             self.model.note_rename(from, to);
+            self.model.new_names.insert((folder.0, to.to_owned()));
+            let moved = self.world.directory(folder.0, &dir(folder.1)).map(uncommitted).unwrap_or_default();
+            let moved = moved.into_iter().filter(|(file, _)| is_within(file.as_bytes(), to.as_bytes()));
+            self.model.parted_commits.extend(moved.map(|(_, number)| number));
             let life = self.world.machines[folder.0].life;
             if guest_dir_of(from) == Some(from) && !self.model.unscanned_copies.contains(&(folder.0, life)) {
                 let is_second = self.model.vacated.iter().any(|(node, dir)| *node != folder.0 && dir == from);

@@ -376,6 +376,7 @@ impl Stage {
         self.model.without_index.clear();
         self.model.unread_damage.clear();
         self.model.edited_texts.clear();
+        self.model.new_names.clear();
         self.check_at_rest().map(|()| took)
     }
 

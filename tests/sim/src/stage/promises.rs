@@ -163,10 +163,15 @@ impl Stage {
         }
         // Guests keep a working file that they have got, also if its repository then leaves their directory.
         let has_guests = self.spaces.contains_key(&GUEST_SPACE);
-        let vfs = self.world.directory(node, &dir(space));
-        let file =
-            vfs.and_then(|vfs| programs::first_uncommitted(vfs, has_guests, &self.model.removed_commits));
-        file.map_or(Ok(()), |file| Err(Breach::GroupTorn.at(node, &format!("{file} is without its commit"))))
+        let Some(vfs) = self.world.directory(node, &dir(space)) else { return Ok(()) };
+        let (all, parted) = (programs::working_files(vfs), programs::uncommitted(vfs));
+        let is_copy = |number: u64| has_guests && all.iter().any(|it| it.1 == number && !parted.contains(it));
+        let by_users =
+            &self.model.removed_commits | &(&self.model.deleted_commits & &self.model.parted_commits);
+        match parted.iter().find(|(_, number)| !by_users.contains(number) && !is_copy(*number)) {
+            Some((file, _)) => Err(Breach::GroupTorn.at(node, &format!("{file} is without its commit"))),
+            None => Ok(()),
+        }
     }
 
     /// Whether a command or a fault has made changes that the model does not know.
