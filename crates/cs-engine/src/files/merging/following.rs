@@ -5,8 +5,9 @@
 //! 1. It writes a copy under the new name. If the file has changed there too, both merge as usual.
 //! 2. When its folder is up to date under the new name, it deletes the version under the old one.
 //!
-//! So the content is in a folder at all times. Each step follows from the stored versions alone, so
-//! it survives a crash, and two devices may do it at once. `destination` finds the new name.
+//! So the content is in a folder at all times. The author goes first, since only it knows whether it has deleted
+//! the file since. Each step follows from the stored versions alone, so it survives a crash, and two devices
+//! may do it at once. `destination` finds the new name.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -25,7 +26,7 @@ use crate::files::merging::history::History;
 use crate::files::merging::renamed_dirs::RenamedDirs;
 use crate::files::tree::{Head, PathNode, Tree};
 
-/// The longest time for which the folder stays as it is under the old name.
+/// For this long, the folder stays as it is under the old name, and only the author moves a version.
 const HOLD: Duration = Duration::from_secs(10);
 
 /// The most paths that one round examines, and the pause before the next round.
@@ -149,7 +150,10 @@ impl Following {
             }
         }
         while let Some((_, path)) = self.hold_ends.pop_front_if(|(at, _)| *at <= now) {
-            self.leaving.get_mut(&path).into_iter().for_each(|is_held| *is_held = false);
+            if let Some(is_held) = self.leaving.get_mut(&path) {
+                *is_held = false;
+                self.queue.insert(path, ());
+            }
         }
     }
 
@@ -257,6 +261,7 @@ impl Following {
         let Some(node) = view.tree.node(path).filter(|node| !node.is_gone()) else { return Vec::new() };
         let history = view.history(cx, path);
         let destination = |head: &Head| view.destination(cx, &self.dirs, (path, &history), head);
+        let is_turn_of_author = self.leaving.get(path) != Some(&false);
         let step = |head: &Head| {
             let has_content = head.author == cx.me || node.on_disk.contains(&head.id);
             // Two hosts of guests may pass on one file, and only one of them knows of the rename.
@@ -265,6 +270,9 @@ impl Following {
             Some(match destination(head).filter(|_| !has_twin_here())? {
                 _ if !has_content => Step::Await(path.clone()),
                 Destination::Unknown(to) => Step::Await(to),
+                Destination::Free { .. } if head.author != cx.me && is_turn_of_author => {
+                    Step::Await(path.clone())
+                }
                 Destination::Free { to, origin, deps } => {
                     let copy = FileVersion::new(to, head.content.clone()).with_origin(&origin);
                     let access = view.tree.access(&head.id).max(view.tree.inherited_access(&deps));
