@@ -332,6 +332,26 @@ fn a_move_of_the_part_to_an_ignored_directory_releases_nothing() {
 }
 
 #[test]
+fn a_file_that_a_guest_renames_stays_out_of_a_new_directory_with_the_old_name() {
+    for seed in 40..46 {
+        let mut world = world_with_hosts(seed);
+        world.partition(|machine| machine == 0);
+        let rename =
+            |from, to| move |vfs: &MemVfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
+        world.edit(GUEST, "/g", &["a", "c"], rename("a", "c"));
+        world.edit(1, "/d", &["part", "moved"], rename("part", "moved"));
+        world.run_for(2 * SECOND).unwrap();
+        write(&mut world, 1, "unrelated", "\0new");
+        world.run_for(3 * SECOND).unwrap();
+        world.restart_with_salvage(0);
+        world.heal();
+        world.run_for(60 * SECOND).unwrap();
+        let found = ["moved/c", "part/c"].map(|name| file(&world, 1, name).is_some());
+        assert_eq!(found, [true, false], "{seed}");
+    }
+}
+
+#[test]
 fn each_host_names_the_hook_of_a_guest_that_waits() {
     let mut world = world_with_hosts(39);
     write(&mut world, GUEST, "r/.git/HEAD", "ref: refs/heads/main\n");

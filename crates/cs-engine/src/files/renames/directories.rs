@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_folder::{Content, Departure, FileVersion, RelPath};
 use cs_identity::{NodeId, OpId};
 
-use super::{NewName, RENAMES_MAX};
+use super::{NewName, RENAMES_MAX, renamed_from};
 use crate::base::context::Context;
 use crate::files::View;
 use crate::files::merging::renamed_dirs::RenamedDirs;
@@ -31,10 +31,20 @@ impl View<'_> {
         let Some(dir) = edit.path.parent().and_then(|dir| self.tree.node(&dir)) else { return edit };
         let held = dir.heads().iter().filter(|it| it.author == cx.me || dir.on_disk.contains(&it.id));
         let held = held.max_by_key(|it| (it.content == Content::Dir, it.clock));
-        match held.map(|it| it.clock).or_else(|| self.replica.latest(cx, &dir.on_disk)) {
+        let held = held.map(|it| it.clock).or_else(|| self.replica.latest(cx, &dir.on_disk));
+        let is_by_others = dir.heads().iter().all(|it| it.author != cx.me);
+        match is_by_others.then(|| self.dir_left_behind_by(cx, &edit)).flatten().or(held) {
             Some(clock) if edit.content != Content::Deleted => edit.saved_in(clock),
             _ => edit,
         }
+    }
+
+    /// Returns the version of the directory in which a file was renamed, if that directory has another name now. The
+    /// folder has then moved its other files, and left this one behind.
+    fn dir_left_behind_by(&self, cx: &Context, edit: &FileVersion) -> Option<u64> {
+        let (dir, (_, old)) = (edit.path.parent()?, renamed_from(cx, self.replica, edit)?);
+        let seen = old.directory_clock().filter(|_| old.path.parent().as_ref() == Some(&dir))?;
+        self.last_name(cx, &dir, seen).filter(|it| it.path != dir).map(|_| seen)
     }
 
     /// Returns the outdated directories above a version, the innermost first.
