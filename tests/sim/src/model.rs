@@ -65,6 +65,8 @@ pub(crate) struct Model {
     before_guests: Option<(u64, BTreeSet<Mark>)>,
     /// The directories of guests that each device has renamed.
     pub(crate) vacated: BTreeSet<(usize, String)>,
+    /// Those of them that lived on, since that device has no history. Other members' files bring them back.
+    pub(crate) lived_on: BTreeSet<(usize, String)>,
     /// Whether a user has deleted that directory, or given one of its names to another.
     pub(crate) may_have_lost_guest_dir: bool,
     /// The machines on which a user has changed a directory that may have been ignored.
@@ -102,6 +104,12 @@ impl Model {
     pub(crate) fn observe(&mut self, folder: FolderId, vfs: &MemVfs) {
         for mark in self.update(folder, listing(vfs)) {
             self.saves.entry(mark).and_modify(|save| _ = save.taken_from.insert(folder));
+        }
+        for dir in self.listings[&folder].iter().filter_map(|(_, path)| guest_dir_of(path)) {
+            let key = (folder.0, dir.to_owned());
+            if folder.1 == 0 && self.lived_on.remove(&key) {
+                self.vacated.remove(&key);
+            }
         }
     }
 
@@ -148,6 +156,9 @@ impl Model {
                 at == path
                     && self.saves.get(old).is_some_and(|it| !it.is_beside_guests && it.author != author)
             };
+            self.lived_on.retain(|(node, dir)| {
+                *node != author || !now.iter().any(|it| guest_dir_of(&it.1) == Some(dir))
+            });
             let is_beside_guests = guest_dir_of(path)
                 .is_some_and(|dir| self.vacated.contains(&(author, dir.to_owned())))
                 && !before.iter().any(is_of_guests);

@@ -179,6 +179,7 @@ impl Stage {
                 // A device without the history may have no version of the directory that it could rename.
                 let is_late = self.world.ledger.late.iter().any(|(_, node)| *node == folder.0);
                 self.model.vacated.insert((folder.0, from.to_owned()));
+                self.model.lived_on.extend(is_late.then(|| (folder.0, from.to_owned())));
                 self.model.may_have_lost_guest_dir |= looks_deleted || is_second || is_late;
             } else if guest_dir_of(to) == Some(to) && guest_dir_of(from).is_none() {
                 self.model.note_beside_guests(folder, to);
