@@ -56,7 +56,7 @@ pub(super) fn pass_on_deletion(
         })
     };
     // An older deletion belongs to another directory that had this name.
-    let is_deleted = !node.is_dir() && is_deleted_after(&there, part.guest_share.dir_since)
+    let is_deleted = is_deleted_after(&there, part.guest_share.dir_since)
         || !outer.tree.has(&there) && directory::former_names(cx, part, outer).iter().any(has_ended_in);
     let replaced = is_deleted.then(|| node.winning())?;
     spaces.get_mut(&id)?.write(cx, FileVersion::new(path.clone(), Content::Deleted), replaced).ok().map(drop)
