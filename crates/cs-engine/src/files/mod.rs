@@ -232,6 +232,11 @@ impl Files {
         self.has_empty_index && self.is_scanning()
     }
 
+    /// Whether the folder has last opened with an empty index, or an older copy.
+    pub(crate) fn lacks_index(&self) -> bool {
+        self.has_empty_index || self.has_older_index
+    }
+
     pub(crate) fn has_failed(&self) -> bool {
         matches!(self.state, FolderState::Failed(_))
     }

@@ -382,6 +382,10 @@ pub(super) fn take_unindexed(space: &mut Space, cx: &mut Context) -> Result<(), 
 
 /// Takes a change that may be damage for the version that it resembles. The folder then asks its user.
 fn set_damage_aside(space: &Space, cx: &mut Context, change: &mut LocalChange) {
+    // The outer folder places files that a part does not know, also edits that kept the size and the time.
+    if space.guest_share.place().is_some() && !space.files.lacks_index() {
+        return;
+    }
     if let Some(intact) = space.file_view().intact_content(cx, &space.files, change) {
         space.files.send(cx, Instruction::doubt(change.path.clone(), intact.clone()));
         change.content = intact;
