@@ -78,7 +78,8 @@ impl Signer {
     /// caught up with another member since the start, or if there is no other member.
     pub(crate) fn is_caught_up(&mut self, cx: &Context, replica: &Replica) -> bool {
         if !self.is_caught_up {
-            self.is_caught_up = replica.members.is_alone(cx);
+            // A lost statement may have admitted another member.
+            self.is_caught_up = replica.members.is_alone(cx) && !(self.is_restored && replica.has_unjudged());
         }
         self.is_caught_up
     }
