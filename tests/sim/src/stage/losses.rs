@@ -320,7 +320,15 @@ impl Stage {
         }
         let is_document = |path: &str| entries.iter().any(|it| it.path == path && it.kind == "document");
         let contents = self.world.directory(node, &dir(space)).map(|vfs| vfs.contents()).unwrap_or_default();
-        let files = contents.into_iter().map(|(path, (.., bytes))| (path.to_string(), bytes));
+        // HFS+ lists each accent as a character of its own.
+        let in_space = |on_disk: String| {
+            if entries.iter().any(|it| it.path == on_disk) {
+                on_disk
+            } else {
+                on_disk.replace("e\u{301}", "\u{e9}")
+            }
+        };
+        let files = contents.into_iter().map(|(path, (.., bytes))| (in_space(path.to_string()), bytes));
         let files = files.filter(|(path, bytes)| !bytes.is_empty() && !is_document(path));
         all.extend(files.map(|(path, bytes)| (path, Possession::Bytes(bytes))));
         all.retain(|(path, _)| !self.is_purged(path) && !self.world.ledger.may_differ(path));
