@@ -121,5 +121,9 @@ fn write_namesake(cx: &mut Context, space: &mut Space, dir: &RelPath) {
     let theirs = space.tree.node(dir).map(|node| node.winning()).unwrap_or_default();
     let version = FileVersion::new(dir.clone(), Content::Dir);
     // A device that cannot write this cannot share the files in it either.
-    let _ = space.write(cx, version.with_access(space.tree.inherited_access(&theirs)), Vec::new());
+    if let Ok(id) = space.write(cx, version.with_access(space.tree.inherited_access(&theirs)), Vec::new()) {
+        // The folder has this one, also if the name is deleted before it gets the other version.
+        space.tree.set_on_disk(dir, vec![id]);
+        space.tell_folder(cx, Instruction::confirm(vec![(dir.clone(), Content::Dir, vec![id])]));
+    }
 }
