@@ -31,7 +31,7 @@ pub(crate) struct Filter {
     /// Those at which it has just looked, until the folder of the part has read them again.
     surveyed: BTreeSet<RelPath>,
     /// Some counts of both spaces at the last comparison. It is repeated when one changes.
-    compared: Option<[usize; 10]>,
+    compared: Option<[usize; 11]>,
 }
 
 /// Takes the changes that must wait out of an event of a folder.
@@ -186,6 +186,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         part.tree.count_unsettled(),
         part.replica.operations.len(),
         part.files.paths.stranded().count(),
+        part.files.left_out(&part.tree).paths,
         part.guest_share.stands_by().into(),
         outer.files.is_open().into(),
         part.guest_share

@@ -187,8 +187,8 @@ fn earlier_outside(
     is_earlier.then(|| states[last].clone())
 }
 
-/// Replaces the versions that a host has passed on, and whose content no member of the part has any more. The part
-/// cannot get that from the outer space.
+/// Replaces the versions that a host has passed on, and that the folder does not get: no member of the part has their
+/// content any more, or they wait for consent. So no scan shows that the outer space has replaced them.
 pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Space) {
     let is_of_host = |it: &&Head| it.author == cx.me || part.guest_share.hosts.contains(&it.author);
     let is_overruled = |path: &&RelPath| {
@@ -206,7 +206,8 @@ pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Sp
             && (passed.author == cx.me || is_level_with(part, outer, &passed.author));
         has_all_of_host || part.guest_share.place().and_then(|place| place.outside(path)).is_some_and(has_had)
     };
-    let paths = Vec::from_iter(part.files.paths.stranded().filter(is_overruled).cloned());
+    let unplaced = part.files.paths.stranded().chain(part.files.programs());
+    let paths = Vec::from_iter(unplaced.filter(is_overruled).cloned());
     delete_absent_groups(cx, part, outer, &paths);
     replace_by_outer(cx, part, outer, paths);
 }
@@ -236,8 +237,8 @@ fn delete_absent_groups(cx: &mut Context, part: &mut Space, outer: &Space, paths
 /// Replaces the newest versions of these paths by what the folder holds, if that is the newest in the outer space.
 pub(super) fn replace_by_outer(cx: &mut Context, part: &mut Space, outer: &Space, paths: Vec<RelPath>) {
     for path in paths {
-        let together =
-            if part.files.groups.is_inner(&path) { overruled_with(cx, part, path) } else { vec![path] };
+        let is_alone = part.files.groups.whole(&path).is_none();
+        let together = if is_alone { vec![path] } else { overruled_with(cx, part, path) };
         let writes = together.into_iter().map(|path| replacement(cx, part, outer, path));
         let Some(writes) = writes.collect::<Option<Vec<_>>>().filter(|it| !it.is_empty()) else { continue };
         writes.iter().for_each(|(version, _)| part.files.take_back(&version.path));
