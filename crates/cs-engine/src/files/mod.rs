@@ -160,6 +160,8 @@ pub(crate) struct Files {
     retries: usize,
     /// When a folder that failed is opened again.
     reopen_at: Option<Duration>,
+    /// Whether it then needs no marker, since another space knows that it is the right directory.
+    pub(crate) is_vouched_for: bool,
 }
 
 impl Files {
@@ -196,6 +198,7 @@ impl Files {
             retry_at: None,
             retries: 0,
             reopen_at: None,
+            is_vouched_for: false,
         }
     }
 
@@ -288,7 +291,7 @@ impl Files {
 
     pub(crate) fn reopen_if_due(&mut self, cx: &mut Context, replica: &Replica) {
         if self.reopen_at.take_if(|at| *at <= cx.now).is_some() {
-            self.open(cx, replica, false);
+            self.open(cx, replica, self.is_vouched_for);
         }
     }
 

@@ -215,14 +215,8 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
         true => bridge::keeps_whole(outer) && !bridge::is_lost(part),
         false => outer.files.dir.is_some() && outer.tree.selection().keeps_all(&path),
     };
-    if part.files.dir.is_some() {
-        if is_adopted && (!part.guest_share.has_guests || !is_kept || !is_there && part.files.has_failed()) {
-            close_folder(cx, part);
-        }
-        return;
-    }
     // A file that is missing for another reason would look deleted.
-    let is_complete = || {
+    let is_complete = |part: &Space| {
         outer.files.state == FolderState::Ready
             && !outer.freeing.has_jobs()
             && match is_bridge {
@@ -233,6 +227,14 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
                 }
             }
     };
+    if part.files.dir.is_some() {
+        if is_adopted && (!part.guest_share.has_guests || !is_kept || !is_there && part.files.has_failed()) {
+            close_folder(cx, part);
+        }
+        // The outer folder may have made the directory again, and so without the marker of the part.
+        part.files.is_vouched_for = is_adopted && part.files.has_failed() && is_complete(part);
+        return;
+    }
     // A host without the history lacks files that the others pass on.
     let is_readable = outer.replica.sealed.is_empty() || part.guest_share.hosts.is_empty();
     let is_wanted = (part.guest_share.has_guests || !is_adopted)
@@ -242,7 +244,7 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
         .files
         .dir
         .as_deref()
-        .filter(|_| is_wanted && is_readable && is_there && is_kept && is_complete())
+        .filter(|_| is_wanted && is_readable && is_there && is_kept && is_complete(part))
         && let dir = path.place_in(top)
         && others.space_in(&dir).is_none()
     {
