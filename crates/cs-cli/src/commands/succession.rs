@@ -95,6 +95,12 @@ pub(super) async fn next_steps(client: &Client, all: &[Successor]) -> Vec<String
     if !done.loses.is_empty() {
         lines.push(format!("These keep what they have, and get no more changes: {}.", listed(&done.loses)));
     }
+    for dir in all.iter().flat_map(|it| &it.guests_left_behind) {
+        lines.push(format!(
+            "If `{dir}` has guests, they still sync with the lost device. Tell them to run `cosync leave`, and \
+             invite them again."
+        ));
+    }
     let others = followers(done, &stores::ids(&client.line()).await);
     if !others.is_empty() {
         lines.push(format!("Run this soon on each of these: {}.", listed(&others)));

@@ -65,6 +65,9 @@ pub struct Successor {
     /// For a succession that this device follows, the former members that it has left without access.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shut_out: Vec<SuccessorMember>,
+    /// For a succession of this device, the directories whose guests sync only with members that lose their access.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub guests_left_behind: Vec<String>,
 }
 
 /// A member of a space, as a [`Successor`] names it.

@@ -96,8 +96,20 @@ impl Stage {
         self.successors
             .insert(space, Succession { root: node, code: done.code, without, may_be_lost: false });
         without.into_iter().for_each(|who| self.note_gone(id, space, who));
+        if !done.guests_left_behind.is_empty() {
+            self.dismiss_guests_without_host();
+        }
         self.backups.remove(&node);
         true
+    }
+
+    /// Gives up the space of guests, as `succeed` advises, unless it still has a host.
+    fn dismiss_guests_without_host(&mut self) {
+        let Some(part) = self.spaces.get(&GUEST_SPACE) else { return };
+        let members = self.world.members().remove(part).unwrap_or_default();
+        if members.iter().all(|(_, it)| it.access != "manage") {
+            (0..self.world.len()).for_each(|guest| self.world.expel(part, guest));
+        }
     }
 
     /// Confirms the last successor of a space on a machine. Returns whether it follows that now.

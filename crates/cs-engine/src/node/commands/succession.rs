@@ -1,17 +1,22 @@
 //! Answers `succeed` and `follow` (NODE-72, NODE-74).
 
 use cs_identity::{NodeId, OpId, Rights, SpaceId};
-use cs_proto::api::{Follow, Problem, ProblemCode, Succeed, Successor, SuccessorState, Successors};
+use cs_proto::api::{
+    Follow, Problem, ProblemCode, Succeed, Successor, SuccessorMember, SuccessorState, Successors,
+};
 use cs_proto::build;
 use cs_proto::wire::ABILITY_SUCCESSION;
 
 use crate::base::answer::not_found;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
+use crate::base::text::show;
+use crate::files::guest_dirs;
 use crate::node::Node;
 use crate::node::people::trust;
 use crate::replica::eras::proposal::{self, Decision, Proposal, code_of};
 use crate::space::Space;
+use crate::space::spaces::Spaces;
 use crate::space::succession::{self, plan};
 
 /// Makes this device the root of a space, or describes what that would do.
@@ -20,6 +25,7 @@ pub(super) fn succeed(node: &mut Node, asked: &Succeed) -> Result<Successor, Pro
     let id = spaces.find(asked.space.as_deref())?;
     let find = |named: &String| trust::find_device(cx, spaces, Some(&id.to_string()), named, &cx.petnames());
     let lost: Vec<NodeId> = asked.without.iter().map(find).collect::<Result<_, _>>()?;
+    let unhosted = unhosted_dirs(cx, spaces, &spaces[&id]);
     let space = spaces.get_mut(&id).expect("find returns spaces that are here");
     check(cx, space, &lost)?;
     let graph = plan::successor(cx, &space.replica, &lost).map_err(refusal)?;
@@ -31,6 +37,14 @@ pub(super) fn succeed(node: &mut Node, asked: &Succeed) -> Result<Successor, Pro
         let seen = machine.and_then(|node| space.seen.of(&node));
         member.is_older = seen.is_some_and(|seen| !seen.can(ABILITY_SUCCESSION));
     }
+    // Only managers are members of a space of guests, and can take that over too.
+    let could_host = |member: &SuccessorMember| {
+        let manages = |node: NodeId| members.rights_of(cx, &node).contains(Rights::MANAGE);
+        !member.is_recovery_key && member.node.parse().is_ok_and(manages)
+    };
+    if !lost.is_empty() && !planned.stays.iter().any(could_host) {
+        planned.guests_left_behind = unhosted;
+    }
     if !asked.confirmed {
         return Ok(build!(Successor { code: String::new(), state: SuccessorState::Planned, ..planned }));
     }
@@ -38,6 +52,14 @@ pub(super) fn succeed(node: &mut Node, asked: &Succeed) -> Result<Successor, Pro
     node.eras_changed();
     done?;
     Ok(build!(Successor { state: SuccessorState::Followed, ..planned }))
+}
+
+/// Returns the directories with guests whose spaces this device does not manage.
+fn unhosted_dirs(cx: &Context, spaces: &Spaces, outer: &Space) -> Vec<String> {
+    let is_host = |part: &Space| part.replica.members.rights_of(cx, &cx.me).contains(Rights::MANAGE);
+    let mut parts = guest_dirs::parts_in(&outer.replica);
+    parts.retain(|part, _| !spaces.get(part).is_some_and(is_host));
+    parts.values().map(|it| show(&it.path)).collect()
 }
 
 /// Fails if a succession would shut out the wrong device, or drop what is still on its way.
