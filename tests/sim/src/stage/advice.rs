@@ -73,7 +73,8 @@ impl Stage {
             let Some(&(node, _)) = members.iter().find(|(node, _)| may_lose(node)) else { continue };
             let mut lost = self.world.entries(node, &id);
             lost.retain(|it| it.pending);
-            for (member, _) in &members {
+            // A keeper lists no files.
+            for (member, _) in members.iter().filter(|(_, it)| it.keeps.is_none()) {
                 let entries = self.world.entries(*member, &id);
                 lost.retain(|lost| {
                     entries.iter().any(|it| it.path == lost.path && (it.pending || it.elsewhere))
