@@ -309,3 +309,17 @@ fn short_calls_with_an_old_ticket_reach_the_dht() {
         "before the dial fails at 10 s"
     );
 }
+
+/// The end of the session and the close of its second node race, so this takes many rounds.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_close_just_after_that_of_the_peer_succeeds() {
+    for round in 0..50 {
+        let (alice, bob) = (node(1).await, node(2).await);
+        let mut listener = bob.listen("a").unwrap();
+        let mut here = alice.connect(bob.ticket(), "a").await.unwrap();
+        here.write_all(b"all").await.unwrap();
+        alice.close().await.unwrap();
+        let _there = listener.accept().await.unwrap();
+        assert!(bob.close().await.is_ok(), "round {round}");
+    }
+}

@@ -432,7 +432,7 @@ fn session_end(link: &Link, error: &ConnectionError) -> SessionEnd {
 }
 
 /// Returns whether a client may have parked the session. If its close is lost, a reset follows.
-fn may_be_parked(error: &ConnectionError) -> bool {
+pub(super) fn may_be_parked(error: &ConnectionError) -> bool {
     match error {
         ConnectionError::ApplicationClosed(close) => {
             close.error_code.into_inner() == CloseCode::Parked as u64

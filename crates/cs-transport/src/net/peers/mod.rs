@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use self::parked::Parking;
 pub(crate) use self::parked::{DATAGRAM_MAX, Item};
-use super::connection::{CloseCode, Link};
+use super::connection::{CloseCode, Link, may_be_parked};
 use super::event::{DialId, SessionId};
 use crate::arbiter::{Arbiter, Verdict};
 use crate::few::Few;
@@ -91,7 +91,9 @@ impl Peers {
 
     /// Returns the sessions whose peers may not have received everything yet.
     pub(crate) fn unflushed(&self) -> Vec<(SessionId, NodeId)> {
-        let live = self.sessions.values().filter(|link| self.is_current(link));
+        // A session that has ended is still listed until its task has run.
+        let has_ended = |link: &Link| link.connection.close_reason().is_some_and(|end| !may_be_parked(&end));
+        let live = self.sessions.values().filter(|link| self.is_current(link) && !has_ended(link));
         live.map(|link| (link.session(), link.peer.node)).chain(self.parking.unflushed()).collect()
     }
 
