@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::disk::{DirVfs, Vfs, VfsFile};
 use crate::ignore::Patterns;
 use crate::ignore::patterns::{STARS_MAX, alternatives, content, has_alternatives, has_too_many_stars};
+use crate::index::Index;
 use crate::values::text::decode;
 use crate::values::{IGNORE_FILE, LOCAL_IGNORE_FILE, MARKER, RESERVED, RelPath, Stat, VfsError};
 
@@ -37,6 +38,10 @@ pub(super) enum Fault {
     NotText(usize),
     #[error("line {0} has more than {STARS_MAX} `*`. Write a simpler pattern")]
     TooManyStars(usize),
+    #[error(
+        "its bytes have changed and its times have not, so it may be damaged. Check it, and save it again"
+    )]
+    Damaged,
 }
 
 impl From<VfsError> for Fault {
@@ -115,6 +120,30 @@ pub(super) fn read(vfs: &impl Vfs, path: &RelPath) -> Result<Vec<u8>, VfsError> 
     let len = vfs.open(path)?.read_at(0, &mut bytes)?;
     bytes.truncate(len);
     Ok(bytes)
+}
+
+/// Refuses a text if the file had another one with the same stat. Otherwise notes both for the next start.
+pub(super) fn undamaged(
+    index: &mut Index,
+    path: &RelPath,
+    stat: &Stat,
+    text: String,
+) -> Result<String, Fault> {
+    let stamp = [stat.size, stat.inode, stat.mtime_ns.cast_unsigned(), stat.ctime_ns.cast_unsigned()];
+    let stamp = stamp.map(u64::to_le_bytes);
+    let seen = [stamp.as_flattened(), blake3::hash(text.as_bytes()).as_bytes()].concat();
+    // A broken index fails the scan that follows.
+    match index.meta(&seen_key(path)).ok().flatten() {
+        Some(noted) if noted == seen => {}
+        Some(noted) if noted.starts_with(stamp.as_flattened()) => return Err(Fault::Damaged),
+        _ => _ = index.put_meta(&seen_key(path), &seen),
+    }
+    Ok(text)
+}
+
+/// Returns the key in the index of what [`undamaged`] has noted.
+pub(super) fn seen_key(path: &RelPath) -> String {
+    format!("seen {path}")
 }
 
 /// Decodes an ignore file, and checks its limits. A comment may have any encoding.

@@ -53,7 +53,7 @@ use crate::index::Index;
 use crate::values::names::database_of;
 use crate::values::{Content, IndexError, Kind, RelPath, VfsError};
 use edits::{Edit, is_placed};
-use file::{Fault, File, OF_DEVICE, read, text_of};
+use file::{Fault, File, OF_DEVICE, read, seen_key, text_of, undamaged};
 use git_dirs::{DOT_GIT, GitDirs, HEAD, above, name_of};
 use lapsed::Lapsed;
 use patterns::{has_alternatives, steps};
@@ -79,7 +79,7 @@ pub fn ignores_any(dir: &Path, paths: &[(RelPath, bool)]) -> bool {
     let dirs = paths.iter().flat_map(|(path, _)| above(path.as_bytes()));
     let dirs: BTreeSet<&[u8]> = dirs.chain([&[][..], RESERVED.as_bytes()]).collect();
     for dir in dirs {
-        rules.load(&vfs, dir);
+        rules.load(&vfs, None, dir);
         rules.git_dirs.check(&vfs, None, dir);
     }
     paths.iter().any(|(path, is_dir)| rules.is_stopped(path) || rules.ignores_at_any_depth(path, *is_dir))
@@ -254,7 +254,7 @@ impl IgnoreRules {
 
     fn refresh(&mut self, vfs: &impl Vfs, index: &mut Index, dir: &[u8]) -> bool {
         let before = self.now.inner.get(dir).cloned().unwrap_or_default();
-        if !self.load(vfs, dir) {
+        if !self.load(vfs, Some(index), dir) {
             return false;
         }
         let read_from = self.now.inner.get(dir).and_then(|file| file.read_from);
@@ -274,14 +274,17 @@ impl IgnoreRules {
 
     /// Reads the ignore file of a directory, unless it is unchanged.
     /// Returns whether the rules or the fault have changed.
-    fn load(&mut self, vfs: &impl Vfs, dir: &[u8]) -> bool {
+    fn load(&mut self, vfs: &impl Vfs, index: Option<&mut Index>, dir: &[u8]) -> bool {
         let Some(path) = file_in(dir) else { return false };
         let known = self.now.inner.get(dir);
         let stat = stubs::stat(vfs, &path);
         let text = match stat {
             Ok(stat) if known.is_some_and(|file| file.read_from == Some(stat)) => return false,
             Ok(stat) if stat.kind != Kind::File => Err(Fault::NotFile),
-            Ok(_) => read(vfs, &path).map_err(Fault::from).and_then(|bytes| text_of(&bytes)),
+            Ok(stat) => match (read(vfs, &path).map_err(Fault::from).and_then(|it| text_of(&it)), index) {
+                (Ok(text), Some(index)) => undamaged(index, &path, &stat, text),
+                (text, _) => text,
+            },
             // Nothing else in the directory can be read either.
             Err(VfsError::Denied | VfsError::Protected | VfsError::OtherFileSystem)
                 if !vfs.is_listed(&path) =>
@@ -294,6 +297,7 @@ impl IgnoreRules {
             Err(VfsError::NotFound | VfsError::NotDirectory | VfsError::NameTooLong) => match known {
                 None => return false,
                 Some(_) => {
+                    let _ = index.map(|index| index.take_meta(&seen_key(&path)));
                     self.now.inner.remove(dir);
                     self.is_changed = true;
                     return true;

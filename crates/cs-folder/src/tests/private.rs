@@ -34,6 +34,25 @@ fn the_journals_of_a_database_are_ignored_private_and_released_with_it() {
 }
 
 #[test]
+fn damage_at_any_byte_of_an_ignore_file_releases_nothing() {
+    const RULES: &[u8] = b"*.env\n*.key\n";
+    for file in [IGNORE_FILE, LOCAL_IGNORE_FILE, "d/.cosyncignore"] {
+        for at in 0..RULES.len() {
+            let mut peer = with_files(&[(file, RULES)]);
+            assert_sends(&mut peer, &["d/open"], &["d/a.env", "d/a.key"]);
+            assert!(peer.vfs.damage(&path(file), at));
+            peer.restart();
+            wait(&mut peer);
+            assert_sends(&mut peer, &[], &["d/a.env", "d/a.key", "d/new.env", "d/new.key"]);
+
+            peer.vfs.put(&path(file), RULES);
+            wait(&mut peer);
+            assert_sends(&mut peer, &["d/later"], &["d/a.env", "d/a.key"]);
+        }
+    }
+}
+
+#[test]
 fn an_ignored_file_stays_private_in_a_git_directory() {
     let mut peer = with_files(&[(IGNORE_FILE, b"*.env")]);
     assert_sends(&mut peer, &["r/.git/HEAD"], &["a.env"]);
