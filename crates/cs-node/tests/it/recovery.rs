@@ -165,6 +165,28 @@ fn a_copy_has_a_whole_git_directory_with_its_settings() {
 }
 
 #[test]
+fn a_copy_leaves_out_the_hook_of_another_person() {
+    let lab = Lab::new();
+    let (device, _keeper, key) = with_disk(&lab);
+    let other = lab.node("other");
+    other.join(&device.json(&["invite", "--write"])["invitation"], &lab.path("theirs"));
+    let [head, hook] = ["code/.git/HEAD", "code/.git/hooks/update"];
+    fs::create_dir_all(lab.path("theirs/code/.git/hooks")).unwrap();
+    [head, hook].iter().for_each(|name| fs::write(lab.path("theirs").join(name), name).unwrap());
+    until("the hook waits", || device.space().to_string().contains(hook).then_some(()));
+    device.json(&["allow", hook]);
+    until("both are here", || {
+        [head, hook].iter().all(|it| lab.path("notes").join(it).exists()).then_some(())
+    });
+    until_backed_up(&device);
+    let (back, disk) = (lab.path("back"), lab.path("disk"));
+    let command = ["recover", &key, back.to_str().unwrap(), "--at", "now", "--from", disk.to_str().unwrap()];
+    let said = lab.node("new").run(&[&command[..], &LOCAL].concat()).err;
+    assert!(said.contains(&format!("{hook} is left out")), "{said}");
+    assert_eq!([head, hook].map(|name| back.join(name).exists()), [true, false]);
+}
+
+#[test]
 fn a_new_key_names_the_disks_that_it_does_not_open_yet() {
     let lab = Lab::new();
     let device = lab.node("device");

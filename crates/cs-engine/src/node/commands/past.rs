@@ -54,7 +54,11 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
     }
     let (past, until) = (space.past(), end_of(query.at_unix_ms));
     let (mut page, mut bytes, mut name) = (build!(PastPage { now_unix_ms: cx.unix_ms() }), 0, cx.namer());
-    let own = LazyCell::new(|| own_devices(cx, spaces).1);
+    let own = LazyCell::new(|| match cx.is_reader {
+        // A reader of backups knows only the device that has made its key.
+        true => space.replica.members.granters_of(&cx.me).into_iter().collect(),
+        false => own_devices(cx, spaces).1,
+    });
     let mass = space.files.overwrites.after(query.at_unix_ms);
     let is_by_time = matches!(query.select, PastSelection::Existing | PastSelection::Changed);
     let renamed = top.as_ref().filter(|_| is_by_time).and_then(|top| past.renamed_since(cx, top, until));
@@ -68,7 +72,7 @@ pub(crate) fn list(cx: &Context, spaces: &Spaces, query: PastQuery) -> Result<Pa
         let group = group_of(&past, &path, query.select).or_else(former_group);
         let last = past.last_change(&path);
         page.now_unix_ms = page.now_unix_ms.max(last.map_or(0, |(clock, _)| clock >> 16));
-        let controls_git = !cx.is_reader && group.as_ref().is_some_and(|root| git_may_run(root, &path, None));
+        let controls_git = group.as_ref().is_some_and(|root| git_may_run(root, &path, None));
         let is_known = |head: &Head| space.file_view().is_known_program(cx, &own, &path, head);
         let describe = |state: &State, origin| {
             let mut entry = describe(&past, &space.projection, &path, state, origin);

@@ -242,7 +242,12 @@ impl Copier<'_> {
             }
         }
         for entry in entries.extract_if(.., |entry| self.programs.contains(&entry.path)) {
-            let why = "git would run a program that you have not allowed. `cosync cat` shows it";
+            let why = match self.client.is_reader() {
+                true => {
+                    "git would run a program from another device. A recovery without `--at` lets you allow it"
+                }
+                false => "git would run a program that you have not allowed. `cosync cat` shows it",
+            };
             self.client.out.note(&format!("note: {} is left out, since {why}.", safe(&entry.path)));
         }
         // Jobs begin in order, so a directory gets its mode before it gets content.
