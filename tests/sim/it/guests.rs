@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cs_folder::{Rename, Vfs};
+use cs_folder::{MemVfs, Rename, Vfs};
 use cs_proto::api::{Access, Call, InviteWith, Invited, ProblemCode, Reply, Request, SpaceState};
 use cs_proto::api::{PastQuery, PastSelection, WithheldAction, WithheldQuery};
 use cs_proto::build;
@@ -510,6 +510,70 @@ fn a_hook_of_a_guest_is_allowed_by_its_path_in_the_outer_space() {
     };
     assert_eq!(allow(inside("other")), None);
     assert_eq!(allow(inside("r")).as_deref(), Some("run"));
+}
+
+#[test]
+fn a_rename_on_one_side_passes_no_damage_of_the_host_to_the_other() {
+    for renamer in [1, GUEST] {
+        let (mut world, _) = world_with_guest(6, Access::Write);
+        write(&mut world, 1, "a", b"intact");
+        world.run_for(90 * SECOND).unwrap();
+        assert!(world.directory(0, "/d").unwrap().damage(&path(&inside("a")), 0));
+        let (dir, [from, to]) = match renamer {
+            GUEST => ("/g", ["a", "b"].map(str::to_owned)),
+            _ => ("/d", ["a", "b"].map(inside)),
+        };
+        let rename = |vfs: &MemVfs| vfs.rename(&path(&from), &path(&to), Rename::NoReplace).unwrap();
+        world.edit(renamer, dir, &[&from, &to], rename);
+        world.run_for(60 * SECOND).unwrap();
+        assert_eq!(everywhere(&world, "b"), same("intact"), "renamed by n{renamer}");
+        assert_eq!(everywhere(&world, "a"), [None, None, None], "renamed by n{renamer}");
+    }
+}
+
+/// Returns a world with a second guest n3, who gets only `sub` in the directory of the first, and the name of that space.
+fn world_with_inner_guest() -> (World, String) {
+    let (mut world, outer) = world_with_guest(7, Access::Write);
+    write(&mut world, 1, "sub/open", b"open");
+    write(&mut world, 1, "other/secret", b"secret");
+    let inner_guest = world.add_machine();
+    world.run_for(10 * SECOND).unwrap();
+    let choices = InviteWith { space: Some(outer), path: Some("sub".into()), ..InviteWith::default() };
+    let invited = invite(&mut world, choices);
+    let name = invited.name.clone();
+    join(&mut world, inner_guest, invited, "/h");
+    (world, name)
+}
+
+#[test]
+fn a_guest_inside_the_directory_of_another_gets_no_directory_that_takes_its_name() {
+    let swap = [("sub", "t"), ("other", "sub"), ("t", "other")];
+    let changes: [(&[_], _); 3] = [(&swap, "other"), (&swap[..2], "t"), (&swap[1..2], "sub")];
+    for ((renames, chosen), down_s) in changes.into_iter().flat_map(|it| [(it, 0), (it, 20)]) {
+        let (mut world, name) = world_with_inner_guest();
+        if down_s > 0 {
+            world.kill(0);
+            world.start_after(0, down_s * SECOND);
+        }
+        if renames.len() == 1 {
+            world.edit(1, "/d", &[&inside("sub")], |vfs| vfs.remove_all(&path(&inside("sub"))));
+            world.run_for(5 * SECOND).unwrap();
+        }
+        world.edit(1, "/d", &[PART], |vfs| {
+            for (from, to) in renames {
+                vfs.rename(&path(&inside(from)), &path(&inside(to)), Rename::NoReplace).unwrap();
+            }
+        });
+        world.run_for(90 * SECOND).unwrap();
+        let has = |world: &World, file| world.directory(3, "/h").unwrap().get(&path(file)).is_some();
+        assert!(!has(&world, "secret"), "{renames:?}, {down_s} s down");
+
+        let folder = format!("/d/{}", inside(chosen));
+        world.ask(0, Request::Move { space: Some(name), folder }).unwrap().unwrap();
+        write(&mut world, 1, &format!("{chosen}/later"), b"later");
+        world.run_for(60 * SECOND).unwrap();
+        assert_eq!((has(&world, "later"), has(&world, "secret")), (true, chosen == "sub"), "{renames:?}");
+    }
 }
 
 #[test]

@@ -113,7 +113,7 @@ impl IgnoreRules {
     }
 
     /// Whether a file also belongs to another shared folder, such as that of guests.
-    fn has_other_writer(&self, vfs: &impl Vfs, path: &RelPath) -> bool {
+    pub(crate) fn has_other_writer(&self, vfs: &impl Vfs, path: &RelPath) -> bool {
         let is_shared =
             |dir| RelPath::under(Some(&dir), RESERVED.as_bytes()).is_ok_and(|it| vfs.stat(&it).is_ok());
         let mut own_files = vfs.list(Some(&own(&[]))).into_iter().flatten();

@@ -16,6 +16,7 @@ use crate::files::tree::Head;
 use crate::files::versions::file_versions;
 use crate::space::Space;
 use crate::space::guests::hosting::close_folder;
+use crate::space::guests::nested;
 use crate::space::guests::share::Place;
 use crate::space::spaces::Spaces;
 
@@ -72,6 +73,11 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
     let Some(place) = part.guest_share.place().filter(|place| place.dir().is_some()).cloned() else {
         return true;
     };
+    if nested::is_replaced(cx, part, others) {
+        part.guest_share.has_lost_dir = true;
+        close_folder(cx, part);
+        return false;
+    }
     let Some(outer) = others.get_mut(&place.outer) else { return true };
     let Some(node) = outer.tree.node(&place.path) else { return true };
     let Some(newest) = node.heads().iter().map(|head| head.clock).max() else { return true };
@@ -152,6 +158,7 @@ pub(super) fn keep_whole(cx: &mut Context, part: &Space, others: &mut Spaces) {
 pub(crate) fn choose(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
     let part = &spaces[&id];
     let Some(Place { outer, path, .. }) = part.guest_share.place().cloned() else { return };
+    nested::forget(cx, part, spaces);
     let name = NewName { path, since: part.guest_share.dir_since };
     let is_renamed = part.guest_share.renamed_to.is_some();
     let dir = part.files.dir.clone();

@@ -17,6 +17,7 @@
 //! | `records` | the statements by which a space names its parts |
 //! | `hosting` | admits and revokes hosts, opens their folders, and chooses the active one |
 //! | `directory` | follows the directory of a part through renames and deletions |
+//! | `nested` | does the same for the spaces further out, if the outer one is a part too |
 //! | `namesakes` | tells it from a local directory that has its new name |
 //! | `filter` | holds back what the outer space does not have |
 //! | `apart` | keeps that private when the part leaves the outer space |
@@ -34,6 +35,7 @@ pub(crate) mod filter;
 pub(crate) mod hosting;
 mod mirror;
 pub(crate) mod namesakes;
+mod nested;
 pub(crate) mod overtaking;
 pub(crate) mod purges;
 pub(crate) mod same_files;

@@ -1,4 +1,4 @@
-//! Repeats the rename of another device with one rename on this disk. No content is read, written
+//! Repeats the rename of another device with one rename on this disk. No content is written
 //! or kept, and programs keep their open files and working directories.
 //!
 //! The rename replaces nothing, so it cannot lose an edit. If a crash leaves the index behind, a
@@ -48,6 +48,14 @@ impl<F: Vfs> Folder<F> {
             entries.push(entry);
         }
         if from.holds(to) || self.has_strays(&early) || self.make_parents(to)?.is_err() {
+            return Ok(false);
+        }
+        // Another folder with this file reads it after the rename, and would take damage for an edit.
+        if let [file @ Entry { content: Content::File { .. }, .. }] = &entries[..]
+            && self.rules.has_other_writer(&self.vfs, from)
+            && !self.reads_the_same(from, file, unix_ms)?
+        {
+            self.suspect(from.clone())?;
             return Ok(false);
         }
         if !self.remove_early(&early)? || self.vfs.rename(from, to, Rename::NoReplace).is_err() {
