@@ -531,6 +531,28 @@ fn a_rename_on_one_side_passes_no_damage_of_the_host_to_the_other() {
     }
 }
 
+#[test]
+fn an_edit_follows_a_swap_of_files_on_the_other_side() {
+    for (swapper, editor) in [(1, GUEST), (GUEST, 1)] {
+        let (mut world, _) = world_with_guest(8, Access::Write);
+        write(&mut world, 0, "a", b"Dear Ann,\nhow are you?\n\n");
+        write(&mut world, 0, "b", b"milk\neggs\nbread\n\n");
+        world.run_for(20 * SECOND).unwrap();
+        world.kill(editor);
+        write(&mut world, editor, "a", b"Dear Ann,\nhow are you?\n\nLove, Bob\n");
+        let (dir, [a, b]) = match swapper {
+            GUEST => ("/g", ["a", "b"].map(str::to_owned)),
+            _ => ("/d", ["a", "b"].map(inside)),
+        };
+        world
+            .edit(swapper, dir, &[&a, &b], |vfs| vfs.rename(&path(&a), &path(&b), Rename::Exchange).unwrap());
+        world.start_after(editor, 20 * SECOND);
+        world.run_for(90 * SECOND).unwrap();
+        assert_eq!(everywhere(&world, "b"), same("Dear Ann,\nhow are you?\n\nLove, Bob\n"), "by n{swapper}");
+        assert_eq!((everywhere(&world, "a"), conflicts(&mut world)), (same("milk\neggs\nbread\n\n"), 0));
+    }
+}
+
 /// Returns a world with a second guest n3, who gets only `sub` in the directory of the first, and the name of that space.
 fn world_with_inner_guest() -> (World, String) {
     let (mut world, outer) = world_with_guest(7, Access::Write);

@@ -84,8 +84,8 @@ use crate::node::serving::Serving;
 use crate::node::succession::Exchange;
 use crate::node::traffic::Traffic;
 use crate::replica::signer::restored::ADVICE;
-use crate::space::guests::filter;
 use crate::space::guests::hosting::Hosting;
+use crate::space::guests::{filter, renames};
 use crate::space::spaces::Spaces;
 use crate::space::{Space, checkpoint, settings};
 
@@ -684,6 +684,7 @@ impl Node {
             return;
         }
         filter::withhold(&mut self.cx, &mut self.spaces, id, &mut event);
+        renames::pass_on(&mut self.cx, &mut self.spaces, id, &event);
         let has_program = matches!(event, FolderEvent::Trouble { why: Why::RunsProgram, .. });
         let Some(space) = self.spaces.get_mut(&id) else { return };
         let failed = match &event {

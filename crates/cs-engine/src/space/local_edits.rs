@@ -155,6 +155,12 @@ impl Space {
 
     /// Takes the renames among the changes that the folder reports next.
     pub(super) fn take_renames(&mut self, cx: &mut Context, renames: Vec<Renamed>) {
+        self.merging.renamed = merging::renamed::OwnRenames::default();
+        self.add_renames(cx, renames);
+    }
+
+    /// Takes further renames among those changes.
+    pub(crate) fn add_renames(&mut self, cx: &mut Context, renames: Vec<Renamed>) {
         let view = merging::View { replica: &self.replica, tree: &self.tree };
         for (version, deps) in self.merging.renamed.take(cx, &view, renames) {
             let is_anchor =

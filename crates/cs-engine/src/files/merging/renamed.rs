@@ -25,7 +25,6 @@ impl OwnRenames {
     /// Takes renames from the folder. If the change of an old name is already a version, returns an
     /// equal version with the mark.
     pub(crate) fn take(&mut self, cx: &Context, view: &View<'_>, renames: Vec<Renamed>) -> Vec<ToWrite> {
-        *self = Self::default();
         let mut again = Vec::from_iter(renames.iter().filter_map(|it| replacement(cx, view, it)));
         for rename in renames.into_iter().filter(|it| it.successor.is_none()) {
             let Some(node) = view.tree.node(&rename.from) else { continue };

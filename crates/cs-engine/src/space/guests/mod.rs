@@ -22,6 +22,7 @@
 //! | `filter` | holds back what the outer space does not have |
 //! | `apart` | keeps that private when the part leaves the outer space |
 //! | `same_files` | tells one space what the other knows of a file that both have |
+//! | `renames` | does so for the renames that a folder could not repeat as such |
 //! | `mirror` | mends the differences between the two spaces that no file shows |
 //! | `overtaking` | leaves it to the outer space to write what another host has passed on |
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
@@ -38,6 +39,7 @@ pub(crate) mod namesakes;
 mod nested;
 pub(crate) mod overtaking;
 pub(crate) mod purges;
+pub(crate) mod renames;
 pub(crate) mod same_files;
 pub(crate) mod share;
 

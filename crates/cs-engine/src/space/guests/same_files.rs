@@ -126,17 +126,20 @@ fn is_repeated(spaces: &Spaces, space: &Space, change: &LocalChange) -> bool {
 }
 
 /// Returns the other spaces whose open folders have a file, each with its path there.
-fn others_with<'a>(
+pub(super) fn others_with<'a>(
     spaces: &'a Spaces,
     space: &'a Space,
     path: &'a RelPath,
 ) -> impl Iterator<Item = (&'a Space, RelPath)> {
-    spaces.values().filter(|other| other.files.is_open()).filter_map(move |other| {
-        let there = match (space.guest_share.place(), other.guest_share.place()) {
-            (Some(place), _) if place.outer == other.id => place.outside(path),
-            (_, Some(place)) if place.outer == space.id => place.inside(path),
-            _ => None,
-        };
-        Some((other, there?))
-    })
+    let open = spaces.values().filter(|other| other.files.is_open());
+    open.filter_map(move |other| Some((other, path_in(other, space, path)?)))
+}
+
+/// Returns the path in `other` for one of `space`, if one of them is a part of the other, and has that file.
+pub(super) fn path_in(other: &Space, space: &Space, path: &RelPath) -> Option<RelPath> {
+    match (space.guest_share.place(), other.guest_share.place()) {
+        (Some(place), _) if place.outer == other.id => place.outside(path),
+        (_, Some(place)) if place.outer == space.id => place.inside(path),
+        _ => None,
+    }
 }
