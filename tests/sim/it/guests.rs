@@ -590,6 +590,16 @@ fn a_guest_inside_the_directory_of_another_gets_no_directory_that_takes_its_name
         let has = |world: &World, file| world.directory(3, "/h").unwrap().get(&path(file)).is_some();
         assert!(!has(&world, "secret"), "{renames:?}, {down_s} s down");
 
+        let host = world.add_machine();
+        world.run_for(3 * SECOND).unwrap();
+        let space = world.spaces(1).pop().map(|it| it.id);
+        let ticket =
+            invite(&mut world, InviteWith { space, access: Access::Manage, ..InviteWith::default() })
+                .invitation;
+        world.ask(host, Request::Join { ticket, folder: Some("/d".into()), limit_s: None }).unwrap().unwrap();
+        world.run_for(90 * SECOND).unwrap();
+        assert!(!has(&world, "secret"), "{renames:?}, by a new host");
+
         let folder = format!("/d/{}", inside(chosen));
         world.ask(0, Request::Move { space: Some(name), folder }).unwrap().unwrap();
         write(&mut world, 1, &format!("{chosen}/later"), b"later");

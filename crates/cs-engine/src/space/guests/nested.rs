@@ -19,44 +19,56 @@ const DIR_FURTHER_OUT: &[u8] = b"part-dir-further-out/";
 
 /// Whether the path of a part has another directory now, in a space around its outer one.
 pub(super) fn is_replaced(cx: &mut Context, part: &Space, others: &Spaces) -> bool {
-    further_out(part, others).into_iter().any(|(space, path)| is_replaced_in(cx, part, space, &path))
+    let places = places(part, others);
+    let [(outer, dir), further_out @ ..] = &places[..] else { return false };
+    // A new host may come after a swap. The directory is then the one that the outer space has got.
+    let known_at = if part.guest_share.is_adopted() { last_change(outer, dir) } else { Some(u64::MAX) };
+    let Some(known_at) = known_at else { return false };
+    further_out.iter().any(|(space, path)| {
+        let Some(newest) = last_change(space, path) else { return false };
+        let since = noted_time(cx, key(&part.id, &space.id), path, [newest.min(known_at), newest]);
+        newest > since && has_other_dir(cx, space, path, since)
+    })
 }
 
 /// Lets a part take the directory that its path has now.
 pub(super) fn forget(cx: &mut Context, part: &Space, spaces: &Spaces) {
-    further_out(part, spaces).iter().for_each(|(space, _)| cx.store.remove_local(&key(&part.id, &space.id)));
+    // No directory has the empty path.
+    let further_out = places(part, spaces).into_iter().skip(1);
+    further_out.for_each(|(space, _)| cx.store.put_local(&key(&part.id, &space.id), &[0; 8]));
 }
 
-/// Returns the spaces around the outer one of a part, each with the path of the part in it.
-fn further_out<'a>(part: &Space, spaces: &'a Spaces) -> Vec<(&'a Space, RelPath)> {
+/// Returns the spaces around a part, the nearest first, each with the path of the part in it.
+fn places<'a>(part: &Space, spaces: &'a Spaces) -> Vec<(&'a Space, RelPath)> {
     let next = |(space, path): &(&Space, RelPath)| {
         Some((outer_of(spaces, space)?, space.guest_share.place()?.outside(path)?))
     };
     let outer = part.guest_share.place().and_then(|it| Some((spaces.get(&it.outer)?, it.dir()?.clone())));
-    std::iter::successors(outer, next).skip(1).collect()
+    std::iter::successors(outer, next).collect()
 }
 
-fn is_replaced_in(cx: &mut Context, part: &Space, space: &Space, path: &RelPath) -> bool {
-    let heads = space.tree.node(path).filter(|node| node.is_dir()).map(|node| node.heads());
-    let Some(newest) = heads.into_iter().flatten().map(|head| head.clock).max() else { return false };
-    let key = key(&part.id, &space.id);
-    let noted = cx.store.local(&key);
-    let since = match noted.as_ref().and_then(|it| it.split_first_chunk()) {
-        Some((since, at)) if at == path.as_bytes() => u64::from_le_bytes(*since),
-        _ => {
-            cx.store.put_local(&key, &[&newest.to_le_bytes(), path.as_bytes()].concat());
-            newest
-        }
+fn last_change(space: &Space, dir: &RelPath) -> Option<u64> {
+    space.tree.node(dir).filter(|node| node.is_dir())?.heads().iter().map(|head| head.clock).max()
+}
+
+/// Returns the hybrid time that is noted for a path. Otherwise notes one: `first`, or `moved` if another path had one.
+fn noted_time(cx: &mut Context, key: Vec<u8>, path: &RelPath, [first, moved]: [u64; 2]) -> u64 {
+    let since = match cx.store.local(&key).as_ref().and_then(|it| it.split_first_chunk()) {
+        Some((since, at)) if at == path.as_bytes() => return u64::from_le_bytes(*since),
+        Some(_) => moved,
+        None => first,
     };
-    if newest <= since {
-        return false;
-    }
-    // What a user does on this device, the space in between sees too.
-    let versions = file_versions(cx, &space.replica, &space.tree, path);
+    cx.store.put_local(&key, &[&since.to_le_bytes(), path.as_bytes()].concat());
+    since
+}
+
+/// Whether another device has given a path to another directory. What a user does here, each folder sees.
+fn has_other_dir(cx: &Context, space: &Space, path: &RelPath, since: u64) -> bool {
     let view = space.file_view();
+    let versions = file_versions(cx, &space.replica, &space.tree, path);
+    let has_left = view.last_name(cx, path, since).is_some_and(|last| last.path != *path);
     versions.iter().any(|it| it.clock > since && it.author != cx.me)
-        && (view.last_name(cx, path, since).is_some_and(|last| last.path != *path)
-            || view.has_other_dir(cx, path, since))
+        && (has_left || view.has_other_dir(cx, path, since))
 }
 
 fn key(part: &SpaceId, space: &SpaceId) -> Vec<u8> {
