@@ -118,6 +118,15 @@ impl Damage {
         }
     }
 
+    /// Returns the versions that an edit of a file replaces.
+    pub(super) fn base_of(&self, entry: &Entry) -> Vec<Version> {
+        match self.of(&entry.content) {
+            // No log has this base, so the edit replaces nothing that another device has saved.
+            Some((_, Finding::MayBeAnother)) => Vec::from_iter(entry.content.any_version()),
+            _ => entry.versions.clone(),
+        }
+    }
+
     /// Adds a record. [`Self::keep_copy`] must follow.
     fn put(&mut self, index: &mut Index, damaged: &Content, record: Record) -> Result<(), IndexError> {
         index.put_meta(&key(damaged), &encode(&record))?;
@@ -254,7 +263,7 @@ impl<F: Vfs> Folder<F> {
             self.unsynced = true;
         }
         let Some(entry) = self.index.entry(path)? else { return Ok(()) };
-        let Some((intact, finding)) = self.damage.of(&entry.content).cloned() else { return Ok(()) };
+        let Some((intact, _)) = self.damage.of(&entry.content).cloned() else { return Ok(()) };
         self.unsynced = true;
         let twins = self.damaged()?.into_iter().filter(|(_, other)| other.content.same_bytes(&entry.content));
         if !is_edit {
@@ -264,11 +273,7 @@ impl<F: Vfs> Folder<F> {
             return Ok(());
         }
         for (path, twin) in twins {
-            if finding == Finding::MayBeAnother {
-                // No log has this base, so the edit replaces nothing that another device has saved.
-                let versions = Vec::from_iter(twin.content.any_version());
-                self.index.put_entry(&path, &Entry { versions, ..twin })?;
-            }
+            self.index.put_entry(&path, &Entry { versions: self.damage.base_of(&twin), ..twin })?;
             self.report_again(&path)?;
         }
         Ok(self.damage.forget(&self.vfs, &mut self.index, &entry.content)?)

@@ -640,7 +640,7 @@ impl<F: Vfs> Folder<F> {
             // written after the backup, and for the files of all documents.
             let is_unseen = |until: i64| stat.ctime_ns <= until || shows_document(&entry.versions);
             let is_baseless = self.is_replaced || self.ran_until.is_some_and(is_unseen);
-            let versions = if is_baseless { Vec::new() } else { entry.versions };
+            let versions = if is_baseless { Vec::new() } else { self.damage.base_of(&entry) };
             let place = Place::Path(path.clone());
             let source = match &old {
                 Some(old) => old.entry.source,
