@@ -156,20 +156,7 @@ impl Space {
     /// Takes the renames among the changes that the folder reports next.
     pub(super) fn take_renames(&mut self, cx: &mut Context, renames: Vec<Renamed>) {
         self.merging.renamed = merging::renamed::OwnRenames::default();
-        self.add_renames(cx, renames);
-    }
-
-    /// Takes further renames among those changes.
-    pub(crate) fn add_renames(&mut self, cx: &mut Context, renames: Vec<Renamed>) {
-        let view = merging::View { replica: &self.replica, tree: &self.tree };
-        for (version, deps) in self.merging.renamed.take(cx, &view, renames) {
-            let is_anchor =
-                self.files.groups.whole(&version.path).is_some_and(|it| it.anchor == version.path);
-            if is_anchor || !self.files.groups.is_inner(&version.path) {
-                // If this fails, edits of other devices stay under the old name.
-                let _ = self.write(cx, self.files.groups.marked(version), deps);
-            }
-        }
+        add_renames(self, cx, renames);
     }
 
     /// Takes the changes that the first scan found.
@@ -384,6 +371,18 @@ pub(super) fn take_unindexed(space: &mut Space, cx: &mut Context) -> Result<(), 
     }
     space.take_renames(cx, renames);
     space.take_local_changes(cx, changes)
+}
+
+/// Takes renames among the changes that the folder reports next, and keeps those that are known.
+pub(super) fn add_renames(space: &mut Space, cx: &mut Context, renames: Vec<Renamed>) {
+    let view = merging::View { replica: &space.replica, tree: &space.tree };
+    for (version, deps) in space.merging.renamed.take(cx, &view, renames) {
+        let is_anchor = space.files.groups.whole(&version.path).is_some_and(|it| it.anchor == version.path);
+        if is_anchor || !space.files.groups.is_inner(&version.path) {
+            // If this fails, edits of other devices stay under the old name.
+            let _ = space.write(cx, space.files.groups.marked(version), deps);
+        }
+    }
 }
 
 /// Takes a change that may be damage for the version that it resembles. The folder then asks its user.

@@ -14,6 +14,7 @@ use crate::files::renames::renamed_from;
 use crate::files::versions::file_versions;
 use crate::space::Space;
 use crate::space::guests::same_files::{others_with, path_in};
+use crate::space::local_edits::add_renames;
 use crate::space::spaces::Spaces;
 
 /// Tells a space of the renames among the changes of its folder, before it takes those.
@@ -21,7 +22,7 @@ pub(crate) fn pass_on(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event:
     let Event::Changed { changes, .. } = event else { return };
     let Some(space) = spaces.get(&id).filter(|it| !it.guest_share.stands_by()) else { return };
     let renames = repeated(cx, spaces, space, changes);
-    spaces.entry(id).and_modify(|space| space.add_renames(cx, renames));
+    spaces.entry(id).and_modify(|space| add_renames(space, cx, renames));
 }
 
 /// Returns the renames of other spaces that the changes of a folder repeat, and that this folder has not found.
