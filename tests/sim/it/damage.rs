@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use cs_proto::api::Request;
-use cs_sim::scene::path;
+use cs_folder::IGNORE_FILE;
+use cs_proto::api::{Access, Request};
+use cs_sim::scene::{file, path, put, world_of};
 use cs_sim::{Script, World, run_with_plant};
 
 const LIMIT: Duration = Duration::from_secs(600);
@@ -21,6 +22,21 @@ fn assert_second_keeps(world: &mut World, name: &str) {
     world.heal();
     world.run_for(LIMIT / 2).unwrap();
     assert!(world.directory(1, "/s0").unwrap().get(&path(name)).is_some(), "{name} is gone");
+}
+
+#[test]
+fn a_damaged_ignore_file_is_fetched_again_and_releases_nothing() {
+    let (mut world, _) = world_of(3, &[Access::Write]);
+    put(&mut world, 0, IGNORE_FILE, b".env\n");
+    put(&mut world, 0, ".env", b"secret");
+    world.run_for(Duration::from_secs(90)).unwrap();
+    world.kill(0);
+    assert!(world.directory(0, "/d").unwrap().damage(&path(IGNORE_FILE), 1));
+    world.start_after(0, Duration::from_secs(5));
+    put(&mut world, 0, "later", b"open");
+    world.run_for(Duration::from_secs(90)).unwrap();
+    assert_eq!([0, 1].map(|node| file(&world, node, IGNORE_FILE).unwrap()), [b".env\n"; 2]);
+    assert_eq!([".env", "later"].map(|name| file(&world, 1, name).is_some()), [false, true]);
 }
 
 #[test]

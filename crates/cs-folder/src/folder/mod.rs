@@ -203,6 +203,7 @@ impl<F: Vfs> Folder<F> {
             handovers: Handovers::default(),
             freed: Vec::new(),
         };
+        folder.rules.damaged_files().into_iter().try_for_each(|path| folder.suspect(path))?;
         folder.keeping().open_kept(note)?;
         Ok(folder)
     }

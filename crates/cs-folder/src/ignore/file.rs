@@ -38,9 +38,7 @@ pub(super) enum Fault {
     NotText(usize),
     #[error("line {0} has more than {STARS_MAX} `*`. Write a simpler pattern")]
     TooManyStars(usize),
-    #[error(
-        "its bytes have changed and its times have not, so it may be damaged. Check it, and save it again"
-    )]
+    #[error("its bytes have changed and its time has not, so it may be damaged. Check it, and save it again")]
     Damaged,
 }
 
@@ -122,15 +120,14 @@ pub(super) fn read(vfs: &impl Vfs, path: &RelPath) -> Result<Vec<u8>, VfsError> 
     Ok(bytes)
 }
 
-/// Refuses a text if the file had another one with the same stat. Otherwise notes both for the next start.
+/// Refuses a text if the file had another one with the same size and time. Otherwise notes it for the next read.
 pub(super) fn undamaged(
     index: &mut Index,
     path: &RelPath,
     stat: &Stat,
     text: String,
 ) -> Result<String, Fault> {
-    let stamp = [stat.size, stat.inode, stat.mtime_ns.cast_unsigned(), stat.ctime_ns.cast_unsigned()];
-    let stamp = stamp.map(u64::to_le_bytes);
+    let stamp = [stat.size, stat.inode, stat.mtime_ns.cast_unsigned()].map(u64::to_le_bytes);
     let seen = [stamp.as_flattened(), blake3::hash(text.as_bytes()).as_bytes()].concat();
     // A broken index fails the scan that follows.
     match index.meta(&seen_key(path)).ok().flatten() {

@@ -423,6 +423,12 @@ impl IgnoreRules {
         files.any(|file| file.fault.is_some()) && !is_ignore_file(path)
     }
 
+    /// Returns the ignore files whose bytes have changed without an edit.
+    pub(crate) fn damaged_files(&self) -> Vec<RelPath> {
+        let damaged = self.now.inner.iter().filter(|(_, file)| file.fault == Some(Fault::Damaged));
+        damaged.filter_map(|(dir, _)| file_in(dir)).filter(|path| !is_reserved(path)).collect()
+    }
+
     /// Returns the number of lines that are not patterns.
     pub(crate) fn bad_lines(&self) -> usize {
         self.now.inner.values().map(|file| file.bad_lines).sum()
