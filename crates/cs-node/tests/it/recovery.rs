@@ -174,7 +174,7 @@ fn a_copy_leaves_out_the_hook_of_another_person() {
     fs::create_dir_all(lab.path("theirs/code/.git/hooks")).unwrap();
     [head, hook].iter().for_each(|name| fs::write(lab.path("theirs").join(name), name).unwrap());
     until("the hook waits", || device.space().to_string().contains(hook).then_some(()));
-    device.json(&["allow", hook]);
+    device.json(&["conflicts", "allow", hook]);
     until("both are here", || {
         [head, hook].iter().all(|it| lab.path("notes").join(it).exists()).then_some(())
     });
