@@ -271,8 +271,8 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
     }
     if inner.guest_share.has_lost_dir {
         let why = format!(
-            "The directory of these guests was deleted, merged with another, or rewound to a time before they had it. \
-             They do not get what has its name now. `cosync move DIR -s {}` gives them all that is in DIR.",
+            "The directory of these guests was deleted, replaced, merged with another, or rewound to a time before they \
+             had it. They do not get what has its name now. `cosync move DIR -s {}` gives them all that is in DIR.",
             inner.name
         );
         return vec![Condition::new(ConditionKind::Guests, why)];
