@@ -228,3 +228,22 @@ fn a_used_invitation_brings_back_neither_a_place_in_the_list_nor_rights() {
     world.run_for(A_WHILE).unwrap();
     assert_eq!(access(&mut world, other, &space), "read");
 }
+
+#[test]
+fn a_device_that_accepts_a_replaced_offer_gets_the_new_one() {
+    for is_withdrawn in [false, true] {
+        let (mut world, _) = world_of(9, &[Access::Manage]);
+        let first = offer_folder(&mut world, 0, 1);
+        let space = Some(first.space.clone());
+        let request = Request::Invite { space, access: Access::Read, expires_s: 3_600, history: None };
+        let Ok(Reply::Invited(second)) = world.ask(0, request).unwrap() else { panic!("no invitation") };
+        offer(&mut world, 0, 1, &second);
+        if is_withdrawn {
+            world.ask(0, Request::Withdraw { code: second.invitation }).unwrap().unwrap();
+        }
+        assert_eq!(accept(&mut world, 1, &first), !is_withdrawn);
+        if !is_withdrawn {
+            assert_eq!(access(&mut world, 1, &first.space), "read");
+        }
+    }
+}

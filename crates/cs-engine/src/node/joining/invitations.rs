@@ -253,8 +253,19 @@ impl Invitations {
         if !bool::from(expected.ct_eq(proof)) {
             return Err(Refusal::Unknown);
         }
-        invitation.check(&peer, cx.unix_ms())?;
-        Ok(invitation.clone())
+        match invitation.check(&peer, cx.unix_ms()) {
+            Ok(()) => Ok(invitation.clone()),
+            Err(Refusal::Expired) => self.renewed(invitation, cx.unix_ms()).ok_or(Refusal::Expired),
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    /// Returns an ended offer with the terms of an open one to the same device, which may not have got that yet.
+    fn renewed(&self, ended: &Invitation, unix_ms: u64) -> Option<Invitation> {
+        let recipient = Some(ended.recipient?);
+        let is_its_successor = |one: &&Invitation| (one.space, one.recipient) == (ended.space, recipient);
+        let open = self.open(unix_ms).into_iter().find(is_its_successor)?;
+        Some(Invitation { secret: ended.secret, code: ended.code.clone(), ..open.clone() })
     }
 
     /// Begins the key exchange for a short code. Returns the answer to the peer's first message.
