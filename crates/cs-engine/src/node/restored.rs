@@ -53,7 +53,13 @@ pub(crate) fn take_over(cx: &mut Context, spaces: &mut Spaces) -> Answer {
     if check_none_restored(spaces).is_ok() {
         return done("This device does not wait for another one, so nothing was changed.".to_owned());
     }
-    spaces.values_mut().for_each(|space| space.set_restored(cx, false));
+    for space in spaces.values_mut() {
+        // It has waited for a member that a lost statement may have admitted.
+        if !space.signer.has_caught_up() && space.replica.members.is_alone(cx) {
+            space.caught_up(cx);
+        }
+        space.set_restored(cx, false);
+    }
     done(
         "This device can invite and revoke again. If an old device comes back and knows of changes to members \
          that the backup lacks, this one loses that right."

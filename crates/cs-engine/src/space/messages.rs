@@ -295,16 +295,18 @@ impl Space {
     }
 
     /// Begins the work that has waited until this device had the history.
-    pub(super) fn caught_up(&mut self, cx: &mut Context) {
+    pub(crate) fn caught_up(&mut self, cx: &mut Context) {
         if cx.is_reader {
             return;
         }
+        let was_behind = !self.signer.has_caught_up();
         self.replica.end_recovery(cx);
         self.set_restored(cx, false);
         if std::mem::take(&mut self.is_new) {
             self.keep_settings(cx);
         }
-        if self.signer.note_caught_up() {
+        self.signer.note_caught_up();
+        if was_behind {
             self.signer.sign_soon(cx, &self.replica);
             self.merging.retry(cx.now, &mut self.tree);
             self.rotation.plan(cx, &self.replica, &self.links);

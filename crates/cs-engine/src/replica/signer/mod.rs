@@ -90,9 +90,9 @@ impl Signer {
     }
 
     /// Notes that this device has all operations that it signed: a member has sent everything, or
-    /// the space is new. Returns `false` if that was known.
-    pub(crate) fn note_caught_up(&mut self) -> bool {
-        !std::mem::replace(&mut self.is_caught_up, true)
+    /// the space is new.
+    pub(crate) fn note_caught_up(&mut self) {
+        self.is_caught_up = true;
     }
 
     /// Notes that a peer sent an operation or statement of this device that was not here. There may
