@@ -4,7 +4,7 @@ use cs_folder::{RelPath, Rename, Vfs};
 use cs_proto::api::{Reply, Request, Space};
 
 use crate::model::may_be_ignored;
-use crate::programs::text;
+use crate::scene::path;
 use crate::world::World;
 
 impl World {
@@ -17,7 +17,7 @@ impl World {
             {
                 has_chosen |= matches!(self.ask_now(*last, Request::TakeOver), Some(Ok(_)));
             }
-            has_chosen |= members.iter().any(|(node, space)| self.restore_repositories(*node, space))
+            has_chosen |= members.iter().any(|(node, space)| self.restore_groups(*node, space))
                 || members.iter().any(|(node, space)| self.delete_missing(*node, space));
             has_chosen |=
                 members.first().is_some_and(|(node, space)| self.make_way_for_documents(*node, space));
@@ -42,16 +42,22 @@ impl World {
         }
     }
 
-    /// Goes back to the repositories in a folder, if `status` says that a restored disk has taken their last commits.
-    fn restore_repositories(&mut self, node: usize, space: &Space) -> bool {
+    /// Goes back to the repositories and databases in a folder, if `status` says that a restored disk has taken their
+    /// last changes.
+    fn restore_groups(&mut self, node: usize, space: &Space) -> bool {
         let Some(dir) = space.folder.as_ref().filter(|_| !self.ledger.set_back.is_empty()) else {
             return false;
         };
         let notice = space.problems.iter().find_map(|it| it.why.split_once("is on no connected device: "));
         let names = notice.into_iter().flat_map(|(_, names)| names.split([',', ' ']));
         let mut has_any = false;
-        for root in names.map(|it| it.trim_end_matches('.')).filter(|it| it.ends_with(".git")) {
-            if self.directory(node, dir).and_then(|vfs| text(vfs, &format!("{root}/HEAD"))).is_some() {
+        for root in names.map(|it| it.trim_end_matches('.')) {
+            let anchor = match root.rsplit_once('.') {
+                Some((_, "git")) => format!("{root}/HEAD"),
+                Some((_, "db")) => root.to_owned(),
+                _ => continue,
+            };
+            if self.directory(node, dir).is_some_and(|vfs| vfs.stat(&path(&anchor)).is_ok()) {
                 self.ledger.decided.insert(root.to_owned());
                 let request =
                     Request::Restore { space: Some(space.id.clone()), path: root.into(), version: None };
