@@ -81,10 +81,9 @@ pub(crate) struct Model {
     pub(crate) deletions: usize,
     /// The machines whose indexes were lost or restored since the last rest.
     pub(crate) without_index: BTreeSet<usize>,
-    /// The commits that users have deleted, and those whose working files they have renamed. A rename outlives a
-    /// deletion.
+    /// The commits that users have deleted, and those whose working files they have renamed without them.
     pub(crate) deleted_commits: BTreeSet<u64>,
-    pub(crate) renamed_commits: BTreeSet<u64>,
+    pub(crate) parted_commits: BTreeSet<u64>,
     /// The paths at which users of two machines have saved files with one size and time.
     pub(crate) twins: BTreeSet<String>,
     /// The names that the user of each machine has given by a rename since the last rest.

@@ -9,7 +9,7 @@ use super::systems::{PROGRAM, is_program};
 use super::{Stage, dir};
 use crate::generator::{GUEST_DIR, MOVED_OUT, guest_dir_of};
 use crate::model::FolderId;
-use crate::programs::{commit_at, save, text, working_files};
+use crate::programs::{commit_at, save, text, uncommitted};
 use crate::scene::path;
 use crate::{Change, Onto, Violation};
 
@@ -170,9 +170,9 @@ impl Stage {
         if is_renamed {
             self.model.note_rename(from, to);
             self.model.new_names.insert((folder.0, to.to_owned()));
-            let moved = self.world.directory(folder.0, &dir(folder.1)).map(working_files).unwrap_or_default();
+            let moved = self.world.directory(folder.0, &dir(folder.1)).map(uncommitted).unwrap_or_default();
             let moved = moved.into_iter().filter(|(file, _)| is_within(file.as_bytes(), to.as_bytes()));
-            self.model.renamed_commits.extend(moved.map(|(_, number)| number));
+            self.model.parted_commits.extend(moved.map(|(_, number)| number));
             let life = self.world.machines[folder.0].life;
             if guest_dir_of(from) == Some(from) && !self.model.unscanned_copies.contains(&(folder.0, life)) {
                 let is_second = self.model.vacated.iter().any(|(node, dir)| *node != folder.0 && dir == from);

@@ -114,9 +114,7 @@ impl Stage {
         }
         // The index knows no inode of a copied folder, and so no rename.
         let is_copy = self.model.unscanned_copies.iter().any(|(copied, _)| *copied == node);
-        // The older state of a device without the history may not know the directory under any name.
-        let is_late = self.world.ledger.late.iter().any(|(_, late)| *late == node);
-        self.model.may_have_lost_guest_dir |= (is_copy || is_late) && !self.model.vacated.is_empty();
+        self.model.may_have_lost_guest_dir |= is_copy && !self.model.vacated.is_empty();
         // If the only member gets a disk from before a rename, the directory of guests has its old name again.
         let is_alone = self.roles.keys().all(|(member, space)| *member == node || *space != 0);
         let vfs = self.world.directory(node, &dir(0)).filter(|_| is_whole && is_alone);

@@ -167,7 +167,7 @@ impl Stage {
         let (all, parted) = (programs::working_files(vfs), programs::uncommitted(vfs));
         let is_copy = |number: u64| has_guests && all.iter().any(|it| it.1 == number && !parted.contains(it));
         let by_users =
-            &self.model.removed_commits | &(&self.model.deleted_commits & &self.model.renamed_commits);
+            &self.model.removed_commits | &(&self.model.deleted_commits & &self.model.parted_commits);
         match parted.iter().find(|(_, number)| !by_users.contains(number) && !is_copy(*number)) {
             Some((file, _)) => Err(Breach::GroupTorn.at(node, &format!("{file} is without its commit"))),
             None => Ok(()),
