@@ -232,6 +232,7 @@ impl Space {
                     && let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps)
                     && !self.file_view().is_saved_again(cx, file, &version)
                     && !self.file_view().is_other_rename(cx, file, version)
+                    && !only_looks_deleted(self, cx, file, &version)
                 {
                     return keep_chmod(self, cx, file, vec![version]);
                 }
@@ -307,6 +308,13 @@ impl Space {
         let why = "it is outside of the part that this device joined, and waits for another device";
         paths.into_iter().for_each(|path| self.files.leave_edit(cx, path, why.to_owned()));
     }
+}
+
+/// Whether a draft deletes a member of a group, and a version has only renamed that. The deletion follows the group.
+fn only_looks_deleted(space: &Space, cx: &Context, draft: &FileVersion, version: &OpId) -> bool {
+    draft.departure().is_none()
+        && space.files.groups.is_open_by(&cx.me, &draft.path)
+        && space.replica.stored_version(cx, version).is_some_and(|it| it.departure().is_some())
 }
 
 /// Passes on the readers of a draft that needs no operation, since the versions `base` have its content. Returns those.
