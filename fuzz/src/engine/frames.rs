@@ -2,8 +2,8 @@
 
 use cs_identity::{Rights, Signable, Signed, SpaceId};
 use cs_proto::wire::{
-    Census, Frame, HandOver, Hold, Inquiry, Introducing, Keeping, Key32, Message, Noted, Place, Presence,
-    PurgeNote, PurgeSays, PurgedSegments, Refusal, Roll, Storing, Succession, Swarm,
+    Census, Frame, HandOver, Hold, Inquiry, Introducing, Keeping, Key32, Keys, Message, Noted, Place,
+    Presence, PurgeNote, PurgeSays, PurgedSegments, Refusal, Roll, Storing, Succession, Swarm,
 };
 
 use super::device::{MEMBER, STRANGER, address};
@@ -118,6 +118,14 @@ fn forwarded() -> Steps {
         grant(STRANGER, Rights::RELAY | Rights::READ),
         of_stranger(Frame::Inquiry { space, what: ask }),
         later(Frame::Inquiry { space, what: answer }),
+        later(Frame::Keys {
+            space,
+            what: Keys::Want([placeholder(AWAITED_VERSION), [0; 32]].concat().into()),
+        }),
+        later(Frame::Keys {
+            space,
+            what: Keys::Answer([placeholder(AWAITED_VERSION), [1; 32]].concat().into()),
+        }),
         later(Frame::Presence { space, signed: signed(presence).into(), reached: Vec::new() }),
         later(Frame::Swarm { space, what: Swarm::Seek { number: 1, seeker: member, pairs } }),
         of_stranger(Frame::Swarm { space, what: Swarm::Found { number: 1, holder: reader } }),

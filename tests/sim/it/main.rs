@@ -50,6 +50,7 @@ mod keeper_upkeep;
 mod keepers_only;
 mod keeping;
 mod last_copies;
+mod later_guests;
 mod laws;
 mod leaving;
 mod left_behind;

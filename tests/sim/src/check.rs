@@ -531,8 +531,13 @@ impl World {
             // devices that still have the content list it.
             let anywhere: BTreeSet<Said> = logs.iter().flatten().cloned().collect();
             for (node, logged) in readers.iter().zip(&logs) {
+                let lacks_past = self.doctor(*node, &id).contains("no old versions from before it joined");
                 for ((author, space), said) in &confirmed {
                     if space.to_string() != id || self.ledger.revoked.contains(&(id.clone(), *author)) {
+                        continue;
+                    }
+                    // Such a guest must have the same files, but only its own changes.
+                    if lacks_past && author != node {
                         continue;
                     }
                     let is_nowhere = self.ledger.set_back.len() > 1 || self.ledger.has_dropped_era;

@@ -63,6 +63,10 @@ pub(crate) struct Model {
     pub(crate) unread_damage: BTreeMap<FolderId, String>,
     /// When the first guest was invited, and the saves that its directory did not have any more.
     before_guests: Option<(u64, BTreeSet<Mark>)>,
+    /// The saved files that were in no folder and no conflict at the last rest, and have not been seen since.
+    pub(crate) past: BTreeSet<Mark>,
+    /// The same for each guest, by the last rest before its invitation.
+    pub(crate) past_of_guests: BTreeMap<usize, BTreeSet<Mark>>,
     /// The directories of guests that each device has renamed.
     pub(crate) vacated: BTreeSet<(usize, String)>,
     /// Those of them that lived on, since that device has no history. Other members' files bring them back.
@@ -104,6 +108,9 @@ impl Model {
     pub(crate) fn observe(&mut self, folder: FolderId, vfs: &MemVfs) {
         for mark in self.update(folder, listing(vfs)) {
             self.saves.entry(mark).and_modify(|save| _ = save.taken_from.insert(folder));
+        }
+        for (mark, _) in self.listings[&folder].iter().filter(|_| folder.1 != GUEST_SPACE) {
+            self.past_of_guests.values_mut().chain([&mut self.past]).for_each(|past| _ = past.remove(mark));
         }
         for dir in self.listings[&folder].iter().filter_map(|(_, path)| guest_dir_of(path)) {
             let key = (folder.0, dir.to_owned());

@@ -74,7 +74,6 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
     if let (Some(path), Reply::Invited(invited)) = (path.filter(|path| !path.is_empty()), &reply) {
         let (path, name) = (words::safe(&path), words::safe(&invited.name));
         head = format!("The guest gets `{path}` alone. On this device, that is the space `{name}`.\n");
-        head.push_str("If that has had other guests, the new one can read all that they have got.\n");
     }
     if let Some(end) = until.and_then(|ms| Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok()) {
         let end = end.to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%d %H:%M");

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use super::{Forged, TAG_LENGTH, xopen_in_place, xseal_in_place};
+use super::{Forged, Key, TAG_LENGTH, extended, short_nonce, xopen_in_place, xseal_in_place};
 use crate::kdf;
 
 const NONCE_LENGTH: usize = 24;
@@ -47,6 +47,48 @@ pub fn open_derived(key: &[u8; 32], aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>
     if derive_nonce(&nonce_key, aad, &body).ct_eq(nonce).into() { Ok(body) } else { Err(Forged) }
 }
 
+/// The key of one result of [`seal_derived`]. It opens no other one (CRYPTO-27).
+pub struct MessageKey(Zeroizing<[u8; 32]>);
+
+impl MessageKey {
+    /// Returns the key of a message that was sealed with `key`.
+    ///
+    /// # Errors
+    /// As [`open_derived`]. So a message that has borrowed the nonce of another gets no key.
+    pub fn of(key: &[u8; 32], aad: &[u8], sealed: &[u8]) -> Result<Self, Forged> {
+        open_derived(key, aad, sealed).map(Zeroizing::new)?;
+        Ok(Self(extended(&keys(key)[0], sealed.first_chunk().ok_or(Forged)?).0))
+    }
+
+    /// Takes what [`Self::to_bytes`] has returned.
+    #[must_use]
+    pub fn from_bytes(bytes: [u8; 32]) -> Self {
+        Self(Zeroizing::new(bytes))
+    }
+
+    /// Returns the secret.
+    #[must_use]
+    pub fn to_bytes(&self) -> [u8; 32] {
+        *self.0
+    }
+
+    /// Decrypts its message.
+    ///
+    /// # Errors
+    /// [`Forged`] for any other message or `aad`.
+    pub fn open(&self, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, Forged> {
+        let (nonce, ciphertext) = sealed.split_first_chunk().ok_or(Forged)?;
+        let mut body = ciphertext.to_vec();
+        Key::new(&self.0).open_in_place(&short_nonce(nonce), aad, &mut body).map(|()| body)
+    }
+}
+
+impl core::fmt::Debug for MessageKey {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str("MessageKey(..)")
+    }
+}
+
 fn keys(key: &[u8; 32]) -> [Zeroizing<[u8; 32]>; 2] {
     [0, 1].map(|kind| kdf::keyed(key, &[&[kind]]))
 }
@@ -69,6 +111,20 @@ mod tests {
         assert_eq!(nonce(b"e", b"one"), nonce(b"e", b"one"));
         assert_ne!(nonce(b"e", b"one"), nonce(b"e", b"two"));
         assert_ne!(nonce(b"e", b"one"), nonce(b"eo", b"ne"));
+    }
+
+    // CRYPTO-27
+    #[test]
+    fn the_key_of_a_message_opens_only_that() {
+        let [one, two] = [b"one", b"two"].map(|body| seal_derived(&[1; 32], b"e", body));
+        let key = MessageKey::from_bytes(MessageKey::of(&[1; 32], b"e", &one).unwrap().to_bytes());
+        assert_eq!(key.open(b"e", &one), Ok(b"one".to_vec()));
+        assert_eq!((key.open(b"e", &two), key.open(b"f", &one)), (Err(Forged), Err(Forged)));
+
+        let mut borrowed = b"other".to_vec();
+        xseal_in_place(&keys(&[1; 32])[0], two.first_chunk().unwrap(), b"e", &mut borrowed);
+        let borrowed = [&two[..NONCE_LENGTH], &borrowed].concat();
+        assert!(MessageKey::of(&[1; 32], b"e", &borrowed).is_err());
     }
 
     // CRYPTO-7

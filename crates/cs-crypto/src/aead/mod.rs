@@ -20,7 +20,7 @@ mod portable;
 #[cfg(feature = "ring")]
 mod ring;
 
-pub use derived::{DERIVED_OVERHEAD, open_derived, seal_derived};
+pub use derived::{DERIVED_OVERHEAD, MessageKey, open_derived, seal_derived};
 
 #[cfg(not(feature = "ring"))]
 use portable as backend;
@@ -150,7 +150,7 @@ impl fmt::Debug for HeaderKey {
 /// nonces have 24 bytes, so they may be random.
 pub fn xseal_in_place(key: &[u8; 32], nonce: &[u8; 24], aad: &[u8], buffer: &mut Vec<u8>) {
     let (key, nonce) = extended(key, nonce);
-    key.seal_in_place(&nonce, aad, buffer);
+    Key::new(&key).seal_in_place(&nonce, aad, buffer);
 }
 
 /// Decrypts the bytes of `buffer` in place with XChaCha20-Poly1305, and removes the tag.
@@ -164,15 +164,19 @@ pub fn xopen_in_place(
     buffer: &mut Vec<u8>,
 ) -> Result<(), Forged> {
     let (key, nonce) = extended(key, nonce);
-    key.open_in_place(&nonce, aad, buffer)
+    Key::new(&key).open_in_place(&nonce, aad, buffer)
 }
 
 /// Splits a long nonce: its first 16 bytes derive a new key, and the last 8 form the short nonce
 /// (section 2.3 of the draft).
-fn extended(key: &[u8; 32], nonce: &[u8; 24]) -> (Key, [u8; 12]) {
-    let [first @ .., n0, n1, n2, n3, n4, n5, n6, n7] = nonce;
-    let derived: Zeroizing<[u8; 32]> = Zeroizing::new(hchacha::<R20>(key.into(), first.into()).into());
-    (Key::new(&derived), [0, 0, 0, 0, *n0, *n1, *n2, *n3, *n4, *n5, *n6, *n7])
+fn extended(key: &[u8; 32], nonce: &[u8; 24]) -> (Zeroizing<[u8; 32]>, [u8; 12]) {
+    let [first @ .., _, _, _, _, _, _, _, _] = nonce;
+    (Zeroizing::new(hchacha::<R20>(key.into(), first.into()).into()), short_nonce(nonce))
+}
+
+fn short_nonce(nonce: &[u8; 24]) -> [u8; 12] {
+    let [.., n0, n1, n2, n3, n4, n5, n6, n7] = *nonce;
+    [0, 0, 0, 0, n0, n1, n2, n3, n4, n5, n6, n7]
 }
 
 #[cfg(test)]

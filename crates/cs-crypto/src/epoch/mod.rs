@@ -266,6 +266,14 @@ pub fn open_operation(key: &PathKey, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8
     open_derived(&key.content_key(), aad, sealed)
 }
 
+/// Returns the key that opens one operation, and no other (CRYPTO-27).
+///
+/// # Errors
+/// As [`open_operation`].
+pub fn operation_key(key: &PathKey, aad: &[u8], sealed: &[u8]) -> Result<crate::aead::MessageKey, Forged> {
+    crate::aead::MessageKey::of(&key.content_key(), aad, sealed)
+}
+
 fn derive(context: &str, secret: &[u8; 32]) -> Zeroizing<[u8; 32]> {
     kdf::derived(context, &[secret])
 }

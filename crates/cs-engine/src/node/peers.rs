@@ -13,11 +13,11 @@ use cs_identity::{NodeId, OpId, Rights, SpaceId};
 use cs_proto::wire::{
     ABILITY_BACKUP_REPORTS, ABILITY_BUILD, ABILITY_BUNDLES, ABILITY_CENSUS, ABILITY_COMPRESSION,
     ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH, ABILITY_HOLD, ABILITY_INTEREST, ABILITY_INTRODUCING,
-    ABILITY_KEEPING, ABILITY_LOGS, ABILITY_OWN_DEVICES, ABILITY_PACKED_CHUNKS, ABILITY_PRESENCE,
-    ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_REVIEW, ABILITY_SEVERAL_OBJECTS,
-    ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, ABILITY_SUCCESSION, ABILITY_SWARM,
-    ABILITY_TEAM, ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession,
-    VERSION,
+    ABILITY_KEEPING, ABILITY_KEYS, ABILITY_LOGS, ABILITY_OWN_DEVICES, ABILITY_PACKED_CHUNKS,
+    ABILITY_PRESENCE, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_REVIEW,
+    ABILITY_SEVERAL_OBJECTS, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE,
+    ABILITY_SUCCESSION, ABILITY_SWARM, ABILITY_TEAM, ABILITY_TIME, Frame, Hold, Key32, MAX_ADDRS, Message,
+    Purpose, Refusal, Succession, VERSION,
 };
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -38,7 +38,7 @@ use crate::replica::Replica;
 use crate::replica::replication::census::is_counted;
 use crate::replica::replication::{Link, credentials};
 use crate::space::Space;
-use crate::space::guests::bridge;
+use crate::space::guests::{bridge, present};
 
 /// A connected peer.
 #[derive(Debug)]
@@ -185,6 +185,7 @@ impl Node {
         let abilities = Some(
             ABILITY_KEEPING
                 | ABILITY_BUILD
+                | ABILITY_KEYS
                 | ABILITY_PRESENCE
                 | ABILITY_SWARM
                 | ABILITY_TEAM
@@ -455,6 +456,7 @@ impl Node {
                 space.census.hear(&self.cx, peer, what)
             }
             Frame::Census { .. } => {}
+            Frame::Keys { what, .. } => present::take_message(&mut self.cx, space, peer, what),
             Frame::Swarm { what, .. } => space.on_swarm(&mut self.cx, peer, what)?,
             Frame::HandOver { what, .. } => {
                 space.with_keepers(&mut self.cx, |keepers, cx, view, _| {

@@ -101,6 +101,10 @@ impl EpochLog {
         (known, self.all_cuts.hashed())
     }
 
+    pub(super) fn ids(&self) -> impl Iterator<Item = &EpochId> {
+        self.epochs.keys()
+    }
+
     pub(super) fn has(&self, id: &EpochId) -> bool {
         self.epochs.contains_key(id)
     }

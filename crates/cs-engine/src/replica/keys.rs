@@ -234,10 +234,14 @@ impl Keyring {
         self.roots.keys().filter(move |id| !self.known.serves(id, reader.as_bytes()))
     }
 
-    /// Returns the readers that lack keys of this device, with the numbers of these epochs.
-    pub(crate) fn missing_epochs(&self, readers: &[NodeId]) -> BTreeMap<NodeId, BTreeSet<u64>> {
+    /// Returns the readers that lack keys of this device or of `more` epochs, with the numbers of these epochs.
+    pub(super) fn missing_epochs<'a>(
+        &'a self,
+        readers: &[NodeId],
+        more: impl Iterator<Item = &'a EpochId>,
+    ) -> BTreeMap<NodeId, BTreeSet<u64>> {
         let mut missing = BTreeMap::<_, BTreeSet<_>>::new();
-        for id in self.roots.keys() {
+        for id in self.roots.keys().chain(more) {
             for reader in readers.iter().filter(|reader| !self.known.serves(id, reader.as_bytes())) {
                 missing.entry(*reader).or_default().insert(id.number);
             }
@@ -310,9 +314,17 @@ impl Keyring {
 
     /// Decrypts what was sealed in an epoch. Tries all roots with that number.
     pub(crate) fn open(&self, number: u64, aad: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+        self.keys_of(number).find_map(|key| epoch::open_operation(&key, aad, sealed).ok())
+    }
+
+    /// Returns the key that opens this, and nothing else of its epoch.
+    pub(crate) fn key_of(&self, number: u64, aad: &[u8], sealed: &[u8]) -> Option<[u8; 32]> {
+        self.keys_of(number).find_map(|key| Some(epoch::operation_key(&key, aad, sealed).ok()?.to_bytes()))
+    }
+
+    fn keys_of(&self, number: u64) -> impl Iterator<Item = PathKey> {
         let id = |commitment| EpochId { number, commitment };
-        let roots = self.roots.range(id([0; 32])..=id([0xff; 32]));
-        roots.into_iter().find_map(|(_, root)| epoch::open_operation(&root.root_key(), aad, sealed).ok())
+        self.roots.range(id([0; 32])..=id([0xff; 32])).map(|(_, root)| root.root_key())
     }
 
     /// Returns the statements that give the keys of all epochs known here to `readers`.

@@ -35,6 +35,7 @@ mod signed_drafts;
 pub(crate) mod signer;
 pub(crate) mod statements;
 pub(crate) mod typed;
+pub(crate) mod unread;
 mod versions;
 pub(crate) mod waiting;
 
@@ -52,6 +53,7 @@ use crate::replica::members::Members;
 use crate::replica::prune_list::PruneList;
 use crate::replica::removal_delay::RemovalDelay;
 use crate::replica::scope::Scope;
+use crate::replica::unread::Unread;
 use crate::replica::waiting::Waiting;
 
 pub(crate) use body::Body;
@@ -68,6 +70,7 @@ pub(crate) struct Replica {
     pub(crate) waiting: Waiting,
     /// Operations that this device has no key for, or cannot judge yet.
     pub(crate) sealed: Vec<OpId>,
+    pub(crate) unread: Unread,
     /// Operations that are dated more than a day ahead. They do not count yet.
     pub(crate) early: BTreeSet<OpId>,
     /// Operations up to this hybrid time count whatever the clock says, since a recovery has brought them.
@@ -97,6 +100,7 @@ impl Replica {
             logs: Logs::default(),
             waiting: Waiting::default(),
             sealed: Vec::new(),
+            unread: Unread::default(),
             early: BTreeSet::new(),
             recovered_until: 0,
             is_unjudged: false,

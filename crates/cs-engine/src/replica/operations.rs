@@ -203,6 +203,7 @@ impl Replica {
     /// Forgets which operations could not be read or judged, before all are judged again.
     pub(crate) fn forget_sealed(&mut self) {
         self.sealed.clear();
+        self.unread.forget_operations();
         self.is_unjudged = false;
     }
 }

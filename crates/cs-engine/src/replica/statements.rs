@@ -21,6 +21,7 @@ use crate::replica::bundles::Bundles;
 use crate::replica::eras::dropped::Dropped;
 use crate::replica::keys::Keyring;
 use crate::replica::members::latecomers::BY_SHARED_INVITATION;
+use crate::replica::members::present::GETS_PRESENT;
 use crate::replica::members::{KEY_LABEL, RECOVERY_KEY, STORE};
 
 /// What statements can do to the verdicts on stored operations.
@@ -103,7 +104,8 @@ impl Replica {
             Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
             Action::Extension {
                 kind:
-                    SHORTENING | BUNDLE | PART | STORE | RECOVERY_KEY | KEY_LABEL | HUBS | BY_SHARED_INVITATION,
+                    SHORTENING | BUNDLE | PART | STORE | RECOVERY_KEY | KEY_LABEL | HUBS | BY_SHARED_INVITATION
+                    | GETS_PRESENT,
                 ..
             } => Effect::None,
             Action::Endorse { .. } => Effect::Adds,

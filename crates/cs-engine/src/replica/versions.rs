@@ -40,8 +40,8 @@ impl Replica {
     /// Decrypts an operation. `None` if no key here opens it, or if the path in its content is not
     /// the blinded path that others see.
     pub(crate) fn open_body(&self, operation: &Operation) -> Option<Body> {
-        let plain = self.keys.open(operation.epoch, &operation.aad(), &operation.sealed)?;
-        let body = Body::decode(&plain)?;
+        let plain = self.keys.open(operation.epoch, &operation.aad(), &operation.sealed);
+        let body = Body::decode(&plain.or_else(|| self.unread.open(operation))?)?;
         let path = self.keys.blind(body.path())?.ok()?;
         let fits = path == operation.path && document_id(body.kind(), &path) == operation.document;
         fits.then_some(body)

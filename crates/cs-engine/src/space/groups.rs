@@ -25,7 +25,7 @@ pub(super) fn review(space: &mut Space, cx: &mut Context) {
     space.read_own_chunks(cx, links);
     space.files.groups.end_readings(cx.now, &space.links, &space.files.transfers.fetch);
     space.wake_parked(cx);
-    let is_behind = space.links.values().any(|link| link.is_owed());
+    let is_behind = space.links.values().any(|link| link.is_owed()) || space.replica.awaited_keys() > 0;
     if !space.files.groups.begin_review(&cx.me, &mut space.tree, is_behind, space.replica.drafts.len() > 0) {
         return;
     }

@@ -19,6 +19,7 @@ use crate::replica::replication::live::Live;
 use crate::replica::replication::names::hear_names;
 use crate::replica::replication::{Link, Summary, credentials, pulling, summaries, sync};
 use crate::replica::waiting::Waiting;
+use crate::space::guests::present;
 use crate::space::{Space, holes};
 
 impl Space {
@@ -186,6 +187,7 @@ impl Space {
             // A change that does not count yet is not in the folder either.
             pending: self.files.lacking(&self.tree)
                 + self.replica.early.len() as u64
+                + self.replica.awaited_keys() as u64
                 + self.holes.documents().len() as u64,
             scanning: self.files.is_scanning() || self.keepers.is_behind(),
             holding: Some(self.listing().holding()),
@@ -253,13 +255,15 @@ impl Space {
     }
 
     /// Compares this device's summary with the last one of a peer.
-    fn compare(&mut self, cx: &mut Context, peer: NodeId, mine: Summary) {
+    pub(super) fn compare(&mut self, cx: &mut Context, peer: NodeId, mine: Summary) {
         let Some(theirs) = self.links.get(&peer).and_then(|link| link.theirs) else { return };
         if theirs.is_complete(&mine) && theirs.lacking() == 0 {
             self.seen.note_complete(cx.now, &peer, self.replica.recent.newest());
         }
         if self.reconciler.compare(cx, &self.replica, &mut self.links, peer, mine) {
             self.caught_up_with(cx, &peer);
+        } else {
+            present::ask(cx, self, peer);
         }
     }
 
@@ -267,7 +271,8 @@ impl Space {
     fn caught_up_with(&mut self, cx: &mut Context, peer: &NodeId) {
         self.files.moves.halves.expect_no_more(cx.now, *peer);
         self.holes.exhausted.extend(self.holes.were_found.then_some(*peer));
-        if self.files.joining.ours().is_some() && self.may_be_joining(cx, peer) {
+        let awaits_keys = present::ask(cx, self, *peer) || self.is_new && self.replica.awaited_keys() > 0;
+        if awaits_keys || self.files.joining.ours().is_some() && self.may_be_joining(cx, peer) {
             return;
         }
         if self.links.get(peer).is_some_and(|link| self.replica.scope.is_within(link)) {

@@ -16,7 +16,7 @@ use crate::files::tree::Head;
 use crate::history::entries;
 use crate::replica::Body;
 use crate::replica::operations::Taken;
-use crate::space::guests::{bridge, overtaking};
+use crate::space::guests::{bridge, overtaking, present};
 use crate::space::{Space, checkpoint};
 
 const REBUILD_AFTER: Duration = Duration::from_secs(1);
@@ -36,6 +36,7 @@ impl Space {
             self.files.old_versions.doubt();
         }
         checkpoint::unload(self);
+        self.replica.unread.load_declined(cx, &self.id);
         self.replica.load_signed_drafts(cx);
         for draft in self.replica.stored_drafts(cx) {
             cx.observe(&self.replica.members.me, draft.clock);
@@ -138,6 +139,9 @@ impl Space {
                 let is_own = self.replica.members.is_own(&operation.author);
                 self.moved.parts.note(self.tree.selection(), version, operation.clock, is_own);
             }
+            if body.as_ref().is_some_and(present::needs_earlier) {
+                self.replica.unread.want_again(operation.document);
+            }
             let event = event_of(cx, &self.name, || {
                 entries::operation_entry(&self.replica, operation, body.as_ref())
             });
@@ -215,6 +219,7 @@ impl Space {
             // A keeper has no documents, and needs no memory for them.
             if !self.replica.keys.is_empty() {
                 self.documents.leave_out(operation);
+                self.replica.unread.note(operation);
             }
             self.replica.sealed.push(operation.id());
             return;
@@ -227,6 +232,7 @@ impl Space {
                 else {
                     return;
                 };
+                let replaced = self.replica.unread.with_readable(replaced);
                 self.tree.set_access(operation.id(), &operation.deps, version.access());
                 self.tree.set_noticed(operation.id(), &version);
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
@@ -303,6 +309,7 @@ impl Space {
 pub(super) fn load_statements(space: &mut Space, cx: &mut Context) {
     space.replica.load_statements(cx);
     space.replica.take_keys(cx);
+    space.replica.load_operation_keys(cx);
     space.rotation.plan(cx, &space.replica, &space.links);
     space.signer.load_spare_keys(cx, &mut space.replica);
     space.replica.load_scope(cx);

@@ -14,7 +14,7 @@ use crate::base::key::Key;
 use crate::files::gate::Instruction;
 use crate::replica::members::admission::Admission;
 use crate::replica::members::latecomers;
-use crate::replica::members::{admission, epochs};
+use crate::replica::members::{admission, epochs, present};
 use crate::replica::replication::credentials;
 use crate::replica::replication::live::News;
 use crate::replica::signer::spare_keys::{self, naming};
@@ -108,6 +108,7 @@ impl Space {
         if !had_keys && !self.replica.keys.is_empty() {
             // A damaged log had lost the keys, and other members sent them again. The folder could
             // not open without them.
+            self.replica.load_operation_keys(cx);
             self.files.open(cx, &self.replica, false);
         } else if !could_write && self.replica.keys.writing().is_some() {
             // Edits that had to wait for a key are found by a new scan.
@@ -138,6 +139,7 @@ impl Space {
         if effect > Effect::None {
             // Other versions may count now.
             self.seen.doubt_from(0, &self.id, cx);
+            self.replica.unread.want_all_again(cx, &self.id);
         }
         if effect == Effect::Any || is_shortened {
             self.files.old_versions.age_max = None;
@@ -157,7 +159,7 @@ impl Space {
 
     /// Admits a device or a keeper. See [`admission::admit_device`].
     pub(crate) fn admit(&mut self, cx: &mut Context, who: NodeId, admission: Admission) -> Result<(), Fault> {
-        let Admission { access, history, until, is_by_shared_invitation } = admission;
+        let Admission { access, history, gets_present, until, is_by_shared_invitation } = admission;
         let members = &self.replica.members;
         let is_late = members.is_latecomer(&who) && members.is_member(&who);
         if members.is_departing(&who) || members.ending.has_ended(&who) || is_late {
@@ -171,7 +173,8 @@ impl Space {
         actions.first().map_or(Ok(()), |_| self.signer.check_not_restored())?;
         let is_new_reader = access.is_some() && !actions.is_empty();
         let mark = (is_new_reader && is_by_shared_invitation).then(|| latecomers::mark(who));
-        self.state_all(cx, &cx.key.clone(), mark.into_iter().chain(actions))?;
+        let marks = mark.into_iter().chain((is_new_reader && gets_present).then(|| present::mark(who)));
+        self.state_all(cx, &cx.key.clone(), marks.chain(actions))?;
         let of_stores =
             if is_new_reader { stores::inform_newcomer(cx, &self.replica, who) } else { Vec::new() };
         of_stores.into_iter().try_for_each(|action| self.state(cx, action))

@@ -165,7 +165,7 @@ pub struct InviteWith {
     /// Lifetime of the invitation in seconds.
     pub expires_s: u64,
     /// Whether the invited device may read what was written before it joins. `None` means the
-    /// policy of the space.
+    /// policy of the space. A guest then gets the present files, without their past.
     #[serde(default)]
     pub history: Option<bool>,
     /// When the access of the invited device ends, as Unix time in milliseconds. `None` for never.

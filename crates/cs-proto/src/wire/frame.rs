@@ -5,8 +5,8 @@ use minicbor::{Decode, Decoder, Encode};
 
 use super::compression::decompress;
 use super::{
-    Census, DecodeError, HandOver, Hold, Inquiry, Introducing, Key32, MAX_NAME, Message, Presence, Storing,
-    Succession, Swarm,
+    Census, DecodeError, HandOver, Hold, Inquiry, Introducing, Key32, Keys, MAX_NAME, Message, Presence,
+    Storing, Succession, Swarm,
 };
 
 /// The lowest number of a message that is not in the frozen set.
@@ -142,6 +142,17 @@ pub enum Frame {
         #[n(1)]
         what: Inquiry,
     },
+    /// Asks for the keys of single operations, or answers that (NODE-165). Only for nodes with
+    /// [`ABILITY_KEYS`](super::ABILITY_KEYS).
+    #[n(126)]
+    Keys {
+        /// The space.
+        #[n(0)]
+        space: Key32,
+        /// The message.
+        #[n(1)]
+        what: Keys,
+    },
 }
 
 impl Frame {
@@ -156,6 +167,7 @@ impl Frame {
             | Self::Swarm { space, .. }
             | Self::Census { space, .. }
             | Self::Inquiry { space, .. }
+            | Self::Keys { space, .. }
             | Self::PurgedSegments { space, .. }
             | Self::HandOver { space, .. } => Some(*space),
         }
@@ -186,6 +198,7 @@ impl Frame {
             Self::Storing { what, .. } if !what.is_within_limits() => Err(DecodeError::TooMany),
             Self::Introducing(what) if !what.is_within_limits() => Err(DecodeError::TooMany),
             Self::Swarm { what, .. } if !what.is_within_limits() => Err(DecodeError::TooMany),
+            Self::Keys { what, .. } if !what.is_within_limits() => Err(DecodeError::TooMany),
             Self::Build { name } if name.len() > MAX_NAME => Err(DecodeError::TooMany),
             Self::Presence { reached, .. } if reached.len() > Presence::MAX_REACHED => {
                 Err(DecodeError::TooMany)

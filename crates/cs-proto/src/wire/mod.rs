@@ -13,6 +13,7 @@ mod hubs;
 mod introducing;
 mod joining;
 mod keeping;
+mod keys;
 mod presence;
 mod purging;
 mod retiring;
@@ -41,6 +42,7 @@ pub use introducing::{
 };
 pub use joining::{Purpose, Refusal};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};
+pub use keys::{ABILITY_KEYS, Keys};
 pub use presence::{ABILITY_PRESENCE, Presence};
 pub use purging::{MAX_NOTES, PurgeNote, PurgeSays};
 pub use retiring::{HandOver, PurgedSegments};

@@ -60,7 +60,13 @@ impl Generator {
             draw.all_kinds()
         };
         let longest_ms = draw.chance.pick(&[2_000, 6_000, 30_000]);
-        for _ in 0..self.steps {
+        // A machine that recovers needs the next free number.
+        let has_room = draw.has(Feature::Guests) && !draw.has(Feature::Losses) && self.nodes.is_none();
+        let second_guest_at = has_room.then(|| Chance::new(seed, "second guest").index(2 * self.steps + 1));
+        for at in 0..self.steps {
+            if second_guest_at == Some(at) {
+                steps.extend(draw.second_guest().into_iter().map(|action| Step { after_ms: 0, action }));
+            }
             let most_ms = if draw.chance.one_in(3) { longest_ms } else { 250 };
             let make = draw.chance.pick(&urn);
             draw.choose_user();
@@ -225,6 +231,14 @@ impl Draw {
             actions.extend(devices.iter().map(|&node| Action::BackUp { node }));
         }
         actions
+    }
+
+    /// Returns the actions by which another guest comes, when the directory has a past.
+    fn second_guest(&mut self) -> Vec<Action> {
+        self.roles.push(Role::Guest);
+        let inviter = self.one(&[Role::Device]);
+        let rest = self.chance.one_in(2).then_some(Action::Rest);
+        rest.into_iter().chain([self.admission(inviter, self.roles.len() - 1, 0)]).collect()
     }
 
     fn admission(&mut self, inviter: usize, node: usize, space: usize) -> Action {

@@ -5,6 +5,7 @@ use cs_proto::build;
 
 use super::{Stage, dir};
 use crate::Means;
+use crate::generator::{GUEST_DIR, GUEST_SPACE};
 
 /// What a machine is in a space.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -74,14 +75,23 @@ impl Stage {
             }
             Newcomer::Keeper => Request::InviteKeeper { space, expires_s },
             Newcomer::OfPart(_) => {
+                let Some(path) = self.dir_of_guests(inviter) else { return false };
                 self.model.note_guests(self.world.unix_ms(inviter));
-                let (path, access) = (Some(crate::generator::GUEST_DIR.to_owned()), Access::Write);
+                self.model.past_of_guests.entry(node).or_insert_with(|| self.model.past.clone());
+                let (path, access) = (Some(path), Access::Write);
                 Request::InviteWith(InviteWith { space, path, access, expires_s, ..InviteWith::default() })
             }
         };
         let Some(command) = self.world.command(inviter, request) else { return false };
         self.pending.push((inviter, command, Then::Join { node, space: entered, newcomer }));
         true
+    }
+
+    /// Returns the name that the directory of guests has on a device. `None` if it has guests, and is not there.
+    fn dir_of_guests(&mut self, node: usize) -> Option<String> {
+        let Some(part) = self.spaces.get(&GUEST_SPACE) else { return Some(GUEST_DIR.to_owned()) };
+        let folder = self.world.spaces(node).into_iter().find(|it| it.id == *part)?.folder?;
+        folder.strip_prefix(&format!("{}/", dir(0))).map(String::from)
     }
 
     /// Whether a device can shut out a member, so that the script still knows what must remain.

@@ -116,6 +116,31 @@ impl Stage {
                 self.check_questions(node, &id)?;
             }
         }
+        self.check_past()
+    }
+
+    /// Checks that no guest can read a file that was gone before it came. Notes the files that are gone now.
+    fn check_past(&mut self) -> Result<(), Violation> {
+        let Some(part) = self.spaces.get(&GUEST_SPACE).cloned() else { return Ok(()) };
+        if self.has_unknown_changes() {
+            return Ok(());
+        }
+        for (guest, past) in self.model.past_of_guests.clone().into_iter().filter(|it| !it.1.is_empty()) {
+            for (space, entry) in self.history(guest).into_iter().filter(|it| it.0 == part) {
+                let bytes = self.world.cat(guest, &space, &entry.path, &entry.id)?;
+                if marks(&bytes.unwrap_or_default()).iter().any(|mark| past.contains(mark)) {
+                    return Err(
+                        Breach::GuestGotMore.at(guest, &format!("{}, from before it came", entry.path))
+                    );
+                }
+            }
+        }
+        let folders = self.whole_folders();
+        if folders.iter().all(|((node, _), id)| self.conflicts(*node, id).is_empty()) {
+            let present = BTreeSet::from_iter(self.model.listings.values().flatten().map(|(mark, _)| mark));
+            let is_gone = |mark: &&Mark| matches!(mark, Mark::File(_)) && !present.contains(mark);
+            self.model.past = self.model.saves.keys().filter(is_gone).cloned().collect();
+        }
         Ok(())
     }
 

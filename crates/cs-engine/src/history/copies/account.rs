@@ -36,9 +36,16 @@ pub(super) struct Member {
     /// Whether it may still fetch content.
     may_fetch: bool,
     pub(super) missing_epochs: BTreeSet<u64>,
+    /// Whether it gets the keys of the present versions in those epochs.
+    gets_present: bool,
 }
 
 impl Member {
+    /// Whether it gets a present version whose operations have these epochs.
+    fn can_open(&self, epochs: &BTreeSet<u64>) -> bool {
+        self.gets_present || self.missing_epochs.is_disjoint(epochs)
+    }
+
     fn has(&self, clock: u64, size: u64) -> bool {
         self.until >= Some(clock) || self.lacking.is_some_and(|files| files == 0 || size == 0)
     }
@@ -113,7 +120,7 @@ impl Account {
             readers.extend(replica.members.valid_recovery_keys());
         }
         readers.retain(is_left);
-        let missing = replica.keys.missing_epochs(&readers);
+        let missing = replica.missing_epochs(&readers);
         let missing_of = |id: &NodeId| missing.get(id).cloned().unwrap_or_default();
         let member = |id: NodeId| {
             let seen = view.seen.of(&id);
@@ -125,6 +132,7 @@ impl Account {
                 lacking: in_sync.map(|it| it.lacking().max(it.pending)),
                 may_fetch: in_sync.is_none_or(|it| it.pending > 0),
                 missing_epochs: missing_of(&id),
+                gets_present: replica.members.gets_present(&id),
             }
         };
         Self {
@@ -169,10 +177,12 @@ impl Account {
             return Copies { lone_author: Some(author), ..Copies::default() };
         }
         let mut copies = Copies { kept: self.kept(cx, view, item, &epochs), ..Copies::default() };
-        for device in self.devices.iter().filter(|device| device.missing_epochs.is_disjoint(&epochs)) {
+        for device in self.devices.iter().filter(|device| device.can_open(&epochs)) {
+            // An empty file is its operation, whose key may not have come yet.
+            let size = item.size.max(u64::from(!device.missing_epochs.is_disjoint(&epochs)));
             if view.checks.is_disproved(device.id, version) {
                 copies.disproved.push(device.id);
-            } else if device.has(item.clock, item.size)
+            } else if device.has(item.clock, size)
                 || view.check.is_some_and(|it| it.has_proved(&device.id, &version))
             {
                 copies.devices.push(device.id);
@@ -229,9 +239,10 @@ impl Account {
     pub(super) fn is_needed_from_devices(&self, cx: &Context, view: &View<'_>, item: &Item) -> bool {
         let epochs = item.epochs(cx, view.replica).unwrap_or_default();
         let of_chunks = epochs_of_chunks(view, item, &epochs).unwrap_or_default();
-        self.devices.iter().filter(|it| it.may_fetch && !it.has(item.clock, item.size)).any(|device| {
-            device.missing_epochs.is_disjoint(&epochs) && !device.missing_epochs.is_disjoint(&of_chunks)
-        })
+        self.devices
+            .iter()
+            .filter(|it| it.may_fetch && !it.has(item.clock, item.size))
+            .any(|device| device.can_open(&epochs) && !device.missing_epochs.is_disjoint(&of_chunks))
     }
 }
 

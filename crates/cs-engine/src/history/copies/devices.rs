@@ -121,7 +121,8 @@ impl View<'_> {
     fn lacks_keys(&self, cx: &Context, device: &NodeId) -> bool {
         let is_reader = self.replica.members.rights_of(cx, device).contains(Rights::READ);
         is_reader
-            && self.replica.keys.missing_epochs(&[*device]).get(device).is_some_and(|missing| {
+            && !self.replica.members.gets_present(device)
+            && self.replica.missing_epochs(&[*device]).get(device).is_some_and(|missing| {
                 let is_closed =
                     |item: Item| item.version.is_some() && !item.opens_without(cx, self.replica, missing);
                 // A device that lists as many files as this one can read them. That saves looking them up.

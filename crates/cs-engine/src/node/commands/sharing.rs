@@ -190,7 +190,7 @@ impl Node {
         {
             space.state(&mut self.cx, policy)?;
         }
-        self.invite(id, Terms { history: None, ..terms })
+        self.invite(id, terms)
     }
 
     pub(crate) fn invite(&mut self, id: SpaceId, terms: Terms) -> Answer {

@@ -2,7 +2,9 @@
 
 use cs_identity::{NodeId, SpaceId};
 use cs_proto::api::Access;
-use cs_proto::wire::{ABILITY_BUNDLES, ABILITY_SHORTENING, Message, Purpose, Refusal, Succession};
+use cs_proto::wire::{
+    ABILITY_BUNDLES, ABILITY_KEYS, ABILITY_SHORTENING, Message, Purpose, Refusal, Succession,
+};
 
 use crate::base::context::Context;
 use crate::base::event::Event;
@@ -12,7 +14,7 @@ use crate::node::succession;
 use crate::replica::members::admission::Admission;
 use crate::replica::tag_of;
 use crate::space::Space;
-use crate::space::guests::bridge;
+use crate::space::guests::{bridge, present};
 use crate::space::spaces::Spaces;
 
 /// Why a device is not admitted.
@@ -48,7 +50,9 @@ impl Applicant<'_> {
     pub(crate) fn admit(&self, cx: &mut Context, spaces: &mut Spaces) -> Result<SpaceId, Denial> {
         let Self { who, peer, invitation, .. } = *self;
         let invited = spaces.get(&invitation.space()).ok_or(Denial::UNKNOWN)?;
-        let (id, access, history) = if bridge::is_needed(invited, peer.abilities) {
+        let gets_present =
+            invitation.access().is_some() && invitation.history.is_none() && present::is_default(cx, invited);
+        let (id, access, history) = if bridge::is_needed(invited, peer.abilities) && !gets_present {
             let id = self.bridge(cx, spaces).inspect_err(|denial| {
                 if !matches!(denial, Denial::Invalid(Refusal::Used)) {
                     cx.event(Event::TooOldToJoin { peer: who });
@@ -58,13 +62,13 @@ impl Applicant<'_> {
             (id, access, Some(true))
         } else {
             self.check_use(cx, Some(invited))?;
-            self.check_device(cx, invited)?;
-            (invited.id, invitation.access(), invitation.history)
+            self.check_device(cx, invited, gets_present)?;
+            (invited.id, invitation.access(), if gets_present { Some(false) } else { invitation.history })
         };
         let space = spaces.get_mut(&id).ok_or(Denial::UNKNOWN)?;
         let is_by_shared_invitation = invitation.uses().1 > 1;
-        let admission =
-            Admission { access, history, until: invitation.until_unix_ms, is_by_shared_invitation };
+        let until = invitation.until_unix_ms;
+        let admission = Admission { access, history, gets_present, until, is_by_shared_invitation };
         space.admit(cx, who, admission).map_err(|_| Denial::UNKNOWN)?;
         if peer.abilities & ABILITY_BUNDLES == 0 {
             let boxes = space.replica.boxes_for_older_node(cx, who);
@@ -103,7 +107,7 @@ impl Applicant<'_> {
     }
 
     /// Fails if it would have more rights than its invitation gives, or could not sync the space.
-    fn check_device(&self, cx: &mut Context, space: &Space) -> Result<(), Denial> {
+    fn check_device(&self, cx: &mut Context, space: &Space, gets_present: bool) -> Result<(), Denial> {
         let (Self { who, peer, invitation, .. }, members) = (self, &space.replica.members);
         if members.graph.root() == Some(*who)
             && members.has_root_left()
@@ -112,7 +116,9 @@ impl Applicant<'_> {
             succession::send(cx, peer, space.id, Succession::Required);
             return Err(Denial::UNKNOWN);
         }
-        if space.replica.prune_list.gone() > 0 && peer.abilities & ABILITY_SHORTENING == 0 {
+        if space.replica.prune_list.gone() > 0 && peer.abilities & ABILITY_SHORTENING == 0
+            || gets_present && peer.abilities & ABILITY_KEYS == 0
+        {
             cx.event(Event::TooOldToJoin { peer: *who });
             return Err(Denial::UNKNOWN);
         }

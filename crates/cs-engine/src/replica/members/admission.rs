@@ -25,6 +25,8 @@ pub(crate) struct Admission {
     /// `None` for a keeper.
     pub(crate) access: Option<Access>,
     pub(crate) history: Option<bool>,
+    /// Whether it gets the present versions, if it does not get the history.
+    pub(crate) gets_present: bool,
     pub(crate) until: Option<u64>,
     /// Whether it used an invitation for several devices.
     pub(crate) is_by_shared_invitation: bool,
@@ -35,6 +37,7 @@ impl Admission {
     pub(crate) const MANAGER: Self = Self {
         access: Some(Access::Manage),
         history: Some(true),
+        gets_present: false,
         until: None,
         is_by_shared_invitation: false,
     };

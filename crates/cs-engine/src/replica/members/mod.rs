@@ -1,6 +1,6 @@
 //! The members of a space and their rights, as the control statements give them.
 //!
-//! `rights`, `roles`, `hubs`, `ending` and `latecomers` read the statements. `admission` and `epochs` compute
+//! `rights`, `roles`, `hubs`, `ending`, `latecomers` and `present` read the statements. `admission` and `epochs` compute
 //! new ones, which the caller signs. `room` has the limits that statements reach over the years.
 
 pub(crate) mod admission;
@@ -8,6 +8,7 @@ pub(crate) mod ending;
 pub(crate) mod epochs;
 mod hubs;
 pub(crate) mod latecomers;
+pub(crate) mod present;
 mod rights;
 mod roles;
 pub(crate) mod room;
@@ -35,6 +36,7 @@ struct Lists {
     marked_keys: Vec<(NodeId, NodeId)>,
     hubs: Vec<NamedHub>,
     latecomers: BTreeMap<NodeId, u64>,
+    with_present: BTreeSet<NodeId>,
 }
 
 /// The control statements of a space, and what follows from them.
@@ -85,6 +87,7 @@ impl Members {
                 marked_keys,
                 hubs: self.read_hubs(),
                 latecomers,
+                with_present: self.read_with_present(),
             }
         })
     }

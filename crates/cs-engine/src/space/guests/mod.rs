@@ -27,6 +27,7 @@
 //! | `overtaking` | leaves it to the outer space to write what another host has passed on |
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |
+//! | `present` | gives a new guest the present versions instead of the history |
 //! | `purges` | purges a path in all spaces that have it |
 
 pub(crate) mod apart;
@@ -38,6 +39,7 @@ mod mirror;
 pub(crate) mod namesakes;
 mod nested;
 pub(crate) mod overtaking;
+pub(crate) mod present;
 pub(crate) mod purges;
 pub(crate) mod renames;
 pub(crate) mod same_files;

@@ -1,6 +1,7 @@
 //! What a space knows of itself as a *part*: a directory of another space that guests get.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use cs_folder::{Content, LocalChange, Lodging, RelPath};
 use cs_identity::{NodeId, OpId, SpaceId};
@@ -87,6 +88,8 @@ pub(crate) struct GuestShare {
     pub(super) is_in_doubt: bool,
     /// The parts of this space that have other hosts. Their versions can bring a file here before its own does.
     pub(super) hosted: BTreeMap<SpaceId, Place>,
+    /// The manager that was asked for keys and has not answered, and when.
+    pub(super) asked: Option<(NodeId, Duration)>,
     stands_by: bool,
     /// Changes in the folder for which no version has arrived.
     unmatched: BTreeMap<RelPath, Content>,

@@ -44,6 +44,10 @@ impl Report<'_> {
         if self.lost_access(cx).is_some() || self.keepers.stop_notice().is_some() {
             return;
         }
+        if self.replica.members.gets_present(&cx.me) {
+            let finding = "This device has no old versions from before it joined.";
+            findings.say(Level::Fine, finding.into(), None);
+        }
         if self.keepers.is_keeper() {
             let finding = "This device stores the space for others, and cannot read it.";
             findings.say(Level::Fine, finding.into(), None);
@@ -136,7 +140,13 @@ impl Report<'_> {
                 None,
             );
         }
-        if !self.replica.sealed.is_empty() && !self.keepers.is_keeper() {
+        if self.replica.awaited_keys() > 0 {
+            let text = "Files from before this device joined come once a manager is connected.";
+            findings.say(Level::Waiting, text.to_owned(), None);
+        } else if !self.replica.sealed.is_empty()
+            && !self.keepers.is_keeper()
+            && !self.replica.members.gets_present(&self.replica.members.me)
+        {
             findings.say(
                 Level::Waiting,
                 format!(

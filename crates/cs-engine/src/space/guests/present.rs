@@ -1,0 +1,165 @@
+//! Gives a new guest the directory as it is, and nothing that was in it before (NODE-165).
+//!
+//! The guest is admitted to a new epoch, so it can read no earlier operation. It asks a manager for the key of each,
+//! and gets those of the present versions. No version is signed again, so other devices notice nothing.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cs_folder::{Content, RelPath};
+use cs_identity::{NodeId, OpId, Rights, Signed};
+use cs_proto::wire::{ABILITY_KEYS, Frame, Keys, MAX_IDS, split_pairs};
+use cs_store::Operation;
+use cs_transport::wire::Lane;
+
+use crate::base::context::Context;
+use crate::files::groups::{is_seal, root_stated_by};
+use crate::replica::Body;
+use crate::replica::body::deletes;
+use crate::replica::replication::summaries;
+use crate::space::Space;
+
+/// After this time without an answer, the question may go to another manager.
+const ANSWER_LIMIT: Duration = Duration::from_secs(60);
+
+/// Stands for an unknown path in a question, and for a declined key in an answer.
+const NONE: [u8; 32] = [0; 32];
+
+/// Whether a new reader gets the present versions instead of the history, unless its invitation says otherwise.
+/// If all operations are present ones, the keys of the epochs give it the same.
+pub(crate) fn is_default(cx: &Context, space: &Space) -> bool {
+    let members = &space.replica.members;
+    let is_for_guests = space.guest_share.place().is_some_and(|place| place.dir().is_some());
+    let is_past = |operation: Signed<Operation>| {
+        space.replica.open_body(&operation).is_none_or(|body| !is_present(space, &operation.id(), &body))
+    };
+    members.gives_history()
+        && (is_for_guests || members.gets_present(&cx.me))
+        && cx.store.locations(&space.id).iter().filter_map(|at| cx.store.operation_at(at)).any(is_past)
+}
+
+/// Whether an operation may bring back a document, a repository or a database, with operations that were declined.
+pub(crate) fn needs_earlier(body: &Body) -> bool {
+    match body {
+        Body::Json { .. } => true,
+        Body::File(file) => is_seal(file),
+    }
+}
+
+fn is_present(space: &Space, id: &OpId, body: &Body) -> bool {
+    match body {
+        // A document needs all its changes, and a repository or database the seals of all its writers.
+        Body::Json { path, .. } => space.documents.entry(path).is_some(),
+        Body::File(seal) if is_seal(seal) => {
+            root_stated_by(seal).and_then(|root| space.tree.node(&root)).is_some_and(|it| !it.is_gone())
+        }
+        Body::File(file) => file.content != Content::Deleted && is_head(space, id, &file.path),
+    }
+}
+
+fn is_head(space: &Space, id: &OpId, path: &RelPath) -> bool {
+    space.tree.node(path).is_some_and(|node| node.heads().iter().any(|head| head.id == *id))
+}
+
+/// Whether an operation is the deletion that a reader needs who knows its path already.
+fn is_deletion_of(space: &Space, id: &OpId, body: &Body, known: [u8; 32]) -> bool {
+    known == hash_of(body.path())
+        && match body {
+            Body::Json { change, .. } => deletes(change),
+            Body::File(file) => file.content == Content::Deleted && is_head(space, id, &file.path),
+        }
+}
+
+fn hash_of(path: &RelPath) -> [u8; 32] {
+    blake3::derive_key("cosync 2026 known path", path.as_bytes())
+}
+
+/// Asks a peer for the next keys, if it can answer and no question is open. Returns whether one is open now.
+pub(crate) fn ask(cx: &mut Context, space: &mut Space, peer: NodeId) -> bool {
+    let Space { replica, links, guest_share, .. } = space;
+    guest_share.asked.take_if(|(who, at)| !links.contains_key(who) || *at + ANSWER_LIMIT <= cx.now);
+    let is_able = replica.awaited_keys() > 0
+        && !replica.members.gets_present(&peer)
+        && links.get(&peer).is_some_and(|link| {
+            link.can(ABILITY_KEYS)
+                && link.rights.contains(Rights::MANAGE)
+                && !link.is_owed()
+                && link.theirs.is_some_and(|it| it.control == summaries::fingerprints(replica).0)
+        });
+    if !is_able || guest_share.asked.is_some() {
+        return guest_share.asked.is_some();
+    }
+    let (mut known, mut pairs) = (BTreeMap::new(), Vec::new());
+    for (document, id) in replica.unread.wanted().iter().take(MAX_IDS) {
+        let path = known.entry(document).or_insert_with(|| {
+            let body = cx.store.document(&replica.id, document).iter().find_map(|it| replica.open_body(it));
+            body.map_or(NONE, |body| hash_of(body.path()))
+        });
+        pairs.extend([*id.as_bytes(), *path].as_flattened());
+    }
+    guest_share.asked = Some((peer, cx.now));
+    send(cx, space, &peer, Keys::Want(pairs.into()));
+    true
+}
+
+pub(crate) fn take_message(cx: &mut Context, space: &mut Space, peer: NodeId, message: Keys) {
+    let was_asked = space.guest_share.asked.is_some_and(|(who, _)| who == peer);
+    match message {
+        Keys::Want(pairs) => answer(cx, space, &peer, &pairs),
+        Keys::Answer(pairs) if was_asked => {
+            take_keys(cx, space, &pairs);
+            go_on(cx, space, peer);
+        }
+        // The next summary of a manager brings the question again.
+        Keys::Unable if was_asked => space.guest_share.asked = None,
+        _ => {}
+    }
+}
+
+fn answer(cx: &mut Context, space: &Space, peer: &NodeId, wanted: &[u8]) {
+    let may_read = space.links.get(peer).is_some_and(|link| link.rights.contains(Rights::READ));
+    let is_due = may_read && space.replica.members.gets_present(peer) && space.replica.has_opened_all();
+    let pair = |(id, known)| Some([id, key_for(cx, space, OpId::from_bytes(id), known)?].concat());
+    let pairs: Option<Vec<_>> = is_due.then(|| split_pairs(wanted).map(pair).collect()).flatten();
+    send(cx, space, peer, pairs.map_or(Keys::Unable, |pairs| Keys::Answer(pairs.concat().into())));
+}
+
+/// Returns the answer for an operation. `None` if that is not in effect here.
+fn key_for(cx: &Context, space: &Space, id: OpId, known: [u8; 32]) -> Option<[u8; 32]> {
+    let replica = &space.replica;
+    let operation = replica.stored_operation(cx, &id).filter(|_| !replica.early.contains(&id))?;
+    let is_due = |body: Body| is_present(space, &id, &body) || is_deletion_of(space, &id, &body, known);
+    match replica.open_body(&operation).is_some_and(is_due) {
+        true => replica.keys.key_of(operation.epoch, &operation.aad(), &operation.sealed),
+        false => Some(NONE),
+    }
+}
+
+fn take_keys(cx: &mut Context, space: &mut Space, pairs: &[u8]) {
+    for (id, key) in split_pairs(pairs) {
+        let Some(operation) = space.replica.stored_operation(cx, &OpId::from_bytes(id)) else { continue };
+        if !space.replica.take_operation_key(cx, &operation, key) {
+            space.replica.unread.decline((operation.document, operation.id()));
+        }
+    }
+}
+
+/// Asks the next question. After the last one, applies all operations again.
+fn go_on(cx: &mut Context, space: &mut Space, peer: NodeId) {
+    space.guest_share.asked = None;
+    if space.replica.unread.wanted().is_empty() {
+        if space.replica.unread.has_new_keys {
+            space.rebuild(cx);
+        }
+        space.replica.unread.keep_declined(cx, &space.id);
+        space.changed(cx.now);
+    }
+    space.compare(cx, peer, space.summary());
+    space.settle(cx);
+}
+
+fn send(cx: &mut Context, space: &Space, peer: &NodeId, what: Keys) {
+    if let Some(link) = space.links.get(peer) {
+        cx.outbox.send(link.session, Lane::Control, Frame::Keys { space: space.id.into(), what }.to_bytes());
+    }
+}

@@ -1,0 +1,142 @@
+//! A guest gets the directory as it is when it comes, and nothing of its past (NODE-165). In each world, n0 shares
+//! `p` with the guest n1, and later with n2.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cs_proto::api::{Access, InviteWith, Reply, Request};
+use cs_sim::World;
+use cs_sim::scene::{file, path, put, world_of};
+
+use crate::groups::{Device, MAIN};
+
+const LIMIT: Duration = Duration::from_secs(300);
+const LATER: usize = 2;
+
+/// Returns the world with the first guest, and the ID of the space of guests.
+fn world(seed: u64, files: &[&str]) -> (World, String) {
+    let (mut world, _) = world_of(seed, &[]);
+    files.iter().for_each(|name| put(&mut world, 0, &format!("p/{name}"), b"first"));
+    (1..=LATER).for_each(|node| assert_eq!(world.add_machine(), node));
+    rest(&mut world);
+    let part = join(&mut world, 1, None);
+    (world, part)
+}
+
+fn join(world: &mut World, node: usize, history: Option<bool>) -> String {
+    let (space, path) = (Some("d".to_owned()), Some("p".to_owned()));
+    let invite =
+        InviteWith { space, path, access: Access::Write, expires_s: 3_600, history, until_unix_ms: None };
+    let Ok(Reply::Invited(invited)) = world.ask(0, Request::InviteWith(invite)).unwrap() else { panic!() };
+    let join = Request::Join { ticket: invited.invitation, folder: Some("/g".into()), limit_s: None };
+    world.ask(node, join).unwrap().unwrap();
+    world.run_for(Duration::from_secs(20)).unwrap();
+    invited.space
+}
+
+fn rest(world: &mut World) {
+    world.run_for(Duration::from_secs(20)).unwrap();
+    world.converge(LIMIT).unwrap();
+}
+
+fn of_guest(world: &World, node: usize, name: &str) -> Option<String> {
+    world.directory(node, "/g")?.get(&path(name)).map(|bytes| String::from_utf8(bytes).unwrap())
+}
+
+/// Returns the path of each change that a guest can read.
+fn changes(world: &mut World, node: usize, part: &str) -> Vec<String> {
+    let log = Request::Log { space: Some(part.into()), path: None, limit: usize::MAX };
+    let Some(Ok(Reply::Log { entries })) = world.ask_now(node, log) else { panic!("no log") };
+    let mut paths = Vec::from_iter(entries.into_iter().map(|entry| entry.path));
+    paths.sort();
+    paths
+}
+
+fn world_with_past(seed: u64) -> (World, String) {
+    let (mut world, part) = world(seed, &["deleted", "edited", "same"]);
+    Device(&mut world, 0).remove("p/deleted");
+    put(&mut world, 0, "p/edited", b"second");
+    rest(&mut world);
+    (world, part)
+}
+
+#[test]
+fn a_later_guest_gets_only_the_present_versions() {
+    let (mut world, part) = world_with_past(1);
+    join(&mut world, LATER, None);
+    rest(&mut world);
+    assert_eq!(changes(&mut world, LATER, &part), ["edited", "same"]);
+    assert_eq!(of_guest(&world, LATER, "edited").as_deref(), Some("second"));
+
+    // It needs no manager to read them again.
+    [0, LATER].into_iter().for_each(|node| world.kill(node));
+    world.start_after(LATER, Duration::from_secs(1));
+    world.run_for(Duration::from_secs(5)).unwrap();
+    world.edit(LATER, "/g", &["same"], |vfs| assert!(vfs.put(&path("same"), b"by the guest")));
+    rest(&mut world);
+    assert_eq!(of_guest(&world, 1, "same").as_deref(), Some("by the guest"));
+    assert_eq!(world.spaces(LATER)[0].conflicts, 0);
+}
+
+#[test]
+fn an_invitation_can_give_the_past_too_or_only_the_future() {
+    for (history, count) in [(true, 5), (false, 0)] {
+        let (mut world, part) = world_with_past(2);
+        join(&mut world, LATER, Some(history));
+        assert_eq!(changes(&mut world, LATER, &part).len(), count);
+    }
+}
+
+#[test]
+fn a_later_guest_gets_what_an_absent_one_has_changed_before_it_came() {
+    let (mut world, _) = world_with_past(3);
+
+    world.ask(1, Request::Pause { space: None }).unwrap().unwrap();
+    world.edit(1, "/g", &["same"], |vfs| vfs.remove_all(&path("same")));
+    for text in ["third", "fourth"] {
+        world.edit(1, "/g", &["edited"], |vfs| assert!(vfs.put(&path("edited"), text.as_bytes())));
+        world.run_for(Duration::from_secs(10)).unwrap();
+    }
+    join(&mut world, LATER, None);
+    assert_eq!(of_guest(&world, LATER, "same").as_deref(), Some("first"));
+    world.ask(1, Request::Resume { space: None }).unwrap().unwrap();
+    rest(&mut world);
+    assert_eq!(["same", "edited"].map(|name| of_guest(&world, LATER, name)), [None, Some("fourth".into())]);
+    assert_eq!(world.spaces(LATER)[0].conflicts, 0);
+}
+
+#[test]
+fn a_guest_that_is_invited_again_goes_on_with_its_files_and_reads_nothing_of_the_time_between() {
+    let (mut world, part) = world(4, &["deleted", "edited"]);
+    let revoke = Request::Revoke { space: Some(part.clone()), node: world.id(1).to_string() };
+    world.ask(0, revoke).unwrap().unwrap();
+    for (name, text) in [("p/between", "secret"), ("p/edited", "secret"), ("p/edited", "third")] {
+        put(&mut world, 0, name, text.as_bytes());
+        world.run_for(Duration::from_secs(10)).unwrap();
+    }
+    ["p/between", "p/deleted"].into_iter().for_each(|name| Device(&mut world, 0).remove(name));
+    world.run_for(Duration::from_secs(20)).unwrap();
+    join(&mut world, 1, None);
+    rest(&mut world);
+    assert_eq!(changes(&mut world, 1, &part), ["deleted", "deleted", "edited", "edited"]);
+    assert_eq!(["deleted", "edited"].map(|name| of_guest(&world, 1, name)), [None, Some("third".into())]);
+    assert_eq!(world.spaces(1)[0].conflicts, 0);
+}
+
+#[test]
+fn a_later_guest_gets_a_repository_whole_and_its_next_commit() {
+    let (mut world, part) = world(5, &[".git/HEAD"]);
+    put(&mut world, 0, "p/.git/HEAD", b"ref: refs/heads/main\n");
+    for number in 1..=3 {
+        if number == 3 {
+            join(&mut world, LATER, None);
+            assert_eq!(of_guest(&world, LATER, "file1").as_deref(), Some("of commit 1"));
+        }
+        Device(&mut world, 0).commit(number);
+        rest(&mut world);
+    }
+    let main = of_guest(&world, LATER, ".git/refs/heads/main").map(String::into_bytes);
+    assert_eq!(main, file(&world, 0, MAIN));
+    let files = changes(&mut world, LATER, &part).into_iter().filter(|path| path.starts_with("file"));
+    assert_eq!(BTreeSet::from_iter(files).len(), 3);
+}
