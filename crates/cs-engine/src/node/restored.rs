@@ -18,7 +18,7 @@ pub(crate) fn check_stamp(cx: &mut Context, spaces: &mut Spaces, found: &[u8]) {
         return;
     }
     for space in spaces.values_mut() {
-        let has_others = !space.signer.is_caught_up(cx, &space.replica);
+        let has_others = !space.signer.is_alone(cx, &space.replica);
         space.set_restored(cx, has_others);
     }
 }
@@ -54,11 +54,8 @@ pub(crate) fn take_over(cx: &mut Context, spaces: &mut Spaces) -> Answer {
         return done("This device does not wait for another one, so nothing was changed.".to_owned());
     }
     for space in spaces.values_mut() {
-        // It has waited for a member that a lost statement may have admitted.
-        if !space.signer.has_caught_up() && space.replica.members.is_alone(cx) {
-            space.caught_up(cx);
-        }
         space.set_restored(cx, false);
+        space.settle(cx);
     }
     done(
         "This device can invite and revoke again. If an old device comes back and knows of changes to members \

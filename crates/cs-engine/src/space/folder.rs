@@ -25,7 +25,7 @@ use crate::history::retention::Schedule;
 use crate::replica::replication::summaries;
 use crate::space::guests::directory;
 use crate::space::selective_sync::follow_renamed_parts;
-use crate::space::{Space, groups, local_edits, succession};
+use crate::space::{Space, groups, local_edits, messages, succession};
 
 /// After this many applied paths, the core looks for more paths to apply. So the folder gets
 /// them in batches, each of which it makes durable at once.
@@ -143,7 +143,7 @@ impl Space {
         self.files.ask_for_readers(cx);
         self.files.unplaced.load(cx, &self.id);
         self.resume_questions(cx);
-        if !self.waits_to_look(cx) {
+        if !self.waits_to_look() {
             self.begin_first_scan(cx);
         }
     }
@@ -227,8 +227,8 @@ impl Space {
     }
 
     /// Whether the first scan must wait until a member has sent all versions.
-    fn waits_to_look(&mut self, cx: &Context) -> bool {
-        self.files.joining.ours().is_some() && !self.signer.is_caught_up(cx, &self.replica)
+    fn waits_to_look(&self) -> bool {
+        self.files.joining.ours().is_some() && !self.signer.has_caught_up()
     }
 
     pub(crate) fn begin_first_scan(&mut self, cx: &mut Context) {
@@ -247,7 +247,7 @@ impl Space {
             self.signer.forgot_past();
         }
         // The watcher and the timer of the folder also begin scans, whether or not the versions are here.
-        if self.waits_to_look(cx) {
+        if self.waits_to_look() {
             return true;
         }
         let is_due = self.files.lacks_ignore_file();
@@ -259,7 +259,8 @@ impl Space {
 
     /// Asks the folder to apply the versions that it lacks, and asks peers for missing chunks.
     pub(crate) fn settle(&mut self, cx: &mut Context) {
-        if self.files.has_unrecorded() && self.signer.is_caught_up(cx, &self.replica) {
+        messages::catch_up_alone(self, cx);
+        if self.files.has_unrecorded() && self.signer.has_caught_up() {
             self.files.report_unrecorded(cx, View::new(&self.tree, &self.replica));
         }
         tend_damage(self, cx);

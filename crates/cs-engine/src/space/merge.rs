@@ -25,10 +25,6 @@ impl Space {
         self.answer_questions(cx);
         self.read_rules(cx);
         self.merging.begin_round(cx.now);
-        if self.files.state == FolderState::Ready {
-            // A device that is the only member finds out here that it may sign.
-            self.signer.is_caught_up(cx, &self.replica);
-        }
         if !self.allows(cx, Intent::Merge) {
             return self.merging.suspend(&mut self.tree);
         }

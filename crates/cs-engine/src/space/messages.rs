@@ -82,7 +82,7 @@ impl Space {
             }
             Message::SpareKey { key, .. } => {
                 let key = NodeId::from_bytes(&key.0).map_err(|_| Fault::Malformed)?;
-                if self.signer.is_caught_up(cx, &self.replica) {
+                if self.signer.has_caught_up() {
                     // A member that may not write, or has too many keys, gets none and no answer.
                     let _ = self.admit_spare_key(cx, peer, key);
                 }
@@ -299,29 +299,18 @@ impl Space {
             && !self.replica.members.granters_of(&cx.me).contains(peer)
     }
 
-    /// Begins the work that has waited until this device had the history.
+    /// Notes that a member has sent the history.
     pub(crate) fn caught_up(&mut self, cx: &mut Context) {
         if cx.is_reader {
             return;
         }
-        let was_behind = !self.signer.has_caught_up();
         self.replica.end_recovery(cx);
         self.set_restored(cx, false);
         if std::mem::take(&mut self.is_new) {
             self.keep_settings(cx);
         }
-        self.signer.note_caught_up();
-        if was_behind {
-            self.signer.sign_soon(cx, &self.replica);
-            self.merging.retry(cx.now, &mut self.tree);
-            self.rotation.plan(cx, &self.replica, &self.links);
-            self.documents.review_conflicts();
-            self.render_all();
-            self.render_documents(cx);
-            if self.files.joining.ours().is_some() {
-                // The first scan of the folder waited for this.
-                self.begin_first_scan(cx);
-            }
+        if !self.signer.has_caught_up() {
+            begin_work(self, cx);
         }
     }
 
@@ -386,5 +375,27 @@ impl Space {
         self.broadcast.pump(cx, &self.links, &self.neighbours);
         self.settle(cx);
         fault
+    }
+}
+
+/// Ends the wait for a member, if there is none.
+pub(super) fn catch_up_alone(space: &mut Space, cx: &mut Context) {
+    if !space.signer.has_caught_up() && !cx.is_reader && space.signer.is_alone(cx, &space.replica) {
+        begin_work(space, cx);
+    }
+}
+
+/// Begins the work that has waited until this device knew all that it has signed.
+fn begin_work(space: &mut Space, cx: &mut Context) {
+    space.signer.note_caught_up();
+    space.signer.sign_soon(cx, &space.replica);
+    space.merging.retry(cx.now, &mut space.tree);
+    space.rotation.plan(cx, &space.replica, &space.links);
+    space.documents.review_conflicts();
+    space.render_all();
+    space.render_documents(cx);
+    if space.files.joining.ours().is_some() {
+        // The first scan of the folder waited for this.
+        space.begin_first_scan(cx);
     }
 }

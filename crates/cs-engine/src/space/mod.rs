@@ -229,6 +229,7 @@ impl Space {
 
     /// Runs everything that is due.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context) {
+        messages::catch_up_alone(self, cx);
         self.on_sync_timeout(cx);
         self.sign_drafts(cx);
         if self.replica.members.ending.timeout().is_some_and(|at| at <= cx.now) {

@@ -76,7 +76,7 @@ impl Space {
             (Wait::Pause, self.paused),
             (Wait::FirstScan, self.holes.are_filled && self.rebuild_at.is_some()),
             (Wait::Standby, self.guest_share.stands_by()),
-            (Wait::Signer, !self.signer.is_known_to_sign(cx, &self.replica)),
+            (Wait::Signer, !self.signer.may_sign(cx, &self.replica)),
         ]);
         let may_be_endorsed = self.signer.may_be_endorsed(cx, &self.links);
         let Self { files, tree, replica, links, merging, moved, projection, freeing, purging, .. } = self;

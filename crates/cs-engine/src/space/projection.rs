@@ -66,7 +66,7 @@ impl Space {
         if !self.projection.begins_round(cx, is_allowed) {
             return;
         }
-        let mut round = Round::new(self.signer.is_caught_up(cx, &self.replica), self.freeing.is_leaving());
+        let mut round = Round::new(self.signer.has_caught_up(), self.freeing.is_leaving());
         round.incomplete.extend(self.holes.documents().into_iter().cloned());
         while let Some(path) = self.project(cx, |it, cx, view| it.render_next(cx, view, &mut round)) {
             self.documents.forget_first(&path);

@@ -21,7 +21,7 @@ use crate::space::{Space, holes, local_edits, programs};
 
 impl Space {
     /// Whether this device may sign here now. See [`crate::replica::signer::Signer::may_sign`].
-    pub(crate) fn may_sign(&mut self, cx: &Context) -> bool {
+    pub(crate) fn may_sign(&self, cx: &Context) -> bool {
         self.signer.may_sign(cx, &self.replica)
     }
 

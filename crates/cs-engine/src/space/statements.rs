@@ -201,7 +201,7 @@ impl Space {
     /// Begins the epoch that is due, or gives the key of the present one to readers who lack it
     /// (NODE-15).
     pub(super) fn mend_keys(&mut self, cx: &mut Context) {
-        if !self.rotation.begin_check(cx, &self.replica, || self.signer.is_caught_up(cx, &self.replica)) {
+        if !self.rotation.begin_check(cx, &self.replica, self.signer.has_caught_up()) {
             return;
         }
         for who in self.replica.members.to_see_off(cx, &self.links) {

@@ -142,7 +142,7 @@ pub(super) const STEPS: &[Row] = &[
     (DamagedBackups, 2, |d| {
         DamageStore { store: d.store(), object: d.number(), bit: d.chance.one_in(2).then(|| d.number()) }
     }),
-    (DamagedDevices, 3, |d| DamageFile { node: d.node, space: d.space, path: d.tree.path(&[File]), at: d.number() }),
+    (DamagedDevices, 3, damage),
     (DamagedDevices, 1, |d| DamageUnread { node: d.node, space: d.space, path: d.tree.path(&[File]), at: d.number() }),
     (DamagedDevices, 2, |d| DamageLog { node: d.node, before_end: d.chance.below(8_000) }),
     (DamagedDevices, 1, |d| LoseIndex { node: d.node, down_ms: d.chance.below(8_000) }),
@@ -212,6 +212,12 @@ fn rename(draw: &mut Draw, kinds: &[super::tree::Kind], onto: Onto) -> Action {
 
 fn file_of_guests(draw: &mut Draw) -> String {
     File.name(draw.chance.index(3))
+}
+
+fn damage(draw: &mut Draw) -> Action {
+    let (path, at) = (draw.tree.path(&[File]), draw.number());
+    let path = if draw.has(Ignores) && at % 3 == 0 { cs_folder::IGNORE_FILE.to_owned() } else { path };
+    DamageFile { node: draw.node, space: draw.space, path, at }
 }
 
 fn ignore(draw: &mut Draw) -> Action {

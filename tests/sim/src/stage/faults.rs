@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_folder::Vfs;
+use cs_folder::{IGNORE_FILE, Vfs};
 use cs_proto::api::Request;
 use cs_store::Disk;
 
@@ -157,7 +157,13 @@ impl Stage {
             self.world.scan(node)?;
         }
         let len = vfs.get(&path(name)).map_or(0, |bytes| bytes.len());
-        if len == 0 || !vfs.damage(&path(name), at % len) {
+        // The model would not know the patterns of a last copy that its user writes again.
+        let is_copy = |other: usize| {
+            let theirs = self.world.directory(other, &dir(space)).and_then(|it| it.get(&path(name)));
+            other != node && self.is_member(other, space) && theirs == vfs.get(&path(name))
+        };
+        let is_last_copy = name == IGNORE_FILE && !(0..self.world.len()).any(is_copy);
+        if len == 0 || is_last_copy || !vfs.damage(&path(name), at % len) {
             return Ok(false);
         }
         self.accept_disk(node);

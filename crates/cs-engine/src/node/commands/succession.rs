@@ -75,10 +75,7 @@ fn check(cx: &Context, space: &mut Space, lost: &[NodeId]) -> Result<(), Problem
     }
     let is_owed = space.links.iter().any(|(peer, link)| !lost.contains(peer) && link.is_owed());
     let is_empty = space.replica.count_operations() == 0 && !space.links.is_empty();
-    if is_owed
-        || space.files.joining.ours().is_some()
-        || is_empty && !space.signer.is_caught_up(cx, &space.replica)
-    {
+    if is_owed || space.files.joining.ours().is_some() || is_empty && !space.signer.has_caught_up() {
         return Err(Problem::new(
             ProblemCode::Unreachable,
             "This device is still receiving the history of the space. What it lacks would be dropped.",

@@ -238,7 +238,7 @@ impl Goal {
         let is_reached = match self {
             Self::CaughtUp => {
                 let is_owed = space.links.members().any(|link| link.is_owed());
-                space.signer.is_caught_up(cx, &space.replica) && !space.is_new && !is_owed
+                space.signer.has_caught_up() && !space.is_new && !is_owed
             }
             Self::Arrived(path) => {
                 let is_coming = space.files.dir.is_some() && space.tree.is_unsettled(path);

@@ -138,7 +138,7 @@ pub(super) fn name_chosen(node: &mut Node) {
         let own = chosen.iter().filter(|hub| inherited.iter().all(|it| it.id != hub.id));
         let news = Vec::from_iter(inherited.iter().chain(own).filter(is_news).cloned());
         let Some(space) = spaces.get_mut(&id).filter(|_| !news.is_empty()) else { continue };
-        if space.signer.is_caught_up(cx, &space.replica) {
+        if space.signer.has_caught_up() {
             // If this fails, the next review tries again.
             let _ = state(cx, space, news);
         } else {

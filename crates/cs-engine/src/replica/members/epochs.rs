@@ -52,12 +52,7 @@ impl Rotation {
     }
 
     /// Returns whether the keys are to be checked now.
-    pub(crate) fn begin_check(
-        &mut self,
-        cx: &Context,
-        replica: &Replica,
-        is_caught_up: impl FnOnce() -> bool,
-    ) -> bool {
+    pub(crate) fn begin_check(&mut self, cx: &Context, replica: &Replica, is_caught_up: bool) -> bool {
         if self.check_at.is_none_or(|at| at > cx.now) {
             return false;
         }
@@ -65,7 +60,7 @@ impl Rotation {
         // a day.
         self.check_at = Some(cx.now + LOOK_AT_AGE_AFTER);
         // A device that may not sign yet checks again once it may.
-        if replica.keys.is_empty() || replica.members.may_invite(cx).is_err() || !is_caught_up() {
+        if replica.keys.is_empty() || replica.members.may_invite(cx).is_err() || !is_caught_up {
             self.check_at = None;
             return false;
         }

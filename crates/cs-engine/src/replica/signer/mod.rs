@@ -65,32 +65,24 @@ impl Signer {
 
     /// Whether this device may sign here now. It must know its past operations, no earlier draft
     /// may wait, and its clock must not be ahead.
-    pub(crate) fn may_sign(&mut self, cx: &Context, replica: &Replica) -> bool {
-        self.is_caught_up(cx, replica) && self.is_known_to_sign(cx, replica)
-    }
-
-    /// The same as [`Self::may_sign`], with the last result of [`Self::is_caught_up`].
-    pub(crate) fn is_known_to_sign(&self, cx: &Context, replica: &Replica) -> bool {
+    pub(crate) fn may_sign(&self, cx: &Context, replica: &Replica) -> bool {
         self.is_caught_up && replica.drafts.len() == 0 && !cx.is_ahead
     }
 
     /// Whether this device knows all operations that it has signed here. That is so if it has
     /// caught up with another member since the start, or if there is no other member.
-    pub(crate) fn is_caught_up(&mut self, cx: &Context, replica: &Replica) -> bool {
-        if !self.is_caught_up {
-            // A lost statement may have admitted another member.
-            self.is_caught_up = replica.members.is_alone(cx) && !(self.is_restored && replica.has_unjudged());
-        }
-        self.is_caught_up
-    }
-
-    /// Returns the last result of [`Self::is_caught_up`], which is cheaper.
     pub(crate) fn has_caught_up(&self) -> bool {
         self.is_caught_up
     }
 
-    /// Notes that this device has all operations that it signed: a member has sent everything, or
-    /// the space is new.
+    /// Whether no member can have an operation that this device has forgotten.
+    pub(crate) fn is_alone(&self, cx: &Context, replica: &Replica) -> bool {
+        // A lost statement may have admitted another member.
+        replica.members.is_alone(cx) && !(self.is_restored && replica.has_unjudged())
+    }
+
+    /// Notes that this device has all operations that it signed: a member has sent everything, there is
+    /// none, or the space is new.
     pub(crate) fn note_caught_up(&mut self) {
         self.is_caught_up = true;
     }
@@ -120,7 +112,7 @@ impl Signer {
         }
         self.sign_at = None;
         let may_write = replica.keys.writing().is_some() || replica.members.may_invite(cx).is_ok();
-        self.is_caught_up(cx, replica) && replica.drafts.len() > 0 && may_write && !cx.is_ahead
+        self.has_caught_up() && replica.drafts.len() > 0 && may_write && !cx.is_ahead
     }
 }
 

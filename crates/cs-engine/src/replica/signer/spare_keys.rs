@@ -139,7 +139,7 @@ impl Signer {
         if cx.now < self.spare_keys.rest_until {
             return Some((None, self.spare_keys.rest_until));
         }
-        if !self.is_caught_up(cx, replica) || cx.is_ahead {
+        if !self.has_caught_up() || cx.is_ahead {
             return Some((None, cx.now + ASK_AGAIN_AFTER));
         }
         let chance = ASK_AGAIN_AFTER * u32::from(cx.random()[0]) / 255;

@@ -65,7 +65,7 @@ pub(super) fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Spac
 
 fn name_part(cx: &mut Context, outer: &mut Space, part: SpaceId, named: &NewName) -> bool {
     let Some(actions) = guest_dirs::naming(&outer.replica, &part, named) else { return false };
-    outer.signer.is_caught_up(cx, &outer.replica) && actions.into_iter().all(|it| outer.state(cx, it).is_ok())
+    outer.signer.has_caught_up() && actions.into_iter().all(|it| outer.state(cx, it).is_ok())
 }
 
 /// Lets a part follow its directory. Returns whether its path has that directory, and closes its folder otherwise.
@@ -122,7 +122,7 @@ pub(super) fn follow(cx: &mut Context, part: &mut Space, others: &mut Spaces) ->
     let has_followed = last.path != place.path
         && !part.guest_share.has_lost_dir
         && is_whole
-        && outer.signer.is_caught_up(cx, &outer.replica)
+        && outer.signer.has_caught_up()
         && outer.files.move_inner(cx, &outer.tree, &place.path, &last.path)
         && name_part(cx, outer, part.id, &last);
     if has_followed {

@@ -156,7 +156,7 @@ fn agree_on_hosts(cx: &mut Context, part: &mut Space, outer: &mut Space) {
     let may_sign = part.replica.members.may_invite(cx).is_ok()
         && !part.replica.keys.is_empty()
         && part.ends_at.is_none()
-        && part.signer.is_caught_up(cx, &part.replica);
+        && part.signer.has_caught_up();
     let outer = &outer.replica.members;
     let strangers = |inner: &Members| -> Vec<NodeId> {
         let is_former = |who: &NodeId| outer.ever_had(who, Rights::MANAGE) && !outer.is_member(who);
