@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_proto::api::{Access, InviteWith, Reply, Request};
+use cs_folder::{Rename, Vfs};
+use cs_proto::api::{Access, InviteWith, Invited, Obstacle, Reply, Request};
 use cs_sim::World;
 use cs_sim::scene::{file, path, put, world_of};
 
@@ -23,15 +24,24 @@ fn world(seed: u64, files: &[&str]) -> (World, String) {
     (world, part)
 }
 
-fn join(world: &mut World, node: usize, history: Option<bool>) -> String {
+fn invite(world: &mut World, history: Option<bool>) -> Invited {
     let (space, path) = (Some("d".to_owned()), Some("p".to_owned()));
     let invite =
         InviteWith { space, path, access: Access::Write, expires_s: 3_600, history, until_unix_ms: None };
     let Ok(Reply::Invited(invited)) = world.ask(0, Request::InviteWith(invite)).unwrap() else { panic!() };
+    invited
+}
+
+fn join(world: &mut World, node: usize, history: Option<bool>) -> String {
+    let invited = invite(world, history);
     let join = Request::Join { ticket: invited.invitation, folder: Some("/g".into()), limit_s: None };
     world.ask(node, join).unwrap().unwrap();
     world.run_for(Duration::from_secs(20)).unwrap();
     invited.space
+}
+
+fn rename(world: &mut World, from: &str, to: &str) {
+    world.edit(0, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
 }
 
 fn rest(world: &mut World) {
@@ -121,6 +131,73 @@ fn a_guest_that_is_invited_again_goes_on_with_its_files_and_reads_nothing_of_the
     assert_eq!(changes(&mut world, 1, &part), ["deleted", "deleted", "edited", "edited"]);
     assert_eq!(["deleted", "edited"].map(|name| of_guest(&world, 1, name)), [None, Some("third".into())]);
     assert_eq!(world.spaces(1)[0].conflicts, 0);
+}
+
+/// Deletes a file while the host is stopped, and starts that with a slow scan.
+fn delete_unseen(world: &mut World) {
+    world.kill(0);
+    Device(world, 0).remove("p/deleted");
+    world.slow_opening(0, Duration::from_secs(15));
+    world.start_after(0, Duration::ZERO);
+    world.run_for(Duration::from_secs(2)).unwrap();
+}
+
+#[test]
+fn an_invitation_waits_for_the_deletions_that_the_scan_after_a_start_finds() {
+    let (mut world, part) = world(6, &["deleted", "same"]);
+    delete_unseen(&mut world);
+    join(&mut world, LATER, None);
+    rest(&mut world);
+    assert_eq!(changes(&mut world, LATER, &part), ["same"]);
+}
+
+#[test]
+fn a_guest_with_an_earlier_invitation_gets_only_the_deletion_that_this_scan_finds() {
+    let (mut world, part) = world(6, &["deleted", "same"]);
+    let ticket = invite(&mut world, None).invitation;
+    delete_unseen(&mut world);
+    world.command(LATER, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap();
+    rest(&mut world);
+    assert_eq!(changes(&mut world, LATER, &part), ["deleted", "same"]);
+}
+
+#[test]
+fn a_later_guest_with_an_old_copy_brings_nothing_back() {
+    let (mut world, _) = world(7, &["deleted", "edited", "renamed", "dir/file", ".git/HEAD"]);
+    put(&mut world, 0, "p/.git/HEAD", b"ref: refs/heads/main\n");
+    Device(&mut world, 0).commit(1);
+    rest(&mut world);
+    let copy = world.directory(1, "/g").unwrap().contents();
+    world.edit(LATER, "/g", &[], |vfs| {
+        let files = copy.iter().filter(|(_, (.., bytes))| !bytes.is_empty());
+        files.for_each(|(name, (.., bytes))| assert!(vfs.put(name, bytes)));
+    });
+    ["p/deleted", "p/dir"].into_iter().for_each(|name| Device(&mut world, 0).remove(name));
+    put(&mut world, 0, "p/edited", b"second");
+    rename(&mut world, "p/renamed", "p/moved");
+    Device(&mut world, 0).commit(2);
+    rest(&mut world);
+    join(&mut world, LATER, None);
+    rest(&mut world);
+    assert_eq!(
+        ["p/deleted", "p/dir/file", "p/renamed"].map(|name| file(&world, 0, name)),
+        [None, None, None]
+    );
+    assert_eq!(of_guest(&world, LATER, "edited").as_deref(), Some("second"));
+    assert_eq!(world.spaces(LATER)[0].conflicts, 0);
+}
+
+#[test]
+fn a_rewind_by_a_later_guest_removes_no_file_that_had_another_name() {
+    let (mut world, part) = world(8, &["old"]);
+    let then = world.unix_ms(0);
+    world.run_for(Duration::from_secs(5)).unwrap();
+    rename(&mut world, "p/old", "p/new");
+    rest(&mut world);
+    join(&mut world, LATER, None);
+    let preview = world.preview(LATER, Some(part), then).unwrap().unwrap();
+    let obstacles = Vec::from_iter(preview.entries.iter().map(|it| (it.path.as_str(), it.obstacle)));
+    assert_eq!(obstacles, [("new", Some(Obstacle::NoHistory))]);
 }
 
 #[test]

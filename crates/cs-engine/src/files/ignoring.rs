@@ -38,6 +38,8 @@ pub(crate) struct IgnoreFile {
     tries: u8,
     /// Whether the folder has paths whose versions this device does not get (NODE-40).
     has_strays: bool,
+    /// Whether it has files that may be versions whose keys have not come (NODE-165).
+    lacks_keys: bool,
 }
 
 /// Returns the ignore files of the space that the folder lacks.
@@ -164,10 +166,10 @@ impl Files {
         self.paths.flagged(Flag::LeftOut).contains(path)
     }
 
-    /// Whether the first scan found paths outside the scope. If so, the comparison begins again.
-    pub(crate) fn take_strays(&mut self) -> bool {
+    /// Begins the comparison again if the first scan has lacked versions. Returns whether some are outside the scope.
+    pub(crate) fn take_strays(&mut self) -> Option<bool> {
         let ignore_file = &mut self.joining.ignore_file;
-        ignore_file.has_strays && std::mem::take(ignore_file).has_strays
+        (ignore_file.has_strays || ignore_file.lacks_keys).then(|| std::mem::take(ignore_file).has_strays)
     }
 
     /// Whether a joining folder was not scanned with the space's ignore file yet.
@@ -190,7 +192,8 @@ impl Files {
         let has_strays = !changes.iter().all(|change| replica.is_in_scope(&change.path));
         let ignore_file = &mut self.joining.ignore_file;
         ignore_file.has_strays |= has_strays;
-        if ignore_file.is_settled && !ignore_file.has_strays {
+        ignore_file.lacks_keys |= replica.awaited_keys() > 0;
+        if ignore_file.is_settled && !ignore_file.has_strays && !ignore_file.lacks_keys {
             return changes;
         }
         let (now, later): (Vec<_>, Vec<_>) =

@@ -167,6 +167,10 @@ impl Past<'_> {
         });
         let mut drafts = replica.drafts.of(path);
         drafts.retain(|(id, draft)| tree.noticed(id, draft.clock) <= until);
+        if signed.is_empty() && drafts.is_empty() && replica.unread.has_later(until) {
+            // The file may have had a name that this device cannot read.
+            return Err(Obstacle::NoHistory);
+        }
         let deps = signed.iter().map(|it| &it.deps).chain(drafts.iter().map(|(_, draft)| &draft.deps));
         let replaced: BTreeSet<OpId> =
             deps.flat_map(|deps| [deps.clone(), tree.behind(deps)]).flatten().collect();

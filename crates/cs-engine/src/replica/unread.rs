@@ -1,6 +1,7 @@
 //! The operations of epochs that this device lacks, and the keys that it has got for single ones (NODE-165).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use cs_crypto::aead::{MessageKey, open_derived, seal_derived};
 use cs_identity::control::DocumentId;
@@ -27,6 +28,10 @@ pub(crate) struct Unread {
     wanted: BTreeSet<Unopened>,
     /// Those that belong to the past.
     declined: BTreeSet<Unopened>,
+    /// The highest hybrid clock among them.
+    newest: u64,
+    /// For some documents, a hash of the version that the folder had when it joined.
+    held: BTreeMap<DocumentId, [u8; 32]>,
     /// The keys of single operations, by the bytes with which their sealed content begins.
     keys: BTreeMap<[u8; 16], MessageKey>,
     /// Whether a key has come since the operations were last applied.
@@ -38,9 +43,15 @@ impl Unread {
     pub(crate) fn note(&mut self, operation: &Signed<Operation>) {
         let unopened = (operation.document, operation.id());
         self.behind.insert(operation.id(), self.readable(&operation.deps));
+        self.newest = self.newest.max(operation.clock);
         if !self.declined.contains(&unopened) {
             self.wanted.insert(unopened);
         }
+    }
+
+    /// Whether an operation after a hybrid time cannot be read.
+    pub(crate) fn has_later(&self, clock: u64) -> bool {
+        self.newest > clock
     }
 
     /// Returns `deps`, and the readable versions that the unread ones among them supersede.
@@ -57,7 +68,7 @@ impl Unread {
 
     /// Forgets the operations, before all are applied again.
     pub(super) fn forget_operations(&mut self) {
-        (self.behind, self.wanted, self.has_new_keys) = Default::default();
+        (self.behind, self.wanted, self.newest, self.has_new_keys) = Default::default();
     }
 
     pub(crate) fn wanted(&self) -> &BTreeSet<Unopened> {
@@ -70,14 +81,28 @@ impl Unread {
 
     /// Wants the earlier operations of a document again, since a new one may need them.
     pub(crate) fn want_again(&mut self, document: DocumentId) {
-        let all = (document, OpId::from_bytes([0; 32]))..=(document, OpId::from_bytes([0xff; 32]));
-        self.wanted.extend(self.declined.extract_if(all, |_| true));
+        self.wanted.extend(self.declined.extract_if(all_of(document), |_| true));
+    }
+
+    /// Notes a version that this device has without its operation. A manager may then give more of that document.
+    pub(crate) fn hold(&mut self, document: DocumentId, hash: [u8; 32]) {
+        if self.declined.range(all_of(document)).next().is_some()
+            && self.held.insert(document, hash) != Some(hash)
+        {
+            self.want_again(document);
+        }
+    }
+
+    pub(crate) fn held(&self, document: &DocumentId) -> Option<[u8; 32]> {
+        self.held.get(document).copied()
     }
 
     /// Wants all keys again, since other versions may count now.
     pub(crate) fn want_all_again(&mut self, cx: &mut Context, space: &SpaceId) {
-        self.wanted.append(&mut self.declined);
-        cx.store.remove_local(&[DECLINED, space.as_bytes()].concat());
+        if !self.declined.is_empty() {
+            self.wanted.append(&mut self.declined);
+            cx.store.remove_local(&[DECLINED, space.as_bytes()].concat());
+        }
     }
 
     /// Stores that all questions are answered, so that a start does not repeat them.
@@ -154,6 +179,10 @@ impl Replica {
     fn wrapping_key(&self) -> Option<[u8; 32]> {
         Some(blake3::derive_key("cosync 2026 key for keys of operations", &self.keys.chunk_key()?))
     }
+}
+
+fn all_of(document: DocumentId) -> RangeInclusive<Unopened> {
+    (document, OpId::from_bytes([0; 32]))..=(document, OpId::from_bytes([0xff; 32]))
 }
 
 fn hash_of(operations: &BTreeSet<Unopened>) -> [u8; 32] {

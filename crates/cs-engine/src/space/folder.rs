@@ -240,11 +240,12 @@ impl Space {
     /// Whether a joining folder must be scanned again, since the first scan did not have the
     /// space's ignore file. If so, also begins that scan.
     pub(crate) fn scans_again(&mut self, cx: &mut Context) -> bool {
-        if self.files.take_strays() {
+        if let Some(has_strays) = self.files.take_strays() {
             // The folder may be an old copy of the whole space. The scan is repeated with all
             // versions.
-            self.widen(cx, [BlindPath::root()]);
+            self.widen(cx, has_strays.then(BlindPath::root));
             self.signer.forgot_past();
+            self.changed(cx.now);
         }
         // The watcher and the timer of the folder also begin scans, whether or not the versions are here.
         if self.waits_to_look() {

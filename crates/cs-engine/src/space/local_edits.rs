@@ -18,6 +18,7 @@ use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 use crate::space::guests::namesakes::GuestDirs;
+use crate::space::guests::present;
 use crate::space::{Space, groups};
 
 /// Stands for a version that no log has.
@@ -161,6 +162,7 @@ impl Space {
 
     /// Takes the changes that the first scan found.
     fn take_found(&mut self, cx: &mut Context, ours: Ours, changes: Vec<LocalChange>) -> Result<(), Fault> {
+        present::note_found(self, &changes);
         let changes = self.files.comparable(cx, &self.replica, changes);
         if ours == Ours::Ask {
             self.files.joining.defer(changes);

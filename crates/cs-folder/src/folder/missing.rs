@@ -205,7 +205,7 @@ impl<F: Vfs> Folder<F> {
                 Absence::Deleted => self.found_missing(scan, &path, entry, sink)?,
                 Absence::Lost => self.found_lost(&path, &entry)?,
                 Absence::Unseen(Why::Ignored) if entry.source.is_some() => {
-                    self.stale.find(&self.vfs, &mut self.index, &path)?
+                    self.stale.find(&self.vfs, &mut self.index, &self.withdrawn, &path)?
                 }
                 Absence::Present | Absence::Unseen(_) => {}
             }

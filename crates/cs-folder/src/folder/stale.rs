@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::disk::Vfs;
+use crate::folder::withdrawn::Withdrawn;
 use crate::index::Index;
 use crate::values::{IndexError, RelPath, Stat};
 
@@ -21,6 +22,7 @@ impl Stale {
         &mut self,
         vfs: &impl Vfs,
         index: &mut Index,
+        withdrawn: &Withdrawn,
         top: &RelPath,
     ) -> Result<(), IndexError> {
         index.walk(&top.key(), |path, entry| {
@@ -28,8 +30,13 @@ impl Stale {
                 !vfs.stat(&path).is_ok_and(|is| is.may_be_copy(&was) && is.ctime_ns == was.ctime_ns)
             };
             let is_inside = top.holds(&path);
-            let is_file = entry.source.is_some() && !entry.pending && !self.paths.contains(&path);
-            if is_inside && is_file && entry.stat.is_some_and(is_changed) {
+            let is_file = entry.source.is_some() && !self.paths.contains(&path);
+            let differs = || match entry.pending {
+                // The edit was read before the path was ignored.
+                true => withdrawn.contains(&path) && !entry.versions.is_empty(),
+                false => entry.stat.is_some_and(is_changed),
+            };
+            if is_inside && is_file && differs() {
                 self.paths.insert(path.clone());
                 self.unreported.insert(path);
             }

@@ -12,7 +12,8 @@ pub const ABILITY_KEYS: u64 = 1 << 34;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub enum Keys {
-    /// At most [`MAX_IDS`] operations, each followed by a hash of its path, or by zeros if the sender does not know that.
+    /// At most [`MAX_IDS`] operations, each followed by the hash of a version of its path that the sender holds,
+    /// or by zeros.
     #[n(0)]
     Want(#[n(0)] ByteVec),
     /// The same operations, each followed by its key, or by zeros if it belongs to the past.

@@ -44,7 +44,7 @@ pub(crate) struct Invite {
     pub(crate) access: Invitation,
     /// Share only this directory. The guest gets it as a folder of its own, and sees nothing of the
     /// rest
-    #[arg(long, value_name = "PATH", conflicts_with_all = ["history", "keeper", "own"], add = complete::paths())]
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["keeper", "own"], add = complete::paths())]
     pub(crate) path: Option<String>,
     /// End the access after a time (30d) or after a date (2027-01-31)
     #[arg(long, value_name = "TIME", conflicts_with_all = ["manage", "keeper", "own"], value_parser = end)]

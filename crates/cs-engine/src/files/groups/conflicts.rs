@@ -14,7 +14,7 @@ use crate::files::View;
 use crate::files::groups::diverging::ids;
 use crate::files::groups::kinds::{Kind, Role};
 use crate::files::groups::ledger::Sealed;
-use crate::files::groups::marks::{Seal, Weight};
+use crate::files::groups::marks::{Weight, seals_path};
 use crate::files::groups::progress::Progress;
 use crate::files::groups::refs::{GitSides, Outcome, Refs};
 use crate::files::groups::review::{Action, Sealing};
@@ -44,7 +44,7 @@ impl Groups {
         let (root, ..) = self.roots.find(path)?;
         let ledger = self.ledgers.get(root)?;
         let is_open = ledger.open().any(|(_, weight)| weight == Weight::Major);
-        Seal::path(root).filter(|_| is_open || ledger.tips().len() > 1)
+        seals_path(root).filter(|_| is_open || ledger.tips().len() > 1)
     }
 
     /// Whether the conflict of a single path is not shown, since its group is about to end it.

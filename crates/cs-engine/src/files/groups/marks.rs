@@ -141,16 +141,16 @@ impl Seal {
         Some((version.path.parent()?, seal))
     }
 
-    /// Returns the path at which the seals of a group are.
-    pub(super) fn path(root: &RelPath) -> Option<RelPath> {
-        RelPath::under(Some(root), RESERVED.as_bytes()).ok()
-    }
-
     pub(super) fn into_version(mut self, path: RelPath) -> FileVersion {
         let State { changes, versions, overruled } = &mut self.state;
         [changes, versions, overruled, &mut self.counts].into_iter().for_each(Vector::trim);
         with(FileVersion::new(path, Content::Deleted), SEAL, &self)
     }
+}
+
+/// Returns the path at which the seals of a group are.
+pub(crate) fn seals_path(root: &RelPath) -> Option<RelPath> {
+    RelPath::under(Some(root), RESERVED.as_bytes()).ok()
 }
 
 /// Whether a version is a seal. Lists of changes leave those out.
@@ -189,7 +189,7 @@ mod tests {
         let root = RelPath::new("db").unwrap();
         let seal = Seal { kind: Kind::Sqlite, state, counts: long };
         let mut bytes = Vec::new();
-        seal.into_version(Seal::path(&root).unwrap()).encode(&mut bytes);
+        seal.into_version(seals_path(&root).unwrap()).encode(&mut bytes);
         let (read_root, read) = Seal::of(&FileVersion::from_bytes(&bytes).unwrap()).unwrap();
         assert_eq!((read_root, read.state.changes.of(u32::MAX)), (root, u64::MAX));
     }

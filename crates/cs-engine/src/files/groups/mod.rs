@@ -50,7 +50,7 @@ mod sides;
 mod whole;
 
 pub(crate) use kinds::is_upkeep;
-pub(crate) use marks::{is_seal, root_stated_by};
+pub(crate) use marks::{is_seal, root_stated_by, seals_path};
 pub(crate) use parking::Outside;
 pub(crate) use plan::GroupWait;
 pub(crate) use refs::{keep_made, made};
@@ -116,7 +116,7 @@ impl Groups {
     fn add(&mut self, root: RelPath, kind: Kind) {
         if !self.is_off
             && self.roots.get(&root).is_none_or(|(_, known)| known != kind)
-            && Seal::path(&root).is_some()
+            && seals_path(&root).is_some()
         {
             self.parked.shrunk.extend(self.roots.find(&root).map(|(outer, ..)| outer.clone()));
             self.roots.add(root.clone(), kind);

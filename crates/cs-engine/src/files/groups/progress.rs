@@ -11,7 +11,7 @@ use crate::files::gate::Staged;
 use crate::files::groups::Groups;
 use crate::files::groups::kinds::Role;
 use crate::files::groups::ledger::Sealed;
-use crate::files::groups::marks::{Seal, State, device};
+use crate::files::groups::marks::{Seal, State, device, seals_path};
 use crate::files::groups::plan::GroupWait;
 use crate::files::groups::refs::Refs;
 use crate::files::groups::review::{PACE, Sealing};
@@ -193,7 +193,7 @@ impl Groups {
         let seal = Seal { kind, state: sealing.state.clone(), counts: ledger.counts() };
         // It names only its own kind, so that pruning leaves the last seal of each device.
         let deps = ledger.last_seal(&cx.me).map(|last| last.id).into_iter().collect();
-        Some((seal.into_version(Seal::path(&sealing.root)?), deps))
+        Some((seal.into_version(seals_path(&sealing.root)?), deps))
     }
 
     /// Lets the next seal of this device follow the state of one that cannot be written yet.

@@ -11,7 +11,7 @@ use crate::base::context::Context;
 use crate::base::text::show;
 use crate::files::groups::kinds::Role;
 use crate::files::groups::ledger::{self, Sealed};
-use crate::files::groups::marks::{Seal, Vector, Weight, device};
+use crate::files::groups::marks::{Seal, Vector, Weight, device, seals_path};
 use crate::files::groups::review::Action;
 use crate::files::groups::sides::{Write, joined};
 use crate::files::groups::{Groups, Members};
@@ -144,7 +144,7 @@ impl Groups {
     /// Reads all seals of a group.
     pub(crate) fn states(&self, cx: &Context, view: View<'_>, root: &RelPath) -> States {
         let View { replica, tree, .. } = view;
-        let document = Seal::path(root).map(|path| document_id(KIND_FILE, &replica.prefix_of(&path)));
+        let document = seals_path(root).map(|path| document_id(KIND_FILE, &replica.prefix_of(&path)));
         let stored = document.map(|it| cx.store.document(&replica.id, &it)).unwrap_or_default();
         let sealed = stored.iter().filter(|it| !tree.is_void(&it.id())).filter_map(|it| {
             let Body::File(version) = replica.open_body(it)? else { return None };

@@ -197,6 +197,12 @@ impl View<'_> {
                     .to_owned()
             }
             _ if is_full => "A keeper is full.".to_owned(),
+            _ if let Some(path) = self.files.programs().next() => {
+                format!(
+                    "`{}` is not here yet, since git would run it. See `cosync conflicts allow`.",
+                    show(path)
+                )
+            }
             _ => lag.lone_side.as_ref().map_or(
                 "The keepers have not confirmed them yet.".to_owned(),
                 |(path, by)| {

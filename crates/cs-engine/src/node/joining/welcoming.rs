@@ -50,8 +50,9 @@ impl Applicant<'_> {
     pub(crate) fn admit(&self, cx: &mut Context, spaces: &mut Spaces) -> Result<SpaceId, Denial> {
         let Self { who, peer, invitation, .. } = *self;
         let invited = spaces.get(&invitation.space()).ok_or(Denial::UNKNOWN)?;
-        let gets_present =
-            invitation.access().is_some() && invitation.history.is_none() && present::is_default(cx, invited);
+        let gets_present = invitation.access().is_some()
+            && invitation.history.is_none()
+            && present::is_default(cx, invited, peer.abilities);
         let (id, access, history) = if bridge::is_needed(invited, peer.abilities) && !gets_present {
             let id = self.bridge(cx, spaces).inspect_err(|denial| {
                 if !matches!(denial, Denial::Invalid(Refusal::Used)) {

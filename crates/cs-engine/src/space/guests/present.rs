@@ -6,36 +6,45 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_folder::{Content, RelPath};
+use cs_folder::{Content, LocalChange, RelPath};
 use cs_identity::{NodeId, OpId, Rights, Signed};
 use cs_proto::wire::{ABILITY_KEYS, Frame, Keys, MAX_IDS, split_pairs};
 use cs_store::Operation;
 use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
-use crate::files::groups::{is_seal, root_stated_by};
-use crate::replica::Body;
-use crate::replica::body::deletes;
+use crate::files::FolderState;
+use crate::files::groups::{is_seal, root_stated_by, seals_path};
+use crate::replica::body::{KIND_FILE, deletes};
+use crate::replica::keys::document_id;
 use crate::replica::replication::summaries;
+use crate::replica::{Body, Replica};
 use crate::space::Space;
 
 /// After this time without an answer, the question may go to another manager.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 
-/// Stands for an unknown path in a question, and for a declined key in an answer.
+/// Stands for no version in a question, and for a declined key in an answer.
 const NONE: [u8; 32] = [0; 32];
 
 /// Whether a new reader gets the present versions instead of the history, unless its invitation says otherwise.
-/// If all operations are present ones, the keys of the epochs give it the same.
-pub(crate) fn is_default(cx: &Context, space: &Space) -> bool {
+/// If all operations are present ones, the keys of the epochs give it the same. A running scan may yet change that.
+pub(crate) fn is_default(cx: &Context, space: &Space, abilities: u64) -> bool {
     let members = &space.replica.members;
     let is_for_guests = space.guest_share.place().is_some_and(|place| place.dir().is_some());
     let is_past = |operation: Signed<Operation>| {
         space.replica.open_body(&operation).is_none_or(|body| !is_present(space, &operation.id(), &body))
     };
-    members.gives_history()
-        && (is_for_guests || members.gets_present(&cx.me))
-        && cx.store.locations(&space.id).iter().filter_map(|at| cx.store.operation_at(at)).any(is_past)
+    let has_past =
+        || cx.store.locations(&space.id).iter().filter_map(|at| cx.store.operation_at(at)).any(is_past);
+    let may_get_past = may_have_deletions(space) && abilities & ABILITY_KEYS != 0;
+    members.gives_history() && (is_for_guests || members.gets_present(&cx.me)) && (may_get_past || has_past())
+}
+
+/// Whether the folder is being scanned for what has happened to it while the node was stopped.
+pub(crate) fn may_have_deletions(space: &Space) -> bool {
+    space.files.state == FolderState::Opening
+        || space.files.is_scanning() && !space.files.is_rebuilding_index()
 }
 
 /// Whether an operation may bring back a document, a repository or a database, with operations that were declined.
@@ -61,17 +70,57 @@ fn is_head(space: &Space, id: &OpId, path: &RelPath) -> bool {
     space.tree.node(path).is_some_and(|node| node.heads().iter().any(|head| head.id == *id))
 }
 
-/// Whether an operation is the deletion that a reader needs who knows its path already.
-fn is_deletion_of(space: &Space, id: &OpId, body: &Body, known: [u8; 32]) -> bool {
-    known == hash_of(body.path())
-        && match body {
-            Body::Json { change, .. } => deletes(change),
-            Body::File(file) => file.content == Content::Deleted && is_head(space, id, &file.path),
-        }
+/// Whether a reader that holds a version needs an operation of its path: that version, or the deletion that has ended it.
+fn concerns_held(
+    cx: &Context,
+    space: &Space,
+    operation: &Signed<Operation>,
+    body: &Body,
+    held: [u8; 32],
+) -> bool {
+    let is_end = match body {
+        Body::Json { change, .. } => deletes(change),
+        Body::File(file) => file.content == Content::Deleted && is_head(space, &operation.id(), &file.path),
+    };
+    let was_there = || {
+        let all = cx.store.document(&space.id, &operation.document);
+        all.iter().filter_map(|it| space.replica.open_body(it)).any(|it| hash_of_body(&it) == held)
+    };
+    match body {
+        Body::File(file) if file.content != Content::Deleted || is_seal(file) => hash_of_body(body) == held,
+        _ => is_end && held != NONE && was_there(),
+    }
 }
 
-fn hash_of(path: &RelPath) -> [u8; 32] {
-    blake3::derive_key("cosync 2026 known path", path.as_bytes())
+fn hash_of_body(body: &Body) -> [u8; 32] {
+    match body {
+        Body::File(file) => hash_of(&file.path, &file.content),
+        Body::Json { path, .. } => hash_of(path, &Content::Deleted),
+    }
+}
+
+fn hash_of(path: &RelPath, content: &Content) -> [u8; 32] {
+    blake3::derive_key(
+        "cosync 2026 held version",
+        &[content.fingerprint().as_bytes(), path.as_bytes()].concat(),
+    )
+}
+
+/// Notes the files that a joining folder has found, since they may be old versions.
+pub(crate) fn note_found(space: &mut Space, changes: &[LocalChange]) {
+    if !space.replica.members.gets_present(&space.replica.members.me) {
+        return;
+    }
+    for LocalChange { path, content, .. } in changes {
+        if !space.tree.node(path).is_some_and(|node| node.shows(content)) {
+            hold(&mut space.replica, path, content);
+        }
+    }
+}
+
+fn hold(replica: &mut Replica, path: &RelPath, content: &Content) {
+    let document = document_id(KIND_FILE, &replica.prefix_of(path));
+    replica.unread.hold(document, hash_of(path, content));
 }
 
 /// Asks a peer for the next keys, if it can answer and no question is open. Returns whether one is open now.
@@ -89,13 +138,14 @@ pub(crate) fn ask(cx: &mut Context, space: &mut Space, peer: NodeId) -> bool {
     if !is_able || guest_share.asked.is_some() {
         return guest_share.asked.is_some();
     }
-    let (mut known, mut pairs) = (BTreeMap::new(), Vec::new());
+    let (mut held, mut pairs) = (BTreeMap::new(), Vec::new());
     for (document, id) in replica.unread.wanted().iter().take(MAX_IDS) {
-        let path = known.entry(document).or_insert_with(|| {
-            let body = cx.store.document(&replica.id, document).iter().find_map(|it| replica.open_body(it));
-            body.map_or(NONE, |body| hash_of(body.path()))
+        let hash = held.entry(document).or_insert_with(|| {
+            let last =
+                || cx.store.document(&replica.id, document).iter().rev().find_map(|it| replica.open_body(it));
+            replica.unread.held(document).or_else(|| Some(hash_of_body(&last()?))).unwrap_or(NONE)
         });
-        pairs.extend([*id.as_bytes(), *path].as_flattened());
+        pairs.extend([*id.as_bytes(), *hash].as_flattened());
     }
     guest_share.asked = Some((peer, cx.now));
     send(cx, space, &peer, Keys::Want(pairs.into()));
@@ -118,17 +168,19 @@ pub(crate) fn take_message(cx: &mut Context, space: &mut Space, peer: NodeId, me
 
 fn answer(cx: &mut Context, space: &Space, peer: &NodeId, wanted: &[u8]) {
     let may_read = space.links.get(peer).is_some_and(|link| link.rights.contains(Rights::READ));
-    let is_due = may_read && space.replica.members.gets_present(peer) && space.replica.has_opened_all();
-    let pair = |(id, known)| Some([id, key_for(cx, space, OpId::from_bytes(id), known)?].concat());
+    let has_all = space.replica.has_opened_all() && !may_have_deletions(space);
+    let is_due = may_read && has_all && space.replica.members.gets_present(peer);
+    let pair = |(id, held)| Some([id, key_for(cx, space, OpId::from_bytes(id), held)?].concat());
     let pairs: Option<Vec<_>> = is_due.then(|| split_pairs(wanted).map(pair).collect()).flatten();
     send(cx, space, peer, pairs.map_or(Keys::Unable, |pairs| Keys::Answer(pairs.concat().into())));
 }
 
 /// Returns the answer for an operation. `None` if that is not in effect here.
-fn key_for(cx: &Context, space: &Space, id: OpId, known: [u8; 32]) -> Option<[u8; 32]> {
+fn key_for(cx: &Context, space: &Space, id: OpId, held: [u8; 32]) -> Option<[u8; 32]> {
     let replica = &space.replica;
     let operation = replica.stored_operation(cx, &id).filter(|_| !replica.early.contains(&id))?;
-    let is_due = |body: Body| is_present(space, &id, &body) || is_deletion_of(space, &id, &body, known);
+    let is_due =
+        |body: Body| is_present(space, &id, &body) || concerns_held(cx, space, &operation, &body, held);
     match replica.open_body(&operation).is_some_and(is_due) {
         true => replica.keys.key_of(operation.epoch, &operation.aad(), &operation.sealed),
         false => Some(NONE),
@@ -140,6 +192,11 @@ fn take_keys(cx: &mut Context, space: &mut Space, pairs: &[u8]) {
         let Some(operation) = space.replica.stored_operation(cx, &OpId::from_bytes(id)) else { continue };
         if !space.replica.take_operation_key(cx, &operation, key) {
             space.replica.unread.decline((operation.document, operation.id()));
+        } else if let Some(Body::File(file)) = space.replica.open_body(&operation)
+            && let Some(seals) = root_stated_by(&file).and_then(|root| seals_path(&root))
+        {
+            // The group may be gone, and its deletion counts only with the seals.
+            hold(&mut space.replica, &seals, &Content::Deleted);
         }
     }
 }

@@ -74,7 +74,12 @@ pub(super) fn repeat_deletions(space: &mut Space, cx: &mut Context) {
     if shut_out(&space.replica.members.graph).any(|it| *it == cx.me) {
         return;
     }
-    for (deletion, deps) in redo::dropped_deletions(cx, &space.replica) {
+    let Space { files, tree, .. } = &*space;
+    let is_missing = |path: &RelPath| {
+        let is_known = files.is_open() && !files.lacks_index() && !files.is_damaged(path);
+        is_known && tree.selection().keeps(path) && tree.node(path).is_some_and(|it| it.on_disk.is_empty())
+    };
+    for (deletion, deps) in redo::dropped_deletions(cx, &space.replica, is_missing) {
         let is_undone = |node: &PathNode| {
             !node.is_gone() && node.on_disk.is_empty() && node.heads().iter().all(|it| deps.contains(&it.id))
         };

@@ -93,11 +93,19 @@ impl Redo {
 }
 
 /// Returns this device's deletions among the dropped operations, each with the versions before it that stay.
-pub(super) fn dropped_deletions(cx: &Context, replica: &Replica) -> Vec<(FileVersion, Vec<OpId>)> {
+/// Damage may have taken the key of an operation. That counts as a deletion if `is_missing` knows that of its path.
+pub(super) fn dropped_deletions(
+    cx: &Context,
+    replica: &Replica,
+    is_missing: impl Fn(&RelPath) -> bool,
+) -> Vec<(FileVersion, Vec<OpId>)> {
     let keys = LazyCell::new(|| replica.keys_of_all_eras(cx));
     let deletion = |(id, deps): (&OpId, &Vec<OpId>)| {
         let operation = cx.store.operation(id).filter(|it| replica.members.is_own(&it.author))?;
-        let plain = keys.open(operation.epoch, &operation.aad(), &operation.sealed)?;
+        let Some(plain) = keys.open(operation.epoch, &operation.aad(), &operation.sealed) else {
+            let path = replica.stored_version(cx, deps.first()?)?.path;
+            return is_missing(&path).then(|| (FileVersion::new(path, Content::Deleted), deps.clone()));
+        };
         let Body::File(version) = Body::decode(&plain)? else { return None };
         (version.content == Content::Deleted).then(|| (version, deps.clone()))
     };

@@ -375,7 +375,7 @@ impl<F: Vfs> Folder<F> {
                 if path.parent().is_none_or(|dir| !self.rules.ignores_at_any_depth(&dir, true)) {
                     self.unsynced |= self.rules.note_ignored(&self.vfs, &mut self.index, &path, &stat)?;
                 }
-                self.stale.find(&self.vfs, &mut self.index, &path)?;
+                self.stale.find(&self.vfs, &mut self.index, &self.withdrawn, &path)?;
             }
             Ok(stat) => self.compare(scan, path, stat)?,
             Err(VfsError::NotFound | VfsError::NotDirectory) => scan.missing.add(path),
@@ -476,7 +476,7 @@ impl<F: Vfs> Folder<F> {
                 self.unsynced |= self.rules.note_ignored(&self.vfs, &mut self.index, &path, &stat)?;
                 if entry.is_some() {
                     for top in below.remove(&path).unwrap_or_else(|| vec![path]) {
-                        self.stale.find(&self.vfs, &mut self.index, &top)?;
+                        self.stale.find(&self.vfs, &mut self.index, &self.withdrawn, &top)?;
                     }
                 }
                 continue;
@@ -495,7 +495,7 @@ impl<F: Vfs> Folder<F> {
         for (path, entry) in known {
             // An ignored path is not a deletion. Skipping it saves a check of everything below.
             if self.rules.ignores(&path, entry.content == Content::Dir) {
-                self.stale.find(&self.vfs, &mut self.index, &path)?;
+                self.stale.find(&self.vfs, &mut self.index, &self.withdrawn, &path)?;
             } else {
                 scan.missing.add(path);
             }
@@ -552,7 +552,7 @@ impl<F: Vfs> Folder<F> {
             return Ok(());
         }
         if self.stays_private(scan, &path, &stat)? {
-            return Ok(self.stale.find(&self.vfs, &mut self.index, &path)?);
+            return Ok(self.stale.find(&self.vfs, &mut self.index, &self.withdrawn, &path)?);
         }
         let traits = self.vfs.traits();
         match stat.kind {
