@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_folder::{Rename, Vfs};
-use cs_proto::api::{Access, InviteWith, Invited, Obstacle, Reply, Request};
+use cs_proto::api::{Access, InviteWith, Invited, Obstacle, Ours, ProblemCode, Reply, Request};
 use cs_sim::World;
 use cs_sim::scene::{file, path, put, world_of};
 
@@ -198,6 +198,30 @@ fn a_rewind_by_a_later_guest_removes_no_file_that_had_another_name() {
     let preview = world.preview(LATER, Some(part), then).unwrap().unwrap();
     let obstacles = Vec::from_iter(preview.entries.iter().map(|it| (it.path.as_str(), it.obstacle)));
     assert_eq!(obstacles, [("new", Some(Obstacle::NoHistory))]);
+}
+
+#[test]
+fn a_later_guest_that_wants_more_waits_for_a_manager_and_is_never_told_that_it_is_not_there() {
+    let (mut world, _) = world_with_past(9);
+    let (ticket, only) = (invite(&mut world, None).invitation, vec!["same".to_owned()]);
+    let join = Request::JoinWith {
+        ticket,
+        folder: "/g".into(),
+        limit_s: None,
+        ours: Ours::Keep,
+        only,
+        listed: false,
+    };
+    world.ask(LATER, join).unwrap().unwrap();
+    world.run_for(Duration::from_secs(60)).unwrap();
+    world.kill(0);
+    world.start_after(0, Duration::from_secs(60));
+    let want = || Request::Want { space: None, paths: vec!["edited".into()] };
+    assert_eq!(world.ask(LATER, want()).unwrap().unwrap_err().code, ProblemCode::Unreachable);
+    world.run_for(Duration::from_secs(120)).unwrap();
+    world.ask(LATER, want()).unwrap().unwrap();
+    world.run_for(Duration::from_secs(20)).unwrap();
+    assert_eq!(of_guest(&world, LATER, "edited").as_deref(), Some("second"));
 }
 
 #[test]

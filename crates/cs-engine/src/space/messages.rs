@@ -271,8 +271,8 @@ impl Space {
     fn caught_up_with(&mut self, cx: &mut Context, peer: &NodeId) {
         self.files.moves.halves.expect_no_more(cx.now, *peer);
         self.holes.exhausted.extend(self.holes.were_found.then_some(*peer));
-        let is_joining = self.is_new || self.files.joining.ours().is_some();
-        let awaits_keys = present::ask(cx, self, *peer) || is_joining && self.replica.awaited_keys() > 0;
+        let needs_all = self.is_new || self.files.joining.ours().is_some() || self.replica.scope.is_growing();
+        let awaits_keys = present::ask(cx, self, *peer) || needs_all && self.replica.awaited_keys() > 0;
         if awaits_keys || self.files.joining.ours().is_some() && self.may_be_joining(cx, peer) {
             return;
         }
