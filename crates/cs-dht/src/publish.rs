@@ -114,10 +114,11 @@ impl Publications {
     }
 
     /// Drops expired records. Returns the key and expiry of a record that expires before
-    /// `warn_unix_ms`. Each record is returned only once.
+    /// `warn_unix_ms`. Each record is returned once, also if the clock has jumped past its expiry.
     pub(crate) fn expire(&mut self, unix_ms: u64, warn_unix_ms: u64) -> Option<(Key, u64)> {
         let is_alive = |_: &Slot, publication: &mut Publication| {
-            publication.record.expires_unix_ms().is_none_or(|expires| expires > unix_ms)
+            !publication.has_warned
+                || publication.record.expires_unix_ms().is_none_or(|expires| expires > unix_ms)
         };
         self.kept.retain(is_alive);
         self.swaps.retain(is_alive);
