@@ -89,6 +89,19 @@ fn a_later_guest_gets_only_the_present_versions() {
 }
 
 #[test]
+fn a_later_guest_gets_no_past_with_other_rights_either() {
+    let (mut world, part) = world_with_past(10);
+    join(&mut world, LATER, None);
+    let (space, access) = (Some(part.clone()), Access::Manage);
+    let invite = Request::Invite { space, access, expires_s: 3_600, history: None };
+    let Ok(Reply::Invited(invited)) = world.ask(0, invite).unwrap() else { panic!("no invitation") };
+    let join = Request::Join { ticket: invited.invitation, folder: None, limit_s: None };
+    world.ask(LATER, join).unwrap().unwrap();
+    rest(&mut world);
+    assert_eq!(changes(&mut world, LATER, &part), ["edited", "same"]);
+}
+
+#[test]
 fn an_invitation_can_give_the_past_too_or_only_the_future() {
     for (history, count) in [(true, 5), (false, 0)] {
         let (mut world, part) = world_with_past(2);

@@ -208,8 +208,8 @@ impl fmt::Display for Event {
             Self::TooOldToJoin { peer } => {
                 write!(
                     f,
-                    "{} needs a newer cosync to join, since the history was shortened or the space was taken over, \
-                     or since it would read what has left the directory of guests (`invite --history yes` allows that). \
+                    "{} needs a newer cosync to join, since the history was shortened or the space was taken over. \
+                     An older guest needs `invite --history yes`, and then also reads what has left its directory. \
                      After a takeover, an older device can first run `cosync leave`, and then join a manager that has \
                      all files, with an invitation that gives the history",
                     peer.short()

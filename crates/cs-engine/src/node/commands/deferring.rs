@@ -134,16 +134,14 @@ impl Node {
 
     /// A guest could read the deletions that a scan finds after it has joined.
     fn invites_early(&self, call: &Call) -> Option<Unknown> {
-        let Call::Request(Request::InviteWith(InviteWith { space, .. }) | Request::Invite { space, .. }) =
-            call
-        else {
-            return None;
+        let (named, has_path) = match call {
+            Call::Request(Request::InviteWith(InviteWith { space, path, .. })) => (space, path.is_some()),
+            Call::Request(Request::Invite { space, .. }) => (space, false),
+            _ => return None,
         };
-        let family = guests::with_parts(&self.spaces, self.spaces.find(space.as_deref()).ok()?);
-        let is_for_guests =
-            matches!(call, Call::Request(Request::InviteWith(InviteWith { path: Some(_), .. })));
-        let mut parts = family.into_iter().take(if is_for_guests { usize::MAX } else { 1 });
-        parts.find(|it| it.guest_share.place().is_some() && present::may_have_deletions(it))?;
+        let id = self.spaces.find(named.as_deref()).ok()?;
+        let mut meant = guests::with_parts(&self.spaces, id).into_iter().filter(|it| has_path || it.id == id);
+        meant.find(|it| it.guest_share.place().is_some() && present::may_have_deletions(it))?;
         let problem = Problem::new(
             ProblemCode::Unreachable,
             "The directory of the guests is still being scanned, so a new one could see what you have deleted.",

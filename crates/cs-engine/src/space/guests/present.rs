@@ -29,7 +29,7 @@ const NONE: [u8; 32] = [0; 32];
 
 /// Whether a new reader gets the present versions instead of the history, unless its invitation says otherwise.
 /// If all operations are present ones, the keys of the epochs give it the same. A running scan may yet change that.
-pub(crate) fn is_default(cx: &Context, space: &Space, abilities: u64) -> bool {
+pub(crate) fn is_default(cx: &Context, space: &Space, who: NodeId, abilities: u64) -> bool {
     let members = &space.replica.members;
     let is_for_guests = space.guest_share.place().is_some_and(|place| place.dir().is_some());
     let is_past = |operation: Signed<Operation>| {
@@ -38,7 +38,13 @@ pub(crate) fn is_default(cx: &Context, space: &Space, abilities: u64) -> bool {
     let has_past =
         || cx.store.locations(&space.id).iter().filter_map(|at| cx.store.operation_at(at)).any(is_past);
     let may_get_past = may_have_deletions(space) && abilities & ABILITY_KEYS != 0;
-    members.gives_history() && (is_for_guests || members.gets_present(&cx.me)) && (may_get_past || has_past())
+    // A guest that only gets other rights may have all keys already.
+    let lacks_keys =
+        || members.rights_of(cx, &who).is_empty() || space.replica.missing_epochs(&[who]).contains_key(&who);
+    members.gives_history()
+        && (is_for_guests || members.gets_present(&cx.me))
+        && lacks_keys()
+        && (may_get_past || has_past())
 }
 
 /// Whether the folder is being scanned for what has happened to it while the node was stopped.
@@ -70,7 +76,7 @@ fn is_head(space: &Space, id: &OpId, path: &RelPath) -> bool {
     space.tree.node(path).is_some_and(|node| node.heads().iter().any(|head| head.id == *id))
 }
 
-/// Whether a reader that holds a version needs an operation of its path: that version, or the deletion that has ended it.
+/// Whether a reader that holds a version needs this operation: that version, or the deletion that has ended it.
 fn concerns_held(
     cx: &Context,
     space: &Space,
