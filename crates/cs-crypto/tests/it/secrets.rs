@@ -6,7 +6,7 @@ use std::fs;
 use std::mem::needs_drop;
 use std::path::Path;
 
-use cs_crypto::aead::{HeaderKey, Key};
+use cs_crypto::aead::{HeaderKey, Key, MessageKey};
 use cs_crypto::dh::{KeyPair, public_key};
 use cs_crypto::epoch::{AreaSecrets, BlindKey, ChunkKey, EpochRoot, EpochSecrets, Keyring, PathKey};
 use cs_crypto::holding::Holding;
@@ -34,6 +34,7 @@ const SECRET: &[&str] = &[
     "KeyPair",
     "Keyring",
     "Keys",
+    "MessageKey",
     "Opener",
     "PathKey",
     "Prekeys",
@@ -133,6 +134,7 @@ fn all(seed: u8) -> Vec<(&'static str, String)> {
     let mut shown = Shown(vec![]);
     shown.of("Key", &Key::new(&secret));
     shown.of("HeaderKey", &HeaderKey::new(&secret));
+    shown.of("MessageKey", &MessageKey::from_bytes(secret));
     epochs(&mut shown, secret);
     storage(&mut shown, secret);
     hpke(&mut shown, secret, peer);
