@@ -171,6 +171,7 @@ fn a_guest_with_an_earlier_invitation_gets_only_the_deletion_that_this_scan_find
     delete_unseen(&mut world);
     world.command(LATER, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap();
     rest(&mut world);
+    // The name is a known fault of promise 3. The right value is `["same"]`.
     assert_eq!(changes(&mut world, LATER, &part), ["deleted", "same"]);
 }
 

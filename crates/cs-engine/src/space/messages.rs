@@ -379,7 +379,7 @@ impl Space {
     }
 }
 
-/// Ends the wait for a member, if there is none.
+/// Lets a device begin its work if it is the only member. It has nobody to catch up with.
 pub(super) fn catch_up_alone(space: &mut Space, cx: &mut Context) {
     if !space.signer.has_caught_up() && !cx.is_reader && space.signer.is_alone(cx, &space.replica) {
         begin_work(space, cx);

@@ -93,7 +93,7 @@ impl Redo {
 }
 
 /// Returns this device's deletions among the dropped operations, each with the versions before it that stay.
-/// Damage may have taken the key of an operation. That counts as a deletion if `is_missing` knows that of its path.
+/// Damage may have taken the key of an operation. That operation counts as a deletion if its file `is_missing`.
 pub(super) fn dropped_deletions(
     cx: &Context,
     replica: &Replica,
