@@ -320,16 +320,52 @@ fn a_commit_does_not_exempt_untracked_files_from_the_guard() {
     }
 }
 
+fn newcomer(world: &mut World, inviter: usize) -> usize {
+    let newcomer = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    let invited = invite(world, inviter, Access::Write);
+    world.ask(newcomer, join(invited.invitation)).unwrap().unwrap();
+    world.run_for(60 * SECOND).unwrap();
+    newcomer
+}
+
+#[test]
+fn a_device_that_joins_during_a_conflict_gets_a_side_that_is_at_hand_and_then_the_decision() {
+    for (absent, commit, database) in [(0, 3, (1, Some(3))), (1, 2, (2, None))] {
+        let mut world = devices(45, &[Access::Manage]);
+        let first = |it: &mut Device<'_>| (it.commit(2), it.checkpoint(2)).1;
+        apart(&mut world, first, |it| (it.commit(3), it.log(3)).1);
+        world.kill(absent);
+        let newcomer = newcomer(&mut world, 1 - absent);
+        let mut device = Device(&mut world, newcomer);
+        assert_eq!(device.reachable("p/.git/refs/heads"), BTreeSet::from([1, commit]));
+        assert_eq!(
+            [2, 3].map(|it| device.text(&format!("p/file{it}")).is_some()),
+            [commit == 2, commit == 3]
+        );
+        assert_eq!(device.database("db"), database);
+        assert_eq!(device.conflicts(), ["db", "p/.git"]);
+
+        world.start_after(absent, SECOND);
+        world.run_for(60 * SECOND).unwrap();
+        for path in ["db", "p/.git"] {
+            Device(&mut world, newcomer).resolve(path, "theirs").unwrap();
+        }
+        converge(&mut world);
+        assert_eq!(
+            Device(&mut world, newcomer).reachable("p/.git/refs/heads"),
+            BTreeSet::from([1, 5 - commit])
+        );
+        assert_ne!(Device(&mut world, newcomer).database("db"), database);
+    }
+}
+
 #[test]
 fn a_conflict_holds_only_the_files_of_its_sides_also_for_a_device_that_joins() {
     let mut world = devices(44, &[Access::Write]);
     apart(&mut world, |it| it.commit(2), |it| it.commit(3));
     Device(&mut world, 0).put("p/later", "written during the conflict");
-    let newcomer = world.add_machine();
-    world.run_for(3 * SECOND).unwrap();
-    let invited = invite(&mut world, 0, Access::Write);
-    world.ask(newcomer, join(invited.invitation)).unwrap().unwrap();
-    world.run_for(30 * SECOND).unwrap();
+    let newcomer = newcomer(&mut world, 0);
     for node in [1, newcomer] {
         let device = Device(&mut world, node);
         assert_eq!(

@@ -83,6 +83,8 @@ pub(crate) struct Model {
     pub(crate) removed_commits: BTreeSet<u64>,
     /// How many paths users have removed.
     pub(crate) deletions: usize,
+    /// Whether a machine was invited since the last rest.
+    pub(crate) has_newcomer: bool,
     /// The machines whose indexes were lost or restored since the last rest.
     pub(crate) without_index: BTreeSet<usize>,
     /// The commits that users have deleted, and those whose working files they have renamed without them.

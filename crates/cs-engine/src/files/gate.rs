@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use cs_folder::{Access, ChunkId, ChunkRef, Command, Content, RelPath, Terms};
+use cs_folder::{Access, ChunkId, ChunkRef, Command, Content, RelPath, Terms, Update};
 use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
@@ -39,7 +39,7 @@ impl From<Instruction> for Command {
 /// The path of a file that the engine has made itself, with its chunks.
 pub(crate) type ToPlace = (RelPath, Vec<(ChunkRef, Vec<u8>)>);
 
-/// What the folder must know of an update beside its content. See [`cs_folder::Update`].
+/// What the folder must know of an update beside its content. See [`Update`].
 pub(crate) struct Details {
     pub(crate) access: Option<Access>,
     pub(crate) private_dirs: Vec<(RelPath, Access)>,
@@ -178,11 +178,11 @@ impl Instruction {
     }
 
     /// Adds the details to each update. Its path and content stay as they were permitted.
-    pub(crate) fn with_details(mut self, details: impl Fn(&RelPath, &Content) -> Details) -> Self {
+    pub(crate) fn with_details(mut self, details: impl Fn(&Update) -> Details) -> Self {
         if let Command::Apply { updates } | Command::Stage { updates, .. } = &mut self.0 {
             for update in updates {
                 let Details { access, private_dirs, replaces, renamed_to, is_untrusted, is_purged } =
-                    details(&update.path, &update.content);
+                    details(update);
                 (update.is_untrusted, update.is_purged) = (is_untrusted, is_purged);
                 (update.access, update.private_dirs) = (access, private_dirs);
                 (update.replaces, update.renamed_to) = (replaces, renamed_to);
@@ -190,7 +190,7 @@ impl Instruction {
         } else if let Command::Move { pairs } = &mut self.0
             && let Some([_, top]) = pairs.first_mut()
         {
-            top.private_dirs = details(&top.path, &top.content).private_dirs;
+            top.private_dirs = details(top).private_dirs;
         }
         self
     }

@@ -360,8 +360,9 @@ impl Files {
         if !chunks.is_empty() && self.paths.get(path).stand_in.is_some() {
             self.end_stand_in(path);
         }
-        if let Some(winner) = tree.node(path).and_then(|n| n.winner()) {
-            self.transfers.fetch.want(winner.id, chunks);
+        let staged = self.paths.get(path).transfer.as_ref().filter(|_| self.groups.is_staged(path));
+        if let Some(version) = tree.leading(path, staged.map_or(&[], |it| &it.versions)) {
+            self.transfers.fetch.want(version, chunks);
         }
         self.transfers.is_ask_due = true;
     }

@@ -10,6 +10,7 @@ use cs_identity::{NodeId, OpId, Rights};
 use crate::base::context::Context;
 use crate::base::event::Event;
 use crate::files::fetch::{Asks, Fetch, allowed_window};
+use crate::files::groups::Groups;
 use crate::files::paths::{Flag, Paths};
 use crate::files::serving::swarms;
 use crate::files::tree::Tree;
@@ -122,14 +123,16 @@ impl Transfers {
     /// Notes the paths whose content no connected device has, unless `tree` no longer wants that
     /// content there. Drops the chunks that no path needs. Returns whether any chunks were parked
     /// since the last call.
-    pub(crate) fn note_stranded(&mut self, paths: &mut Paths, tree: &Tree) -> bool {
+    pub(crate) fn note_stranded(&mut self, paths: &mut Paths, tree: &Tree, groups: &Groups) -> bool {
         let parked = self.fetch.take_parked();
         if !parked.is_empty() {
             let is_parked =
                 |(_, versions): &(&RelPath, &Vec<OpId>)| versions.iter().any(|v| parked.contains(v));
             let lacking: Vec<RelPath> = paths.transfers().filter(is_parked).map(|(p, _)| p.clone()).collect();
             for path in lacking {
-                if tree.wanted(&path).is_some_and(|wanted| paths.get(&path).is_applying(&wanted)) {
+                let is_newest =
+                    tree.wanted(&path).is_some_and(|wanted| paths.get(&path).is_applying(&wanted));
+                if is_newest || groups.fetches_side(&path) {
                     paths.edit(&path, |state| state.transfer.iter_mut().for_each(|it| it.is_stranded = true));
                 } else {
                     paths.cancel(&path);

@@ -75,7 +75,10 @@ impl<D: Disk> NodeCore<D> {
         let (Some(space), FolderCommand::Apply { versions }) = (self.node.spaces.get(space), command) else {
             return Vec::new();
         };
-        versions.iter().filter_map(|(path, ..)| Some((path.clone(), space.access_of(path)?))).collect()
+        versions
+            .iter()
+            .filter_map(|(path, _, ids)| Some((path.clone(), space.access_of(path, ids)?)))
+            .collect()
     }
 
     /// Returns the paths that a command removes only from this device. Each comes with the Unix

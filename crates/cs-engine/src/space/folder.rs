@@ -216,14 +216,14 @@ impl Space {
         }
     }
 
-    /// Returns who may read the version that belongs in the folder.
-    pub(crate) fn access_of(&self, path: &RelPath) -> Option<Access> {
+    /// Returns who may read the versions that the folder gets at a path.
+    pub(crate) fn access_of(&self, path: &RelPath, versions: &[OpId]) -> Option<Access> {
         if let Some((_, merged)) = self.merging.placing(path) {
             return Some(self.tree.inherited_access(merged));
         }
         self.projection
             .readers_of(path)
-            .or_else(|| Some(self.tree.access(&self.tree.node(path)?.winner()?.id)))
+            .or_else(|| Some(self.tree.access(&self.tree.leading(path, versions)?)))
     }
 
     /// Whether the first scan must wait until a member has sent all versions.
@@ -339,7 +339,8 @@ impl Space {
         let keepers = self.keepers.as_peer(&self.replica, &self.links);
         let Some(asks) = self.files.transfers.assign(cx, &self.links, keepers) else { return };
         self.send_asks(cx, asks);
-        while self.files.transfers.note_stranded(&mut self.files.paths, &self.tree) {
+        while self.files.transfers.note_stranded(&mut self.files.paths, &self.tree, &self.files.groups) {
+            self.files.groups.doubt_waits(cx.now);
             groups::take_back_lost(self, cx);
             self.apply_unsettled(cx);
         }

@@ -1,6 +1,7 @@
 //! Connects the planner (`files::plan`) with the features that change the folder, or that need a
 //! path as it is.
 
+use cs_folder::Update;
 use cs_folder::{Content, RelPath};
 use cs_identity::OpId;
 
@@ -173,8 +174,8 @@ impl Space {
     pub(crate) fn tell_folder(&self, cx: &mut Context, instruction: Instruction) {
         let replaced = self.files.replaced_versions(View::new(&self.tree, &self.replica));
         let view = self.file_view();
-        let instruction = instruction.with_details(|path, content| Details {
-            access: self.access_of(path),
+        let instruction = instruction.with_details(|Update { path, content, versions, .. }| Details {
+            access: self.access_of(path, versions),
             private_dirs: self.tree.private_dirs_above(path),
             replaces: replaced(path),
             renamed_to: view.new_name_of_held(cx, path),

@@ -19,7 +19,7 @@ struct Duel<'a> {
     is_wrapped: bool,
 }
 
-/// Returns the steps of a duel, with a rest before and after it.
+/// Returns the steps of a duel, which begin with a rest.
 pub(super) fn duel(draw: &mut Draw) -> Vec<Step> {
     let mut kinds = vec![Kind::File];
     kinds.extend(draw.has(Feature::Texts).then_some(Kind::Text));
@@ -43,8 +43,18 @@ pub(super) fn duel(draw: &mut Draw) -> Vec<Step> {
     if has_swaps {
         steps.extend(duel.reunion([first, second]));
     }
-    steps.push(Step { after_ms: 3_000, action: Action::Rest });
     steps
+}
+
+/// Returns the steps by which a new device joins before anybody has decided the duel.
+pub(super) fn newcomer(draw: &mut Draw) -> [Step; 2] {
+    let inviter = draw.one(&[Role::Device]);
+    draw.roles.push(Role::Device);
+    let join = draw.admission(inviter, draw.roles.len() - 1, 0);
+    [
+        Step { after_ms: 3_000, action: Action::Heal },
+        Step { after_ms: draw.chance.pick(&[0, 30_000]), action: join },
+    ]
 }
 
 impl Duel<'_> {

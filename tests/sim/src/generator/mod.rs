@@ -49,8 +49,14 @@ impl Generator {
         let mut steps =
             Vec::from_iter(draw.settings().into_iter().map(|action| Step { after_ms: 0, action }));
         steps.extend(draw.opening().into_iter().map(|action| Step { after_ms: 1_500, action }));
+        // A machine that recovers needs the next free number.
+        let has_room = !draw.has(Feature::Losses) && self.nodes.is_none();
         if draw.has(Feature::Duels) {
             steps.extend(duel::duel(&mut draw));
+            if has_room && draw.has(Feature::Groups) && Chance::new(seed, "newcomer").one_in(2) {
+                steps.extend(duel::newcomer(&mut draw));
+            }
+            steps.push(Step { after_ms: 3_000, action: Action::Rest });
         }
         let urn = if draw.has(Feature::CloseUps) {
             let first = [steps::edit_subject(&mut draw), Action::Rest];
@@ -60,9 +66,8 @@ impl Generator {
             draw.all_kinds()
         };
         let longest_ms = draw.chance.pick(&[2_000, 6_000, 30_000]);
-        // A machine that recovers needs the next free number.
-        let has_room = draw.has(Feature::Guests) && !draw.has(Feature::Losses) && self.nodes.is_none();
-        let second_guest_at = has_room.then(|| Chance::new(seed, "second guest").index(2 * self.steps + 1));
+        let second_guest_at = (has_room && draw.has(Feature::Guests))
+            .then(|| Chance::new(seed, "second guest").index(2 * self.steps + 1));
         for at in 0..self.steps {
             if second_guest_at == Some(at) {
                 steps.extend(draw.second_guest().into_iter().map(|action| Step { after_ms: 0, action }));

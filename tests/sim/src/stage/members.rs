@@ -83,6 +83,7 @@ impl Stage {
             }
         };
         let Some(command) = self.world.command(inviter, request) else { return false };
+        self.model.has_newcomer = true;
         self.pending.push((inviter, command, Then::Join { node, space: entered, newcomer }));
         true
     }

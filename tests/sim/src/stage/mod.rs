@@ -343,6 +343,7 @@ impl Stage {
         self.end_faults()?;
         self.follow_everywhere()?;
         self.remove_odd_names()?;
+        self.await_sides()?;
         let mut converged = self.world.converge(self.limit);
         if matches!(converged, Err(Violation::Promise(Breach::NotUpToDate, _)))
             && self.release_untraced() | self.judge_altered()

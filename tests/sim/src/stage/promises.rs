@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_proto::api::{PastEntry, Reply, Request};
+use cs_proto::api::{Conflict, PastEntry, Reply, Request};
 
 use super::members::Role;
 use super::{Stage, dir};
@@ -22,6 +22,10 @@ const IDLE_SYNCS_MAX: u64 = 20;
 
 /// The bytes that the hourly audit of a store or keeper reads.
 const AUDIT_BYTES: u64 = 64 << 10;
+
+/// How often, and how many times, a rest looks whether each folder has a side of each conflict.
+const SIDE_STEP: Duration = Duration::from_secs(10);
+const SIDE_STEPS: usize = 30;
 
 impl Stage {
     /// Looks at all folders, and checks that none has a content that it must not have (promises 2 and 3).
@@ -179,6 +183,41 @@ impl Stage {
             }
         }
         Ok(())
+    }
+
+    /// Checks that a new device gets a side of a group's conflict before anybody decides that.
+    pub(super) fn await_sides(&mut self) -> Result<(), Violation> {
+        let has_groups = self.done.contains("Commit") || self.done.contains("Transact");
+        if !std::mem::take(&mut self.model.has_newcomer) || !has_groups || self.has_unknown_changes() {
+            return Ok(());
+        }
+        self.world.run_for(SIDE_STEP)?;
+        for _ in 0..SIDE_STEPS {
+            if self.missing_side().is_none() {
+                return Ok(());
+            }
+            self.world.run_for(SIDE_STEP)?;
+        }
+        self.missing_side().map_or(Ok(()), |(node, root)| Err(Breach::Missing.at(node, &root)))
+    }
+
+    /// Returns a device that lacks a repository or database, although each side of its conflict has it.
+    fn missing_side(&mut self) -> Option<(usize, String)> {
+        self.whole_folders().into_iter().find_map(|((node, space), id)| {
+            let request = Request::Conflicts { space: Some(id), path: None };
+            let Reply::Conflicts { conflicts } = self.world.ask_now(node, request)?.ok()? else {
+                return None;
+            };
+            let vfs = self.world.directory(node, &dir(space))?;
+            let is_missing = |Conflict { path: root, versions }: &Conflict| {
+                let anchor = if root.ends_with(".db") { root.clone() } else { format!("{root}/HEAD") };
+                (root.ends_with(".git") || root.ends_with(".db"))
+                    && versions.iter().all(|it| !it.what.contains("deleted") && !it.what.contains("renamed"))
+                    && !may_be_ignored(root)
+                    && programs::text(vfs, &anchor).is_none()
+            };
+            Some((node, conflicts.into_iter().find(is_missing)?.path))
+        })
     }
 
     /// Checks that no merge or rename has taken a commit out of its branch, or parted a file from its repository.

@@ -70,8 +70,11 @@ impl Review<'_, '_> {
             Verdict::Disputed => (self.progress.is_contested, self.progress.diverged_at) = (true, None),
         }
         if !self.progress.is_contested {
-            return self.wait(cx, unfinished.unwrap_or(GroupWait::Rest));
+            self.wait(cx, unfinished.unwrap_or(GroupWait::Rest));
         }
+    }
+
+    pub(super) fn await_decision(&mut self, cx: &Context) {
         self.progress.wait(cx.now, GroupWait::Decision);
         // Every decision keeps the objects of all sides. Their device may be gone by then.
         let objects = self.members.unsettled().filter(|(.., (role, _))| *role == Role::Object);

@@ -26,6 +26,7 @@
 //! | `copying` | moves or copies a side to another name |
 //! | `renaming` | renames a new group that has stayed behind in a renamed directory |
 //! | `diverging` | ends a divergence that needs no person |
+//! | `first_side` | gives one side of a conflict to a folder that has none |
 //! | `conflicts` | lists the conflicts of groups, and takes decisions |
 //! | `lost` | takes back a state of which a part is nowhere |
 //! | `whole` | gives commands whole groups, and their complete states |
@@ -33,6 +34,7 @@
 mod conflicts;
 mod copying;
 mod diverging;
+mod first_side;
 mod identity;
 mod kinds;
 mod ledger;

@@ -9,6 +9,7 @@ use cs_identity::{OpId, SpaceId};
 use crate::base::context::{Context, at_the_latest};
 use crate::files::gate::Staged;
 use crate::files::groups::Groups;
+use crate::files::groups::first_side::FirstSide;
 use crate::files::groups::kinds::Role;
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Seal, State, device, seals_path};
@@ -45,6 +46,7 @@ pub(super) struct Progress {
     /// The seals of diverged states. They decide which working files wait.
     pub(super) sides: Vec<OpId>,
     pub(super) refs: Option<Refs>,
+    pub(super) first_side: FirstSide,
     /// Since when the states have diverged without needing a person.
     pub(super) diverged_at: Option<Duration>,
     pub(super) look_at: Duration,
@@ -237,7 +239,7 @@ impl Files {
             Event::Opened | Event::WrongChunk { .. } => self.groups.restart(),
             Event::Fetched { path } => self.paths.cancel(path),
             Event::Needs { path, .. } | Event::Trouble { path, .. } | Event::Edited { path } => {
-                self.on_member_news(view, path, matches!(event, Event::Needs { .. }));
+                self.on_member_news(cx, view, path, matches!(event, Event::Needs { .. }));
             }
             Event::Applied { path, versions } => self.on_member_applied(cx, view, path, versions),
             Event::Staged { ticket }
@@ -250,7 +252,7 @@ impl Files {
     }
 
     /// Notes that the folder fetches a member, or has failed to.
-    fn on_member_news(&mut self, view: View<'_>, path: &RelPath, is_fetching: bool) {
+    fn on_member_news(&mut self, cx: &Context, view: View<'_>, path: &RelPath, is_fetching: bool) {
         let Some((root, ..)) = self.groups.roots.find(path) else { return };
         if self.groups.progress.get(root).is_none_or(|it| it.staged.permits().is_empty()) {
             return;
@@ -258,7 +260,9 @@ impl Files {
         if !is_fetching {
             self.groups.progress.or_default(root).has_news = true;
         } else if let Some(node) = view.tree.node(path) {
-            self.paths.begin(path, node.winning());
+            let (members, progress) = (self.groups.members(view, root), self.groups.progress.get(root));
+            let of_side = members.zip(progress).and_then(|(it, at)| it.version_for(cx, &at.first_side, path));
+            self.paths.begin(path, of_side.map_or_else(|| node.winning(), |id| vec![id]));
         }
     }
 

@@ -13,6 +13,7 @@ use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
+use crate::files::groups::first_side::FirstSide;
 use crate::files::groups::kinds::{Kind, Role, Step};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{State, Weight, device};
@@ -168,13 +169,13 @@ pub(super) struct Effects {
     /// Paths whose content is not fetched any more.
     dropped: Vec<RelPath>,
     /// The member that holds the group back.
-    awaited: Option<RelPath>,
+    pub(super) awaited: Option<RelPath>,
 }
 
 /// One look at one group.
 pub(super) struct Review<'a, 'r> {
     pub(super) planner: Planner<'a>,
-    reader: &'a Reader<'r>,
+    pub(super) reader: &'a Reader<'r>,
     pub(super) members: Members<'a>,
     pub(super) progress: &'a mut Progress,
     /// The number for a request to the folder.
@@ -230,10 +231,16 @@ impl Review<'_, '_> {
         }
         match plan(ledger, facts) {
             Plan::Wait(hold) => self.wait(cx, hold),
-            Plan::Diverged(sides) => self.diverge(cx, &sides, unfinished(ledger, facts), is_sealable),
+            Plan::Diverged(sides) => {
+                self.diverge(cx, &sides, unfinished(ledger, facts), is_sealable);
+                if self.progress.is_contested && !self.fetch_first_side(cx, &sides, is_calm) {
+                    self.await_decision(cx);
+                }
+            }
             Plan::Apply(tip) => {
                 (self.progress.is_contested, self.progress.refs, self.progress.diverged_at) =
                     (false, None, None);
+                self.progress.first_side = FirstSide::default();
                 return self.apply(cx, tip, is_calm, is_sealable);
             }
         }
@@ -336,13 +343,27 @@ impl Review<'_, '_> {
             self.progress.untracked.retain(|path| self.planner.tree.is_unsettled(path));
             return true;
         }
+        self.advance(cx, batch, tip, (self.rescue_label(cx, tip), is_overruled), is_calm);
+        false
+    }
+
+    /// Makes the next request for a batch that gives the folder the state of `tip`. The branches that it replaces
+    /// stay below the label `rescue`.
+    pub(super) fn advance(
+        &mut self,
+        cx: &Context,
+        batch: Vec<Permit>,
+        tip: Option<&Sealed>,
+        (rescue, is_overruled): (Option<String>, bool),
+        is_calm: bool,
+    ) {
         let Members { root, kind, .. } = self.members;
         match self.progress.phase {
             _ if batch != self.progress.staged.permits() => self.stage(cx, batch),
             Phase::Idle => self.stage(cx, batch),
             Phase::Staged if is_calm => {
                 let (unless_open, unless_present) = kind.signs_of_use(root, batch.iter().map(Permit::path));
-                let rescue = self.rescue_label(cx, tip).filter(|label| !self.members.has_rescued(label));
+                let rescue = rescue.filter(|label| !self.members.has_rescued(label));
                 let mut terms = Terms::new(unless_open, unless_present, rescue);
                 let is_working =
                     |it: &&Permit| matches!(self.members.part(it.path()), Some((Role::Working, _)));
@@ -366,7 +387,6 @@ impl Review<'_, '_> {
             Phase::Staged => self.survey(cx, kind.inner(root)),
             _ => {}
         }
-        false
     }
 
     /// Takes the files that git could not give back out of the change. If this folder's side `is_overruled`,

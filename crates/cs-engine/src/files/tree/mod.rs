@@ -440,6 +440,12 @@ impl Tree {
         self.nodes.marked(UNSETTLED, Some(path.clone())).next().is_some_and(|(next, _)| path.holds(&next))
     }
 
+    /// Returns the version that stands for some with one content. That is the winner, unless they are older.
+    pub(crate) fn leading(&self, path: &RelPath, versions: &[OpId]) -> Option<OpId> {
+        let winner = self.node(path)?.winner()?.id;
+        Some(versions.first().copied().filter(|_| !versions.contains(&winner)).unwrap_or(winner))
+    }
+
     /// Returns the versions that the folder must still get at a path.
     pub(crate) fn wanted(&self, path: &RelPath) -> Option<Vec<OpId>> {
         self.node(path).filter(|node| node.needs_change()).map(PathNode::winning)

@@ -71,6 +71,11 @@ impl PathNode {
         &self.heads
     }
 
+    /// Returns the path as it would be with one version, which the folder lacks.
+    pub(in crate::files) fn with_only(&self, head: Head) -> Self {
+        Self { heads: vec![head], need: Need::Change, ..self.clone() }
+    }
+
     /// Returns the version that belongs in the folder: the newest one by claimed time. Deletions
     /// only count if there is nothing else, so that an edit survives a concurrent deletion. If the
     /// times are equal, the higher ID wins. `None` for a path without versions.
