@@ -156,7 +156,7 @@ fn delete_unseen(world: &mut World) {
 }
 
 #[test]
-fn an_invitation_waits_for_the_deletions_that_the_scan_after_a_start_finds() {
+fn a_new_guest_waits_for_the_deletions_that_the_scan_after_a_start_finds() {
     let (mut world, part) = world(6, &["deleted", "same"]);
     delete_unseen(&mut world);
     join(&mut world, LATER, None);
@@ -165,14 +165,26 @@ fn an_invitation_waits_for_the_deletions_that_the_scan_after_a_start_finds() {
 }
 
 #[test]
-fn a_guest_with_an_earlier_invitation_gets_only_the_deletion_that_this_scan_finds() {
+fn a_guest_with_an_earlier_invitation_waits_for_them_too() {
     let (mut world, part) = world(6, &["deleted", "same"]);
     let ticket = invite(&mut world, None).invitation;
     delete_unseen(&mut world);
     world.command(LATER, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap();
     rest(&mut world);
-    // The name is a known fault of promise 3. The right value is `["same"]`.
-    assert_eq!(changes(&mut world, LATER, &part), ["deleted", "same"]);
+    assert_eq!(changes(&mut world, LATER, &part), ["same"]);
+}
+
+#[test]
+fn a_guest_that_is_invited_again_reads_nothing_that_was_written_just_after_it_left() {
+    let (mut world, part) = world(11, &["same"]);
+    world.command(1, Request::Leave { space: None }).unwrap();
+    put(&mut world, 0, "p/between", b"secret");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    Device(&mut world, 0).remove("p/between");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    join(&mut world, 1, None);
+    rest(&mut world);
+    assert_eq!(changes(&mut world, 1, &part), ["same"]);
 }
 
 #[test]

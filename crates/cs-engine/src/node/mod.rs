@@ -549,6 +549,7 @@ impl Node {
         }
         self.stop_if_broken();
         self.run_deferred();
+        self.resume_proofs();
         introductions::shutting_out::revoke_due(self);
         if !self.cx.is_reader && self.hosting.tend(&mut self.cx, &mut self.spaces) {
             self.spaces_changed();

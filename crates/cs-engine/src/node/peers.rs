@@ -27,7 +27,7 @@ use crate::base::fault::Fault;
 use crate::base::ports::SessionId;
 use crate::node::clocks::{self, JUMP_MS, TheirClock};
 use crate::node::joining::entering::Entry;
-use crate::node::joining::invitations::Invitation;
+use crate::node::joining::invitations::{Invitation, Proof};
 use crate::node::joining::{Joining, asking, recovery_keys, welcoming};
 use crate::node::machine::PeerFault;
 use crate::node::people::{builds, vouching};
@@ -389,11 +389,11 @@ impl Node {
                 );
             }
             Message::Redeem { invitation, proof, purpose } => {
-                self.on_redeem(peer, &invitation, &proof, purpose);
+                self.on_proof(peer, Proof::Ticket(invitation, proof), purpose);
             }
             Message::Code { rendezvous, hello } => self.on_code(peer, &rendezvous, &hello),
             Message::CodeAnswer { answer } => self.on_code_answer(peer, &answer),
-            Message::CodeProof { proof, purpose } => self.on_code_proof(peer, &proof, purpose),
+            Message::CodeProof { proof, purpose } => self.on_proof(peer, Proof::Code(proof), purpose),
             Message::Welcome { space, name, statements, proof, has_more } => {
                 let Some(join) = self.joins.iter_mut().find(|join| join.concerns(&peer)) else {
                     return self.take_recovered(peer, space_of(space), statements, has_more == Some(true));
@@ -509,6 +509,22 @@ impl Node {
         self.introductions.changed(self.cx.now);
         self.open_common(peer);
         self.show_recovery_keys();
+    }
+
+    /// Checks a proof, unless it must wait: a guest could read the deletions that a scan finds after it has joined.
+    fn on_proof(&mut self, peer: NodeId, proof: Proof, purpose: Option<Purpose>) {
+        let space = self.invitations.space_of(&peer, &proof).and_then(|id| self.spaces.get(&id));
+        match proof {
+            _ if space.is_some_and(present::delays_guests) => self.invitations.put_off(peer, proof, purpose),
+            Proof::Ticket(id, proof) => self.on_redeem(peer, &id, &proof, purpose),
+            Proof::Code(proof) => self.on_code_proof(peer, &proof, purpose),
+        }
+    }
+
+    pub(crate) fn resume_proofs(&mut self) {
+        for (peer, (proof, purpose)) in self.invitations.take_put_off() {
+            self.on_proof(peer, proof, purpose);
+        }
     }
 
     fn on_redeem(&mut self, peer: NodeId, id: &[u8; 16], proof: &[u8; 32], purpose: Option<Purpose>) {

@@ -79,8 +79,8 @@ impl Space {
             body => body,
         };
         let path = self.replica.keys.blind(body.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        if self.replica.keys.must_rotate() && self.replica.members.may_invite(cx).is_ok() {
-            self.rotate(cx)?;
+        if self.rotation.is_due_before_writing(cx, &self.replica) {
+            self.rotate(cx).inspect_err(|_| self.rotation.retry())?;
         }
         let (signed, previous) = self.signer.sign(cx, &self.replica, path, &body, deps, clock)?;
         self.keep_operation(cx, &signed, previous.as_ref(), Some(body))?;

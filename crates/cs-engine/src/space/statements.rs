@@ -194,7 +194,7 @@ impl Space {
 
     /// Begins a new epoch, and gives its key to everybody who may still read.
     pub(super) fn rotate(&mut self, cx: &mut Context) -> Result<(), Fault> {
-        let epoch = self.replica.keys.next_epoch(cx, self.id, &self.replica.members.readers());
+        let epoch = self.replica.keys.next_epoch(cx, self.id, &self.replica.members.staying_readers());
         self.state(cx, epoch)
     }
 

@@ -5,13 +5,12 @@
 //! - Until the history has arrived after a join, and until the first scan has ended, a path that is
 //!   missing may still come. A request that depends on it waits, and never says that it is not there.
 //!   The request `list` waits for the whole history, since a part of it would look complete.
-//! - An invitation for a guest waits for the scan after a start (NODE-165).
 
 use std::time::Duration;
 
 use cs_folder::RelPath;
 use cs_identity::BlindPath;
-use cs_proto::api::{Call, Demands, InviteWith, Known, KnownQuery, Problem, ProblemCode, Request};
+use cs_proto::api::{Call, Demands, Known, KnownQuery, Problem, ProblemCode};
 use cs_proto::build;
 
 use crate::base::answer::rel_path;
@@ -20,7 +19,6 @@ use crate::base::text::show;
 use crate::node::Node;
 use crate::node::commands::bounds;
 use crate::space::Space;
-use crate::space::guests::{self, present};
 use crate::space::spaces::Spaces;
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -78,11 +76,7 @@ impl Node {
     }
 
     fn run_or_defer(&mut self, one: Deferred) {
-        match self
-            .outside_interest(&one.call)
-            .or_else(|| self.still_coming(&one.call))
-            .or_else(|| self.invites_early(&one.call))
-        {
+        match self.outside_interest(&one.call).or_else(|| self.still_coming(&one.call)) {
             None => self.call(one.id, one.call),
             Some(unknown) if unknown.may_end && self.cx.now < one.until => self.deferred.push(one),
             Some(unknown) => self.cx.outbox.answer(one.id, Err(unknown.problem)),
@@ -130,24 +124,6 @@ impl Node {
         let problem =
             Problem::new(ProblemCode::Unreachable, format!("It is not known yet {what}: {why}."), hint);
         Some(Unknown { problem, may_end })
-    }
-
-    /// A guest could read the deletions that a scan finds after it has joined.
-    fn invites_early(&self, call: &Call) -> Option<Unknown> {
-        let (named, has_path) = match call {
-            Call::Request(Request::InviteWith(InviteWith { space, path, .. })) => (space, path.is_some()),
-            Call::Request(Request::Invite { space, .. }) => (space, false),
-            _ => return None,
-        };
-        let id = self.spaces.find(named.as_deref()).ok()?;
-        let mut meant = guests::with_parts(&self.spaces, id).into_iter().filter(|it| has_path || it.id == id);
-        meant.find(|it| it.guest_share.place().is_some() && present::may_have_deletions(it))?;
-        let problem = Problem::new(
-            ProblemCode::Unreachable,
-            "The directory of the guests is still being scanned, so a new one could see what you have deleted.",
-            "Try again when `cosync status` shows that the space is up to date.",
-        );
-        Some(Unknown { problem, may_end: true })
     }
 
     /// Asks for the operations that a request needs. Returns whether some may still be missing.

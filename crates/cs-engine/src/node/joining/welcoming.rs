@@ -52,7 +52,7 @@ impl Applicant<'_> {
         let invited = spaces.get(&invitation.space()).ok_or(Denial::UNKNOWN)?;
         let gets_present = invitation.access().is_some()
             && invitation.history.is_none()
-            && present::is_default(cx, invited, who, peer.abilities);
+            && present::is_default(cx, invited, who);
         let (id, access, history) = if bridge::is_needed(invited, peer.abilities) && !gets_present {
             let id = self.bridge(cx, spaces).inspect_err(|denial| {
                 if !matches!(denial, Denial::Invalid(Refusal::Used)) {

@@ -78,7 +78,7 @@ pub(crate) fn admit_device(
             Action::Grant { parent, holder: who, area, rights, depth: 0 }
         }
     };
-    let mut readers = replica.members.readers();
+    let mut readers = replica.members.staying_readers();
     if !history.unwrap_or_else(|| replica.members.gives_history()) {
         if readers.contains(&who) {
             return Ok(vec![grant]);

@@ -24,7 +24,7 @@ const LISTED_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 #[derive(Debug, Default)]
 pub(crate) struct Ending {
     /// Members whose access has ended, and that nobody has revoked yet.
-    ended: BTreeSet<NodeId>,
+    pub(super) ended: BTreeSet<NodeId>,
     /// When the next access may end.
     look_at: Option<Duration>,
 }

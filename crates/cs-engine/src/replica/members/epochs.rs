@@ -28,6 +28,9 @@ const LOOK_AT_AGE_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 pub(crate) struct Rotation {
     /// When this device next checks whether an epoch must begin, or a reader lacks its key.
     check_at: Option<Duration>,
+    /// The outgoing members for whom this device has begun an epoch. A manager whose clock is behind may give them
+    /// its key, and the two must not take turns.
+    shut_out: Vec<NodeId>,
 }
 
 impl Rotation {
@@ -44,11 +47,26 @@ impl Rotation {
         }
         let is_lacking = !replica.members.to_see_off(cx, links).is_empty()
             || replica.keys.must_rotate()
-            || !replica.keys.unserved(&replica.members.readers()).is_empty()
+            || !replica.keys.unserved(&replica.members.staying_readers()).is_empty()
             || with_gap(replica).is_some();
         let until_due = until_old(cx, replica).map(|left| left.clamp(MEND_KEYS_AFTER, LOOK_AT_AGE_AFTER));
         let after = if is_lacking { Some(MEND_KEYS_AFTER) } else { until_due };
         self.check_at = after.map(|after| cx.now + after);
+    }
+
+    /// Returns whether a manager must begin an epoch before it writes. An outgoing member could otherwise read
+    /// that operation, if it is invited again.
+    pub(crate) fn is_due_before_writing(&mut self, cx: &Context, replica: &Replica) -> bool {
+        let outgoing = Vec::from_iter(replica.members.outgoing());
+        let new = Vec::from_iter(outgoing.iter().copied().filter(|who| !self.shut_out.contains(who)));
+        self.shut_out = outgoing;
+        let has_key = !new.is_empty() && replica.keys.unserved(&new) != new;
+        (has_key || replica.keys.must_rotate()) && replica.members.may_invite(cx).is_ok()
+    }
+
+    /// Notes that the epoch before an operation could not begin.
+    pub(crate) fn retry(&mut self) {
+        self.shut_out.clear();
     }
 
     /// Returns whether the keys are to be checked now.
@@ -71,7 +89,7 @@ impl Rotation {
 /// Returns the statement that begins the epoch that is due, or that gives the present key to
 /// readers who lack it.
 pub(crate) fn due_epoch(cx: &mut Context, replica: &Replica) -> Option<Action> {
-    let readers = replica.members.readers();
+    let readers = replica.members.staying_readers();
     let is_old = until_old(cx, replica).is_some_and(|left| left.is_zero());
     let unserved = replica.keys.unserved(&readers);
     if replica.keys.must_rotate() || is_old || !unserved.is_empty() && !replica.members.gives_history() {
@@ -100,7 +118,7 @@ pub(crate) fn with_gap(replica: &Replica) -> Option<NodeId> {
             _ => true,
         })
     };
-    let devices = replica.members.readers().into_iter().filter(|it| !replica.members.ending.has_ended(it));
+    let devices = replica.members.staying_readers().into_iter();
     devices.filter(|_| replica.members.gives_history()).find(has_gap)
 }
 

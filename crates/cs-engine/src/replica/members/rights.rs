@@ -35,6 +35,18 @@ impl Members {
         members.filter(|(_, rights)| rights.contains(Rights::READ)).map(|(who, _)| who).collect()
     }
 
+    /// Returns the members that have left or whose access has ended, until a manager revokes them.
+    pub(crate) fn outgoing(&self) -> impl Iterator<Item = NodeId> {
+        let all = self.departed().iter().chain(&self.ending.ended).copied();
+        all.filter(|who| *who != self.me && self.graph.root() != Some(*who) && self.is_member(who))
+    }
+
+    /// Returns the readers that get new keys.
+    pub(crate) fn staying_readers(&self) -> Vec<NodeId> {
+        let outgoing = Vec::from_iter(self.outgoing());
+        self.readers().into_iter().filter(|who| !outgoing.contains(who)).collect()
+    }
+
     /// Whether newcomers may read what was written before they came, by the policy of the space.
     pub(crate) fn gives_history(&self) -> bool {
         self.graph.policy_at(&BlindPath::root()).history_for_newcomers.unwrap_or(true)

@@ -148,7 +148,11 @@ impl Members {
     }
 
     /// Returns the members that have left, unless they were admitted again since.
-    pub(crate) fn departed(&self) -> Vec<NodeId> {
+    pub(crate) fn departed(&self) -> &[NodeId] {
+        &self.lists().departed
+    }
+
+    pub(super) fn read_departed(&self) -> Vec<NodeId> {
         let said =
             self.graph.statements().filter(|one| matches!(one.action, Action::Extension { kind: LEFT, .. }));
         // The clocks of two devices may differ, so dates are compared only if the two statements
@@ -293,7 +297,7 @@ impl Members {
         // An older node revokes a recovery key without its reserves.
         let reserves =
             self.marked_keys().map(|(_, key)| key).filter(|key| !self.is_member(&self.paper_of(*key)));
-        let over = self.departed().into_iter().chain(self.ended_members(cx)).chain(reserves);
+        let over = self.departed().iter().copied().chain(self.ended_members(cx)).chain(reserves);
         let over = over.filter(|_| is_first).chain(self.lists().latecomers.keys().copied());
         let over: BTreeSet<NodeId> = over.filter(may_be_revoked).filter(|who| self.is_member(who)).collect();
         over.into_iter().collect()

@@ -28,27 +28,34 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 const NONE: [u8; 32] = [0; 32];
 
 /// Whether a new reader gets the present versions instead of the history, unless its invitation says otherwise.
-/// If all operations are present ones, the keys of the epochs give it the same. A running scan may yet change that.
-pub(crate) fn is_default(cx: &Context, space: &Space, who: NodeId, abilities: u64) -> bool {
+/// If all operations are present ones, the keys of the epochs give it the same.
+pub(crate) fn is_default(cx: &Context, space: &Space, who: NodeId) -> bool {
     let members = &space.replica.members;
-    let is_for_guests = space.guest_share.place().is_some_and(|place| place.dir().is_some());
     let is_past = |operation: Signed<Operation>| {
         space.replica.open_body(&operation).is_none_or(|body| !is_present(space, &operation.id(), &body))
     };
     let has_past =
         || cx.store.locations(&space.id).iter().filter_map(|at| cx.store.operation_at(at)).any(is_past);
-    let may_get_past = may_have_deletions(space) && abilities & ABILITY_KEYS != 0;
     // A guest that only gets other rights may have all keys already.
     let lacks_keys =
         || members.rights_of(cx, &who).is_empty() || space.replica.missing_epochs(&[who]).contains_key(&who);
     members.gives_history()
-        && (is_for_guests || members.gets_present(&cx.me))
+        && (is_for_guests(space) || members.gets_present(&cx.me))
         && lacks_keys()
-        && (may_get_past || has_past())
+        && has_past()
+}
+
+fn is_for_guests(space: &Space) -> bool {
+    space.guest_share.place().is_some_and(|place| place.dir().is_some())
+}
+
+/// Whether no device is admitted now, since it could read changes that were made before.
+pub(crate) fn delays_guests(space: &Space) -> bool {
+    is_for_guests(space) && may_have_deletions(space)
 }
 
 /// Whether the folder is being scanned for what has happened to it while the node was stopped.
-pub(crate) fn may_have_deletions(space: &Space) -> bool {
+fn may_have_deletions(space: &Space) -> bool {
     space.files.state == FolderState::Opening
         || space.files.is_scanning() && !space.files.is_rebuilding_index()
 }
