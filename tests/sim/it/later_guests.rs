@@ -188,6 +188,24 @@ fn a_guest_that_is_invited_again_reads_nothing_that_was_written_just_after_it_le
 }
 
 #[test]
+fn nor_what_another_guest_wrote_while_no_manager_ran() {
+    let (mut world, part) = world(12, &["same"]);
+    join(&mut world, LATER, None);
+    world.kill(0);
+    world.ask(1, Request::Leave { space: None }).unwrap().unwrap();
+    world.edit(LATER, "/g", &["between"], |vfs| assert!(vfs.put(&path("between"), b"secret")));
+    world.run_for(Duration::from_secs(20)).unwrap();
+    world.start_after(0, Duration::ZERO);
+    world.run_for(Duration::from_secs(90)).unwrap();
+    assert_eq!(file(&world, 0, "p/between").as_deref(), Some(&b"secret"[..]));
+    Device(&mut world, 0).remove("p/between");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    join(&mut world, 1, None);
+    rest(&mut world);
+    assert_eq!(changes(&mut world, 1, &part), ["same"]);
+}
+
+#[test]
 fn a_later_guest_with_an_old_copy_brings_nothing_back() {
     let (mut world, _) = world(7, &["deleted", "edited", "renamed", "dir/file", ".git/HEAD"]);
     put(&mut world, 0, "p/.git/HEAD", b"ref: refs/heads/main\n");

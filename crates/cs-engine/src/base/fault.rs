@@ -24,7 +24,7 @@ pub(crate) enum Fault {
     Reconciliation,
     #[error("not a valid health report")]
     Report,
-    #[error("no key of this space is known here yet")]
+    #[error("the present key of this space is not known here yet, and a manager must give it")]
     NoKey,
     #[error("it is too large to be signed, or its path has more than 240 names")]
     TooLarge,

@@ -21,7 +21,7 @@ use crate::replica::bundles::Bundles;
 use crate::replica::eras::dropped::Dropped;
 use crate::replica::keys::Keyring;
 use crate::replica::members::latecomers::BY_SHARED_INVITATION;
-use crate::replica::members::present::GETS_PRESENT;
+use crate::replica::members::present::{FOR_GUESTS, GETS_PRESENT};
 use crate::replica::members::{KEY_LABEL, RECOVERY_KEY, STORE};
 
 /// What statements can do to the verdicts on stored operations.
@@ -105,7 +105,7 @@ impl Replica {
             Action::Extension {
                 kind:
                     SHORTENING | BUNDLE | PART | STORE | RECOVERY_KEY | KEY_LABEL | HUBS | BY_SHARED_INVITATION
-                    | GETS_PRESENT,
+                    | GETS_PRESENT | FOR_GUESTS,
                 ..
             } => Effect::None,
             Action::Endorse { .. } => Effect::Adds,
@@ -136,12 +136,17 @@ impl Replica {
             let all = self.keys_of_all_eras(cx);
             self.keys.adopt(all, |id| self.epochs.has(id));
         }
-        let readers = self.members.readers().iter().map(|reader| *reader.as_bytes()).collect();
+        self.members.look_at_ends(cx);
+        self.choose_epoch(cx);
+        opens_more
+    }
+
+    /// Chooses the epoch to write with.
+    pub(crate) fn choose_epoch(&mut self, cx: &Context) {
+        let readers = self.members.tolerated_readers().iter().map(|reader| *reader.as_bytes()).collect();
         let (known, revoked) = self.epochs.known(&self.members.graph);
         self.keys.review(cx.now, known, &readers, &revoked);
         self.keys.once_first = self.epochs.once_first();
-        self.members.look_at_ends(cx);
-        opens_more
     }
 
     /// Returns the keys that the stored statements hold for this device, also the dropped ones.

@@ -19,8 +19,8 @@ use crate::replica::replication::credentials;
 use crate::replica::replication::live::News;
 use crate::replica::signer::spare_keys::{self, naming};
 use crate::replica::statements::Effect;
-use crate::space::Space;
 use crate::space::operations::note_all_again;
+use crate::space::{Space, guests};
 
 impl Space {
     /// Checks and takes control statements. Returns whether any was new, and the first fault. A bad
@@ -174,7 +174,10 @@ impl Space {
         let is_new_reader = access.is_some() && !actions.is_empty();
         let mark = (is_new_reader && is_by_shared_invitation).then(|| latecomers::mark(who));
         let marks = mark.into_iter().chain((is_new_reader && gets_present).then(|| present::mark(who)));
-        self.state_all(cx, &cx.key.clone(), marks.chain(actions))?;
+        let declares =
+            is_new_reader && guests::present::is_for_guests(self) && !self.replica.members.is_for_guests();
+        let declaration = declares.then(|| Action::Extension { kind: present::FOR_GUESTS, body: Vec::new() });
+        self.state_all(cx, &cx.key.clone(), declaration.into_iter().chain(marks).chain(actions))?;
         let of_stores =
             if is_new_reader { stores::inform_newcomer(cx, &self.replica, who) } else { Vec::new() };
         of_stores.into_iter().try_for_each(|action| self.state(cx, action))
@@ -224,6 +227,7 @@ impl Space {
         if !self.replica.members.look_at_ends(cx) {
             return;
         }
+        self.replica.choose_epoch(cx);
         self.links.peers().into_iter().for_each(|peer| self.review_link(cx, peer));
         self.changed(cx.now);
         self.rotation.plan(cx, &self.replica, &self.links);

@@ -10,6 +10,9 @@ use crate::replica::members::Members;
 /// The kind of extension statement that comes before the grant of such a reader. The body is its ID.
 pub(crate) const GETS_PRESENT: u8 = 162;
 
+/// The kind of extension statement that declares a space to be one for guests. It has no body.
+pub(crate) const FOR_GUESTS: u8 = 163;
+
 /// Returns the statement that marks the next grant to a device.
 pub(crate) fn mark(holder: NodeId) -> Action {
     Action::Extension { kind: GETS_PRESENT, body: holder.as_bytes().to_vec() }
@@ -19,6 +22,24 @@ impl Members {
     /// Whether managers give a reader the keys of the present versions.
     pub(crate) fn gets_present(&self, who: &NodeId) -> bool {
         self.lists().with_present.contains(who)
+    }
+
+    /// Whether a manager has declared that the space is for guests.
+    pub(crate) fn is_for_guests(&self) -> bool {
+        let mut marks = self
+            .graph
+            .statements()
+            .filter(|it| matches!(it.action, Action::Extension { kind: FOR_GUESTS, .. }));
+        marks.any(|mark| self.ever_had(&mark.author, Rights::MANAGE))
+    }
+
+    /// Returns the devices that may have the key with which this one writes. A guest cannot begin an epoch without one
+    /// that has left, so it waits for a manager.
+    pub(crate) fn tolerated_readers(&self) -> Vec<NodeId> {
+        let is_strict = self.outgoing().next().is_some()
+            && self.managing_grant_of(&self.me).is_err()
+            && self.is_for_guests();
+        if is_strict { self.staying_readers() } else { self.readers() }
     }
 
     /// Returns the holders of the marked grants that no revocation names.

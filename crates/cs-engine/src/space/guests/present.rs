@@ -45,7 +45,7 @@ pub(crate) fn is_default(cx: &Context, space: &Space, who: NodeId) -> bool {
         && has_past()
 }
 
-fn is_for_guests(space: &Space) -> bool {
+pub(crate) fn is_for_guests(space: &Space) -> bool {
     space.guest_share.place().is_some_and(|place| place.dir().is_some())
 }
 
