@@ -86,7 +86,8 @@ impl Stage {
         self.world.decide();
         self.world.run_for(Duration::from_secs(100))?;
         for (id, members) in self.world.members() {
-            let (node, space) = (members[0].0, Some(id));
+            let Some(&(node, _)) = members.iter().find(|(_, it)| it.keeps.is_none()) else { continue };
+            let space = Some(id);
             let log = Request::Log { space: space.clone(), path: None, limit: usize::MAX };
             let Some(Ok(Reply::Log { entries })) = self.world.ask_now(node, log) else { continue };
             // A file may follow the rename of its directory, and a user may decide, delete or rewind.

@@ -35,11 +35,18 @@ impl Groups {
 
 impl Review<'_, '_> {
     /// Takes the next step towards a side. Returns `false` if the folder needs none.
-    pub(super) fn fetch_first_side(&mut self, cx: &Context, sides: &[&Sealed], is_calm: bool) -> bool {
+    pub(super) fn fetch_first_side(
+        &mut self,
+        cx: &Context,
+        sides: &[&Sealed],
+        unfinished: Option<GroupWait>,
+        is_calm: bool,
+    ) -> bool {
         let side = self.choose_side(cx, sides);
         self.progress.first_side.chosen = side.map(|it| it.id);
         let Some(side) = side else { return false };
-        match self.additions(cx, side) {
+        // A side has all versions of its author, also the first ones of the next change.
+        match unfinished.map_or_else(|| self.additions(cx, side), Err) {
             Ok(changes) if changes.is_empty() => {
                 self.progress.reach(side.state());
                 self.progress.first_side = FirstSide::default();

@@ -321,6 +321,7 @@ impl Files {
             (Phase::Placing(_, state), Event::Placed { is_complete: true, .. }) => {
                 state.iter().for_each(|state| progress.reach(state));
                 (progress.staged, progress.hold) = (Staged::default(), None);
+                progress.first_side = FirstSide::default();
                 Phase::Idle
             }
             _ => {

@@ -232,8 +232,9 @@ impl Review<'_, '_> {
         match plan(ledger, facts) {
             Plan::Wait(hold) => self.wait(cx, hold),
             Plan::Diverged(sides) => {
-                self.diverge(cx, &sides, unfinished(ledger, facts), is_sealable);
-                if self.progress.is_contested && !self.fetch_first_side(cx, &sides, is_calm) {
+                let unfinished = unfinished(ledger, facts);
+                self.diverge(cx, &sides, unfinished, is_sealable);
+                if self.progress.is_contested && !self.fetch_first_side(cx, &sides, unfinished, is_calm) {
                     self.await_decision(cx);
                 }
             }
