@@ -175,6 +175,17 @@ fn a_guest_with_an_earlier_invitation_waits_for_them_too() {
 }
 
 #[test]
+fn a_join_that_ends_before_that_scan_says_so_and_spends_nothing() {
+    let (mut world, _) = world(6, &["deleted", "same"]);
+    let ticket = invite(&mut world, None).invitation;
+    let join = |limit_s| Request::Join { ticket: ticket.clone(), folder: Some("/g".into()), limit_s };
+    delete_unseen(&mut world);
+    let problem = world.ask(LATER, join(Some(5))).unwrap().unwrap_err();
+    assert!(problem.message.contains("it first scans its folder"), "{problem:?}");
+    world.ask(LATER, join(None)).unwrap().unwrap();
+}
+
+#[test]
 fn a_guest_that_is_invited_again_reads_nothing_that_was_written_just_after_it_left() {
     let (mut world, part) = world(11, &["same"]);
     world.command(1, Request::Leave { space: None }).unwrap();

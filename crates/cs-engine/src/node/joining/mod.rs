@@ -404,6 +404,11 @@ impl Joining {
                 "The inviting device does not know this invitation.",
                 again,
             ),
+            (None, _) if matches!(self.stage, Stage::Shown(_) | Stage::Proven(..)) => Problem::new(
+                ProblemCode::Unreachable,
+                "The inviting device is connected, and has not answered. After a start, it first scans its folder.",
+                "Join again when `cosync status` there shows that the scan has ended: the invitation remains valid.",
+            ),
             (None, Means::Code(_)) if !self.proofs.is_empty() => Problem::new(
                 ProblemCode::Unreachable,
                 "The device that offers this code disconnected before it admitted this one.",
