@@ -7,7 +7,7 @@ use std::time::Duration;
 use cs_folder::{Rename, Vfs};
 use cs_proto::api::{Access, InviteWith, Invited, Obstacle, Ours, ProblemCode, Reply, Request};
 use cs_sim::World;
-use cs_sim::scene::{file, path, put, world_of};
+use cs_sim::scene::{self, file, path, put, world_of};
 
 use crate::groups::{Device, MAIN};
 
@@ -175,13 +175,70 @@ fn a_guest_with_an_earlier_invitation_waits_for_them_too() {
 }
 
 #[test]
+fn a_new_guest_gets_no_past_of_a_host_that_has_met_nobody_since_its_start() {
+    let (world, part) = world(13, &["deleted", "same"]);
+    join_after_lonely_start(world, &part);
+}
+
+#[test]
+fn nor_of_one_that_waits_for_another_host() {
+    let (mut world, part) = world(14, &["deleted", "same"]);
+    add_host(&mut world);
+    join_after_lonely_start(world, &part);
+}
+
+fn add_host(world: &mut World) -> usize {
+    let host = world.add_machine();
+    world.run_for(Duration::from_secs(3)).unwrap();
+    let invite =
+        Request::Invite { space: Some("d".into()), access: Access::Manage, expires_s: 60, history: None };
+    let Ok(Reply::Invited(invited)) = world.ask(0, invite).unwrap() else { panic!("no invitation") };
+    world.ask(host, scene::join(invited.invitation)).unwrap().unwrap();
+    rest(world);
+    host
+}
+
+#[test]
+fn nor_of_one_that_had_closed_the_directory_without_guests() {
+    let (mut world, part) = world(15, &["deleted", "same"]);
+    let host = add_host(&mut world);
+    let revoke = Request::Revoke { space: Some(part.clone()), node: world.id(1).to_string() };
+    world.ask(0, revoke).unwrap().unwrap();
+    world.run_for(Duration::from_secs(20)).unwrap();
+    [0, 1].into_iter().for_each(|node| world.kill(node));
+    Device(&mut world, host).remove("p/deleted");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    let (space, path) = (Some("d".to_owned()), Some("p".to_owned()));
+    let invite = InviteWith { space, path, expires_s: 3_600, ..InviteWith::default() };
+    let Ok(Reply::Invited(invited)) = world.ask(host, Request::InviteWith(invite)).unwrap() else { panic!() };
+    let join = Request::Join { ticket: invited.invitation, folder: Some("/g".into()), limit_s: None };
+    world.ask(LATER, join).unwrap().unwrap();
+    world.run_for(Duration::from_secs(60)).unwrap();
+    assert_eq!(changes(&mut world, LATER, &invited.space), ["same"]);
+    assert_eq!(of_guest(&world, LATER, "same").as_deref(), Some("first"));
+}
+
+fn join_after_lonely_start(mut world: World, part: &str) {
+    (0..world.len()).filter(|node| *node != LATER).for_each(|node| world.kill(node));
+    world.start_after(0, Duration::ZERO);
+    world.run_for(Duration::from_secs(5)).unwrap();
+    put(&mut world, 0, "p/between", b"secret");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    ["p/between", "p/deleted"].into_iter().for_each(|name| Device(&mut world, 0).remove(name));
+    put(&mut world, 0, "p/new", b"present");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    join(&mut world, LATER, None);
+    assert_eq!(changes(&mut world, LATER, part), ["new", "same"]);
+}
+
+#[test]
 fn a_join_that_ends_before_that_scan_says_so_and_spends_nothing() {
     let (mut world, _) = world(6, &["deleted", "same"]);
     let ticket = invite(&mut world, None).invitation;
     let join = |limit_s| Request::Join { ticket: ticket.clone(), folder: Some("/g".into()), limit_s };
     delete_unseen(&mut world);
     let problem = world.ask(LATER, join(Some(5))).unwrap().unwrap_err();
-    assert!(problem.message.contains("it first scans its folder"), "{problem:?}");
+    assert!(problem.message.contains("It first scans its folder"), "{problem:?}");
     world.ask(LATER, join(None)).unwrap().unwrap();
 }
 

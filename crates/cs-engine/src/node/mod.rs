@@ -549,11 +549,11 @@ impl Node {
         }
         self.stop_if_broken();
         self.run_deferred();
-        self.resume_proofs();
         introductions::shutting_out::revoke_due(self);
         if !self.cx.is_reader && self.hosting.tend(&mut self.cx, &mut self.spaces) {
             self.spaces_changed();
         }
+        self.welcome_waiting();
         if self.invitations.end_after_revocation(&mut self.cx, &self.spaces) {
             self.announce_codes();
         }

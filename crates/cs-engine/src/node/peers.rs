@@ -27,7 +27,7 @@ use crate::base::fault::Fault;
 use crate::base::ports::SessionId;
 use crate::node::clocks::{self, JUMP_MS, TheirClock};
 use crate::node::joining::entering::Entry;
-use crate::node::joining::invitations::{Invitation, Proof};
+use crate::node::joining::invitations::Invitation;
 use crate::node::joining::{Joining, asking, recovery_keys, welcoming};
 use crate::node::machine::PeerFault;
 use crate::node::people::{builds, vouching};
@@ -61,6 +61,7 @@ pub(crate) struct Peer {
     pub(crate) need: Need,
     /// The rendezvous keys that it was asked for and has not answered, in order.
     pub(crate) asked_codes: VecDeque<[u8; 32]>,
+    waiting: Option<welcoming::Waiting>,
 }
 
 impl Peer {
@@ -103,6 +104,7 @@ impl Node {
                 received: 0,
                 need: Need::default(),
                 asked_codes: VecDeque::new(),
+                waiting: None,
             },
         );
         self.discovery.connected(&mut self.cx, peer, addr);
@@ -389,11 +391,11 @@ impl Node {
                 );
             }
             Message::Redeem { invitation, proof, purpose } => {
-                self.on_proof(peer, Proof::Ticket(invitation, proof), purpose);
+                self.on_redeem(peer, &invitation, &proof, purpose);
             }
             Message::Code { rendezvous, hello } => self.on_code(peer, &rendezvous, &hello),
             Message::CodeAnswer { answer } => self.on_code_answer(peer, &answer),
-            Message::CodeProof { proof, purpose } => self.on_proof(peer, Proof::Code(proof), purpose),
+            Message::CodeProof { proof, purpose } => self.on_code_proof(peer, &proof, purpose),
             Message::Welcome { space, name, statements, proof, has_more } => {
                 let Some(join) = self.joins.iter_mut().find(|join| join.concerns(&peer)) else {
                     return self.take_recovered(peer, space_of(space), statements, has_more == Some(true));
@@ -511,22 +513,6 @@ impl Node {
         self.show_recovery_keys();
     }
 
-    /// Checks a proof, unless it must wait: a guest could read the deletions that a scan finds after it has joined.
-    fn on_proof(&mut self, peer: NodeId, proof: Proof, purpose: Option<Purpose>) {
-        let space = self.invitations.space_of(&peer, &proof).and_then(|id| self.spaces.get(&id));
-        match proof {
-            _ if space.is_some_and(present::delays_guests) => self.invitations.put_off(peer, proof, purpose),
-            Proof::Ticket(id, proof) => self.on_redeem(peer, &id, &proof, purpose),
-            Proof::Code(proof) => self.on_code_proof(peer, &proof, purpose),
-        }
-    }
-
-    pub(crate) fn resume_proofs(&mut self) {
-        for (peer, (proof, purpose)) in self.invitations.take_put_off() {
-            self.on_proof(peer, proof, purpose);
-        }
-    }
-
     fn on_redeem(&mut self, peer: NodeId, id: &[u8; 16], proof: &[u8; 32], purpose: Option<Purpose>) {
         let Some(exporter) = self.peers.get(&peer).map(|p| p.exporter) else { return };
         match self.invitations.redeem(&self.cx, peer, &exporter, id, proof) {
@@ -577,6 +563,11 @@ impl Node {
     /// Admits the device that showed a valid invitation or code.
     fn welcome(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>, purpose: Option<Purpose>) {
         let invited = invitation.space();
+        if self.spaces.get_mut(&invited).is_some_and(|space| !present::end_past(&mut self.cx, space)) {
+            let waiting = welcoming::Waiting { invitation: invitation.id(), proof, purpose };
+            self.peers.entry(peer).and_modify(|known| known.waiting = Some(waiting));
+            return;
+        }
         let Some(known @ &Peer { session, .. }) = self.peers.get(&peer) else { return };
         let best = self.invitations.or_offer(&self.cx, &invitation, peer);
         let applicant = welcoming::Applicant { who: peer, peer: known, invitation: &best, purpose };
@@ -598,6 +589,17 @@ impl Node {
         self.say_hello(peer);
         self.newcomers.insert((peer, invited));
         self.announce_codes();
+    }
+
+    /// Tries again to admit the devices that have had to wait.
+    pub(crate) fn welcome_waiting(&mut self) {
+        let all = self.peers.iter_mut().filter_map(|(peer, known)| Some((*peer, known.waiting.take()?)));
+        for (peer, welcoming::Waiting { invitation, proof, purpose }) in Vec::from_iter(all) {
+            match self.invitations.usable(&self.cx, &peer, &invitation) {
+                Ok(invitation) => self.welcome(peer, invitation, proof, purpose),
+                Err(why) => self.refuse(peer, why),
+            }
+        }
     }
 
     /// Reports a device that joined by an invitation made here. The report waits for the device's

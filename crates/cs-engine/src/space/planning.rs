@@ -174,13 +174,18 @@ impl Space {
     pub(crate) fn tell_folder(&self, cx: &mut Context, instruction: Instruction) {
         let replaced = self.files.replaced_versions(View::new(&self.tree, &self.replica));
         let view = self.file_view();
+        // Only the newest version of a path can be allowed.
+        let is_of_other_side = |path: &RelPath, versions: &[OpId]| {
+            self.files.groups.fetches_side(path)
+                && self.tree.leading(path, versions) != self.tree.leading(path, &[])
+        };
         let instruction = instruction.with_details(|Update { path, content, versions, .. }| Details {
             access: self.access_of(path, versions),
             private_dirs: self.tree.private_dirs_above(path),
             replaces: replaced(path),
             renamed_to: view.new_name_of_held(cx, path),
             is_untrusted: !cx.is_reader
-                && !self.files.is_allowed(&self.tree, path)
+                && (!self.files.is_allowed(&self.tree, path) || is_of_other_side(path, versions))
                 && !self.files.is_known_stand_in(path, content),
             is_purged: self.purging.has_deleted(&self.replica, &self.tree, path),
         });

@@ -27,7 +27,7 @@ pub(super) struct FirstSide {
 
 impl Groups {
     /// Whether the folder is getting a side of the group that a path belongs to.
-    pub(in crate::files) fn fetches_side(&self, path: &RelPath) -> bool {
+    pub(crate) fn fetches_side(&self, path: &RelPath) -> bool {
         let progress = self.roots.find(path).and_then(|(root, ..)| self.progress.get(root));
         progress.is_some_and(|it| it.first_side.chosen.is_some())
     }

@@ -9,7 +9,7 @@ use cs_crypto::invite::{Code, CodeState, Exchange, Inviter, Meeting};
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::api::Access;
 use cs_proto::ticket;
-use cs_proto::wire::{Purpose, Refusal};
+use cs_proto::wire::Refusal;
 use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 use subtle::ConstantTimeEq;
@@ -172,22 +172,12 @@ impl Invitation {
     }
 }
 
-/// How a device shows that it is invited.
-pub(crate) enum Proof {
-    /// The ID of a full invitation, and the proof of its secret.
-    Ticket([u8; 16], [u8; 32]),
-    /// The end of the key exchange for a code.
-    Code(Vec<u8>),
-}
-
 /// All invitations that were made here.
 #[derive(Default)]
 pub(crate) struct Invitations {
     all: BTreeMap<[u8; 16], Invitation>,
     /// The key exchanges in progress: one for each peer.
     exchanges: BTreeMap<NodeId, ([u8; 16], Exchange)>,
-    /// The proofs that are not checked yet: one for each peer.
-    put_off: BTreeMap<NodeId, (Proof, Option<Purpose>)>,
     /// For the space of each invitation for several devices: the number of its statements, and who was shut out then.
     shut_out: BTreeMap<SpaceId, (usize, BTreeSet<OpId>)>,
 }
@@ -249,23 +239,6 @@ impl Invitations {
         self.all.insert(id, invitation);
     }
 
-    /// Returns the space that a proof is meant for.
-    pub(crate) fn space_of(&self, peer: &NodeId, proof: &Proof) -> Option<SpaceId> {
-        let id = match proof {
-            Proof::Ticket(id, _) => id,
-            Proof::Code(_) => &self.exchanges.get(peer)?.0,
-        };
-        self.all.get(id).map(Invitation::space)
-    }
-
-    pub(crate) fn put_off(&mut self, peer: NodeId, proof: Proof, purpose: Option<Purpose>) {
-        self.put_off.insert(peer, (proof, purpose));
-    }
-
-    pub(crate) fn take_put_off(&mut self) -> BTreeMap<NodeId, (Proof, Option<Purpose>)> {
-        std::mem::take(&mut self.put_off)
-    }
-
     /// Checks a full invitation that a peer redeems. Returns the invitation if the peer may join.
     pub(crate) fn redeem(
         &self,
@@ -280,7 +253,13 @@ impl Invitations {
         if !bool::from(expected.ct_eq(proof)) {
             return Err(Refusal::Unknown);
         }
-        match invitation.check(&peer, cx.unix_ms()) {
+        self.usable(cx, &peer, id)
+    }
+
+    /// Returns an invitation that a peer has proved, if it may use that now.
+    pub(crate) fn usable(&self, cx: &Context, peer: &NodeId, id: &[u8; 16]) -> Result<Invitation, Refusal> {
+        let invitation = self.all.get(id).ok_or(Refusal::Unknown)?;
+        match invitation.check(peer, cx.unix_ms()) {
             Ok(()) => Ok(invitation.clone()),
             Err(Refusal::Expired) => self.renewed(invitation, cx.unix_ms()).ok_or(Refusal::Expired),
             Err(refusal) => Err(refusal),
@@ -505,10 +484,9 @@ impl Invitations {
         self.keep(cx, invitation);
     }
 
-    /// Ends the key exchange and the proof of a peer that disconnected.
+    /// Ends the key exchange of a peer that disconnected.
     pub(crate) fn peer_gone(&mut self, peer: &NodeId) {
         self.exchanges.remove(peer);
-        self.put_off.remove(peer);
     }
 
     /// Returns the rendezvous keys of all usable codes. The code for a keeper is announced until it

@@ -406,8 +406,8 @@ impl Joining {
             ),
             (None, _) if matches!(self.stage, Stage::Shown(_) | Stage::Proven(..)) => Problem::new(
                 ProblemCode::Unreachable,
-                "The inviting device is connected, and has not answered. After a start, it first scans its folder.",
-                "Join again when `cosync status` there shows that the scan has ended: the invitation remains valid.",
+                "The inviting device is connected, and has not answered. It first scans its folder, and shares what has changed.",
+                "Join again when `cosync status` there shows that this is done: the invitation remains valid.",
             ),
             (None, Means::Code(_)) if !self.proofs.is_empty() => Problem::new(
                 ProblemCode::Unreachable,

@@ -35,6 +35,15 @@ impl Denial {
     }
 }
 
+/// A proved invitation whose space does not admit anybody yet.
+#[derive(Debug)]
+pub(crate) struct Waiting {
+    pub(crate) invitation: [u8; 16],
+    /// This device's proof that it knows the code.
+    pub(crate) proof: Vec<u8>,
+    pub(crate) purpose: Option<Purpose>,
+}
+
 /// A device that has proved an invitation.
 pub(crate) struct Applicant<'a> {
     pub(crate) who: NodeId,

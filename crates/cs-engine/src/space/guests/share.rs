@@ -82,6 +82,10 @@ pub(crate) struct GuestShare {
     pub(super) apart: Option<Apart>,
     pub(crate) overtaking: Overtaking,
     pub(super) has_guests: bool,
+    /// Until when the folder stays open for a guest that is not admitted yet.
+    pub(super) guest_expected_until: Duration,
+    /// Whether the folder is closed, although this device keeps the directory.
+    pub(super) can_open: bool,
     /// A manager of the part that is no longer a member of the outer space.
     pub(super) stranger: Option<NodeId>,
     /// Whether the outer space waits for a decision about a successor. Any host may be the thief.
@@ -209,6 +213,11 @@ impl GuestShare {
         if !confirmed.is_empty() {
             files.send(cx, Instruction::confirm(confirmed));
         }
+    }
+
+    /// Whether the folder lacks a file whose deletion another host has yet to pass on.
+    pub(super) fn awaits_deletion(&self) -> bool {
+        self.stands_by && self.unmatched.values().any(|content| *content == Content::Deleted)
     }
 
     /// Notes that other versions may count or be in the folder now, without a new operation.
